@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_is_read_back_and_its_head_is_enough_to_know_it() {
+    fn a_backup_round_trips_and_its_prefix_has_the_summary() {
         let bytes = CatalogBackup::encode(&state(), UnixNanos(11)).unwrap();
         let backup = CatalogBackup::decode(&bytes).unwrap();
         assert_eq!(backup.state, state());

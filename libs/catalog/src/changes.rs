@@ -89,7 +89,7 @@ mod tests {
     use crate::ids::{Incarnation, LogPosition};
 
     #[test]
-    fn old_changes_are_forgotten_and_said_to_be() {
+    fn evicted_changes_are_reported_as_unavailable() {
         let mut log = ChangeLog::starting_after(10);
         let watermark = LogPosition::default();
         let (shard, incarnation) = (ShardId(0), Incarnation(1));

@@ -45,7 +45,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_majority_nobody_knows() {
+    fn there_is_no_agreed_time_without_a_majority() {
         assert_eq!(agreed(&[]), None);
         assert_eq!(agreed(&[0]), None);
         assert_eq!(agreed(&[0, 3_600]), None);

@@ -17,11 +17,10 @@ use crate::object::{ObjectMeta, ROLLUP_LEVEL};
 use crate::outcome::{
     ClaimOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, DutyOutcome,
     FlushOutcome, ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome,
-    LiftOutcome, OpenOutcome, PlaceOutcome, QuarantineOutcome,
+    LiftOutcome, OpenOutcome, PlacementOutcome, QuarantineOutcome,
 };
 use crate::sampling::TenantSampling;
 use crate::shard::ShardLeadership;
-use crate::state::{RecordSlo, ResumeRetention};
 
 /// The version of the command encoding that this release writes. It grows when an older release
 /// would misread every command. A new command, or a new field that changes what one does, leaves it
@@ -372,6 +371,22 @@ pub struct HoldDuty {
     pub progress: u64,
 }
 
+/// Stores the record of an SLO, in place of the one with the same key.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecordSlo {
+    pub tenant: TenantId,
+    /// Identifies what was counted.
+    pub key: u64,
+    pub record: Vec<u8>,
+    /// The revision of the catalog before counting began. If the tenant has been removed since
+    /// then, nothing is stored.
+    pub revision: u64,
+}
+
+/// Ends a [`crate::RetentionPause`]. Repeating it changes nothing.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ResumeRetention;
+
 /// A change of the catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CatalogCommand {
@@ -471,7 +486,7 @@ macro_rules! requests {
             fn answer(outcome: CommandOutcome) -> Result<$answer, CommandError> {
                 match outcome {
                     $pattern => Ok($value),
-                    CommandOutcome::Refused(refusal) => Err(refusal),
+                    CommandOutcome::Refused(error) => Err(error),
                     _ => Err(CommandError::Mismatched),
                 }
             }
@@ -486,7 +501,7 @@ requests! {
     CommitFlush => FlushOutcome, CommandOutcome::Flush(outcome) => outcome;
     QuarantineBlock => QuarantineOutcome, CommandOutcome::Quarantine(outcome) => outcome;
     NoteLead => LeadOutcome, CommandOutcome::Lead(outcome) => outcome;
-    PlaceShard => PlaceOutcome, CommandOutcome::Place(outcome) => outcome;
+    PlaceShard => PlacementOutcome, CommandOutcome::Place(outcome) => outcome;
     SetNodeState => (), CommandOutcome::NodeStateSet => ();
     AddGeneration => GenerationOutcome, CommandOutcome::Generation(outcome) => outcome;
     ClaimLog => ClaimOutcome, CommandOutcome::Claim(outcome) => outcome;

@@ -20,17 +20,17 @@ use crate::sampling::TenantSampling;
 pub const JOB_INPUTS_MAX: usize = 256;
 
 /// The longest lease of a job.
-pub const LEASE_MAX: Duration = Duration::from_secs(3_600);
+pub const JOB_LEASE_MAX: Duration = Duration::from_secs(3_600);
 
 /// The failure count at which compaction skips an object, because retrying does not help.
-pub const STRIKES_MAX: u32 = 12;
+pub const FAILURE_COUNT_MAX: u32 = 12;
 
 /// Added to the failure count of an object that caused a merge to fail.
 pub const STRIKES_OF_FAILURE: u32 = 4;
 
 /// Added to the failure count of every input when a compactor stops responding, because any of them
 /// may be the cause.
-pub const STRIKES_OF_SILENCE: u32 = 1;
+pub const FAILURE_WEIGHT_TIMEOUT: u32 = 1;
 
 /// A compaction in progress.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,7 +63,7 @@ pub struct DeadObject {
 /// The compaction failures that are attributed to an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FailureCount {
-    /// The weighted number of failures. At [`STRIKES_MAX`], the object is parked.
+    /// The weighted number of failures. At [`FAILURE_COUNT_MAX`], the object is parked.
     pub count: u32,
     /// The reason for the last failure.
     pub reason: String,
@@ -74,7 +74,7 @@ pub struct FailureCount {
 impl FailureCount {
     /// Whether compaction skips the object.
     pub fn is_parked(&self) -> bool {
-        self.count >= STRIKES_MAX
+        self.count >= FAILURE_COUNT_MAX
     }
 }
 

@@ -94,7 +94,7 @@ mod tests {
         }
     }
 
-    fn opened() -> (CatalogState, Incarnation) {
+    fn catalog_with_open_logs() -> (CatalogState, Incarnation) {
         let mut state = CatalogState::new();
         let node = NodeId::parse("node-0").unwrap();
         let commands = [
@@ -135,15 +135,15 @@ mod tests {
     }
 
     #[test]
-    fn a_catalog_that_came_about_by_commands_is_sound() {
-        let (state, _) = opened();
+    fn commands_preserve_the_invariants() {
+        let (state, _) = catalog_with_open_logs();
         assert_eq!(state.shard_log(ShardId(0)).unwrap().watermark.index, 9);
         assert_eq!(state.view(&[]).invariant_violations(), []);
     }
 
     #[test]
     fn entries_in_two_flushes_and_beyond_the_watermark_are_noticed() {
-        let (mut state, incarnation) = opened();
+        let (mut state, incarnation) = catalog_with_open_logs();
         let (shard, twice) = (ShardId(0), object(incarnation, 3, 7));
         let (first, second) = (ObjectKey::flush(shard, incarnation, 5, 0), twice.key);
         state.insert_object(twice);
@@ -155,7 +155,7 @@ mod tests {
                 InvariantViolation::Overlap { shard, first: second, second: third },
             ]
         );
-        let (mut state, _) = opened();
+        let (mut state, _) = catalog_with_open_logs();
         let beyond = object(incarnation, 9, 12);
         let expected =
             InvariantViolation::BeyondWatermark { shard, object: beyond.key, watermark: 9 };

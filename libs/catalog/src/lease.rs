@@ -8,13 +8,13 @@ use clew_model::UnixNanos;
 use clew_ring::NodeId;
 
 /// Maximum number of leases.
-pub const DUTIES_MAX: usize = 10_000;
+pub const LEASES_MAX: usize = 10_000;
 
 /// Maximum length of a lease name, in bytes.
-pub const DUTY_NAME_BYTES_MAX: usize = 256;
+pub const LEASE_NAME_BYTES_MAX: usize = 256;
 
 /// Maximum duration of one acquisition or renewal.
-pub const DUTY_TIME_MAX: Duration = Duration::from_secs(3_600);
+pub const LEASE_DURATION_MAX: Duration = Duration::from_secs(3_600);
 
 /// A lease and its holder.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -66,12 +66,13 @@ pub use command::{
     CatalogCommand, CatalogRequest, ClaimLog, CommitFlush, CommitJob, ConfirmDeleted,
     CreateCluster, DeleteSeries, DeleteTraces, DeletionCounts, DropBlocks, ForgetGaps, ForgetNode,
     HoldDuty, InputFailure, IssueReplicaId, LiftQuarantine, LimitTenant, NoteLead, OpenShardLog,
-    PlaceShard, QuarantineBlock, RaiseFeatureLevel, RegisterNode, RemoveTenant, RenewJob,
-    SetNodeState, SetSampling, SetSlo, SetTenant, Unpark,
+    PlaceShard, QuarantineBlock, RaiseFeatureLevel, RecordSlo, RegisterNode, RemoveTenant,
+    RenewJob, ResumeRetention, SetNodeState, SetSampling, SetSlo, SetTenant, Unpark,
 };
 pub use compaction::{
-    CompactionJob, DeadObject, FailureCount, JOB_INPUTS_MAX, JobSpec, LEASE_MAX, Retention,
-    STRIKES_MAX, STRIKES_OF_FAILURE, STRIKES_OF_SILENCE, TenantJobSpec, TenantSettings,
+    CompactionJob, DeadObject, FAILURE_COUNT_MAX, FAILURE_WEIGHT_TIMEOUT, FailureCount,
+    JOB_INPUTS_MAX, JOB_LEASE_MAX, JobSpec, Retention, STRIKES_OF_FAILURE, TenantJobSpec,
+    TenantSettings,
 };
 pub use deletion::{
     DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,
@@ -85,7 +86,7 @@ pub use ids::{
 };
 pub use invariants::InvariantViolation;
 pub use key::{CompactedKey, FlushKey, ObjectKey, ObjectKeyError};
-pub use lease::{DUTIES_MAX, DUTY_NAME_BYTES_MAX, DUTY_TIME_MAX, Lease};
+pub use lease::{LEASE_DURATION_MAX, LEASE_NAME_BYTES_MAX, LEASES_MAX, Lease};
 pub use limits::{LIMITED_TENANTS_MAX, TenantLimits};
 pub use member::{NodeInfo, NodeState, ReplicaInfo, RoleSet};
 pub use memory::{MemoryCatalog, RevisionedResponse};
@@ -96,7 +97,7 @@ pub use object::{
 pub use outcome::{
     ClaimOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, DutyOutcome,
     FlushOutcome, ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome,
-    LiftOutcome, OpenOutcome, PlaceOutcome, QuarantineOutcome,
+    LiftOutcome, OpenOutcome, PlacementOutcome, QuarantineOutcome,
 };
 pub use planner::{
     CompactionOptions, FeatureLevelPlan, NodeLiveness, PlannedJob, SamplingAges,
@@ -109,9 +110,8 @@ pub use restore::{
 pub use sampling::TenantSampling;
 pub use shard::{ShardLeadership, ShardLog, ShardPlacement, ShardView};
 pub use state::{
-    CatalogState, ObjectLiveness, RecordSlo, ResumeRetention, RetentionPause, SAMPLING_BYTES_MAX,
-    SAMPLING_TENANTS_MAX, SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLO_RECORD_BYTES_MAX, SLOS_MAX,
-    TENANT_SLOS_MAX,
+    CatalogState, ObjectLiveness, RetentionPause, SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX,
+    SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLO_RECORD_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX,
 };
 pub use timeline::{AgeSource, Timeline};
 pub use topology::{SharedTopology, Topology};

@@ -49,7 +49,7 @@ impl MemoryCatalog {
         Ok(RevisionedResponse { revision, answer })
     }
 
-    pub fn read<T>(&self, look: impl FnOnce(&CatalogState) -> T) -> T {
-        look(&self.state.lock())
+    pub fn read<T>(&self, inspect: impl FnOnce(&CatalogState) -> T) -> T {
+        inspect(&self.state.lock())
     }
 }

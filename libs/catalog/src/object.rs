@@ -71,9 +71,7 @@ pub enum ObjectError {
     },
     /// More than [`OBJECT_TENANTS_MAX`] tenants.
     #[error("the object has {count} tenants, but at most {OBJECT_TENANTS_MAX} are allowed")]
-    TooManyTenants {
-        count: usize,
-    },
+    TooManyTenants { count: usize },
     /// Tenants out of order or listed twice.
     #[error("the tenants of the object are not sorted and unique: '{tenant}'")]
     Unsorted {
@@ -110,7 +108,7 @@ impl ObjectMeta {
     /// # Errors
     /// The first [`ObjectError`] found.
     pub fn validate(&self) -> Result<(), ObjectError> {
-        self.validate_place()?;
+        self.validate_log_range()?;
         if self.size == 0 || self.size > OBJECT_BYTES_MAX {
             return Err(ObjectError::Size { size: self.size });
         }
@@ -148,7 +146,7 @@ impl ObjectMeta {
         self.size.saturating_sub(held)
     }
 
-    fn validate_place(&self) -> Result<(), ObjectError> {
+    fn validate_log_range(&self) -> Result<(), ObjectError> {
         let ObjectKey::Flush(key) = self.key else {
             return match self.level {
                 0 => Err(ObjectError::Level { level: 0 }),

@@ -101,7 +101,7 @@ pub enum LeadOutcome {
 
 /// The outcome of [`crate::PlaceShard`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PlaceOutcome {
+pub enum PlacementOutcome {
     /// The placement is recorded, or already was.
     Placed,
     /// The current placement is not the one that the proposer expected.
@@ -153,22 +153,16 @@ pub enum JobOutcome {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DeletionOutcome {
     /// No query that begins from now on sees what is deleted.
-    Accepted {
-        deletion: DeletionId,
-    },
+    Accepted { deletion: DeletionId },
 }
 
 /// The outcome of [`crate::AddGeneration`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum GenerationOutcome {
     /// The generation exists from now on.
-    Added {
-        generation: u64,
-    },
+    Added { generation: u64 },
     /// The same generation was already added.
-    AlreadyAdded {
-        generation: u64,
-    },
+    AlreadyAdded { generation: u64 },
     /// The newest generation is not the one that the proposer expected.
     Conflict { newest: u64 },
 }
@@ -217,9 +211,7 @@ pub enum CommandError {
     Malformed,
     /// A command whose content can never be accepted.
     #[error("invalid command: {reason}")]
-    Invalid {
-        reason: String,
-    },
+    Invalid { reason: String },
     /// A command before [`crate::CreateCluster`].
     #[error("the cluster does not exist yet")]
     NoCluster,
@@ -243,7 +235,7 @@ pub enum CommandError {
         revision: u64,
     },
     /// The outcome belongs to another kind of command.
-    #[error("the result belongs to another command")]
+    #[error("internal error: the metastore responded with the outcome of a different command")]
     Mismatched,
 }
 
@@ -280,7 +272,7 @@ pub enum CommandOutcome {
     /// For [`crate::NoteLead`].
     Lead(LeadOutcome),
     /// For [`crate::PlaceShard`].
-    Place(PlaceOutcome),
+    Place(PlacementOutcome),
     /// For [`crate::SetNodeState`].
     NodeStateSet,
     /// For [`crate::AddGeneration`].

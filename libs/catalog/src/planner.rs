@@ -44,23 +44,23 @@ pub fn plan_placements(topology: &Topology, alive: &BTreeSet<NodeId>) -> Vec<Cat
     if plan.candidates.is_empty() {
         return Vec::new();
     }
-    let placement = ReplicaPlacer::new(&plan.candidates);
-    let mut wanted = BTreeMap::new();
+    let placer = ReplicaPlacer::new(&plan.candidates);
+    let mut desired = BTreeMap::new();
     for generation in &topology.generations {
         for shard in generation.map.shards() {
             let replicas =
-                plan.desired_replicas(&placement, shard.shard, topology.shards.get(&shard.shard));
-            wanted.insert(shard.shard, replicas);
+                plan.desired_replicas(&placer, shard.shard, topology.shards.get(&shard.shard));
+            desired.insert(shard.shard, replicas);
         }
     }
-    plan.spread_leaders(&mut wanted);
-    let mut moving = topology.shards.values().filter(|place| !place.is_settled()).count();
+    plan.spread_leaders(&mut desired);
+    let mut moving = topology.shards.values().filter(|placement| !placement.is_settled()).count();
     let mut commands = Vec::new();
-    for (shard, replicas) in wanted {
+    for (shard, replicas) in desired {
         match topology.shards.get(&shard) {
-            None => commands.push(plan.open(shard, replicas)),
-            Some(place) => {
-                if let Some(command) = plan.placement_command(place, replicas, &mut moving) {
+            None => commands.push(plan.open_command(shard, replicas)),
+            Some(placement) => {
+                if let Some(command) = plan.placement_command(placement, replicas, &mut moving) {
                     commands.push(command);
                 }
             }
@@ -74,7 +74,7 @@ struct PlacementPlanner<'a> {
     topology: &'a Topology,
     /// The nodes that can take replicas.
     candidates: Vec<CandidateNode>,
-    replica_of: BTreeMap<NodeId, ReplicaId>,
+    replica_by_node: BTreeMap<NodeId, ReplicaId>,
     /// The replicas on active ingesters, whether these are up or not.
     kept: BTreeSet<ReplicaId>,
     alive: BTreeSet<ReplicaId>,
@@ -82,22 +82,22 @@ struct PlacementPlanner<'a> {
 
 impl<'a> PlacementPlanner<'a> {
     fn new(topology: &'a Topology, alive: &BTreeSet<NodeId>) -> PlacementPlanner<'a> {
-        let takes_part = |node: &&NodeInfo| {
+        let is_active_ingester = |node: &&NodeInfo| {
             node.roles.contains(RoleSet::INGESTER) && node.state == NodeState::Active
         };
         let mut plan = PlacementPlanner {
             topology,
             candidates: Vec::new(),
-            replica_of: BTreeMap::new(),
+            replica_by_node: BTreeMap::new(),
             kept: BTreeSet::new(),
             alive: BTreeSet::new(),
         };
-        for node in topology.nodes.iter().filter(takes_part) {
+        for node in topology.nodes.iter().filter(is_active_ingester) {
             let Some(replica) = node.replica else { continue };
             plan.kept.insert(replica);
             if alive.contains(&node.node) {
                 plan.alive.insert(replica);
-                plan.replica_of.insert(node.node.clone(), replica);
+                plan.replica_by_node.insert(node.node.clone(), replica);
                 plan.candidates.push(CandidateNode {
                     node: node.node.clone(),
                     zone: node.zone.clone(),
@@ -111,14 +111,14 @@ impl<'a> PlacementPlanner<'a> {
     /// Where a shard should be.
     fn desired_replicas(
         &self,
-        placement: &ReplicaPlacer<'_>,
+        placer: &ReplicaPlacer<'_>,
         shard: ShardId,
-        place: Option<&ShardPlacement>,
+        placement: Option<&ShardPlacement>,
     ) -> Vec<ReplicaId> {
-        let nodes = placement.replicas(shard, REPLICAS);
+        let nodes = placer.replicas(shard, REPLICAS);
         let mut replicas: Vec<ReplicaId> =
-            nodes.iter().filter_map(|node| self.replica_of.get(node).copied()).collect();
-        for dead in place.into_iter().flat_map(|place| &place.placed) {
+            nodes.iter().filter_map(|node| self.replica_by_node.get(node).copied()).collect();
+        for dead in placement.into_iter().flat_map(|placement| &placement.placed) {
             let missing = replicas.len() < REPLICAS;
             if missing && self.kept.contains(dead) && !replicas.contains(dead) {
                 replicas.push(*dead);
@@ -128,12 +128,13 @@ impl<'a> PlacementPlanner<'a> {
     }
 
     /// Balances leaders, by moving the preferred leader of each shard to the front of its list.
-    fn spread_leaders(&self, wanted: &mut BTreeMap<ShardId, Vec<ReplicaId>>) {
-        let fair = wanted.len().div_ceil(self.candidates.len().max(1));
+    fn spread_leaders(&self, desired: &mut BTreeMap<ShardId, Vec<ReplicaId>>) {
+        let fair = desired.len().div_ceil(self.candidates.len().max(1));
         let mut leads: BTreeMap<ReplicaId, usize> = BTreeMap::new();
         let mut open = Vec::new();
-        for (shard, replicas) in wanted.iter_mut() {
-            let before = self.topology.shards.get(shard).and_then(|place| place.placed.first());
+        for (shard, replicas) in desired.iter_mut() {
+            let before =
+                self.topology.shards.get(shard).and_then(|placement| placement.placed.first());
             let stays = before.and_then(|before| replicas.iter().position(|r| r == before));
             match stays.filter(|at| self.may_lead(replicas[*at], &leads, fair)) {
                 Some(at) => {
@@ -144,7 +145,7 @@ impl<'a> PlacementPlanner<'a> {
             }
         }
         for shard in open {
-            let Some(replicas) = wanted.get_mut(&shard) else { continue };
+            let Some(replicas) = desired.get_mut(&shard) else { continue };
             let load = |replica: &ReplicaId| leads.get(replica).copied().unwrap_or(0);
             let able = replicas.iter().enumerate().filter(|(_, r)| self.alive.contains(r));
             let Some(at) = able.min_by_key(|(at, r)| (load(r), *at)).map(|(at, _)| at) else {
@@ -164,7 +165,7 @@ impl<'a> PlacementPlanner<'a> {
         self.alive.contains(&replica) && leads.get(&replica).copied().unwrap_or(0) < fair
     }
 
-    fn open(&self, shard: ShardId, replicas: Vec<ReplicaId>) -> CatalogCommand {
+    fn open_command(&self, shard: ShardId, replicas: Vec<ReplicaId>) -> CatalogCommand {
         // A deterministic idempotency key: equal for equal states, and different otherwise.
         let mut request = [0; 16];
         request[..4].copy_from_slice(&shard.0.to_be_bytes());
@@ -175,35 +176,35 @@ impl<'a> PlacementPlanner<'a> {
 
     fn placement_command(
         &self,
-        place: &ShardPlacement,
+        placement: &ShardPlacement,
         to: Vec<ReplicaId>,
         moving: &mut usize,
     ) -> Option<CatalogCommand> {
-        let lead = place.lead.as_ref()?;
-        if place.placed == to {
+        let lead = placement.lead.as_ref()?;
+        if placement.placed == to {
             return None;
         }
         let same = |a: &[ReplicaId], b: &[ReplicaId]| {
             a.iter().collect::<BTreeSet<_>>() == b.iter().collect::<BTreeSet<_>>()
         };
-        if !same(&place.placed, &to) {
+        if !same(&placement.placed, &to) {
             let waits_for_dead = |replica: &ReplicaId| {
                 !lead.voters.contains(replica) && !self.alive.contains(replica)
             };
-            if place.is_settled() {
+            if placement.is_settled() {
                 if *moving >= MOVES_MAX {
                     return None;
                 }
                 *moving += 1;
-            } else if !place.placed.iter().any(waits_for_dead) {
+            } else if !placement.placed.iter().any(waits_for_dead) {
                 return None;
             }
         }
-        let (shard, incarnation) = (place.shard, place.incarnation);
+        let (shard, incarnation) = (placement.shard, placement.incarnation);
         Some(CatalogCommand::PlaceShard(PlaceShard {
             shard,
             incarnation,
-            from: place.placed.clone(),
+            from: placement.placed.clone(),
             to,
         }))
     }

@@ -40,10 +40,10 @@ use crate::shard::ShardLog;
 use crate::state::{CatalogState, ObjectLiveness, RetentionPause};
 
 /// How far revisions jump: more than any catalog uses between two backups.
-const REVISION_LEAP: u64 = 1 << 32;
+const REVISION_JUMP: u64 = 1 << 32;
 
 /// How far incarnations and replica IDs jump.
-const ID_LEAP: u64 = 1 << 20;
+const ID_JUMP: u64 = 1 << 20;
 
 /// Parameters for rebuilding a catalog without a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -66,7 +66,7 @@ pub struct RestoredCatalog {
 impl CatalogState {
     /// Whether a catalog that is restored from this one has to read an object in the bucket,
     /// because it does not know the object, but the lost catalog may have.
-    pub fn must_read(&self, key: &ObjectKey) -> bool {
+    pub fn needs_footer_read(&self, key: &ObjectKey) -> bool {
         self.liveness(key) == ObjectLiveness::MayRegister
     }
 }
@@ -81,35 +81,35 @@ pub fn restore(
     listing: &BucketListing,
     at: UnixNanos,
 ) -> Result<RestoredCatalog, CommandError> {
-    let verdict = merges::resolve_merges(listing);
+    let resolution = merges::resolve_merges(listing);
     let (state, is_rebuilt) = match base {
         Ok(state) => (state, false),
-        Err(rebuilding) => (initial_state(rebuilding, listing, at)?, true),
+        Err(options) => (initial_state(options, listing, at)?, true),
     };
     let mut report = RestoreReport {
         from: (!is_rebuilt).then_some((state.revision, state.now)),
-        doubtful: verdict.doubtful.clone(),
+        doubtful: resolution.doubtful.clone(),
         unreadable: listing.unreadable.clone(),
         ..RestoreReport::default()
     };
-    let mut restoring = CatalogRestorer { state, listing, is_rebuilt, at, gaps: Vec::new() };
-    restoring.skip_issued_ids();
-    restoring.grow_shard_map(&mut report)?;
-    let logs = restoring.restore_logs(&verdict);
-    restoring.replace(&verdict, &logs, &mut report);
-    restoring.adopt(&verdict, &logs, &mut report);
-    restoring.open(&logs, &mut report);
-    restoring.finish(report)
+    let mut restorer = CatalogRestorer { state, listing, is_rebuilt, at, gaps: Vec::new() };
+    restorer.skip_issued_ids();
+    restorer.grow_shard_map(&mut report)?;
+    let logs = restorer.restore_logs(&resolution);
+    restorer.remove_replaced(&resolution, &logs, &mut report);
+    restorer.adopt_objects(&resolution, &logs, &mut report);
+    restorer.open_shard_logs(&logs, &mut report);
+    restorer.finish(report)
 }
 
 /// The initial state for a rebuild without a backup.
 fn initial_state(
-    rebuilding: RebuildOptions,
+    options: RebuildOptions,
     listing: &BucketListing,
     at: UnixNanos,
 ) -> Result<CatalogState, CommandError> {
-    let RebuildOptions { cluster, shard_count } = rebuilding;
-    let seen = shards_seen(listing);
+    let RebuildOptions { cluster, shard_count } = options;
+    let seen = observed_shard_count(listing);
     let Some(count) = shard_count.or((seen > 0).then_some(seen)) else {
         let reason = "the bucket has no objects: specify the number of shards".to_owned();
         return Err(CommandError::Invalid { reason });
@@ -137,7 +137,7 @@ fn generation(number: u64, count: u32, at: UnixNanos) -> Result<Generation, Comm
 }
 
 /// One more than the highest shard that has objects.
-fn shards_seen(listing: &BucketListing) -> u32 {
+fn observed_shard_count(listing: &BucketListing) -> u32 {
     listing.present.iter().map(|key| key.shard().0 + 1).max().unwrap_or(0)
 }
 
@@ -172,10 +172,10 @@ impl<'a> CatalogRestorer<'a> {
         let jobs = self.listing.present.iter().map(job).max().unwrap_or(0);
         // A catalog refuses to back itself up while the bucket has a backup of a later revision.
         let known = state.revision.max(jobs).max(self.listing.newest_backup);
-        state.revision = known.saturating_add(REVISION_LEAP);
+        state.revision = known.saturating_add(REVISION_JUMP);
         state.incarnation = state.incarnation.saturating_add(1);
         let replicas = state.replica_disks.last_key_value().map_or(0, |(replica, _)| replica.0);
-        state.replica_floor = state.replica_floor.max(replicas).saturating_add(ID_LEAP);
+        state.replica_floor = state.replica_floor.max(replicas).saturating_add(ID_JUMP);
         // Workers on jobs of the lost catalog will find them superseded.
         state.jobs.clear();
         state.busy.clear();
@@ -184,7 +184,7 @@ impl<'a> CatalogRestorer<'a> {
 
     /// Adds a map generation if there are objects of more shards than the map has.
     fn grow_shard_map(&mut self, report: &mut RestoreReport) -> Result<(), CommandError> {
-        let seen = shards_seen(self.listing);
+        let seen = observed_shard_count(self.listing);
         let newest = self.state.generations.last();
         let (number, count) =
             newest.map_or((0, 0), |newest| (newest.map.generation(), newest.map.shards().len()));
@@ -197,23 +197,23 @@ impl<'a> CatalogRestorer<'a> {
     }
 
     /// Works out, log by log, which flushes are read and what is missing.
-    fn restore_logs(&self, verdict: &MergeResolution<'a>) -> RestoredLogs<'a> {
+    fn restore_logs(&self, resolution: &MergeResolution<'a>) -> RestoredLogs<'a> {
         let mut candidates: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for found in &self.listing.found {
             let ObjectKey::Flush(key) = found.object.key else { continue };
             let log = candidates.entry((key.shard, key.incarnation)).or_default();
-            if !verdict.replaced.contains(&found.object.key) {
+            if !resolution.replaced.contains(&found.object.key) {
                 log.push(found);
             }
         }
-        for log in verdict.covered.keys() {
+        for log in resolution.covered.keys() {
             candidates.entry(*log).or_default();
         }
         let mut logs = RestoredLogs::new();
-        for (place, flushes) in candidates {
-            let mut fixed = verdict.covered.get(&place).cloned().unwrap_or_default();
-            let open = self.state.shards.get(&place.0);
-            let open = open.filter(|log| log.incarnation == place.1);
+        for (log_id, flushes) in candidates {
+            let mut fixed = resolution.covered.get(&log_id).cloned().unwrap_or_default();
+            let open = self.state.shards.get(&log_id.0);
+            let open = open.filter(|log| log.incarnation == log_id.1);
             fixed.extend(open.map(|log| (0, log.watermark.index)));
             let fixed = ranges::coalesce(fixed);
             let flushes = ranges::choose_flushes(flushes, &fixed);
@@ -221,7 +221,7 @@ impl<'a> CatalogRestorer<'a> {
             let covered = ranges::coalesce(fixed.iter().copied().chain(chosen).collect());
             // Logs that were closed in the backup have no holes to report. Without a backup, the
             // oldest entries are assumed to have expired.
-            let is_new = place.1.0 > self.state.last_incarnation;
+            let is_new = log_id.1.0 > self.state.last_incarnation;
             let start = match (self.is_rebuilt, open.is_some() || is_new) {
                 (true, _) => covered.first().map(|(from, _)| *from),
                 (false, true) => Some(0),
@@ -229,23 +229,23 @@ impl<'a> CatalogRestorer<'a> {
             };
             let holes =
                 start.map_or_else(Vec::new, |start| ranges::uncovered_ranges(start, &covered));
-            logs.insert(place, RestoredLog { flushes, covered, holes });
+            logs.insert(log_id, RestoredLog { flushes, covered, holes });
         }
         logs
     }
 
     /// Takes objects out of the catalog that others have replaced, or that are gone.
-    fn replace(
+    fn remove_replaced(
         &mut self,
-        verdict: &MergeResolution<'_>,
+        resolution: &MergeResolution<'_>,
         logs: &RestoredLogs<'_>,
         report: &mut RestoreReport,
     ) {
-        let unseen = lost_merges::merged_objects(&self.state, self.listing, verdict);
+        let unseen = lost_merges::merged_objects(&self.state, self.listing, resolution);
         let keys: Vec<ObjectKey> = self.state.objects.keys().copied().collect();
         for key in keys {
             let is_present = self.listing.present.contains(&key);
-            let is_replaced = verdict.replaced.contains(&key);
+            let is_replaced = resolution.replaced.contains(&key);
             if is_present && !is_replaced {
                 continue;
             }
@@ -254,7 +254,7 @@ impl<'a> CatalogRestorer<'a> {
             if !is_present {
                 self.state.dead.remove(&key);
             }
-            if is_replaced || unseen.contains(&key) || is_merged(&object, verdict) {
+            if is_replaced || unseen.contains(&key) || is_merged(&object, resolution) {
                 report.replaced += 1;
                 continue;
             }
@@ -284,14 +284,14 @@ impl<'a> CatalogRestorer<'a> {
     }
 
     /// Registers the objects that the backup lacks.
-    fn adopt(
+    fn adopt_objects(
         &mut self,
-        verdict: &MergeResolution<'_>,
+        resolution: &MergeResolution<'_>,
         logs: &RestoredLogs<'_>,
         report: &mut RestoreReport,
     ) {
         let flushes = logs.values().flat_map(|log| &log.flushes).copied();
-        let adopted: Vec<_> = verdict.adopted.iter().copied().chain(flushes).collect();
+        let adopted: Vec<_> = resolution.adopted.iter().copied().chain(flushes).collect();
         for found in &adopted {
             let mut object = found.object.clone();
             let revision = match object.key {
@@ -318,13 +318,13 @@ impl<'a> CatalogRestorer<'a> {
 
     /// Opens a log for every shard: the latest known incarnation, with its watermark after the
     /// entries in objects.
-    fn open(&mut self, logs: &RestoredLogs<'_>, report: &mut RestoreReport) {
+    fn open_shard_logs(&mut self, logs: &RestoredLogs<'_>, report: &mut RestoreReport) {
         let shards = self.state.generations.iter().flat_map(|generation| generation.map.shards());
         let shards: BTreeSet<ShardId> = shards.map(|shard| shard.shard).collect();
         for shard in shards {
             let before = self.state.shards.get(&shard).cloned();
-            let of_shard = logs.range((shard, Incarnation(0))..=(shard, Incarnation(u64::MAX)));
-            let latest = of_shard.last().map(|((_, incarnation), log)| (*incarnation, log));
+            let shard_items = logs.range((shard, Incarnation(0))..=(shard, Incarnation(u64::MAX)));
+            let latest = shard_items.last().map(|((_, incarnation), log)| (*incarnation, log));
             let known = before.as_ref().map_or(Incarnation(0), |log| log.incarnation);
             let incarnation = latest.map_or(known, |(incarnation, _)| incarnation.max(known));
             let end = latest.filter(|(of, _)| *of == incarnation);
@@ -361,7 +361,7 @@ impl<'a> CatalogRestorer<'a> {
         let seen = self.listing.present.iter().filter_map(ObjectKey::incarnation);
         let open = state.shards.values().map(|log| log.incarnation);
         let last = seen.chain(open).map(|incarnation| incarnation.0).max().unwrap_or(0);
-        state.last_incarnation = state.last_incarnation.max(last).saturating_add(ID_LEAP);
+        state.last_incarnation = state.last_incarnation.max(last).saturating_add(ID_JUMP);
         state.complete_deletions();
         state.add_gaps(self.gaps);
         let pause = RetentionPause { revision: state.revision, since: self.at };

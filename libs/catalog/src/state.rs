@@ -42,14 +42,28 @@ use crate::sampling::VersionedSampling;
 use crate::shard::{ShardLog, ShardPlacement};
 use crate::topology::Topology;
 pub(crate) use logs::{index_object, remove_block};
-pub use pause::{ResumeRetention, RetentionPause};
 pub use sampling::{SAMPLING_BYTES_MAX, SAMPLING_TENANTS_MAX};
-pub(crate) use slo_records::SloRecord;
-pub use slo_records::{RecordSlo, SLO_RECORD_BYTES_MAX};
+pub use slo_records::SLO_RECORD_BYTES_MAX;
 pub use slos::{SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX};
 
 /// The blocks of each tenant, by object.
 pub(crate) type TenantObjects = BTreeMap<TenantId, BTreeMap<ObjectKey, Arc<ObjectMeta>>>;
+
+/// Since when retention and sampling are paused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct RetentionPause {
+    /// The first revision of the restored catalog.
+    pub revision: u64,
+    /// When the catalog was restored.
+    pub since: UnixNanos,
+}
+
+/// The encoded request counts of an SLO.
+#[derive(Debug, Clone)]
+pub(crate) struct SloRecord {
+    pub(crate) bytes: Vec<u8>,
+    pub(crate) written_at: UnixNanos,
+}
 
 /// Whether an object in the bucket is, or may become, part of the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -87,7 +101,7 @@ pub struct CatalogState {
     /// Objects whose bytes still have to be deleted.
     pub(crate) dead: BTreeMap<ObjectKey, DeadObject>,
     /// The compaction failures of live objects.
-    pub(crate) strikes: BTreeMap<ObjectKey, FailureCount>,
+    pub(crate) failures: BTreeMap<ObjectKey, FailureCount>,
     /// The age for which each live object was last sampled.
     pub(crate) sampled: BTreeMap<ObjectKey, Duration>,
     /// Per-tenant retention overrides.
@@ -105,7 +119,7 @@ pub struct CatalogState {
     /// names.
     pub(crate) map_guessed: bool,
     /// Leases, by name.
-    pub(crate) duties: BTreeMap<String, Lease>,
+    pub(crate) leases: BTreeMap<String, Lease>,
     /// Per-tenant limit overrides.
     pub(crate) limits: BTreeMap<TenantId, TenantLimits>,
     /// The documents of SLOs, by tenant and name.
@@ -148,10 +162,10 @@ impl CatalogState {
         self.revision = index;
         let (at, command) = match CatalogCommand::decode(command) {
             Ok(decoded) => decoded,
-            Err(refusal) => return CommandOutcome::Refused(refusal),
+            Err(error) => return CommandOutcome::Refused(error),
         };
-        if let Err(refusal) = self.check_level(&command) {
-            return CommandOutcome::Refused(refusal);
+        if let Err(error) = self.check_level(&command) {
+            return CommandOutcome::Refused(error);
         }
         self.now = self.now.max(at);
         let moves = command.changes_topology();
@@ -194,9 +208,9 @@ impl CatalogState {
             CatalogCommand::DeleteSeries(command) => self.delete_series(command),
         };
         // Reports from a deposed leader must not wake every watcher of the topology.
-        let is_old_news =
+        let is_stale_report =
             matches!(result, Ok(CommandOutcome::Lead(LeadOutcome::Stale | LeadOutcome::Closed)));
-        if moves && result.is_ok() && !is_old_news {
+        if moves && result.is_ok() && !is_stale_report {
             self.topology_revision = self.revision;
         }
         result.unwrap_or_else(CommandOutcome::Refused)
@@ -215,7 +229,7 @@ impl CatalogState {
 
     /// Nodes, shards and who leads them, and the limits of tenants.
     pub fn topology(&self) -> Topology {
-        let place = |(shard, log): (&ShardId, &ShardLog)| {
+        let placement = |(shard, log): (&ShardId, &ShardLog)| {
             let ShardLog { incarnation, replicas: first, placed, lead, awaits, .. } = log.clone();
             (*shard, ShardPlacement { shard: *shard, incarnation, first, placed, lead, awaits })
         };
@@ -226,7 +240,7 @@ impl CatalogState {
             nodes: self.nodes.values().cloned().collect(),
             replicas: self.replicas.values().cloned().collect(),
             generations: self.generations.clone(),
-            shards: self.shards.iter().map(place).collect(),
+            shards: self.shards.iter().map(placement).collect(),
             limits: self.limits.clone(),
         }
     }
@@ -367,7 +381,7 @@ impl CatalogState {
 
     /// The compaction failures of live objects.
     pub fn failure_counts(&self) -> impl Iterator<Item = (&ObjectKey, &FailureCount)> {
-        self.strikes.iter()
+        self.failures.iter()
     }
 
     /// The damaged blocks, by tenant, each with its object.
@@ -455,7 +469,7 @@ impl CatalogState {
         self.changes.since(revision)
     }
 
-    fn note_setting(&mut self, has_changed: bool) {
+    fn record_settings_change(&mut self, has_changed: bool) {
         if has_changed {
             self.settings_revision = self.revision;
         }

@@ -19,7 +19,7 @@ use crate::clocks::CLOCKS_APART_MAX;
 use crate::error::CatalogDecodeError;
 
 /// Smaller differences are not jumps.
-const SLACK: u64 = CLOCKS_APART_MAX.as_secs() * 1_000_000_000;
+const JUMP_TOLERANCE: u64 = CLOCKS_APART_MAX.as_secs() * 1_000_000_000;
 
 /// Maximum number of remembered jumps. The oldest are merged.
 const MARKS_MAX: usize = 256;
@@ -51,7 +51,7 @@ pub struct Timeline {
     /// The last time on which several clocks agreed, and the count by then.
     agreed: Option<TimelineMark>,
     /// Set while the length of a downtime is unconfirmed.
-    doubt: Option<TimelineDoubt>,
+    downtime: Option<UnconfirmedDowntime>,
 }
 
 /// A timestamp, and the count at the time it was observed.
@@ -65,7 +65,7 @@ struct TimelineMark {
 
 /// The state at the start of a downtime of unconfirmed length.
 #[derive(Clone, Copy, PartialEq, Eq, Message)]
-struct TimelineDoubt {
+struct UnconfirmedDowntime {
     /// The latest timestamp at that point.
     #[prost(fixed64, tag = "1")]
     latest: u64,
@@ -87,7 +87,7 @@ struct TimelineMessage {
     #[prost(message, optional, tag = "4")]
     agreed: Option<TimelineMark>,
     #[prost(message, optional, tag = "5")]
-    doubt: Option<TimelineDoubt>,
+    downtime: Option<UnconfirmedDowntime>,
 }
 
 impl Timeline {
@@ -96,7 +96,7 @@ impl Timeline {
     pub fn begin(latest: UnixNanos, clock: UnixNanos) -> Timeline {
         let passed = latest.min(clock).0;
         let mut timeline =
-            Timeline { passed, latest, marks: Vec::new(), agreed: None, doubt: None };
+            Timeline { passed, latest, marks: Vec::new(), agreed: None, downtime: None };
         timeline.observe_stamp(latest);
         timeline.resume();
         timeline
@@ -112,7 +112,7 @@ impl Timeline {
             Some(agreed) => ahead(agreed),
             None => self.marks.iter().map(ahead).max().unwrap_or(0),
         };
-        self.doubt.get_or_insert(TimelineDoubt {
+        self.downtime.get_or_insert(UnconfirmedDowntime {
             latest,
             passed,
             clock: passed.saturating_add(ahead),
@@ -131,7 +131,7 @@ impl Timeline {
             return;
         }
         self.latest = latest;
-        if self.count_at_stamp(latest.0).abs_diff(self.passed) <= SLACK {
+        if self.count_at_stamp(latest.0).abs_diff(self.passed) <= JUMP_TOLERANCE {
             return;
         }
         self.marks.retain(|mark| mark.stamp < latest.0);
@@ -148,7 +148,7 @@ impl Timeline {
     pub fn observe_agreed_time(&mut self, clock: UnixNanos) {
         self.count_until(clock);
         // No more time can have passed than any clock shows, so the first timestamps were wrong.
-        if self.passed > clock.0.saturating_add(SLACK) {
+        if self.passed > clock.0.saturating_add(JUMP_TOLERANCE) {
             self.passed = clock.0;
         }
         self.agreed = Some(TimelineMark { stamp: clock.0, passed: self.passed });
@@ -157,10 +157,10 @@ impl Timeline {
     /// The next timestamp, extrapolated from earlier ones. Timestamps are unique.
     pub fn next_stamp(&self) -> UnixNanos {
         let last = self.marks.last().copied().unwrap_or_default();
-        self.later(last.stamp.saturating_add(self.passed.saturating_sub(last.passed)))
+        self.after_latest(last.stamp.saturating_add(self.passed.saturating_sub(last.passed)))
     }
 
-    fn later(&self, stamp: u64) -> UnixNanos {
+    fn after_latest(&self, stamp: u64) -> UnixNanos {
         UnixNanos(stamp.max(self.latest.0.saturating_add(1)))
     }
 
@@ -168,14 +168,18 @@ impl Timeline {
     /// their differences match real time.
     pub fn stamp(&self, clock: UnixNanos) -> UnixNanos {
         let next = self.next_stamp();
-        if next.0 > clock.0.saturating_add(SLACK) { next } else { self.later(clock.0) }
+        if next.0 > clock.0.saturating_add(JUMP_TOLERANCE) {
+            next
+        } else {
+            self.after_latest(clock.0)
+        }
     }
 
     /// How much more time would count if `clock` were right.
     pub fn uncounted(&self, clock: UnixNanos) -> Duration {
-        let Some(doubt) = self.doubt else { return Duration::ZERO };
-        let by_clock = clock.0.saturating_sub(doubt.clock);
-        let counted = self.passed.saturating_sub(doubt.passed);
+        let Some(downtime) = self.downtime else { return Duration::ZERO };
+        let by_clock = clock.0.saturating_sub(downtime.clock);
+        let counted = self.passed.saturating_sub(downtime.passed);
         Duration::from_nanos(by_clock.saturating_sub(counted))
     }
 
@@ -183,17 +187,18 @@ impl Timeline {
     /// everything registered since stays the same.
     pub fn count_until(&mut self, clock: UnixNanos) {
         let more = nanos(self.uncounted(clock));
-        let Some(doubt) = self.doubt.take() else { return };
+        let Some(downtime) = self.downtime.take() else { return };
         self.passed = self.passed.saturating_add(more);
-        if more <= SLACK {
+        if more <= JUMP_TOLERANCE {
             return;
         }
-        let is_since =
-            |mark: &&mut TimelineMark| mark.stamp >= doubt.latest && mark.passed >= doubt.passed;
+        let is_since = |mark: &&mut TimelineMark| {
+            mark.stamp >= downtime.latest && mark.passed >= downtime.passed
+        };
         for mark in self.marks.iter_mut().filter(is_since) {
             mark.passed = mark.passed.saturating_add(more);
         }
-        self.mark_after(doubt.latest, doubt.passed.saturating_add(more));
+        self.mark_after(downtime.latest, downtime.passed.saturating_add(more));
         self.mark_after(self.latest.0, self.passed);
     }
 
@@ -216,8 +221,8 @@ impl Timeline {
 
     /// Encodes the timeline, for the disk.
     pub fn encode(&self) -> Vec<u8> {
-        let Timeline { passed, latest, marks, agreed, doubt } = self.clone();
-        TimelineMessage { passed, latest: latest.0, marks, agreed, doubt }.encode_to_vec()
+        let Timeline { passed, latest, marks, agreed, downtime } = self.clone();
+        TimelineMessage { passed, latest: latest.0, marks, agreed, downtime }.encode_to_vec()
     }
 
     /// Decodes the timeline.
@@ -225,12 +230,12 @@ impl Timeline {
     /// # Errors
     /// [`CatalogDecodeError`] when they are not the encoding of a timeline.
     pub fn decode(bytes: &[u8]) -> Result<Timeline, CatalogDecodeError> {
-        let TimelineMessage { passed, latest, marks, agreed, doubt } =
+        let TimelineMessage { passed, latest, marks, agreed, downtime } =
             TimelineMessage::decode(bytes)?;
         if marks.len() > 2 * MARKS_MAX || !marks.is_sorted_by(|a, b| a.stamp < b.stamp) {
             return Err(CatalogDecodeError::Inconsistent { what: "marks of a timeline" });
         }
-        Ok(Timeline { passed, latest: UnixNanos(latest), marks, agreed, doubt })
+        Ok(Timeline { passed, latest: UnixNanos(latest), marks, agreed, downtime })
     }
 }
 

@@ -57,15 +57,15 @@ pub struct ClusterMembers {
 impl CatalogState {
     /// What a query of `tenants` needs, or of all tenants if the list is empty.
     pub fn view(&self, tenants: &[TenantId]) -> CatalogView {
-        self.view_within((!tenants.is_empty()).then(|| tenants.iter().cloned().collect()))
+        self.scoped_view((!tenants.is_empty()).then(|| tenants.iter().cloned().collect()))
     }
 
     /// The shard map and the watermarks, without any tenant's objects.
-    pub fn view_of_shards(&self) -> CatalogView {
-        self.view_within(Some(BTreeSet::new()))
+    pub fn shards_view(&self) -> CatalogView {
+        self.scoped_view(Some(BTreeSet::new()))
     }
 
-    fn view_within(&self, scope: Option<BTreeSet<TenantId>>) -> CatalogView {
+    fn scoped_view(&self, scope: Option<BTreeSet<TenantId>>) -> CatalogView {
         let covered = |tenant: &TenantId| scope.as_ref().is_none_or(|set| set.contains(tenant));
         let objects = match &scope {
             None => self.by_tenant.clone(),
@@ -82,7 +82,9 @@ impl CatalogState {
             incarnation: self.incarnation,
             generations: self.generations.clone(),
             shards: self.shard_views(),
-            quarantined: quarantined.map(|(place, what)| (place.clone(), what.clone())).collect(),
+            quarantined: quarantined
+                .map(|(block_key, what)| (block_key.clone(), what.clone()))
+                .collect(),
             deletions: self
                 .deletions
                 .values()
@@ -128,7 +130,7 @@ impl CatalogView {
         let tenant = tenant.clone();
         self.quarantined
             .range((tenant.clone(), ObjectKey::LOWEST)..)
-            .take_while(move |((whose, _), _)| *whose == tenant)
+            .take_while(move |((owner, _), _)| *owner == tenant)
             .map(|(_, quarantine)| quarantine)
     }
 
@@ -217,13 +219,13 @@ impl CatalogView {
     fn replace_objects(&mut self, gone: &[ObjectKey], added: &[Arc<ObjectMeta>]) {
         let old = gone.iter().chain(added.iter().map(|object| &object.key));
         for key in old {
-            let whose: Vec<TenantId> = self
+            let owner: Vec<TenantId> = self
                 .objects
                 .iter()
                 .filter(|(_, objects)| objects.contains_key(key))
                 .map(|(tenant, _)| tenant.clone())
                 .collect();
-            for tenant in whose {
+            for tenant in owner {
                 remove_block(&mut self.objects, &tenant, key);
             }
         }

@@ -35,23 +35,23 @@ fn options() -> CompactionOptions {
 }
 
 /// The data of one tenant in one flush: the smallest unit that can be lost or duplicated.
-type Piece = (u64, TenantId);
+type TenantFlush = (u64, TenantId);
 
 /// The catalog, and what is really in each object.
-struct World {
+struct CompactionModel {
     /// Overrides the span timestamps, which are otherwise just before their arrival.
     spans_at: Option<u64>,
     state: CatalogState,
     time: u64,
     flushes: u64,
-    contents: BTreeMap<ObjectKey, BTreeSet<Piece>>,
+    contents: BTreeMap<ObjectKey, BTreeSet<TenantFlush>>,
     jobs: Vec<JobSpec>,
     /// What must be live.
-    expected: BTreeSet<Piece>,
+    expected: BTreeSet<TenantFlush>,
     called_dead: BTreeSet<ObjectKey>,
 }
 
-fn opened() -> CatalogState {
+fn catalog_with_open_logs() -> CatalogState {
     let mut state = CatalogState::new();
     let node = NodeId::parse("node-0").unwrap();
     let commands = [
@@ -86,10 +86,10 @@ fn open(shard: u32) -> CatalogCommand {
     })
 }
 
-impl World {
-    fn new() -> World {
-        World {
-            state: opened(),
+impl CompactionModel {
+    fn new() -> CompactionModel {
+        CompactionModel {
+            state: catalog_with_open_logs(),
             time: 1_000 * SECOND,
             spans_at: None,
             flushes: 0,
@@ -118,12 +118,12 @@ impl World {
         self.flushes += 1;
         let number = self.flushes;
         let key = ObjectKey::flush(shard, incarnation, from + 1, number);
-        let whose = (0..TENANTS.len()).filter(|at| members & (1 << at) != 0);
-        let pieces: BTreeSet<Piece> = whose.map(|at| (number, tenant(at))).collect();
-        let object = self.object(key, from, 0, &pieces);
+        let owner = (0..TENANTS.len()).filter(|at| members & (1 << at) != 0);
+        let parts: BTreeSet<TenantFlush> = owner.map(|at| (number, tenant(at))).collect();
+        let object = self.object(key, from, 0, &parts);
         assert_eq!(self.apply(CommitFlush { object }), FlushOutcome::Applied);
-        self.expected.extend(pieces.iter().cloned());
-        self.contents.insert(key, pieces);
+        self.expected.extend(parts.iter().cloned());
+        self.contents.insert(key, parts);
     }
 
     fn object(
@@ -131,9 +131,9 @@ impl World {
         key: ObjectKey,
         from: u64,
         level: u32,
-        pieces: &BTreeSet<Piece>,
+        parts: &BTreeSet<TenantFlush>,
     ) -> ObjectMeta {
-        let whose: BTreeSet<&TenantId> = pieces.iter().map(|(_, tenant)| tenant).collect();
+        let owner: BTreeSet<&TenantId> = parts.iter().map(|(_, tenant)| tenant).collect();
         let block = |(at, tenant): (u64, &TenantId)| TenantBlock {
             tenant: tenant.clone(),
             offset: at * 100,
@@ -141,12 +141,12 @@ impl World {
             tail_length: 10,
             min_time: UnixNanos(self.spans_at.unwrap_or(self.time - SECOND)),
             max_time: UnixNanos(self.spans_at.unwrap_or(self.time)),
-            spans: pieces.iter().filter(|(_, other)| other == tenant).count() as u64,
+            spans: parts.iter().filter(|(_, other)| other == tenant).count() as u64,
             traces: 1,
             splits: 0,
             ids: None,
         };
-        let tenants: Vec<TenantBlock> = (0..).zip(whose).map(block).collect();
+        let tenants: Vec<TenantBlock> = (0..).zip(owner).map(block).collect();
         ObjectMeta {
             key,
             size: 100 * tenants.len().max(1) as u64,
@@ -188,7 +188,7 @@ impl World {
             return;
         }
         let spec = self.jobs.remove(which % self.jobs.len());
-        let pieces: BTreeSet<Piece> = spec
+        let parts: BTreeSet<TenantFlush> = spec
             .inputs
             .iter()
             .flat_map(|input| {
@@ -197,11 +197,11 @@ impl World {
             })
             .collect();
         let key = ObjectKey::compacted(spec.shard, spec.job, self.time);
-        let outputs = match pieces.is_empty() {
+        let outputs = match parts.is_empty() {
             true => vec![],
-            false => vec![self.object(key, 0, spec.level, &pieces)],
+            false => vec![self.object(key, 0, spec.level, &parts)],
         };
-        self.contents.insert(key, pieces);
+        self.contents.insert(key, parts);
         let commit = CommitJob {
             job: spec.job,
             outputs,
@@ -230,23 +230,23 @@ impl World {
         for key in &drops.objects {
             let object = self.state.object(key).unwrap();
             assert!(object.data_at.0 + 400 * SECOND <= self.time);
-            let pieces = &self.contents[key];
-            self.expected.retain(|piece| !pieces.contains(piece));
+            let parts = &self.contents[key];
+            self.expected.retain(|part| !parts.contains(part));
         }
         for (key, tenant) in &drops.blocks {
-            let pieces = &self.contents[key];
-            self.expected.retain(|piece| piece.1 != *tenant || !pieces.contains(piece));
+            let parts = &self.contents[key];
+            self.expected.retain(|part| part.1 != *tenant || !parts.contains(part));
         }
         self.apply(drops);
         assert_eq!(self.state.plan_drops(&options(), now), None);
     }
 
-    fn remove_tenant(&mut self, whose: usize, request: u8) {
-        let tenant = tenant(whose);
+    fn remove_tenant(&mut self, owner: usize, request: u8) {
+        let tenant = tenant(owner);
         let known = self.state.deletions().any(|d| d.request == RequestId([request; 16]));
         self.apply(RemoveTenant { tenant: tenant.clone(), request: RequestId([request; 16]) });
         if !known {
-            self.expected.retain(|piece| piece.1 != tenant);
+            self.expected.retain(|part| part.1 != tenant);
         }
     }
 
@@ -265,9 +265,9 @@ impl World {
         assert_eq!(self.state.view(&[]).invariant_violations(), []);
         let mut live = BTreeSet::new();
         for object in self.state.objects() {
-            for piece in &self.contents[&object.key] {
-                if object.block(&piece.1).is_some() {
-                    assert!(live.insert(piece.clone()), "{piece:?} is read twice");
+            for part in &self.contents[&object.key] {
+                if object.block(&part.1).is_some() {
+                    assert!(live.insert(part.clone()), "{part:?} is read twice");
                 }
             }
             assert!(!self.called_dead.contains(&object.key), "what was called dead lives");
@@ -281,7 +281,7 @@ impl World {
 }
 
 #[derive(Debug, Clone)]
-enum Step {
+enum CompactionStep {
     Flush(u32, u8),
     Begin(u8),
     Commit(usize),
@@ -293,48 +293,48 @@ enum Step {
     Silent,
 }
 
-fn any_step() -> impl Strategy<Value = Step> {
+fn any_step() -> impl Strategy<Value = CompactionStep> {
     prop_oneof![
-        8 => (0..2u32, 1..8u8).prop_map(|(shard, members)| Step::Flush(shard, members)),
-        6 => (0..255u8).prop_map(Step::Begin),
-        4 => (0..4usize).prop_map(Step::Commit),
-        1 => (0..4usize).prop_map(Step::Abandon),
-        1 => Just(Step::Drop),
-        1 => (0..3usize, 0..255u8).prop_map(|(whose, request)| Step::Remove(whose, request)),
-        2 => Just(Step::Collect),
-        4 => (1..60u64).prop_map(Step::Wait),
-        1 => Just(Step::Silent),
+        8 => (0..2u32, 1..8u8).prop_map(|(shard, members)| CompactionStep::Flush(shard, members)),
+        6 => (0..255u8).prop_map(CompactionStep::Begin),
+        4 => (0..4usize).prop_map(CompactionStep::Commit),
+        1 => (0..4usize).prop_map(CompactionStep::Abandon),
+        1 => Just(CompactionStep::Drop),
+        1 => (0..3usize, 0..255u8).prop_map(|(owner, request)| CompactionStep::Remove(owner, request)),
+        2 => Just(CompactionStep::Collect),
+        4 => (1..60u64).prop_map(CompactionStep::Wait),
+        1 => Just(CompactionStep::Silent),
     ]
 }
 
 proptest! {
     #[test]
     fn nothing_is_lost_or_doubled(steps in prop::collection::vec(any_step(), 0..80)) {
-        let mut world = World::new();
-        let mut view = world.state.view(&[]);
-        let mut own = world.state.view(&[tenant(1)]);
+        let mut model = CompactionModel::new();
+        let mut view = model.state.view(&[]);
+        let mut own = model.state.view(&[tenant(1)]);
         for step in steps {
             match step {
-                Step::Flush(shard, members) => world.flush(shard, members),
-                Step::Begin(request) => world.begin(request),
-                Step::Commit(which) => world.commit(which),
-                Step::Abandon(which) => world.abandon(which),
-                Step::Drop => world.drop_expired(),
-                Step::Remove(whose, request) => world.remove_tenant(whose, request),
-                Step::Collect => world.collect_garbage(),
-                Step::Wait(seconds) => world.time += seconds * SECOND,
-                Step::Silent => {
-                    for job in world.state.expired_jobs(&options(), UnixNanos(world.time)) {
-                        world.apply(AbandonJob { job, strikes: vec![] });
+                CompactionStep::Flush(shard, members) => model.flush(shard, members),
+                CompactionStep::Begin(request) => model.begin(request),
+                CompactionStep::Commit(which) => model.commit(which),
+                CompactionStep::Abandon(which) => model.abandon(which),
+                CompactionStep::Drop => model.drop_expired(),
+                CompactionStep::Remove(owner, request) => model.remove_tenant(owner, request),
+                CompactionStep::Collect => model.collect_garbage(),
+                CompactionStep::Wait(seconds) => model.time += seconds * SECOND,
+                CompactionStep::Silent => {
+                    for job in model.state.expired_jobs(&options(), UnixNanos(model.time)) {
+                        model.apply(AbandonJob { job, strikes: vec![] });
                     }
                 }
             }
-            world.check();
+            model.check();
             for (followed, scope) in [(&mut view, vec![]), (&mut own, vec![tenant(1)])] {
-                let changes = world.state.changes_since(followed.revision).unwrap();
+                let changes = model.state.changes_since(followed.revision).unwrap();
                 let changes = decode_changes(&encode_changes(&changes)).unwrap();
-                followed.advance(world.state.revision(), &changes);
-                let fresh = world.state.view(&scope);
+                followed.advance(model.state.revision(), &changes);
+                let fresh = model.state.view(&scope);
                 let blocks = |view: &CatalogView| -> Vec<_> {
                     view.tenants()
                         .flat_map(|t| view.blocks(t).map(|(o, b)| (o.key, o.revision, b.clone())))
@@ -350,61 +350,61 @@ proptest! {
 }
 
 /// A cluster with `count` flushes of all tenants.
-fn flushed(count: u64) -> World {
-    let mut world = World::new();
+fn model_with_flushes(count: u64) -> CompactionModel {
+    let mut model = CompactionModel::new();
     for _ in 0..count {
-        world.flush(0, 7);
-        world.time += SECOND;
+        model.flush(0, 7);
+        model.time += SECOND;
     }
-    world
+    model
 }
 
 #[test]
 fn a_day_ends_up_in_few_objects() {
-    let mut world = World::new();
+    let mut model = CompactionModel::new();
     for _ in 0..200 {
-        world.flush(0, 7);
-        world.time += SECOND;
-        while world.state.plan_job(&options(), UnixNanos(world.time)).is_some() {
-            world.begin(u8::try_from(world.time % 251).unwrap());
-            world.commit(0);
-            world.check();
+        model.flush(0, 7);
+        model.time += SECOND;
+        while model.state.plan_job(&options(), UnixNanos(model.time)).is_some() {
+            model.begin(u8::try_from(model.time % 251).unwrap());
+            model.commit(0);
+            model.check();
         }
     }
-    world.time += 120 * SECOND;
+    model.time += 120 * SECOND;
     for request in 0..50 {
-        world.begin(request);
-        world.commit(0);
+        model.begin(request);
+        model.commit(0);
     }
     // Four windows of a minute, each merged to the second level.
-    assert!(world.state.objects().len() <= 40, "{} objects", world.state.objects().len());
-    assert_eq!(world.state.plan_job(&options(), UnixNanos(world.time)), None);
-    world.check();
+    assert!(model.state.objects().len() <= 40, "{} objects", model.state.objects().len());
+    assert_eq!(model.state.plan_job(&options(), UnixNanos(model.time)), None);
+    model.check();
 }
 
 #[test]
-fn what_is_larger_than_its_share_of_a_job_is_not_merged_again() {
-    let mut world = flushed(9);
+fn large_merged_objects_are_not_merged_again() {
+    let mut model = model_with_flushes(9);
     for request in 0..3 {
-        world.begin(request);
-        world.commit(0);
+        model.begin(request);
+        model.commit(0);
     }
-    let now = UnixNanos(world.time);
-    assert_eq!(world.state.plan_job(&options(), now).unwrap().level, 2);
+    let now = UnixNanos(model.time);
+    assert_eq!(model.state.plan_job(&options(), now).unwrap().level, 2);
     // Each of the three has 300 bytes.
     let tight = CompactionOptions { input_bytes_max: 3 * 299, ..options() };
-    assert_eq!(world.state.plan_job(&tight, now), None);
+    assert_eq!(model.state.plan_job(&tight, now), None);
 }
 
 #[test]
 fn a_job_whose_lease_ended_is_fenced_off() {
-    let mut world = flushed(3);
-    world.begin(1);
-    let first = world.jobs[0].clone();
-    world.time += 31 * SECOND;
-    world.begin(2);
-    assert_eq!(world.jobs.len(), 2);
-    assert_ne!(world.jobs[1].job, first.job);
+    let mut model = model_with_flushes(3);
+    model.begin(1);
+    let first = model.jobs[0].clone();
+    model.time += 31 * SECOND;
+    model.begin(2);
+    assert_eq!(model.jobs.len(), 2);
+    assert_ne!(model.jobs[1].job, first.job);
     let late = CommitJob {
         job: first.job,
         outputs: vec![],
@@ -412,52 +412,52 @@ fn a_job_whose_lease_ended_is_fenced_off() {
         removed: vec![],
         sampled: Duration::ZERO,
     };
-    assert_eq!(world.apply(late), JobOutcome::Superseded);
+    assert_eq!(model.apply(late), JobOutcome::Superseded);
     let orphan = ObjectKey::compacted(first.shard, first.job, 7);
-    assert_eq!(world.state.liveness(&orphan), ObjectLiveness::Dead);
-    let awaited = ObjectKey::compacted(first.shard, world.jobs[1].job, 7);
-    assert_eq!(world.state.liveness(&awaited), ObjectLiveness::MayRegister);
-    world.commit(1);
-    world.check();
+    assert_eq!(model.state.liveness(&orphan), ObjectLiveness::Dead);
+    let awaited = ObjectKey::compacted(first.shard, model.jobs[1].job, 7);
+    assert_eq!(model.state.liveness(&awaited), ObjectLiveness::MayRegister);
+    model.commit(1);
+    model.check();
 }
 
 #[test]
-fn a_poisonous_object_is_left_alone() {
-    let mut world = flushed(3);
-    let poison = world.state.objects().next().unwrap().key;
+fn an_object_that_keeps_failing_is_parked() {
+    let mut model = model_with_flushes(3);
+    let poison = model.state.objects().next().unwrap().key;
     for request in 0..3 {
-        world.begin(request);
-        let spec = world.jobs.pop().unwrap();
+        model.begin(request);
+        let spec = model.jobs.pop().unwrap();
         assert!(spec.inputs.iter().any(|input| input.key == poison));
         let reason = "checksum mismatch".to_owned();
         let strike = InputFailure { object: poison, count: STRIKES_OF_FAILURE, reason };
         let abandon = AbandonJob { job: spec.job, strikes: vec![strike] };
-        assert_eq!(world.apply(abandon), JobOutcome::Abandoned);
+        assert_eq!(model.apply(abandon), JobOutcome::Abandoned);
     }
-    world.begin(9);
-    assert!(world.jobs.is_empty(), "too few are left to merge");
-    let (key, strikes) = world.state.failure_counts().next().unwrap();
+    model.begin(9);
+    assert!(model.jobs.is_empty(), "too few are left to merge");
+    let (key, strikes) = model.state.failure_counts().next().unwrap();
     assert_eq!((*key, strikes.is_parked()), (poison, true));
-    world.flush(0, 7);
-    world.begin(10);
-    assert!(world.jobs[0].inputs.iter().all(|input| input.key != poison));
-    world.check();
+    model.flush(0, 7);
+    model.begin(10);
+    assert!(model.jobs[0].inputs.iter().all(|input| input.key != poison));
+    model.check();
     // After a repair, the object is merged again and its failure count starts at zero.
-    world.apply(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT });
+    model.apply(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT });
     let unpark = Unpark { objects: vec![poison] };
-    assert_eq!(world.apply(unpark.clone()), 1);
-    assert_eq!(world.state.failure_counts().count(), 0);
-    assert_eq!(world.apply(unpark), 0, "once is enough");
-    let job = world.jobs.remove(0);
-    world.apply(AbandonJob { job: job.job, strikes: vec![] });
-    world.begin(11);
-    assert!(world.jobs[0].inputs.iter().any(|input| input.key == poison));
-    world.check();
+    assert_eq!(model.apply(unpark.clone()), 1);
+    assert_eq!(model.state.failure_counts().count(), 0);
+    assert_eq!(model.apply(unpark), 0, "once is enough");
+    let job = model.jobs.remove(0);
+    model.apply(AbandonJob { job: job.job, strikes: vec![] });
+    model.begin(11);
+    assert!(model.jobs[0].inputs.iter().any(|input| input.key == poison));
+    model.check();
 }
 
 #[test]
 fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
-    let mut world = flushed(3);
+    let mut model = model_with_flushes(3);
     let (a, b) = (TraceId([1; 16]), TraceId([2; 16]));
     let delete = DeleteTraces {
         tenant: tenant(0),
@@ -465,121 +465,121 @@ fn deleted_traces_are_gone_at_once_and_later_from_the_bucket() {
         query: "{ }".to_owned(),
         request: RequestId([9; 16]),
     };
-    let DeletionOutcome::Accepted { deletion } = world.apply(delete.clone());
-    assert_eq!(world.apply(delete), DeletionOutcome::Accepted { deletion });
-    let view = world.state.view(&[tenant(0)]);
+    let DeletionOutcome::Accepted { deletion } = model.apply(delete.clone());
+    assert_eq!(model.apply(delete), DeletionOutcome::Accepted { deletion });
+    let view = model.state.view(&[tenant(0)]);
     let view = CatalogView::decode(&view.encode()).unwrap();
     for (object, _) in view.blocks(&tenant(0)) {
         assert_eq!(view.deleted(&tenant(0), object.revision), [a, b]);
     }
     assert_eq!(view.deleted(&tenant(1), 0), []);
     // A flush that is registered later brings new spans of the same trace.
-    world.flush(0, 1);
-    let later = world.state.objects().last().unwrap().revision;
-    assert_eq!(world.state.view(&[]).deleted(&tenant(0), later), []);
-    world.time += 11 * SECOND;
-    world.begin(1);
-    let spec = world.jobs[0].clone();
+    model.flush(0, 1);
+    let later = model.state.objects().last().unwrap().revision;
+    assert_eq!(model.state.view(&[]).deleted(&tenant(0), later), []);
+    model.time += 11 * SECOND;
+    model.begin(1);
+    let spec = model.jobs[0].clone();
     assert_eq!(spec.deletions.len(), 1);
     let kept = spec.inputs[0].key;
     let outputs = {
         let rest = &spec.inputs[1..];
-        let pieces = rest.iter().flat_map(|i| world.contents[&i.key].clone()).collect();
+        let parts = rest.iter().flat_map(|i| model.contents[&i.key].clone()).collect();
         let key = ObjectKey::compacted(spec.shard, spec.job, 1);
-        let object = world.object(key, 0, 1, &pieces);
-        world.contents.insert(key, pieces);
+        let object = model.object(key, 0, 1, &parts);
+        model.contents.insert(key, parts);
         vec![object]
     };
     let removed = vec![DeletionCounts { deletion, traces: 2, spans: 5 }];
     let commit =
         CommitJob { job: spec.job, outputs, kept: vec![kept], removed, sampled: Duration::ZERO };
-    assert_eq!(world.apply(commit), JobOutcome::Committed);
-    world.check();
-    let record = |world: &World| world.state.deletions().next().unwrap().clone();
-    assert_eq!(record(&world).done_at, None, "the bytes are still there");
-    world.time += 60 * SECOND;
-    world.collect_garbage();
-    let record = record(&world);
+    assert_eq!(model.apply(commit), JobOutcome::Committed);
+    model.check();
+    let record = |model: &CompactionModel| model.state.deletions().next().unwrap().clone();
+    assert_eq!(record(&model).done_at, None, "the bytes are still there");
+    model.time += 60 * SECOND;
+    model.collect_garbage();
+    let record = record(&model);
     assert_eq!((record.traces, record.spans, record.named), (2, 5, 2));
-    assert_eq!(record.done_at, Some(UnixNanos(world.time)));
+    assert_eq!(record.done_at, Some(UnixNanos(model.time)));
     assert!(record.ids().is_empty());
-    assert!(world.state.view(&[]).deletions().next().is_none());
+    assert!(model.state.view(&[]).deletions().next().is_none());
 }
 
 #[test]
 fn a_tenant_removed_during_a_job_does_not_come_back() {
-    let mut world = flushed(3);
-    world.begin(1);
-    world.remove_tenant(1, 7);
-    world.commit(0);
-    world.check();
+    let mut model = model_with_flushes(3);
+    model.begin(1);
+    model.remove_tenant(1, 7);
+    model.commit(0);
+    model.check();
     let removed = tenant(1);
-    assert!(world.state.view(std::slice::from_ref(&removed)).blocks(&removed).next().is_none());
+    assert!(model.state.view(std::slice::from_ref(&removed)).blocks(&removed).next().is_none());
 }
 
 #[test]
 fn tenants_keep_their_spans_as_long_as_they_want() {
-    let mut world = flushed(2);
+    let mut model = model_with_flushes(2);
     let settings = TenantSettings { age: Some(Duration::ZERO), bytes: None };
-    world.apply(SetTenant { tenant: tenant(0), settings });
+    model.apply(SetTenant { tenant: tenant(0), settings });
     let settings = TenantSettings { age: None, bytes: Some(100) };
-    world.apply(SetTenant { tenant: tenant(1), settings });
-    let drops = world.state.plan_drops(&options(), UnixNanos(world.time)).unwrap();
+    model.apply(SetTenant { tenant: tenant(1), settings });
+    let drops = model.state.plan_drops(&options(), UnixNanos(model.time)).unwrap();
     assert!(drops.objects.is_empty());
-    let first = world.state.objects().next().unwrap().key;
+    let first = model.state.objects().next().unwrap().key;
     assert_eq!(drops.blocks, [(first, tenant(1))], "the oldest goes first");
-    world.time += 500 * SECOND;
-    let drops = world.state.plan_drops(&options(), UnixNanos(world.time)).unwrap();
-    assert!(drops.blocks.iter().all(|(_, whose)| *whose != tenant(0)));
+    model.time += 500 * SECOND;
+    let drops = model.state.plan_drops(&options(), UnixNanos(model.time)).unwrap();
+    assert!(drops.blocks.iter().all(|(_, owner)| *owner != tenant(0)));
     assert_eq!(drops.blocks.len(), 4);
-    world.drop_expired();
-    world.check();
-    assert!(world.state.objects().all(|object| object.dead_bytes() > 0));
-    world.begin(1);
-    assert_eq!(world.jobs[0].inputs.len(), 2, "dead bytes are a reason to write anew");
+    model.drop_expired();
+    model.check();
+    assert!(model.state.objects().all(|object| object.dead_bytes() > 0));
+    model.begin(1);
+    assert_eq!(model.jobs[0].inputs.len(), 2, "dead bytes are a reason to write anew");
 }
 
 #[test]
 fn age_counts_from_arrival_whatever_the_times_of_the_spans() {
     for time in [0, u64::MAX] {
-        let mut world = World { spans_at: Some(time), ..World::new() };
-        world.flush(0, 7);
-        world.time += 300 * SECOND;
-        world.drop_expired();
-        assert_eq!(world.state.objects().len(), 1);
-        world.time += 200 * SECOND;
-        world.drop_expired();
-        assert_eq!(world.state.objects().len(), 0);
+        let mut model = CompactionModel { spans_at: Some(time), ..CompactionModel::new() };
+        model.flush(0, 7);
+        model.time += 300 * SECOND;
+        model.drop_expired();
+        assert_eq!(model.state.objects().len(), 1);
+        model.time += 200 * SECOND;
+        model.drop_expired();
+        assert_eq!(model.state.objects().len(), 0);
     }
 }
 
 #[test]
-fn rollups_take_the_place_of_spans_whose_time_is_over() {
+fn rollups_replace_expired_spans() {
     let options = CompactionOptions { rollups: Some(Duration::from_secs(9_000)), ..options() };
-    let mut world = flushed(2);
-    world.time += 500 * SECOND;
-    let drops = |world: &World, after: u64| {
-        let drops = world.state.plan_drops(&options, UnixNanos(world.time + after * SECOND));
+    let mut model = model_with_flushes(2);
+    model.time += 500 * SECOND;
+    let drops = |model: &CompactionModel, after: u64| {
+        let drops = model.state.plan_drops(&options, UnixNanos(model.time + after * SECOND));
         drops.map_or(0, |drops| drops.objects.len())
     };
-    assert_eq!(drops(&world, 0), 2, "there may be nodes that do not know such objects");
-    world.apply(RaiseFeatureLevel { to: FeatureLevel::ROLLUPS_STAY });
-    assert_eq!(drops(&world, 0), 0, "a job comes first");
-    assert_eq!(drops(&world, 3_700), 2, "if one comes");
+    assert_eq!(drops(&model, 0), 2, "there may be nodes that do not know such objects");
+    model.apply(RaiseFeatureLevel { to: FeatureLevel::ROLLUPS_STAY });
+    assert_eq!(drops(&model, 0), 0, "a job comes first");
+    assert_eq!(drops(&model, 3_700), 2, "if one comes");
     let PlannedJob { inputs, level } =
-        world.state.plan_job(&options, UnixNanos(world.time)).unwrap();
+        model.state.plan_job(&options, UnixNanos(model.time)).unwrap();
     assert_eq!((inputs.len(), level), (2, ROLLUP_LEVEL));
     let begin = BeginJob {
         inputs,
         level,
         worker: "w".to_owned(),
         request: RequestId([1; 16]),
-        expires_at: UnixNanos(world.time + 30 * SECOND),
+        expires_at: UnixNanos(model.time + 30 * SECOND),
     };
-    let JobOutcome::Begun { job } = world.apply(begin) else { panic!("the job does not begin") };
+    let JobOutcome::Begun { job } = model.apply(begin) else { panic!("the job does not begin") };
     let key = ObjectKey::compacted(ShardId(0), job, 1);
-    let pieces: BTreeSet<Piece> = (0..2).map(|at| (1, tenant(at))).collect();
-    let mut object = world.object(key, 0, level, &pieces);
+    let parts: BTreeSet<TenantFlush> = (0..2).map(|at| (1, tenant(at))).collect();
+    let mut object = model.object(key, 0, level, &parts);
     object.tenants.iter_mut().for_each(|block| (block.spans, block.traces) = (0, 0));
     let commit = CommitJob {
         job,
@@ -588,11 +588,11 @@ fn rollups_take_the_place_of_spans_whose_time_is_over() {
         removed: vec![],
         sampled: Duration::ZERO,
     };
-    assert_eq!(world.apply(commit), JobOutcome::Committed);
-    let live: Vec<ObjectKey> = world.state.objects().map(|object| object.key).collect();
+    assert_eq!(model.apply(commit), JobOutcome::Committed);
+    let live: Vec<ObjectKey> = model.state.objects().map(|object| object.key).collect();
     assert_eq!(live, [key]);
-    assert_eq!(world.state.plan_job(&options, UnixNanos(world.time + 5_000 * SECOND)), None);
-    assert_eq!((drops(&world, 5_000), drops(&world, 9_000)), (0, 1));
+    assert_eq!(model.state.plan_job(&options, UnixNanos(model.time + 5_000 * SECOND)), None);
+    assert_eq!((drops(&model, 5_000), drops(&model, 9_000)), (0, 1));
 }
 
 #[test]
@@ -602,51 +602,54 @@ fn merged_objects_are_sampled_once_for_each_age() {
     let retention = Retention::default();
     let sampling = SamplingAges { common: vec![hours(6), hours(72)], own };
     let options = CompactionOptions { sampling, retention, levels: 1, ..options() };
-    let mut world = flushed(3);
-    world.time += 60 * SECOND;
-    world.begin(1);
-    world.commit(0);
-    let [merged] = &world.state.objects().cloned().collect::<Vec<_>>()[..] else { panic!() };
-    let plan = |world: &World, after: u64| {
-        let now = UnixNanos(world.time + 3_600 * SECOND * after);
-        world.state.plan_job(&options, now).map(|plan| plan.inputs)
+    let mut model = model_with_flushes(3);
+    model.time += 60 * SECOND;
+    model.begin(1);
+    model.commit(0);
+    let [merged] = &model.state.objects().cloned().collect::<Vec<_>>()[..] else { panic!() };
+    let plan = |model: &CompactionModel, after: u64| {
+        let now = UnixNanos(model.time + 3_600 * SECOND * after);
+        model.state.plan_job(&options, now).map(|plan| plan.inputs)
     };
-    assert_eq!(plan(&world, 100), None, "there may be nodes that cannot do that");
-    world.apply(RaiseFeatureLevel { to: FeatureLevel::TRACES_ARE_SAMPLED });
-    assert_eq!((plan(&world, 1), plan(&world, 3)), (None, Some(vec![merged.key])));
+    assert_eq!(plan(&model, 100), None, "there may be nodes that cannot do that");
+    model.apply(RaiseFeatureLevel { to: FeatureLevel::TRACES_ARE_SAMPLED });
+    assert_eq!((plan(&model, 1), plan(&model, 3)), (None, Some(vec![merged.key])));
     // Parts of its traces may be in flushes of any shard.
-    world.flush(0, 7);
-    world.flush(1, 7);
-    let later = world.state.objects().find(|o| o.level == 0 && o.shard().0 == 0).unwrap().key;
-    let (at, request) = (UnixNanos(world.time + 10 * 3_600 * SECOND), RequestId([7; 16]));
+    model.flush(0, 7);
+    model.flush(1, 7);
+    let later = model.state.objects().find(|o| o.level == 0 && o.shard().0 == 0).unwrap().key;
+    let (at, request) = (UnixNanos(model.time + 10 * 3_600 * SECOND), RequestId([7; 16]));
     let (inputs, expires_at, worker) = (vec![merged.key], at, "w".to_owned());
     let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
-    let JobOutcome::Begun { job } = world.apply(begin) else { panic!("the job does not begin") };
-    let spec = world.state.job_spec(job, &options, at).unwrap();
+    let JobOutcome::Begun { job } = model.apply(begin) else { panic!("the job does not begin") };
+    let spec = model.state.job_spec(job, &options, at).unwrap();
     assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
     assert!(spec.age > hours(9) && spec.age < hours(11), "{:?}", spec.age);
     let around: Vec<ObjectKey> = spec.around.iter().flatten().map(|object| object.key).collect();
     assert!(around.len() == 2 && around.contains(&later), "{around:?}");
-    assert!(spec.tenants.iter().all(|terms| terms.pending.is_none()), "old nodes would not follow");
+    assert!(
+        spec.tenants.iter().all(|tenant_spec| tenant_spec.pending.is_none()),
+        "old nodes would not follow"
+    );
     let kept = vec![merged.key];
     let commit = CommitJob { job, outputs: vec![], kept, removed: vec![], sampled: spec.age };
-    assert_eq!(world.apply(commit), JobOutcome::Committed);
+    assert_eq!(model.apply(commit), JobOutcome::Committed);
     // Flushes that are alone in their time windows will not be merged any more.
     for number in 8..10 {
-        let kept = plan(&world, 11).unwrap();
+        let kept = plan(&model, 11).unwrap();
         assert!(matches!(kept[..], [ObjectKey::Flush(_)]), "{kept:?}");
         let (inputs, worker, request) = (kept.clone(), "w".to_owned(), RequestId([number; 16]));
         let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
-        let JobOutcome::Begun { job } = world.apply(begin) else { panic!("it does not begin") };
+        let JobOutcome::Begun { job } = model.apply(begin) else { panic!("it does not begin") };
         let commit = CommitJob { job, outputs: vec![], kept, removed: vec![], sampled: hours(11) };
-        assert_eq!(world.apply(commit), JobOutcome::Committed);
+        assert_eq!(model.apply(commit), JobOutcome::Committed);
     }
-    assert_eq!((plan(&world, 11), plan(&world, 80).is_some()), (None, true));
+    assert_eq!((plan(&model, 11), plan(&model, 80).is_some()), (None, true));
     // New rules also apply to older traces.
     let sampling = TenantSampling { ages: vec![hours(3)], ..TenantSampling::default() };
     let set = |sampling| SetSampling { tenant: tenant(0), sampling: Some(sampling) };
-    world.apply(set(sampling));
-    assert!(plan(&world, 11).is_some());
+    model.apply(set(sampling));
+    assert!(plan(&model, 11).is_some());
 }
 
 #[test]
@@ -655,32 +658,32 @@ fn a_sampling_job_knows_which_other_objects_follow_its_decisions() {
     let common = vec![Duration::from_nanos(6 * HOUR)];
     let sampling = SamplingAges { common, ..SamplingAges::default() };
     let options = CompactionOptions { sampling, retention: Retention::default(), ..options() };
-    let mut world = World::new();
-    world.apply(RaiseFeatureLevel { to: FeatureLevel::SAMPLING_ACROSS_BLOCKS });
+    let mut model = CompactionModel::new();
+    model.apply(RaiseFeatureLevel { to: FeatureLevel::SAMPLING_ACROSS_BLOCKS });
     // The first is too long ago. The others are further apart than the horizon.
     for hours in [30, 2, 2, 7] {
-        world.flush(0, 1);
-        world.time += hours * HOUR;
+        model.flush(0, 1);
+        model.time += hours * HOUR;
     }
-    let keys: Vec<ObjectKey> = world.state.objects().map(|object| object.key).collect();
-    let begin = |world: &mut World, at: u8| {
+    let keys: Vec<ObjectKey> = model.state.objects().map(|object| object.key).collect();
+    let begin = |model: &mut CompactionModel, at: u8| {
         let (inputs, request) = (vec![keys[usize::from(at)]], RequestId([at + 7; 16]));
-        let (worker, expires_at) = ("w".to_owned(), UnixNanos(world.time + 30 * SECOND));
+        let (worker, expires_at) = ("w".to_owned(), UnixNanos(model.time + 30 * SECOND));
         let begin = BeginJob { inputs, level: 1, worker, request, expires_at };
-        let JobOutcome::Begun { job } = world.apply(begin) else { panic!("it does not begin") };
-        let spec = world.state.job_spec(job, &options, UnixNanos(world.time)).unwrap();
+        let JobOutcome::Begun { job } = model.apply(begin) else { panic!("it does not begin") };
+        let spec = model.state.job_spec(job, &options, UnixNanos(model.time)).unwrap();
         assert_eq!(JobSpec::decode(&spec.encode()).unwrap(), spec);
         spec
     };
-    let first = begin(&mut world, 1);
+    let first = begin(&mut model, 1);
     assert_eq!(first.tenants[0].pending.as_deref(), Some(&keys[2..]));
     assert_eq!((first.contended.len(), first.stale_watermark), (0, Some(4)));
-    assert_eq!(world.state.plan_job(&options, UnixNanos(world.time)), None, "one job at a time");
-    assert_eq!(begin(&mut world, 2).contended, [keys[1]]);
+    assert_eq!(model.state.plan_job(&options, UnixNanos(model.time)), None, "one job at a time");
+    assert_eq!(begin(&mut model, 2).contended, [keys[1]]);
     let (job, kept) = (first.job, vec![keys[1]]);
-    world.apply(CommitJob { job, outputs: vec![], kept, removed: vec![], sampled: first.age });
-    world.flush(0, 1);
-    let last = begin(&mut world, 3);
+    model.apply(CommitJob { job, outputs: vec![], kept, removed: vec![], sampled: first.age });
+    model.flush(0, 1);
+    let last = begin(&mut model, 3);
     let pending = last.tenants[0].pending.clone().unwrap();
     assert!(pending.contains(&keys[2]) && !pending.contains(&keys[1]), "{pending:?}");
     assert_eq!(last.stale_watermark, None);

@@ -123,7 +123,8 @@ fn restored(level: u32) -> CatalogState {
 
 fn rebuilt() -> CatalogState {
     let (replaces, covers) = Default::default();
-    let found = vec![DiscoveredObject { object: object(), replaces, covers, objects_of_merge: 0 }];
+    let found =
+        vec![DiscoveredObject { object: object(), replaces, covers, merge_output_count: 0 }];
     let base = RebuildOptions { cluster: ClusterId([0; 16]), shard_count: Some(1) };
     restore(Err(base), &BucketListing { found, ..listing() }, FLUSHED).unwrap().state
 }

@@ -40,7 +40,7 @@ fn range(oldest: u32, newest: u32) -> FeatureRange {
 }
 
 /// A cluster with node 0, which holds the one shard.
-fn created() -> CatalogState {
+fn new_cluster() -> CatalogState {
     let mut state = CatalogState::new();
     let disk = DiskId([0; 16]);
     for command in [
@@ -91,10 +91,10 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
 
 proptest! {
     #[test]
-    fn the_level_is_the_highest_ever_and_nothing_above_it_does_anything(
+    fn the_level_never_falls_and_commands_above_it_are_refused(
         commands in prop::collection::vec(any_command(), 0..40)
     ) {
-        let mut state = created();
+        let mut state = new_cluster();
         let mut highest = FeatureLevel::FIRST;
         for command in commands {
             let (before, needs) = (state.clone(), command.feature_level());
@@ -124,7 +124,7 @@ proptest! {
     fn replicas_that_ignore_what_nodes_support_agree_below_level_2(
         nodes in prop::collection::vec((0..4u8, any_range()), 0..20)
     ) {
-        let (mut aware, mut unaware) = (created(), created());
+        let (mut aware, mut unaware) = (new_cluster(), new_cluster());
         for (number, features) in nodes {
             let outcome = apply(&mut aware, &register(number, features));
             let old = register(number, FeatureRange::default());
@@ -137,14 +137,14 @@ proptest! {
     fn from_level_2_on_only_nodes_that_support_the_level_are_let_in(
         level in 2..5u32, features in any_range()
     ) {
-        let mut state = created();
+        let mut state = new_cluster();
         apply(&mut state, &raise(level));
         let outcome = apply(&mut state, &register(1, features));
         let is_in = state.nodes().any(|info| info.node == node(1));
         prop_assert_eq!(is_in, features.contains(FeatureLevel(level)));
-        if let CommandOutcome::Refused(refusal) = outcome {
-            prop_assert_eq!(refusal.kind(), ErrorKind::Invalid);
-            let text = refusal.to_string();
+        if let CommandOutcome::Refused(error) = outcome {
+            prop_assert_eq!(error.kind(), ErrorKind::Invalid);
+            let text = error.to_string();
             prop_assert!(text.contains(&format!("feature level {level}")), "{}", text);
             prop_assert!(text.contains(&format!("supports only {features}")), "{}", text);
         }
@@ -157,21 +157,21 @@ proptest! {
         ranges in prop::collection::vec(prop::option::of(any_range()), 4),
         alive in prop::collection::btree_set(0..4u8, 0..4),
     ) {
-        let mut state = created();
+        let mut state = new_cluster();
         for number in 1..4 {
             apply(&mut state, &register(number, FeatureRange::default()));
         }
         apply(&mut state, &raise(level));
         let topology = state.topology();
-        let stated: BTreeMap<NodeId, FeatureRange> =
+        let reported: BTreeMap<NodeId, FeatureRange> =
             (0..4).zip(&ranges).filter_map(|(n, range)| Some((node(n), (*range)?))).collect();
         let alive: BTreeSet<NodeId> = alive.into_iter().map(node).collect();
         let members = [addr(0)];
-        let signs = NodeLiveness { stated: &stated, alive: &alive, members: &members };
-        let plan = plan_feature_level(&topology, signs, FeatureLevel(most));
+        let liveness = NodeLiveness { reported: &reported, alive: &alive, members: &members };
+        let plan = plan_feature_level(&topology, liveness, FeatureLevel(most));
         prop_assert!(plan.level >= topology.feature_level);
         prop_assert!(plan.level <= topology.feature_level.max(FeatureLevel(most)));
-        let newest = |node: &NodeId| stated.get(node).copied().unwrap_or_default().newest;
+        let newest = |node: &NodeId| reported.get(node).copied().unwrap_or_default().newest;
         // Node 0 counts always: a shard needs it, and it is a member.
         let counted: BTreeSet<NodeId> = alive.iter().cloned().chain([node(0)]).collect();
         if plan.level > topology.feature_level {
@@ -188,16 +188,16 @@ proptest! {
 }
 
 #[test]
-fn a_member_that_nobody_has_heard_of_holds_the_level() {
-    let topology = created().topology();
-    let stated = BTreeMap::from([(node(0), range(1, 5))]);
+fn an_unregistered_member_blocks_the_next_level() {
+    let topology = new_cluster().topology();
+    let reported = BTreeMap::from([(node(0), range(1, 5))]);
     let alive = BTreeSet::from([node(0)]);
     let mut members = vec![addr(0)];
     let most = FeatureLevel(3);
     let plan = |members: &[String]| {
         plan_feature_level(
             &topology,
-            NodeLiveness { stated: &stated, alive: &alive, members },
+            NodeLiveness { reported: &reported, alive: &alive, members },
             most,
         )
     };
@@ -211,14 +211,14 @@ fn a_member_that_nobody_has_heard_of_holds_the_level() {
 
 #[test]
 fn a_node_is_forgotten_unless_a_shard_needs_it() {
-    let mut state = created();
+    let mut state = new_cluster();
     apply(&mut state, &register(1, range(1, 2)));
     let refused = apply(&mut state, &forget(1));
-    let CommandOutcome::Refused(refusal) = refused else { panic!("{refused:?}") };
-    assert_eq!(refusal.kind(), ErrorKind::Unavailable);
+    let CommandOutcome::Refused(error) = refused else { panic!("{refused:?}") };
+    assert_eq!(error.kind(), ErrorKind::Unavailable);
     assert!(
-        refusal.to_string().contains("this needs feature level 2, but the cluster is at 1"),
-        "{refusal}"
+        error.to_string().contains("this needs feature level 2, but the cluster is at 1"),
+        "{error}"
     );
     apply(&mut state, &raise(2));
     assert_eq!(apply(&mut state, &forget(0)), CommandOutcome::Forget(ForgetOutcome::HoldsReplicas));
@@ -229,8 +229,8 @@ fn a_node_is_forgotten_unless_a_shard_needs_it() {
 }
 
 #[test]
-fn a_duty_has_one_holder_at_a_time() {
-    let mut state = created();
+fn a_lease_has_one_holder_at_a_time() {
+    let mut state = new_cluster();
     apply(&mut state, &raise(4));
     let mut hold = |at: u64, number: u8, seconds: u64, progress: u64| {
         let command = CatalogCommand::HoldDuty(HoldDuty {
@@ -258,7 +258,7 @@ fn a_duty_has_one_holder_at_a_time() {
 
 #[test]
 fn every_process_learns_the_limits_of_tenants() {
-    let mut state = created();
+    let mut state = new_cluster();
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
     let limit =
         |limits| CatalogCommand::LimitTenant(LimitTenant { tenant: tenant.clone(), limits });
@@ -297,7 +297,7 @@ fn every_process_learns_the_limits_of_tenants() {
 
 #[test]
 fn slos_stay_until_they_or_their_tenant_are_removed() {
-    let mut state = created();
+    let mut state = new_cluster();
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
     let set = |name: &str, document: &str| {
         let (name, document) = (name.to_owned(), document.to_owned());
@@ -344,7 +344,7 @@ fn slos_stay_until_they_or_their_tenant_are_removed() {
 
 #[test]
 fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
-    let mut state = created();
+    let mut state = new_cluster();
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
     let rules = |rule: &str| TenantSampling { rules: vec![rule.to_owned()], ..Default::default() };
     let set = |sampling: Option<TenantSampling>| {
@@ -392,7 +392,7 @@ fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
 
 #[test]
 fn records_of_slos_are_bounded_and_go_with_their_tenant() {
-    let mut state = created();
+    let mut state = new_cluster();
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
     let revision = state.revision();
     let record = |key: u64, bytes: usize| {

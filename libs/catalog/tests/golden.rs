@@ -92,13 +92,14 @@ fn history() -> Vec<(UnixNanos, CatalogCommand)> {
         CatalogCommand::SetNodeState(SetNodeState { node: node3, state: NodeState::Draining }),
         CatalogCommand::AddGeneration(AddGeneration { after: 1, shard_count: 3 }),
     ];
-    let commands: Vec<CatalogCommand> = commands.into_iter().chain(life(&object)).collect();
+    let commands: Vec<CatalogCommand> =
+        commands.into_iter().chain(object_lifecycle(&object)).collect();
     let start = 1_700_000_100_000_000_000;
     commands.into_iter().zip(0..).map(|(c, at)| (UnixNanos(start + at), c)).collect()
 }
 
 /// Commands for the life cycle of objects. Job IDs are the revisions at which the jobs begin.
-fn life(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<CatalogCommand> {
+fn object_lifecycle(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<CatalogCommand> {
     let (anvil, bellows) = (TenantId::parse("anvil").unwrap(), TenantId::parse("bellows").unwrap());
     let second = ObjectKey::flush(ShardId(1), Incarnation(1), 1_800, 0xbeef);
     let expires_at = UnixNanos(1_700_000_200_000_000_000);
@@ -326,7 +327,7 @@ fn golden(name: &str, written: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn commands_are_written_as_ever() {
+fn commands_match_the_golden_files() {
     for (name, history) in [
         ("commands-v1.hex", history()),
         ("commands-level-2.hex", since_level_2()),
@@ -334,11 +335,11 @@ fn commands_are_written_as_ever() {
         ("commands-level-4.hex", since_level_4()),
         ("commands-level-5.hex", since_level_5()),
     ] {
-        written_as_ever(name, history);
+        assert_golden_commands(name, history);
     }
 }
 
-fn written_as_ever(name: &str, history: Vec<(UnixNanos, CatalogCommand)>) {
+fn assert_golden_commands(name: &str, history: Vec<(UnixNanos, CatalogCommand)>) {
     let mut log = Vec::new();
     for (at, command) in history {
         let bytes = command.encode(at);
@@ -362,11 +363,11 @@ fn snapshots_of_each_level_open() {
         ("snapshot-level-4.hex", level_4),
         ("snapshot-level-5.hex", level_5),
     ] {
-        opens(name, &state_after(&history));
+        assert_golden_snapshot(name, &state_after(&history));
     }
 }
 
-fn opens(name: &str, state: &CatalogState) {
+fn assert_golden_snapshot(name: &str, state: &CatalogState) {
     let stored = golden(name, &state.encode());
     let opened = CatalogState::decode(&stored).unwrap();
     assert_eq!(opened, *state);
@@ -376,23 +377,23 @@ fn opens(name: &str, state: &CatalogState) {
 
 /// What the metastore sends to other nodes and to the bucket.
 #[test]
-fn answers_are_written_as_ever() {
-    let (mut state, mut answers) = (CatalogState::new(), Vec::new());
+fn responses_match_the_golden_file() {
+    let (mut state, mut responses) = (CatalogState::new(), Vec::new());
     let history = [history(), since_level_2(), since_level_3()].concat();
     for ((at, command), index) in history.iter().zip(1..) {
-        answers.extend(state.apply(index, &command.encode(*at)).encode());
+        responses.extend(state.apply(index, &command.encode(*at)).encode());
     }
-    answers.extend(state.topology().encode());
-    answers.extend(state.members().encode());
-    answers.extend(state.view(&[]).encode());
-    answers.extend(encode_changes(&state.changes_since(1).unwrap()));
-    answers.extend(CatalogBackup::encode(&state, UnixNanos(7)).unwrap());
-    assert_eq!(golden("answers-level-3.hex", &answers), answers);
+    responses.extend(state.topology().encode());
+    responses.extend(state.members().encode());
+    responses.extend(state.view(&[]).encode());
+    responses.extend(encode_changes(&state.changes_since(1).unwrap()));
+    responses.extend(CatalogBackup::encode(&state, UnixNanos(7)).unwrap());
+    assert_eq!(golden("answers-level-3.hex", &responses), responses);
 }
 
 /// Adds unknown fields to a message and to the nested messages at `paths` (`10.1` is field 1 of
 /// field 10).
-fn grown(message: &[u8], paths: &[&str]) -> Vec<u8> {
+fn with_unknown_fields(message: &[u8], paths: &[&str]) -> Vec<u8> {
     use clew_model::wire::{
         ProtobufReader, WireValue, put_bytes_field, put_fixed32_field, put_fixed64_field,
         put_varint_field,
@@ -410,7 +411,7 @@ fn grown(message: &[u8], paths: &[&str]) -> Vec<u8> {
                     .iter()
                     .filter_map(|path| path.strip_prefix(&*number)?.strip_prefix('.'))
                     .collect();
-                put_bytes_field(&mut out, field.number, &grown(bytes, &within));
+                put_bytes_field(&mut out, field.number, &with_unknown_fields(bytes, &within));
             }
             WireValue::Bytes(bytes) => put_bytes_field(&mut out, field.number, bytes),
         }
@@ -423,10 +424,10 @@ fn grown(message: &[u8], paths: &[&str]) -> Vec<u8> {
 }
 
 #[test]
-fn what_a_later_release_adds_is_passed_over() {
+fn unknown_fields_are_ignored() {
     let all = [history(), since_level_2(), since_level_3(), since_level_4()].concat();
     let state = state_after(&all);
-    let snapshot = grown(
+    let snapshot = with_unknown_fields(
         &state.encode(),
         &[
             "7", "7.2", "8", "9", "10", "10.1", "10.1.3", "10.5", "12", "12.1", "12.4", "12.7",
@@ -438,10 +439,13 @@ fn what_a_later_release_adds_is_passed_over() {
     assert_eq!(CatalogState::decode(&snapshot).unwrap().encode(), state.encode());
     let topology = state.topology();
     let more = ["4", "5", "6", "6.2", "7", "7.5", "9"];
-    assert_eq!(Topology::decode(&grown(&topology.encode(), &more)).unwrap(), topology);
+    assert_eq!(
+        Topology::decode(&with_unknown_fields(&topology.encode(), &more)).unwrap(),
+        topology
+    );
     let view = state.view(&[]);
     let more = ["5", "5.2", "6", "6.3", "9", "10", "11", "11.1"];
-    assert_eq!(CatalogView::decode(&grown(&view.encode(), &more)).unwrap(), view);
+    assert_eq!(CatalogView::decode(&with_unknown_fields(&view.encode(), &more)).unwrap(), view);
     let mut replayed = CatalogState::new();
     for ((at, command), index) in all.iter().zip(1..) {
         let more = [
@@ -450,10 +454,13 @@ fn what_a_later_release_adds_is_passed_over() {
             "22.2.7", "22.3", "22.4", "23", "23.2", "23.2.1", "24", "24.1", "24.2", "24.2.1", "25",
             "25.1", "26", "27", "28", "28.1", "29", "30", "35", "35.1", "36", "37", "38", "39",
         ];
-        let bytes = grown(&command.encode(*at), &more);
+        let bytes = with_unknown_fields(&command.encode(*at), &more);
         assert_eq!(CatalogCommand::decode(&bytes), Ok((*at, command.clone())));
         let outcome = replayed.apply(index, &bytes);
-        assert_eq!(CommandOutcome::decode(&grown(&outcome.encode(), &["3"])), Ok(outcome));
+        assert_eq!(
+            CommandOutcome::decode(&with_unknown_fields(&outcome.encode(), &["3"])),
+            Ok(outcome)
+        );
     }
     assert_eq!(replayed.state_hash(), state.state_hash());
 }

@@ -32,7 +32,7 @@ fn block(tenant: TenantId, at: u64) -> TenantBlock {
 fn object(key: ObjectKey, from: u64, term: u64, tenants: u8) -> ObjectMeta {
     let ObjectKey::Flush(flush) = key else { panic!("a flush") };
     let members = (0..TENANTS.len()).filter(|at| tenants & (1 << at) != 0);
-    let blocks = members.zip(0..).map(|(at, place)| block(tenant(at), place)).collect();
+    let blocks = members.zip(0..).map(|(at, position)| block(tenant(at), position)).collect();
     ObjectMeta {
         key,
         size: 1_000,
@@ -130,28 +130,28 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
                 progress,
             })
         }),
-        1 => (0..3usize, prop::option::of(0..3u64)).prop_map(|(whose, burst_spans)| {
+        1 => (0..3usize, prop::option::of(0..3u64)).prop_map(|(owner, burst_spans)| {
             let limits = TenantLimits { burst_spans, ..TenantLimits::default() };
-            CatalogCommand::LimitTenant(LimitTenant { tenant: tenant(whose), limits })
+            CatalogCommand::LimitTenant(LimitTenant { tenant: tenant(owner), limits })
         }),
-        1 => (0..3usize, "[ab]", "[{}]{0,2}").prop_map(|(whose, name, document)| {
-            CatalogCommand::SetSlo(SetSlo { tenant: tenant(whose), name, document })
+        1 => (0..3usize, "[ab]", "[{}]{0,2}").prop_map(|(owner, name, document)| {
+            CatalogCommand::SetSlo(SetSlo { tenant: tenant(owner), name, document })
         }),
-        1 => (0..3usize, prop::option::of(0..40u64)).prop_map(|(whose, hours)| {
+        1 => (0..3usize, prop::option::of(0..40u64)).prop_map(|(owner, hours)| {
             let rules = |hours| TenantSampling {
                 rules: vec![format!("keep 10% after {hours}h")],
                 ages: vec![Duration::from_secs(3_600 * hours)],
                 bytes_per_day: None,
             };
-            CatalogCommand::SetSampling(SetSampling { tenant: tenant(whose), sampling: hours.map(rules) })
+            CatalogCommand::SetSampling(SetSampling { tenant: tenant(owner), sampling: hours.map(rules) })
         }),
-        2 => (key.clone(), 0..3usize).prop_map(|(object, whose)| {
-            CatalogCommand::LiftQuarantine(LiftQuarantine { object, tenant: tenant(whose) })
+        2 => (key.clone(), 0..3usize).prop_map(|(object, owner)| {
+            CatalogCommand::LiftQuarantine(LiftQuarantine { object, tenant: tenant(owner) })
         }),
-        3 => (key, 0..3usize).prop_map(|(object, whose)| {
+        3 => (key, 0..3usize).prop_map(|(object, owner)| {
             CatalogCommand::QuarantineBlock(QuarantineBlock {
                 object,
-                tenant: tenant(whose),
+                tenant: tenant(owner),
                 reason: "checksum".to_owned(),
             })
         }),
@@ -159,7 +159,7 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
 }
 
 /// A catalog with three open shard logs, so that most generated commands mean something.
-fn opened() -> CatalogState {
+fn catalog_with_open_logs() -> CatalogState {
     let mut state = CatalogState::new();
     let node = NodeId::parse("node-0").unwrap();
     let mut commands = vec![
@@ -196,7 +196,7 @@ fn opened() -> CatalogState {
 }
 
 /// Lets every other flush start at the watermark of the open log, so that sequences get somewhere.
-fn steer(state: &CatalogState, command: &CatalogCommand, at: u64) -> CatalogCommand {
+fn align_with_watermark(state: &CatalogState, command: &CatalogCommand, at: u64) -> CatalogCommand {
     let CatalogCommand::CommitFlush(CommitFlush { object }) = command else {
         return command.clone();
     };
@@ -234,7 +234,7 @@ fn commands(most: usize) -> impl Strategy<Value = Vec<(CatalogCommand, u64)>> {
 proptest! {
     #[test]
     fn flushes_cover_each_log_without_gap_or_overlap(commands in commands(150)) {
-        let mut state = opened();
+        let mut state = catalog_with_open_logs();
         let mut applied: BTreeMap<(ShardId, Incarnation), Vec<(u64, u64)>> = BTreeMap::new();
         let is_gap = |command: &CatalogCommand| matches!(command, CatalogCommand::AcceptGap(_));
         for (command, at) in commands.iter().filter(|(command, _)| !is_gap(command)) {
@@ -243,7 +243,7 @@ proptest! {
                 .map(|(shard, log)| ((shard, log.incarnation), log.watermark.index))
                 .collect();
             let now = state.now();
-            let command = steer(&state, command, *at);
+            let command = align_with_watermark(&state, command, *at);
             let outcome = apply(&mut state, &command, *at);
             prop_assert!(state.now() >= now);
             if let (CatalogCommand::CommitFlush(c), CommandOutcome::Flush(FlushOutcome::Applied)) =
@@ -273,11 +273,11 @@ proptest! {
 
     #[test]
     fn a_repeated_command_changes_nothing(commands in commands(80)) {
-        let mut once = opened();
-        let mut twice = opened();
+        let mut once = catalog_with_open_logs();
+        let mut twice = catalog_with_open_logs();
         for (index, (command, at)) in commands.iter().enumerate() {
             let index = 100 + 2 * index as u64;
-            let bytes = steer(&once, command, *at).encode(UnixNanos(*at));
+            let bytes = align_with_watermark(&once, command, *at).encode(UnixNanos(*at));
             let first = once.apply(index, &bytes);
             once.apply(index + 1, b"");
             prop_assert_eq!(twice.apply(index, &bytes), first.clone());
@@ -319,10 +319,10 @@ proptest! {
     }
 
     #[test]
-    fn a_restored_snapshot_goes_on_alike(before in commands(60), after in commands(60)) {
-        let mut state = opened();
+    fn a_decoded_snapshot_behaves_like_the_original(before in commands(60), after in commands(60)) {
+        let mut state = catalog_with_open_logs();
         for (command, at) in &before {
-            let command = steer(&state, command, *at);
+            let command = align_with_watermark(&state, command, *at);
             apply(&mut state, &command, *at);
         }
         let bytes = state.encode();
@@ -330,7 +330,7 @@ proptest! {
         prop_assert_eq!(restored.encode(), bytes);
         prop_assert_eq!(restored.view(&[]), state.view(&[]));
         for (command, at) in &after {
-            let command = steer(&state, command, *at);
+            let command = align_with_watermark(&state, command, *at);
             let outcome = apply(&mut state, &command, *at);
             prop_assert_eq!(apply(&mut restored, &command, *at), outcome);
         }
@@ -339,20 +339,20 @@ proptest! {
     }
 
     #[test]
-    fn a_view_that_follows_is_a_fresh_one(
+    fn an_advanced_view_equals_a_fresh_one(
         before in commands(60),
         after in commands(60),
         scope in 0..4usize,
     ) {
         let scope = &all_tenants()[..scope.min(2)];
-        let mut state = opened();
+        let mut state = catalog_with_open_logs();
         for (command, at) in &before {
-            let command = steer(&state, command, *at);
+            let command = align_with_watermark(&state, command, *at);
             apply(&mut state, &command, *at);
         }
         let mut view = state.view(scope);
         for (command, at) in &after {
-            let command = steer(&state, command, *at);
+            let command = align_with_watermark(&state, command, *at);
             apply(&mut state, &command, *at);
         }
         let changes = state.changes_since(view.revision).unwrap();
@@ -365,9 +365,9 @@ proptest! {
 
     #[test]
     fn views_show_exactly_the_readable_blocks(commands in commands(120)) {
-        let mut state = opened();
+        let mut state = catalog_with_open_logs();
         for (command, at) in &commands {
-            let command = steer(&state, command, *at);
+            let command = align_with_watermark(&state, command, *at);
             apply(&mut state, &command, *at);
         }
         for tenant in all_tenants() {
@@ -393,13 +393,13 @@ proptest! {
     }
 
     #[test]
-    fn what_is_called_dead_is_never_registered(
+    fn a_dead_key_is_never_registered(
         before in commands(80),
         after in commands(80),
     ) {
-        let mut state = opened();
+        let mut state = catalog_with_open_logs();
         for (command, at) in &before {
-            let command = steer(&state, command, *at);
+            let command = align_with_watermark(&state, command, *at);
             apply(&mut state, &command, *at);
         }
         let dead: BTreeSet<ObjectKey> = after
@@ -411,7 +411,7 @@ proptest! {
             .filter(|key| state.liveness(key) == ObjectLiveness::Dead)
             .collect();
         for (command, at) in &after {
-            let command = steer(&state, command, *at);
+            let command = align_with_watermark(&state, command, *at);
             apply(&mut state, &command, *at);
         }
         for key in dead {
@@ -429,7 +429,7 @@ proptest! {
         flips in prop::collection::vec((0..1_000usize, any::<u8>()), 1..4),
         (command, at) in (any_command(), any::<u64>()),
     ) {
-        let mut state = opened();
+        let mut state = catalog_with_open_logs();
         apply(&mut state, &CatalogCommand::CommitFlush(CommitFlush {
             object: object(ObjectKey::flush(ShardId(0), Incarnation(1), 5, 1), 0, 1, 7),
         }), 1);
@@ -438,9 +438,9 @@ proptest! {
         let mut snapshot = state.encode();
         let mut view = state.view(&[]).encode();
         for encoded in [&mut damaged, &mut snapshot, &mut view] {
-            for (place, value) in &flips {
+            for (position, value) in &flips {
                 let length = encoded.len();
-                encoded[place % length] = *value;
+                encoded[position % length] = *value;
             }
         }
         state.apply(1_001, &damaged);

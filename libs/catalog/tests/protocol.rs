@@ -61,7 +61,7 @@ fn open(catalog: &MemoryCatalog, replaces: Option<u64>, request: u8) -> OpenOutc
 }
 
 /// A catalog with one node, one replica and shard 2 open as incarnation 1.
-fn ready() -> MemoryCatalog {
+fn catalog_with_open_shard() -> MemoryCatalog {
     let catalog = MemoryCatalog::new();
     create(&catalog);
     let node = register(&catalog, "ingester-0");
@@ -90,7 +90,7 @@ fn flush(incarnation: u64, from: u64, through: u64, random: u64) -> CommitFlush 
             key: ObjectKey::flush(ShardId(2), Incarnation(incarnation), through, random),
             size: 1_000,
             from,
-            through: point(through),
+            through: position(through),
             level: 0,
             created_at: UnixNanos(1),
             data_at: UnixNanos(0),
@@ -100,7 +100,7 @@ fn flush(incarnation: u64, from: u64, through: u64, random: u64) -> CommitFlush 
     }
 }
 
-fn point(index: u64) -> LogPosition {
+fn position(index: u64) -> LogPosition {
     LogPosition { term: 3, leader: 1, index }
 }
 
@@ -111,9 +111,9 @@ fn commit(catalog: &MemoryCatalog, flush: CommitFlush) -> FlushOutcome {
 #[test]
 fn nothing_works_before_the_cluster_exists() {
     let catalog = MemoryCatalog::new();
-    let refusal = catalog.propose(flush(1, 0, 5, 1), AT).unwrap_err();
-    assert_eq!(refusal, CommandError::NoCluster);
-    assert_eq!(refusal.kind(), ErrorKind::Unavailable);
+    let error = catalog.propose(flush(1, 0, 5, 1), AT).unwrap_err();
+    assert_eq!(error, CommandError::NoCluster);
+    assert_eq!(error.kind(), ErrorKind::Unavailable);
     create(&catalog);
     assert_eq!(catalog.read(|s| s.shard_map().newest().unwrap().shards().len()), 4);
     let other = CreateCluster { cluster: ClusterId([2; 16]), shard_count: 9 };
@@ -126,23 +126,23 @@ fn nothing_works_before_the_cluster_exists() {
 fn a_cluster_needs_shards() {
     let catalog = MemoryCatalog::new();
     let request = CreateCluster { cluster: ClusterId([1; 16]), shard_count: 0 };
-    let refusal = catalog.propose(request, AT).unwrap_err();
-    assert_eq!(refusal.kind(), ErrorKind::Invalid);
+    let error = catalog.propose(request, AT).unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Invalid);
     assert_eq!(catalog.read(CatalogState::cluster), None);
 }
 
 #[test]
 fn a_flush_moves_the_watermark_to_its_end() {
-    let catalog = ready();
+    let catalog = catalog_with_open_shard();
     assert_eq!(commit(&catalog, flush(1, 0, 10, 1)), FlushOutcome::Applied);
     assert_eq!(commit(&catalog, flush(1, 0, 10, 1)), FlushOutcome::AlreadyApplied);
-    let watermark = point(10);
+    let watermark = position(10);
     assert_eq!(commit(&catalog, flush(1, 0, 10, 2)), FlushOutcome::Superseded { watermark });
     assert_eq!(commit(&catalog, flush(1, 5, 20, 3)), FlushOutcome::Superseded { watermark });
     assert_eq!(commit(&catalog, flush(1, 11, 20, 3)), FlushOutcome::OutOfOrder { watermark });
     assert_eq!(commit(&catalog, flush(1, 10, 20, 3)), FlushOutcome::Applied);
     catalog.read(|state| {
-        assert_eq!(state.shard_log(ShardId(2)).unwrap().watermark, point(20));
+        assert_eq!(state.shard_log(ShardId(2)).unwrap().watermark, position(20));
         let first = state.objects().next().unwrap();
         assert_eq!(first.created_at, AT, "the catalog's time counts");
         assert_eq!(first.tenants[0].max_time, AT, "a range never ends before it begins");
@@ -151,7 +151,7 @@ fn a_flush_moves_the_watermark_to_its_end() {
 
 #[test]
 fn a_new_incarnation_fences_the_old_one() {
-    let catalog = ready();
+    let catalog = catalog_with_open_shard();
     assert_eq!(commit(&catalog, flush(1, 0, 10, 1)), FlushOutcome::Applied);
     assert_eq!(open(&catalog, None, 2), OpenOutcome::Conflict { current: Some(Incarnation(1)) });
     assert_eq!(open(&catalog, Some(1), 2), OpenOutcome::Opened { incarnation: Incarnation(2) });
@@ -164,12 +164,12 @@ fn a_new_incarnation_fences_the_old_one() {
     assert_eq!(commit(&catalog, flush(3, 0, 7, 1)), FlushOutcome::UnknownShard);
     let view = catalog.read(|state| state.view(&[TenantId::single()]));
     assert_eq!(view.blocks(&TenantId::single()).count(), 2);
-    assert_eq!(view.shards[&ShardId(2)].watermark, point(7));
+    assert_eq!(view.shards[&ShardId(2)].watermark, position(7));
 }
 
 #[test]
 fn logs_open_only_on_issued_replicas_of_known_shards() {
-    let catalog = ready();
+    let catalog = catalog_with_open_shard();
     let request = |shard, replicas: &[u64]| OpenShardLog {
         shard: ShardId(shard),
         replicas: replicas.iter().copied().map(ReplicaId).collect(),
@@ -186,7 +186,7 @@ fn logs_open_only_on_issued_replicas_of_known_shards() {
 
 #[test]
 fn a_replica_id_stays_with_its_disk() {
-    let catalog = ready();
+    let catalog = catalog_with_open_shard();
     let other = register(&catalog, "ingester-1");
     let issue = |disk, node| {
         catalog.propose(IssueReplicaId { disk, node, holds: None }, AT).unwrap().answer
@@ -196,15 +196,15 @@ fn a_replica_id_stays_with_its_disk() {
     let members = catalog.read(CatalogState::members);
     assert_eq!(members.node_for_replica(ReplicaId(1)).unwrap().node, other);
     let node = NodeId::parse("nobody").unwrap();
-    let refusal = catalog
+    let error = catalog
         .propose(IssueReplicaId { disk: DiskId([7; 16]), node, holds: None }, AT)
         .unwrap_err();
-    assert_eq!(refusal, CommandError::UnknownNode);
+    assert_eq!(error, CommandError::UnknownNode);
 }
 
 #[test]
 fn a_damaged_block_is_listed_and_left_out() {
-    let catalog = ready();
+    let catalog = catalog_with_open_shard();
     commit(&catalog, flush(1, 0, 10, 1));
     let tenant = TenantId::single();
     let object = ObjectKey::flush(ShardId(2), Incarnation(1), 10, 1);
@@ -222,12 +222,12 @@ fn a_damaged_block_is_listed_and_left_out() {
     let damaged: Vec<_> = view.quarantined(&tenant).collect();
     assert_eq!(damaged.len(), 1);
     assert_eq!(damaged[0].reason, "é".repeat(256));
-    assert_eq!(view.shards[&ShardId(2)].watermark, point(10));
+    assert_eq!(view.shards[&ShardId(2)].watermark, position(10));
 }
 
 #[test]
 fn a_lifted_quarantine_is_forgotten_by_the_catalog_and_its_readers() {
-    let catalog = ready();
+    let catalog = catalog_with_open_shard();
     commit(&catalog, flush(1, 0, 10, 1));
     let tenant = TenantId::single();
     let object = ObjectKey::flush(ShardId(2), Incarnation(1), 10, 1);
@@ -261,7 +261,7 @@ fn a_lifted_quarantine_is_forgotten_by_the_catalog_and_its_readers() {
 
 #[test]
 fn flushes_list_exactly_what_covers_a_difference() {
-    let catalog = ready();
+    let catalog = catalog_with_open_shard();
     for (from, through) in [(0, 10), (10, 15), (15, 40)] {
         commit(&catalog, flush(1, from, through, 7));
     }
@@ -287,7 +287,7 @@ fn flushes_list_exactly_what_covers_a_difference() {
 
 #[test]
 fn an_orphan_is_dead_only_when_it_can_never_be_registered() {
-    let catalog = ready();
+    let catalog = catalog_with_open_shard();
     commit(&catalog, flush(1, 0, 10, 1));
     let liveness = |shard, incarnation, through, random| {
         let key = ObjectKey::flush(ShardId(shard), Incarnation(incarnation), through, random);
@@ -304,8 +304,8 @@ fn an_orphan_is_dead_only_when_it_can_never_be_registered() {
 }
 
 #[test]
-fn readers_that_fell_too_far_behind_are_told_to_look_again() {
-    let catalog = ready();
+fn readers_too_far_behind_need_a_new_view() {
+    let catalog = catalog_with_open_shard();
     let revision = catalog.read(CatalogState::revision);
     assert_eq!(catalog.read(|state| state.changes_since(revision)), Some(vec![]));
     assert_eq!(catalog.read(|state| state.changes_since(revision + 1)), None);
@@ -317,7 +317,7 @@ fn readers_that_fell_too_far_behind_are_told_to_look_again() {
 
 #[test]
 fn an_object_takes_little_room() {
-    let catalog = ready();
+    let catalog = catalog_with_open_shard();
     let empty = catalog.read(CatalogState::encode).len();
     let count = 1_000;
     for at in 0..count {

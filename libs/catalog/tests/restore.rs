@@ -11,37 +11,41 @@ use proptest::prelude::*;
 const SHARDS: u32 = 2;
 
 /// An entry of a log.
-type Entry = (ShardId, Incarnation, u64);
+type LogEntryId = (ShardId, Incarnation, u64);
 
 /// An object in the simulated bucket.
 #[derive(Debug, Clone)]
-struct Stored {
+struct StoredObject {
     found: DiscoveredObject,
     /// The log entries in it.
-    entries: BTreeSet<Entry>,
+    entries: BTreeSet<LogEntryId>,
 }
 
 /// A cluster: its catalog, its bucket, and what its logs have purged.
 #[derive(Debug, Clone)]
-struct World {
+struct RestoreModel {
     state: CatalogState,
-    bucket: BTreeMap<ObjectKey, Stored>,
+    bucket: BTreeMap<ObjectKey, StoredObject>,
     random: u64,
     backup: Option<CatalogState>,
 }
 
-fn at(state: &CatalogState) -> UnixNanos {
+fn next_timestamp(state: &CatalogState) -> UnixNanos {
     UnixNanos(state.now().0 + 1)
 }
 
-impl World {
-    fn new() -> World {
-        let mut world =
-            World { state: CatalogState::new(), bucket: BTreeMap::new(), random: 0, backup: None };
+impl RestoreModel {
+    fn new() -> RestoreModel {
+        let mut model = RestoreModel {
+            state: CatalogState::new(),
+            bucket: BTreeMap::new(),
+            random: 0,
+            backup: None,
+        };
         let node = NodeId::parse("node-0").unwrap();
         let create = CreateCluster { cluster: ClusterId([1; 16]), shard_count: SHARDS };
-        world.apply(CatalogCommand::CreateCluster(create));
-        world.apply(CatalogCommand::RegisterNode(RegisterNode {
+        model.apply(CatalogCommand::CreateCluster(create));
+        model.apply(CatalogCommand::RegisterNode(RegisterNode {
             node: node.clone(),
             addr: "127.0.0.1:9095".to_owned(),
             zone: String::new(),
@@ -50,16 +54,16 @@ impl World {
             features: FeatureRange::OURS,
         }));
         let disk = DiskId([1; 16]);
-        world.apply(CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node, holds: None }));
+        model.apply(CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node, holds: None }));
         for shard in 0..SHARDS {
-            world.open(ShardId(shard));
+            model.open(ShardId(shard));
         }
-        world
+        model
     }
 
     fn apply(&mut self, command: CatalogCommand) -> CommandOutcome {
         let index = self.state.revision() + 1;
-        self.state.apply(index, &command.encode(at(&self.state)))
+        self.state.apply(index, &command.encode(next_timestamp(&self.state)))
     }
 
     fn next_random(&mut self) -> u64 {
@@ -76,8 +80,13 @@ impl World {
         assert!(matches!(outcome, CommandOutcome::Open(OpenOutcome::Opened { .. })), "{outcome:?}");
     }
 
-    fn store(&mut self, object: &ObjectMeta, found: DiscoveredObject, entries: BTreeSet<Entry>) {
-        self.bucket.insert(object.key, Stored { found, entries });
+    fn store(
+        &mut self,
+        object: &ObjectMeta,
+        found: DiscoveredObject,
+        entries: BTreeSet<LogEntryId>,
+    ) {
+        self.bucket.insert(object.key, StoredObject { found, entries });
     }
 
     /// Flushes `length` entries. If `orphan` is not zero, a deposed leader first uploads an object
@@ -106,7 +115,7 @@ impl World {
             described.through = LogPosition { index: through, ..LogPosition::default() };
             let (replaces, covers) = Default::default();
             let found =
-                DiscoveredObject { object: described, replaces, covers, objects_of_merge: 0 };
+                DiscoveredObject { object: described, replaces, covers, merge_output_count: 0 };
             let entries = (from + 1..=through).map(|n| (shard, log.incarnation, n)).collect();
             self.store(&object, found, entries);
             if registers {
@@ -117,13 +126,19 @@ impl World {
     }
 
     /// Compacts some objects of a shard, up to the stage `how`.
-    fn merge(&mut self, shard: ShardId, count: usize, outputs: u64, how: Merging) {
-        let of_shard = self.state.objects().filter(|object| object.shard() == shard);
-        let inputs: Vec<ObjectKey> = of_shard.map(|object| object.key).take(count).collect();
+    fn merge(&mut self, shard: ShardId, count: usize, outputs: u64, how: MergeStage) {
+        let shard_items = self.state.objects().filter(|object| object.shard() == shard);
+        let inputs: Vec<ObjectKey> = shard_items.map(|object| object.key).take(count).collect();
         self.merge_these(shard, inputs, outputs, how);
     }
 
-    fn merge_these(&mut self, shard: ShardId, inputs: Vec<ObjectKey>, outputs: u64, how: Merging) {
+    fn merge_these(
+        &mut self,
+        shard: ShardId,
+        inputs: Vec<ObjectKey>,
+        outputs: u64,
+        how: MergeStage,
+    ) {
         if inputs.is_empty() {
             return;
         }
@@ -157,8 +172,9 @@ impl World {
         let outputs = outputs.min(entries.len() as u64);
         let mut made = Vec::new();
         for number in 0..outputs {
-            let part = entries.iter().zip(0u64..).filter(|(_, place)| place % outputs == number);
-            let part: BTreeSet<Entry> = part.map(|(entry, _)| *entry).collect();
+            let part =
+                entries.iter().zip(0u64..).filter(|(_, position)| position % outputs == number);
+            let part: BTreeSet<LogEntryId> = part.map(|(entry, _)| *entry).collect();
             let random = self.next_random();
             let object = ObjectMeta {
                 key: ObjectKey::compacted(shard, job, random),
@@ -176,22 +192,22 @@ impl World {
                 object: object.clone(),
                 replaces: inputs.iter().copied().collect(),
                 covers: covers.clone(),
-                objects_of_merge: if is_last { u32::try_from(outputs).unwrap() } else { 0 },
+                merge_output_count: if is_last { u32::try_from(outputs).unwrap() } else { 0 },
             };
-            if is_last && how == Merging::Dies {
+            if is_last && how == MergeStage::Dies {
                 break;
             }
             self.store(&object, found, part);
             made.push(object);
         }
-        if how == Merging::Commits || how == Merging::Deletes {
+        if how == MergeStage::Commits || how == MergeStage::Deletes {
             let (kept, removed) = (vec![], vec![]);
             let commit =
                 CommitJob { job, outputs: made, kept, removed, sampled: std::time::Duration::ZERO };
             let outcome = self.apply(CatalogCommand::CommitJob(commit));
             assert_eq!(outcome, CommandOutcome::Job(JobOutcome::Committed));
         }
-        if how == Merging::Deletes {
+        if how == MergeStage::Deletes {
             let dead: Vec<ObjectKey> = self.state.dead().map(|dead| dead.object.key).collect();
             for key in &dead {
                 self.bucket.remove(key);
@@ -211,7 +227,7 @@ impl World {
     }
 
     fn listing(&self, base: Option<&CatalogState>) -> BucketListing {
-        let wanted = |key: &ObjectKey| base.is_none_or(|state| state.must_read(key));
+        let wanted = |key: &ObjectKey| base.is_none_or(|state| state.needs_footer_read(key));
         let found = self.bucket.iter().filter(|(key, _)| wanted(key));
         BucketListing {
             present: self.bucket.keys().copied().collect(),
@@ -223,16 +239,16 @@ impl World {
     fn restored(&self) -> RestoredCatalog {
         let base = self.backup.clone().unwrap();
         let listing = self.listing(Some(&base));
-        restore(Ok(base), &listing, at(&self.state)).unwrap()
+        restore(Ok(base), &listing, next_timestamp(&self.state)).unwrap()
     }
 
     fn rebuilt(&self) -> RestoredCatalog {
-        let rebuilding = RebuildOptions { cluster: ClusterId([2; 16]), shard_count: Some(SHARDS) };
-        restore(Err(rebuilding), &self.listing(None), at(&self.state)).unwrap()
+        let options = RebuildOptions { cluster: ClusterId([2; 16]), shard_count: Some(SHARDS) };
+        restore(Err(options), &self.listing(None), next_timestamp(&self.state)).unwrap()
     }
 
     /// How often each entry is read, by a catalog.
-    fn read(&self, state: &CatalogState) -> BTreeMap<Entry, usize> {
+    fn read(&self, state: &CatalogState) -> BTreeMap<LogEntryId, usize> {
         let mut read = BTreeMap::new();
         for object in state.objects() {
             let stored = self.bucket.get(&object.key);
@@ -261,7 +277,7 @@ fn block(spans: u64) -> TenantBlock {
 
 /// How far a compaction gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Merging {
+enum MergeStage {
     /// The last output is never uploaded.
     Dies,
     /// All outputs are uploaded, but the job is not committed.
@@ -272,50 +288,52 @@ enum Merging {
 }
 
 #[derive(Debug, Clone)]
-enum Step {
+enum RestoreStep {
     Flush(u32, u64, u64),
-    Merge(u32, usize, u64, Merging),
+    Merge(u32, usize, u64, MergeStage),
     Reopen(u32),
     BackUp,
 }
 
-fn any_step() -> impl Strategy<Value = Step> {
+fn any_step() -> impl Strategy<Value = RestoreStep> {
     let how = prop_oneof![
-        Just(Merging::Dies),
-        Just(Merging::Stops),
-        Just(Merging::Commits),
-        Just(Merging::Deletes)
+        Just(MergeStage::Dies),
+        Just(MergeStage::Stops),
+        Just(MergeStage::Commits),
+        Just(MergeStage::Deletes)
     ];
     prop_oneof![
         6 => (0..SHARDS, 1..9u64, prop_oneof![Just(0), 0..9u64])
-            .prop_map(|(shard, length, orphan)| Step::Flush(shard, length, orphan)),
+            .prop_map(|(shard, length, orphan)| RestoreStep::Flush(shard, length, orphan)),
         4 => (0..SHARDS, 1..5usize, 1..4u64, how)
-            .prop_map(|(shard, count, outputs, how)| Step::Merge(shard, count, outputs, how)),
-        1 => (0..SHARDS).prop_map(Step::Reopen),
-        1 => Just(Step::BackUp),
+            .prop_map(|(shard, count, outputs, how)| RestoreStep::Merge(shard, count, outputs, how)),
+        1 => (0..SHARDS).prop_map(RestoreStep::Reopen),
+        1 => Just(RestoreStep::BackUp),
     ]
 }
 
-fn live(steps: &[Step]) -> World {
-    let mut world = World::new();
-    world.backup = Some(world.state.clone());
+fn run_steps(steps: &[RestoreStep]) -> RestoreModel {
+    let mut model = RestoreModel::new();
+    model.backup = Some(model.state.clone());
     for step in steps {
         match *step {
-            Step::Flush(shard, length, orphan) => world.flush(ShardId(shard), length, orphan),
-            Step::Merge(shard, count, outputs, how) => {
-                world.merge(ShardId(shard), count, outputs, how);
+            RestoreStep::Flush(shard, length, orphan) => {
+                model.flush(ShardId(shard), length, orphan)
             }
-            Step::Reopen(shard) => world.open(ShardId(shard)),
-            Step::BackUp => world.backup = Some(world.state.clone()),
+            RestoreStep::Merge(shard, count, outputs, how) => {
+                model.merge(ShardId(shard), count, outputs, how);
+            }
+            RestoreStep::Reopen(shard) => model.open(ShardId(shard)),
+            RestoreStep::BackUp => model.backup = Some(model.state.clone()),
         }
     }
-    world
+    model
 }
 
 /// Every entry that the lost catalog had is read, and once unless the report says otherwise. What
 /// it had not registered may be read, too: it was committed to a log and uploaded.
-fn check_reads(world: &World, restored: &RestoredCatalog) -> Result<(), TestCaseError> {
-    let (before, after) = (world.read(&world.state), world.read(&restored.state));
+fn check_reads(model: &RestoreModel, restored: &RestoredCatalog) -> Result<(), TestCaseError> {
+    let (before, after) = (model.read(&model.state), model.read(&restored.state));
     prop_assert_eq!(&restored.report.gaps, &[]);
     for (entry, count) in &after {
         prop_assert!(*count == 1 || !restored.report.doubtful.is_empty(), "{:?} twice", entry);
@@ -326,9 +344,9 @@ fn check_reads(world: &World, restored: &RestoredCatalog) -> Result<(), TestCase
     Ok(())
 }
 
-fn check_watermarks(world: &World, restored: &RestoredCatalog) -> Result<(), TestCaseError> {
+fn check_watermarks(model: &RestoreModel, restored: &RestoredCatalog) -> Result<(), TestCaseError> {
     for (shard, log) in restored.state.shard_logs() {
-        let lost = world.state.shard_log(shard).unwrap();
+        let lost = model.state.shard_log(shard).unwrap();
         prop_assert!(log.awaits && log.lead.is_none());
         if log.incarnation == lost.incarnation {
             prop_assert!(log.watermark.index >= lost.watermark.index);
@@ -345,17 +363,17 @@ proptest! {
     fn a_backup_and_the_bucket_give_back_every_span_once(
         steps in prop::collection::vec(any_step(), 0..30),
     ) {
-        let world = live(&steps);
-        let restored = world.restored();
-        check_reads(&world, &restored)?;
-        check_watermarks(&world, &restored)?;
+        let model = run_steps(&steps);
+        let restored = model.restored();
+        check_reads(&model, &restored)?;
+        check_watermarks(&model, &restored)?;
         // The result is a valid catalog, with counters above everything that was issued.
         let again = CatalogState::decode(&restored.state.encode()).unwrap();
         prop_assert_eq!(&again, &restored.state);
-        prop_assert!(again.revision() > world.state.revision());
-        prop_assert!(again.incarnation() > world.state.incarnation());
+        prop_assert!(again.revision() > model.state.revision());
+        prop_assert!(again.incarnation() > model.state.incarnation());
         // Only flushes above the watermark may still be registered.
-        for found in world.listing(Some(&again)).found {
+        for found in model.listing(Some(&again)).found {
             let is_flush = matches!(found.object.key, ObjectKey::Flush(_));
             prop_assert!(is_flush, "{}", found.object.key);
         }
@@ -365,27 +383,27 @@ proptest! {
     fn the_bucket_alone_gives_back_every_span_once(
         steps in prop::collection::vec(any_step(), 0..30),
     ) {
-        let world = live(&steps);
-        let rebuilt = world.rebuilt();
-        check_reads(&world, &rebuilt)?;
-        check_watermarks(&world, &rebuilt)?;
+        let model = run_steps(&steps);
+        let rebuilt = model.rebuilt();
+        check_reads(&model, &rebuilt)?;
+        check_watermarks(&model, &rebuilt)?;
     }
 
     #[test]
-    fn a_flush_that_is_gone_is_named(
+    fn a_lost_flush_is_reported_as_a_gap(
         lengths in prop::collection::vec(1..9u64, 2..8),
         gone in any::<prop::sample::Index>(),
     ) {
-        let mut world = World::new();
-        world.backup = Some(world.state.clone());
+        let mut model = RestoreModel::new();
+        model.backup = Some(model.state.clone());
         for length in &lengths {
-            world.flush(ShardId(0), *length, 0);
+            model.flush(ShardId(0), *length, 0);
         }
-        let keys: Vec<ObjectKey> = world.bucket.keys().copied().collect();
+        let keys: Vec<ObjectKey> = model.bucket.keys().copied().collect();
         // The bucket cannot show that the last flush is missing; only the shard's log can.
         let gone = gone.index(keys.len() - 1);
-        let lost = world.bucket.remove(&keys[gone]).unwrap().found.object;
-        let restored = world.restored();
+        let lost = model.bucket.remove(&keys[gone]).unwrap().found.object;
+        let restored = model.restored();
         prop_assert_eq!(restored.report.gaps.len(), 1);
         let gap = &restored.report.gaps[0];
         prop_assert_eq!((gap.shard, gap.from, gap.through), (ShardId(0), lost.from, lost.through.index));
@@ -400,9 +418,9 @@ proptest! {
         covers in prop::collection::vec((0..9u64, any::<u64>(), any::<u64>()), 0..4),
         (from, objects) in (any::<u64>(), any::<u32>()),
     ) {
-        let mut world = live(&steps);
-        world.merge(ShardId(0), 3, 2, Merging::Stops);
-        for stored in world.bucket.values_mut() {
+        let mut model = run_steps(&steps);
+        model.merge(ShardId(0), 3, 2, MergeStage::Stops);
+        for stored in model.bucket.values_mut() {
             stored.found.covers = covers
                 .iter()
                 .map(|(i, from, through)| LogRange {
@@ -411,168 +429,170 @@ proptest! {
                     through: *through,
                 })
                 .collect();
-            stored.found.objects_of_merge = objects;
+            stored.found.merge_output_count = objects;
             let end = stored.found.object.through.index;
             stored.found.object.from = from.min(end.saturating_sub(1));
         }
-        let restored = world.restored();
+        let restored = model.restored();
         prop_assert!(CatalogState::decode(&restored.state.encode()).is_ok());
-        let rebuilt = world.rebuilt();
+        let rebuilt = model.rebuilt();
         prop_assert!(CatalogState::decode(&rebuilt.state.encode()).is_ok());
         prop_assert!(!rebuilt.report.to_string().is_empty());
     }
 }
 
 #[test]
-fn a_life_without_accidents_leaves_no_doubt() {
-    let mut world = World::new();
-    world.backup = Some(world.state.clone());
+fn a_restore_without_data_loss_needs_no_confirmation() {
+    let mut model = RestoreModel::new();
+    model.backup = Some(model.state.clone());
     for round in 0..6 {
         for shard in 0..SHARDS {
-            world.flush(ShardId(shard), 3 + round, round);
+            model.flush(ShardId(shard), 3 + round, round);
         }
-        world.merge(ShardId(0), 2, 2, Merging::Deletes);
-        world.merge(ShardId(1), 3, 1, Merging::Commits);
+        model.merge(ShardId(0), 2, 2, MergeStage::Deletes);
+        model.merge(ShardId(1), 3, 1, MergeStage::Commits);
         // In each round a worker dies and its job is repeated. Until its outputs are collected, the
         // repeated job shows that they were never committed.
-        world.merge(ShardId(1), 2, 2, Merging::Dies);
-        leaves_no_doubt(&world);
-        world.collect_orphans();
-        leaves_no_doubt(&world);
+        model.merge(ShardId(1), 2, 2, MergeStage::Dies);
+        assert_restore_is_exact(&model);
+        model.collect_orphans();
+        assert_restore_is_exact(&model);
     }
 }
 
-fn leaves_no_doubt(world: &World) {
-    for restored in [world.restored(), world.rebuilt()] {
+fn assert_restore_is_exact(model: &RestoreModel) {
+    for restored in [model.restored(), model.rebuilt()] {
         assert!(!restored.report.needs_consent(), "{}", restored.report);
-        let read = world.read(&restored.state);
-        assert_eq!(read.keys().max(), world.read(&world.state).keys().max());
+        let read = model.read(&restored.state);
+        assert_eq!(read.keys().max(), model.read(&model.state).keys().max());
         assert!(read.values().all(|count| *count == 1));
     }
 }
 
 #[test]
-fn objects_of_a_job_in_vain_are_doubtful_once_nothing_tells_what_came_of_its_inputs() {
-    let mut world = World::new();
-    world.backup = Some(world.state.clone());
-    world.flush(ShardId(0), 4, 0);
-    world.merge(ShardId(0), 1, 1, Merging::Stops);
-    world.merge(ShardId(0), 1, 1, Merging::Commits);
-    assert_eq!(world.restored().report.doubtful, []);
-    world.merge(ShardId(0), 1, 1, Merging::Deletes);
-    let restored = world.restored();
+fn an_uncommitted_job_is_doubtful_once_its_inputs_are_deleted() {
+    let mut model = RestoreModel::new();
+    model.backup = Some(model.state.clone());
+    model.flush(ShardId(0), 4, 0);
+    model.merge(ShardId(0), 1, 1, MergeStage::Stops);
+    model.merge(ShardId(0), 1, 1, MergeStage::Commits);
+    assert_eq!(model.restored().report.doubtful, []);
+    model.merge(ShardId(0), 1, 1, MergeStage::Deletes);
+    let restored = model.restored();
     assert_eq!(restored.report.doubtful.len(), 1);
     assert!(restored.report.needs_consent());
 }
 
 /// A job can be doubtful although nothing was lost: two histories leave the same objects.
 #[test]
-fn what_a_dead_worker_left_looks_like_what_was_not_merged_on() {
-    let life = |dies: bool| {
-        let mut world = World::new();
-        world.backup = Some(world.state.clone());
-        world.flush(ShardId(0), 4, 0);
+fn outputs_of_a_failed_job_look_like_partly_remerged_ones() {
+    let history = |dies: bool| {
+        let mut model = RestoreModel::new();
+        model.backup = Some(model.state.clone());
+        model.flush(ShardId(0), 4, 0);
         if dies {
-            world.merge(ShardId(0), 1, 2, Merging::Dies);
+            model.merge(ShardId(0), 1, 2, MergeStage::Dies);
             // A no-op, at the revision at which the other history commits.
-            world.apply(CatalogCommand::ForgetGaps(ForgetGaps { shard: None }));
+            model.apply(CatalogCommand::ForgetGaps(ForgetGaps { shard: None }));
         } else {
-            world.merge(ShardId(0), 1, 2, Merging::Commits);
+            model.merge(ShardId(0), 1, 2, MergeStage::Commits);
         }
         // Merges the last output of the job, or else its input once more.
-        let again = world.last_object();
-        world.merge_these(ShardId(0), vec![again], 1, Merging::Commits);
-        let again = world.last_object();
-        world.merge_these(ShardId(0), vec![again], 1, Merging::Deletes);
-        world
+        let again = model.last_object();
+        model.merge_these(ShardId(0), vec![again], 1, MergeStage::Commits);
+        let again = model.last_object();
+        model.merge_these(ShardId(0), vec![again], 1, MergeStage::Deletes);
+        model
     };
-    let (in_vain, merged_on) = (life(true), life(false));
-    let told = |world: &World| -> Vec<_> {
-        let told = world.listing(None).found.into_iter();
-        told.map(|f| (f.object.key, f.replaces.len(), f.covers, f.objects_of_merge)).collect()
+    let (uncommitted, merged_on) = (history(true), history(false));
+    let discovered = |model: &RestoreModel| -> Vec<_> {
+        let discovered = model.listing(None).found.into_iter();
+        discovered
+            .map(|f| (f.object.key, f.replaces.len(), f.covers, f.merge_output_count))
+            .collect()
     };
-    assert_eq!(told(&in_vain), told(&merged_on));
-    for world in [&in_vain, &merged_on] {
-        for restored in [world.restored(), world.rebuilt()] {
+    assert_eq!(discovered(&uncommitted), discovered(&merged_on));
+    for model in [&uncommitted, &merged_on] {
+        for restored in [model.restored(), model.rebuilt()] {
             assert_eq!(restored.report.doubtful.len(), 1);
-            assert_eq!(world.read(&restored.state).len(), 4, "a span is lost");
+            assert_eq!(model.read(&restored.state).len(), 4, "a span is lost");
         }
     }
     let once = merged_on.read(&merged_on.restored().state);
     assert!(once.values().all(|count| *count == 1));
     // Collecting the orphan removes the ambiguity.
-    let mut collected = in_vain;
+    let mut collected = uncommitted;
     collected.collect_orphans();
     assert!(!collected.restored().report.needs_consent());
 }
 
 /// A history in which an object of the backup was merged through a deleted intermediate.
-fn merged_unseen(outputs: u64) -> World {
-    let mut world = World::new();
-    world.flush(ShardId(0), 6, 0);
-    world.merge(ShardId(0), 1, outputs, Merging::Commits);
-    world.backup = Some(world.state.clone());
-    world.merge(ShardId(0), 1, 1, Merging::Commits);
-    let made = world.last_object();
-    world.merge_these(ShardId(0), vec![made], 1, Merging::Deletes);
-    world
+fn merge_through_deleted_intermediate(outputs: u64) -> RestoreModel {
+    let mut model = RestoreModel::new();
+    model.flush(ShardId(0), 6, 0);
+    model.merge(ShardId(0), 1, outputs, MergeStage::Commits);
+    model.backup = Some(model.state.clone());
+    model.merge(ShardId(0), 1, 1, MergeStage::Commits);
+    let made = model.last_object();
+    model.merge_these(ShardId(0), vec![made], 1, MergeStage::Deletes);
+    model
 }
 
 #[test]
-fn an_object_that_was_merged_by_way_of_one_that_is_gone_is_not_missed() {
+fn a_merge_through_a_deleted_intermediate_is_not_a_gap() {
     for outputs in 1..3 {
-        let world = merged_unseen(outputs);
-        let restored = world.restored();
+        let model = merge_through_deleted_intermediate(outputs);
+        let restored = model.restored();
         assert!(!restored.report.needs_consent(), "{}", restored.report);
-        assert_eq!(world.read(&restored.state), world.read(&world.state));
+        assert_eq!(model.read(&restored.state), model.read(&model.state));
     }
 }
 
 #[test]
-fn an_object_that_is_gone_is_missed_though_another_of_its_job_was_merged_on() {
-    let mut world = merged_unseen(2);
+fn a_lost_object_is_a_gap_even_if_its_sibling_was_merged() {
+    let mut model = merge_through_deleted_intermediate(2);
     // One of the two outputs of the job was merged again, and the other is lost.
-    let backup = world.backup.clone().unwrap();
-    world.bucket.retain(|key, _| backup.object(key).is_none());
-    let restored = world.restored();
+    let backup = model.backup.clone().unwrap();
+    model.bucket.retain(|key, _| backup.object(key).is_none());
+    let restored = model.restored();
     // It is unknown which one, so both are reported.
     assert_eq!(restored.report.gaps.len(), 2, "{}", restored.report);
 }
 
 #[test]
-fn an_object_that_is_gone_is_missed_though_others_that_came_later_were_merged() {
-    let mut world = World::new();
-    world.flush(ShardId(0), 3, 0);
-    world.merge(ShardId(0), 1, 1, Merging::Commits);
-    world.flush(ShardId(0), 3, 0);
-    world.backup = Some(world.state.clone());
-    let lost = world.last_object();
+fn a_lost_object_is_a_gap_even_if_later_ones_were_merged() {
+    let mut model = RestoreModel::new();
+    model.flush(ShardId(0), 3, 0);
+    model.merge(ShardId(0), 1, 1, MergeStage::Commits);
+    model.flush(ShardId(0), 3, 0);
+    model.backup = Some(model.state.clone());
+    let lost = model.last_object();
     // Merges flushes from before and after the backup through a deleted intermediate.
-    world.flush(ShardId(0), 5, 0);
-    world.merge(ShardId(0), 2, 1, Merging::Commits);
-    let made = world.last_object();
+    model.flush(ShardId(0), 5, 0);
+    model.merge(ShardId(0), 2, 1, MergeStage::Commits);
+    let made = model.last_object();
     assert_ne!(made, lost);
-    world.merge_these(ShardId(0), vec![made], 1, Merging::Deletes);
-    assert!(!world.restored().report.needs_consent());
-    world.bucket.remove(&lost).unwrap();
-    let restored = world.restored();
+    model.merge_these(ShardId(0), vec![made], 1, MergeStage::Deletes);
+    assert!(!model.restored().report.needs_consent());
+    model.bucket.remove(&lost).unwrap();
+    let restored = model.restored();
     assert_eq!(restored.report.gaps.len(), 1);
     assert_eq!(restored.report.gaps[0].object, Some(lost));
 }
 
 #[test]
-fn of_a_merge_that_lost_an_object_both_sides_are_read_and_it_is_said() {
-    let mut world = World::new();
-    world.backup = Some(world.state.clone());
-    world.flush(ShardId(0), 5, 0);
-    world.flush(ShardId(0), 5, 0);
-    world.merge(ShardId(0), 2, 2, Merging::Commits);
-    let keys: Vec<ObjectKey> = world.bucket.keys().copied().collect();
+fn a_partly_lost_merge_is_read_from_both_sides_and_reported() {
+    let mut model = RestoreModel::new();
+    model.backup = Some(model.state.clone());
+    model.flush(ShardId(0), 5, 0);
+    model.flush(ShardId(0), 5, 0);
+    model.merge(ShardId(0), 2, 2, MergeStage::Commits);
+    let keys: Vec<ObjectKey> = model.bucket.keys().copied().collect();
     let flush = keys.iter().find(|key| matches!(key, ObjectKey::Flush(_))).unwrap();
     let merged = keys.iter().rfind(|key| matches!(key, ObjectKey::Compacted(_))).unwrap();
-    world.bucket.remove(flush);
-    world.bucket.remove(merged);
-    let restored = world.restored();
+    model.bucket.remove(flush);
+    model.bucket.remove(merged);
+    let restored = model.restored();
     assert_eq!(restored.report.doubtful.len(), 1);
     assert!(restored.report.needs_consent());
     assert!(restored.report.to_string().contains("may appear twice"));
@@ -580,12 +600,12 @@ fn of_a_merge_that_lost_an_object_both_sides_are_read_and_it_is_said() {
 
 #[test]
 fn an_object_of_the_backup_that_is_gone_is_named_with_its_times() {
-    let mut world = World::new();
-    world.flush(ShardId(1), 5, 0);
-    world.backup = Some(world.state.clone());
-    let key = *world.bucket.keys().next().unwrap();
-    world.bucket.clear();
-    let restored = world.restored();
+    let mut model = RestoreModel::new();
+    model.flush(ShardId(1), 5, 0);
+    model.backup = Some(model.state.clone());
+    let key = *model.bucket.keys().next().unwrap();
+    model.bucket.clear();
+    let restored = model.restored();
     let gap = &restored.report.gaps[0];
     assert_eq!((gap.object, gap.min_time, gap.max_time), (Some(key), UnixNanos(5), UnixNanos(9)));
     assert_eq!(restored.state.object(&key), None);
@@ -594,11 +614,11 @@ fn an_object_of_the_backup_that_is_gone_is_named_with_its_times() {
 
 #[test]
 fn an_object_that_cannot_be_read_is_a_gap_and_is_not_collected() {
-    let mut world = World::new();
-    world.backup = Some(world.state.clone());
-    world.flush(ShardId(0), 5, 0);
-    let base = world.backup.clone().unwrap();
-    let mut listing = world.listing(Some(&base));
+    let mut model = RestoreModel::new();
+    model.backup = Some(model.state.clone());
+    model.flush(ShardId(0), 5, 0);
+    let base = model.backup.clone().unwrap();
+    let mut listing = model.listing(Some(&base));
     let found = listing.found.remove(0);
     listing.unreadable.push((found.object.key, "checksum mismatch".to_owned()));
     let restored = restore(Ok(base), &listing, UnixNanos(99)).unwrap();
@@ -606,7 +626,7 @@ fn an_object_that_cannot_be_read_is_a_gap_and_is_not_collected() {
     assert_eq!(restored.report.gaps[0].object, Some(found.object.key));
     let mut state = restored.state;
     for shard in 0..SHARDS {
-        note_lead(&mut state, ShardId(shard), LogPosition::default());
+        report_leadership(&mut state, ShardId(shard), LogPosition::default());
     }
     assert!(state.deletion_blocker().unwrap().contains(&found.object.key.to_string()));
     propose(&mut state, CatalogCommand::ForgetGaps(ForgetGaps { shard: None }));
@@ -621,12 +641,12 @@ fn a_bucket_without_objects_needs_the_number_of_shards() {
     let rebuilt = restore(Err(two), &BucketListing::default(), UnixNanos(1)).unwrap();
     assert_eq!(rebuilt.state.shard_logs().count(), 2);
     assert_eq!(rebuilt.state.generations().len(), 1);
-    let mut world = World::new();
-    world.flush(ShardId(1), 5, 0);
+    let mut model = RestoreModel::new();
+    model.flush(ShardId(1), 5, 0);
     let one = RebuildOptions { shard_count: Some(1), ..none };
-    assert!(restore(Err(one), &world.listing(None), UnixNanos(1)).is_err());
+    assert!(restore(Err(one), &model.listing(None), UnixNanos(1)).is_err());
     // Whether there were always as many shards is not known: nobody may rely on it.
-    let guessed = restore(Err(none), &world.listing(None), UnixNanos(1)).unwrap();
+    let guessed = restore(Err(none), &model.listing(None), UnixNanos(1)).unwrap();
     assert_eq!(guessed.state.generations().len(), 2);
     assert!(guessed.state.view(&[]).map_guessed && !rebuilt.state.view(&[]).map_guessed);
     assert!(CatalogView::decode(&guessed.state.view(&[]).encode()).unwrap().map_guessed);
@@ -634,10 +654,14 @@ fn a_bucket_without_objects_needs_the_number_of_shards() {
 
 fn propose(state: &mut CatalogState, command: CatalogCommand) -> CommandOutcome {
     let index = state.revision() + 1;
-    state.apply(index, &command.encode(at(state)))
+    state.apply(index, &command.encode(next_timestamp(state)))
 }
 
-fn note_lead(state: &mut CatalogState, shard: ShardId, flushed: LogPosition) -> CommandOutcome {
+fn report_leadership(
+    state: &mut CatalogState,
+    shard: ShardId,
+    flushed: LogPosition,
+) -> CommandOutcome {
     let incarnation = state.shard_log(shard).unwrap().incarnation;
     let lead = ShardLeadership {
         term: 9,
@@ -650,26 +674,29 @@ fn note_lead(state: &mut CatalogState, shard: ShardId, flushed: LogPosition) -> 
 }
 
 #[test]
-fn a_log_that_was_purged_beyond_the_backup_is_noticed_and_goes_on_when_told_to() {
-    let mut world = World::new();
-    world.flush(ShardId(0), 5, 0);
-    world.backup = Some(world.state.clone());
-    world.flush(ShardId(0), 7, 0);
+fn a_log_purged_beyond_the_backup_waits_until_the_gap_is_accepted() {
+    let mut model = RestoreModel::new();
+    model.flush(ShardId(0), 5, 0);
+    model.backup = Some(model.state.clone());
+    model.flush(ShardId(0), 7, 0);
     // The object of the second flush is lost with the catalog.
-    world.bucket.retain(|_, stored| stored.found.object.from == 0);
-    let restored = world.restored();
+    model.bucket.retain(|_, stored| stored.found.object.from == 0);
+    let restored = model.restored();
     assert!(!restored.report.needs_consent(), "nothing in the bucket tells of it");
     let mut state = restored.state;
     let (shard, incarnation) = (ShardId(0), Incarnation(1));
     let flushed = LogPosition { term: 1, leader: 1, index: 12 };
-    assert_eq!(note_lead(&mut state, shard, flushed), CommandOutcome::Lead(LeadOutcome::Noted));
+    assert_eq!(
+        report_leadership(&mut state, shard, flushed),
+        CommandOutcome::Lead(LeadOutcome::Noted)
+    );
     let log = state.shard_log(shard).unwrap();
     assert_eq!((log.ahead, log.watermark.index, log.awaits), (Some(flushed), 5, false));
     assert_eq!(log.placed, [ReplicaId(1)]);
     // Nothing that the catalog does not know may be called dead now.
     assert!(state.deletion_blocker().is_some());
     // A replica that has not heard of the last purge does not hide it.
-    note_lead(&mut state, shard, LogPosition { index: 5, ..flushed });
+    report_leadership(&mut state, shard, LogPosition { index: 5, ..flushed });
     assert_eq!(state.shard_log(shard).unwrap().ahead, Some(flushed));
     let accept = CatalogCommand::AcceptGap(AcceptGap { shard, incarnation });
     let view = state.view(&[]);
@@ -695,28 +722,28 @@ fn entries_that_are_flushed_again_are_not_lost() {
     let (shard, incarnation) = (ShardId(0), Incarnation(1));
     let to = FeatureLevel::FLUSHES_FILL_GAPS;
     for is_raised_before in [true, false] {
-        let mut world = World::new();
+        let mut model = RestoreModel::new();
         if is_raised_before {
-            world.apply(CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }));
+            model.apply(CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }));
         }
-        note_lead(&mut world.state, shard, LogPosition { term: 1, leader: 1, index: 4 });
-        world.flush(shard, 3, 0);
-        assert!(world.state.deletion_blocker().is_some(), "the last entry is still missing");
-        world.flush(shard, 2, 0);
+        report_leadership(&mut model.state, shard, LogPosition { term: 1, leader: 1, index: 4 });
+        model.flush(shard, 3, 0);
+        assert!(model.state.deletion_blocker().is_some(), "the last entry is still missing");
+        model.flush(shard, 2, 0);
         // Below the level, the catalog must stay the same as that of the earlier release.
-        assert_eq!(world.state.deletion_blocker().is_none(), is_raised_before);
-        world.apply(CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }));
-        let outcome = world.apply(CatalogCommand::AcceptGap(AcceptGap { shard, incarnation }));
+        assert_eq!(model.state.deletion_blocker().is_none(), is_raised_before);
+        model.apply(CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }));
+        let outcome = model.apply(CatalogCommand::AcceptGap(AcceptGap { shard, incarnation }));
         assert_eq!(outcome, CommandOutcome::Gap(GapOutcome::None));
-        assert_eq!(world.state.shard_log(shard).unwrap().watermark.index, 5);
-        assert_eq!((world.state.gaps(), world.state.deletion_blocker()), (&[][..], None));
+        assert_eq!(model.state.shard_log(shard).unwrap().watermark.index, 5);
+        assert_eq!((model.state.gaps(), model.state.deletion_blocker()), (&[][..], None));
     }
 }
 
 #[test]
-fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
-    let mut world = World::new();
-    world.backup = Some(world.state.clone());
+fn logs_disks_and_shards_newer_than_the_backup_are_adopted() {
+    let mut model = RestoreModel::new();
+    model.backup = Some(model.state.clone());
     // After the backup: another disk, a shard opened anew, more shards.
     let node = NodeId::parse("node-0").unwrap();
     let disk = DiskId([2; 16]);
@@ -724,12 +751,12 @@ fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
         let node = node.clone();
         CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node, holds })
     };
-    assert_eq!(world.apply(issue(disk, None)), CommandOutcome::Replica(ReplicaId(2)));
-    world.apply(CatalogCommand::AddGeneration(AddGeneration { after: 1, shard_count: 4 }));
-    world.open(ShardId(1));
-    world.open(ShardId(3));
-    world.flush(ShardId(3), 4, 0);
-    let mut state = world.restored().state;
+    assert_eq!(model.apply(issue(disk, None)), CommandOutcome::Replica(ReplicaId(2)));
+    model.apply(CatalogCommand::AddGeneration(AddGeneration { after: 1, shard_count: 4 }));
+    model.open(ShardId(1));
+    model.open(ShardId(3));
+    model.flush(ShardId(3), 4, 0);
+    let mut state = model.restored().state;
     // The map is as large as the objects show, and nobody relies on its last generation alone.
     assert_eq!(state.shard_map().newest().unwrap().shards().len(), 4);
     assert!(state.view(&[]).map_guessed);
@@ -762,7 +789,7 @@ fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
     assert_eq!(propose(&mut state, claim(1, u64::MAX)), unknown);
     assert_eq!(propose(&mut state, claim(9, 1)), unknown);
     // Once the shard has a leader, its log can no longer be replaced by a claim.
-    note_lead(&mut state, ShardId(1), LogPosition::default());
+    report_leadership(&mut state, ShardId(1), LogPosition::default());
     let closed = propose(&mut state, claim(1, 5));
     assert!(matches!(closed, CommandOutcome::Claim(ClaimOutcome::Closed { .. })), "{closed:?}");
     // New incarnations are beyond all that the lost catalog can have issued.
@@ -779,18 +806,18 @@ fn logs_disks_and_shards_that_the_backup_does_not_know_are_taken_up() {
 
 #[test]
 fn a_tenant_that_was_removed_does_not_come_back_with_a_merge_that_began_before() {
-    let mut world = World::new();
-    world.flush(ShardId(0), 5, 0);
+    let mut model = RestoreModel::new();
+    model.flush(ShardId(0), 5, 0);
     let tenant = TenantId::parse("anvil").unwrap();
-    world.backup = Some(world.state.clone());
-    world.merge(ShardId(0), 1, 1, Merging::Stops);
+    model.backup = Some(model.state.clone());
+    model.merge(ShardId(0), 1, 1, MergeStage::Stops);
     // The backup knows of the removal, the job began before it.
-    let job = world.state.jobs().next().unwrap().job;
-    let mut base = world.state.clone();
+    let job = model.state.jobs().next().unwrap().job;
+    let mut base = model.state.clone();
     let remove = RemoveTenant { tenant: tenant.clone(), request: RequestId([9; 16]) };
     propose(&mut base, CatalogCommand::RemoveTenant(remove));
     assert!(base.deletions().next_back().unwrap().id.0 > job.0);
-    world.backup = Some(base);
-    let restored = world.restored();
+    model.backup = Some(base);
+    let restored = model.restored();
     assert_eq!(restored.state.view(&[]).blocks(&tenant).count(), 0);
 }

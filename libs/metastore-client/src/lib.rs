@@ -29,7 +29,7 @@ pub enum ApplyError {
 impl ApplyError {
     pub fn kind(&self) -> ErrorKind {
         match self {
-            ApplyError::Metastore(problem) => problem.kind,
+            ApplyError::Metastore(error) => error.kind,
             ApplyError::Refused(refusal) => refusal.kind(),
         }
     }
@@ -37,7 +37,7 @@ impl ApplyError {
     /// Converts to a service error, with the reason `refused` if the catalog refused the command.
     pub fn into_problem(self, refused: &'static str) -> ServiceError {
         match self {
-            ApplyError::Metastore(problem) => problem,
+            ApplyError::Metastore(error) => error,
             ApplyError::Refused(refusal) => {
                 ServiceError::new(refusal.kind(), refused, refusal.to_string())
             }
@@ -92,9 +92,9 @@ impl MetastoreClient {
     ) -> Result<(u64, R::Answer), ApplyError> {
         let command = Bytes::from(request.into_command().encode(self.clock.now_unix()));
         let mut client = self.client.clone();
-        let answer = self.call(Box::pin(client.apply(ApplyRequest { command }))).await?;
-        let outcome = CommandOutcome::decode(&answer.outcome).map_err(decode_error)?;
-        Ok((answer.revision, R::answer(outcome)?))
+        let response = self.call(Box::pin(client.apply(ApplyRequest { command }))).await?;
+        let outcome = CommandOutcome::decode(&response.outcome).map_err(decode_error)?;
+        Ok((response.revision, R::answer(outcome)?))
     }
 
     /// Reads a part of the catalog.
@@ -112,8 +112,8 @@ impl MetastoreClient {
     /// [`ServiceError`] if the metastore is unavailable or its response is malformed.
     pub async fn view(&self, tenant: Option<&str>) -> Result<CatalogView, ServiceError> {
         let tenants = tenant.map(str::to_owned).into_iter().collect();
-        let answer = self.read(ViewRequest { tenants, ..ViewRequest::default() }).await?;
-        CatalogView::decode(&answer.view).map_err(decode_error)
+        let response = self.read(ViewRequest { tenants, ..ViewRequest::default() }).await?;
+        CatalogView::decode(&response.view).map_err(decode_error)
     }
 
     /// The shards and their watermarks, without any blocks.
@@ -144,8 +144,8 @@ impl MetastoreClient {
             within_nanos: Some(within),
         };
         let request = ViewRequest { flushes_of: Some(flushes_of), ..ViewRequest::default() };
-        let answer = self.read(request).await?;
-        let objects = answer.flushes.iter().map(|bytes| ObjectMeta::decode(bytes));
+        let response = self.read(request).await?;
+        let objects = response.flushes.iter().map(|bytes| ObjectMeta::decode(bytes));
         objects.collect::<Result<_, _>>().map_err(decode_error)
     }
 
@@ -158,7 +158,7 @@ impl MetastoreClient {
         call: impl Future<Output = Result<Response<T>, Status>>,
     ) -> Result<T, ServiceError> {
         match self.clock.timeout(self.timeout, call).await {
-            Some(answer) => Ok(answer?.into_inner()),
+            Some(response) => Ok(response?.into_inner()),
             None => Err(ServiceError::new(
                 ErrorKind::Unavailable,
                 "metastore_silent",

@@ -13,8 +13,7 @@ use prost::Message;
 use crate::error::RaftGroupError;
 use crate::ids::NodeAddr;
 use crate::types::{
-    EntryPayloadCommand, RaftEntry, RaftLogId, RaftMembership, RaftVote, SnapshotMeta,
-    StoredMembership,
+    LogCommand, RaftEntry, RaftLogId, RaftMembership, RaftVote, SnapshotMeta, StoredMembership,
 };
 
 const FRAME_VERSION: u8 = 1;
@@ -149,7 +148,7 @@ pub(crate) fn unframe<M: Message + Default>(
 }
 
 /// Checks a number that openraft computes with.
-fn bounded(what: &'static str, number: u64) -> Result<u64, RaftGroupError> {
+fn check_bound(what: &'static str, number: u64) -> Result<u64, RaftGroupError> {
     if number > NUMBER_MAX {
         return Err(RaftGroupError::corrupt(what, format!("number out of range: {number}")));
     }
@@ -161,8 +160,8 @@ pub(crate) fn log_id_to_msg(id: RaftLogId) -> LogIdMsg {
 }
 
 pub(crate) fn log_id_from_msg(msg: &LogIdMsg) -> Result<RaftLogId, RaftGroupError> {
-    let term = bounded("log id", msg.term)?;
-    let index = bounded("log id", msg.index)?;
+    let term = check_bound("log id", msg.term)?;
+    let index = check_bound("log id", msg.index)?;
     Ok(RaftLogId::new(CommittedLeaderId::new(term, msg.leader), index))
 }
 
@@ -179,7 +178,7 @@ pub(crate) fn vote_to_msg(vote: &RaftVote) -> VoteMsg {
 }
 
 pub(crate) fn vote_from_msg(msg: &VoteMsg) -> Result<RaftVote, RaftGroupError> {
-    let term = bounded("vote", msg.term)?;
+    let term = check_bound("vote", msg.term)?;
     Ok(match msg.committed {
         true => RaftVote::new_committed(term, msg.candidate),
         false => RaftVote::new(term, msg.candidate),
@@ -261,8 +260,8 @@ pub(crate) fn entry_to_msg(entry: &RaftEntry) -> EntryMsg {
     let payload = match &entry.payload {
         EntryPayload::Blank => PayloadMsg::Blank(true),
         EntryPayload::Normal(command) => match command {
-            EntryPayloadCommand::Data(data) => PayloadMsg::Data(data.clone()),
-            EntryPayloadCommand::Flushed(id) => PayloadMsg::Flushed(log_id_to_msg((*id).into())),
+            LogCommand::Data(data) => PayloadMsg::Data(data.clone()),
+            LogCommand::Flushed(id) => PayloadMsg::Flushed(log_id_to_msg((*id).into())),
         },
         EntryPayload::Membership(membership) => {
             PayloadMsg::Membership(membership_to_msg(membership))
@@ -277,10 +276,10 @@ pub(crate) fn entry_from_msg(msg: EntryMsg) -> Result<RaftEntry, RaftGroupError>
     };
     let payload = match msg.payload {
         Some(PayloadMsg::Blank(_)) => EntryPayload::Blank,
-        Some(PayloadMsg::Data(data)) => EntryPayload::Normal(EntryPayloadCommand::Data(data)),
+        Some(PayloadMsg::Data(data)) => EntryPayload::Normal(LogCommand::Data(data)),
         Some(PayloadMsg::Flushed(id)) => {
             let id = log_id_from_msg(&id)?;
-            EntryPayload::Normal(EntryPayloadCommand::Flushed(id.into()))
+            EntryPayload::Normal(LogCommand::Flushed(id.into()))
         }
         Some(PayloadMsg::Membership(membership)) => {
             EntryPayload::Membership(membership_from_msg(membership)?)
@@ -296,8 +295,8 @@ pub(crate) fn entry_bytes(entry: &RaftEntry) -> usize {
     const OVERHEAD: usize = 128;
     let payload = match &entry.payload {
         EntryPayload::Normal(command) => match command {
-            EntryPayloadCommand::Data(data) => data.len(),
-            EntryPayloadCommand::Flushed(_) => 0,
+            LogCommand::Data(data) => data.len(),
+            LogCommand::Flushed(_) => 0,
         },
         EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     };
@@ -326,8 +325,8 @@ pub(crate) mod tests {
         let data = prop::collection::vec(any::<u8>(), 0..200);
         let payload = prop_oneof![
             Just(EntryPayload::Blank),
-            data.prop_map(|d| EntryPayload::Normal(EntryPayloadCommand::Data(d.into()))),
-            log_id().prop_map(|i| EntryPayload::Normal(EntryPayloadCommand::Flushed(i.into()))),
+            data.prop_map(|d| EntryPayload::Normal(LogCommand::Data(d.into()))),
+            log_id().prop_map(|i| EntryPayload::Normal(LogCommand::Flushed(i.into()))),
             membership().prop_map(EntryPayload::Membership),
         ];
         (log_id(), payload).prop_map(|(log_id, payload)| RaftEntry { log_id, payload })
@@ -389,7 +388,7 @@ pub(crate) mod tests {
     fn the_format_is_pinned() {
         let entry = RaftEntry {
             log_id: RaftLogId::new(CommittedLeaderId::new(3, 7), 300),
-            payload: EntryPayload::Normal(EntryPayloadCommand::Data(Bytes::from_static(b"abc"))),
+            payload: EntryPayload::Normal(LogCommand::Data(Bytes::from_static(b"abc"))),
         };
         let record = frame(&entry_to_msg(&entry));
         let body = [0x0a, 7, 0x08, 3, 0x10, 7, 0x18, 0xac, 0x02, 0x1a, 3, b'a', b'b', b'c'];

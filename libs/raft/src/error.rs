@@ -77,10 +77,7 @@ pub enum RaftGroupError {
     },
     /// The replica has stopped, on request or by a failure.
     #[error("the replica of {group} has stopped: {reason}")]
-    Stopped {
-        group: GroupId,
-        reason: String,
-    },
+    Stopped { group: GroupId, reason: String },
     /// A write or sync failed, and nothing is written any more. The process has to exit, because
     /// another sync may report success for data that is lost.
     #[error("the log store has failed: {0}")]

@@ -41,7 +41,7 @@ impl ReplicaExit {
 }
 
 /// Logs an unexpected exit.
-pub(crate) fn log_end(group: GroupId, state: &Result<(), Fatal<u64>>) {
+pub(crate) fn log_exit(group: GroupId, state: &Result<(), Fatal<u64>>) {
     let reason = state.as_ref().err().map_or("its task panicked".to_owned(), ToString::to_string);
     match ReplicaExit::from_result(state) {
         ReplicaExit::Closed => {}

@@ -7,7 +7,7 @@ use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use openraft::{CommittedLeaderId, EntryPayload, Membership};
 
 use crate::codec::{self, EntryMsg};
-use crate::types::{EntryPayloadCommand, RaftEntry, RaftLogId, RaftVote};
+use crate::types::{LogCommand, RaftEntry, RaftLogId, RaftVote};
 use crate::wire::{RaftCall, RaftRequest, RaftResponse};
 use crate::{RaftGroupError, ReplicaId, ShardState};
 
@@ -46,8 +46,8 @@ pub fn seeds() -> Vec<Vec<u8>> {
     let id = |index| RaftLogId::new(CommittedLeaderId::new(4, 2), index);
     let payloads = [
         EntryPayload::Blank,
-        EntryPayload::Normal(EntryPayloadCommand::Data(Bytes::from_static(b"data"))),
-        EntryPayload::Normal(EntryPayloadCommand::Flushed(id(1).into())),
+        EntryPayload::Normal(LogCommand::Data(Bytes::from_static(b"data"))),
+        EntryPayload::Normal(LogCommand::Flushed(id(1).into())),
         EntryPayload::Membership(Membership::new(vec![BTreeSet::from([1, 2])], None)),
     ];
     let entries = (2..).zip(payloads).map(|(at, payload)| RaftEntry { log_id: id(at), payload });

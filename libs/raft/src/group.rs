@@ -13,13 +13,13 @@ use tokio::sync::watch;
 
 use crate::error::RaftGroupError;
 use crate::exit::ReplicaExit;
-use crate::host::ReplicaRegistry;
 use crate::ids::{GroupId, LogId, NodeAddr, ReplicaId};
 use crate::leadership::Leadership;
 use crate::machine::StateMachine;
+use crate::registry::ReplicaRegistry;
 use crate::replica::{CommittedEntry, GroupMembers, GroupStatus, Replica};
 use crate::shard::ShardState;
-use crate::types::{EntryPayloadCommand, Raft};
+use crate::types::{LogCommand, Raft};
 
 /// A handle to this process's replica of a group; cheap to clone.
 ///
@@ -133,9 +133,7 @@ impl<S> RaftGroup<S> {
         let applied = *self.member.applied().borrow();
         let entries = self.member.log.entries(applied.saturating_add(1), u64::MAX, None).await?;
         let data = entries.into_iter().filter_map(|entry| match entry.payload {
-            EntryPayload::Normal(EntryPayloadCommand::Data(data)) => {
-                Some((entry.log_id.index, data))
-            }
+            EntryPayload::Normal(LogCommand::Data(data)) => Some((entry.log_id.index, data)),
             _ => None,
         });
         Ok(data.collect())
@@ -215,8 +213,8 @@ impl<S> RaftGroup<S> {
     ///
     /// # Errors
     /// [`RaftGroupError::Stopped`].
-    pub async fn has_begun(&self) -> Result<bool, RaftGroupError> {
-        self.member.raft.is_initialized().await.map_err(|fatal| self.member.fatal(&fatal))
+    pub async fn is_initialized(&self) -> Result<bool, RaftGroupError> {
+        self.member.raft.is_initialized().await.map_err(|fatal| self.member.fatal_error(&fatal))
     }
 
     /// Writes the first membership of a new group. Only one replica may do so, and only once.
@@ -270,16 +268,15 @@ impl<S: StateMachine> RaftGroup<S> {
         command: Bytes,
         timeout: Duration,
     ) -> Result<ProposalResult<S::Response>, RaftGroupError> {
-        let (log_id, reply) =
-            self.member.propose(EntryPayloadCommand::Data(command), timeout).await?;
+        let (log_id, reply) = self.member.propose(LogCommand::Data(command), timeout).await?;
         let response = reply.downcast().ok_or(RaftGroupError::Closed)?;
         Ok(ProposalResult { log_id, response })
     }
 
     /// Reads the locally applied state. Call [`RaftGroup::read_index`] first for a linearizable
     /// read. Keep the closure short, because it blocks applying.
-    pub fn with_state<R>(&self, look: impl FnOnce(&S) -> R) -> R {
-        look(&self.state.read())
+    pub fn with_state<R>(&self, inspect: impl FnOnce(&S) -> R) -> R {
+        inspect(&self.state.read())
     }
 }
 
@@ -290,7 +287,7 @@ impl RaftGroup<ShardState> {
     /// # Errors
     /// As [`RaftGroup::propose`].
     pub async fn append(&self, payload: Bytes, timeout: Duration) -> Result<LogId, RaftGroupError> {
-        let (log_id, _) = self.member.propose(EntryPayloadCommand::Data(payload), timeout).await?;
+        let (log_id, _) = self.member.propose(LogCommand::Data(payload), timeout).await?;
         Ok(log_id)
     }
 
@@ -315,7 +312,7 @@ impl RaftGroup<ShardState> {
         if found != Some(upto) {
             return Err(RaftGroupError::Invalid(format!("this log has no committed entry {upto}")));
         }
-        let (_, reply) = self.member.propose(EntryPayloadCommand::Flushed(upto), timeout).await?;
+        let (_, reply) = self.member.propose(LogCommand::Flushed(upto), timeout).await?;
         let watermark: Option<LogId> = reply.downcast().ok_or(RaftGroupError::Closed)?;
         watermark.ok_or_else(|| {
             RaftGroupError::Invalid(format!("there is nothing to flush up to {upto}"))
@@ -331,10 +328,7 @@ impl RaftGroup<ShardState> {
 
 /// Makes openraft build a snapshot at each new watermark, which triggers the purge. Returns when
 /// the replica stops.
-pub(crate) async fn purge_behind_watermark(
-    raft: Raft,
-    mut watermark: watch::Receiver<Option<LogId>>,
-) {
+pub(crate) async fn purge_to_watermark(raft: Raft, mut watermark: watch::Receiver<Option<LogId>>) {
     let mut progress: watch::Receiver<RaftDataMetrics<u64>> = raft.data_metrics();
     let mut asked: Option<(LogId, Option<LogId>)> = None;
     loop {

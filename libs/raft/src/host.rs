@@ -14,16 +14,16 @@ use parking_lot::RwLock;
 use tokio::sync::watch;
 
 use crate::error::RaftGroupError;
-use crate::group::{RaftGroup, ShardGroup, purge_behind_watermark};
+use crate::group::{RaftGroup, ShardGroup, purge_to_watermark};
 use crate::ids::{GroupId, NodeAddr, ReplicaId};
-use crate::leader_transfer::LeaderTransferTimeouts;
 use crate::log::{CommittedIdStorage, GroupLog, LogLimits, LogStorage};
 use crate::machine::{StateMachine, StateMachineAdapter};
-use crate::replica::{Replica, ReplicaParts};
+use crate::registry::{ReplicaRegistry, ReplicaSlotGuard};
+use crate::replica::{LeaderTransferTimeouts, Replica, ReplicaParts};
 use crate::shard::ShardMachine;
 use crate::store::LogStore;
 use crate::transport::{PeerClientFactory, Transport};
-use crate::types::{Raft, Types};
+use crate::types::{Raft, RaftTypeConfig};
 
 /// The limits and timeouts of a group. They must be the same on every replica.
 #[derive(Debug, Clone)]
@@ -109,68 +109,6 @@ pub struct GroupSpec {
     pub options: GroupOptions,
 }
 
-/// The replicas that are open, by group.
-#[derive(Default)]
-pub(crate) struct ReplicaRegistry {
-    members: RwLock<BTreeMap<GroupId, ReplicaSlot>>,
-}
-
-enum ReplicaSlot {
-    /// Reserved by an `open` in progress.
-    Opening,
-    Open(Arc<Replica>),
-}
-
-impl ReplicaRegistry {
-    fn reserve(self: &Arc<Self>, group: GroupId) -> Result<ReplicaSlotGuard, RaftGroupError> {
-        let mut members = self.members.write();
-        if members.contains_key(&group) {
-            return Err(RaftGroupError::AlreadyOpen(group));
-        }
-        members.insert(group, ReplicaSlot::Opening);
-        Ok(ReplicaSlotGuard { registry: Arc::clone(self), group, kept: false })
-    }
-
-    fn get(&self, group: GroupId) -> Result<Arc<Replica>, RaftGroupError> {
-        match self.members.read().get(&group) {
-            Some(ReplicaSlot::Open(member)) => Ok(Arc::clone(member)),
-            Some(ReplicaSlot::Opening) | None => Err(RaftGroupError::NotOpen(group)),
-        }
-    }
-
-    /// Removes the replica, unless another one has taken its place.
-    pub(crate) fn forget(&self, member: &Arc<Replica>) {
-        let mut members = self.members.write();
-        if let Some(ReplicaSlot::Open(open)) = members.get(&member.group)
-            && Arc::ptr_eq(open, member)
-        {
-            members.remove(&member.group);
-        }
-    }
-}
-
-/// Reserves the slot of a group while it opens, and frees it on failure or cancellation.
-struct ReplicaSlotGuard {
-    registry: Arc<ReplicaRegistry>,
-    group: GroupId,
-    kept: bool,
-}
-
-impl ReplicaSlotGuard {
-    fn fill(mut self, member: &Arc<Replica>) {
-        self.kept = true;
-        self.registry.members.write().insert(self.group, ReplicaSlot::Open(Arc::clone(member)));
-    }
-}
-
-impl Drop for ReplicaSlotGuard {
-    fn drop(&mut self) {
-        if !self.kept {
-            self.registry.members.write().remove(&self.group);
-        }
-    }
-}
-
 /// The replicas of this process. Cheap to clone.
 #[derive(Clone)]
 pub struct RaftHost {
@@ -182,7 +120,7 @@ pub struct RaftHost {
 
 impl std::fmt::Debug for RaftHost {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_list().entries(self.registry.members.read().keys()).finish()
+        f.debug_list().entries(self.registry.groups()).finish()
     }
 }
 
@@ -209,7 +147,7 @@ impl RaftHost {
         spec: GroupSpec,
         state: S,
     ) -> Result<RaftGroup<S>, RaftGroupError> {
-        let place = self.prepare(&spec).await?;
+        let slot = self.prepare(&spec).await?;
         let state = Arc::new(RwLock::new(state));
         let machine =
             StateMachineAdapter::open(Arc::clone(&self.store), spec.group, Arc::clone(&state))
@@ -221,7 +159,7 @@ impl RaftHost {
             ..config(&spec)
         };
         let member = self.start(&spec, config, machine, reached, CommittedIdStorage::Kept).await?;
-        place.fill(&member);
+        slot.fill(&member);
         let joined = self.join(&spec, &member).await;
         self.close_on_error(&member, joined).await?;
         Ok(RaftGroup::new(member, state, Arc::downgrade(&self.registry)))
@@ -232,7 +170,7 @@ impl RaftHost {
     /// # Errors
     /// As [`RaftHost::open`].
     pub async fn open_shard(&self, spec: GroupSpec) -> Result<ShardGroup, RaftGroupError> {
-        let place = self.prepare(&spec).await?;
+        let slot = self.prepare(&spec).await?;
         let machine = ShardMachine::open(Arc::clone(&self.store), spec.group)?;
         let (state, reached, watermark) =
             (machine.state(), machine.applied_index(), machine.watermark());
@@ -243,19 +181,19 @@ impl RaftHost {
         };
         let member =
             self.start(&spec, config, machine, reached, CommittedIdStorage::NotNeeded).await?;
-        place.fill(&member);
+        slot.fill(&member);
         // A crash may have come between the watermark and the purge; openraft does not resume it.
         let unpurged = *watermark.borrow();
         let joined = async {
             if let Some(upto) = unpurged {
                 let asked = member.raft.trigger().purge_log(upto.index).await;
-                asked.map_err(|fatal| member.fatal(&fatal))?;
+                asked.map_err(|fatal| member.fatal_error(&fatal))?;
             }
             self.join(&spec, &member).await
         };
         let joined = joined.await;
         self.close_on_error(&member, joined).await?;
-        self.deps.tasks.spawn(purge_behind_watermark(member.raft.clone(), watermark));
+        self.deps.tasks.spawn(purge_to_watermark(member.raft.clone(), watermark));
         Ok(RaftGroup::new(member, state, Arc::downgrade(&self.registry)))
     }
 
@@ -281,12 +219,12 @@ impl RaftHost {
                 spec.replica
             )));
         }
-        let place = self.registry.reserve(spec.group)?;
+        let slot = self.registry.reserve(spec.group)?;
         self.store.claim(spec.group, spec.replica).await?;
-        Ok(place)
+        Ok(slot)
     }
 
-    async fn start<M: RaftStateMachine<Types>>(
+    async fn start<M: RaftStateMachine<RaftTypeConfig>>(
         &self,
         spec: &GroupSpec,
         config: Config,
@@ -319,7 +257,7 @@ impl RaftHost {
             applied,
             proposals_max: options.proposals_max,
             transport: Arc::clone(&self.transport),
-            times: LeaderTransferTimeouts {
+            transfer_timeouts: LeaderTransferTimeouts {
                 heartbeat: options.heartbeat,
                 lease: options.election_max,
             },
@@ -331,8 +269,9 @@ impl RaftHost {
 
     /// Initializes a new group, and elects a single voter without waiting for the election timeout.
     async fn join(&self, spec: &GroupSpec, member: &Arc<Replica>) -> Result<(), RaftGroupError> {
-        let is_begun = member.raft.is_initialized().await.map_err(|fatal| member.fatal(&fatal))?;
-        let is_new = !is_begun && !member.was_removed();
+        let is_initialized =
+            member.raft.is_initialized().await.map_err(|fatal| member.fatal_error(&fatal))?;
+        let is_new = !is_initialized && !member.was_removed();
         if let Some(voters) = spec.bootstrap.as_ref().filter(|_| is_new) {
             let voters: BTreeMap<u64, NodeAddr> =
                 voters.iter().map(|(replica, addr)| (replica.0, addr.clone())).collect();
@@ -342,13 +281,13 @@ impl RaftHost {
                 Err(RaftError::APIError(error)) => {
                     return Err(RaftGroupError::Members(error.to_string()));
                 }
-                Err(RaftError::Fatal(fatal)) => return Err(member.fatal(&fatal)),
+                Err(RaftError::Fatal(fatal)) => return Err(member.fatal_error(&fatal)),
             }
         }
         let voters: BTreeSet<ReplicaId> = member.members().voters.into_keys().collect();
         // A replica that has not caught up may only see an old membership with itself as the only
         // voter.
-        if voters == BTreeSet::from([spec.replica]) && member.has_its_log() {
+        if voters == BTreeSet::from([spec.replica]) && member.is_caught_up() {
             member.elect().await?;
         }
         Ok(())
@@ -378,22 +317,9 @@ impl RaftHost {
 
     /// Stops all replicas. Close the store afterwards.
     pub async fn shutdown(&self) {
-        let members: Vec<Arc<Replica>> = {
-            let members = self.registry.members.read();
-            members.values().filter_map(ReplicaSlot::member).collect()
-        };
-        for member in &members {
+        for member in &self.registry.open_replicas() {
             member.shutdown().await;
             self.registry.forget(member);
-        }
-    }
-}
-
-impl ReplicaSlot {
-    fn member(&self) -> Option<Arc<Replica>> {
-        match self {
-            ReplicaSlot::Opening => None,
-            ReplicaSlot::Open(member) => Some(Arc::clone(member)),
         }
     }
 }

@@ -16,15 +16,6 @@ use crate::ids::{NodeAddr, ReplicaId};
 use crate::replica::Replica;
 use crate::wire::{RaftCall, RaftRequest, RaftResponse};
 
-/// The timing of a leader transfer.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct LeaderTransferTimeouts {
-    /// The interval between two election attempts of the target.
-    pub(crate) heartbeat: Duration,
-    /// How long followers refuse to vote after they heard from the leader.
-    pub(crate) lease: Duration,
-}
-
 /// Enables heartbeats again when the transfer ends or is cancelled.
 struct HeartbeatPauseGuard<'a>(&'a Replica);
 
@@ -58,30 +49,30 @@ impl Replica {
         if self.request_campaign(&addr, to, false).await != Some(true) {
             return Err(RaftGroupError::Members(format!("{to} cannot take over now")));
         }
-        let handed = self.clock.timeout(timeout, self.step_aside(to, &addr)).await;
+        let handed = self.clock.timeout(timeout, self.step_down_for(to, &addr)).await;
         handed.unwrap_or_else(|| {
             Err(RaftGroupError::Members(format!("{to} did not take over in time")))
         })
     }
 
-    async fn step_aside(&self, to: ReplicaId, addr: &NodeAddr) -> Result<(), RaftGroupError> {
+    async fn step_down_for(&self, to: ReplicaId, addr: &NodeAddr) -> Result<(), RaftGroupError> {
         // Taking all permits waits for the proposals in flight, and blocks new ones.
         let all = u32::try_from(self.proposals_max).unwrap_or(u32::MAX);
         let paused = self.admission.acquire_many(all).await;
-        let _paused = paused.map_err(|_| self.stopped("the replica was closed"))?;
-        self.wait_level(to).await?;
+        let _paused = paused.map_err(|_| self.stopped_error("the replica was closed"))?;
+        self.wait_until_replicated(to).await?;
         let _reads = self.pause_reads().await;
         let _silence = HeartbeatPauseGuard::begin(self);
-        self.clock.sleep(self.times.lease).await;
+        self.clock.sleep(self.transfer_timeouts.lease).await;
         let mut leadership = self.leadership();
         loop {
             if self.request_campaign(addr, to, true).await == Some(false) {
                 return Err(RaftGroupError::Members(format!("{to} cannot take over now")));
             }
             let changed = leadership.wait_for(|now| !now.is_leader);
-            match self.clock.timeout(self.times.heartbeat, changed).await {
+            match self.clock.timeout(self.transfer_timeouts.heartbeat, changed).await {
                 Some(Ok(_)) => return Ok(()),
-                Some(Err(_)) => return Err(self.stopped("the replica was closed")),
+                Some(Err(_)) => return Err(self.stopped_error("the replica was closed")),
                 None => {}
             }
         }
@@ -92,7 +83,12 @@ impl Replica {
     async fn request_campaign(&self, addr: &NodeAddr, to: ReplicaId, now: bool) -> Option<bool> {
         let request = RaftRequest { to, call: RaftCall::Lead { now } }.encode();
         let sent = self.transport.send(addr, self.group, request);
-        match self.clock.timeout(self.times.lease, sent).await?.and_then(RaftResponse::decode) {
+        match self
+            .clock
+            .timeout(self.transfer_timeouts.lease, sent)
+            .await?
+            .and_then(RaftResponse::decode)
+        {
             Ok(RaftResponse::Willing(willing)) => Some(willing),
             Ok(_) => None,
             Err(error) => {
@@ -103,7 +99,7 @@ impl Replica {
     }
 
     /// Waits until the other replica has everything that is in the log here.
-    async fn wait_level(&self, to: ReplicaId) -> Result<(), RaftGroupError> {
+    async fn wait_until_replicated(&self, to: ReplicaId) -> Result<(), RaftGroupError> {
         let mut progress = self.raft.metrics();
         loop {
             {
@@ -117,7 +113,7 @@ impl Replica {
                 }
             }
             if progress.changed().await.is_err() {
-                return Err(self.stopped("the replica was closed"));
+                return Err(self.stopped_error("the replica was closed"));
             }
         }
     }
@@ -135,7 +131,7 @@ impl Replica {
                 Err(RaftGroupError::Members("the group already exists".to_owned()))
             }
             Err(RaftError::APIError(error)) => Err(RaftGroupError::Members(error.to_string())),
-            Err(RaftError::Fatal(fatal)) => Err(self.fatal(&fatal)),
+            Err(RaftError::Fatal(fatal)) => Err(self.fatal_error(&fatal)),
         }
     }
 }

@@ -31,6 +31,7 @@ mod leader_transfer;
 mod leadership;
 mod log;
 mod machine;
+mod registry;
 mod replica;
 mod rpc;
 mod runtime;

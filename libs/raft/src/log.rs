@@ -18,7 +18,7 @@ use crate::ids::GroupId;
 use crate::runtime;
 use crate::store::keys::{self, MetaKey};
 use crate::store::{LogStore, SyncMode, WriteOp};
-use crate::types::{RaftEntry, RaftLogId, RaftVote, StorageError, StorageIOError, Types};
+use crate::types::{RaftEntry, RaftLogId, RaftTypeConfig, RaftVote, StorageError, StorageIOError};
 
 /// Size limits for caching and replicating a log.
 #[derive(Debug, Clone, Copy)]
@@ -81,7 +81,12 @@ impl GroupLogState {
     }
 
     /// The entries from `start` on, if the tail holds the first of them.
-    fn cached(&self, start: u64, end: u64, budget: &mut ReadLimit) -> Option<Vec<RaftEntry>> {
+    fn read_from_tail(
+        &self,
+        start: u64,
+        end: u64,
+        budget: &mut ReadLimit,
+    ) -> Option<Vec<RaftEntry>> {
         let first = self.tail.front()?.log_id.index;
         let skip = usize::try_from(start.checked_sub(first)?).ok()?;
         let wanted = self.tail.iter().skip(skip).take_while(|entry| entry.log_id.index < end);
@@ -126,7 +131,7 @@ impl GroupLog {
         limits: LogLimits,
     ) -> Result<Arc<GroupLog>, RaftGroupError> {
         let purged = purged(&store, group)?;
-        let last = end(&store, group)?;
+        let last = last_log_id(&store, group)?;
         let state = GroupLogState { purged, last, ..GroupLogState::default() };
         Ok(Arc::new(GroupLog { store, group, limits, state: Mutex::new(state) }))
     }
@@ -158,16 +163,16 @@ impl GroupLog {
             if start >= end {
                 return Ok(Vec::new());
             }
-            if let Some(entries) = state.cached(start, end, &mut budget) {
+            if let Some(entries) = state.read_from_tail(start, end, &mut budget) {
                 return Ok(entries);
             }
             (start, end)
         };
         let log = Arc::clone(self);
-        runtime::blocking(move || log.stored(start, end, &mut budget)).await
+        runtime::blocking(move || log.read_from_disk(start, end, &mut budget)).await
     }
 
-    fn stored(
+    fn read_from_disk(
         &self,
         start: u64,
         end: u64,
@@ -258,7 +263,10 @@ fn purged(store: &LogStore, group: GroupId) -> Result<Option<RaftLogId>, RaftGro
 }
 
 /// Where the group's log on disk ends, whether its last entry is still there or purged.
-pub(crate) fn end(store: &LogStore, group: GroupId) -> Result<Option<RaftLogId>, RaftGroupError> {
+pub(crate) fn last_log_id(
+    store: &LogStore,
+    group: GroupId,
+) -> Result<Option<RaftLogId>, RaftGroupError> {
     let (start, end) = keys::group_range(group);
     let newest = store.read(|disk| disk.last(keys::LOG, &start, &end))?;
     let newest = newest.map(|(key, value)| decode(&key, &value)).transpose()?;
@@ -334,7 +342,7 @@ async fn try_entries(
     log.entries(start, end, None).await.map_err(read_error)
 }
 
-impl RaftLogReader<Types> for LogReader {
+impl RaftLogReader<RaftTypeConfig> for LogReader {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -352,7 +360,7 @@ impl RaftLogReader<Types> for LogReader {
     }
 }
 
-impl RaftLogReader<Types> for LogStorage {
+impl RaftLogReader<RaftTypeConfig> for LogStorage {
     async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: RB,
@@ -361,10 +369,10 @@ impl RaftLogReader<Types> for LogStorage {
     }
 }
 
-impl RaftLogStorage<Types> for LogStorage {
+impl RaftLogStorage<RaftTypeConfig> for LogStorage {
     type LogReader = LogReader;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, StorageError> {
+    async fn get_log_state(&mut self) -> Result<LogState<RaftTypeConfig>, StorageError> {
         let state = self.log.state.lock();
         Ok(LogState { last_purged_log_id: state.purged, last_log_id: state.last })
     }
@@ -393,7 +401,7 @@ impl RaftLogStorage<Types> for LogStorage {
         };
         let value = codec::frame(&codec::log_id_to_msg(id));
         let op = WriteOp::put_record(self.log.group, MetaKey::Committed, value);
-        self.log.store.write_later(vec![op]).map_err(write_error)
+        self.log.store.write_unsynced(vec![op]).map_err(write_error)
     }
 
     async fn read_committed(&mut self) -> Result<Option<RaftLogId>, StorageError> {
@@ -403,7 +411,11 @@ impl RaftLogStorage<Types> for LogStorage {
         }
     }
 
-    async fn append<I>(&mut self, entries: I, done: LogFlushed<Types>) -> Result<(), StorageError>
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        done: LogFlushed<RaftTypeConfig>,
+    ) -> Result<(), StorageError>
     where
         I: IntoIterator<Item = RaftEntry> + OptionalSend,
         I::IntoIter: OptionalSend,

@@ -15,8 +15,8 @@ use crate::ids::{GroupId, LogId};
 use crate::runtime;
 use crate::store::LogStore;
 use crate::types::{
-    ApplyResponse, EntryPayloadCommand, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StorageError,
-    StorageIOError, StoredMembership, Types,
+    ApplyResponse, LogCommand, RaftEntry, RaftLogId, RaftTypeConfig, Snapshot, SnapshotMeta,
+    StorageError, StorageIOError, StoredMembership,
 };
 
 /// A deterministic state machine that a group replicates.
@@ -99,11 +99,11 @@ impl<S: StateMachine> StateMachineAdapter<S> {
         let reply = match entry.payload {
             EntryPayload::Blank => ApplyResponse::none(),
             EntryPayload::Normal(command) => match command {
-                EntryPayloadCommand::Data(data) => {
+                LogCommand::Data(data) => {
                     ApplyResponse::new(self.state.write().apply(entry.log_id.into(), data))
                 }
                 // Only shard groups propose it.
-                EntryPayloadCommand::Flushed(_) => ApplyResponse::none(),
+                LogCommand::Flushed(_) => ApplyResponse::none(),
             },
             EntryPayload::Membership(membership) => {
                 self.membership = StoredMembership::new(Some(entry.log_id), membership);
@@ -115,7 +115,7 @@ impl<S: StateMachine> StateMachineAdapter<S> {
     }
 }
 
-impl<S: StateMachine> RaftStateMachine<Types> for StateMachineAdapter<S> {
+impl<S: StateMachine> RaftStateMachine<RaftTypeConfig> for StateMachineAdapter<S> {
     type SnapshotBuilder = MachineSnapshotBuilder;
 
     async fn applied_state(
@@ -216,7 +216,7 @@ impl MachineSnapshotBuilder {
     }
 }
 
-impl RaftSnapshotBuilder<Types> for MachineSnapshotBuilder {
+impl RaftSnapshotBuilder<RaftTypeConfig> for MachineSnapshotBuilder {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         let signature = Some(self.meta.signature());
         let built = self.build().await;

@@ -17,20 +17,19 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 
 use crate::error::RaftGroupError;
-use crate::exit::{ReplicaExit, log_end};
+use crate::exit::{ReplicaExit, log_exit};
 use crate::ids::{GroupId, LogId, NodeAddr, ReplicaId};
-use crate::leader_transfer::LeaderTransferTimeouts;
 use crate::leadership::{Leadership, follow_leadership};
 use crate::log::GroupLog;
 use crate::runtime;
 use crate::store::RemovedReplica;
 use crate::transport::Transport;
-use crate::types::{ApplyResponse, EntryPayloadCommand, Raft, RaftEntry, RaftLogId, Types};
+use crate::types::{ApplyResponse, LogCommand, Raft, RaftEntry, RaftLogId, RaftTypeConfig};
 use crate::wire::{RaftCall, RaftRequest, RaftResponse, snapshot_response};
 
 /// A leader that has not reached a majority for this long is reported as none. Three elections fit
 /// into this time.
-const UNHEARD_MAX: Duration = Duration::from_secs(3);
+const QUORUM_ACK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The members of a group.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -84,14 +83,23 @@ pub(crate) struct Replica {
     pub(crate) admission: Arc<Semaphore>,
     pub(crate) proposals_max: usize,
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) times: LeaderTransferTimeouts,
+    pub(crate) transfer_timeouts: LeaderTransferTimeouts,
     /// Whether this replica may start elections. Locked while openraft is reconfigured.
     elections: Mutex<bool>,
     /// Set if the replica was removed from this disk before, and has been added again.
     removed: Option<RemovedReplica>,
     payload_bytes_max: usize,
     snapshot_bytes_max: u64,
-    rounds: ReadRounds,
+    rounds: ReadIndexRounds,
+}
+
+/// The timing of a leader transfer.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LeaderTransferTimeouts {
+    /// The interval between two election attempts of the target.
+    pub(crate) heartbeat: Duration,
+    /// How long followers refuse to vote after they heard from the leader.
+    pub(crate) lease: Duration,
 }
 
 /// The arguments of [`Replica::new`].
@@ -104,7 +112,7 @@ pub(crate) struct ReplicaParts {
     pub(crate) applied: watch::Receiver<u64>,
     pub(crate) proposals_max: usize,
     pub(crate) transport: Arc<dyn Transport>,
-    pub(crate) times: LeaderTransferTimeouts,
+    pub(crate) transfer_timeouts: LeaderTransferTimeouts,
     pub(crate) payload_bytes_max: usize,
     pub(crate) snapshot_bytes_max: u64,
 }
@@ -112,7 +120,7 @@ pub(crate) struct ReplicaParts {
 /// Confirmations of leadership, numbered in the order they begin. A caller is served by any that
 /// began after it arrived, so that all who wait for one share the next.
 #[derive(Default)]
-struct ReadRounds {
+struct ReadIndexRounds {
     begun: AtomicU64,
     /// The last one that ended; its lock is held while one runs.
     ended: tokio::sync::Mutex<Option<(u64, Result<u64, RaftGroupError>)>>,
@@ -124,7 +132,7 @@ impl Replica {
         let (group, raft) = (parts.group, parts.raft.clone());
         deps.tasks.spawn(async move {
             follow_leadership(raft.server_metrics(), sender).await;
-            log_end(group, &raft.metrics().borrow().running_state);
+            log_exit(group, &raft.metrics().borrow().running_state);
         });
         let member = Arc::new(Replica {
             group: parts.group,
@@ -139,13 +147,16 @@ impl Replica {
             transport: parts.transport,
             elections: Mutex::new(true),
             removed: parts.removed,
-            times: parts.times,
+            transfer_timeouts: parts.transfer_timeouts,
             payload_bytes_max: parts.payload_bytes_max,
             snapshot_bytes_max: parts.snapshot_bytes_max,
-            rounds: ReadRounds::default(),
+            rounds: ReadIndexRounds::default(),
         });
         if member.removed.is_some() {
-            deps.tasks.spawn(run_when_log_is_back(member.raft.clone(), Arc::downgrade(&member)));
+            deps.tasks.spawn(enable_elections_when_caught_up(
+                member.raft.clone(),
+                Arc::downgrade(&member),
+            ));
         }
         member
     }
@@ -158,7 +169,7 @@ impl Replica {
     /// Whether the log is as long as it was when the replica was removed, so that it may vote and
     /// lead. Its old log counted towards majorities. With a shorter one, it could elect a leader
     /// that lacks committed entries.
-    pub(crate) fn has_its_log(&self) -> bool {
+    pub(crate) fn is_caught_up(&self) -> bool {
         self.removed.is_none_or(|removed| self.log.last() >= removed.last)
     }
 
@@ -181,30 +192,30 @@ impl Replica {
     /// Proposes a command and waits until it is committed and applied here.
     pub(crate) async fn propose(
         &self,
-        command: EntryPayloadCommand,
+        command: LogCommand,
         timeout: Duration,
     ) -> Result<(LogId, ApplyResponse), RaftGroupError> {
-        if let EntryPayloadCommand::Data(data) = &command
+        if let LogCommand::Data(data) = &command
             && data.len() > self.payload_bytes_max
         {
             let (bytes, bytes_max) = (data.len(), self.payload_bytes_max);
             return Err(RaftGroupError::TooLarge { bytes, bytes_max });
         }
-        let mut handed_over = false;
+        let mut is_submitted = false;
         let proposed = async {
             let waiting = Arc::clone(&self.admission).acquire_owned().await;
-            let admission = waiting.map_err(|_| self.stopped("the replica was closed"))?;
-            handed_over = true;
+            let admission = waiting.map_err(|_| self.stopped_error("the replica was closed"))?;
+            is_submitted = true;
             let outcome = self.raft.client_write_ff(command).await;
-            let outcome = outcome.map_err(|fatal| self.fatal(&fatal))?;
+            let outcome = outcome.map_err(|fatal| self.fatal_error(&fatal))?;
             let pending = PendingProposal { outcome: Some(outcome), admission: Some(admission) };
-            pending.outcome().await.ok_or_else(|| self.stopped(self.stop_reason()))
+            pending.outcome().await.ok_or_else(|| self.stopped_error(self.stop_reason()))
         };
         match self.clock.timeout(timeout, proposed).await {
             Some(Ok(Ok(response))) => Ok((response.log_id.into(), response.data)),
             Some(Ok(Err(error))) => Err(self.write_error(error)),
             Some(Err(error)) => Err(error),
-            None if handed_over => Err(RaftGroupError::Unconfirmed { group: self.group }),
+            None if is_submitted => Err(RaftGroupError::Unconfirmed { group: self.group }),
             None => Err(RaftGroupError::Overloaded { group: self.group }),
         }
     }
@@ -239,19 +250,19 @@ impl Replica {
         match self.raft.get_read_log_id().await {
             Ok((read, _)) => Ok(read.map_or(0, |id| id.index)),
             Err(RaftError::APIError(CheckIsLeaderError::ForwardToLeader(forward))) => {
-                Err(self.not_leader(forward))
+                Err(self.not_leader_error(forward))
             }
             Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_))) => {
                 Err(RaftGroupError::NoQuorum { group: self.group })
             }
-            Err(RaftError::Fatal(fatal)) => Err(self.fatal(&fatal)),
+            Err(RaftError::Fatal(fatal)) => Err(self.fatal_error(&fatal)),
         }
     }
 
     pub(crate) async fn wait_applied(&self, index: u64) -> Result<(), RaftGroupError> {
         let mut applied = self.applied.clone();
         let reached = applied.wait_for(|applied| *applied >= index).await;
-        reached.map(|_| ()).map_err(|_| self.stopped("the replica was closed"))
+        reached.map(|_| ()).map_err(|_| self.stopped_error("the replica was closed"))
     }
 
     /// See [`RaftGroup::read_committed`](crate::RaftGroup::read_committed).
@@ -327,8 +338,8 @@ impl Replica {
         let seen = metrics.wait_for(|now| now.replication.as_ref().is_none_or(has_it)).await;
         match seen {
             Ok(now) if now.replication.is_some() => Ok(()),
-            Ok(_) => Err(self.not_leader(ForwardToLeader::empty())),
-            Err(_) => Err(self.stopped(self.stop_reason())),
+            Ok(_) => Err(self.not_leader_error(ForwardToLeader::empty())),
+            Err(_) => Err(self.stopped_error(self.stop_reason())),
         }
     }
 
@@ -352,21 +363,21 @@ impl Replica {
         match result {
             Ok(_) => Ok(()),
             Err(RaftError::APIError(error)) => Err(self.write_error(error)),
-            Err(RaftError::Fatal(fatal)) => Err(self.fatal(&fatal)),
+            Err(RaftError::Fatal(fatal)) => Err(self.fatal_error(&fatal)),
         }
     }
 
     pub(crate) fn set_elections(&self, on: bool) {
         let mut elections = self.elections.lock();
         *elections = on;
-        self.raft.runtime_config().elect(on && self.has_its_log());
+        self.raft.runtime_config().elect(on && self.is_caught_up());
     }
 
     pub(crate) async fn elect(&self) -> Result<(), RaftGroupError> {
-        if !self.has_its_log() {
+        if !self.is_caught_up() {
             return Err(RaftGroupError::LogMissing(self.group));
         }
-        self.raft.trigger().elect().await.map_err(|fatal| self.fatal(&fatal))
+        self.raft.trigger().elect().await.map_err(|fatal| self.fatal_error(&fatal))
     }
 
     pub(crate) fn status(&self) -> GroupStatus {
@@ -379,7 +390,7 @@ impl Replica {
             leadership: *self.leadership.borrow(),
             is_heard: metrics
                 .millis_since_quorum_ack
-                .is_some_and(|millis| u128::from(millis) <= UNHEARD_MAX.as_millis()),
+                .is_some_and(|millis| u128::from(millis) <= QUORUM_ACK_TIMEOUT.as_millis()),
             last_index: metrics.last_log_index,
             applied_index: *self.applied.borrow(),
             purged: self.log.purged().map(LogId::from),
@@ -396,18 +407,18 @@ impl Replica {
             let (group, found) = (self.group, self.replica);
             return Err(RaftGroupError::WrongReplica { group, wanted: to, found });
         }
-        let answer = match call {
+        let response = match call {
             RaftCall::Append(append) => {
                 self.raft.append_entries(append).await.map(RaftResponse::Append).map_err(into_fatal)
             }
-            RaftCall::Vote(_) if !self.has_its_log() => {
+            RaftCall::Vote(_) if !self.is_caught_up() => {
                 return Err(RaftGroupError::LogMissing(self.group));
             }
             RaftCall::Vote(vote) => {
                 self.raft.vote(vote).await.map(RaftResponse::Vote).map_err(into_fatal)
             }
             RaftCall::Lead { now } => {
-                let willing = *self.elections.lock() && self.has_its_log();
+                let willing = *self.elections.lock() && self.is_caught_up();
                 match now && willing {
                     true => self.raft.trigger().elect().await,
                     false => Ok(()),
@@ -424,7 +435,7 @@ impl Replica {
                 snapshot_response(self.raft.install_snapshot(chunk).await)
             }
         };
-        answer.map(|answer| answer.encode()).map_err(|fatal| self.fatal(&fatal))
+        response.map(|response| response.encode()).map_err(|fatal| self.fatal_error(&fatal))
     }
 
     pub(crate) async fn shutdown(&self) {
@@ -434,7 +445,7 @@ impl Replica {
         }
     }
 
-    pub(crate) fn stopped(&self, reason: impl ToString) -> RaftGroupError {
+    pub(crate) fn stopped_error(&self, reason: impl ToString) -> RaftGroupError {
         RaftGroupError::Stopped { group: self.group, reason: reason.to_string() }
     }
 
@@ -445,18 +456,18 @@ impl Replica {
         }
     }
 
-    pub(crate) fn fatal(&self, fatal: &Fatal<u64>) -> RaftGroupError {
-        self.stopped(fatal)
+    pub(crate) fn fatal_error(&self, fatal: &Fatal<u64>) -> RaftGroupError {
+        self.stopped_error(fatal)
     }
 
-    fn not_leader(&self, forward: ForwardToLeader<u64, NodeAddr>) -> RaftGroupError {
+    fn not_leader_error(&self, forward: ForwardToLeader<u64, NodeAddr>) -> RaftGroupError {
         let leader = forward.leader_id.map(ReplicaId).zip(forward.leader_node);
         RaftGroupError::NotLeader { group: self.group, leader }
     }
 
     fn write_error(&self, error: ClientWriteError<u64, NodeAddr>) -> RaftGroupError {
         match error {
-            ClientWriteError::ForwardToLeader(forward) => self.not_leader(forward),
+            ClientWriteError::ForwardToLeader(forward) => self.not_leader_error(forward),
             ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => {
                 RaftGroupError::Members("another change is in progress".to_owned())
             }
@@ -477,8 +488,8 @@ fn into_fatal(error: RaftError<u64>) -> Fatal<u64> {
 fn committed_entry(entry: RaftEntry) -> CommittedEntry {
     let data = match entry.payload {
         EntryPayload::Normal(command) => match command {
-            EntryPayloadCommand::Data(data) => Some(data),
-            EntryPayloadCommand::Flushed(_) => None,
+            LogCommand::Data(data) => Some(data),
+            LogCommand::Flushed(_) => None,
         },
         EntryPayload::Blank | EntryPayload::Membership(_) => None,
     };
@@ -488,13 +499,13 @@ fn committed_entry(entry: RaftEntry) -> CommittedEntry {
 /// A proposal that openraft has accepted. It keeps its permit until the outcome is known, even if
 /// the caller is cancelled, so that abandoned proposals cannot pile up.
 struct PendingProposal {
-    outcome: Option<oneshot::Receiver<ClientWriteResult<Types>>>,
+    outcome: Option<oneshot::Receiver<ClientWriteResult<RaftTypeConfig>>>,
     admission: Option<OwnedSemaphorePermit>,
 }
 
 impl PendingProposal {
     /// `None` if the replica stops first.
-    async fn outcome(mut self) -> Option<ClientWriteResult<Types>> {
+    async fn outcome(mut self) -> Option<ClientWriteResult<RaftTypeConfig>> {
         let result = self.outcome.as_mut()?.await;
         self.outcome = None;
         result.ok()
@@ -513,13 +524,13 @@ impl Drop for PendingProposal {
 }
 
 /// Enables elections on a re-added replica once it has caught up.
-async fn run_when_log_is_back(raft: Raft, member: Weak<Replica>) {
+async fn enable_elections_when_caught_up(raft: Raft, member: Weak<Replica>) {
     let mut log = raft.data_metrics();
     loop {
         // Marked before the check, so that any later change wakes this loop.
         log.mark_unchanged();
         let Some(member) = member.upgrade() else { return };
-        if member.has_its_log() {
+        if member.is_caught_up() {
             let elections = member.elections.lock();
             member.raft.runtime_config().elect(*elections);
             return;

@@ -63,14 +63,14 @@ impl Transport for PeerTransport {
             |reason: String| RaftGroupError::Unreachable { target: target.clone(), reason };
         let addr = (self.addresses)(group, target)
             .ok_or_else(|| unreachable("its address is unknown".to_owned()))?;
-        let channel = self.pool.get(&addr).map_err(|problem| unreachable(problem.message))?;
+        let channel = self.pool.get(&addr).map_err(|error| unreachable(error.message))?;
         let mut client = RaftServiceClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX + FRAMING_BYTES)
             .max_encoding_message_size(MESSAGE_BYTES_MAX + FRAMING_BYTES);
         let group = Bytes::copy_from_slice(&group.to_bytes());
         let call = client.call(CallRequest { group, message: request });
         match self.clock.timeout(MESSAGE_DEADLINE, call).await {
-            Some(Ok(answer)) => Ok(answer.into_inner().message),
+            Some(Ok(response)) => Ok(response.into_inner().message),
             Some(Err(status)) => Err(unreachable(status.message().to_owned())),
             None => Err(unreachable("no answer".to_owned())),
         }
@@ -95,14 +95,14 @@ impl RaftService for PeerServer {
     async fn call(&self, request: Request<CallRequest>) -> Result<Response<CallResponse>, Status> {
         let CallRequest { group, message } = request.into_inner();
         let Some(group) = GroupId::from_bytes(&group) else {
-            let problem =
+            let error =
                 ServiceError::new(ErrorKind::Invalid, "raft_group", "unknown kind of group");
-            return Err(problem.into());
+            return Err(error.into());
         };
-        let answer = self.0.handle(group, message).await.map_err(|error| {
+        let response = self.0.handle(group, message).await.map_err(|error| {
             tracing::debug!(%group, %error, "refused a message from another node");
             Status::from(ServiceError::new(error.kind(), "raft", error.to_string()))
         })?;
-        Ok(Response::new(CallResponse { message: answer }))
+        Ok(Response::new(CallResponse { message: response }))
     }
 }

@@ -24,8 +24,8 @@ use crate::machine::snapshot_id;
 use crate::store::keys::MetaKey;
 use crate::store::{LogStore, SyncMode, WriteOp};
 use crate::types::{
-    ApplyResponse, EntryPayloadCommand, RaftEntry, RaftLogId, Snapshot, SnapshotMeta, StorageError,
-    StorageIOError, StoredMembership, Types,
+    ApplyResponse, LogCommand, RaftEntry, RaftLogId, RaftTypeConfig, Snapshot, SnapshotMeta,
+    StorageError, StorageIOError, StoredMembership,
 };
 
 /// The applied index, watermark and memberships of a shard replica.
@@ -62,9 +62,9 @@ impl ShardState {
                 ApplyResponse::none()
             }
             EntryPayload::Normal(command) => match command {
-                EntryPayloadCommand::Data(_) => ApplyResponse::none(),
-                EntryPayloadCommand::Flushed(id) => {
-                    self.flushed(id.into(), entry.log_id);
+                LogCommand::Data(_) => ApplyResponse::none(),
+                LogCommand::Flushed(id) => {
+                    self.advance_watermark(id.into(), entry.log_id);
                     ApplyResponse::new(self.watermark())
                 }
             },
@@ -73,7 +73,7 @@ impl ShardState {
 
     /// Moves the watermark, unless it is there already or the command claims more than there was
     /// when it was proposed.
-    fn flushed(&mut self, upto: RaftLogId, command: RaftLogId) {
+    fn advance_watermark(&mut self, upto: RaftLogId, command: RaftLogId) {
         if Some(upto) <= self.watermark || upto >= command || upto.index >= command.index {
             return;
         }
@@ -191,7 +191,7 @@ impl ShardMachine {
     }
 }
 
-impl RaftStateMachine<Types> for ShardMachine {
+impl RaftStateMachine<RaftTypeConfig> for ShardMachine {
     type SnapshotBuilder = WatermarkSnapshot;
 
     async fn applied_state(
@@ -211,7 +211,7 @@ impl RaftStateMachine<Types> for ShardMachine {
             entries.into_iter().map(|entry| state.apply(entry)).collect()
         };
         // A crash may lose it: the entries are applied again then.
-        let queued = self.store.write_later(vec![self.save()]);
+        let queued = self.store.write_unsynced(vec![self.save()]);
         queued.map_err(|error| StorageIOError::write_state_machine(&error))?;
         self.publish();
         Ok(replies)
@@ -254,7 +254,7 @@ impl RaftStateMachine<Types> for ShardMachine {
 /// The snapshot at the watermark, taken between two applies.
 pub(crate) struct WatermarkSnapshot(Option<Snapshot>);
 
-impl RaftSnapshotBuilder<Types> for WatermarkSnapshot {
+impl RaftSnapshotBuilder<RaftTypeConfig> for WatermarkSnapshot {
     async fn build_snapshot(&mut self) -> Result<Snapshot, StorageError> {
         self.0.take().ok_or_else(|| {
             let error = RaftGroupError::corrupt("shard state", "purged without a watermark");

@@ -10,6 +10,7 @@
 
 mod disk;
 pub(crate) mod keys;
+mod options;
 mod removed;
 #[cfg(feature = "rocksdb")]
 mod rocks;
@@ -17,6 +18,7 @@ mod seed_group;
 #[cfg(feature = "test-support")]
 mod simulated;
 pub(crate) mod snapshots;
+mod write_op;
 mod writer;
 
 #[cfg(feature = "rocksdb")]
@@ -31,61 +33,22 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 pub(crate) use self::disk::KeyValueStore;
 use self::keys::MetaKey;
+pub use self::options::LogOptions;
 pub(crate) use self::removed::RemovedReplica;
 #[cfg(feature = "test-support")]
 pub use self::simulated::SimulatedDisk;
-use self::writer::{LogWriterMetrics, WriteJob};
-pub(crate) use self::writer::{SyncMode, WriteOp};
+pub(crate) use self::write_op::{SyncMode, WriteOp};
+use self::writer::{LogWriter, LogWriterMetrics, WriteJob};
 use crate::error::RaftGroupError;
 use crate::ids::{GroupId, ReplicaId};
 #[cfg(feature = "rocksdb")]
 use crate::runtime;
 
-/// The sizes of the log database. The defaults keep an idle process small.
-#[derive(Debug, Clone)]
-pub struct LogOptions {
-    /// The size of the memtable of each column family.
-    pub write_buffer_bytes: usize,
-    /// The write buffers of all column families together, in bytes.
-    pub write_buffers_bytes_max: usize,
-    /// The write-ahead log, in bytes, before the oldest unflushed data is written out.
-    pub wal_bytes_max: u64,
-    /// The cache of blocks read from files, in bytes.
-    pub cache_bytes: usize,
-    pub open_files_max: i32,
-    /// Flushes and compactions at the same time.
-    pub background_jobs_max: i32,
-}
-
-impl Default for LogOptions {
-    fn default() -> Self {
-        const MIB: usize = 1 << 20;
-        LogOptions {
-            write_buffer_bytes: 8 * MIB,
-            write_buffers_bytes_max: 16 * MIB,
-            wal_bytes_max: 64 << 20,
-            cache_bytes: 4 * MIB,
-            open_files_max: 128,
-            background_jobs_max: 2,
-        }
-    }
-}
-
 /// The log database. One per process.
 pub struct LogStore {
-    inner: Arc<LogStoreInner>,
+    inner: Arc<LogWriter>,
     queue: Mutex<Option<mpsc::UnboundedSender<WriteJob>>>,
     writer: Mutex<Option<JoinHandle<()>>>,
-}
-
-/// What the handle and the writer share.
-struct LogStoreInner {
-    /// `None` once closed, so that the directory's lock is free when `close` returns.
-    disk: RwLock<Option<Box<dyn KeyValueStore>>>,
-    failed: watch::Sender<Option<String>>,
-    meters: LogWriterMetrics,
-    #[cfg(test)]
-    fail_next_write: std::sync::atomic::AtomicBool,
 }
 
 impl LogStore {
@@ -122,7 +85,7 @@ impl LogStore {
         disk: Box<dyn KeyValueStore>,
         deps: &Deps,
     ) -> (Arc<LogStore>, mpsc::UnboundedReceiver<WriteJob>) {
-        let inner = Arc::new(LogStoreInner {
+        let inner = Arc::new(LogWriter {
             disk: RwLock::new(Some(disk)),
             failed: watch::Sender::new(None),
             meters: LogWriterMetrics::new(deps),
@@ -190,7 +153,7 @@ impl LogStore {
 
     /// Queues a write that nobody waits for and a crash may lose. It is ordered before every write
     /// queued later.
-    pub(crate) fn write_later(&self, ops: Vec<WriteOp>) -> Result<(), RaftGroupError> {
+    pub(crate) fn write_unsynced(&self, ops: Vec<WriteOp>) -> Result<(), RaftGroupError> {
         self.submit(WriteJob { ops, sync: SyncMode::No, done: None })
     }
 

@@ -24,7 +24,7 @@ use tokio::sync::oneshot;
 use crate::error::RaftGroupError;
 use crate::ids::{GroupId, NodeAddr, ReplicaId};
 use crate::runtime;
-use crate::types::{RaftLogId, RaftVote, Types};
+use crate::types::{RaftLogId, RaftTypeConfig, RaftVote};
 use crate::wire::{RaftCall, RaftRequest, RaftResponse};
 
 /// The backoff after a failed call: one heartbeat, so that the peer is reached again before it
@@ -67,7 +67,7 @@ pub(crate) struct PeerClientFactory {
     pub(crate) group: GroupId,
 }
 
-impl RaftNetworkFactory<Types> for PeerClientFactory {
+impl RaftNetworkFactory<RaftTypeConfig> for PeerClientFactory {
     type Network = PeerClient;
 
     async fn new_client(&mut self, target: u64, addr: &NodeAddr) -> PeerClient {
@@ -76,7 +76,7 @@ impl RaftNetworkFactory<Types> for PeerClientFactory {
             group: self.group,
             replica: ReplicaId(target),
             addr: addr.clone(),
-            sending: None,
+            in_flight: None,
         }
     }
 }
@@ -88,19 +88,19 @@ pub(crate) struct PeerClient {
     replica: ReplicaId,
     addr: NodeAddr,
     /// An append with entries that has no response yet.
-    sending: Option<InFlightAppend>,
+    in_flight: Option<InFlightAppend>,
 }
 
 struct InFlightAppend {
     vote: RaftVote,
     previous: Option<RaftLogId>,
     last: Option<RaftLogId>,
-    answer: oneshot::Receiver<Result<RaftResponse, RaftGroupError>>,
+    response: oneshot::Receiver<Result<RaftResponse, RaftGroupError>>,
 }
 
 impl InFlightAppend {
     /// Whether the response to this append also applies to `request`.
-    fn covers_request(&self, request: &AppendEntriesRequest<Types>) -> bool {
+    fn covers_request(&self, request: &AppendEntriesRequest<RaftTypeConfig>) -> bool {
         self.vote == request.vote && self.previous == request.prev_log_id
     }
 }
@@ -114,66 +114,69 @@ impl PeerClient {
     }
 
     /// Starts a call that continues even if the receiver is dropped.
-    fn begin(&self, call: RaftCall) -> oneshot::Receiver<Result<RaftResponse, RaftGroupError>> {
+    fn start_call(
+        &self,
+        call: RaftCall,
+    ) -> oneshot::Receiver<Result<RaftResponse, RaftGroupError>> {
         let request = RaftRequest { to: self.replica, call }.encode();
         let (transport, addr, group) = (self.transport.clone(), self.addr.clone(), self.group);
-        let (done, answer) = oneshot::channel();
+        let (done, response) = oneshot::channel();
         runtime::detach(async move {
             let sent = transport.send(&addr, group, request).await;
             // The receiver may have been dropped.
             let _ = done.send(sent.and_then(RaftResponse::decode));
         });
-        answer
+        response
     }
 
     /// Waits for the append in flight, which continues if this future is dropped.
     async fn wait(&mut self) -> Option<(Option<RaftLogId>, Result<RaftResponse, RaftGroupError>)> {
-        let sending = self.sending.as_mut()?;
-        let answer = (&mut sending.answer).await;
-        let last = sending.last;
-        self.sending = None;
-        Some((last, answer.unwrap_or(Err(RaftGroupError::Closed))))
+        let in_flight = self.in_flight.as_mut()?;
+        let response = (&mut in_flight.response).await;
+        let last = in_flight.last;
+        self.in_flight = None;
+        Some((last, response.unwrap_or(Err(RaftGroupError::Closed))))
     }
 
     /// Every failure counts as unreachable: openraft repeats other kinds without a pause.
-    fn failed<E: std::error::Error>(&self, error: &RaftGroupError) -> CallError<E> {
+    fn unreachable_error<E: std::error::Error>(&self, error: &RaftGroupError) -> CallError<E> {
         tracing::debug!(group = %self.group, replica = %self.replica, %error, "a peer failed");
         RPCError::Unreachable(Unreachable::new(error))
     }
 
     fn unexpected_response<E: std::error::Error>(&self) -> CallError<E> {
-        self.failed(&RaftGroupError::corrupt("answer", "it belongs to another request"))
+        self.unreachable_error(&RaftGroupError::corrupt("answer", "it belongs to another request"))
     }
 }
 
-impl RaftNetwork<Types> for PeerClient {
+impl RaftNetwork<RaftTypeConfig> for PeerClient {
     async fn append_entries(
         &mut self,
-        request: AppendEntriesRequest<Types>,
+        request: AppendEntriesRequest<RaftTypeConfig>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<u64>, CallError<openraft::error::Infallible>> {
         let wanted = request.entries.last().map(|entry| entry.log_id);
-        match self.sending.take().filter(|sending| sending.covers_request(&request)) {
-            Some(sending) => {
-                self.sending = Some(sending);
+        match self.in_flight.take().filter(|in_flight| in_flight.covers_request(&request)) {
+            Some(in_flight) => {
+                self.in_flight = Some(in_flight);
                 let alive = AppendEntriesRequest { entries: Vec::new(), ..request };
-                drop(self.begin(RaftCall::Append(alive)));
+                drop(self.start_call(RaftCall::Append(alive)));
             }
             None if wanted.is_none() => {
                 return match self.call(RaftCall::Append(request)).await {
-                    Ok(RaftResponse::Append(answer)) => Ok(answer),
+                    Ok(RaftResponse::Append(response)) => Ok(response),
                     Ok(_) => Err(self.unexpected_response()),
-                    Err(error) => Err(self.failed(&error)),
+                    Err(error) => Err(self.unreachable_error(&error)),
                 };
             }
             None => {
                 let (vote, previous) = (request.vote, request.prev_log_id);
-                let answer = self.begin(RaftCall::Append(request));
-                self.sending = Some(InFlightAppend { vote, previous, last: wanted, answer });
+                let response = self.start_call(RaftCall::Append(request));
+                self.in_flight = Some(InFlightAppend { vote, previous, last: wanted, response });
             }
         }
         match self.wait().await {
-            Some((last, Ok(RaftResponse::Append(answer)))) => Ok(match answer {
+            Some((last, Ok(RaftResponse::Append(response)))) => Ok(match response {
                 // It may have carried fewer entries than are wanted by now.
                 AppendEntriesResponse::Success if wanted.is_some() && last != wanted => {
                     AppendEntriesResponse::PartialSuccess(last.min(wanted))
@@ -181,23 +184,23 @@ impl RaftNetwork<Types> for PeerClient {
                 other => other,
             }),
             Some((_, Ok(_))) | None => Err(self.unexpected_response()),
-            Some((_, Err(error))) => Err(self.failed(&error)),
+            Some((_, Err(error))) => Err(self.unreachable_error(&error)),
         }
     }
 
     async fn install_snapshot(
         &mut self,
-        request: InstallSnapshotRequest<Types>,
+        request: InstallSnapshotRequest<RaftTypeConfig>,
         _: RPCOption,
     ) -> Result<InstallSnapshotResponse<u64>, CallError<InstallSnapshotError>> {
         match self.call(RaftCall::Snapshot(request)).await {
-            Ok(RaftResponse::Snapshot(Ok(answer))) => Ok(answer),
+            Ok(RaftResponse::Snapshot(Ok(response))) => Ok(response),
             Ok(RaftResponse::Snapshot(Err(error))) => {
                 let error = RaftError::APIError(error);
                 Err(RPCError::RemoteError(RemoteError::new(self.replica.0, error)))
             }
             Ok(_) => Err(self.unexpected_response()),
-            Err(error) => Err(self.failed(&error)),
+            Err(error) => Err(self.unreachable_error(&error)),
         }
     }
 
@@ -207,9 +210,9 @@ impl RaftNetwork<Types> for PeerClient {
         _: RPCOption,
     ) -> Result<VoteResponse<u64>, CallError<openraft::error::Infallible>> {
         match self.call(RaftCall::Vote(request)).await {
-            Ok(RaftResponse::Vote(answer)) => Ok(answer),
+            Ok(RaftResponse::Vote(response)) => Ok(response),
             Ok(_) => Err(self.unexpected_response()),
-            Err(error) => Err(self.failed(&error)),
+            Err(error) => Err(self.unreachable_error(&error)),
         }
     }
 

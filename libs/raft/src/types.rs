@@ -12,30 +12,30 @@ use crate::runtime::RaftRuntime;
 
 openraft::declare_raft_types!(
     /// openraft's type configuration.
-    pub(crate) Types:
-        D = EntryPayloadCommand,
+    pub(crate) RaftTypeConfig:
+        D = LogCommand,
         R = ApplyResponse,
         NodeId = u64,
         Node = NodeAddr,
-        Entry = openraft::Entry<Types>,
+        Entry = openraft::Entry<RaftTypeConfig>,
         SnapshotData = std::io::Cursor<Vec<u8>>,
         AsyncRuntime = RaftRuntime,
 );
 
-pub(crate) type Raft = openraft::Raft<Types>;
-pub(crate) type RaftEntry = openraft::Entry<Types>;
+pub(crate) type Raft = openraft::Raft<RaftTypeConfig>;
+pub(crate) type RaftEntry = openraft::Entry<RaftTypeConfig>;
 pub(crate) type RaftLogId = openraft::LogId<u64>;
 pub(crate) type RaftVote = openraft::Vote<u64>;
 pub(crate) type RaftMembership = openraft::Membership<u64, NodeAddr>;
 pub(crate) type StoredMembership = openraft::StoredMembership<u64, NodeAddr>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, NodeAddr>;
-pub(crate) type Snapshot = openraft::Snapshot<Types>;
+pub(crate) type Snapshot = openraft::Snapshot<RaftTypeConfig>;
 pub(crate) type StorageError = openraft::StorageError<u64>;
 pub(crate) type StorageIOError = openraft::StorageIOError<u64>;
 
 /// What an entry asks the state machine to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum EntryPayloadCommand {
+pub(crate) enum LogCommand {
     /// Opaque bytes of the group's owner.
     Data(Bytes),
     /// Everything up to this entry is in flushed objects.

@@ -12,7 +12,7 @@ use prost::Message;
 use crate::codec::{self, EntryMsg, LogIdMsg, SnapshotMetaMsg, VoteMsg};
 use crate::error::RaftGroupError;
 use crate::ids::ReplicaId;
-use crate::types::{RaftVote, Types};
+use crate::types::{RaftTypeConfig, RaftVote};
 
 const WIRE_VERSION: u8 = 1;
 
@@ -29,9 +29,9 @@ pub(crate) struct RaftRequest {
 
 #[derive(Debug)]
 pub(crate) enum RaftCall {
-    Append(AppendEntriesRequest<Types>),
+    Append(AppendEntriesRequest<RaftTypeConfig>),
     Vote(VoteRequest<u64>),
-    Snapshot(InstallSnapshotRequest<Types>),
+    Snapshot(InstallSnapshotRequest<RaftTypeConfig>),
     /// Leader transfer: asks the replica to start an election `now`, or only whether it would.
     Lead {
         now: bool,
@@ -103,7 +103,7 @@ struct SnapshotChunkMsg {
 #[derive(Clone, PartialEq, prost::Message)]
 struct ResponseMsg {
     #[prost(oneof = "ResponseKindMsg", tags = "1, 2, 3, 4, 5, 6, 7, 8")]
-    answer: Option<ResponseKindMsg>,
+    response: Option<ResponseKindMsg>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -175,9 +175,9 @@ impl RaftRequest {
         let msg: RequestMsg = decode("request", bytes)?;
         let call = match msg.call {
             Some(CallMsg::Append(append)) => RaftCall::Append(append_from_msg(append)?),
-            Some(CallMsg::Vote(ask)) => {
-                let last = codec::log_id_option(&ask.last)?;
-                RaftCall::Vote(VoteRequest::new(vote(ask.vote)?, last))
+            Some(CallMsg::Vote(request)) => {
+                let last = codec::log_id_option(&request.last)?;
+                RaftCall::Vote(VoteRequest::new(vote(request.vote)?, last))
             }
             Some(CallMsg::Snapshot(chunk)) => RaftCall::Snapshot(InstallSnapshotRequest {
                 vote: vote(chunk.vote)?,
@@ -194,7 +194,7 @@ impl RaftRequest {
 }
 
 /// openraft relies on entries without gaps right after the previous one and does not check it.
-fn append_from_msg(msg: AppendMsg) -> Result<AppendEntriesRequest<Types>, RaftGroupError> {
+fn append_from_msg(msg: AppendMsg) -> Result<AppendEntriesRequest<RaftTypeConfig>, RaftGroupError> {
     let prev_log_id = codec::log_id_option(&msg.previous)?;
     let first = prev_log_id.map_or(0, |previous| previous.index + 1);
     let mut entries = Vec::with_capacity(msg.entries.len());
@@ -215,7 +215,7 @@ fn append_from_msg(msg: AppendMsg) -> Result<AppendEntriesRequest<Types>, RaftGr
 
 impl RaftResponse {
     pub(crate) fn encode(&self) -> Bytes {
-        let answer = match self {
+        let response = match self {
             RaftResponse::Append(AppendEntriesResponse::Success)
             | RaftResponse::Append(AppendEntriesResponse::PartialSuccess(None)) => {
                 ResponseKindMsg::Appended(true)
@@ -234,8 +234,8 @@ impl RaftResponse {
                 granted: voted.vote_granted,
                 last: voted.last_log_id.map(codec::log_id_to_msg),
             }),
-            RaftResponse::Snapshot(Ok(answer)) => {
-                ResponseKindMsg::Snapshot(codec::vote_to_msg(&answer.vote))
+            RaftResponse::Snapshot(Ok(response)) => {
+                ResponseKindMsg::Snapshot(codec::vote_to_msg(&response.vote))
             }
             RaftResponse::Snapshot(Err(InstallSnapshotError::SnapshotMismatch(mismatch))) => {
                 ResponseKindMsg::SnapshotMismatch(MismatchMsg {
@@ -246,12 +246,12 @@ impl RaftResponse {
             }
             RaftResponse::Willing(willing) => ResponseKindMsg::Willing(*willing),
         };
-        encode(&ResponseMsg { answer: Some(answer) })
+        encode(&ResponseMsg { response: Some(response) })
     }
 
     pub(crate) fn decode(bytes: Bytes) -> Result<RaftResponse, RaftGroupError> {
         let msg: ResponseMsg = decode("answer", bytes)?;
-        let answer = match msg.answer {
+        let response = match msg.response {
             Some(ResponseKindMsg::Appended(_)) => {
                 RaftResponse::Append(AppendEntriesResponse::Success)
             }
@@ -285,7 +285,7 @@ impl RaftResponse {
             Some(ResponseKindMsg::Willing(willing)) => RaftResponse::Willing(willing),
             None => return Err(RaftGroupError::corrupt("answer", "its kind is unknown")),
         };
-        Ok(answer)
+        Ok(response)
     }
 }
 
@@ -295,7 +295,7 @@ pub(crate) fn snapshot_response(
     result: Result<InstallSnapshotResponse<u64>, RaftError<u64, InstallSnapshotError>>,
 ) -> Result<RaftResponse, openraft::error::Fatal<u64>> {
     match result {
-        Ok(answer) => Ok(RaftResponse::Snapshot(Ok(answer))),
+        Ok(response) => Ok(RaftResponse::Snapshot(Ok(response))),
         Err(RaftError::APIError(error)) => Ok(RaftResponse::Snapshot(Err(error))),
         Err(RaftError::Fatal(fatal)) => Err(fatal),
     }
@@ -389,10 +389,10 @@ mod tests {
     }
 
     #[test]
-    fn answers_round_trip() {
+    fn responses_round_trip() {
         let vote = RaftVote::new(3, 1);
         let id = RaftLogId::new(openraft::CommittedLeaderId::new(1, 1), 5);
-        let through = |answer: RaftResponse| RaftResponse::decode(answer.encode()).unwrap();
+        let through = |response: RaftResponse| RaftResponse::decode(response.encode()).unwrap();
         for append in [
             AppendEntriesResponse::Success,
             AppendEntriesResponse::PartialSuccess(Some(id)),

@@ -40,12 +40,12 @@ mod tests {
 
     #[test]
     fn known_answers_never_change() {
-        let answers: Vec<u64> = [&b""[..], b"a", b"12345678", b"123456789", b"0123456789abcdef"]
+        let results: Vec<u64> = [&b""[..], b"a", b"12345678", b"123456789", b"0123456789abcdef"]
             .iter()
             .map(|bytes| hash(7, bytes))
             .collect();
         assert_eq!(
-            answers,
+            results,
             [
                 0x9137_e86b_b776_a7ec,
                 0x98e1_7727_d58f_4b46,

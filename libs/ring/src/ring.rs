@@ -9,7 +9,7 @@ use crate::map::{MapGeneration, MapShard, ShardId};
 use crate::table::RingTable;
 
 /// Number of candidate shards of a trace, if there are enough: its home and two fallbacks.
-const PLACES: usize = 3;
+const CANDIDATES: usize = 3;
 
 const TENANT_SEED: u64 = 0x636c_6577_2d74_6e74;
 
@@ -18,12 +18,12 @@ const TENANT_SEED: u64 = 0x636c_6577_2d74_6e74;
 pub struct CandidateShards {
     /// Where its spans go.
     pub home: ShardId,
-    shards: [ShardId; PLACES],
+    shards: [ShardId; CANDIDATES],
     count: usize,
 }
 
 impl CandidateShards {
-    fn new(shards: [ShardId; PLACES]) -> CandidateShards {
+    fn new(shards: [ShardId; CANDIDATES]) -> CandidateShards {
         // Unused fallbacks repeat the home.
         let count = 1 + shards[1..].iter().take_while(|shard| **shard != shards[0]).count();
         CandidateShards { home: shards[0], shards, count }
@@ -78,7 +78,7 @@ impl Ring {
             return TenantRing { seed, table: Arc::clone(&self.all), shards };
         }
         let in_map = |id: &ShardId| shards.iter().find(|shard| shard.shard == *id).copied();
-        let walk = self.all.walk(seed, shard_count.max(PLACES));
+        let walk = self.all.walk(seed, shard_count.max(CANDIDATES));
         let owned: Vec<MapShard> = walk.iter().filter_map(in_map).collect();
         let (homes, extra) = owned.split_at(shard_count.min(owned.len()));
         let mut shards: Vec<ShardId> = owned.iter().map(|shard| shard.shard).collect();
@@ -102,7 +102,7 @@ impl TenantRing {
     /// The candidate shards of a trace. Does not allocate, and takes a few tens of nanoseconds.
     pub fn candidate_shards(&self, trace: TraceId) -> CandidateShards {
         let item = hash(self.seed, &trace.0);
-        CandidateShards::new(self.table.get(item).unwrap_or([ShardId(0); PLACES]))
+        CandidateShards::new(self.table.get(item).unwrap_or([ShardId(0); CANDIDATES]))
     }
 
     /// Every shard that a trace of the tenant may be in, ascending: a search asks these.

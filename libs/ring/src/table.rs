@@ -107,7 +107,7 @@ impl RingTable {
         let mut ends: Vec<u64> = shards.iter().flat_map(points).collect();
         ends.sort_unstable();
         ends.dedup();
-        let arcs = ends.iter().map(|end| arc(&ring, *end, extra)).collect();
+        let arcs = ends.iter().map(|end| arc_shards(&ring, *end, extra)).collect();
         let bits = ends.len().next_power_of_two().trailing_zeros().max(1);
         let shift = 64 - bits;
         let first = |top: u64| {
@@ -143,7 +143,7 @@ impl RingTable {
     }
 }
 
-fn arc(ring: &ShardRing<'_>, end: u64, extra: &[MapShard]) -> ArcShards {
+fn arc_shards(ring: &ShardRing<'_>, end: u64, extra: &[MapShard]) -> ArcShards {
     let candidates = ring.calc_candidates(&RingKey(end)).map(|node| node.value).take(LOOK_AHEAD);
     // Candidates are expensive to compute, so they are consumed lazily.
     let mut candidates = candidates.chain(extra.iter().copied());

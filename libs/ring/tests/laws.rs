@@ -27,20 +27,20 @@ fn tenant(name: &str) -> TenantId {
     TenantId::parse(name).unwrap()
 }
 
-fn numbers(places: CandidateShards) -> Vec<u32> {
-    places.all().iter().map(|shard| shard.0).collect()
+fn numbers(candidates: CandidateShards) -> Vec<u32> {
+    candidates.all().iter().map(|shard| shard.0).collect()
 }
 
 #[test]
-fn places_are_the_same_in_every_release() {
-    let answers = |ring: &Ring, name: &str, count| {
+fn candidate_shards_are_the_same_in_every_release() {
+    let results = |ring: &Ring, name: &str, count| {
         let tenant = ring.tenant(&tenant(name), count);
         (1..=4).map(|n| numbers(tenant.candidate_shards(trace(n)))).collect::<Vec<_>>()
     };
     let [all, few, grouped] = [
-        answers(&ring(12), "single-tenant", 0),
-        answers(&ring(12), "acme", 2),
-        answers(&grouped(12, 4), "single-tenant", 0),
+        results(&ring(12), "single-tenant", 0),
+        results(&ring(12), "acme", 2),
+        results(&grouped(12, 4), "single-tenant", 0),
     ];
     assert_eq!(all, [[9, 11, 0], [2, 10, 11], [7, 8, 3], [5, 10, 8]]);
     assert_eq!(few, [[8, 11, 9], [8, 11, 9], [11, 8, 9], [8, 11, 9]]);
@@ -80,14 +80,14 @@ fn node(number: u32, zone: u32, capacity: u32) -> CandidateNode {
 
 #[test]
 fn one_shard_is_everyones_home() {
-    let places = ring(1).candidate_shards(&tenant("a"), trace(9), 3);
-    assert_eq!(places.home, ShardId(0));
-    assert_eq!(places.fallbacks(), []);
+    let candidates = ring(1).candidate_shards(&tenant("a"), trace(9), 3);
+    assert_eq!(candidates.home, ShardId(0));
+    assert_eq!(candidates.fallbacks(), []);
     assert_eq!(place_replicas(ShardId(0), &[], 3), []);
 }
 
 #[test]
-fn shards_get_like_shares_of_the_traces() {
+fn traces_are_balanced_across_shards() {
     for shards in [2, 4, 16, 100] {
         let tenant = ring(shards).tenant(&TenantId::single(), 0);
         let mut counts = vec![0u32; shards as usize];
@@ -125,9 +125,9 @@ fn fallbacks_leave_the_homes_group() {
     // With two groups the second fallback shares one, and is still another shard.
     let tenant = grouped(4, 2).tenant(&TenantId::single(), 0);
     for n in 0..200 {
-        let places = tenant.candidate_shards(trace(n));
-        assert_ne!(places.fallbacks()[0].0 / 2, places.home.0 / 2);
-        assert_eq!(places.all().len(), 3);
+        let candidates = tenant.candidate_shards(trace(n));
+        assert_ne!(candidates.fallbacks()[0].0 / 2, candidates.home.0 / 2);
+        assert_eq!(candidates.all().len(), 3);
     }
 }
 
@@ -135,7 +135,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn places_are_different_shards_of_the_tenant(
+    fn candidates_are_distinct_shards_of_the_tenant(
         shards in 1..60u32,
         count in 0..70usize,
         name in "[a-z]{1,8}",
@@ -150,13 +150,13 @@ proptest! {
         prop_assert_eq!(owned.len(), wanted);
         let mut homes = BTreeSet::new();
         for id in ids {
-            let places = tenant.candidate_shards(trace(id));
-            let different: BTreeSet<ShardId> = places.all().iter().copied().collect();
+            let candidates = tenant.candidate_shards(trace(id));
+            let different: BTreeSet<ShardId> = candidates.all().iter().copied().collect();
             prop_assert_eq!(different.len(), all.min(3));
             prop_assert!(different.is_subset(&owned));
-            prop_assert_eq!(places.all()[0], places.home);
-            prop_assert_eq!(ring.candidate_shards(&owner, trace(id), count), places);
-            homes.insert(places.home);
+            prop_assert_eq!(candidates.all()[0], candidates.home);
+            prop_assert_eq!(ring.candidate_shards(&owner, trace(id), count), candidates);
+            homes.insert(candidates.home);
         }
         prop_assert!(count == 0 || homes.len() <= count);
     }
@@ -167,11 +167,11 @@ proptest! {
         count in 1..8usize,
         name in "[a-z]{1,8}",
     ) {
-        let shards_of = |total| -> BTreeSet<ShardId> {
+        let tenant_shards = |total| -> BTreeSet<ShardId> {
             let ring = ring(total);
             ring.tenant(&tenant(&name), count).shards().iter().copied().collect()
         };
-        let (before, after) = (shards_of(shards), shards_of(shards + 1));
+        let (before, after) = (tenant_shards(shards), tenant_shards(shards + 1));
         prop_assert!(before.difference(&after).count() <= 1);
     }
 
@@ -194,14 +194,14 @@ proptest! {
         count in 0..5usize,
     ) {
         let nodes = nodes(&given);
-        let zone_of: BTreeMap<&NodeId, &str> =
+        let zone_by_node: BTreeMap<&NodeId, &str> =
             nodes.iter().map(|node| (&node.node, node.zone.as_str())).collect();
         let placed = place_replicas(ShardId(shard), &nodes, count);
         let different: BTreeSet<&NodeId> = placed.iter().collect();
         prop_assert_eq!(placed.len(), count.min(nodes.len()));
         prop_assert_eq!(different.len(), placed.len());
-        let zones: BTreeSet<&str> = placed.iter().map(|node| zone_of[node]).collect();
-        let known: BTreeSet<&str> = zone_of.values().copied().collect();
+        let zones: BTreeSet<&str> = placed.iter().map(|node| zone_by_node[node]).collect();
+        let known: BTreeSet<&str> = zone_by_node.values().copied().collect();
         prop_assert_eq!(zones.len(), known.len().min(placed.len()));
     }
 
@@ -224,7 +224,7 @@ proptest! {
 }
 
 #[test]
-fn capacity_weighs() {
+fn placement_is_weighted_by_capacity() {
     let nodes: Vec<CandidateNode> =
         (0..8).map(|n| node(n, 0, if n == 0 { 4_000 } else { 1_000 })).collect();
     let placement = ReplicaPlacer::new(&nodes);

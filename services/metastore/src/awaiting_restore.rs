@@ -19,33 +19,35 @@ use tokio::sync::watch;
 use tonic::{Request, Response, Status};
 
 use crate::leader::is_forwarded;
-use crate::restore::{RestoreSource, is_used, may_apply, restore_response, seed_group, take_up};
-use crate::service::{Metastore, MetastoreDeps};
+use crate::member::{Metastore, MetastoreDeps};
+use crate::restore::{
+    RestoreSource, install_recovered, is_bucket_in_use, may_apply, restore_response, seed_group,
+};
 use crate::{MetastoreConfig, MetastoreError};
 
 /// The interval for polling the bucket and the other members.
-const LOOK_DELAY: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The timeout of a `Hello` call.
-const HELLO_MAX: Duration = Duration::from_secs(2);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The number of failed checks after which it logs what it is waiting for; after that, it logs
 /// every so many checks.
-const QUIET_LOOKS: usize = 20;
+const POLLS_PER_WARNING: usize = 20;
 
 /// How long to wait for a read barrier before concluding that the majority is lost.
-const LEADER_MAX: Duration = Duration::from_secs(5);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A member that waits for a restore, or for a peer that has the catalog.
 #[derive(Clone)]
 pub struct AwaitingRestore(Arc<AwaitingRestoreInner>);
 
 struct AwaitingRestoreInner {
-    salvage: RestoreSource,
+    source: RestoreSource,
     parts: MetastoreDeps,
     /// Whether a restore has completed. Locked during a restore.
     done: tokio::sync::Mutex<bool>,
-    told: watch::Sender<bool>,
+    restored_signal: watch::Sender<bool>,
 }
 
 impl MetastoreConfig {
@@ -60,31 +62,31 @@ impl MetastoreConfig {
         parts: &MetastoreDeps,
     ) -> Result<Option<AwaitingRestore>, MetastoreError> {
         let store = parts.host.store();
-        take_up(&parts.data_dir, deps, store, &parts.addr).await?;
+        install_recovered(&parts.data_dir, deps, store, &parts.addr).await?;
         let held = store.groups_on_disk()?;
         if held.iter().any(|(group, _)| *group == GroupId::metastore()) {
             return Ok(None);
         }
-        let mut looks = 0usize;
-        let is_used = loop {
-            match is_used(&parts.bucket).await {
-                Ok(is_used) => break is_used,
-                Err(error) if looks.is_multiple_of(QUIET_LOOKS) => {
+        let mut polls = 0usize;
+        let is_bucket_in_use = loop {
+            match is_bucket_in_use(&parts.bucket).await {
+                Ok(is_bucket_in_use) => break is_bucket_in_use,
+                Err(error) if polls.is_multiple_of(POLLS_PER_WARNING) => {
                     tracing::warn!(%error, "waiting for the bucket: a new metastore first has to \
                                             know whether it is empty");
                 }
                 Err(_) => {}
             }
-            looks += 1;
-            deps.clock.sleep(LOOK_DELAY).await;
+            polls += 1;
+            deps.clock.sleep(POLL_INTERVAL).await;
         };
-        let salvage = RestoreSource { deps: deps.clone(), bucket: parts.bucket.clone() };
-        Ok(is_used.then(|| {
+        let source = RestoreSource { deps: deps.clone(), bucket: parts.bucket.clone() };
+        Ok(is_bucket_in_use.then(|| {
             AwaitingRestore(Arc::new(AwaitingRestoreInner {
-                salvage,
+                source,
                 parts: parts.clone(),
                 done: tokio::sync::Mutex::default(),
-                told: watch::Sender::new(false),
+                restored_signal: watch::Sender::new(false),
             }))
         }))
     }
@@ -101,25 +103,25 @@ impl AwaitingRestore {
 
     /// Completes once there is a catalog, here or at another member.
     pub async fn wait(&self) {
-        let clock = &self.0.salvage.deps.clock;
-        let mut told = self.0.told.subscribe();
-        for look in 0usize.. {
-            if *told.borrow() {
+        let clock = &self.0.source.deps.clock;
+        let mut restored_signal = self.0.restored_signal.subscribe();
+        for poll in 0usize.. {
+            if *restored_signal.borrow() {
                 return;
             }
             if let Some(other) = self.other_with_catalog().await {
                 tracing::info!(other, "another member has the catalog");
                 return;
             }
-            if look.is_multiple_of(QUIET_LOOKS) && look > 0 {
+            if poll.is_multiple_of(POLLS_PER_WARNING) && poll > 0 {
                 tracing::warn!(
                     "the bucket is in use, but no member has its catalog: waiting for a member \
                      that has it, or for `clew catalog restore` (for a new cluster, use an empty \
                      bucket or another prefix)"
                 );
             }
-            let restored = told.wait_for(|done| *done);
-            if let Some(Ok(_)) = clock.timeout(LOOK_DELAY, restored).await {
+            let restored = restored_signal.wait_for(|done| *done);
+            if let Some(Ok(_)) = clock.timeout(POLL_INTERVAL, restored).await {
                 return;
             }
         }
@@ -131,7 +133,7 @@ impl AwaitingRestore {
         let hellos = join_all(others.map(|other| async move {
             let mut client = MemberServiceClient::new(self.0.parts.pool.get(other).ok()?);
             let hello = client.hello(HelloRequest {});
-            let hello = self.0.salvage.deps.clock.timeout(HELLO_MAX, hello).await?.ok()?;
+            let hello = self.0.source.deps.clock.timeout(HELLO_TIMEOUT, hello).await?.ok()?;
             hello.into_inner().belongs.then(|| other.clone())
         }));
         hellos.await.into_iter().flatten().next()
@@ -147,14 +149,14 @@ impl AwaitingRestore {
             let message = format!("{other} has a catalog, so this member joins it");
             return Err(MetastoreError::HasCatalog(message));
         }
-        let restored = inner.salvage.plan_restore(&request, None).await?;
+        let restored = inner.source.plan_restore(&request, None).await?;
         if !may_apply(&request, &restored) {
             return Ok(restore_response(&restored, false, false));
         }
         let store = inner.parts.host.store();
-        seed_group(&inner.salvage.deps, store, &inner.parts.addr, &restored.state).await?;
+        seed_group(&inner.source.deps, store, &inner.parts.addr, &restored.state).await?;
         *done = true;
-        inner.told.send_replace(true);
+        inner.restored_signal.send_replace(true);
         tracing::warn!(
             revision = restored.report.revision,
             adopted = restored.report.adopted,
@@ -186,8 +188,8 @@ impl CatalogService for AwaitingRestore {
         &self,
         request: Request<RestoreRequest>,
     ) -> Result<Response<RestoreResponse>, Status> {
-        let (vacant, request) = (self.clone(), request.into_inner());
-        run_detached(&self.0.salvage.deps, async move { vacant.do_restore(request).await }).await
+        let (awaiting, request) = (self.clone(), request.into_inner());
+        run_detached(&self.0.source.deps, async move { awaiting.do_restore(request).await }).await
     }
 }
 
@@ -211,7 +213,7 @@ impl Metastore {
         if inner
             .deps
             .clock
-            .timeout(LEADER_MAX, inner.read_barrier())
+            .timeout(LEADER_TIMEOUT, inner.read_barrier())
             .await
             .is_some_and(|c| c.is_ok())
         {
@@ -233,9 +235,9 @@ impl Metastore {
         for (index, command) in inner.group.unapplied().await? {
             own.apply(index, &command);
         }
-        let salvage = RestoreSource { deps: inner.deps.clone(), bucket: inner.bucket.clone() };
+        let source = RestoreSource { deps: inner.deps.clone(), bucket: inner.bucket.clone() };
         let own = own.cluster().is_some().then_some(own);
-        let restored = salvage.plan_restore(&request, own).await?;
+        let restored = source.plan_restore(&request, own).await?;
         if !may_apply(&request, &restored) {
             return Ok(restore_response(&restored, false, false));
         }

@@ -10,65 +10,20 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{BackupKey, CatalogBackup, Incarnation};
+use clew_catalog::{BackupKey, CatalogBackup};
 use clew_proto::metastore::v1::BackupResponse;
 use clew_storage::Bucket;
 use futures::TryStreamExt;
-use parking_lot::Mutex;
-use prometheus::{IntCounter, IntGauge};
 
 use crate::MetastoreError;
-use crate::service::Metastore;
+use crate::backup_scheduler::LastBackup;
+use crate::member::Metastore;
 
 /// How often the leader checks whether a backup is due.
-const LOOK: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The pause after a failure, unless backups are made more often.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
-
-/// The schedule and the metrics of backups.
-#[derive(Debug)]
-pub(crate) struct BackupScheduler {
-    interval: Duration,
-    kept: usize,
-    /// The last one known.
-    last: Mutex<Option<LastBackup>>,
-    timestamp: IntGauge,
-    failures: IntCounter,
-    bytes: IntGauge,
-}
-
-#[derive(Debug, Clone, Copy)]
-struct LastBackup {
-    revision: u64,
-    /// The last incarnation issued then; `None` if another leader made it.
-    incarnation: Option<Incarnation>,
-    /// On the monotonic clock; `None` if another leader made it.
-    at: Option<Duration>,
-}
-
-impl BackupScheduler {
-    pub(crate) fn new(
-        interval: Duration,
-        kept: u32,
-        metrics: &clew_runtime::MetricsRegistry,
-    ) -> BackupScheduler {
-        BackupScheduler {
-            interval,
-            kept: usize::try_from(kept.max(1)).unwrap_or(usize::MAX),
-            last: Mutex::default(),
-            timestamp: metrics.gauge(
-                "clew_metastore_backup_timestamp_seconds",
-                "Unix time when the last backup of the catalog was known to be up to date. 0 on \
-                 members that have not led.",
-            ),
-            failures: metrics
-                .counter("clew_metastore_backup_failures_total", "Failed backups of the catalog."),
-            bytes: metrics
-                .gauge("clew_metastore_backup_bytes", "Size of the last backup by this member."),
-        }
-    }
-}
 
 /// The backups in the bucket, oldest first, with their sizes.
 pub(crate) async fn list(bucket: &Bucket) -> Result<Vec<(BackupKey, u64)>, MetastoreError> {
@@ -97,7 +52,7 @@ impl Metastore {
         *inner.backups.last.lock() = None;
         loop {
             let pause = match self.back_up_if_due().await {
-                Ok(()) => LOOK.min(inner.backups.interval),
+                Ok(()) => POLL_INTERVAL.min(inner.backups.interval),
                 Err(error) => {
                     inner.backups.failures.inc();
                     tracing::warn!(%error, "cannot back up the catalog");

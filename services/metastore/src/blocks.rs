@@ -34,7 +34,7 @@ impl ObjectSource<'_> {
         Ok(whole.slice(at(start)..at(end)))
     }
 
-    /// The footer of the block that ends at `end`.
+    /// The footer of the block that ends at `stop`.
     async fn footer(&self, end: u64) -> Result<BlockFooter, String> {
         let mut length = TAIL_BYTES.min(end);
         loop {
@@ -132,7 +132,7 @@ fn describe(
         object,
         replaces,
         covers: compaction_meta.covers.iter().map(cover).collect(),
-        objects_of_merge: compaction_meta.objects,
+        merge_output_count: compaction_meta.objects,
     })
 }
 

@@ -20,19 +20,19 @@ use futures::future::join_all;
 use crate::MetastoreError;
 use crate::error::OTHER_RELEASE;
 use crate::levels::{decode_feature_range, encode_feature_range};
-use crate::service::Metastore;
+use crate::member::Metastore;
 
 /// The interval for polling the other members.
-const LOOK_DELAY: Duration = Duration::from_millis(300);
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
 
 /// The timeout of a `Hello` call.
-const HELLO_MAX: Duration = Duration::from_secs(2);
+const HELLO_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long a member may take to catch up and be given its vote, in one attempt.
-const JOIN_MAX: Duration = Duration::from_secs(60);
+const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// After every this many failed attempts, the member logs what it is waiting for.
-const QUIET_LOOKS: usize = 20;
+const POLLS_PER_WARNING: usize = 20;
 
 impl Metastore {
     /// Completes once this member has a vote in its group, whose cluster exists.
@@ -41,18 +41,18 @@ impl Metastore {
     /// [`MetastoreError`] when the replica fails.
     pub async fn bootstrap(&self) -> Result<(), MetastoreError> {
         let inner = &self.0;
-        self.check_not_passed_over().await?;
-        let mut looks = 0usize;
+        self.check_not_superseded().await?;
+        let mut polls = 0usize;
         // A single member initialized its group when it was opened.
         while inner.members.len() > 1
             && !inner.group.members().voters.contains_key(&inner.group.replica())
         {
             let waits_for = self.try_bootstrap().await?;
-            looks += 1;
-            if looks.is_multiple_of(QUIET_LOOKS) {
+            polls += 1;
+            if polls.is_multiple_of(POLLS_PER_WARNING) {
                 tracing::warn!(waits_for, "waiting for the other members of the metastore");
             }
-            inner.deps.clock.sleep(LOOK_DELAY).await;
+            inner.deps.clock.sleep(POLL_INTERVAL).await;
         }
         loop {
             match self.create_cluster().await {
@@ -60,7 +60,7 @@ impl Metastore {
                 Err(error) if error.is_final() => return Err(error),
                 Err(error) if error.kind() == ErrorKind::Unavailable => {
                     tracing::warn!(%error, "waiting for a majority of the metastore");
-                    inner.deps.clock.sleep(LOOK_DELAY).await;
+                    inner.deps.clock.sleep(POLL_INTERVAL).await;
                 }
                 Err(error) => return Err(error),
             }
@@ -69,7 +69,7 @@ impl Metastore {
 
     /// Fails if the other members started again from a backup or from the disk of one member. The
     /// group that this member remembers must not come to life next to theirs.
-    async fn check_not_passed_over(&self) -> Result<(), MetastoreError> {
+    async fn check_not_superseded(&self) -> Result<(), MetastoreError> {
         let inner = &self.0;
         if inner.group.members().voters.is_empty() {
             return Ok(());
@@ -81,7 +81,7 @@ impl Metastore {
             hello.as_ref().is_ok_and(|hello| hello.belongs && hello.incarnation > own)
         };
         match others.iter().zip(hellos).find(|(_, hello)| is_later(hello)) {
-            Some((there, _)) => Err(MetastoreError::PassedOver { there: (*there).clone() }),
+            Some((there, _)) => Err(MetastoreError::Superseded { there: (*there).clone() }),
             None => Ok(()),
         }
     }
@@ -106,20 +106,20 @@ impl Metastore {
         for (addr, hello) in others.iter().zip(hellos) {
             match hello {
                 Ok(hello) if hello.belongs => {
-                    let joined = self.ask_to_join(addr).await;
+                    let joined = self.request_join(addr).await;
                     return Ok(match joined {
                         Ok(()) => "its vote".to_owned(),
                         // Retrying would not help.
-                        Err(problem) if problem.reason == OTHER_RELEASE => {
-                            return Err(MetastoreError::Leader(problem));
+                        Err(error) if error.reason == OTHER_RELEASE => {
+                            return Err(MetastoreError::Leader(error));
                         }
-                        Err(problem) => format!("{addr} to let it in: {problem}"),
+                        Err(error) => format!("{addr} to let it in: {error}"),
                     });
                 }
                 Ok(hello) => {
                     there.insert(ReplicaId(hello.replica), NodeAddr((*addr).clone()));
                 }
-                Err(problem) => absent.push(format!("{addr} ({problem})")),
+                Err(error) => absent.push(format!("{addr} ({error})")),
             }
         }
         if !absent.is_empty() {
@@ -140,19 +140,19 @@ impl Metastore {
     pub(crate) async fn hello(&self, addr: &str) -> Result<HelloResponse, ServiceError> {
         let mut client = MemberServiceClient::new(self.0.pool.get(addr)?);
         let hello = client.hello(HelloRequest {});
-        match self.0.deps.clock.timeout(HELLO_MAX, hello).await {
-            Some(answer) => Ok(answer?.into_inner()),
+        match self.0.deps.clock.timeout(HELLO_TIMEOUT, hello).await {
+            Some(response) => Ok(response?.into_inner()),
             None => Err(timeout_error()),
         }
     }
 
-    async fn ask_to_join(&self, addr: &str) -> Result<(), ServiceError> {
+    async fn request_join(&self, addr: &str) -> Result<(), ServiceError> {
         let mut client = MemberServiceClient::new(self.0.pool.get(addr)?);
         let (replica, addr) = (self.0.group.replica().0, self.0.addr.clone());
         let join =
             JoinRequest { replica, addr, features: Some(encode_feature_range(self.0.features)) };
-        match self.0.deps.clock.timeout(JOIN_MAX, client.join(join)).await {
-            Some(answer) => answer.map(|_| ()).map_err(ServiceError::from),
+        match self.0.deps.clock.timeout(JOIN_TIMEOUT, client.join(join)).await {
+            Some(response) => response.map(|_| ()).map_err(ServiceError::from),
             None => Err(timeout_error()),
         }
     }

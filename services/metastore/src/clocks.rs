@@ -6,8 +6,8 @@ use std::time::Duration;
 use clew_catalog::{NodeId, agreed_time};
 use clew_model::UnixNanos;
 
-use crate::heartbeats::SILENT_MAX;
-use crate::service::MetastoreInner;
+use crate::heartbeats::HEARTBEAT_TIMEOUT;
+use crate::member::MetastoreInner;
 
 /// Clocks read at one moment.
 #[derive(Debug, Clone)]
@@ -35,7 +35,7 @@ impl ClockReadings {
         let nodes = self.nodes.iter().map(|(node, clock)| (node.to_string(), *clock));
         let bucket = self.bucket.map(|clock| ("the bucket".to_owned(), clock));
         let all = std::iter::once((own.to_owned(), self.own)).chain(nodes).chain(bucket);
-        all.map(|(whose, clock)| (whose, self.ahead(clock))).collect()
+        all.map(|(owner, clock)| (owner, self.ahead(clock))).collect()
     }
 }
 
@@ -45,10 +45,10 @@ impl MetastoreInner {
         let clock = &self.deps.clock;
         let (own, now) = (clock.now_unix(), clock.monotonic());
         let is_leader = self.is_leader();
-        let heard = if is_leader { self.beats.others(now) } else { Vec::new() };
+        let heard = if is_leader { self.heartbeats.others(now) } else { Vec::new() };
         let has_heard = !heard.is_empty();
-        let told = |(node, clock): (NodeId, Option<UnixNanos>)| Some((node, clock?));
-        let nodes: Vec<_> = heard.into_iter().filter_map(told).collect();
+        let reported = |(node, clock): (NodeId, Option<UnixNanos>)| Some((node, clock?));
+        let nodes: Vec<_> = heard.into_iter().filter_map(reported).collect();
         let bucket = self.bucket.time();
         let mut all = vec![own];
         all.extend(nodes.iter().map(|(_, clock)| *clock).chain(bucket));
@@ -63,7 +63,7 @@ impl MetastoreInner {
             self.group
                 .with_state(|machine| machine.state.nodes().any(|info| info.addr != self.addr))
         };
-        now.saturating_sub(self.leader_since()) <= SILENT_MAX
+        now.saturating_sub(self.leader_since()) <= HEARTBEAT_TIMEOUT
             && (self.members.len() > 1 || knows_others())
     }
 }

@@ -8,8 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_catalog::{
     AbandonJob, BeginJob, CatalogCommand, CatalogState, CompactionOptions, Deletion, DeletionScope,
-    DropBlocks, FailureCount, InputFailure, JobId, JobOutcome, LEASE_MAX, ObjectKey,
-    ObjectLiveness, ObjectMeta, QuarantinedBlock, RequestId, Retention, STRIKES_OF_SILENCE,
+    DropBlocks, FAILURE_WEIGHT_TIMEOUT, FailureCount, InputFailure, JOB_LEASE_MAX, JobId,
+    JobOutcome, ObjectKey, ObjectLiveness, ObjectMeta, QuarantinedBlock, RequestId, Retention,
     SamplingAges, TenantSampling, Timeline,
 };
 use clew_model::{TenantId, UnixNanos, inject_bug};
@@ -22,7 +22,7 @@ use tonic::{Request, Response, Status};
 
 use crate::MetastoreError;
 use crate::leader::{forwarded, is_forwarded};
-use crate::service::Metastore;
+use crate::member::Metastore;
 use crate::time::TrustedTime;
 
 /// Maximum number of keys in a request or response.
@@ -48,26 +48,26 @@ impl Metastore {
         message: proto::LeaseRequest,
         is_forwarded: bool,
     ) -> Result<proto::LeaseResponse, MetastoreError> {
-        let ask = |channel| {
+        let call = |channel| {
             let mut client = CompactionServiceClient::new(channel)
                 .max_decoding_message_size(clew_net::rpc::MESSAGE_BYTES_MAX);
             let request = forwarded(message.clone());
             async move { client.lease(request).await }
         };
-        if let Some(answer) = self.0.ask_leader(is_forwarded, ask).await? {
-            return Ok(answer);
+        if let Some(response) = self.0.forward_to_leader(is_forwarded, call).await? {
+            return Ok(response);
         }
-        let lease = Duration::from_millis(message.lease_millis).min(LEASE_MAX);
+        let lease = Duration::from_millis(message.lease_millis).min(JOB_LEASE_MAX);
         let (options, request) = (options(message.options, lease)?, request_id(&message.request)?);
         // A deposed leader must not plan from stale state.
         self.0.group.read_index().await?;
-        let moment = self.0.trusted_time();
-        let now = &moment.timeline;
+        let time = self.0.trusted_time();
+        let now = &time.timeline;
         self.expire_jobs(&options, now).await?;
-        let dropped = self.drop_expired(&options, &moment).await?;
+        let dropped = self.drop_expired(&options, &time).await?;
         // Rollup jobs remove expired spans, so they need a trusted clock just like dropping does.
-        let rollups = options.rollups.filter(|_| moment.is_sure);
-        let sampling = match moment.is_sure {
+        let rollups = options.rollups.filter(|_| time.is_confirmed);
+        let sampling = match time.is_confirmed {
             true => self.inspect(|state| state.sampling_ages(options.sampling)),
             false => SamplingAges::default(),
         };
@@ -75,7 +75,7 @@ impl Metastore {
         let mut job = Bytes::new();
         for _ in 0..PLANS_MAX {
             let plan = self.inspect(|state| state.plan_job(&options, now));
-            inject_bug!("bug::trust_own_clock", let plan = self.inspect(|state| state.plan_job(&options, moment.clocks.own)));
+            inject_bug!("bug::trust_own_clock", let plan = self.inspect(|state| state.plan_job(&options, time.clocks.own)));
             let Some(plan) = plan else { break };
             let begin = BeginJob {
                 inputs: plan.inputs,
@@ -108,20 +108,20 @@ impl Metastore {
         options: &CompactionOptions,
         now: &Timeline,
     ) -> Result<(), MetastoreError> {
-        let inputs_of = |state: &CatalogState, job: JobId| {
+        let job_inputs = |state: &CatalogState, job: JobId| {
             let job = state.jobs().find(|known| known.job == job)?;
             Some((job.job, job.inputs.clone(), job.worker.clone()))
         };
         let silent: Vec<_> = self.inspect(|state| {
             let jobs = state.expired_jobs(options, now).into_iter();
-            jobs.filter_map(|job| inputs_of(state, job)).collect()
+            jobs.filter_map(|job| job_inputs(state, job)).collect()
         });
         for (job, inputs, worker) in silent {
             tracing::warn!(%job, worker, "cancelled a compaction, because its compactor has not \
                                           responded");
             let strike = |object: ObjectKey| InputFailure {
                 object,
-                count: STRIKES_OF_SILENCE,
+                count: FAILURE_WEIGHT_TIMEOUT,
                 reason: format!("{worker} stopped responding during a compaction"),
             };
             let strikes = inputs.into_iter().map(strike).collect();
@@ -134,12 +134,12 @@ impl Metastore {
     async fn drop_expired(
         &self,
         options: &CompactionOptions,
-        moment: &TrustedTime,
+        time: &TrustedTime,
     ) -> Result<u64, MetastoreError> {
-        let drops = self.inspect(|state| state.plan_drops(options, &moment.timeline));
-        inject_bug!("bug::trust_own_clock", let drops = self.inspect(|state| state.plan_drops(options, moment.clocks.own)));
-        self.0.time.record_held_back(self.held_back_by_clock(options, moment, drops.as_ref()));
-        let Some(drops) = drops.filter(|_| moment.is_sure) else { return Ok(0) };
+        let drops = self.inspect(|state| state.plan_drops(options, &time.timeline));
+        inject_bug!("bug::trust_own_clock", let drops = self.inspect(|state| state.plan_drops(options, time.clocks.own)));
+        self.0.time.record_held_back(self.held_back_by_clock(options, time, drops.as_ref()));
+        let Some(drops) = drops.filter(|_| time.is_confirmed) else { return Ok(0) };
         let DropBlocks { objects, blocks } = &drops;
         let count = objects.len() + blocks.len();
         tracing::info!(
@@ -155,13 +155,13 @@ impl Metastore {
     fn held_back_by_clock(
         &self,
         options: &CompactionOptions,
-        moment: &TrustedTime,
+        time: &TrustedTime,
         drops: Option<&DropBlocks>,
     ) -> usize {
         let count = |drops: &DropBlocks| drops.objects.len() + drops.blocks.len();
         let due = drops.map_or(0, count);
-        let TrustedTime { timeline, clocks, is_sure } = moment;
-        if !is_sure {
+        let TrustedTime { timeline, clocks, is_confirmed } = time;
+        if !is_confirmed {
             // As long as no other clock is known there is nothing to check.
             return if clocks.nodes.is_empty() && clocks.bucket.is_none() { 0 } else { due };
         }
@@ -194,25 +194,25 @@ impl Metastore {
         // The bucket was listed before, so anything registered by now was not dead then.
         self.0.read_barrier().await?;
         Ok(self.inspect(|state| {
-            let mut answer = proto::CheckResponse {
+            let mut response = proto::CheckResponse {
                 ahead: state.deletion_blocker().unwrap_or_default(),
                 ..proto::CheckResponse::default()
             };
             for name in message.objects {
                 let Ok(key) = ObjectKey::parse(&name) else { continue };
                 if state.is_behind(&key) {
-                    answer.ahead = name;
+                    response.ahead = name;
                     continue;
                 }
                 match state.liveness(&key) {
                     // If the restore was a mistake, another one may need the object.
                     ObjectLiveness::Dead if state.retention_pause().is_some() => {}
-                    ObjectLiveness::Dead => answer.dead.push(name),
-                    ObjectLiveness::Registered => answer.registered.push(name),
+                    ObjectLiveness::Dead => response.dead.push(name),
+                    ObjectLiveness::Registered => response.registered.push(name),
                     ObjectLiveness::MayRegister => {}
                 }
             }
-            answer
+            response
         }))
     }
 
@@ -228,7 +228,7 @@ impl Metastore {
         Ok(proto::GarbageResponse { objects })
     }
 
-    async fn records(
+    async fn deletion_records(
         &self,
         message: proto::DeletionsRequest,
     ) -> Result<proto::DeletionsResponse, MetastoreError> {
@@ -422,42 +422,42 @@ impl CompactionService for Metastore {
         request: Request<proto::LeaseRequest>,
     ) -> Result<Response<proto::LeaseResponse>, Status> {
         let is_forwarded = is_forwarded(request.metadata());
-        self.observed("lease", Metastore::lease(self, request.into_inner(), is_forwarded)).await
+        self.instrumented("lease", Metastore::lease(self, request.into_inner(), is_forwarded)).await
     }
 
     async fn garbage(
         &self,
         request: Request<proto::GarbageRequest>,
     ) -> Result<Response<proto::GarbageResponse>, Status> {
-        self.observed("garbage", Metastore::garbage(self, request.into_inner())).await
+        self.instrumented("garbage", Metastore::garbage(self, request.into_inner())).await
     }
 
     async fn check(
         &self,
         request: Request<proto::CheckRequest>,
     ) -> Result<Response<proto::CheckResponse>, Status> {
-        self.observed("check", Metastore::check(self, request.into_inner())).await
+        self.instrumented("check", Metastore::check(self, request.into_inner())).await
     }
 
     async fn deletions(
         &self,
         request: Request<proto::DeletionsRequest>,
     ) -> Result<Response<proto::DeletionsResponse>, Status> {
-        self.observed("deletions", self.records(request.into_inner())).await
+        self.instrumented("deletions", self.deletion_records(request.into_inner())).await
     }
 
     async fn parked(
         &self,
         _: Request<proto::ParkedRequest>,
     ) -> Result<Response<proto::ParkedResponse>, Status> {
-        self.observed("parked", Metastore::parked(self)).await
+        self.instrumented("parked", Metastore::parked(self)).await
     }
 
     async fn tenants(
         &self,
         _: Request<proto::TenantsRequest>,
     ) -> Result<Response<proto::TenantsResponse>, Status> {
-        self.observed("tenants", Metastore::tenants(self)).await
+        self.instrumented("tenants", Metastore::tenants(self)).await
     }
 
     async fn slos(
@@ -465,8 +465,8 @@ impl CompactionService for Metastore {
         request: Request<proto::SlosRequest>,
     ) -> Result<Response<proto::SlosResponse>, Status> {
         match request.into_inner().records_of.as_str() {
-            "" => self.observed("slos", Metastore::slos(self)).await,
-            tenant => self.observed("slo_records", self.slo_records(tenant)).await,
+            "" => self.instrumented("slos", Metastore::slos(self)).await,
+            tenant => self.instrumented("slo_records", self.slo_records(tenant)).await,
         }
     }
 
@@ -474,13 +474,13 @@ impl CompactionService for Metastore {
         &self,
         request: Request<proto::SamplingRequest>,
     ) -> Result<Response<proto::SamplingResponse>, Status> {
-        self.observed("sampling", Metastore::sampling(self, request.into_inner())).await
+        self.instrumented("sampling", Metastore::sampling(self, request.into_inner())).await
     }
 
     async fn quarantined(
         &self,
         _: Request<proto::QuarantinedRequest>,
     ) -> Result<Response<proto::QuarantinedResponse>, Status> {
-        self.observed("quarantined", Metastore::quarantined(self)).await
+        self.instrumented("quarantined", Metastore::quarantined(self)).await
     }
 }

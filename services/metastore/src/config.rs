@@ -60,7 +60,7 @@ impl MetastoreConfig {
     /// What is wrong with the settings, naming the key.
     pub fn validation_error(&self) -> Option<String> {
         GroupOptions::heartbeat_error(self.raft_heartbeat.0)
-            .map(|problem| format!("metastore.raft_heartbeat: {problem}"))
+            .map(|error| format!("metastore.raft_heartbeat: {error}"))
     }
 
     /// The number of shards of a new cluster with `members` metastores, on a node with `cores`

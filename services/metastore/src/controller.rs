@@ -10,7 +10,7 @@ use clew_catalog::{CatalogCommand, CatalogState, NodeId, RoleSet, Topology, plan
 use clew_runtime::StopToken;
 
 use crate::MetastoreError;
-use crate::service::Metastore;
+use crate::member::Metastore;
 
 /// How often the leader checks for dead nodes.
 const TICK: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ type SettledTopology = (u64, BTreeSet<NodeId>);
 impl Metastore {
     /// Maintains the timeline, and runs the controller whenever this member leads, until `stop`.
     pub async fn run(&self, stop: StopToken) {
-        tokio::join!(self.lead(&stop), self.keep_time(&stop));
+        tokio::join!(self.lead(&stop), self.maintain_timeline(&stop));
     }
 
     async fn lead(&self, stop: &StopToken) {
@@ -37,7 +37,7 @@ impl Metastore {
                 Some(Ok(_)) => {}
                 Some(Err(_)) | None => return,
             }
-            self.0.beats.clear();
+            self.0.heartbeats.clear();
             self.0.record_leader_since();
             let mut lost = self.0.group.leadership();
             tokio::select! {
@@ -68,7 +68,7 @@ impl Metastore {
                 async { while committed.changed().await.is_ok() && revision() == planned {} };
             tokio::select! {
                 () = moved => {}
-                () = inner.beats.news.notified() => {}
+                () = inner.heartbeats.new_node.notified() => {}
                 () = inner.deps.clock.sleep(TICK) => {}
             }
         }
@@ -85,7 +85,7 @@ impl Metastore {
             tracing::debug!(%error, "cannot raise the feature level now");
         }
         let (time, began) = (inner.deps.clock.monotonic(), inner.leader_since());
-        let alive = inner.beats.alive(&topology, time, began, inner.dead_after);
+        let alive = inner.heartbeats.alive(&topology, time, began, inner.dead_after);
         if topology.shards.is_empty() && self.waits_for_nodes(&topology, time, began) {
             return Ok(());
         }

@@ -22,7 +22,7 @@ pub enum MetastoreError {
         "the name {node} is already used by the node at {there}, so the node at {here} needs \
          another name"
     )]
-    SameName {
+    DuplicateNodeName {
         node: clew_catalog::NodeId,
         /// The address of the requesting node.
         here: String,
@@ -67,10 +67,7 @@ pub enum MetastoreError {
     },
     /// The disk failed.
     #[error("{path}: {source}")]
-    Disk {
-        path: String,
-        source: std::io::Error,
-    },
+    Disk { path: String, source: std::io::Error },
     /// A background task failed.
     #[error(transparent)]
     Task(#[from] clew_runtime::tasks::TaskError),
@@ -79,7 +76,7 @@ pub enum MetastoreError {
         "{there} has a catalog that was restored while this member was down, so the data in raft/ \
          is out of date. Delete raft/ and disk-id to join the restored metastore"
     )]
-    PassedOver {
+    Superseded {
         /// The member with the later catalog.
         there: String,
     },
@@ -99,17 +96,17 @@ impl MetastoreError {
     pub fn kind(&self) -> ErrorKind {
         match self {
             MetastoreError::Raft(error) => error.kind(),
-            MetastoreError::Refused(refusal) => refusal.kind(),
+            MetastoreError::Refused(error) => error.kind(),
             MetastoreError::OtherCluster(_)
-            | MetastoreError::SameName { .. }
-            | MetastoreError::PassedOver { .. }
+            | MetastoreError::DuplicateNodeName { .. }
+            | MetastoreError::Superseded { .. }
             | MetastoreError::RetentionPaused
             | MetastoreError::HasCatalog(_) => ErrorKind::Conflict,
             MetastoreError::Bucket(error) => error.kind(),
             MetastoreError::Unreadable { error, .. } => error.kind(),
             MetastoreError::Disk { .. } | MetastoreError::Task(_) => ErrorKind::Internal,
             MetastoreError::NoBackup(_) => ErrorKind::NotFound,
-            MetastoreError::Leader(problem) => problem.kind,
+            MetastoreError::Leader(error) => error.kind,
             MetastoreError::NoLeader | MetastoreError::NotLeader => ErrorKind::Unavailable,
             MetastoreError::BadRequest(_) | MetastoreError::Release { .. } => ErrorKind::Invalid,
         }
@@ -126,7 +123,7 @@ impl MetastoreError {
             MetastoreError::Raft(_) => "metastore_log",
             MetastoreError::Refused(_) => "metastore_refused",
             MetastoreError::OtherCluster(_) => "other_cluster",
-            MetastoreError::SameName { .. } => "node_name_taken",
+            MetastoreError::DuplicateNodeName { .. } => "node_name_taken",
             MetastoreError::Release { .. } => OTHER_RELEASE,
             MetastoreError::RetentionPaused => "retention_paused",
             MetastoreError::NoLeader => "metastore_no_leader",
@@ -137,7 +134,7 @@ impl MetastoreError {
             MetastoreError::Unreadable { .. } => "catalog_unreadable",
             MetastoreError::Disk { .. } => "metastore_disk",
             MetastoreError::Task(_) => "metastore_task",
-            MetastoreError::PassedOver { .. } => "metastore_passed_over",
+            MetastoreError::Superseded { .. } => "metastore_passed_over",
             MetastoreError::HasCatalog(_) => "has_catalog",
             MetastoreError::NoBackup(_) => "no_backup",
         }
@@ -146,8 +143,8 @@ impl MetastoreError {
 
 impl From<MetastoreError> for ServiceError {
     fn from(error: MetastoreError) -> ServiceError {
-        if let MetastoreError::Leader(problem) = error {
-            return problem;
+        if let MetastoreError::Leader(error) = error {
+            return error;
         }
         ServiceError::new(error.kind(), error.reason(), error.to_string())
     }

@@ -12,14 +12,14 @@ use tokio::sync::Notify;
 
 /// How long a node may be silent and still count as up, for leadership and status. Its replicas
 /// stay where they are for longer.
-pub(crate) const SILENT_MAX: Duration = Duration::from_secs(5);
+pub(crate) const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The last heartbeat of each node.
 #[derive(Debug, Default)]
 pub(crate) struct Heartbeats {
     seen: Mutex<BTreeMap<NodeId, LastHeartbeat>>,
     /// Notified by the first heartbeat of a node.
-    pub(crate) news: Notify,
+    pub(crate) new_node: Notify,
 }
 
 #[derive(Debug, Clone)]
@@ -39,7 +39,7 @@ impl Heartbeats {
     pub(crate) fn record(&self, node: NodeId, seen: LastHeartbeat) {
         let is_new = self.seen.lock().insert(node, seen).is_none();
         if is_new {
-            self.news.notify_one();
+            self.new_node.notify_one();
         }
     }
 
@@ -56,7 +56,7 @@ impl Heartbeats {
     pub(crate) fn others(&self, now: Duration) -> Vec<(NodeId, Option<UnixNanos>)> {
         let since = |seen: &LastHeartbeat| now.saturating_sub(seen.at);
         let seen = self.seen.lock();
-        let others = seen.iter().filter(|(_, s)| !s.is_own && since(s) <= SILENT_MAX);
+        let others = seen.iter().filter(|(_, s)| !s.is_own && since(s) <= HEARTBEAT_TIMEOUT);
         let clock = |seen: &LastHeartbeat| {
             let passed = u64::try_from(since(seen).as_nanos()).unwrap_or(u64::MAX);
             Some(UnixNanos(seen.clock?.0.saturating_add(passed)))

@@ -18,13 +18,13 @@ use tonic::metadata::MetadataMap;
 use tonic::{Request, Response, Status};
 
 use crate::MetastoreError;
-use crate::service::MetastoreInner;
+use crate::member::MetastoreInner;
 
 /// Between two attempts while there is no leader.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 
 /// The timeout of one call to the leader, after which the leader is looked up again.
-const ATTEMPT_MAX: Duration = Duration::from_secs(2);
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Marks a request that a member sends on behalf of a client, so that none goes in circles.
 const FORWARDED: &str = "clew-forwarded";
@@ -85,12 +85,12 @@ impl MetastoreInner {
                         .max_encoding_message_size(MESSAGE_BYTES_MAX);
                     let message = ApplyRequest { command: command.clone() };
                     match self.call_with_timeout(Box::pin(client.apply(forwarded(message)))).await {
-                        Ok(answer) => {
-                            let outcome = CommandOutcome::decode(&answer.outcome);
+                        Ok(response) => {
+                            let outcome = CommandOutcome::decode(&response.outcome);
                             let outcome = outcome.map_err(|error| decode_error(&error))?;
-                            return Ok((answer.revision, outcome));
+                            return Ok((response.revision, outcome));
                         }
-                        Err(problem) => MetastoreError::Leader(problem),
+                        Err(error) => MetastoreError::Leader(error),
                     }
                 }
                 None => MetastoreError::NoLeader,
@@ -113,8 +113,8 @@ impl MetastoreInner {
                         .call_with_timeout(Box::pin(client.read_index(ReadIndexRequest {})))
                         .await
                     {
-                        Ok(answer) => return Ok(self.group.wait_applied(answer.index).await?),
-                        Err(problem) => MetastoreError::Leader(problem),
+                        Ok(response) => return Ok(self.group.wait_applied(response.index).await?),
+                        Err(error) => MetastoreError::Leader(error),
                     }
                 }
                 None => MetastoreError::NoLeader,
@@ -124,7 +124,7 @@ impl MetastoreInner {
     }
 
     /// Forwards a call to the leader, with retries. `None` if this member is the leader.
-    pub(crate) async fn ask_leader<T, F>(
+    pub(crate) async fn forward_to_leader<T, F>(
         &self,
         is_forwarded: bool,
         call: impl Fn(Channel) -> F,
@@ -138,8 +138,8 @@ impl MetastoreInner {
                 _ if is_forwarded => return Err(MetastoreError::NotLeader),
                 Some(LeaderLocation::There(channel)) => {
                     match self.call_with_timeout(Box::pin(call(channel))).await {
-                        Ok(answer) => return Ok(Some(answer)),
-                        Err(problem) => MetastoreError::Leader(problem),
+                        Ok(response) => return Ok(Some(response)),
+                        Err(error) => MetastoreError::Leader(error),
                     }
                 }
                 None => MetastoreError::NoLeader,
@@ -177,13 +177,13 @@ impl MetastoreInner {
         let answered = async {
             tokio::select! {
                 biased;
-                answer = call => Some(answer),
+                response = call => Some(response),
                 // A new term has begun, so the old leader may never respond.
                 _ = leadership.wait_for(|now| now.term > term) => None,
             }
         };
-        match self.deps.clock.timeout(ATTEMPT_MAX, answered).await.flatten() {
-            Some(Ok(answer)) => Ok(answer.into_inner()),
+        match self.deps.clock.timeout(ATTEMPT_TIMEOUT, answered).await.flatten() {
+            Some(Ok(response)) => Ok(response.into_inner()),
             Some(Err(status)) => Err(ServiceError::from(status)),
             None => Err(ServiceError::new(
                 ErrorKind::Unavailable,

@@ -15,13 +15,13 @@ use clew_proto::metastore::v1 as wire;
 use futures::future::join_all;
 
 use crate::MetastoreError;
-use crate::service::{Metastore, MetastoreInner};
+use crate::member::{Metastore, MetastoreInner};
 
 /// Decodes the levels of another node. A node that reports none predates feature levels.
-pub(crate) fn decode_feature_range(said: Option<&wire::FeatureRange>) -> FeatureRange {
-    said.map_or_else(FeatureRange::default, |said| FeatureRange {
-        oldest: FeatureLevel(said.oldest.max(1)),
-        newest: FeatureLevel(said.newest.max(1)),
+pub(crate) fn decode_feature_range(range: Option<&wire::FeatureRange>) -> FeatureRange {
+    range.map_or_else(FeatureRange::default, |range| FeatureRange {
+        oldest: FeatureLevel(range.oldest.max(1)),
+        newest: FeatureLevel(range.newest.max(1)),
     })
 }
 
@@ -33,13 +33,13 @@ impl MetastoreInner {
     /// The feature level that the cluster can adopt, according to the heartbeats.
     pub(crate) fn level_plan(&self, topology: &Topology) -> FeatureLevelPlan {
         let now = self.deps.clock.monotonic();
-        let seen = self.beats.all();
-        let stated: BTreeMap<NodeId, FeatureRange> =
+        let seen = self.heartbeats.all();
+        let reported: BTreeMap<NodeId, FeatureRange> =
             seen.into_iter().map(|(node, seen)| (node, seen.features)).collect();
-        let alive = self.beats.alive(topology, now, self.leader_since(), self.dead_after);
+        let alive = self.heartbeats.alive(topology, now, self.leader_since(), self.dead_after);
         let members = self.member_addrs();
-        let signs = NodeLiveness { stated: &stated, alive: &alive, members: &members };
-        plan_feature_level(topology, signs, self.level_max())
+        let liveness = NodeLiveness { reported: &reported, alive: &alive, members: &members };
+        plan_feature_level(topology, liveness, self.level_max())
     }
 
     fn member_addrs(&self) -> Vec<String> {

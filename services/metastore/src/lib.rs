@@ -6,9 +6,11 @@
 
 mod awaiting_restore;
 mod backup;
+mod backup_scheduler;
 mod blocks;
 mod bootstrap;
 mod clocks;
+mod cluster_time;
 mod compaction;
 mod config;
 mod controller;
@@ -17,6 +19,7 @@ mod heartbeats;
 mod leader;
 mod levels;
 mod machine;
+mod member;
 mod pause;
 mod restore;
 mod service;
@@ -26,4 +29,4 @@ mod time;
 pub use awaiting_restore::AwaitingRestore;
 pub use config::MetastoreConfig;
 pub use error::MetastoreError;
-pub use service::{Metastore, MetastoreDeps};
+pub use member::{Metastore, MetastoreDeps};

@@ -61,7 +61,7 @@ impl RestoreSource {
             Some(Source::Rebuild(rebuild)) => {
                 let shard_count = (rebuild.shards > 0).then_some(rebuild.shards);
                 // The cluster keeps the ID in the bucket marker.
-                let cluster = match mark(&self.bucket).await? {
+                let cluster = match read_marker(&self.bucket).await? {
                     Some(mark) => mark.cluster,
                     None => self.new_cluster(),
                 };
@@ -112,7 +112,7 @@ impl RestoreSource {
     async fn listing(&self, base: Option<&CatalogState>) -> Result<BucketListing, MetastoreError> {
         let objects = objects(&self.bucket).await?;
         let present: BTreeSet<ObjectKey> = objects.iter().map(|(key, _)| *key).collect();
-        let is_wanted = |key: &ObjectKey| base.is_none_or(|state| state.must_read(key));
+        let is_wanted = |key: &ObjectKey| base.is_none_or(|state| state.needs_footer_read(key));
         let reads = objects.into_iter().filter(|(key, _)| is_wanted(key)).map(|(key, listed)| {
             let bucket = self.bucket.clone();
             async move { (key, blocks::read(&bucket, key, &listed).await) }
@@ -147,7 +147,7 @@ async fn objects(bucket: &Bucket) -> Result<Vec<(ObjectKey, ListedObject)>, Meta
 }
 
 /// Reads the marker that names the owner of the bucket, if there is one.
-async fn mark(bucket: &Bucket) -> Result<Option<BucketMarker>, MetastoreError> {
+async fn read_marker(bucket: &Bucket) -> Result<Option<BucketMarker>, MetastoreError> {
     match bucket.get_range(BucketMarker::KEY, 0..BucketMarker::HEAD_BYTES).await {
         Ok(head) => Ok(BucketMarker::decode(&head)),
         Err(BucketError::NotFound { .. } | BucketError::TooShort { .. }) => Ok(None),
@@ -156,8 +156,8 @@ async fn mark(bucket: &Bucket) -> Result<Option<BucketMarker>, MetastoreError> {
 }
 
 /// Whether the bucket is another cluster's, or this one's from before its catalog was lost.
-pub(crate) async fn is_used(bucket: &Bucket) -> Result<bool, MetastoreError> {
-    if mark(bucket).await?.is_some() {
+pub(crate) async fn is_bucket_in_use(bucket: &Bucket) -> Result<bool, MetastoreError> {
+    if read_marker(bucket).await?.is_some() {
         return Ok(true);
     }
     for prefix in [ObjectKey::FLUSH_PREFIX, ObjectKey::COMPACTED_PREFIX, BackupKey::PREFIX] {
@@ -218,7 +218,7 @@ pub(crate) fn save_for_restart(
 
 /// Uses what [`save_for_restart`] saved. A crash in between repeats this, because nobody has seen the catalog
 /// by then.
-pub(crate) async fn take_up(
+pub(crate) async fn install_recovered(
     data_dir: &Path,
     deps: &Deps,
     store: &LogStore,

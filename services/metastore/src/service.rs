@@ -1,6 +1,5 @@
 //! The gRPC services for commands, views, heartbeats, topology watches and membership.
 
-use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,10 +7,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_catalog::{
     AgeSource as _, CLOCKS_APART_MAX, CatalogRequest as _, CatalogState, ClusterId, ClusterOutcome,
-    CreateCluster, FeatureRange, Incarnation, NodeId, ShardId,
+    CreateCluster, Incarnation, NodeId, ShardId,
 };
 use clew_model::{TenantId, UnixNanos};
-use clew_net::rpc::ChannelPool;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
 use clew_proto::metastore::v1::member_service_server::{MemberService, MemberServiceServer};
@@ -24,187 +22,22 @@ use clew_proto::metastore::v1::{
     StatusRequest, StatusResponse, TrustClockRequest, ViewRequest, ViewResponse, WatchRequest,
     WatchResponse,
 };
-use clew_raft::{GroupId, GroupOptions, GroupSpec, NodeAddr, RaftGroup, RaftHost, ReplicaId};
-use clew_runtime::{Deps, ServiceError, StopToken};
-use clew_storage::Bucket;
+use clew_raft::ReplicaId;
+use clew_runtime::ServiceError;
 use futures::Stream;
-use parking_lot::Mutex;
-use prometheus::{HistogramVec, IntCounterVec, IntGauge};
 use tonic::{Request, Response, Status};
 
-use crate::backup::BackupScheduler;
-use crate::heartbeats::{Heartbeats, LastHeartbeat, SILENT_MAX};
+use crate::MetastoreError;
+use crate::heartbeats::LastHeartbeat;
 use crate::leader::{forwarded, is_forwarded};
 use crate::levels::{decode_feature_range, encode_feature_range};
-use crate::machine::CatalogMachine;
-use crate::pause::PauseGauge;
-use crate::time::ClusterTime;
-use crate::{MetastoreConfig, MetastoreError};
-
-/// The replica ID in a metastore with one member. With several members, IDs are random.
-const LONE_MEMBER: ReplicaId = ReplicaId(1);
+use crate::member::{Metastore, MetastoreInner};
 
 /// Maximum number of flushes in one response.
 const FLUSHES_MAX: usize = 4_096;
 
 /// Replicas that one node may report.
 const REPORTS_MAX: usize = 16_384;
-
-/// What the metastore needs, in addition to its settings.
-#[derive(Clone)]
-pub struct MetastoreDeps {
-    /// The process's raft groups.
-    pub host: RaftHost,
-    /// The connections to other members.
-    pub pool: ChannelPool,
-    /// The address of this member, as in the list of members.
-    pub addr: String,
-    /// The addresses of all members, this one among them.
-    pub members: Vec<String>,
-    /// Cores of this node, for the default number of shards.
-    pub cores: usize,
-    /// The feature levels that this release supports.
-    pub features: FeatureRange,
-    /// Ends the topology watch streams.
-    pub stop: StopToken,
-    /// The bucket with objects and backups.
-    pub bucket: Bucket,
-    /// The data directory of this node.
-    pub data_dir: PathBuf,
-    /// Triggered when the process has to restart.
-    pub restart: StopToken,
-}
-
-/// One member of the metastore.
-#[derive(Clone)]
-pub struct Metastore(pub(crate) Arc<MetastoreInner>);
-
-pub(crate) struct MetastoreInner {
-    pub(crate) group: RaftGroup<CatalogMachine>,
-    pub(crate) pool: ChannelPool,
-    pub(crate) addr: String,
-    pub(crate) members: Vec<String>,
-    pub(crate) timeout: Duration,
-    pub(crate) dead_after: Duration,
-    pub(crate) deps: Deps,
-    pub(crate) beats: Heartbeats,
-    pub(crate) features: FeatureRange,
-    /// As in the settings.
-    pub(crate) feature_level_max: u32,
-    shard_count: u32,
-    began: Mutex<Duration>,
-    stop: StopToken,
-    metrics: ServiceMetrics,
-    pub(crate) bucket: Bucket,
-    pub(crate) data_dir: PathBuf,
-    pub(crate) restart: StopToken,
-    pub(crate) backups: BackupScheduler,
-    pub(crate) time: ClusterTime,
-    pub(crate) pause_gauge: PauseGauge,
-}
-
-struct ServiceMetrics {
-    requests: IntCounterVec,
-    seconds: HistogramVec,
-    revision: IntGauge,
-    objects: IntGauge,
-}
-
-impl MetastoreConfig {
-    /// Opens this member's replica. Call [`Metastore::bootstrap`] next.
-    ///
-    /// # Errors
-    /// [`MetastoreError`] when the log cannot be opened.
-    pub async fn build(
-        self,
-        deps: Deps,
-        parts: MetastoreDeps,
-    ) -> Result<Metastore, MetastoreError> {
-        let group = GroupId::metastore();
-        let is_alone = parts.members.len() <= 1;
-        let held = parts.host.store().groups_on_disk()?;
-        let held = held.into_iter().find(|(id, _)| *id == group).map(|(_, replica)| replica);
-        let replica = held.unwrap_or_else(|| match is_alone {
-            true => LONE_MEMBER,
-            false => ReplicaId(deps.rng.next_u64().max(LONE_MEMBER.0 + 1)),
-        });
-        let alone = std::collections::BTreeMap::from([(replica, NodeAddr(parts.addr.clone()))]);
-        let spec = GroupSpec {
-            group,
-            replica,
-            bootstrap: is_alone.then_some(alone),
-            options: GroupOptions {
-                snapshot_entries: self.snapshot_commands,
-                payload_bytes_max: clew_catalog::COMMAND_BYTES_MAX,
-                ..GroupOptions::default().with_heartbeat(self.raft_heartbeat.0)
-            },
-        };
-        let group = parts.host.open(spec, CatalogMachine::new(parts.features)).await?;
-        let metrics = ServiceMetrics {
-            requests: deps.metrics.counters(
-                "clew_metastore_requests_total",
-                "Requests, by method and outcome.",
-                &["method", "outcome"],
-            ),
-            seconds: deps.metrics.seconds_by(
-                "clew_metastore_request_duration_seconds",
-                "Duration of requests, by method.",
-                &["method"],
-            ),
-            revision: deps
-                .metrics
-                .gauge("clew_metastore_revision", "Log index of the last applied command."),
-            objects: deps.metrics.gauge("clew_metastore_objects", "Objects in the catalog."),
-        };
-        Ok(Metastore(Arc::new(MetastoreInner {
-            group,
-            pool: parts.pool,
-            addr: parts.addr,
-            shard_count: self.shard_count(parts.members.len(), parts.cores),
-            members: parts.members,
-            timeout: self.timeout.0,
-            dead_after: self.dead_after.0,
-            beats: Heartbeats::default(),
-            features: parts.features,
-            feature_level_max: self.feature_level_max,
-            began: Mutex::new(deps.clock.monotonic()),
-            stop: parts.stop,
-            backups: BackupScheduler::new(self.backup_interval.0, self.backups_kept, &deps.metrics),
-            time: ClusterTime::open(&parts.data_dir, deps.clock.monotonic(), &deps.metrics),
-            pause_gauge: PauseGauge::new(&deps.metrics),
-            deps,
-            metrics,
-            bucket: parts.bucket,
-            data_dir: parts.data_dir,
-            restart: parts.restart,
-        })))
-    }
-}
-
-impl MetastoreInner {
-    /// Since when this member leads.
-    pub(crate) fn leader_since(&self) -> Duration {
-        *self.began.lock()
-    }
-
-    /// Completes once no member has led for a while, as far as this one knows.
-    async fn lost_touch(&self) {
-        let mut leadership = self.group.leadership();
-        loop {
-            if leadership.wait_for(|now| now.leader.is_none()).await.is_err() {
-                return;
-            }
-            let found = leadership.wait_for(|now| now.leader.is_some());
-            if self.deps.clock.timeout(SILENT_MAX, found).await.is_none() {
-                return;
-            }
-        }
-    }
-
-    pub(crate) fn record_leader_since(&self) {
-        *self.began.lock() = self.deps.clock.monotonic();
-    }
-}
 
 impl Metastore {
     /// The gRPC service, for a listener or an in-process channel.
@@ -247,8 +80,8 @@ impl Metastore {
     }
 
     /// Reads the locally applied catalog without a read barrier, so it may be stale.
-    pub fn inspect<R>(&self, look: impl FnOnce(&CatalogState) -> R) -> R {
-        self.0.group.with_state(|machine| look(&machine.state))
+    pub fn inspect<R>(&self, read: impl FnOnce(&CatalogState) -> R) -> R {
+        self.0.group.with_state(|machine| read(&machine.state))
     }
 
     /// Creates the cluster if it does not exist: whichever member is first.
@@ -299,7 +132,7 @@ impl Metastore {
             if unchanged {
                 Err(state.revision())
             } else if request.shards_only {
-                Ok(state.view_of_shards())
+                Ok(state.shards_view())
             } else {
                 Ok(state.view(&tenants))
             }
@@ -343,14 +176,16 @@ impl Metastore {
         if message.replicas.len() > REPORTS_MAX {
             return Err(MetastoreError::BadRequest("too many replicas".to_owned()));
         }
-        let ask = |channel| {
+        let call = |channel| {
             let mut client = ClusterServiceClient::new(channel);
             let request = forwarded(message.clone());
             async move { client.heartbeat(request).await }
         };
-        if let Some(answer) = self.0.ask_leader(is_forwarded, ask).await? {
-            self.0.time.record_leader_time(answer.agreed_unix_nanos, self.0.deps.clock.monotonic());
-            return Ok(answer);
+        if let Some(response) = self.0.forward_to_leader(is_forwarded, call).await? {
+            self.0
+                .time
+                .record_leader_time(response.agreed_unix_nanos, self.0.deps.clock.monotonic());
+            return Ok(response);
         }
         let known = self.0.group.with_state(|machine| {
             let mut nodes = machine.state.nodes();
@@ -360,20 +195,24 @@ impl Metastore {
             return Err(MetastoreError::Refused(clew_catalog::CommandError::UnknownNode));
         };
         if addr != message.addr {
-            return Err(MetastoreError::SameName { node, here: message.addr, there: addr });
+            return Err(MetastoreError::DuplicateNodeName {
+                node,
+                here: message.addr,
+                there: addr,
+            });
         }
         let at = self.0.deps.clock.monotonic();
         let HeartbeatRequest { leaving, replicas, features, clock_unix_nanos, disk, .. } = message;
         let features = decode_feature_range(features.as_ref());
         let (is_own, clock) = (addr == self.0.addr, clock_unix_nanos.map(UnixNanos));
         self.0
-            .beats
+            .heartbeats
             .record(node, LastHeartbeat { at, leaving, replicas, features, is_own, clock, disk });
         let agreed = self.0.clocks().agreed;
         Ok(HeartbeatResponse { agreed_unix_nanos: agreed.map(|agreed| agreed.0) })
     }
 
-    pub(crate) async fn observed<T, F>(
+    pub(crate) async fn instrumented<T, F>(
         &self,
         method: &'static str,
         work: F,
@@ -405,7 +244,7 @@ impl MetastoreService for Metastore {
     ) -> Result<Response<ApplyResponse>, Status> {
         let is_forwarded = is_forwarded(request.metadata());
         let command = request.into_inner().command;
-        self.observed("apply", async {
+        self.instrumented("apply", async {
             let (revision, outcome) = self.0.apply(command, is_forwarded).await?;
             Ok(ApplyResponse { revision, outcome: Bytes::from(outcome.encode()) })
         })
@@ -413,7 +252,7 @@ impl MetastoreService for Metastore {
     }
 
     async fn view(&self, request: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
-        self.observed("view", Metastore::view(self, request.into_inner())).await
+        self.instrumented("view", Metastore::view(self, request.into_inner())).await
     }
 }
 
@@ -427,15 +266,15 @@ impl ClusterService for Metastore {
     ) -> Result<Response<TopologyStream>, Status> {
         // The first message is current: a process that has just started must not use what was true
         // before it stopped.
-        self.observed("watch", self.0.read_barrier()).await?;
-        let watching = TopologyWatcher {
+        self.instrumented("watch", self.0.read_barrier()).await?;
+        let watcher = TopologyWatcher {
             inner: self.0.clone(),
             committed: self.0.group.committed(),
             known: request.into_inner().known_revision,
         };
-        let topologies = futures::stream::unfold(watching, |mut watching| async move {
-            let next = watching.next().await?;
-            Some((Ok(next), watching))
+        let topologies = futures::stream::unfold(watcher, |mut watcher| async move {
+            let next = watcher.next().await?;
+            Some((Ok(next), watcher))
         });
         Ok(Response::new(Box::pin(topologies)))
     }
@@ -446,7 +285,7 @@ impl ClusterService for Metastore {
     ) -> Result<Response<HeartbeatResponse>, Status> {
         let is_forwarded = is_forwarded(request.metadata());
         let message = request.into_inner();
-        self.observed("heartbeat", Metastore::heartbeat(self, message, is_forwarded)).await
+        self.instrumented("heartbeat", Metastore::heartbeat(self, message, is_forwarded)).await
     }
 
     async fn trust_clock(
@@ -454,13 +293,13 @@ impl ClusterService for Metastore {
         request: Request<TrustClockRequest>,
     ) -> Result<Response<ClockStatus>, Status> {
         let is_forwarded = is_forwarded(request.metadata());
-        self.observed("trust_clock", async {
-            let ask = |channel| async move {
+        self.instrumented("trust_clock", async {
+            let call = |channel| async move {
                 let mut client = ClusterServiceClient::new(channel);
                 client.trust_clock(forwarded(TrustClockRequest {})).await
             };
-            match self.0.ask_leader(is_forwarded, ask).await? {
-                Some(answer) => Ok(answer),
+            match self.0.forward_to_leader(is_forwarded, call).await? {
+                Some(response) => Ok(response),
                 None => Ok(self.0.trust_clock()),
             }
         })
@@ -472,14 +311,14 @@ impl ClusterService for Metastore {
         request: Request<StatusRequest>,
     ) -> Result<Response<StatusResponse>, Status> {
         let is_forwarded = is_forwarded(request.metadata());
-        self.observed("status", async {
-            let ask = |channel| async move {
+        self.instrumented("status", async {
+            let call = |channel| async move {
                 let mut client = ClusterServiceClient::new(channel)
                     .max_decoding_message_size(clew_net::rpc::MESSAGE_BYTES_MAX);
                 client.status(forwarded(StatusRequest {})).await
             };
-            match self.0.ask_leader(is_forwarded, ask).await? {
-                Some(answer) => Ok(answer),
+            match self.0.forward_to_leader(is_forwarded, call).await? {
+                Some(response) => Ok(response),
                 None => Ok(self.0.status()),
             }
         })
@@ -502,7 +341,7 @@ impl MemberService for Metastore {
         &self,
         _: Request<ReadIndexRequest>,
     ) -> Result<Response<ReadIndexResponse>, Status> {
-        self.observed("read_index", async {
+        self.instrumented("read_index", async {
             Ok(ReadIndexResponse { index: Box::pin(self.0.group.read_index()).await? })
         })
         .await
@@ -540,7 +379,7 @@ impl TopologyWatcher {
         let inner = self.inner.clone();
         tokio::select! {
             next = self.next_here() => next,
-            () = inner.lost_touch() => None,
+            () = inner.wait_leaderless() => None,
         }
     }
 
@@ -548,8 +387,8 @@ impl TopologyWatcher {
         loop {
             self.committed.borrow_and_update();
             let topology = self.inner.group.with_state(|machine| {
-                let news = machine.state.topology_revision() > self.known;
-                (news && machine.state.cluster().is_some()).then(|| machine.state.topology())
+                let has_changed = machine.state.topology_revision() > self.known;
+                (has_changed && machine.state.cluster().is_some()).then(|| machine.state.topology())
             });
             if let Some(topology) = topology {
                 self.known = topology.revision;

@@ -2,15 +2,15 @@
 
 use clew_proto::metastore::v1::{NodeStatus, ShardStatus, StatusResponse};
 
-use crate::heartbeats::SILENT_MAX;
+use crate::heartbeats::HEARTBEAT_TIMEOUT;
 use crate::levels::encode_feature_range;
-use crate::service::MetastoreInner;
+use crate::member::MetastoreInner;
 
 impl MetastoreInner {
     /// The response for `clew cluster status` and `/status/cluster`.
     pub(crate) fn status(&self) -> StatusResponse {
         let now = self.deps.clock.monotonic();
-        let seen = self.beats.all();
+        let seen = self.heartbeats.all();
         let clocks = self.clocks();
         let (topology, revision, watermarks) = self.group.with_state(|machine| {
             let state = &machine.state;
@@ -28,15 +28,15 @@ impl MetastoreInner {
                 silent_millis: silent
                     .map(|silent| u64::try_from(silent.as_millis()).unwrap_or(u64::MAX)),
                 leaving: seen.is_some_and(|seen| seen.leaving),
-                alive: silent.is_some_and(|silent| silent <= SILENT_MAX),
+                alive: silent.is_some_and(|silent| silent <= HEARTBEAT_TIMEOUT),
                 replicas: seen.map(|seen| seen.replicas.clone()).unwrap_or_default(),
                 features: seen.map(|seen| encode_feature_range(seen.features)),
                 disk: seen.and_then(|seen| seen.disk),
                 clock_ahead_nanos: if info.addr == self.addr {
                     Some(clocks.ahead(clocks.own))
                 } else {
-                    let told = clocks.nodes.iter().find(|(node, _)| *node == info.node);
-                    told.map(|(_, clock)| clocks.ahead(*clock))
+                    let reported = clocks.nodes.iter().find(|(node, _)| *node == info.node);
+                    reported.map(|(_, clock)| clocks.ahead(*clock))
                 },
             }
         };

@@ -1,5 +1,5 @@
-//! A member whose disk is gone begins no cluster over what another one left in the bucket, and has
-//! the catalog again once it is restored.
+//! A member that lost its disk does not create a new cluster in a bucket that is in use, and gets
+//! its catalog back from a restore.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
@@ -26,14 +26,14 @@ use futures::TryStreamExt;
 
 const ADDR: &str = "localhost:1";
 
-struct Disk {
+struct MemberDisk {
     deps: Deps,
     store: Arc<LogStore>,
     host: RaftHost,
     parts: MetastoreDeps,
 }
 
-fn open(dir: &Path, bucket: &Bucket) -> Disk {
+fn open(dir: &Path, bucket: &Bucket) -> MemberDisk {
     let deps = Deps::system(2);
     let store = LogStore::open(&dir.join("raft"), &LogOptions::default(), &deps).unwrap();
     let host = RaftHost::new(store.clone(), Arc::new(NoPeers), deps.clone());
@@ -49,10 +49,10 @@ fn open(dir: &Path, bucket: &Bucket) -> Disk {
         data_dir: dir.to_path_buf(),
         restart: StopToken::new(),
     };
-    Disk { deps, store, host, parts }
+    MemberDisk { deps, store, host, parts }
 }
 
-impl Disk {
+impl MemberDisk {
     async fn start(&self) -> Metastore {
         let metastore =
             MetastoreConfig::default().build(self.deps.clone(), self.parts.clone()).await;
@@ -61,7 +61,7 @@ impl Disk {
         metastore
     }
 
-    async fn end(self) {
+    async fn stop(self) {
         self.host.shutdown().await;
         self.store.close();
     }
@@ -78,14 +78,14 @@ async fn register(metastore: &Metastore, name: &str) {
     });
     let command = Bytes::from(command.encode(clew_model::UnixNanos(5)));
     let mut client = MetastoreServiceClient::new(Channel::local(metastore.server()));
-    let answer = client.apply(ApplyRequest { command }).await.unwrap().into_inner();
-    assert_eq!(CommandOutcome::decode(&answer.outcome).unwrap(), CommandOutcome::NodeRegistered);
+    let response = client.apply(ApplyRequest { command }).await.unwrap().into_inner();
+    assert_eq!(CommandOutcome::decode(&response.outcome).unwrap(), CommandOutcome::NodeRegistered);
 }
 
 async fn view(metastore: &Metastore) -> CatalogView {
     let mut client = MetastoreServiceClient::new(Channel::local(metastore.server()));
-    let answer = client.view(ViewRequest::default()).await.unwrap().into_inner();
-    CatalogView::decode(&answer.view).unwrap()
+    let response = client.view(ViewRequest::default()).await.unwrap().into_inner();
+    CatalogView::decode(&response.view).unwrap()
 }
 
 fn restore(source: Source) -> RestoreRequest {
@@ -93,7 +93,7 @@ fn restore(source: Source) -> RestoreRequest {
 }
 
 #[tokio::test]
-async fn a_lost_disk_is_made_up_for_by_a_backup() {
+async fn a_backup_restores_a_lost_disk() {
     let (first, second) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let bucket = Bucket::memory(&Deps::system(1));
     let disk = open(first.path(), &bucket);
@@ -112,11 +112,11 @@ async fn a_lost_disk_is_made_up_for_by_a_backup() {
     assert!(refused.message().contains("has a catalog"), "{refused}");
     let refused = catalog.restore(restore(Source::OwnDisk(true))).await.unwrap_err();
     assert!(refused.message().contains("majority"), "{refused}");
-    disk.end().await;
+    disk.stop().await;
 
     let disk = open(second.path(), &bucket);
-    let vacant = config.check_needs_restore(&disk.deps, &disk.parts).await.unwrap().unwrap();
-    let mut catalog = CatalogServiceClient::new(Channel::local(vacant.server()));
+    let awaiting = config.check_needs_restore(&disk.deps, &disk.parts).await.unwrap().unwrap();
+    let mut catalog = CatalogServiceClient::new(Channel::local(awaiting.server()));
     assert!(catalog.backup(BackupRequest {}).await.is_err());
     let unknown = restore(Source::Backup("catalog/none".to_owned()));
     assert!(catalog.restore(unknown).await.unwrap_err().message().contains("no such backup"));
@@ -129,18 +129,18 @@ async fn a_lost_disk_is_made_up_for_by_a_backup() {
     let done = catalog.restore(newest.clone()).await.unwrap().into_inner();
     assert!(done.done && !done.restarts && done.revision > made.revision, "{}", done.report);
     assert!(catalog.restore(newest).await.is_err(), "once is enough");
-    vacant.wait().await;
+    awaiting.wait().await;
     let metastore = disk.start().await;
     let after = view(&metastore).await;
     assert_eq!(after.cluster, before.cluster);
     assert_eq!(after.incarnation, before.incarnation + 1);
     assert!(after.revision >= done.revision);
     register(&metastore, "node-1").await;
-    // It is backed up in turn, above what it was restored from.
+    // The restored catalog is backed up too, at a higher revision than its source.
     let mut catalog = CatalogServiceClient::new(Channel::local(metastore.catalog_server()));
     let later = catalog.backup(BackupRequest {}).await.unwrap().into_inner();
     assert!(later.revision > done.revision);
-    disk.end().await;
+    disk.stop().await;
 
     let disk = open(second.path(), &bucket);
     assert!(
@@ -148,13 +148,13 @@ async fn a_lost_disk_is_made_up_for_by_a_backup() {
         "it has its catalog"
     );
     assert_eq!(view(&disk.start().await).await.incarnation, after.incarnation);
-    disk.end().await;
+    disk.stop().await;
     let listed: Vec<_> = bucket.list(BackupKey::PREFIX).try_collect().await.unwrap();
     assert_eq!(listed.len(), 2);
 }
 
 #[tokio::test]
-async fn a_catalog_older_than_its_backups_does_not_pass_for_them() {
+async fn a_catalog_older_than_its_backups_is_not_backed_up() {
     let dir = tempfile::tempdir().unwrap();
     let bucket = Bucket::memory(&Deps::system(1));
     let disk = open(dir.path(), &bucket);
@@ -164,17 +164,17 @@ async fn a_catalog_older_than_its_backups_does_not_pass_for_them() {
     let mut catalog = CatalogServiceClient::new(Channel::local(metastore.catalog_server()));
     let refused = catalog.backup(BackupRequest {}).await.unwrap_err();
     assert!(refused.message().contains("it is older"), "{refused}");
-    disk.end().await;
+    disk.stop().await;
     // And a damaged one is not restored.
     let empty = tempfile::tempdir().unwrap();
     let disk = open(empty.path(), &bucket);
-    let vacant = MetastoreConfig::default()
+    let awaiting = MetastoreConfig::default()
         .check_needs_restore(&disk.deps, &disk.parts)
         .await
         .unwrap()
         .unwrap();
-    let mut catalog = CatalogServiceClient::new(Channel::local(vacant.server()));
+    let mut catalog = CatalogServiceClient::new(Channel::local(awaiting.server()));
     let refused = catalog.restore(restore(Source::Backup(String::new()))).await.unwrap_err();
     assert!(refused.message().contains(&later.to_string()), "{refused}");
-    disk.end().await;
+    disk.stop().await;
 }

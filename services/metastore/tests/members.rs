@@ -1,5 +1,5 @@
-//! Three members over real sockets: the cluster begins once, any member answers, and one with an
-//! empty disk is let in in place of the one it was.
+//! Three members over real sockets: the cluster is created once, any member serves requests, and a
+//! member with an empty disk replaces its old replica.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
@@ -29,9 +29,9 @@ use tempfile::TempDir;
 use tokio::net::TcpListener;
 
 /// A guard against tests that hang, not an expectation.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
-struct Member {
+struct TestMember {
     metastore: Metastore,
     store: Arc<LogStore>,
     host: RaftHost,
@@ -39,7 +39,7 @@ struct Member {
     stop: StopToken,
 }
 
-async fn open(dir: &Path, addr: &str, members: &[String]) -> Member {
+async fn open(dir: &Path, addr: &str, members: &[String]) -> TestMember {
     open_as(dir, addr, members, FeatureRange::OURS).await.unwrap()
 }
 
@@ -49,7 +49,7 @@ async fn open_as(
     addr: &str,
     members: &[String],
     features: FeatureRange,
-) -> Result<Member, clew_metastore::MetastoreError> {
+) -> Result<TestMember, clew_metastore::MetastoreError> {
     let deps = Deps::system(2);
     let (pool, stop) = (ChannelPool::new(Dialer::plain(&deps.clock)), StopToken::new());
     let store = LogStore::open(dir, &LogOptions::default(), &deps).unwrap();
@@ -95,11 +95,11 @@ async fn open_as(
         tasks,
         stop.clone(),
     ));
-    Ok(Member { metastore, store, host, deps, stop })
+    Ok(TestMember { metastore, store, host, deps, stop })
 }
 
-impl Member {
-    async fn end(self) {
+impl TestMember {
+    async fn stop(self) {
         self.host.shutdown().await;
         self.stop.stop();
         self.deps.tasks.finish().await;
@@ -124,20 +124,21 @@ impl Member {
             features: FeatureRange::default(),
         });
         let command = Bytes::from(command.encode(UnixNanos(5)));
-        let answer = self.catalog().apply(ApplyRequest { command }).await.unwrap().into_inner();
-        CommandOutcome::decode(&answer.outcome).unwrap()
+        let response = self.catalog().apply(ApplyRequest { command }).await.unwrap().into_inner();
+        CommandOutcome::decode(&response.outcome).unwrap()
     }
 
     async fn view(&self) -> CatalogView {
-        let answer = self.catalog().view(ViewRequest::default()).await.unwrap().into_inner();
-        CatalogView::decode(&answer.view).unwrap()
+        let response = self.catalog().view(ViewRequest::default()).await.unwrap().into_inner();
+        CatalogView::decode(&response.view).unwrap()
     }
 
-    /// The names of the nodes, as told to one who watches.
+    /// The names of the nodes, from a topology watch.
     async fn watched_nodes(&self, wanted: usize) -> Vec<String> {
-        let mut news = self.cluster().watch(WatchRequest::default()).await.unwrap().into_inner();
+        let mut has_changed =
+            self.cluster().watch(WatchRequest::default()).await.unwrap().into_inner();
         loop {
-            let next = news.message().await.unwrap().unwrap();
+            let next = has_changed.message().await.unwrap().unwrap();
             let topology = Topology::decode(&next.topology).unwrap();
             if topology.nodes.len() == wanted {
                 return topology.nodes.iter().map(|info| info.node.to_string()).collect();
@@ -146,8 +147,8 @@ impl Member {
     }
 }
 
-async fn patiently<T>(work: impl Future<Output = T>) -> T {
-    Clock::system().timeout(PATIENCE, work).await.unwrap()
+async fn with_timeout<T>(work: impl Future<Output = T>) -> T {
+    Clock::system().timeout(TIMEOUT, work).await.unwrap()
 }
 
 fn addresses() -> Vec<String> {
@@ -158,7 +159,7 @@ fn addresses() -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_begins_once_and_outlives_the_disk_of_a_member() {
+async fn a_cluster_bootstraps_once_and_survives_a_lost_disk() {
     let dirs: Vec<TempDir> = (0..3).map(|_| tempfile::tempdir().unwrap()).collect();
     let addrs = addresses();
     let mut members = Vec::new();
@@ -166,7 +167,7 @@ async fn a_cluster_begins_once_and_outlives_the_disk_of_a_member() {
         members.push(open(dir.path(), addr, &addrs).await);
     }
     let formed = join_all(members.iter().map(|member| member.metastore.bootstrap()));
-    patiently(formed).await.into_iter().for_each(|formed| formed.unwrap());
+    with_timeout(formed).await.into_iter().for_each(|formed| formed.unwrap());
     let cluster = members[0].view().await.cluster.unwrap();
     for (at, member) in members.iter().enumerate() {
         assert_eq!(member.register(&format!("n{at}")).await, CommandOutcome::NodeRegistered);
@@ -176,7 +177,7 @@ async fn a_cluster_begins_once_and_outlives_the_disk_of_a_member() {
         }
     }
     for member in &members {
-        assert_eq!(patiently(member.watched_nodes(3)).await, ["n0", "n1", "n2"]);
+        assert_eq!(with_timeout(member.watched_nodes(3)).await, ["n0", "n1", "n2"]);
     }
     let (node, addr) = ("n1".to_owned(), "localhost:1".to_owned());
     let beat = HeartbeatRequest { node, addr, ..HeartbeatRequest::default() };
@@ -189,32 +190,32 @@ async fn a_cluster_begins_once_and_outlives_the_disk_of_a_member() {
         status.nodes.iter().filter(|n| n.alive).map(|n| n.node.as_str()).collect();
     assert_eq!(alive, ["n1"]);
 
-    // One comes back with nothing. Were it to begin again, there would be two clusters.
-    members.remove(0).end().await;
+    // One member returns with an empty disk. It must not bootstrap a second cluster.
+    members.remove(0).stop().await;
     let empty = tempfile::tempdir().unwrap();
     let back = open(empty.path(), &addrs[0], &addrs).await;
-    patiently(back.metastore.bootstrap()).await.unwrap();
+    with_timeout(back.metastore.bootstrap()).await.unwrap();
     assert_eq!(back.view().await.cluster, Some(cluster));
     let status = back.cluster().status(StatusRequest {}).await.unwrap().into_inner();
     assert_eq!(status.voters.len(), 3, "the vote of the one it was is gone");
 
-    // It counts: with another one gone there is still a majority.
-    members.remove(0).end().await;
-    assert_eq!(patiently(back.register("n9")).await, CommandOutcome::NodeRegistered);
-    assert_eq!(patiently(members[0].watched_nodes(4)).await.len(), 4);
-    members.remove(0).end().await;
-    back.end().await;
+    // The new replica votes: with another member down, there is still a majority.
+    members.remove(0).stop().await;
+    assert_eq!(with_timeout(back.register("n9")).await, CommandOutcome::NodeRegistered);
+    assert_eq!(with_timeout(members[0].watched_nodes(4)).await.len(), 4);
+    members.remove(0).stop().await;
+    back.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_alone_does_not_begin() {
+async fn one_member_of_several_does_not_bootstrap_alone() {
     let dir = tempfile::tempdir().unwrap();
     let addrs = addresses();
     let member = open(dir.path(), &addrs[0], &addrs).await;
     let formed =
         Clock::system().timeout(Duration::from_secs(2), member.metastore.bootstrap()).await;
     assert!(formed.is_none(), "the others may belong to a cluster already");
-    member.end().await;
+    member.stop().await;
 }
 
 /// A release that supports these levels.
@@ -222,8 +223,8 @@ fn release(oldest: u32, newest: u32) -> FeatureRange {
     FeatureRange { oldest: FeatureLevel(oldest), newest: FeatureLevel(newest) }
 }
 
-impl Member {
-    /// Tells as a process of that release does at its start.
+impl TestMember {
+    /// Registers a node like a starting process of that release.
     async fn start_as(&self, name: &str, addr: &str, features: FeatureRange) -> CommandOutcome {
         let command = CatalogCommand::RegisterNode(RegisterNode {
             node: NodeId::parse(name).unwrap(),
@@ -234,8 +235,8 @@ impl Member {
             features,
         });
         let command = Bytes::from(command.encode(UnixNanos(5)));
-        let answer = self.catalog().apply(ApplyRequest { command }).await.unwrap().into_inner();
-        CommandOutcome::decode(&answer.outcome).unwrap()
+        let response = self.catalog().apply(ApplyRequest { command }).await.unwrap().into_inner();
+        CommandOutcome::decode(&response.outcome).unwrap()
     }
 
     fn control(&self) {
@@ -243,8 +244,13 @@ impl Member {
         self.deps.tasks.spawn(async move { metastore.run(stop).await });
     }
 
-    /// The sign of life of that node, then the level and who holds it.
-    async fn beat(&self, at: usize, addr: &str, features: FeatureRange) -> (u32, Vec<String>) {
+    /// Sends a heartbeat of that node, and returns the level and the nodes that hold it back.
+    async fn send_heartbeat(
+        &self,
+        at: usize,
+        addr: &str,
+        features: FeatureRange,
+    ) -> (u32, Vec<String>) {
         let FeatureRange { oldest, newest } = features;
         let features =
             clew_proto::metastore::v1::FeatureRange { oldest: oldest.0, newest: newest.0 };
@@ -276,35 +282,35 @@ async fn the_level_rises_with_the_last_member_and_keeps_older_releases_out() {
         members.push(open_as(dir.path(), addr, &addrs, release).await.unwrap());
     }
     let formed = join_all(members.iter().map(|member| member.metastore.bootstrap()));
-    patiently(formed).await.into_iter().for_each(|formed| formed.unwrap());
+    with_timeout(formed).await.into_iter().for_each(|formed| formed.unwrap());
     for (at, member) in members.iter().enumerate() {
         member.control();
         let started = member.start_as(&format!("n{at}"), &addrs[at], releases[at]).await;
         assert_eq!(started, CommandOutcome::NodeRegistered);
     }
-    // As long as a member of the older release is there, several ticks of the controller long.
+    // The level stays while a member of the older release exists, for several controller ticks.
     let clock = Clock::system();
     for _ in 0..15 {
         let mut heard = (0, Vec::new());
         for (at, release) in releases.iter().enumerate() {
-            heard = members[at].beat(at, &addrs[at], *release).await;
+            heard = members[at].send_heartbeat(at, &addrs[at], *release).await;
         }
         assert!(heard.0 <= 1 && heard.1.iter().all(|name| name == "n2"), "{heard:?}");
         clock.sleep(Duration::from_millis(200)).await;
     }
 
-    members.remove(2).end().await;
+    members.remove(2).stop().await;
     releases[2] = release(1, 2);
     let back = open_as(dirs[2].path(), &addrs[2], &addrs, releases[2]).await.unwrap();
-    patiently(back.metastore.bootstrap()).await.unwrap();
+    with_timeout(back.metastore.bootstrap()).await.unwrap();
     back.control();
     back.start_as("n2", &addrs[2], releases[2]).await;
     members.push(back);
-    patiently(async {
+    with_timeout(async {
         loop {
             let mut levels = Vec::new();
             for (at, release) in releases.iter().enumerate() {
-                levels.push(members[at].beat(at, &addrs[at], *release).await);
+                levels.push(members[at].send_heartbeat(at, &addrs[at], *release).await);
             }
             if levels.iter().all(|heard| *heard == (2, Vec::new())) {
                 return;
@@ -313,37 +319,38 @@ async fn the_level_rises_with_the_last_member_and_keeps_older_releases_out() {
         }
     })
     .await;
-    let mut news = members[2].cluster().watch(WatchRequest::default()).await.unwrap().into_inner();
-    let told = Topology::decode(&news.message().await.unwrap().unwrap().topology).unwrap();
+    let mut has_changed =
+        members[2].cluster().watch(WatchRequest::default()).await.unwrap().into_inner();
+    let told = Topology::decode(&has_changed.message().await.unwrap().unwrap().topology).unwrap();
     assert_eq!(told.feature_level, FeatureLevel(2));
-    drop(news);
+    drop(has_changed);
 
-    // Nobody of the release before is let in again: no other node,
+    // The older release is refused from now on: no other node,
     let refused = members[0].start_as("n7", "10.0.0.7:9095", release(1, 1)).await;
-    let CommandOutcome::Refused(refusal) = refused else { panic!("{refused:?}") };
-    assert!(refusal.to_string().contains("the cluster is at feature level 2"), "{refusal}");
+    let CommandOutcome::Refused(error) = refused else { panic!("{refused:?}") };
+    assert!(error.to_string().contains("the cluster is at feature level 2"), "{error}");
     // no member with an empty disk,
-    members.remove(2).end().await;
+    members.remove(2).stop().await;
     let empty = tempfile::tempdir().unwrap();
     let old = open_as(empty.path(), &addrs[2], &addrs, release(1, 1)).await.unwrap();
-    let error = patiently(old.metastore.bootstrap()).await.unwrap_err().to_string();
+    let error = with_timeout(old.metastore.bootstrap()).await.unwrap_err().to_string();
     assert!(error.contains("feature level 2") && error.contains("supports only 1"), "{error}");
-    old.end().await;
-    // and not the member that there was.
+    old.stop().await;
+    // and not the existing member.
     let error = match open_as(dirs[2].path(), &addrs[2], &addrs, release(1, 1)).await {
         Ok(old) => {
-            let error = patiently(old.metastore.bootstrap()).await.unwrap_err().to_string();
-            old.end().await;
+            let error = with_timeout(old.metastore.bootstrap()).await.unwrap_err().to_string();
+            old.stop().await;
             error
         }
         Err(error) => error.to_string(),
     };
     assert!(error.contains("feature level 2") && error.contains("supports only 1"), "{error}");
-    // What it had is still good.
+    // Its data is still valid.
     let back = open_as(dirs[2].path(), &addrs[2], &addrs, releases[2]).await.unwrap();
-    patiently(back.metastore.bootstrap()).await.unwrap();
-    back.end().await;
+    with_timeout(back.metastore.bootstrap()).await.unwrap();
+    back.stop().await;
     for member in members {
-        member.end().await;
+        member.stop().await;
     }
 }

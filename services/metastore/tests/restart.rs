@@ -19,13 +19,13 @@ use clew_raft::{LogOptions, LogStore, NoPeers, RaftHost};
 use clew_runtime::{Deps, ServiceError, StopToken};
 use clew_storage::Bucket;
 
-struct Running {
+struct RunningMetastore {
     metastore: Metastore,
     store: Arc<LogStore>,
     host: RaftHost,
 }
 
-async fn start(dir: &Path, config: MetastoreConfig) -> Running {
+async fn start(dir: &Path, config: MetastoreConfig) -> RunningMetastore {
     let deps = Deps::system(2);
     let store = LogStore::open(dir, &LogOptions::default(), &deps).unwrap();
     let host = RaftHost::new(store.clone(), Arc::new(NoPeers), deps.clone());
@@ -43,11 +43,11 @@ async fn start(dir: &Path, config: MetastoreConfig) -> Running {
     };
     let metastore = config.build(deps, parts).await.unwrap();
     metastore.bootstrap().await.unwrap();
-    Running { metastore, store, host }
+    RunningMetastore { metastore, store, host }
 }
 
-impl Running {
-    async fn end(self) {
+impl RunningMetastore {
+    async fn stop(self) {
         self.host.shutdown().await;
         self.store.close();
     }
@@ -74,8 +74,8 @@ async fn register(client: &mut Client, name: &str) -> CommandOutcome {
         features: FeatureRange::default(),
     });
     let command = Bytes::from(command.encode(clew_model::UnixNanos(5)));
-    let answer = client.apply(ApplyRequest { command }).await.unwrap().into_inner();
-    CommandOutcome::decode(&answer.outcome).unwrap()
+    let response = client.apply(ApplyRequest { command }).await.unwrap().into_inner();
+    CommandOutcome::decode(&response.outcome).unwrap()
 }
 
 #[tokio::test]
@@ -84,17 +84,17 @@ async fn a_cluster_is_created_once_and_survives_a_restart() {
     let first = start(dir.path(), MetastoreConfig::default()).await;
     let before = CatalogView::decode(&view(&mut local(&first.metastore), 0).await.view).unwrap();
     assert_eq!(before.shard_map().newest().unwrap().shards().len(), 3, "9 cores, one per 4");
-    first.end().await;
+    first.stop().await;
     let again =
         start(dir.path(), MetastoreConfig { shards: 7, ..MetastoreConfig::default() }).await;
     let after = CatalogView::decode(&view(&mut local(&again.metastore), 0).await.view).unwrap();
     assert_eq!(after.cluster, before.cluster);
     assert_eq!(after.shard_map().newest().unwrap().shards().len(), 3, "the first start decides");
-    again.end().await;
+    again.stop().await;
 }
 
 #[tokio::test]
-async fn a_snapshot_replaces_the_log_behind_it() {
+async fn a_snapshot_replaces_the_log_before_it() {
     let dir = tempfile::tempdir().unwrap();
     let config = MetastoreConfig { snapshot_commands: 10, ..MetastoreConfig::default() };
     let first = start(dir.path(), config.clone()).await;
@@ -106,7 +106,7 @@ async fn a_snapshot_replaces_the_log_behind_it() {
         );
     }
     let before = view(&mut client, 0).await;
-    first.end().await;
+    first.stop().await;
     let again = start(dir.path(), config).await;
     let after = view(&mut local(&again.metastore), 0).await;
     assert_eq!(
@@ -114,7 +114,7 @@ async fn a_snapshot_replaces_the_log_behind_it() {
         CatalogView::decode(&before.view).unwrap().cluster
     );
     assert!(after.revision >= before.revision);
-    again.end().await;
+    again.stop().await;
 }
 
 #[tokio::test]
@@ -126,7 +126,7 @@ async fn a_known_revision_is_answered_with_unchanged() {
     assert!(!first.unchanged);
     let second = view(&mut client, first.revision).await;
     assert!(second.unchanged && second.view.is_empty());
-    running.end().await;
+    running.stop().await;
 }
 
 #[tokio::test]
@@ -158,5 +158,5 @@ async fn a_socket_gives_the_same_answers_as_a_channel_of_the_process() {
     assert_eq!(over_socket, in_process);
     assert_eq!(over_socket.kind, clew_model::ErrorKind::Invalid);
     stop.stop();
-    running.end().await;
+    running.stop().await;
 }

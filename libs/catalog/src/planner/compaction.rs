@@ -61,26 +61,27 @@ impl CatalogState {
     /// The job that should begin next, if there is one.
     pub fn plan_job(&self, options: &CompactionOptions, now: impl AgeSource) -> Option<PlannedJob> {
         let mut groups: BTreeMap<CompactionGroup, Vec<&ObjectMeta>> = BTreeMap::new();
-        for object in self.objects.values().filter(|object| self.is_free(object, options, now)) {
+        for object in self.objects.values().filter(|object| self.is_available(object, options, now))
+        {
             groups.entry(self.compaction_group(object, options)).or_default().push(object);
         }
         for objects in groups.values_mut() {
             objects.sort_unstable_by_key(|object| (object.data_at, object.key));
         }
         self.plan_rollups(options, now)
-            .or_else(|| self.plan_cleaning(&groups, options, now))
+            .or_else(|| self.plan_rewrite(&groups, options, now))
             .or_else(|| plan_merge(&groups, options, now))
     }
 
     /// Whether a job could take the object.
-    pub(super) fn is_free(
+    pub(super) fn is_available(
         &self,
         object: &ObjectMeta,
         options: &CompactionOptions,
         now: impl AgeSource,
     ) -> bool {
         let holder = self.busy.get(&object.key).and_then(|job| self.jobs.get(job));
-        holder.is_none_or(|job| is_silent(job, options, now))
+        holder.is_none_or(|job| is_lease_expired(job, options, now))
             && !self.is_parked(&object.key)
             && !self.has_quarantined_block(object)
     }
@@ -112,7 +113,7 @@ impl CatalogState {
     }
 
     /// Plans a job for objects that contain deleted data or are due for sampling.
-    fn plan_cleaning(
+    fn plan_rewrite(
         &self,
         groups: &BTreeMap<CompactionGroup, Vec<&ObjectMeta>>,
         options: &CompactionOptions,
@@ -159,10 +160,10 @@ impl CatalogState {
             if drops.objects.len() + drops.blocks.len() >= DROPS_MAX {
                 break;
             }
-            let waits = self.leaves_rollups(object, options, now);
+            let waits = self.awaits_rollup_job(object, options, now);
             let expired = |block: &&TenantBlock| {
-                let place = (object.key, block.tenant.clone());
-                !waits && self.is_expired(object, block, options, now) || over.contains(&place)
+                let block_key = (object.key, block.tenant.clone());
+                !waits && self.is_expired(object, block, options, now) || over.contains(&block_key)
             };
             let gone: Vec<&TenantBlock> = object.tenants.iter().filter(expired).collect();
             if gone.len() == object.tenants.len() {
@@ -200,7 +201,7 @@ impl CatalogState {
 
     /// Jobs whose compactors have not responded for longer than a lease.
     pub fn expired_jobs(&self, options: &CompactionOptions, now: impl AgeSource) -> Vec<JobId> {
-        let jobs = self.jobs.values().filter(|job| is_silent(job, options, now));
+        let jobs = self.jobs.values().filter(|job| is_lease_expired(job, options, now));
         jobs.map(|job| job.job).collect()
     }
 
@@ -231,7 +232,7 @@ impl CatalogState {
         let age = self.sampling_age(&inputs, options, now);
         let around = self.neighbour_objects(&inputs, options, age, now);
         let others = around.as_deref().unwrap_or_default();
-        let terms = |tenant: &&TenantId| {
+        let tenant_spec = |tenant: &&TenantId| {
             let retention = self.settings(tenant).retention(options.retention).age;
             TenantJobSpec {
                 tenant: (*tenant).clone(),
@@ -247,7 +248,7 @@ impl CatalogState {
             level: job.level,
             expires_at: job.expires_at,
             deletions: self.deletions.values().filter(concerns).cloned().collect(),
-            tenants: tenants.iter().map(terms).collect(),
+            tenants: tenants.iter().map(tenant_spec).collect(),
             neighbours: self.neighbours(job.shard, &inputs, options),
             contended: self.contended_objects(job.job, others, options, now),
             stale_watermark: self.stale_watermark(&inputs, options, age, now),
@@ -279,7 +280,7 @@ impl CatalogState {
         }
         let mut found = BTreeMap::new();
         for (tenant, (low, high)) in reach {
-            if self.quarantined.keys().any(|(whose, _)| whose == tenant) {
+            if self.quarantined.keys().any(|(owner, _)| owner == tenant) {
                 return None;
             }
             for object in self.by_tenant.get(tenant).into_iter().flat_map(|o| o.values()) {
@@ -349,7 +350,7 @@ fn first_job_inputs(objects: &[&ObjectMeta], options: &CompactionOptions) -> Vec
 }
 
 /// Whether the worker of a job has not renewed it for longer than the lease.
-pub(super) fn is_silent(
+pub(super) fn is_lease_expired(
     job: &CompactionJob,
     options: &CompactionOptions,
     now: impl AgeSource,

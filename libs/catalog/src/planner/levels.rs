@@ -12,7 +12,7 @@ use crate::topology::Topology;
 #[derive(Debug, Clone, Copy)]
 pub struct NodeLiveness<'a> {
     /// The levels that each node reported in its last heartbeat.
-    pub stated: &'a BTreeMap<NodeId, FeatureRange>,
+    pub reported: &'a BTreeMap<NodeId, FeatureRange>,
     /// The nodes that are up, or have not had time to send a heartbeat yet.
     pub alive: &'a BTreeSet<NodeId>,
     /// The addresses of the metastore's members.
@@ -34,7 +34,7 @@ pub struct FeatureLevelPlan {
 /// is too old.
 pub fn plan_feature_level(
     topology: &Topology,
-    signs: NodeLiveness<'_>,
+    liveness: NodeLiveness<'_>,
     most: FeatureLevel,
 ) -> FeatureLevelPlan {
     let mut level = most;
@@ -47,13 +47,13 @@ pub fn plan_feature_level(
     };
     for info in &topology.nodes {
         let is_member =
-            info.roles.contains(RoleSet::METASTORE) && signs.members.contains(&info.addr);
+            info.roles.contains(RoleSet::METASTORE) && liveness.members.contains(&info.addr);
         let is_needed = info.replica.is_some_and(|replica| {
-            topology.shards.values().any(|place| place.involves_replica(replica))
+            topology.shards.values().any(|placement| placement.involves_replica(replica))
         });
-        if is_member || is_needed || signs.alive.contains(&info.node) {
-            let stated = signs.stated.get(&info.node).copied().unwrap_or_default();
-            consider(info.node.as_str(), stated.newest);
+        if is_member || is_needed || liveness.alive.contains(&info.node) {
+            let reported = liveness.reported.get(&info.node).copied().unwrap_or_default();
+            consider(info.node.as_str(), reported.newest);
         }
     }
     let is_known = |addr: &&String| {
@@ -61,7 +61,7 @@ pub fn plan_feature_level(
             |info: &NodeInfo| info.addr == **addr && info.roles.contains(RoleSet::METASTORE);
         topology.nodes.iter().any(is_it)
     };
-    for addr in signs.members.iter().filter(|addr| !is_known(addr)) {
+    for addr in liveness.members.iter().filter(|addr| !is_known(addr)) {
         consider(addr, FeatureLevel::FIRST);
     }
     FeatureLevelPlan { level: level.max(topology.feature_level), held_by }

@@ -47,8 +47,8 @@ impl CatalogState {
         let shard = inputs.first()?.shard();
         let oldest = inputs.iter().map(|input| now.age(input.data_at)).max()?;
         let mut candidates = Vec::new();
-        for (tenant, (low, high)) in judged_periods(inputs, options, age) {
-            if self.has_damage(tenant) {
+        for (tenant, (low, high)) in sampled_periods(inputs, options, age) {
+            if self.tenant_has_quarantined_block(tenant) {
                 return None;
             }
             // An object only records when its youngest spans arrived. Others may be a window older.
@@ -93,7 +93,7 @@ impl CatalogState {
 }
 
 /// For each tenant whose rules apply at `age`, the time range of its spans, widened by the horizon.
-fn judged_periods<'a>(
+fn sampled_periods<'a>(
     inputs: &'a [Arc<ObjectMeta>],
     options: &CompactionOptions,
     age: Duration,

@@ -18,7 +18,7 @@ use crate::state::CatalogState;
 use crate::timeline::AgeSource;
 
 /// How long expired spans may wait for a rollup job.
-const PATIENCE: Duration = Duration::from_secs(3_600);
+const ROLLUP_WAIT_MAX: Duration = Duration::from_secs(3_600);
 
 /// The objects of a shard whose latest flushes are in the same time window.
 #[derive(Default)]
@@ -28,7 +28,7 @@ struct RollupWindow {
     /// Rollup objects from earlier jobs.
     kept: Vec<ObjectKey>,
     /// Whether the window has other objects that have not expired, or are unavailable now.
-    goes_on: bool,
+    has_remaining: bool,
 }
 
 impl CatalogState {
@@ -49,7 +49,7 @@ impl CatalogState {
     }
 
     /// Whether an expired object should wait for a job that extracts its rollups.
-    pub(super) fn leaves_rollups(
+    pub(super) fn awaits_rollup_job(
         &self,
         object: &ObjectMeta,
         options: &CompactionOptions,
@@ -57,11 +57,12 @@ impl CatalogState {
     ) -> bool {
         let age = now.age(object.data_at);
         // No job could keep the rollups of what expired during a pause.
-        let has_just_resumed = self.retention_resumed_at.is_some_and(|at| now.age(at) < PATIENCE);
+        let has_just_resumed =
+            self.retention_resumed_at.is_some_and(|at| now.age(at) < ROLLUP_WAIT_MAX);
         let is_in_time = |block: &TenantBlock| {
             let retention = self.settings(&block.tenant).retention(options.retention);
             retention.age.is_some_and(|kept| {
-                age >= kept && (has_just_resumed || age < kept.saturating_add(PATIENCE))
+                age >= kept && (has_just_resumed || age < kept.saturating_add(ROLLUP_WAIT_MAX))
             })
         };
         self.feature_level >= FeatureLevel::ROLLUPS_STAY
@@ -81,23 +82,25 @@ impl CatalogState {
     ) -> Option<PlannedJob> {
         options.rollups.filter(|_| self.retention_pause.is_none())?;
         let window = nanos(options.window.max(Duration::from_secs(1)));
-        let mut stretches: BTreeMap<(ShardId, u64), RollupWindow> = BTreeMap::new();
+        let mut windows: BTreeMap<(ShardId, u64), RollupWindow> = BTreeMap::new();
         for object in self.objects.values() {
-            let stretch = stretches.entry((object.shard(), object.data_at.0 / window)).or_default();
-            let is_free = self.is_free(object, options, now) && !self.has_deleted_traces(object);
+            let rollup_window =
+                windows.entry((object.shard(), object.data_at.0 / window)).or_default();
+            let is_available =
+                self.is_available(object, options, now) && !self.has_pending_deletion(object);
             match object.keeps_rollups() {
-                true if is_free => stretch.kept.push(object.key),
-                false if is_free && self.leaves_rollups(object, options, now) => {
-                    stretch.expired.push(object.key);
+                true if is_available => rollup_window.kept.push(object.key),
+                false if is_available && self.awaits_rollup_job(object, options, now) => {
+                    rollup_window.expired.push(object.key);
                 }
-                _ => stretch.goes_on = true,
+                _ => rollup_window.has_remaining = true,
             }
         }
-        let RollupWindow { expired, kept, goes_on } =
-            stretches.into_values().find(|stretch| !stretch.expired.is_empty())?;
+        let RollupWindow { expired, kept, has_remaining } =
+            windows.into_values().find(|rollup_window| !rollup_window.expired.is_empty())?;
         let mut inputs = expired;
         inputs.truncate(JOB_INPUTS_MAX / 2);
-        if !goes_on || kept.len() >= options.fan_in {
+        if !has_remaining || kept.len() >= options.fan_in {
             inputs.extend(kept.into_iter().take(JOB_INPUTS_MAX / 2));
         }
         inputs.sort_unstable();
@@ -105,7 +108,7 @@ impl CatalogState {
     }
 
     /// Whether a pending deletion applies to the object. The deletion has to run first.
-    fn has_deleted_traces(&self, object: &ObjectMeta) -> bool {
+    fn has_pending_deletion(&self, object: &ObjectMeta) -> bool {
         self.deletions.values().any(|deletion| {
             deletion.done_at.is_none()
                 && deletion.applies_to(object.revision)

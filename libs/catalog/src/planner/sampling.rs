@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clew_model::{TenantId, UnixNanos};
 
-use super::compaction::is_silent;
+use super::compaction::is_lease_expired;
 use super::neighbours::DAY;
 use super::options::{CompactionOptions, SamplingAges, nanos};
 use crate::compaction::CompactionJob;
@@ -20,8 +20,8 @@ use crate::timeline::AgeSource;
 
 impl CatalogState {
     /// The sampling ages from the settings, overridden by the rules that were set by API.
-    pub fn sampling_ages(&self, of_settings: SamplingAges) -> SamplingAges {
-        let mut ages = of_settings;
+    pub fn sampling_ages(&self, configured: SamplingAges) -> SamplingAges {
+        let mut ages = configured;
         let own = self.sampling().map(|(tenant, sampling)| (tenant.clone(), sampling.ages.clone()));
         ages.own.extend(own);
         ages
@@ -45,7 +45,7 @@ impl CatalogState {
         }
         // Flushes are merged first, as long as others may come. That joins most of the traces that
         // lie in several of them.
-        if object.level == 0 && !is_closed(object, options, now) {
+        if object.level == 0 && !is_window_closed(object, options, now) {
             return false;
         }
         let age = now.age(object.data_at);
@@ -54,7 +54,10 @@ impl CatalogState {
             block.spans > 0
                 && step.is_some_and(|step| self.sampled_age(object, &block.tenant) < step)
         };
-        object.tenants.iter().any(|block| is_due(block) && !self.has_damage(&block.tenant))
+        object
+            .tenants
+            .iter()
+            .any(|block| is_due(block) && !self.tenant_has_quarantined_block(&block.tenant))
     }
 
     /// The age for which the tenant's rules were last applied to an object; zero if they never were.
@@ -65,9 +68,9 @@ impl CatalogState {
     }
 
     /// Whether the tenant has a quarantined block, which may hold fragments of any trace.
-    pub(super) fn has_damage(&self, tenant: &TenantId) -> bool {
+    pub(super) fn tenant_has_quarantined_block(&self, tenant: &TenantId) -> bool {
         let mut damaged = self.quarantined.range((tenant.clone(), ObjectKey::LOWEST)..);
-        damaged.next().is_some_and(|((whose, _), _)| whose == tenant)
+        damaged.next().is_some_and(|((owner, _), _)| owner == tenant)
     }
 
     /// The age of the youngest spans in the inputs of a job, if it may remove traces by age.
@@ -92,7 +95,7 @@ impl CatalogState {
             let age = inputs().map(|input| now.age(input.data_at)).min().unwrap_or_default();
             let has_rules =
                 |block: &TenantBlock| options.sampling.reached(&block.tenant, age).is_some();
-            !is_silent(job, options, now)
+            !is_lease_expired(job, options, now)
                 && inputs().flat_map(|input| &input.tenants).any(has_rules)
         })
     }
@@ -140,8 +143,8 @@ impl CatalogState {
             return 0;
         }
         let objects = self.by_tenant.get(tenant).into_iter().flat_map(|objects| objects.values());
-        let of_the_day = objects.filter(|object| now.age(object.data_at).abs_diff(age) <= DAY);
-        let shards: BTreeSet<_> = of_the_day.map(|object| object.shard()).collect();
+        let same_day = objects.filter(|object| now.age(object.data_at).abs_diff(age) <= DAY);
+        let shards: BTreeSet<_> = same_day.map(|object| object.shard()).collect();
         u32::try_from(shards.len()).unwrap_or(u32::MAX)
     }
 
@@ -156,14 +159,15 @@ impl CatalogState {
         let shard = inputs.first()?.shard();
         let blocks = inputs.iter().flat_map(|input| &input.tenants);
         let step = blocks.filter_map(|block| options.sampling.reached(&block.tenant, age)).max()?;
-        let mut of_shard = self.objects.values().filter(|object| object.shard() == shard);
-        let is_fresh = of_shard.any(|object| now.age(object.data_at) <= age.saturating_sub(step));
+        let mut shard_items = self.objects.values().filter(|object| object.shard() == shard);
+        let is_fresh =
+            shard_items.any(|object| now.age(object.data_at) <= age.saturating_sub(step));
         self.shards.get(&shard).filter(|_| !is_fresh).map(|log| log.watermark.index)
     }
 }
 
 /// Whether the time window in which an object was flushed has ended and settled.
-fn is_closed(object: &ObjectMeta, options: &CompactionOptions, now: impl AgeSource) -> bool {
+fn is_window_closed(object: &ObjectMeta, options: &CompactionOptions, now: impl AgeSource) -> bool {
     let window = options.window.max(Duration::from_secs(1));
     let begins = UnixNanos(object.data_at.0 / nanos(window) * nanos(window));
     now.age(begins) >= window.saturating_add(options.settle)

@@ -12,7 +12,7 @@ use crate::ids::{ClusterId, DiskId, LogPosition};
 use crate::shard::{ShardLeadership, ShardPlacement};
 use crate::state::CatalogState;
 
-struct World {
+struct TestCluster {
     state: CatalogState,
     alive: BTreeSet<NodeId>,
     /// How many shards moved in the round with the most moves.
@@ -23,14 +23,15 @@ fn node(name: u8) -> NodeId {
     NodeId::parse(&format!("node-{name}")).unwrap()
 }
 
-impl World {
-    fn new(shards: u32) -> World {
-        let mut world = World { state: CatalogState::new(), alive: BTreeSet::new(), most_moves: 0 };
-        world.apply(CatalogCommand::CreateCluster(CreateCluster {
+impl TestCluster {
+    fn new(shards: u32) -> TestCluster {
+        let mut cluster =
+            TestCluster { state: CatalogState::new(), alive: BTreeSet::new(), most_moves: 0 };
+        cluster.apply(CatalogCommand::CreateCluster(CreateCluster {
             cluster: ClusterId([1; 16]),
             shard_count: shards,
         }));
-        world
+        cluster
     }
 
     fn apply(&mut self, command: CatalogCommand) {
@@ -62,9 +63,9 @@ impl World {
             let commands = plan_placements(&self.state.topology(), &self.alive);
             let topology = self.state.topology();
             let moves = commands.iter().filter(|command| match command {
-                CatalogCommand::PlaceShard(place) => {
+                CatalogCommand::PlaceShard(placement) => {
                     let (from, to): (BTreeSet<_>, BTreeSet<_>) =
-                        (place.from.iter().collect(), place.to.iter().collect());
+                        (placement.from.iter().collect(), placement.to.iter().collect());
                     from != to
                 }
                 _ => false,
@@ -75,22 +76,22 @@ impl World {
                 return;
             }
             commands.into_iter().for_each(|command| self.apply(command));
-            self.lead();
+            self.report_leaders();
         }
         panic!("it never settles");
     }
 
-    fn lead(&mut self) {
-        for place in self.state.topology().shards.into_values() {
-            let term = place.lead.as_ref().map_or(0, |lead| lead.term) + 1;
+    fn report_leaders(&mut self) {
+        for placement in self.state.topology().shards.into_values() {
+            let term = placement.lead.as_ref().map_or(0, |lead| lead.term) + 1;
             let lead = ShardLeadership {
                 term,
-                leader: place.placed[0],
+                leader: placement.placed[0],
                 members_index: term,
-                voters: place.placed.clone(),
+                voters: placement.placed.clone(),
                 learners: Vec::new(),
             };
-            let (shard, incarnation) = (place.shard, place.incarnation);
+            let (shard, incarnation) = (placement.shard, placement.incarnation);
             self.apply(CatalogCommand::NoteLead(NoteLead {
                 shard,
                 incarnation,
@@ -100,7 +101,7 @@ impl World {
         }
     }
 
-    fn nodes_of(&self, shard: ShardId) -> BTreeSet<NodeId> {
+    fn shard_nodes(&self, shard: ShardId) -> BTreeSet<NodeId> {
         let topology = self.state.topology();
         let placed = &topology.shards[&shard].placed;
         placed
@@ -113,112 +114,120 @@ impl World {
         self.state.topology().shards.keys().copied().collect()
     }
 
-    fn leads(&self) -> BTreeMap<ReplicaId, usize> {
+    fn leader_counts(&self) -> BTreeMap<ReplicaId, usize> {
         let mut leads = BTreeMap::new();
-        for place in self.state.topology().shards.values() {
-            *leads.entry(place.placed[0]).or_default() += 1;
+        for placement in self.state.topology().shards.values() {
+            *leads.entry(placement.placed[0]).or_default() += 1;
         }
         leads
     }
 }
 
 #[test]
-fn one_node_holds_everything_and_nobody_waits() {
-    let mut world = World::new(4);
-    assert!(plan_placements(&world.state.topology(), &world.alive).is_empty());
-    world.join(1, 1, "");
-    world.settle();
-    assert_eq!(world.shards().len(), 4);
-    assert!(world.shards().iter().all(|shard| world.nodes_of(*shard).len() == 1));
+fn a_single_node_gets_all_shards() {
+    let mut cluster = TestCluster::new(4);
+    assert!(plan_placements(&cluster.state.topology(), &cluster.alive).is_empty());
+    cluster.join(1, 1, "");
+    cluster.settle();
+    assert_eq!(cluster.shards().len(), 4);
+    assert!(cluster.shards().iter().all(|shard| cluster.shard_nodes(*shard).len() == 1));
 }
 
 #[test]
 fn replicas_lie_in_different_zones_and_leaders_are_spread() {
-    let mut world = World::new(12);
+    let mut cluster = TestCluster::new(12);
     for (name, zone) in [(1, "a"), (2, "a"), (3, "b"), (4, "b"), (5, "c"), (6, "c")] {
-        world.join(name, name, zone);
+        cluster.join(name, name, zone);
     }
-    world.settle();
-    let topology = world.state.topology();
-    for place in topology.shards.values() {
-        let zones: BTreeSet<_> = place
+    cluster.settle();
+    let topology = cluster.state.topology();
+    for placement in topology.shards.values() {
+        let zones: BTreeSet<_> = placement
             .placed
             .iter()
             .map(|r| topology.node_for_replica(*r).unwrap().zone.clone())
             .collect();
-        assert_eq!((place.placed.len(), zones.len()), (3, 3));
+        assert_eq!((placement.placed.len(), zones.len()), (3, 3));
     }
-    assert!(world.leads().values().all(|leads| *leads <= 3), "{:?}", world.leads());
+    assert!(
+        cluster.leader_counts().values().all(|leads| *leads <= 3),
+        "{:?}",
+        cluster.leader_counts()
+    );
 }
 
 #[test]
 fn a_few_shards_move_at_a_time_when_nodes_join_and_drain() {
-    let mut world = World::new(24);
-    (1..=3).for_each(|name| world.join(name, name, ""));
-    world.settle();
-    (4..=5).for_each(|name| world.join(name, name, ""));
-    world.most_moves = 0;
-    world.settle();
-    assert!((1..=MOVES_MAX).contains(&world.most_moves), "{}", world.most_moves);
-    assert!(world.leads().values().all(|leads| *leads <= 8), "{:?}", world.leads());
+    let mut cluster = TestCluster::new(24);
+    (1..=3).for_each(|name| cluster.join(name, name, ""));
+    cluster.settle();
+    (4..=5).for_each(|name| cluster.join(name, name, ""));
+    cluster.most_moves = 0;
+    cluster.settle();
+    assert!((1..=MOVES_MAX).contains(&cluster.most_moves), "{}", cluster.most_moves);
+    assert!(
+        cluster.leader_counts().values().all(|leads| *leads <= 8),
+        "{:?}",
+        cluster.leader_counts()
+    );
     for name in [4, 5] {
         let state = NodeState::Draining;
-        world.apply(CatalogCommand::SetNodeState(SetNodeState { node: node(name), state }));
+        cluster.apply(CatalogCommand::SetNodeState(SetNodeState { node: node(name), state }));
     }
-    world.settle();
-    for shard in world.shards() {
+    cluster.settle();
+    for shard in cluster.shards() {
         let left: BTreeSet<NodeId> = [1, 2, 3].map(node).into();
-        assert_eq!(world.nodes_of(shard), left);
+        assert_eq!(cluster.shard_nodes(shard), left);
     }
 }
 
 #[test]
 fn a_dead_node_is_replaced_only_by_another() {
-    let mut world = World::new(6);
-    (1..=3).for_each(|name| world.join(name, name, ""));
-    world.settle();
-    world.alive.remove(&node(3));
-    world.settle();
-    for shard in world.shards() {
-        assert_eq!(world.nodes_of(shard).len(), 3, "nothing is gained by giving it up");
-        let leader = world.state.topology().shards[&shard].placed[0];
-        assert_ne!(world.state.topology().node_for_replica(leader).unwrap().node, node(3));
+    let mut cluster = TestCluster::new(6);
+    (1..=3).for_each(|name| cluster.join(name, name, ""));
+    cluster.settle();
+    cluster.alive.remove(&node(3));
+    cluster.settle();
+    for shard in cluster.shards() {
+        assert_eq!(cluster.shard_nodes(shard).len(), 3, "nothing is gained by giving it up");
+        let leader = cluster.state.topology().shards[&shard].placed[0];
+        assert_ne!(cluster.state.topology().node_for_replica(leader).unwrap().node, node(3));
     }
-    world.join(4, 4, "");
-    world.settle();
+    cluster.join(4, 4, "");
+    cluster.settle();
     let expected: BTreeSet<NodeId> = [1, 2, 4].map(node).into();
-    assert!(world.shards().iter().all(|shard| world.nodes_of(*shard) == expected));
+    assert!(cluster.shards().iter().all(|shard| cluster.shard_nodes(*shard) == expected));
 }
 
 #[test]
 fn a_node_that_returns_empty_gets_its_shards_under_its_new_replica() {
-    let mut world = World::new(3);
-    (1..=3).for_each(|name| world.join(name, name, ""));
-    world.settle();
-    world.join(3, 33, "");
-    world.settle();
-    let topology = world.state.topology();
+    let mut cluster = TestCluster::new(3);
+    (1..=3).for_each(|name| cluster.join(name, name, ""));
+    cluster.settle();
+    cluster.join(3, 33, "");
+    cluster.settle();
+    let topology = cluster.state.topology();
     let replica = topology.node(&node(3)).unwrap().replica.unwrap();
     assert_eq!(replica, ReplicaId(4));
-    assert!(topology.shards.values().all(|place| place.placed.contains(&replica)));
-    assert!(topology.shards.values().all(|place| !place.placed.contains(&ReplicaId(3))));
+    assert!(topology.shards.values().all(|placement| placement.placed.contains(&replica)));
+    assert!(topology.shards.values().all(|placement| !placement.placed.contains(&ReplicaId(3))));
 }
 
 #[test]
 fn a_move_to_a_node_that_dies_is_planned_anew() {
-    let mut world = World::new(1);
-    (1..=3).for_each(|name| world.join(name, name, ""));
-    world.settle();
-    (4..=9).for_each(|name| world.join(name, name, ""));
-    let commands = plan_placements(&world.state.topology(), &world.alive);
+    let mut cluster = TestCluster::new(1);
+    (1..=3).for_each(|name| cluster.join(name, name, ""));
+    cluster.settle();
+    (4..=9).for_each(|name| cluster.join(name, name, ""));
+    let commands = plan_placements(&cluster.state.topology(), &cluster.alive);
     let [CatalogCommand::PlaceShard(first)] = &commands[..] else { return };
     let target = *first.to.iter().find(|r| !first.from.contains(r)).unwrap();
-    world.apply(commands[0].clone());
-    let again = plan_placements(&world.state.topology(), &world.alive);
+    cluster.apply(commands[0].clone());
+    let again = plan_placements(&cluster.state.topology(), &cluster.alive);
     assert!(again.is_empty(), "it is left alone while it moves: {again:?}");
-    let name = world.state.topology().node_for_replica(target).unwrap().node.clone();
-    world.alive.remove(&name);
-    let again = plan_placements(&world.state.topology(), &world.alive);
+    let name = cluster.state.topology().node_for_replica(target).unwrap().node.clone();
+    cluster.alive.remove(&name);
+    let again = plan_placements(&cluster.state.topology(), &cluster.alive);
     let [CatalogCommand::PlaceShard(second)] = &again[..] else { panic!("{again:?}") };
     assert!(!second.to.contains(&target));
 }

@@ -26,7 +26,7 @@ pub struct DiscoveredObject {
     /// The log ranges that went into that merge.
     pub covers: Vec<LogRange>,
     /// The number of outputs of that merge. Only set in the last one.
-    pub objects_of_merge: u32,
+    pub merge_output_count: u32,
 }
 
 /// The contents of the bucket.
@@ -34,7 +34,7 @@ pub struct DiscoveredObject {
 pub struct BucketListing {
     /// The keys of all objects.
     pub present: BTreeSet<ObjectKey>,
-    /// The objects selected by [`crate::CatalogState::must_read`], or all if there is no backup.
+    /// The objects selected by [`crate::CatalogState::needs_footer_read`], or all if there is no backup.
     pub found: Vec<DiscoveredObject>,
     /// The selected objects that cannot be read, with the reason.
     pub unreadable: Vec<(ObjectKey, String)>,

@@ -33,12 +33,12 @@ use crate::state::CatalogState;
 pub(super) fn merged_objects(
     state: &CatalogState,
     listing: &BucketListing,
-    verdict: &MergeResolution<'_>,
+    resolution: &MergeResolution<'_>,
 ) -> BTreeSet<ObjectKey> {
-    let jobs = jobs_with_unknown_ancestor(state, verdict);
-    let made = job_outputs(state, verdict, &jobs);
+    let jobs = jobs_with_unknown_ancestor(state, resolution);
+    let made = job_outputs(state, resolution, &jobs);
     let named: BTreeSet<&ObjectKey> =
-        jobs.iter().filter_map(|job| verdict.counted.get(job)).flatten().collect();
+        jobs.iter().filter_map(|job| resolution.counted.get(job)).flatten().collect();
     let mut room: BTreeMap<ShardId, u64> = BTreeMap::new();
     for found in &made {
         let room = room.entry(found.object.shard()).or_default();
@@ -47,11 +47,13 @@ pub(super) fn merged_objects(
     let mut merged = BTreeSet::new();
     let mut needed: BTreeMap<ShardId, u64> = BTreeMap::new();
     for object in state.objects() {
-        let is_unnamed = !verdict.replaced.contains(&object.key);
+        let is_unnamed = !resolution.replaced.contains(&object.key);
         let is_gone = is_unnamed && !listing.present.contains(&object.key);
         let went_there = match object.key {
-            ObjectKey::Flush(_) => is_gone && is_merged(object, verdict),
-            ObjectKey::Compacted(_) => is_gone && made.iter().any(|found| can_hold(found, object)),
+            ObjectKey::Flush(_) => is_gone && is_merged(object, resolution),
+            ObjectKey::Compacted(_) => {
+                is_gone && made.iter().any(|found| may_contain(found, object))
+            }
         };
         if went_there || named.contains(&object.key) {
             let needed = needed.entry(object.shard()).or_default();
@@ -68,15 +70,16 @@ pub(super) fn merged_objects(
 /// The jobs that have an ancestor of which nothing is known.
 fn jobs_with_unknown_ancestor(
     state: &CatalogState,
-    verdict: &MergeResolution<'_>,
+    resolution: &MergeResolution<'_>,
 ) -> BTreeSet<JobId> {
     let is_known = |key: &ObjectKey| state.object(key).is_some() || state.dead.contains_key(key);
     let mut jobs = BTreeSet::new();
     // The inputs of a job come from earlier jobs, so one ascending pass is enough.
-    for (job, inputs) in &verdict.counted {
+    for (job, inputs) in &resolution.counted {
         let is_unseen = inputs.iter().any(|input| {
             producing_job(input).is_some_and(|maker| {
-                jobs.contains(&maker) || !verdict.counted.contains_key(&maker) && !is_known(input)
+                jobs.contains(&maker)
+                    || !resolution.counted.contains_key(&maker) && !is_known(input)
             })
         });
         if is_unseen {
@@ -90,7 +93,7 @@ fn jobs_with_unknown_ancestor(
 /// when the backup was made.
 fn job_outputs<'a>(
     state: &CatalogState,
-    verdict: &MergeResolution<'a>,
+    resolution: &MergeResolution<'a>,
     jobs: &BTreeSet<JobId>,
 ) -> Vec<&'a DiscoveredObject> {
     let mut flushed: BTreeMap<(ShardId, Incarnation), Vec<(u64, u64)>> = BTreeMap::new();
@@ -115,15 +118,15 @@ fn job_outputs<'a>(
         let flushed = flushed.get(&(shard, range.incarnation));
         part.0 < part.1 && !flushed.is_some_and(|flushed| ranges::covers_range(flushed, part))
     };
-    let of_jobs = verdict.adopted.iter().copied().filter(|found| {
+    let outputs = resolution.adopted.iter().copied().filter(|found| {
         producing_job(&found.object.key).is_some_and(|job| jobs.contains(&job))
             && found.covers.iter().any(|range| was_compacted(found.object.shard(), range))
     });
-    of_jobs.collect()
+    outputs.collect()
 }
 
 /// Whether the metadata allows that `object` was merged into `found`.
-fn can_hold(found: &DiscoveredObject, object: &ObjectMeta) -> bool {
+fn may_contain(found: &DiscoveredObject, object: &ObjectMeta) -> bool {
     found.object.shard() == object.shard()
         && found.object.level >= object.level
         && found.object.data_at >= object.data_at

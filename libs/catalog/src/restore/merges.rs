@@ -61,12 +61,12 @@ struct DiscoveredMerge<'a> {
 
 impl DiscoveredMerge<'_> {
     fn is_complete(&self) -> bool {
-        let said = self.objects.iter().map(|found| found.objects_of_merge).max().unwrap_or(0);
+        let said = self.objects.iter().map(|found| found.merge_output_count).max().unwrap_or(0);
         said > 0 && self.objects.len() >= usize::try_from(said).unwrap_or(usize::MAX)
     }
 
     /// Whether the log ranges of the two merges overlap.
-    fn has_part_of(&self, other: &DiscoveredMerge<'_>) -> bool {
+    fn overlaps(&self, other: &DiscoveredMerge<'_>) -> bool {
         // All outputs of a merge record the same ranges.
         let (Some(of), Some(other)) = (self.objects.first(), other.objects.first()) else {
             return false;
@@ -81,9 +81,9 @@ impl DiscoveredMerge<'_> {
 
 /// Whether everything in a flush was merged, possibly in several steps whose objects are gone by
 /// now.
-pub(super) fn is_merged(object: &ObjectMeta, verdict: &MergeResolution<'_>) -> bool {
+pub(super) fn is_merged(object: &ObjectMeta, resolution: &MergeResolution<'_>) -> bool {
     let Some(incarnation) = object.incarnation() else { return false };
-    let covered = verdict.covered.get(&(object.shard(), incarnation));
+    let covered = resolution.covered.get(&(object.shard(), incarnation));
     let range = (object.from, object.through.index);
     covered.is_some_and(|covered| ranges::covers_range(covered, range))
 }
@@ -101,7 +101,7 @@ pub(super) fn resolve_merges(listing: &BucketListing) -> MergeResolution<'_> {
         last_reader.extend(merge.inputs.iter().map(|input| (*input, *job)));
     }
     let consumed: BTreeSet<JobId> = last_reader.keys().filter_map(producing_job).collect();
-    let mut verdict = MergeResolution::default();
+    let mut resolution = MergeResolution::default();
     // The latest first: if its objects cover certain entries, those of an earlier job should not.
     for (job, merge) in merges.iter().rev() {
         if merge.inputs.iter().any(|input| last_reader.get(input) > Some(job)) {
@@ -110,22 +110,22 @@ pub(super) fn resolve_merges(listing: &BucketListing) -> MergeResolution<'_> {
         let left = merge.inputs.iter().filter(|input| listing.present.contains(input)).count();
         let is_committed = consumed.contains(job);
         if is_committed || merge.is_complete() || left == 0 {
-            verdict.replaced.extend(merge.inputs.iter().copied());
-            if !is_committed && verdict.may_be_superseded(&merges, *job, merge) {
-                verdict.doubtful.push(*job);
+            resolution.replaced.extend(merge.inputs.iter().copied());
+            if !is_committed && resolution.may_be_superseded(&merges, *job, merge) {
+                resolution.doubtful.push(*job);
             }
-            verdict.cover(merge);
+            resolution.cover(merge);
         } else if left < merge.inputs.len() {
-            verdict.doubtful.push(*job);
+            resolution.doubtful.push(*job);
         } else {
             continue;
         }
-        verdict.adopted.extend(&merge.objects);
-        verdict.counted.insert(*job, merge.inputs.clone());
+        resolution.adopted.extend(&merge.objects);
+        resolution.counted.insert(*job, merge.inputs.clone());
     }
-    let replaced = &verdict.replaced;
-    verdict.adopted.retain(|found| !replaced.contains(&found.object.key));
-    verdict
+    let replaced = &resolution.replaced;
+    resolution.adopted.retain(|found| !replaced.contains(&found.object.key));
+    resolution
 }
 
 impl MergeResolution<'_> {
@@ -137,8 +137,8 @@ impl MergeResolution<'_> {
         merge: &DiscoveredMerge<'_>,
     ) -> bool {
         self.counted.range(job..).skip_while(|(later, _)| **later == job).any(|(later, _)| {
-            merges.get(later).is_some_and(|other| other.has_part_of(merge))
-                && has_unseen_after(job, *later, merges)
+            merges.get(later).is_some_and(|other| other.overlaps(merge))
+                && has_unknown_ancestor_after(job, *later, merges)
         })
     }
 
@@ -158,7 +158,11 @@ impl MergeResolution<'_> {
 
 /// Whether a job has an ancestor that began after `job`, and whose inputs are unknown because
 /// nothing is left of it.
-fn has_unseen_after(job: JobId, of: JobId, merges: &BTreeMap<JobId, DiscoveredMerge<'_>>) -> bool {
+fn has_unknown_ancestor_after(
+    job: JobId,
+    of: JobId,
+    merges: &BTreeMap<JobId, DiscoveredMerge<'_>>,
+) -> bool {
     let mut seen = BTreeSet::from([of]);
     let mut next = vec![of];
     while let Some(merge) = next.pop().and_then(|job| merges.get(&job)) {

@@ -100,7 +100,7 @@ mod tests {
             tenants: vec![],
         };
         let (replaces, covers) = Default::default();
-        DiscoveredObject { object, replaces, covers, objects_of_merge: 0 }
+        DiscoveredObject { object, replaces, covers, merge_output_count: 0 }
     }
 
     fn chosen(flushes: &[DiscoveredObject], fixed: &[(u64, u64)]) -> Vec<(u64, u64)> {
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn of_leaders_with_other_borders_one_way_is_taken() {
+    fn overlapping_flushes_resolve_to_a_disjoint_selection() {
         let flushes = [flush(0, 10, 1), flush(0, 12, 2), flush(10, 20, 3), flush(12, 15, 4)];
         assert_eq!(chosen(&flushes, &[]), [(0, 10), (10, 20)]);
         assert_eq!(chosen(&flushes, &[(0, 12)]), [(12, 15)]);
@@ -122,7 +122,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_choice_holds_more(
+        fn the_selection_covers_the_most_entries(
             ranges in prop::collection::vec((0..20u64, 1..8u64), 0..9),
             fixed in prop::collection::vec((0..20u64, 1..4u64), 0..3),
         ) {

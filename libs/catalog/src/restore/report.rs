@@ -10,7 +10,7 @@ use crate::ids::{Incarnation, JobId};
 use crate::key::ObjectKey;
 
 /// Maximum number of gaps, objects and jobs that the report lists individually.
-const NAMED_MAX: usize = 100;
+const LISTED_MAX: usize = 100;
 
 /// A shard after a restore.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -82,19 +82,19 @@ impl fmt::Display for RestoreReport {
                 )?;
             }
         }
-        for (key, why) in self.unreadable.iter().take(NAMED_MAX) {
+        for (key, why) in self.unreadable.iter().take(LISTED_MAX) {
             writeln!(f, "unreadable: {key}: {why}")?;
         }
-        for job in self.doubtful.iter().take(NAMED_MAX) {
+        for job in self.doubtful.iter().take(LISTED_MAX) {
             writeln!(
                 f,
                 "it is unknown whether compaction {job} was committed: its spans may appear twice"
             )?;
         }
-        for gap in self.gaps.iter().take(NAMED_MAX) {
+        for gap in self.gaps.iter().take(LISTED_MAX) {
             writeln!(f, "gap: {gap}")?;
         }
-        let hidden = self.gaps.len().saturating_sub(NAMED_MAX);
+        let hidden = self.gaps.len().saturating_sub(LISTED_MAX);
         if hidden > 0 {
             writeln!(f, "and {hidden} more gaps")?;
         }

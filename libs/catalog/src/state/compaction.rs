@@ -13,7 +13,7 @@ use crate::changes::ChangeKind;
 use crate::command::{
     AbandonJob, BeginJob, CommitJob, ConfirmDeleted, DropBlocks, InputFailure, RenewJob, Unpark,
 };
-use crate::compaction::{JOB_INPUTS_MAX, STRIKES_MAX, STRIKES_OF_SILENCE};
+use crate::compaction::{FAILURE_COUNT_MAX, FAILURE_WEIGHT_TIMEOUT, JOB_INPUTS_MAX};
 use crate::ids::JobId;
 use crate::key::ObjectKey;
 use crate::object::{LEVEL_MAX, ObjectMeta, ROLLUP_LEVEL};
@@ -54,8 +54,9 @@ impl CatalogState {
         }
         let holders: BTreeSet<JobId> =
             inputs.iter().filter_map(|key| self.busy.get(key)).copied().collect();
-        let is_over = |job: &JobId| self.jobs.get(job).is_none_or(|job| self.is_over(job));
-        if !holders.iter().all(is_over) {
+        let has_job_expired =
+            |job: &JobId| self.jobs.get(job).is_none_or(|job| self.has_job_expired(job));
+        if !holders.iter().all(has_job_expired) {
             return conflict;
         }
         if self.jobs.len() >= JOBS_MAX {
@@ -73,13 +74,13 @@ impl CatalogState {
     }
 
     /// Whether the lease of a job has ended.
-    pub(crate) fn is_over(&self, job: &CompactionJob) -> bool {
+    pub(crate) fn has_job_expired(&self, job: &CompactionJob) -> bool {
         job.expires_at < self.now
     }
 
     /// Whether compaction skips the object.
     pub(crate) fn is_parked(&self, key: &ObjectKey) -> bool {
-        self.strikes.get(key).is_some_and(FailureCount::is_parked)
+        self.failures.get(key).is_some_and(FailureCount::is_parked)
     }
 
     /// Ends a job whose compactor has stopped responding.
@@ -88,7 +89,7 @@ impl CatalogState {
         for key in job.inputs {
             // Part of the replicated state: every release has to write the same text.
             let reason = format!("a compaction by {} ended without a word", job.worker);
-            self.record_failure(key, STRIKES_OF_SILENCE, reason);
+            self.record_failure(key, FAILURE_WEIGHT_TIMEOUT, reason);
         }
     }
 
@@ -104,9 +105,9 @@ impl CatalogState {
         if !self.objects.contains_key(&key) {
             return;
         }
-        let before = self.strikes.get(&key).map_or(0, |strikes| strikes.count);
-        let count = before.saturating_add(count).min(STRIKES_MAX);
-        self.strikes
+        let before = self.failures.get(&key).map_or(0, |failures| failures.count);
+        let count = before.saturating_add(count).min(FAILURE_COUNT_MAX);
+        self.failures
             .insert(key, FailureCount { count, reason: truncate_reason(reason), at: self.now });
     }
 
@@ -154,13 +155,13 @@ impl CatalogState {
         let mut gone = Vec::new();
         let mut added = Vec::new();
         for key in inputs {
-            self.strikes.remove(&key);
+            self.failures.remove(&key);
             if !kept.contains(&key) {
                 self.mark_dead(&key);
                 gone.push(key);
             } else if let Some(object) = self.objects.get(&key).cloned() {
                 let clean = ObjectMeta { revision: id.0, ..ObjectMeta::clone(&object) };
-                added.push(self.replace(clean));
+                added.push(self.replace_object(clean));
                 self.record_sampled(key, sampled);
             }
         }
@@ -262,7 +263,7 @@ impl CatalogState {
     }
 
     pub(super) fn unpark(&mut self, command: &Unpark) -> CommandOutcome {
-        let cleared = command.objects.iter().filter(|key| self.strikes.remove(key).is_some());
+        let cleared = command.objects.iter().filter(|key| self.failures.remove(key).is_some());
         CommandOutcome::Unparked(cleared.count() as u64)
     }
 
@@ -307,12 +308,12 @@ impl CatalogState {
         rest.tenants.retain(|block| block.tenant != *tenant);
         remove_block(&mut self.by_tenant, tenant, key);
         self.quarantined.remove(&(tenant.clone(), *key));
-        self.replace(rest);
+        self.replace_object(rest);
         true
     }
 
     /// Replaces the metadata of an object.
-    fn replace(&mut self, object: ObjectMeta) -> Arc<ObjectMeta> {
+    fn replace_object(&mut self, object: ObjectMeta) -> Arc<ObjectMeta> {
         self.insert_object(object)
     }
 
@@ -323,7 +324,7 @@ impl CatalogState {
             remove_block(&mut self.by_tenant, &block.tenant, key);
             self.quarantined.remove(&(block.tenant.clone(), *key));
         }
-        self.strikes.remove(key);
+        self.failures.remove(key);
         self.sampled.remove(key);
         // A job that has lost an input cannot commit, and its outputs are dead.
         if let Some(job) = self.busy.get(key).copied() {

@@ -39,8 +39,8 @@ impl CatalogState {
             let reason = format!("the query has more than {DELETION_QUERY_BYTES_MAX} bytes");
             return Err(CommandError::Invalid { reason });
         }
-        if let Some(known) = self.known_deletion(&request) {
-            return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
+        if let Some(record) = self.find_deletion(&request) {
+            return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: record }));
         }
         ids.sort_unstable();
         ids.dedup();
@@ -57,8 +57,8 @@ impl CatalogState {
             let reason = format!("a deletion of series must have 1 to {DELETION_NAMES_MAX} names");
             return Err(CommandError::Invalid { reason });
         }
-        if let Some(known) = self.known_deletion(&request) {
-            return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
+        if let Some(record) = self.find_deletion(&request) {
+            return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: record }));
         }
         name_hashes.sort_unstable();
         name_hashes.dedup();
@@ -69,7 +69,7 @@ impl CatalogState {
     /// to be deleted.
     pub(super) fn erase_deletion_queries(&mut self) {
         let mut pending = Vec::new();
-        for deletion in self.deletions.values_mut().filter(|known| !known.query.is_empty()) {
+        for deletion in self.deletions.values_mut().filter(|record| !record.query.is_empty()) {
             Arc::make_mut(deletion).query = String::new();
             if deletion.done_at.is_none() {
                 pending.push(Arc::clone(deletion));
@@ -85,8 +85,8 @@ impl CatalogState {
         command: RemoveTenant,
     ) -> Result<CommandOutcome, CommandError> {
         let RemoveTenant { tenant, request } = command;
-        if let Some(known) = self.known_deletion(&request) {
-            return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: known }));
+        if let Some(record) = self.find_deletion(&request) {
+            return Ok(CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: record }));
         }
         let accepted =
             self.add_deletion(tenant.clone(), DeletionScope::Tenant, String::new(), request)?;
@@ -116,9 +116,9 @@ impl CatalogState {
         Ok(accepted)
     }
 
-    fn known_deletion(&self, request: &RequestId) -> Option<DeletionId> {
-        let known = self.deletions.values().rev().find(|known| known.request == *request)?;
-        Some(known.id)
+    fn find_deletion(&self, request: &RequestId) -> Option<DeletionId> {
+        let record = self.deletions.values().rev().find(|record| record.request == *request)?;
+        Some(record.id)
     }
 
     fn add_deletion(
@@ -128,7 +128,7 @@ impl CatalogState {
         query: String,
         request: RequestId,
     ) -> Result<CommandOutcome, CommandError> {
-        let pending = self.deletions.values().filter(|known| known.done_at.is_none()).count();
+        let pending = self.deletions.values().filter(|record| record.done_at.is_none()).count();
         if pending >= PENDING_MAX {
             return Err(limit_error("pending deletions", PENDING_MAX as u64));
         }
@@ -154,8 +154,8 @@ impl CatalogState {
         self.deletions.insert(id, Arc::clone(&deletion));
         self.record_change(ChangeKind::DeletionChanged(deletion));
         while self.deletions.len() > RECORDS_MAX {
-            let oldest = self.deletions.values().find(|known| known.done_at.is_some());
-            let Some(oldest) = oldest.map(|known| known.id) else { break };
+            let oldest = self.deletions.values().find(|record| record.done_at.is_some());
+            let Some(oldest) = oldest.map(|record| record.id) else { break };
             self.deletions.remove(&oldest);
         }
         self.complete_deletions();
@@ -165,35 +165,35 @@ impl CatalogState {
     /// Adds the counts of a job to the deletion records.
     pub(super) fn count_removed(&mut self, removed: &[DeletionCounts]) {
         for DeletionCounts { deletion, traces, spans } in removed {
-            if let Some(known) = self.deletions.get_mut(deletion) {
-                let known = Arc::make_mut(known);
-                known.traces = known.traces.saturating_add(*traces);
-                known.spans = known.spans.saturating_add(*spans);
+            if let Some(record) = self.deletions.get_mut(deletion) {
+                let record = Arc::make_mut(record);
+                record.traces = record.traces.saturating_add(*traces);
+                record.spans = record.spans.saturating_add(*spans);
             }
         }
     }
 
     /// Marks deletions as done once none of their data is left in the bucket.
     pub(crate) fn complete_deletions(&mut self) {
-        let is_gone = |deletion: &&Arc<Deletion>| self.is_gone(deletion);
-        let pending = self.deletions.values().filter(|known| known.done_at.is_none());
-        let gone: Vec<DeletionId> = pending.filter(is_gone).map(|known| known.id).collect();
+        let is_complete = |deletion: &&Arc<Deletion>| self.is_complete(deletion);
+        let pending = self.deletions.values().filter(|record| record.done_at.is_none());
+        let gone: Vec<DeletionId> = pending.filter(is_complete).map(|record| record.id).collect();
         for id in gone {
             if let Some(shared) = self.deletions.get_mut(&id) {
-                let known = Arc::make_mut(shared);
-                known.done_at = Some(self.now);
-                match &mut known.scope {
+                let record = Arc::make_mut(shared);
+                record.done_at = Some(self.now);
+                match &mut record.scope {
                     DeletionScope::Traces(ids) => *ids = Arc::from([]),
                     DeletionScope::Series(hashes) => *hashes = Arc::from([]),
                     DeletionScope::Tenant => {}
                 }
-                let known = Arc::clone(shared);
-                self.record_change(ChangeKind::DeletionChanged(known));
+                let record = Arc::clone(shared);
+                self.record_change(ChangeKind::DeletionChanged(record));
             }
         }
     }
 
-    fn is_gone(&self, deletion: &Deletion) -> bool {
+    fn is_complete(&self, deletion: &Deletion) -> bool {
         let tenant = &deletion.tenant;
         let readable = self.by_tenant.get(tenant).into_iter().flat_map(|objects| objects.values());
         let damaged = self.quarantined_keys(tenant);
@@ -214,7 +214,7 @@ impl CatalogState {
         let tenant = tenant.clone();
         self.quarantined
             .range((tenant.clone(), ObjectKey::LOWEST)..)
-            .take_while(move |((whose, _), _)| *whose == tenant)
+            .take_while(move |((owner, _), _)| *owner == tenant)
             .map(|((_, key), _)| *key)
     }
 
@@ -233,14 +233,14 @@ impl CatalogState {
         let SetTenant { tenant, settings } = command;
         if settings == crate::TenantSettings::default() {
             let removed = self.settings.remove(&tenant);
-            self.note_setting(removed.is_some());
+            self.record_settings_change(removed.is_some());
             return Ok(CommandOutcome::TenantSet);
         }
         if self.settings.len() >= SETTINGS_MAX && !self.settings.contains_key(&tenant) {
             return Err(limit_error("tenants with settings", SETTINGS_MAX as u64));
         }
         let before = self.settings.insert(tenant, settings);
-        self.note_setting(before != Some(settings));
+        self.record_settings_change(before != Some(settings));
         Ok(CommandOutcome::TenantSet)
     }
 }

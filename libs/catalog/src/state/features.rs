@@ -51,7 +51,7 @@ impl CatalogState {
         let info = self.nodes.get(&command.node).ok_or(CommandError::UnknownNode)?;
         let holds = |replica| {
             let topology = self.topology();
-            topology.shards.values().any(|place| place.involves_replica(replica))
+            topology.shards.values().any(|placement| placement.involves_replica(replica))
         };
         if info.replica.is_some_and(holds) {
             return Ok(CommandOutcome::Forget(ForgetOutcome::HoldsReplicas));

@@ -5,7 +5,7 @@ use clew_model::UnixNanos;
 use super::CatalogState;
 use super::members::limit_error;
 use crate::command::HoldDuty;
-use crate::lease::{DUTIES_MAX, DUTY_NAME_BYTES_MAX, DUTY_TIME_MAX, Lease};
+use crate::lease::{LEASE_DURATION_MAX, LEASE_NAME_BYTES_MAX, LEASES_MAX, Lease};
 use crate::outcome::{CommandError, CommandOutcome, DutyOutcome};
 
 impl CatalogState {
@@ -14,29 +14,29 @@ impl CatalogState {
         command: HoldDuty,
     ) -> Result<CommandOutcome, CommandError> {
         let HoldDuty { duty: name, node, time, progress } = command;
-        if name.is_empty() || name.len() > DUTY_NAME_BYTES_MAX || time > DUTY_TIME_MAX {
+        if name.is_empty() || name.len() > LEASE_NAME_BYTES_MAX || time > LEASE_DURATION_MAX {
             return Err(CommandError::Invalid { reason: format!("no such duty: {name:.20}") });
         }
         let now = self.now;
         let nanos = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         let until = UnixNanos(now.0.saturating_add(nanos));
-        if let Some(duty) = self.duties.get_mut(&name) {
-            if duty.holder != node && duty.until > now {
+        if let Some(lease) = self.leases.get_mut(&name) {
+            if lease.holder != node && lease.until > now {
                 return Ok(CommandOutcome::Duty(DutyOutcome::Taken));
             }
-            let progress = duty.progress.max(progress);
-            *duty = Lease { holder: node, until, progress };
+            let progress = lease.progress.max(progress);
+            *lease = Lease { holder: node, until, progress };
             return Ok(CommandOutcome::Duty(DutyOutcome::Held { progress }));
         }
-        if self.duties.len() >= DUTIES_MAX {
-            return Err(limit_error("duties", DUTIES_MAX as u64));
+        if self.leases.len() >= LEASES_MAX {
+            return Err(limit_error("duties", LEASES_MAX as u64));
         }
-        self.duties.insert(name, Lease { holder: node, until, progress });
+        self.leases.insert(name, Lease { holder: node, until, progress });
         Ok(CommandOutcome::Duty(DutyOutcome::Held { progress }))
     }
 
     /// Every lease that was ever acquired, by name.
     pub fn leases(&self) -> impl Iterator<Item = (&String, &Lease)> {
-        self.duties.iter()
+        self.leases.iter()
     }
 }

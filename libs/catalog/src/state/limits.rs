@@ -12,22 +12,22 @@ impl CatalogState {
         command: LimitTenant,
     ) -> Result<CommandOutcome, CommandError> {
         let LimitTenant { tenant, limits } = command;
-        check(&limits)?;
+        validate_limits(&limits)?;
         if limits == TenantLimits::default() {
             let removed = self.limits.remove(&tenant);
-            self.note_setting(removed.is_some());
+            self.record_settings_change(removed.is_some());
             return Ok(CommandOutcome::TenantSet);
         }
         if self.limits.len() >= LIMITED_TENANTS_MAX && !self.limits.contains_key(&tenant) {
             return Err(limit_error("tenants with limits", LIMITED_TENANTS_MAX as u64));
         }
         let before = self.limits.insert(tenant, limits);
-        self.note_setting(before != Some(limits));
+        self.record_settings_change(before != Some(limits));
         Ok(CommandOutcome::TenantSet)
     }
 }
 
-fn check(limits: &TenantLimits) -> Result<(), CommandError> {
+fn validate_limits(limits: &TenantLimits) -> Result<(), CommandError> {
     let reason = if limits.burst_bytes == Some(0) || limits.burst_spans == Some(0) {
         "a burst must be 1 or more"
     } else if limits.queries_percent.is_some_and(|percent| percent > 100) {

@@ -156,8 +156,8 @@ impl CatalogState {
             return Ok(CommandOutcome::Quarantine(QuarantineOutcome::UnknownBlock));
         };
         let (min_time, max_time) = (block.min_time, block.max_time);
-        let place = (tenant.clone(), key);
-        if self.quarantined.contains_key(&place) {
+        let block_key = (tenant.clone(), key);
+        if self.quarantined.contains_key(&block_key) {
             return Ok(CommandOutcome::Quarantine(QuarantineOutcome::AlreadyQuarantined));
         }
         while reason.len() > REASON_BYTES_MAX {
@@ -166,18 +166,19 @@ impl CatalogState {
         let at = self.now;
         let quarantine = QuarantinedBlock { object: key, tenant, reason, at, min_time, max_time };
         remove_block(&mut self.by_tenant, &quarantine.tenant, &key);
-        self.quarantined.insert(place, quarantine.clone());
+        self.quarantined.insert(block_key, quarantine.clone());
         self.record_change(ChangeKind::BlockQuarantined(quarantine));
         Ok(CommandOutcome::Quarantine(QuarantineOutcome::Quarantined))
     }
 
     pub(super) fn lift_quarantine(&mut self, command: LiftQuarantine) -> CommandOutcome {
         let LiftQuarantine { object: key, tenant } = command;
-        let place = (tenant, key);
-        let known = self.quarantined.remove(&place).and_then(|_| self.objects.get(&key).cloned());
+        let block_key = (tenant, key);
+        let known =
+            self.quarantined.remove(&block_key).and_then(|_| self.objects.get(&key).cloned());
         let Some(object) = known else { return CommandOutcome::Lift(LiftOutcome::NotQuarantined) };
-        let (tenant, _) = place;
-        index_object(&mut self.by_tenant, &object, |whose| *whose == tenant);
+        let (tenant, _) = block_key;
+        index_object(&mut self.by_tenant, &object, |owner| *owner == tenant);
         self.record_change(ChangeKind::QuarantineLifted { object, tenant });
         CommandOutcome::Lift(LiftOutcome::Lifted)
     }

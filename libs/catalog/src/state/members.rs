@@ -91,13 +91,13 @@ impl CatalogState {
 
     /// Forgets the least recently registered stateless node, if their limit is reached.
     fn evict_stateless_node(&mut self) {
-        let keeps_nothing = |info: &&NodeInfo| {
+        let is_stateless = |info: &&NodeInfo| {
             let roles = info.roles;
             info.replica.is_none()
                 && !roles.contains(RoleSet::INGESTER)
                 && !roles.contains(RoleSet::METASTORE)
         };
-        let stateless = || self.nodes.values().filter(keeps_nothing);
+        let stateless = || self.nodes.values().filter(is_stateless);
         if stateless().count() < STATELESS_NODES_MAX {
             return;
         }

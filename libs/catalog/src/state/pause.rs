@@ -4,23 +4,8 @@
 //! defaults would remove what those were meant to keep. So nothing is removed by age or by size
 //! until an operator has checked the settings. Deletions that somebody requested continue.
 
-use clew_model::UnixNanos;
-
-use super::CatalogState;
+use super::{CatalogState, RetentionPause};
 use crate::outcome::CommandOutcome;
-
-/// Since when retention and sampling are paused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RetentionPause {
-    /// The first revision of the restored catalog.
-    pub revision: u64,
-    /// When the catalog was restored.
-    pub since: UnixNanos,
-}
-
-/// Ends a [`RetentionPause`]. Repeating it changes nothing.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ResumeRetention;
 
 impl CatalogState {
     /// The pause that the last restore began, until an operator ends it.

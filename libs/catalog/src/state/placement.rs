@@ -12,7 +12,9 @@ use crate::changes::ChangeKind;
 use crate::command::{AddGeneration, NoteLead, PlaceShard};
 use crate::generation::Generation;
 use crate::ids::{LogPosition, ReplicaId};
-use crate::outcome::{CommandError, CommandOutcome, GenerationOutcome, LeadOutcome, PlaceOutcome};
+use crate::outcome::{
+    CommandError, CommandOutcome, GenerationOutcome, LeadOutcome, PlacementOutcome,
+};
 
 /// Maximum number of map generations that live at the same time.
 const GENERATIONS_MAX: usize = 64;
@@ -59,15 +61,15 @@ impl CatalogState {
             return Err(CommandError::UnknownReplica { replica });
         }
         let log = self.shards.get_mut(&shard).filter(|log| log.incarnation == incarnation);
-        let Some(log) = log else { return Ok(CommandOutcome::Place(PlaceOutcome::Closed)) };
+        let Some(log) = log else { return Ok(CommandOutcome::Place(PlacementOutcome::Closed)) };
         if log.placed == to {
-            return Ok(CommandOutcome::Place(PlaceOutcome::Placed));
+            return Ok(CommandOutcome::Place(PlacementOutcome::Placed));
         }
         if log.placed != from {
-            return Ok(CommandOutcome::Place(PlaceOutcome::Conflict));
+            return Ok(CommandOutcome::Place(PlacementOutcome::Conflict));
         }
         log.placed = to;
-        Ok(CommandOutcome::Place(PlaceOutcome::Placed))
+        Ok(CommandOutcome::Place(PlacementOutcome::Placed))
     }
 
     pub(super) fn add_generation(

@@ -25,7 +25,7 @@ impl CatalogState {
         let SetSampling { tenant, sampling } = command;
         let Some(sampling) = sampling else {
             let removed = self.sampling.remove(&tenant);
-            self.note_setting(removed.is_some());
+            self.record_settings_change(removed.is_some());
             return Ok(CommandOutcome::TenantSet);
         };
         let invalid = |reason: String| Err(CommandError::Invalid { reason });
@@ -42,7 +42,7 @@ impl CatalogState {
         // Unchanged rules keep their revision, so that older traces are not sampled again.
         if self.sampling.get(&tenant).is_none_or(|own| own.sampling != sampling) {
             self.sampling.insert(tenant, VersionedSampling { sampling, since: self.revision });
-            self.note_setting(true);
+            self.record_settings_change(true);
         }
         Ok(CommandOutcome::TenantSet)
     }

@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use clew_model::{TenantId, UnixNanos};
 
-use super::CatalogState;
 use super::members::limit_error;
 use super::slos::TENANT_SLOS_MAX;
+use super::{CatalogState, SloRecord};
+use crate::command::RecordSlo;
 use crate::outcome::{CommandError, CommandOutcome};
 
 /// Maximum number of records of all tenants.
@@ -18,24 +19,6 @@ pub const SLO_RECORD_BYTES_MAX: usize = 16 << 10;
 
 /// Records in use are written every few minutes. After this time, one may be evicted.
 const UNUSED_AFTER: Duration = Duration::from_secs(3_600);
-
-/// Stores the record of an SLO, in place of the one with the same key.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct RecordSlo {
-    pub tenant: TenantId,
-    /// Identifies what was counted.
-    pub key: u64,
-    pub record: Vec<u8>,
-    /// The revision of the catalog before counting began. If the tenant has been removed since
-    /// then, nothing is stored.
-    pub revision: u64,
-}
-
-#[derive(Debug, Clone)]
-pub(crate) struct SloRecord {
-    pub(crate) bytes: Vec<u8>,
-    pub(crate) written_at: UnixNanos,
-}
 
 impl CatalogState {
     pub(super) fn record_slo(

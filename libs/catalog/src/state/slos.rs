@@ -35,7 +35,7 @@ impl CatalogState {
         let key = (tenant, name);
         if document.is_empty() {
             let removed = self.slos.remove(&key);
-            self.note_setting(removed.is_some());
+            self.record_settings_change(removed.is_some());
             return Ok(CommandOutcome::TenantSet);
         }
         if !self.slos.contains_key(&key) {
@@ -48,7 +48,7 @@ impl CatalogState {
                 }
             }
         }
-        self.note_setting(self.slos.get(&key) != Some(&document));
+        self.record_settings_change(self.slos.get(&key) != Some(&document));
         self.slos.insert(key, document);
         Ok(CommandOutcome::TenantSet)
     }

@@ -11,7 +11,7 @@ const DAY: u64 = 24 * HOUR;
 const EPOCH: u64 = 1_800_000_000;
 
 /// A catalog with timestamps from one clock, and the timeline of one member.
-struct World {
+struct ClockModel {
     /// The real time in seconds.
     time: u64,
     /// How far the clock is ahead.
@@ -20,23 +20,23 @@ struct World {
     timeline: Timeline,
 }
 
-impl World {
-    fn new() -> World {
+impl ClockModel {
+    fn new() -> ClockModel {
         let latest = UnixNanos::from_seconds(EPOCH);
         let mut timeline = Timeline::begin(latest, latest);
         timeline.observe_agreed_time(latest);
-        World { time: EPOCH, ahead: 0, latest, timeline }
+        ClockModel { time: EPOCH, ahead: 0, latest, timeline }
     }
 
     fn clock(&self) -> UnixNanos {
         UnixNanos::from_seconds(self.time.saturating_add_signed(self.ahead))
     }
 
-    fn right(&self) -> UnixNanos {
+    fn true_time(&self) -> UnixNanos {
         UnixNanos::from_seconds(self.time)
     }
 
-    fn run(&mut self, seconds: u64) {
+    fn advance(&mut self, seconds: u64) {
         self.time += seconds;
         self.timeline.advance(Duration::from_secs(seconds));
     }
@@ -56,7 +56,7 @@ impl World {
     }
 
     /// Restarts the process after a downtime.
-    fn off(&mut self, seconds: u64) {
+    fn restart_after(&mut self, seconds: u64) {
         self.time += seconds;
         self.timeline = Timeline::decode(&self.timeline.encode()).unwrap();
         self.timeline.resume();
@@ -70,47 +70,47 @@ impl World {
 
 #[test]
 fn without_jumps_ages_are_differences() {
-    let mut world = World::new();
-    let first = world.stamp();
-    world.run(DAY);
-    let second = world.stamp();
-    world.run(HOUR);
-    assert_eq!((world.age(first), world.age(second)), (DAY + HOUR, HOUR));
-    assert_eq!(world.age(UnixNanos::from_seconds(EPOCH - DAY)), 2 * DAY + HOUR);
+    let mut model = ClockModel::new();
+    let first = model.stamp();
+    model.advance(DAY);
+    let second = model.stamp();
+    model.advance(HOUR);
+    assert_eq!((model.age(first), model.age(second)), (DAY + HOUR, HOUR));
+    assert_eq!(model.age(UnixNanos::from_seconds(EPOCH - DAY)), 2 * DAY + HOUR);
 }
 
 #[test]
 fn a_clock_that_is_days_ahead_makes_nothing_older_and_coming_back_changes_nothing() {
-    let mut world = World::new();
-    let before = world.stamp();
-    world.run(HOUR);
-    world.ahead = 20 * DAY as i64;
-    let during = world.stamp();
-    assert_eq!((world.age(before), world.age(during)), (HOUR, 0));
-    world.run(HOUR);
-    world.off(30);
-    world.ahead = 0;
-    let after = world.stamp();
-    assert_eq!(world.age(before), 2 * HOUR);
-    world.run(HOUR);
-    assert_eq!((world.age(before), world.age(after)), (3 * HOUR, HOUR));
-    assert!(world.age(during) <= 2 * HOUR);
+    let mut model = ClockModel::new();
+    let before = model.stamp();
+    model.advance(HOUR);
+    model.ahead = 20 * DAY as i64;
+    let during = model.stamp();
+    assert_eq!((model.age(before), model.age(during)), (HOUR, 0));
+    model.advance(HOUR);
+    model.restart_after(30);
+    model.ahead = 0;
+    let after = model.stamp();
+    assert_eq!(model.age(before), 2 * HOUR);
+    model.advance(HOUR);
+    assert_eq!((model.age(before), model.age(after)), (3 * HOUR, HOUR));
+    assert!(model.age(during) <= 2 * HOUR);
 }
 
 #[test]
 fn time_in_which_nothing_ran_counts_once_clocks_agree() {
-    let mut world = World::new();
-    let before = world.stamp();
-    world.run(HOUR);
-    world.off(21 * DAY);
-    let after = world.stamp();
-    world.run(60);
-    assert_eq!(world.age(before), HOUR + 60);
-    assert_eq!(world.timeline.uncounted(world.right()).as_secs(), 21 * DAY);
-    world.timeline.observe_agreed_time(world.right());
-    assert_eq!(world.age(before), 21 * DAY + HOUR + 60);
-    assert_eq!(world.age(after), 60, "what came since is as old as before");
-    assert_eq!(world.timeline.uncounted(world.right()), Duration::ZERO);
+    let mut model = ClockModel::new();
+    let before = model.stamp();
+    model.advance(HOUR);
+    model.restart_after(21 * DAY);
+    let after = model.stamp();
+    model.advance(60);
+    assert_eq!(model.age(before), HOUR + 60);
+    assert_eq!(model.timeline.uncounted(model.true_time()).as_secs(), 21 * DAY);
+    model.timeline.observe_agreed_time(model.true_time());
+    assert_eq!(model.age(before), 21 * DAY + HOUR + 60);
+    assert_eq!(model.age(after), 60, "what came since is as old as before");
+    assert_eq!(model.timeline.uncounted(model.true_time()), Duration::ZERO);
 }
 
 #[test]
@@ -155,19 +155,19 @@ proptest! {
     /// applies once to the timestamps and once to the clocks.
     #[test]
     fn nothing_seems_older_than_it_is(steps in steps()) {
-        let mut world = World::new();
-        let mut stamped = vec![(world.stamp(), world.time)];
+        let mut model = ClockModel::new();
+        let mut stamped = vec![(model.stamp(), model.time)];
         for step in steps {
             match step {
-                Step::Run(seconds) => world.run(seconds),
-                Step::Off(seconds) => world.off(seconds),
-                Step::Clock(ahead) => world.ahead = ahead,
-                Step::Stamp => stamped.push((world.stamp(), world.time)),
-                Step::OldStamp => stamped.push((world.old_stamp(), world.time)),
-                Step::Agree => world.timeline.observe_agreed_time(world.right()),
+                Step::Run(seconds) => model.advance(seconds),
+                Step::Off(seconds) => model.restart_after(seconds),
+                Step::Clock(ahead) => model.ahead = ahead,
+                Step::Stamp => stamped.push((model.stamp(), model.time)),
+                Step::OldStamp => stamped.push((model.old_stamp(), model.time)),
+                Step::Agree => model.timeline.observe_agreed_time(model.true_time()),
             }
             for (stamp, at) in &stamped {
-                let (seems, is) = (world.age(*stamp), world.time - at);
+                let (seems, is) = (model.age(*stamp), model.time - at);
                 prop_assert!(seems <= is + 2 * CLOCKS_APART_MAX.as_secs(), "{seems} > {is}");
             }
         }

@@ -73,7 +73,7 @@ pub(crate) mod packed {
         number: u32,
     ) -> Result<C> {
         let mut numbers = Vec::new();
-        for field in fields.only(number).all {
+        for field in fields.field(number).all {
             let mut reader = wire::ProtobufReader::new(field.bytes()?);
             while !reader.rest().is_empty() {
                 numbers.push(reader.varint()?);
@@ -105,7 +105,7 @@ pub(crate) mod entries {
         number: u32,
     ) -> Result<BTreeMap<K, V>> {
         let read = |entry: MessageFields<'_>| Ok((super::get(entry, 1)?, V::read(entry)?));
-        let entries = fields.only(number).each().map(|entry| entry.nested(read));
+        let entries = fields.field(number).occurrences().map(|entry| entry.nested(read));
         sorted_map(entries.collect::<Result<_>>()?)
     }
 }

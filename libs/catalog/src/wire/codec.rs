@@ -55,7 +55,7 @@ pub(crate) fn put(out: &mut MessageWriter, number: u32, value: &impl WireField) 
 }
 
 pub(crate) fn get<T: WireField>(fields: MessageFields<'_>, number: u32) -> Result<T> {
-    T::get(fields.only(number))
+    T::get(fields.field(number))
 }
 
 /// A message whose field 1 is the version of its encoding.
@@ -119,13 +119,13 @@ impl<'a> MessageFields<'a> {
     }
 
     /// The occurrences of one field.
-    pub(super) fn only(self, number: u32) -> MessageFields<'a> {
+    pub(super) fn field(self, number: u32) -> MessageFields<'a> {
         let rest = &self.all[self.all.partition_point(|field| field.number < number)..];
         MessageFields { all: &rest[..rest.partition_point(|field| field.number == number)], ..self }
     }
 
     /// The elements of a repeated field.
-    pub(super) fn each(self) -> impl Iterator<Item = MessageFields<'a>> {
+    pub(super) fn occurrences(self) -> impl Iterator<Item = MessageFields<'a>> {
         self.all.chunks(1).map(move |all| MessageFields { all, ..self })
     }
 
@@ -181,7 +181,7 @@ impl<T: WireField> WireField for Vec<T> {
     }
 
     fn get(found: MessageFields<'_>) -> Result<Self> {
-        found.each().map(T::get).collect()
+        found.occurrences().map(T::get).collect()
     }
 }
 

@@ -11,12 +11,11 @@ use crate::command::{
     CatalogCommand, ClaimLog, CommitFlush, CommitJob, ConfirmDeleted, CreateCluster, DeleteSeries,
     DeleteTraces, DeletionCounts, DropBlocks, ForgetGaps, ForgetNode, HoldDuty, InputFailure,
     IssueReplicaId, LiftQuarantine, NoteLead, OpenShardLog, PlaceShard, QuarantineBlock,
-    RaiseFeatureLevel, RegisterNode, RemoveTenant, RenewJob, SetNodeState, Unpark,
+    RaiseFeatureLevel, RegisterNode, RemoveTenant, RenewJob, ResumeRetention, SetNodeState, Unpark,
 };
 use crate::error::CatalogDecodeError;
 use crate::feature::FeatureRange;
 use crate::outcome::CommandError;
-use crate::state::ResumeRetention;
 
 /// The field with the proposer's time.
 pub(super) const AT: u32 = 2;

@@ -28,7 +28,7 @@ messages! {
         9: revision,
     }
     TenantBlock {
-        1: tenant with place_or_name,
+        1: tenant with index_or_name,
         3: offset,
         4: length,
         5: tail_length,
@@ -39,7 +39,7 @@ messages! {
         10: splits,
         11: ids with id_range,
     }
-    FlatKey { 1: kind, 2: shard, 3: incarnation, 4: through, 5: random with fixed, 6: job }
+    FlatObjectKey { 1: kind, 2: shard, 3: incarnation, 4: through, 5: random with fixed, 6: job }
     QuarantinedBlock { 1: object, 2: tenant, 3: reason, 4: at, 5: min_time, 6: max_time }
     DataGap {
         1: shard,
@@ -54,7 +54,7 @@ messages! {
 }
 
 /// The fields of both kinds of [`ObjectKey`].
-struct FlatKey {
+struct FlatObjectKey {
     kind: u32,
     shard: ShardId,
     incarnation: u64,
@@ -66,22 +66,27 @@ struct FlatKey {
 impl WireMessage for ObjectKey {
     fn write(&self, out: &mut MessageWriter) {
         let flat = match *self {
-            ObjectKey::Flush(FlushKey { shard, incarnation, through, random }) => {
-                FlatKey { kind: 0, shard, incarnation: incarnation.0, through, random, job: 0 }
-            }
+            ObjectKey::Flush(FlushKey { shard, incarnation, through, random }) => FlatObjectKey {
+                kind: 0,
+                shard,
+                incarnation: incarnation.0,
+                through,
+                random,
+                job: 0,
+            },
             ObjectKey::Compacted(CompactedKey { shard, job, random }) => {
-                FlatKey { kind: 1, shard, incarnation: 0, through: 0, random, job: job.0 }
+                FlatObjectKey { kind: 1, shard, incarnation: 0, through: 0, random, job: job.0 }
             }
         };
         flat.write(out);
     }
 
     fn read(fields: MessageFields<'_>) -> Result<Self> {
-        match FlatKey::read(fields)? {
-            FlatKey { kind: 0, shard, incarnation, through, random, job: 0 } => {
+        match FlatObjectKey::read(fields)? {
+            FlatObjectKey { kind: 0, shard, incarnation, through, random, job: 0 } => {
                 Ok(ObjectKey::flush(shard, Incarnation(incarnation), through, random))
             }
-            FlatKey { kind: 1, shard, incarnation: 0, through: 0, random, job } => {
+            FlatObjectKey { kind: 1, shard, incarnation: 0, through: 0, random, job } => {
                 Ok(ObjectKey::compacted(shard, JobId(job), random))
             }
             _ => Err(CatalogDecodeError::Inconsistent { what: "object key" }),
@@ -134,7 +139,7 @@ mod data_at {
 }
 
 /// Two fields: the 1-based index in the tenant table of a snapshot, or else the tenant's name.
-mod place_or_name {
+mod index_or_name {
     use super::*;
 
     pub(super) fn put(out: &mut MessageWriter, number: u32, tenant: &TenantId) {
@@ -148,7 +153,7 @@ mod place_or_name {
         let Some(at) = super::get::<u32>(fields, number)?.checked_sub(1) else {
             return super::get(fields, number + 1);
         };
-        ensure(fields.only(number + 1).all.is_empty(), "tenant place")?;
+        ensure(fields.field(number + 1).all.is_empty(), "tenant place")?;
         let tenant = fields.tenants.get(at as usize).cloned();
         tenant.ok_or(CatalogDecodeError::Inconsistent { what: "tenant place" })
     }

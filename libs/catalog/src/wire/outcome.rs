@@ -5,7 +5,7 @@ use crate::error::CatalogDecodeError;
 use crate::outcome::{
     ClaimOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, DutyOutcome,
     FlushOutcome, ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome,
-    LiftOutcome, OpenOutcome, PlaceOutcome, QuarantineOutcome,
+    LiftOutcome, OpenOutcome, PlacementOutcome, QuarantineOutcome,
 };
 
 /// Each row has a code, which is field 1, the outcome, and the fields for what it carries. Earlier
@@ -57,9 +57,9 @@ outcomes! {
     60 => Lead(LeadOutcome::Noted);
     61 => Lead(LeadOutcome::Stale);
     62 => Lead(LeadOutcome::Closed);
-    70 => Place(PlaceOutcome::Placed);
-    71 => Place(PlaceOutcome::Conflict);
-    72 => Place(PlaceOutcome::Closed);
+    70 => Place(PlacementOutcome::Placed);
+    71 => Place(PlacementOutcome::Conflict);
+    72 => Place(PlacementOutcome::Closed);
     80 => NodeStateSet;
     90 => Generation(GenerationOutcome::Added { generation }), 2: generation;
     91 => Generation(GenerationOutcome::Conflict { newest }), 2: newest;
@@ -160,9 +160,9 @@ mod tests {
             CommandOutcome::Lead(LeadOutcome::Noted),
             CommandOutcome::Lead(LeadOutcome::Stale),
             CommandOutcome::Lead(LeadOutcome::Closed),
-            CommandOutcome::Place(PlaceOutcome::Placed),
-            CommandOutcome::Place(PlaceOutcome::Conflict),
-            CommandOutcome::Place(PlaceOutcome::Closed),
+            CommandOutcome::Place(PlacementOutcome::Placed),
+            CommandOutcome::Place(PlacementOutcome::Conflict),
+            CommandOutcome::Place(PlacementOutcome::Closed),
             CommandOutcome::NodeStateSet,
             CommandOutcome::Generation(GenerationOutcome::Added { generation: 2 }),
             CommandOutcome::Generation(GenerationOutcome::Conflict { newest: 3 }),

@@ -24,5 +24,11 @@ pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<SloRecordMap
     let read = |entry: MessageFields<'_>| {
         Ok(((super::get(entry, 1)?, fixed::get(entry, 2)?), SloRecord::read(entry)?))
     };
-    sorted_map(fields.only(number).each().map(|entry| entry.nested(read)).collect::<Result<_>>()?)
+    sorted_map(
+        fields
+            .field(number)
+            .occurrences()
+            .map(|entry| entry.nested(read))
+            .collect::<Result<_>>()?,
+    )
 }

@@ -39,7 +39,7 @@ messages! {
         14: jobs with values,
         15: finished with packed,
         16: dead with values,
-        17: strikes with entries,
+        17: failures with entries,
         18: settings with entries,
         19: deletions with values,
         20: dropped_at,
@@ -47,7 +47,7 @@ messages! {
         22: replica_floor,
         23: gaps,
         24: map_guessed,
-        25: duties with entries,
+        25: leases with entries,
         26: sampled with ages,
         27: limits with entries,
         28: slos with slos,
@@ -59,7 +59,7 @@ messages! {
     }
     RetentionPause { 1: revision, 2: since }
     Lease { 2: holder, 3: until, 4: progress }
-    StoredLog {
+    StoredShardLog {
         1: view,
         2: opened_at,
         3: opened_by,
@@ -84,7 +84,7 @@ impl CatalogState {
     pub fn decode(bytes: &[u8]) -> Result<CatalogState> {
         let mut state = decode(SNAPSHOT_VERSION, bytes, CatalogState::read)?;
         rebuild_derived_state(&mut state);
-        check(&state)?;
+        check_consistency(&state)?;
         Ok(state)
     }
 
@@ -118,7 +118,7 @@ fn rebuild_derived_state(state: &mut CatalogState) {
     }
 }
 
-fn check(state: &CatalogState) -> Result<()> {
+fn check_consistency(state: &CatalogState) -> Result<()> {
     let generations = state.generations.iter().map(|known| known.map.generation());
     ensure(generations.is_sorted_by(|a, b| a < b), "map generations")?;
     ensure(state.replica_disks.len() == state.replicas.len(), "replicas")?;
@@ -156,7 +156,7 @@ mod tenant_table {
     }
 }
 
-struct StoredLog {
+struct StoredShardLog {
     view: ShardView,
     opened_at: UnixNanos,
     opened_by: RequestId,
@@ -167,7 +167,7 @@ struct StoredLog {
     ahead: Option<LogPosition>,
 }
 
-/// A [`StoredLog`] for each shard.
+/// A [`StoredShardLog`] for each shard.
 mod logs {
     use super::*;
 
@@ -176,7 +176,8 @@ mod logs {
             let view = ShardView::new(*shard, log);
             let ShardLog { opened_at, opened_by, placed, lead, awaits, ahead, .. } = log.clone();
             let moved = if placed == log.replicas { Vec::new() } else { placed };
-            StoredLog { view, opened_at, opened_by, moved, lead, awaits, ahead }.put(out, number);
+            StoredShardLog { view, opened_at, opened_by, moved, lead, awaits, ahead }
+                .put(out, number);
         }
     }
 
@@ -184,7 +185,7 @@ mod logs {
         fields: MessageFields<'_>,
         number: u32,
     ) -> Result<BTreeMap<ShardId, ShardLog>> {
-        let log = |StoredLog { view, opened_at, opened_by, moved, lead, awaits, ahead }| {
+        let log = |StoredShardLog { view, opened_at, opened_by, moved, lead, awaits, ahead }| {
             let ShardView { shard, incarnation, watermark, replicas } = view;
             let placed = if moved.is_empty() { replicas.clone() } else { moved };
             let log = ShardLog {
@@ -200,7 +201,9 @@ mod logs {
             };
             (shard, log)
         };
-        sorted_map(super::get::<Vec<StoredLog>>(fields, number)?.into_iter().map(log).collect())
+        sorted_map(
+            super::get::<Vec<StoredShardLog>>(fields, number)?.into_iter().map(log).collect(),
+        )
     }
 }
 

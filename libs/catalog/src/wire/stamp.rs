@@ -6,7 +6,7 @@ use super::command::{AT, RENEW_JOB};
 use super::scalars::WireScalar;
 use super::{MessageFields, MessageWriter, WireField, get};
 use crate::command::{CatalogCommand, RenewJob};
-use crate::compaction::LEASE_MAX;
+use crate::compaction::JOB_LEASE_MAX;
 
 impl CatalogCommand {
     /// An encoded command with the time `at` instead of its own, because the leader knows the time
@@ -20,7 +20,7 @@ impl CatalogCommand {
             // If a field occurs twice, the last occurrence wins.
             at.put(&mut out, AT);
             if let Some(RenewJob { job, expires_at }) = renew {
-                let lease = expires_at.0.saturating_sub(before).min(LEASE_MAX.stored());
+                let lease = expires_at.0.saturating_sub(before).min(JOB_LEASE_MAX.stored());
                 let expires_at = UnixNanos(at.0.saturating_add(lease));
                 RenewJob { job, expires_at }.put(&mut out, RENEW_JOB);
             }
@@ -46,7 +46,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_is_as_long_by_every_clock() {
+    fn restamping_preserves_the_lease_duration() {
         let renew = |expires_at| {
             CatalogCommand::RenewJob(RenewJob { job: JobId(4), expires_at: UnixNanos(expires_at) })
         };

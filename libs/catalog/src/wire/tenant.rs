@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use super::adapters::{fixed, inline, packed};
 use super::{MessageFields, MessageWriter, Result, WireMessage, ensure, get, messages, put};
-use crate::command::{LimitTenant, SetSampling, SetSlo, SetTenant};
+use crate::command::{LimitTenant, RecordSlo, SetSampling, SetSlo, SetTenant};
 use crate::compaction::TenantSettings;
 use crate::limits::TenantLimits;
 use crate::sampling::{TenantSampling, VersionedSampling};
-use crate::state::{RecordSlo, SloRecord};
+use crate::state::SloRecord;
 
 messages! {
     TenantSettings { 2: age, 3: bytes }
@@ -45,7 +45,7 @@ impl WireMessage for SetTenant {
     }
 
     fn read(fields: MessageFields<'_>) -> Result<Self> {
-        fields.only(1).nested(|fields| {
+        fields.field(1).nested(|fields| {
             let settings = TenantSettings::read(fields)?;
             ensure(settings.age.is_none_or(|age| age <= RETENTION_MAX), "retention")?;
             Ok(SetTenant { tenant: get(fields, 1)?, settings })

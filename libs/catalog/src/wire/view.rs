@@ -92,7 +92,7 @@ impl WireMessage for ChangeKind {
             Some(5) => get(fields, 5).map(Self::GenerationAdded),
             Some(6) => get(fields, 6).map(|(gone, added)| Self::ObjectsReplaced { gone, added }),
             Some(7) => get(fields, 7).map(Self::DeletionChanged),
-            Some(8) => fields.only(8).nested(|gaps| get(gaps, 1)).map(Self::GapsChanged),
+            Some(8) => fields.field(8).nested(|gaps| get(gaps, 1)).map(Self::GapsChanged),
             Some(9) => {
                 get(fields, 9).map(|(object, tenant)| Self::QuarantineLifted { object, tenant })
             }

@@ -7,7 +7,7 @@ use crate::store::{SyncMode, WriteOp};
 use crate::{LogOptions, NoPeers};
 
 const GROUP: GroupId = GroupId::shard(1, 1);
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn spec(group: GroupId) -> GroupSpec {
     let replica = ReplicaId(1);
@@ -27,18 +27,18 @@ async fn a_failed_write_stops_every_group() {
     let host = host(dir.path());
     let shard = host.open_shard(spec(GROUP)).await.unwrap();
     let other = host.open_shard(spec(GroupId::shard(2, 1))).await.unwrap();
-    let acked = shard.append(Bytes::from_static(b"kept"), PATIENCE).await.unwrap();
-    other.append(Bytes::from_static(b"kept"), PATIENCE).await.unwrap();
+    let acked = shard.append(Bytes::from_static(b"kept"), TIMEOUT).await.unwrap();
+    other.append(Bytes::from_static(b"kept"), TIMEOUT).await.unwrap();
 
     let mut failed = host.store().failed();
     host.store().fail_next_write();
-    let lost = shard.append(Bytes::from_static(b"lost"), PATIENCE).await;
+    let lost = shard.append(Bytes::from_static(b"lost"), TIMEOUT).await;
     assert!(lost.as_ref().is_err_and(|error| error.kind().is_retryable()), "{lost:?}");
     assert!(failed.wait_for(Option::is_some).await.is_ok());
     shard.leadership().wait_for(|now| now.leader.is_none()).await.unwrap();
 
     for shard in [&shard, &other] {
-        let lost = shard.append(Bytes::from_static(b"later"), PATIENCE).await;
+        let lost = shard.append(Bytes::from_static(b"later"), TIMEOUT).await;
         assert!(matches!(lost, Err(RaftGroupError::Stopped { .. })), "{lost:?}");
     }
     // What is committed can still be read, and nothing else is.
@@ -51,7 +51,7 @@ async fn a_failed_write_stops_every_group() {
 async fn concurrent_reads_share_a_confirmation() {
     let dir = tempfile::tempdir().unwrap();
     let shard = host(dir.path()).open_shard(spec(GROUP)).await.unwrap();
-    let acked = shard.append(Bytes::from_static(b"kept"), PATIENCE).await.unwrap();
+    let acked = shard.append(Bytes::from_static(b"kept"), TIMEOUT).await.unwrap();
     let before = shard.member().rounds_begun();
     let reads = futures::future::join_all((0..100).map(|_| shard.read_index())).await;
     assert!(reads.into_iter().all(|read| read.unwrap() >= acked.index));
@@ -66,7 +66,7 @@ async fn a_replica_that_is_back_does_not_lead_alone_before_it_has_its_log() {
     let dir = tempfile::tempdir().unwrap();
     let host = host(dir.path());
     let shard = host.open_shard(spec(GROUP)).await.unwrap();
-    shard.append(Bytes::from_static(b"kept"), PATIENCE).await.unwrap();
+    shard.append(Bytes::from_static(b"kept"), TIMEOUT).await.unwrap();
     let entries = shard.member().log.entries(0, u64::MAX, None).await.unwrap();
     shard.shutdown().await;
     host.remove(GROUP).await.unwrap();
@@ -104,9 +104,9 @@ async fn a_replica_that_is_back_does_not_lead_alone_before_it_has_its_log() {
 
 /// A state machine that concatenates its commands.
 #[derive(Default)]
-struct Text(Vec<u8>);
+struct ConcatMachine(Vec<u8>);
 
-impl StateMachine for Text {
+impl StateMachine for ConcatMachine {
     type Response = ();
 
     fn apply(&mut self, _: crate::LogId, command: Bytes) {
@@ -123,42 +123,42 @@ impl StateMachine for Text {
     }
 }
 
-fn planted(replica: ReplicaId) -> GroupSpec {
+fn seeded_spec(replica: ReplicaId) -> GroupSpec {
     let options = GroupOptions::default();
     GroupSpec { group: GroupId::metastore(), replica, bootstrap: None, options }
 }
 
 #[tokio::test]
-async fn a_planted_group_goes_on_behind_its_snapshot() {
+async fn a_seeded_group_continues_after_its_snapshot() {
     let dir = tempfile::tempdir().unwrap();
-    let host_of_old = host(dir.path());
+    let old_host = host(dir.path());
     let old = spec(GroupId::metastore());
-    let group = host_of_old.open(old, Text::default()).await.unwrap();
-    group.propose(Bytes::from_static(b"old"), PATIENCE).await.unwrap();
-    host_of_old.shutdown().await;
+    let group = old_host.open(old, ConcatMachine::default()).await.unwrap();
+    group.propose(Bytes::from_static(b"old"), TIMEOUT).await.unwrap();
+    old_host.shutdown().await;
 
     let (index, addr) = (1 << 33, NodeAddr("here".to_owned()));
     let replica = ReplicaId(7);
-    let store = host_of_old.store();
+    let store = old_host.store();
     store.seed_group(GroupId::metastore(), replica, addr.clone(), index, b"known, ").await.unwrap();
     assert_eq!(store.groups_on_disk().unwrap(), [(GroupId::metastore(), replica)]);
-    let held = host_of_old.open(planted(ReplicaId(1)), Text::default()).await;
+    let held = old_host.open(seeded_spec(ReplicaId(1)), ConcatMachine::default()).await;
     assert!(matches!(held, Err(RaftGroupError::WrongReplica { .. })));
 
-    let group = host_of_old.open(planted(replica), Text::default()).await.unwrap();
+    let group = old_host.open(seeded_spec(replica), ConcatMachine::default()).await.unwrap();
     assert_eq!(group.members().voters, BTreeMap::from([(replica, addr)]));
     group.leadership().wait_for(|state| state.is_leader).await.unwrap();
-    let proposed = group.propose(Bytes::from_static(b"new"), PATIENCE).await.unwrap();
+    let proposed = group.propose(Bytes::from_static(b"new"), TIMEOUT).await.unwrap();
     assert!(proposed.log_id.index > index);
     assert!(group.read_index().await.unwrap() >= proposed.log_id.index);
     assert_eq!(group.with_state(|text| text.0.clone()), b"known, new");
     assert_eq!(group.unapplied().await.unwrap(), []);
-    host_of_old.shutdown().await;
+    old_host.shutdown().await;
     drop(group);
-    host_of_old.store().close();
+    old_host.store().close();
 
     let host = host(dir.path());
-    let group = host.open(planted(replica), Text::default()).await.unwrap();
+    let group = host.open(seeded_spec(replica), ConcatMachine::default()).await.unwrap();
     group.leadership().wait_for(|state| state.is_leader).await.unwrap();
     group.read_index().await.unwrap();
     assert_eq!(group.with_state(|text| text.0.clone()), b"known, new");

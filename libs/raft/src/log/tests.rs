@@ -14,7 +14,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::LogOptions;
 use crate::machine::{StateMachine, StateMachineAdapter};
-use crate::types::EntryPayloadCommand;
+use crate::types::LogCommand;
 
 const GROUP: GroupId = GroupId::shard(2, 3);
 const LIMITS: LogLimits = LogLimits { tail_bytes_max: 1000, replicate_bytes_max: 1000 };
@@ -34,16 +34,13 @@ fn id(term: u64, index: u64) -> RaftLogId {
 
 fn entry(term: u64, index: u64) -> RaftEntry {
     let data = Bytes::from(format!("{term}/{index}").repeat(20));
-    RaftEntry {
-        log_id: id(term, index),
-        payload: EntryPayload::Normal(EntryPayloadCommand::Data(data)),
-    }
+    RaftEntry { log_id: id(term, index), payload: EntryPayload::Normal(LogCommand::Data(data)) }
 }
 
 /// A state machine for openraft's tests, which only apply blank and membership entries.
-struct Nothing;
+struct NoopMachine;
 
-impl StateMachine for Nothing {
+impl StateMachine for NoopMachine {
     type Response = ();
     fn apply(&mut self, _: crate::LogId, _: Bytes) {}
     fn snapshot(&self) -> Vec<u8> {
@@ -54,28 +51,31 @@ impl StateMachine for Nothing {
     }
 }
 
-struct Builder;
+struct TestStoreBuilder;
 
-impl StoreBuilder<Types, LogStorage, StateMachineAdapter<Nothing>, TempDir> for Builder {
+impl StoreBuilder<RaftTypeConfig, LogStorage, StateMachineAdapter<NoopMachine>, TempDir>
+    for TestStoreBuilder
+{
     async fn build(
         &self,
-    ) -> Result<(TempDir, LogStorage, StateMachineAdapter<Nothing>), StorageError> {
+    ) -> Result<(TempDir, LogStorage, StateMachineAdapter<NoopMachine>), StorageError> {
         let dir = tempfile::tempdir().unwrap();
         let store = open_store(dir.path());
         let log = open_log(&store);
-        let machine =
-            StateMachineAdapter::open(store, GROUP, Arc::new(RwLock::new(Nothing))).await.unwrap();
+        let machine = StateMachineAdapter::open(store, GROUP, Arc::new(RwLock::new(NoopMachine)))
+            .await
+            .unwrap();
         Ok((dir, log, machine))
     }
 }
 
 #[test]
 fn openraft_accepts_the_storage() {
-    Suite::test_all(Builder).unwrap();
+    Suite::test_all(TestStoreBuilder).unwrap();
 }
 
 /// Copies a database as a crash would leave it.
-fn image(from: &Path) -> TempDir {
+fn crash_image(from: &Path) -> TempDir {
     loop {
         let to = tempfile::tempdir().unwrap();
         let before = files(from);
@@ -107,7 +107,7 @@ async fn every_synced_append_survives_a_crash() {
     log.save_vote(&vote).await.unwrap();
     for index in 0..30 {
         log.blocking_append([entry(4, index)]).await.unwrap();
-        let image = image(dir.path());
+        let image = crash_image(dir.path());
         let mut crashed = open_log(&open_store(image.path()));
         assert_eq!(crashed.read_vote().await.unwrap(), Some(vote));
         let expected: Vec<_> = (0..=index).map(|index| entry(4, index)).collect();
@@ -127,7 +127,7 @@ async fn a_torn_tail_loses_only_the_torn_write() {
     let after = std::fs::metadata(write_ahead_log(dir.path())).unwrap().len();
     assert!(before < after);
     for length in (before..after).step_by(9) {
-        let image = image(dir.path());
+        let image = crash_image(dir.path());
         let torn = std::fs::File::options().write(true).open(write_ahead_log(image.path()));
         torn.unwrap().set_len(length).unwrap();
         let mut crashed = open_log(&open_store(image.path()));
@@ -145,7 +145,7 @@ async fn a_damaged_synced_record_is_not_dropped() {
     for index in 0..9 {
         log.blocking_append([entry(1, index)]).await.unwrap();
     }
-    let image = image(dir.path());
+    let image = crash_image(dir.path());
     let file = write_ahead_log(image.path());
     let mut bytes = std::fs::read(&file).unwrap();
     let middle = bytes.len() / 2;
@@ -200,7 +200,7 @@ async fn purging_waits_for_the_state_machine() {
 
 /// What can happen to a log.
 #[derive(Debug, Clone, Copy)]
-enum Step {
+enum LogStep {
     Append(u64),
     Truncate(u64),
     Purge(u64),
@@ -208,25 +208,25 @@ enum Step {
     Crash,
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn step() -> impl Strategy<Value = LogStep> {
     prop_oneof![
-        4 => (1u64..6).prop_map(Step::Append),
-        1 => (0u64..6).prop_map(Step::Truncate),
-        1 => (0u64..8).prop_map(Step::Purge),
-        1 => Just(Step::Reopen),
-        1 => Just(Step::Crash),
+        4 => (1u64..6).prop_map(LogStep::Append),
+        1 => (0u64..6).prop_map(LogStep::Truncate),
+        1 => (0u64..8).prop_map(LogStep::Purge),
+        1 => Just(LogStep::Reopen),
+        1 => Just(LogStep::Crash),
     ]
 }
 
 /// The naive model: entries by index, and the last purged ID.
 #[derive(Default)]
-struct Model {
+struct LogModel {
     entries: BTreeMap<u64, RaftEntry>,
     purged: Option<RaftLogId>,
     term: u64,
 }
 
-impl Model {
+impl LogModel {
     fn first(&self) -> u64 {
         self.purged.map_or(0, |purged| purged.index + 1)
     }
@@ -236,7 +236,7 @@ impl Model {
     }
 }
 
-async fn check(log: &mut LogStorage, model: &Model) {
+async fn check(log: &mut LogStorage, model: &LogModel) {
     let state = log.get_log_state().await.unwrap();
     assert_eq!(state.last_purged_log_id, model.purged);
     let last = model.entries.values().next_back().map(|entry| entry.log_id);
@@ -248,26 +248,26 @@ async fn check(log: &mut LogStorage, model: &Model) {
     assert_eq!(log.try_get_log_entries(middle..).await.unwrap(), entries);
 }
 
-async fn run(steps: Vec<Step>) {
+async fn run(steps: Vec<LogStep>) {
     let mut dir = tempfile::tempdir().unwrap();
     let mut store = open_store(dir.path());
     let mut log = open_log(&store);
-    let mut model = Model::default();
+    let mut model = LogModel::default();
     for step in steps {
         match step {
-            Step::Append(count) => {
+            LogStep::Append(count) => {
                 let next = model.next();
                 let entries: Vec<_> = (next..next + count).map(|i| entry(model.term, i)).collect();
                 model.entries.extend(entries.iter().map(|e| (e.log_id.index, e.clone())));
                 log.blocking_append(entries).await.unwrap();
             }
-            Step::Truncate(back) => {
+            LogStep::Truncate(back) => {
                 let since = model.next().saturating_sub(back).max(model.first());
                 log.truncate(id(model.term, since)).await.unwrap();
                 model.entries.split_off(&since);
                 model.term += 1;
             }
-            Step::Purge(ahead) => {
+            LogStep::Purge(ahead) => {
                 let upto = (model.first() + ahead).min(model.next());
                 let Some(upto) = upto.checked_sub(1).and_then(|at| model.entries.get(&at)) else {
                     continue;
@@ -277,13 +277,13 @@ async fn run(steps: Vec<Step>) {
                 model.entries = model.entries.split_off(&(upto.index + 1));
                 model.purged = Some(upto);
             }
-            Step::Reopen => {
+            LogStep::Reopen => {
                 store.close();
                 store = open_store(dir.path());
                 log = open_log(&store);
             }
-            Step::Crash => {
-                let crashed = image(dir.path());
+            LogStep::Crash => {
+                let crashed = crash_image(dir.path());
                 store = open_store(crashed.path());
                 log = open_log(&store);
                 dir = crashed;
@@ -295,13 +295,13 @@ async fn run(steps: Vec<Step>) {
 
 /// A file that ends exactly with the first kept entry must not be deleted.
 #[tokio::test]
-async fn a_purge_keeps_the_entry_behind_it() {
+async fn a_purge_keeps_the_next_entry() {
     // Each opening moves what was written before into a file of its own, and four of them into one
     // file of the level whose files a purge may unlink.
     for purged in 0..8 {
-        let mut steps = vec![Step::Reopen, Step::Append(8)];
-        steps.extend([Step::Reopen, Step::Append(1), Step::Truncate(1)].repeat(4));
-        steps.extend([Step::Reopen, Step::Purge(purged), Step::Reopen]);
+        let mut steps = vec![LogStep::Reopen, LogStep::Append(8)];
+        steps.extend([LogStep::Reopen, LogStep::Append(1), LogStep::Truncate(1)].repeat(4));
+        steps.extend([LogStep::Reopen, LogStep::Purge(purged), LogStep::Reopen]);
         run(steps).await;
     }
 }

@@ -13,7 +13,7 @@ fn id(term: u64, index: u64) -> RaftLogId {
 }
 
 #[derive(Debug, Clone)]
-enum Step {
+enum ShardLogStep {
     Blank,
     Data,
     Members(u64),
@@ -23,19 +23,19 @@ enum Step {
     NewTerm,
 }
 
-fn step() -> impl Strategy<Value = Step> {
+fn step() -> impl Strategy<Value = ShardLogStep> {
     prop_oneof![
-        1 => Just(Step::Blank),
-        4 => Just(Step::Data),
-        2 => (0u64..5).prop_map(Step::Members),
-        2 => (1u64..12).prop_map(Step::Flushed),
-        1 => Just(Step::FlushedAhead),
-        1 => Just(Step::NewTerm),
+        1 => Just(ShardLogStep::Blank),
+        4 => Just(ShardLogStep::Data),
+        2 => (0u64..5).prop_map(ShardLogStep::Members),
+        2 => (1u64..12).prop_map(ShardLogStep::Flushed),
+        1 => Just(ShardLogStep::FlushedAhead),
+        1 => Just(ShardLogStep::NewTerm),
     ]
 }
 
 /// Turns steps into a log that starts with a membership, as every log does.
-fn log(steps: Vec<Step>) -> Vec<RaftEntry> {
+fn log(steps: Vec<ShardLogStep>) -> Vec<RaftEntry> {
     let members = |count: u64| {
         let nodes = (0..=count).map(|replica| (replica, NodeAddr::default()));
         let nodes: BTreeMap<_, _> = nodes.collect();
@@ -46,15 +46,15 @@ fn log(steps: Vec<Step>) -> Vec<RaftEntry> {
     for step in steps {
         let data = EntryPayload::Normal;
         let payload = match step {
-            Step::Blank => EntryPayload::Blank,
-            Step::Data => data(EntryPayloadCommand::Data(Bytes::from_static(b"spans"))),
-            Step::Members(count) => members(count),
-            Step::Flushed(back) => {
+            ShardLogStep::Blank => EntryPayload::Blank,
+            ShardLogStep::Data => data(LogCommand::Data(Bytes::from_static(b"spans"))),
+            ShardLogStep::Members(count) => members(count),
+            ShardLogStep::Flushed(back) => {
                 let upto = log[usize::try_from(index.saturating_sub(back)).unwrap()].log_id;
-                data(EntryPayloadCommand::Flushed(upto.into()))
+                data(LogCommand::Flushed(upto.into()))
             }
-            Step::FlushedAhead => data(EntryPayloadCommand::Flushed(id(term, index + 1).into())),
-            Step::NewTerm => {
+            ShardLogStep::FlushedAhead => data(LogCommand::Flushed(id(term, index + 1).into())),
+            ShardLogStep::NewTerm => {
                 term += 1;
                 continue;
             }
@@ -80,7 +80,7 @@ proptest! {
         let mut state = ShardState::default();
         let mut watermark = None;
         for entry in &log {
-            if let EntryPayload::Normal(EntryPayloadCommand::Flushed(upto)) = entry.payload
+            if let EntryPayload::Normal(LogCommand::Flushed(upto)) = entry.payload
                 && RaftLogId::from(upto) < entry.log_id
             {
                 watermark = watermark.max(Some(RaftLogId::from(upto)));
@@ -128,7 +128,7 @@ proptest! {
 #[test]
 fn members_of_a_later_entry_are_refused() {
     let mut state = ShardState::default();
-    for entry in log(vec![Step::Data, Step::Members(2)]) {
+    for entry in log(vec![ShardLogStep::Data, ShardLogStep::Members(2)]) {
         state.apply(entry);
     }
     assert!(ShardState::decode(state.encode().into()).is_ok());

@@ -3,7 +3,7 @@
 
 use bytes::Bytes;
 
-use super::WriteOp;
+use super::write_op::WriteOp;
 use crate::error::RaftGroupError;
 
 /// Gets a key and a value, and returns whether to continue.

@@ -38,7 +38,7 @@ impl LogStore {
         let Some(replica) = self.record(group, MetaKey::Replica)? else { return Ok(()) };
         let replica = replica_from_bytes(&replica)?;
         let before = self.removed(group)?.filter(|before| before.replica == replica);
-        let last = log::end(self, group)?.max(before.and_then(|before| before.last));
+        let last = log::last_log_id(self, group)?.max(before.and_then(|before| before.last));
         let kept = self.removal_record(group, RemovedReplica { replica, last })?;
         self.drop_group(group, kept).await
     }

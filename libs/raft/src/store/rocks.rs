@@ -9,7 +9,9 @@ use rocksdb::{
 };
 
 use super::disk::{KeyValueStore, KeyValueVisitor};
-use super::{LogOptions, WriteOp, keys};
+use super::keys;
+use super::options::LogOptions;
+use super::write_op::WriteOp;
 use crate::error::RaftGroupError;
 
 /// An open database.
@@ -176,9 +178,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rocksdb_is_a_disk() {
-        let folder = tempfile::tempdir().unwrap();
-        let rocks = RocksDbStore::open(folder.path(), &LogOptions::default()).unwrap();
+    fn rocksdb_passes_the_conformance_suite() {
+        let dir = tempfile::tempdir().unwrap();
+        let rocks = RocksDbStore::open(dir.path(), &LogOptions::default()).unwrap();
         crate::store::disk::conformance::check(&rocks);
     }
 }

@@ -11,7 +11,8 @@ use clew_runtime::Rng;
 use parking_lot::Mutex;
 
 use super::disk::{KeyValueStore, KeyValueVisitor};
-use super::{WriteOp, keys};
+use super::keys;
+use super::write_op::WriteOp;
 use crate::error::RaftGroupError;
 use crate::ids::GroupId;
 
@@ -57,8 +58,8 @@ impl SimulatedDisk {
 
     /// How long a sync takes, at least and at most.
     pub fn set_sync_time(&self, min: Duration, max: Duration) {
-        let mut platter = self.0.lock();
-        (platter.sync_min, platter.sync_max) = (min, max.max(min));
+        let mut state = self.0.lock();
+        (state.sync_min, state.sync_max) = (min, max.max(min));
     }
 
     /// The next sync fails, once.
@@ -79,25 +80,25 @@ impl SimulatedDisk {
     /// Simulates a power failure: a random prefix of the unsynced writes survives. Open handles
     /// become invalid.
     pub fn crash(&self) {
-        let mut platter = self.0.lock();
-        let unsynced = std::mem::take(&mut platter.unsynced);
+        let mut state = self.0.lock();
+        let unsynced = std::mem::take(&mut state.unsynced);
         let most = u64::try_from(unsynced.len()).unwrap_or(u64::MAX);
-        let kept = usize::try_from(platter.rng.below(most.saturating_add(1))).unwrap_or(0);
+        let kept = usize::try_from(state.rng.below(most.saturating_add(1))).unwrap_or(0);
         for op in unsynced.iter().take(kept).flatten() {
-            change(&mut platter.durable, op);
+            apply_op(&mut state.durable, op);
         }
-        platter.cached = platter.durable.clone();
-        platter.opened += 1;
-        platter.fail_next_sync = false;
+        state.cached = state.durable.clone();
+        state.opened += 1;
+        state.fail_next_sync = false;
     }
 
     /// Simulates replacing the disk by an empty one.
     pub fn wipe(&self) {
-        let mut platter = self.0.lock();
-        platter.cached.clear();
-        platter.durable.clear();
-        platter.unsynced.clear();
-        platter.opened += 1;
+        let mut state = self.0.lock();
+        state.cached.clear();
+        state.durable.clear();
+        state.unsynced.clear();
+        state.opened += 1;
     }
 
     /// Whether nothing was ever written to it.
@@ -107,15 +108,15 @@ impl SimulatedDisk {
 
     /// How many log entries of shards it holds.
     pub fn shard_entries(&self) -> usize {
-        let (platter, metastore) = (self.0.lock(), GroupId::metastore().to_bytes());
-        let entries = platter.cached.keys().filter(|(family, _)| *family == keys::LOG);
+        let (state, metastore) = (self.0.lock(), GroupId::metastore().to_bytes());
+        let entries = state.cached.keys().filter(|(family, _)| *family == keys::LOG);
         entries.filter(|(_, key)| !key.starts_with(&metastore)).count()
     }
 
     pub(super) fn open(&self) -> OpenSimulatedDisk {
-        let mut platter = self.0.lock();
-        platter.opened += 1;
-        OpenSimulatedDisk { disk: self.clone(), opened: platter.opened }
+        let mut state = self.0.lock();
+        state.opened += 1;
+        OpenSimulatedDisk { disk: self.clone(), opened: state.opened }
     }
 }
 
@@ -133,29 +134,29 @@ pub(super) struct OpenSimulatedDisk {
 }
 
 impl OpenSimulatedDisk {
-    fn with<T>(
+    fn with_state<T>(
         &self,
         work: impl FnOnce(&mut SimulatedDiskState) -> Result<T, RaftGroupError>,
     ) -> Result<T, RaftGroupError> {
-        let mut platter = self.disk.0.lock();
-        if platter.opened != self.opened {
+        let mut state = self.disk.0.lock();
+        if state.opened != self.opened {
             return Err(RaftGroupError::Closed);
         }
-        work(&mut platter)
+        work(&mut state)
     }
 
     /// How long the next sync takes.
     pub(super) fn sync_time(&self) -> Duration {
-        let platter = self.disk.0.lock();
-        let more = platter.sync_max.saturating_sub(platter.sync_min);
+        let state = self.disk.0.lock();
+        let more = state.sync_max.saturating_sub(state.sync_min);
         let more = u64::try_from(more.as_nanos()).unwrap_or(u64::MAX);
-        platter.sync_min + Duration::from_nanos(platter.rng.below(more.saturating_add(1)))
+        state.sync_min + Duration::from_nanos(state.rng.below(more.saturating_add(1)))
     }
 }
 
 impl KeyValueStore for OpenSimulatedDisk {
     fn get(&self, family: &'static str, key: &[u8]) -> Result<Option<Bytes>, RaftGroupError> {
-        self.with(|platter| Ok(platter.cached.get(&(family, key.to_vec())).cloned()))
+        self.with_state(|state| Ok(state.cached.get(&(family, key.to_vec())).cloned()))
     }
 
     fn scan(
@@ -165,8 +166,8 @@ impl KeyValueStore for OpenSimulatedDisk {
         end: &[u8],
         visit: &mut KeyValueVisitor<'_>,
     ) -> Result<(), RaftGroupError> {
-        self.with(|platter| {
-            for ((_, key), value) in range(&platter.cached, family, start, end) {
+        self.with_state(|state| {
+            for ((_, key), value) in range(&state.cached, family, start, end) {
                 if !visit(key, value)? {
                     break;
                 }
@@ -181,8 +182,8 @@ impl KeyValueStore for OpenSimulatedDisk {
         start: &[u8],
         end: &[u8],
     ) -> Result<Option<(Bytes, Bytes)>, RaftGroupError> {
-        self.with(|platter| {
-            let last = range(&platter.cached, family, start, end).next_back();
+        self.with_state(|state| {
+            let last = range(&state.cached, family, start, end).next_back();
             Ok(last.map(|((_, key), value)| (Bytes::copy_from_slice(key), value.clone())))
         })
     }
@@ -192,24 +193,24 @@ impl KeyValueStore for OpenSimulatedDisk {
         ops: &mut dyn Iterator<Item = &WriteOp>,
         sync: bool,
     ) -> Result<(), RaftGroupError> {
-        self.with(|platter| {
+        self.with_state(|state| {
             let ops: Vec<WriteOp> =
-                ops.filter(|op| !(platter.drops_votes && is_vote(op))).cloned().collect();
-            let is_skipped = platter.skips_syncs_of_entries && ops.iter().any(is_entry);
+                ops.filter(|op| !(state.drops_votes && is_vote(op))).cloned().collect();
+            let is_skipped = state.skips_syncs_of_entries && ops.iter().any(is_entry);
             for op in &ops {
-                change(&mut platter.cached, op);
+                apply_op(&mut state.cached, op);
             }
             if !ops.is_empty() {
-                platter.unsynced.push(ops);
+                state.unsynced.push(ops);
             }
             if !sync || is_skipped {
                 return Ok(());
             }
-            if std::mem::take(&mut platter.fail_next_sync) {
+            if std::mem::take(&mut state.fail_next_sync) {
                 return Err(RaftGroupError::Database("the sync failed".to_owned()));
             }
-            for op in std::mem::take(&mut platter.unsynced).iter().flatten() {
-                change(&mut platter.durable, op);
+            for op in std::mem::take(&mut state.unsynced).iter().flatten() {
+                apply_op(&mut state.durable, op);
             }
             Ok(())
         })
@@ -229,7 +230,7 @@ fn is_vote(op: &WriteOp) -> bool {
     keys::record_group(key, keys::MetaKey::Vote).is_some()
 }
 
-fn change(content: &mut SimulatedEntries, op: &WriteOp) {
+fn apply_op(content: &mut SimulatedEntries, op: &WriteOp) {
     match op {
         WriteOp::Put { family, key, value } => {
             content.insert((family, key.clone()), Bytes::copy_from_slice(value));
@@ -273,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_is_a_disk() {
+    fn the_simulated_disk_passes_the_conformance_suite() {
         crate::store::disk::conformance::check(&SimulatedDisk::new(Rng::seeded(1)).open());
     }
 

@@ -109,7 +109,7 @@ async fn the_first_failure_is_final() {
     for _ in 0..3 {
         let later = store.write(op(3), SyncMode::Yes).await;
         assert!(matches!(later, Err(RaftGroupError::StoreFailed(_))), "{later:?}");
-        assert!(matches!(store.write_later(op(4)), Err(RaftGroupError::StoreFailed(_))));
+        assert!(matches!(store.write_unsynced(op(4)), Err(RaftGroupError::StoreFailed(_))));
     }
     assert_eq!(store.record(group, MetaKey::Vote).unwrap().unwrap(), vec![1]);
 }

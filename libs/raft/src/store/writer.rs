@@ -2,58 +2,16 @@
 //! the cost of a sync is shared by every group of the process.
 
 use clew_runtime::{Clock, CpuPhase, CpuTime, Deps};
+use parking_lot::RwLock;
 use prometheus::{Histogram, IntCounter};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
-use super::LogStoreInner;
-use super::keys::{self, MetaKey};
+use super::disk::KeyValueStore;
+use super::write_op::{SyncMode, WriteOp};
 use crate::error::RaftGroupError;
-use crate::ids::GroupId;
 
 /// The size at which a batch is closed, which bounds memory and latency.
 const BATCH_BYTES_MAX: usize = 32 << 20;
-
-/// Whether a write must be on disk before it is reported as done.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SyncMode {
-    Yes,
-    No,
-}
-
-/// One change to the database.
-#[derive(Debug, Clone)]
-pub(crate) enum WriteOp {
-    Put {
-        family: &'static str,
-        key: Vec<u8>,
-        value: Vec<u8>,
-    },
-    Delete {
-        family: &'static str,
-        key: Vec<u8>,
-    },
-    /// Use only where keys may exist: RocksDB processes all overlapping range tombstones on every
-    /// flush and read.
-    DeleteRange {
-        family: &'static str,
-        start: Vec<u8>,
-        end: Vec<u8>,
-    },
-}
-
-impl WriteOp {
-    pub(crate) fn put_record(group: GroupId, record: MetaKey, value: Vec<u8>) -> WriteOp {
-        WriteOp::Put { family: keys::META, key: keys::meta_key(group, record), value }
-    }
-
-    fn bytes(&self) -> usize {
-        match self {
-            WriteOp::Put { key, value, .. } => key.len() + value.len(),
-            WriteOp::Delete { key, .. } => key.len(),
-            WriteOp::DeleteRange { start, end, .. } => start.len() + end.len(),
-        }
-    }
-}
 
 /// An atomic write, and the channel for its result.
 pub(super) struct WriteJob {
@@ -112,7 +70,17 @@ impl LogWriterMetrics {
     }
 }
 
-impl LogStoreInner {
+/// The write side of the log database, shared by the [`LogStore`](super::LogStore) and its thread.
+pub(super) struct LogWriter {
+    /// `None` once closed, so that the directory's lock is free when `close` returns.
+    pub(super) disk: RwLock<Option<Box<dyn KeyValueStore>>>,
+    pub(super) failed: watch::Sender<Option<String>>,
+    pub(super) meters: LogWriterMetrics,
+    #[cfg(test)]
+    pub(super) fail_next_write: std::sync::atomic::AtomicBool,
+}
+
+impl LogWriter {
     /// Works until the queue is closed and empty.
     #[cfg(feature = "rocksdb")]
     pub(super) fn run(&self, jobs: &mut mpsc::UnboundedReceiver<WriteJob>) {
@@ -131,7 +99,6 @@ impl LogStoreInner {
         disk: super::simulated::OpenSimulatedDisk,
         clock: Clock,
     ) {
-        use super::disk::KeyValueStore as _;
         while let Some(first) = jobs.recv().await {
             let (batch, bytes) = gather_batch(first, &mut jobs);
             if batch.iter().any(|job| job.sync == SyncMode::Yes) {

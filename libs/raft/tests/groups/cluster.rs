@@ -11,7 +11,7 @@ use crate::rig::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn acknowledged_entries_survive_the_loss_of_the_leader() {
-    let cluster = Cluster::new(3);
+    let cluster = RaftTestCluster::new(3);
     let shards = cluster.open_shards(&GroupOptions::default()).await;
     let mut acked = Vec::new();
     for n in 0..10 {
@@ -34,7 +34,7 @@ async fn acknowledged_entries_survive_the_loss_of_the_leader() {
         );
         assert!(refused, "{stale:?}");
 
-        let entries = committed_behind(&new, 0).await;
+        let entries = committed_after(&new, 0).await;
         let found: Vec<_> = entries.iter().map(|entry| entry.log_id).collect();
         assert!(acked.iter().all(|id| found.contains(id)), "{acked:?} in {found:?}");
         for n in 0..5 {
@@ -43,16 +43,16 @@ async fn acknowledged_entries_survive_the_loss_of_the_leader() {
 
         cluster.network.set_cut(&addr.addr, false);
         let last = acked.last().unwrap().index;
-        until(&mut old.committed(), |index| *index >= last).await;
-        let found = committed_behind(&old, 0).await;
+        wait_until(&mut old.committed(), |index| *index >= last).await;
+        let found = committed_after(&old, 0).await;
         assert!(acked.iter().all(|id| found.iter().any(|entry| entry.log_id == *id)));
     }
     // Every replica has the same log.
     let last = append(&shards, 999).await.index;
     let mut logs = Vec::new();
     for shard in &shards {
-        until(&mut shard.committed(), |index| *index >= last).await;
-        let mut log = committed_behind(shard, 0).await;
+        wait_until(&mut shard.committed(), |index| *index >= last).await;
+        let mut log = committed_after(shard, 0).await;
         log.retain(|entry| entry.log_id.index <= last);
         logs.push(log);
     }
@@ -61,7 +61,7 @@ async fn acknowledged_entries_survive_the_loss_of_the_leader() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_a_majority_confirms_nothing_and_refuses_more() {
-    let cluster = Cluster::new(3);
+    let cluster = RaftTestCluster::new(3);
     let options = GroupOptions { proposals_max: 2, ..GroupOptions::default() };
     let shards = cluster.open_shards(&options).await;
     let short = Duration::from_millis(50);
@@ -89,8 +89,8 @@ async fn a_leader_without_a_majority_confirms_nothing_and_refuses_more() {
         shards.iter().filter(|shard| shard.replica() != old.replica()).cloned().collect();
     let kept = append(&others, 7).await;
     cluster.network.set_cut(&node.addr, false);
-    until(&mut old.committed(), |index| *index >= kept.index).await;
-    let found = data(&committed_behind(&old, 0).await);
+    wait_until(&mut old.committed(), |index| *index >= kept.index).await;
+    let found = data(&committed_after(&old, 0).await);
     assert_eq!(found, [payload(7)]);
     // The permits are free again.
     eventually(async || {
@@ -102,7 +102,7 @@ async fn a_leader_without_a_majority_confirms_nothing_and_refuses_more() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = RaftTestCluster::new(3);
     let options = GroupOptions::default();
     let mut shards = cluster.open_shards(&options).await;
     let mut ids = Vec::new();
@@ -110,7 +110,7 @@ async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
         ids.push(append(&shards, n).await);
     }
     let watermark = ids[11];
-    leader(&shards).await.advance_watermark(watermark, PATIENCE).await.unwrap();
+    leader(&shards).await.advance_watermark(watermark, TIMEOUT).await.unwrap();
     for shard in &shards {
         assert_eq!(eventually(async || shard.purged()).await, watermark);
         assert_eq!(shard.watermark(), Some(watermark));
@@ -132,12 +132,12 @@ async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
     shards.push(learner.clone());
 
     let last = append(&shards, 20).await;
-    until(&mut learner.committed(), |index| *index >= last.index).await;
+    wait_until(&mut learner.committed(), |index| *index >= last.index).await;
     assert_eq!(learner.watermark(), Some(watermark));
     let early = learner.read_committed(0, usize::MAX).await;
     assert_eq!(early, Err(RaftGroupError::Purged { up_to: watermark }));
     let expected: Vec<_> = (12..=20).map(payload).collect();
-    assert_eq!(data(&committed_behind(&learner, watermark.index).await), expected);
+    assert_eq!(data(&committed_after(&learner, watermark.index).await), expected);
     // The reported membership lags behind the applied index.
     eventually(async || {
         let members = learner.members();
@@ -153,35 +153,35 @@ async fn an_empty_learner_joins_after_a_purge_and_becomes_a_voter() {
     let rest: Vec<_> =
         shards.iter().filter(|shard| shard.replica() != old.replica()).cloned().collect();
     let last = append(&rest, 21).await;
-    until(&mut learner.committed(), |index| *index >= last.index).await;
+    wait_until(&mut learner.committed(), |index| *index >= last.index).await;
     let expected: Vec<_> = (12..=21).map(payload).collect();
-    assert_eq!(data(&committed_behind(&learner, watermark.index).await), expected);
+    assert_eq!(data(&committed_after(&learner, watermark.index).await), expected);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_newcomer_receives_the_state_machine() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = RaftTestCluster::new(3);
     let group = GroupId::metastore();
     let options = GroupOptions { snapshot_entries: 10, kept_entries: 0, ..GroupOptions::default() };
-    let mut groups: Vec<RaftGroup<Sum>> = Vec::new();
+    let mut groups: Vec<RaftGroup<SumMachine>> = Vec::new();
     for (node, spec) in cluster.nodes.iter().zip(cluster.specs(group, &options)) {
-        groups.push(node.host.open(spec, Sum::default()).await.unwrap());
+        groups.push(node.host.open(spec, SumMachine::default()).await.unwrap());
     }
     let mut last = 0;
     for _ in 0..35 {
-        let propose = async || leader(&groups).await.propose(number(2), PATIENCE).await.ok();
+        let propose = async || leader(&groups).await.propose(number(2), TIMEOUT).await.ok();
         last = eventually(propose).await.response;
     }
     eventually(async || leader(&groups).await.purged()).await;
 
     cluster.add_node();
     let (node, spec) = cluster.newcomer(group, &options);
-    let learner = node.host.open(spec, Sum::default()).await.unwrap();
+    let learner = node.host.open(spec, SumMachine::default()).await.unwrap();
     let add =
         async || leader(&groups).await.add_learner(node.replica, node.addr.clone()).await.ok();
     eventually(add).await;
     let index = eventually(async || leader(&groups).await.read_index().await.ok()).await;
-    until(&mut learner.committed(), |applied| *applied >= index).await;
+    wait_until(&mut learner.committed(), |applied| *applied >= index).await;
     assert_eq!(learner.with_state(|sum| sum.0), last);
     assert!(learner.purged().is_some());
     eventually(async || leader(&groups).await.remove_learner(node.replica).await.ok()).await;
@@ -191,38 +191,38 @@ async fn a_newcomer_receives_the_state_machine() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_is_handed_over() {
-    let cluster = Cluster::new(3);
+async fn leadership_is_transferred() {
+    let cluster = RaftTestCluster::new(3);
     let shards = cluster.open_shards(&GroupOptions::default()).await;
     append(&shards, 0).await;
     let old = leader(&shards).await;
     let target = shards.iter().find(|shard| shard.replica() != old.replica()).unwrap();
     // A target with elections disabled refuses.
     target.set_elections(false);
-    let refused = old.transfer_leadership(target.replica(), PATIENCE).await;
+    let refused = old.transfer_leadership(target.replica(), TIMEOUT).await;
     assert!(matches!(refused, Err(RaftGroupError::Members(_))), "{refused:?}");
     target.set_elections(true);
-    old.transfer_leadership(target.replica(), PATIENCE).await.unwrap();
-    until(&mut target.leadership(), |now| now.is_leader).await;
-    let again = old.transfer_leadership(target.replica(), PATIENCE).await;
+    old.transfer_leadership(target.replica(), TIMEOUT).await.unwrap();
+    wait_until(&mut target.leadership(), |now| now.is_leader).await;
+    let again = old.transfer_leadership(target.replica(), TIMEOUT).await;
     assert!(matches!(again, Err(RaftGroupError::NotLeader { .. })), "{again:?}");
     append(&shards, 1).await;
-    assert_eq!(data(&committed_behind(&leader(&shards).await, 0).await).len(), 2);
+    assert_eq!(data(&committed_after(&leader(&shards).await, 0).await).len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_entry_that_takes_longer_than_a_heartbeat_arrives() {
-    let cluster = Cluster::new(3);
+    let cluster = RaftTestCluster::new(3);
     let options = GroupOptions::default();
     let shards = cluster.open_shards(&options).await;
     append(&shards, 0).await;
     // The delay exceeds the election timeout, so followers need heartbeats in the meantime.
     cluster.network.set_slow(options.heartbeat * 5 + options.election_max);
     let large = bytes::Bytes::from(vec![7; 300_000]);
-    eventually(async || leader(&shards).await.append(large.clone(), PATIENCE).await.ok()).await;
+    eventually(async || leader(&shards).await.append(large.clone(), TIMEOUT).await.ok()).await;
     cluster.network.set_slow(Duration::ZERO);
     append(&shards, 1).await;
-    let mut log = data(&committed_behind(&leader(&shards).await, 0).await);
+    let mut log = data(&committed_after(&leader(&shards).await, 0).await);
     // An attempt whose outcome was not known is repeated.
     log.dedup();
     assert_eq!(log, [payload(0), large, payload(1)]);
@@ -230,8 +230,8 @@ async fn an_entry_that_takes_longer_than_a_heartbeat_arrives() {
 
 /// A group of three whose leader is cut off. Returns the intact follower, and the other one, which
 /// was removed and restarted with an empty log.
-async fn emptied() -> (Cluster, ShardGroup, ShardGroup) {
-    let mut cluster = Cluster::new(3);
+async fn cluster_with_wiped_replica() -> (RaftTestCluster, ShardGroup, ShardGroup) {
+    let mut cluster = RaftTestCluster::new(3);
     let options = GroupOptions::default();
     let mut shards = cluster.open_shards(&options).await;
     append(&shards, 1).await;
@@ -251,10 +251,11 @@ async fn emptied() -> (Cluster, ShardGroup, ShardGroup) {
 /// Before its log was removed, the replica may have acknowledged entries that the candidate lacks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_came_back_empty_does_not_vote() {
-    let (_cluster, candidate, empty) = emptied().await;
+    let (_cluster, candidate, empty) = cluster_with_wiped_replica().await;
     // It asks for votes again and again, and gets none but its own.
     let term = candidate.leadership().borrow().term;
-    let seen = until(&mut candidate.leadership(), |now| now.is_leader || now.term > term + 2).await;
+    let seen =
+        wait_until(&mut candidate.leadership(), |now| now.is_leader || now.term > term + 2).await;
     assert!(!seen.is_leader);
     // The empty replica remembers its vote, but does not treat it as committed.
     let kept = *empty.leadership().borrow();
@@ -264,7 +265,7 @@ async fn a_replica_that_came_back_empty_does_not_vote() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_that_was_taken_back_votes_and_leads() {
-    let mut cluster = Cluster::new(3);
+    let mut cluster = RaftTestCluster::new(3);
     let options = GroupOptions::default();
     let mut shards = cluster.open_shards(&options).await;
     append(&shards, 1).await;
@@ -289,15 +290,15 @@ async fn a_replica_that_was_taken_back_votes_and_leads() {
     shards.retain(|shard| shard.replica() != old.replica());
     shards.push(back.clone());
     let last = append(&shards, 2).await;
-    until(&mut back.committed(), |index| *index >= last.index).await;
+    wait_until(&mut back.committed(), |index| *index >= last.index).await;
     let lead = eventually(async || {
         let lead = leader(&shards).await;
         let handed = lead.replica() == back.replica()
-            || lead.transfer_leadership(back.replica(), PATIENCE).await.is_ok();
+            || lead.transfer_leadership(back.replica(), TIMEOUT).await.is_ok();
         handed.then_some(lead)
     })
     .await;
-    let seen = until(&mut back.leadership(), |now| now.is_leader).await;
+    let seen = wait_until(&mut back.leadership(), |now| now.is_leader).await;
     assert!(seen.is_leader, "after {}", lead.replica());
-    assert_eq!(data(&committed_behind(&back, 0).await), [payload(1), payload(2)]);
+    assert_eq!(data(&committed_after(&back, 0).await), [payload(1), payload(2)]);
 }

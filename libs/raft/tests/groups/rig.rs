@@ -17,16 +17,19 @@ use tokio::sync::watch;
 
 pub(crate) const SHARD: GroupId = GroupId::shard(1, 1);
 /// A guard against tests that hang, not an expectation.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Waits until the watched value satisfies a condition.
-pub(crate) async fn until<T>(watched: &mut watch::Receiver<T>, wanted: impl FnMut(&T) -> bool) -> T
+pub(crate) async fn wait_until<T>(
+    watched: &mut watch::Receiver<T>,
+    wanted: impl FnMut(&T) -> bool,
+) -> T
 where
     T: Clone + std::fmt::Debug,
 {
     let seen = {
         let waiting = watched.wait_for(wanted);
-        let found = Clock::system().timeout(PATIENCE, waiting).await;
+        let found = Clock::system().timeout(TIMEOUT, waiting).await;
         found.map(|found| found.expect("the replica runs").clone())
     };
     seen.unwrap_or_else(|| panic!("still {:?}", *watched.borrow()))
@@ -42,14 +45,14 @@ pub(crate) async fn eventually<T>(mut check: impl AsyncFnMut() -> Option<T>) -> 
             tokio::task::yield_now().await;
         }
     };
-    Clock::system().timeout(PATIENCE, repeated).await.expect("it happens at last")
+    Clock::system().timeout(TIMEOUT, repeated).await.expect("it happens at last")
 }
 
 /// A state machine that adds numbers up and returns the sum.
 #[derive(Debug, Default)]
-pub(crate) struct Sum(pub u64);
+pub(crate) struct SumMachine(pub u64);
 
-impl StateMachine for Sum {
+impl StateMachine for SumMachine {
     type Response = u64;
 
     fn apply(&mut self, _: LogId, command: Bytes) -> u64 {
@@ -116,7 +119,7 @@ fn files(path: &Path) -> BTreeMap<std::ffi::OsString, Option<u64>> {
 }
 
 /// All committed entries after an index, read in small batches.
-pub(crate) async fn committed_behind<S>(group: &RaftGroup<S>, index: u64) -> Vec<CommittedEntry> {
+pub(crate) async fn committed_after<S>(group: &RaftGroup<S>, index: u64) -> Vec<CommittedEntry> {
     let mut all: Vec<CommittedEntry> = Vec::new();
     loop {
         let from = all.last().map_or(index, |entry| entry.log_id.index);
@@ -134,7 +137,7 @@ pub(crate) fn data(entries: &[CommittedEntry]) -> Vec<Bytes> {
 
 /// Which hosts exist and which links are cut.
 #[derive(Default)]
-pub(crate) struct Network {
+pub(crate) struct TestNetwork {
     hosts: Mutex<BTreeMap<NodeAddr, RaftHost>>,
     cut: Mutex<BTreeSet<NodeAddr>>,
     /// How long large messages take.
@@ -144,7 +147,7 @@ pub(crate) struct Network {
 /// Messages above this size are delayed on a slow network.
 const LARGE_BYTES: usize = 100_000;
 
-impl Network {
+impl TestNetwork {
     /// Makes large messages take a while.
     pub(crate) fn set_slow(&self, delay: Duration) {
         *self.slow.lock().unwrap() = delay;
@@ -160,13 +163,13 @@ impl Network {
     }
 }
 
-struct Link {
-    network: Arc<Network>,
+struct TestTransport {
+    network: Arc<TestNetwork>,
     from: NodeAddr,
 }
 
 #[async_trait]
-impl Transport for Link {
+impl Transport for TestTransport {
     async fn send(
         &self,
         to: &NodeAddr,
@@ -187,13 +190,13 @@ impl Transport for Link {
         if request.len() > LARGE_BYTES && !delay.is_zero() {
             Clock::system().sleep(delay).await;
         }
-        let answer = host.handle(group, request).await?;
-        if cut() { Err(unreachable()) } else { Ok(answer) }
+        let response = host.handle(group, request).await?;
+        if cut() { Err(unreachable()) } else { Ok(response) }
     }
 }
 
 /// One process of a cluster, with one replica of each of its groups.
-pub(crate) struct Node {
+pub(crate) struct RaftTestNode {
     pub(crate) replica: ReplicaId,
     pub(crate) addr: NodeAddr,
     pub(crate) host: RaftHost,
@@ -201,14 +204,14 @@ pub(crate) struct Node {
 }
 
 /// Several processes on one network.
-pub(crate) struct Cluster {
-    pub(crate) network: Arc<Network>,
-    pub(crate) nodes: Vec<Node>,
+pub(crate) struct RaftTestCluster {
+    pub(crate) network: Arc<TestNetwork>,
+    pub(crate) nodes: Vec<RaftTestNode>,
 }
 
-impl Cluster {
-    pub(crate) fn new(nodes: u64) -> Cluster {
-        let mut cluster = Cluster { network: Arc::default(), nodes: Vec::new() };
+impl RaftTestCluster {
+    pub(crate) fn new(nodes: u64) -> RaftTestCluster {
+        let mut cluster = RaftTestCluster { network: Arc::default(), nodes: Vec::new() };
         (0..nodes).for_each(|_| cluster.add_node());
         cluster
     }
@@ -217,17 +220,17 @@ impl Cluster {
         let replica = ReplicaId(self.nodes.len() as u64 + 1);
         let addr = NodeAddr(format!("node-{}", replica.0));
         let dir = tempfile::tempdir().unwrap();
-        let link = Link { network: Arc::clone(&self.network), from: addr.clone() };
+        let link = TestTransport { network: Arc::clone(&self.network), from: addr.clone() };
         let host = RaftHost::new(open_store(dir.path()), Arc::new(link), Deps::system(1));
         self.network.hosts.lock().unwrap().insert(addr.clone(), host.clone());
-        self.nodes.push(Node { replica, addr, host, dir });
+        self.nodes.push(RaftTestNode { replica, addr, host, dir });
     }
 
     /// Ends a process, whose groups the caller has shut down, and starts it again on its disk.
-    pub(crate) fn restart(&mut self, replica: ReplicaId) -> &Node {
+    pub(crate) fn restart(&mut self, replica: ReplicaId) -> &RaftTestNode {
         let node = self.nodes.iter_mut().find(|node| node.replica == replica).unwrap();
         node.host.store().close();
-        let link = Link { network: Arc::clone(&self.network), from: node.addr.clone() };
+        let link = TestTransport { network: Arc::clone(&self.network), from: node.addr.clone() };
         node.host = RaftHost::new(open_store(node.dir.path()), Arc::new(link), Deps::system(1));
         self.network.hosts.lock().unwrap().insert(node.addr.clone(), node.host.clone());
         node
@@ -237,7 +240,7 @@ impl Cluster {
     pub(crate) fn specs(&self, group: GroupId, options: &GroupOptions) -> Vec<GroupSpec> {
         let voters: BTreeMap<_, _> =
             self.nodes.iter().map(|node| (node.replica, node.addr.clone())).collect();
-        let spec = |node: &Node| GroupSpec {
+        let spec = |node: &RaftTestNode| GroupSpec {
             group,
             replica: node.replica,
             bootstrap: Some(voters.clone()),
@@ -255,7 +258,11 @@ impl Cluster {
     }
 
     /// The newest node, and the spec for a replica on it that waits to be added.
-    pub(crate) fn newcomer(&self, group: GroupId, options: &GroupOptions) -> (&Node, GroupSpec) {
+    pub(crate) fn newcomer(
+        &self,
+        group: GroupId,
+        options: &GroupOptions,
+    ) -> (&RaftTestNode, GroupSpec) {
         let node = self.nodes.last().unwrap();
         let (replica, options) = (node.replica, options.clone());
         (node, GroupSpec { group, replica, bootstrap: None, options })
@@ -280,5 +287,5 @@ pub(crate) async fn leader<S>(groups: &[RaftGroup<S>]) -> RaftGroup<S> {
 
 /// Appends through the current leader, and retries until that is acknowledged.
 pub(crate) async fn append(groups: &[ShardGroup], number: u64) -> LogId {
-    eventually(async || leader(groups).await.append(payload(number), PATIENCE).await.ok()).await
+    eventually(async || leader(groups).await.append(payload(number), TIMEOUT).await.ok()).await
 }

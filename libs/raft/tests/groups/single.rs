@@ -13,20 +13,20 @@ async fn a_state_machine_is_back_after_a_crash() {
     // Recovery then needs both a snapshot and later log entries.
     spec.options = GroupOptions { snapshot_entries: 20, kept_entries: 5, ..spec.options };
     let host = lone_host(dir.path());
-    let group = host.open(spec.clone(), Sum::default()).await.unwrap();
+    let group = host.open(spec.clone(), SumMachine::default()).await.unwrap();
     let mut sum = 0;
     for n in 1..=70 {
         sum += n;
-        let proposed = group.propose(number(n), PATIENCE).await.unwrap();
+        let proposed = group.propose(number(n), TIMEOUT).await.unwrap();
         assert_eq!(proposed.response, sum);
         if n % 14 == 0 {
             let image = crash_image(dir.path());
             let host = lone_host(image.path());
-            let group = host.open(spec.clone(), Sum::default()).await.unwrap();
-            until(&mut group.leadership(), |now| now.is_leader).await;
+            let group = host.open(spec.clone(), SumMachine::default()).await.unwrap();
+            wait_until(&mut group.leadership(), |now| now.is_leader).await;
             assert!(group.read_index().await.unwrap() >= proposed.log_id.index);
             assert_eq!(group.with_state(|state| state.0), sum, "after {n}");
-            let next = group.propose(number(1000), PATIENCE).await.unwrap();
+            let next = group.propose(number(1000), TIMEOUT).await.unwrap();
             assert_eq!(next.response, sum + 1000);
             assert!(next.log_id > proposed.log_id);
             host.shutdown().await;
@@ -44,7 +44,7 @@ async fn a_shard_is_back_after_a_crash_and_a_restart() {
     let shard = host.open_shard(lone_spec(SHARD)).await.unwrap();
     let mut acked = Vec::new();
     for n in 0..20 {
-        acked.push((shard.append(payload(n), PATIENCE).await.unwrap(), payload(n)));
+        acked.push((shard.append(payload(n), TIMEOUT).await.unwrap(), payload(n)));
     }
     let image = crash_image(dir.path());
     host.shutdown().await;
@@ -55,7 +55,7 @@ async fn a_shard_is_back_after_a_crash_and_a_restart() {
         let shard = host.open_shard(lone_spec(SHARD)).await.unwrap();
         let index = shard.read_index().await.unwrap();
         assert!(index >= acked.last().unwrap().0.index);
-        let entries = committed_behind(&shard, 0).await;
+        let entries = committed_after(&shard, 0).await;
         let found: Vec<_> =
             entries.into_iter().filter_map(|entry| Some((entry.log_id, entry.data?))).collect();
         assert_eq!(found, acked);
@@ -69,11 +69,11 @@ async fn flushed_purges_exactly_to_the_watermark() {
     let shard = host.open_shard(lone_spec(SHARD)).await.unwrap();
     let mut ids = Vec::new();
     for n in 0..30 {
-        ids.push(shard.append(payload(n), PATIENCE).await.unwrap());
+        ids.push(shard.append(payload(n), TIMEOUT).await.unwrap());
     }
     assert_eq!((shard.watermark(), shard.purged()), (None, None));
     for upto in [4, 5, 17] {
-        let watermark = shard.advance_watermark(ids[upto], PATIENCE).await.unwrap();
+        let watermark = shard.advance_watermark(ids[upto], TIMEOUT).await.unwrap();
         assert_eq!(watermark, ids[upto]);
         assert_eq!(shard.watermark(), Some(ids[upto]));
         let purged =
@@ -82,7 +82,7 @@ async fn flushed_purges_exactly_to_the_watermark() {
         check_purged(&shard, &ids, upto).await;
     }
     // At or below the watermark it is a no-op.
-    assert_eq!(shard.advance_watermark(ids[3], PATIENCE).await.unwrap(), ids[17]);
+    assert_eq!(shard.advance_watermark(ids[3], TIMEOUT).await.unwrap(), ids[17]);
 
     let image = crash_image(dir.path());
     let host = lone_host(image.path());
@@ -91,7 +91,7 @@ async fn flushed_purges_exactly_to_the_watermark() {
     assert_eq!(shard.watermark(), Some(ids[17]));
     assert_eq!(shard.purged(), Some(ids[17]));
     check_purged(&shard, &ids, 17).await;
-    ids.push(shard.append(payload(30), PATIENCE).await.unwrap());
+    ids.push(shard.append(payload(30), TIMEOUT).await.unwrap());
     check_purged(&shard, &ids, 17).await;
 }
 
@@ -100,7 +100,7 @@ async fn check_purged(shard: &clew_raft::ShardGroup, ids: &[LogId], upto: usize)
     assert_eq!(behind, Err(RaftGroupError::Purged { up_to: ids[upto] }));
     let start = shard.read_committed(0, usize::MAX).await;
     assert_eq!(start, Err(RaftGroupError::Purged { up_to: ids[upto] }));
-    let rest = data(&committed_behind(shard, ids[upto].index).await);
+    let rest = data(&committed_after(shard, ids[upto].index).await);
     let expected: Vec<_> = (upto as u64 + 1..ids.len() as u64).map(payload).collect();
     assert_eq!(rest, expected);
 }
@@ -111,12 +111,12 @@ async fn a_purge_that_a_crash_has_cut_short_is_resumed() {
     let host = lone_host(dir.path());
     let shard = host.open_shard(lone_spec(SHARD)).await.unwrap();
     for n in 0..10 {
-        shard.append(payload(n), PATIENCE).await.unwrap();
+        shard.append(payload(n), TIMEOUT).await.unwrap();
     }
-    let upto = shard.append(payload(10), PATIENCE).await.unwrap();
+    let upto = shard.append(payload(10), TIMEOUT).await.unwrap();
     // Copies taken around the flush: with the command, with the watermark, with the purge.
     let mut images = vec![crash_image(dir.path())];
-    shard.advance_watermark(upto, PATIENCE).await.unwrap();
+    shard.advance_watermark(upto, TIMEOUT).await.unwrap();
     images.push(crash_image(dir.path()));
     eventually(async || shard.purged()).await;
     images.push(crash_image(dir.path()));
@@ -128,7 +128,7 @@ async fn a_purge_that_a_crash_has_cut_short_is_resumed() {
         if flushed {
             assert_eq!(eventually(async || shard.purged()).await, upto);
         } else {
-            assert_eq!(data(&committed_behind(&shard, 0).await).len(), 11);
+            assert_eq!(data(&committed_after(&shard, 0).await).len(), 11);
         }
     }
 }
@@ -137,18 +137,18 @@ async fn a_purge_that_a_crash_has_cut_short_is_resumed() {
 async fn a_flush_of_what_is_not_in_the_log_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let shard = lone_host(dir.path()).open_shard(lone_spec(SHARD)).await.unwrap();
-    let id = shard.append(payload(0), PATIENCE).await.unwrap();
+    let id = shard.append(payload(0), TIMEOUT).await.unwrap();
     let wrong = [
         LogId { index: id.index + 50, ..id },
         LogId { term: id.term + 1, ..id },
         LogId { replica: ReplicaId(9), ..id },
     ];
     for wrong in wrong {
-        let refused = shard.advance_watermark(wrong, PATIENCE).await;
+        let refused = shard.advance_watermark(wrong, TIMEOUT).await;
         assert!(matches!(refused, Err(RaftGroupError::Invalid(_))), "{refused:?}");
     }
     assert_eq!(shard.watermark(), None);
-    assert_eq!(data(&committed_behind(&shard, 0).await).len(), 1);
+    assert_eq!(data(&committed_after(&shard, 0).await).len(), 1);
 }
 
 #[tokio::test]
@@ -160,19 +160,20 @@ async fn groups_of_a_process_do_not_see_each_other() {
     for group in groups {
         shards.push(host.open_shard(lone_spec(group)).await.unwrap());
     }
-    let metastore = host.open(lone_spec(GroupId::metastore()), Sum::default()).await.unwrap();
+    let metastore =
+        host.open(lone_spec(GroupId::metastore()), SumMachine::default()).await.unwrap();
     let appends = (0..60u64)
         .zip(shards.iter().cycle())
-        .map(|(n, shard)| async move { shard.append(payload(n), PATIENCE).await.unwrap() });
+        .map(|(n, shard)| async move { shard.append(payload(n), TIMEOUT).await.unwrap() });
     let (ids, sum) =
-        futures::join!(futures::future::join_all(appends), metastore.propose(number(5), PATIENCE));
+        futures::join!(futures::future::join_all(appends), metastore.propose(number(5), TIMEOUT));
     assert_eq!(sum.unwrap().response, 5);
     for (at, shard) in shards.iter().enumerate() {
         let mut expected: Vec<_> =
             (0..60u64).zip(&ids).filter(|(n, _)| n % 3 == at as u64).collect();
         expected.sort_by_key(|(_, id)| *id);
         let expected: Vec<_> = expected.into_iter().map(|(n, _)| payload(n)).collect();
-        assert_eq!(data(&committed_behind(shard, 0).await), expected);
+        assert_eq!(data(&committed_after(shard, 0).await), expected);
     }
 
     let on_disk: Vec<_> = host.store().groups_on_disk().unwrap();
@@ -182,7 +183,7 @@ async fn groups_of_a_process_do_not_see_each_other() {
     shards[0].shutdown().await;
     host.remove(SHARD).await.unwrap();
     assert_eq!(host.store().groups_on_disk().unwrap().len(), 3);
-    assert_eq!(data(&committed_behind(&shards[1], 0).await).len(), 20);
+    assert_eq!(data(&committed_after(&shards[1], 0).await).len(), 20);
     // The replica waits to be added again. It must not bootstrap the group a second time.
     let again = host.open_shard(lone_spec(SHARD)).await.unwrap();
     assert!(matches!(again.read_index().await, Err(RaftGroupError::NotLeader { .. })));
@@ -199,9 +200,9 @@ async fn a_replica_is_opened_once_and_on_its_own_disk() {
     let shard = host.open_shard(spec.clone()).await.unwrap();
     assert_eq!(host.open_shard(spec.clone()).await.err(), Some(RaftGroupError::AlreadyOpen(SHARD)));
     shard.shutdown().await;
-    let stopped = shard.append(payload(1), PATIENCE).await;
+    let stopped = shard.append(payload(1), TIMEOUT).await;
     assert!(matches!(stopped, Err(RaftGroupError::Stopped { .. })), "{stopped:?}");
-    until(&mut shard.leadership(), |now| now.leader.is_none()).await;
+    wait_until(&mut shard.leadership(), |now| now.leader.is_none()).await;
 
     let other = GroupSpec { replica: ReplicaId(2), bootstrap: None, ..spec.clone() };
     let other = host.open_shard(other).await.err();
@@ -222,8 +223,8 @@ async fn a_payload_over_the_limit_is_refused() {
     let mut spec = lone_spec(SHARD);
     spec.options.payload_bytes_max = 1000;
     let shard = lone_host(dir.path()).open_shard(spec).await.unwrap();
-    shard.append(vec![0; 1000].into(), PATIENCE).await.unwrap();
-    let large = shard.append(vec![0; 1001].into(), PATIENCE).await;
+    shard.append(vec![0; 1000].into(), TIMEOUT).await.unwrap();
+    let large = shard.append(vec![0; 1001].into(), TIMEOUT).await;
     assert_eq!(large, Err(RaftGroupError::TooLarge { bytes: 1001, bytes_max: 1000 }));
 }
 
@@ -250,9 +251,9 @@ async fn purged_payloads_leave_the_disk() {
             random.to_le_bytes()
         });
         let mebibyte: Vec<u8> = noise.take(1 << 17).flatten().collect();
-        let id = shard.append(mebibyte.into(), PATIENCE).await.unwrap();
+        let id = shard.append(mebibyte.into(), TIMEOUT).await.unwrap();
         if n % 8 == 7 {
-            shard.advance_watermark(id, PATIENCE).await.unwrap();
+            shard.advance_watermark(id, TIMEOUT).await.unwrap();
         }
     }
     let on_disk = || {
