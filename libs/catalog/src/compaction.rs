@@ -135,7 +135,8 @@ pub struct JobSpec {
     /// Other objects, of any shard, that may have or have had fragments of the traces that the
     /// sampling rules evaluate. `None` if unknown; then no trace is removed.
     pub around: Option<Vec<Arc<ObjectMeta>>>,
-    /// The objects in `around` from which jobs that began earlier may be removing traces, ascending.
+    /// The objects in `around` from which jobs that began earlier may be removing traces,
+    /// ascending.
     pub contended: Vec<ObjectKey>,
     /// The watermark of the shard, if it has not been flushed since a rule began to apply to the
     /// inputs. Its head may then have parts of their traces that arrived in time.

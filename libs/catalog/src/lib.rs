@@ -1,21 +1,22 @@
 //! The metadata of the cluster as a pure state machine: members, the shard map, every object in the
 //! bucket, and how far each shard is flushed.
 //!
-//! Only [`CatalogState::apply`] changes a [`CatalogState`]. It takes [`CatalogCommand`]s in the order of a replicated
-//! log. The state has no clock (commands carry the time of their proposer, which never goes back),
-//! no randomness, no I/O and no unordered maps, so equal logs give equal states. [`MemoryCatalog`]
-//! is the same state machine without the log.
+//! Only [`CatalogState::apply`] changes a [`CatalogState`]. It takes [`CatalogCommand`]s in the
+//! order of a replicated log. The state has no clock (commands carry the time of their proposer,
+//! which never goes back), no randomness, no I/O and no unordered maps, so equal logs give equal
+//! states. [`MemoryCatalog`] is the same state machine without the log.
 //!
-//! [`restore`] rebuilds a lost catalog from a [`CatalogBackup`] and the objects in the bucket, or from the
-//! objects alone.
+//! [`restore`] rebuilds a lost catalog from a [`CatalogBackup`] and the objects in the bucket, or
+//! from the objects alone.
 //!
-//! Readers get a [`CatalogView`] of their tenants and keep it current with [`CatalogState::changes_since`].
-//! [`CatalogState::encode`] is the snapshot, and [`CatalogState::state_hash`] compares replicas.
+//! Readers get a [`CatalogView`] of their tenants and keep it current with
+//! [`CatalogState::changes_since`]. [`CatalogState::encode`] is the snapshot, and
+//! [`CatalogState::state_hash`] compares replicas.
 //!
 //! Invariants:
 //! - The flushed objects of an incarnation cover its log from the start to the watermark, without
-//!   overlaps, and without gaps except those that an operator has accepted ([`DataGap`]). The watermark
-//!   of an incarnation never falls.
+//!   overlaps, and without gaps except those that an operator has accepted ([`DataGap`]). The
+//!   watermark of an incarnation never falls.
 //! - An incarnation and a replica ID are issued once.
 //! - The index of a tenant contains an object if and only if the object has a block of the tenant
 //!   that is not quarantined.

@@ -8,8 +8,8 @@
 //!
 //! All numbers (revisions, and with them jobs and deletions, incarnations, and replica IDs) jump
 //! ahead of everything that the lost catalog may have issued. The new catalog does not know where
-//! the logs of the shards are. Each shard waits ([`crate::ShardPlacement::awaits`]) for the leader of
-//! its log, and stops if that log was purged beyond the watermark.
+//! the logs of the shards are. Each shard waits ([`crate::ShardPlacement::awaits`]) for the leader
+//! of its log, and stops if that log was purged beyond the watermark.
 //!
 //! The bucket does not show which settings have changed since the backup, so the restored catalog
 //! begins with a [`RetentionPause`].

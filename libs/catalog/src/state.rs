@@ -1,7 +1,7 @@
 //! The state of the catalog: the result of applying a log of commands.
 //!
-//! [`CatalogState::apply`] depends on the state and the command alone, so every replica that has applied
-//! the same log holds the same state, byte for byte in [`CatalogState::encode`].
+//! [`CatalogState::apply`] depends on the state and the command alone, so every replica that has
+//! applied the same log holds the same state, byte for byte in [`CatalogState::encode`].
 
 mod compaction;
 mod deletions;
@@ -153,7 +153,7 @@ impl CatalogState {
     /// Applies the command at log index `index`. The index becomes the revision, whatever the
     /// result.
     ///
-    /// Never panics: unknown bytes give an [`CommandOutcome::Refused`]. If the index is not above the
+    /// Never panics: unknown bytes give [`CommandOutcome::Refused`]. If the index is not above the
     /// revision, the command was applied before and changes nothing.
     pub fn apply(&mut self, index: u64, command: &[u8]) -> CommandOutcome {
         if index <= self.revision {

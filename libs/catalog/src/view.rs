@@ -172,8 +172,8 @@ impl CatalogView {
         self.objects.keys()
     }
 
-    /// Applies the result of [`CatalogState::changes_since`] for the revision of this view, when the
-    /// catalog was at `revision`. Changes up to the revision of the view are skipped.
+    /// Applies the result of [`CatalogState::changes_since`] for the revision of this view, when
+    /// the catalog was at `revision`. Changes up to the revision of the view are skipped.
     pub fn advance(&mut self, revision: u64, changes: &[CatalogChange]) {
         let seen = self.revision;
         for change in changes.iter().filter(|change| change.revision > seen) {

@@ -1,4 +1,5 @@
-//! The handles of an open replica: [`RaftGroup`] for a state machine, [`ShardGroup`] for a shard's log.
+//! The handles of an open replica: [`RaftGroup`] for a state machine, [`ShardGroup`] for a shard's
+//! log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -23,8 +24,8 @@ use crate::types::{LogCommand, Raft};
 
 /// A handle to this process's replica of a group; cheap to clone.
 ///
-/// The replica runs until [`RaftGroup::shutdown`] (or that of its [`RaftHost`](crate::RaftHost)), whether
-/// handles exist or not.
+/// The replica runs until [`RaftGroup::shutdown`] (or that of its [`RaftHost`](crate::RaftHost)),
+/// whether handles exist or not.
 pub struct RaftGroup<S> {
     member: Arc<Replica>,
     state: Arc<RwLock<S>>,
@@ -185,8 +186,8 @@ impl<S> RaftGroup<S> {
     /// this replica may then continue to lead.
     ///
     /// # Errors
-    /// [`RaftGroupError::NotLeader`] if this replica does not lead, [`RaftGroupError::Members`] if the other one has
-    /// no vote or did not take over in time, [`RaftGroupError::Stopped`].
+    /// [`RaftGroupError::NotLeader`] if this replica does not lead, [`RaftGroupError::Members`] if
+    /// the other one has no vote or did not take over in time, [`RaftGroupError::Stopped`].
     pub async fn transfer_leadership(
         &self,
         to: ReplicaId,
@@ -261,8 +262,8 @@ impl<S: StateMachine> RaftGroup<S> {
     /// replica. A failed call may still take effect: see [`RaftGroupError`].
     ///
     /// # Errors
-    /// [`RaftGroupError::NotLeader`], [`RaftGroupError::Unconfirmed`], [`RaftGroupError::Overloaded`], [`RaftGroupError::TooLarge`],
-    /// [`RaftGroupError::Stopped`].
+    /// [`RaftGroupError::NotLeader`], [`RaftGroupError::Unconfirmed`],
+    /// [`RaftGroupError::Overloaded`], [`RaftGroupError::TooLarge`], [`RaftGroupError::Stopped`].
     pub async fn propose(
         &self,
         command: Bytes,
@@ -296,8 +297,8 @@ impl RaftGroup<ShardState> {
     /// somebody else was faster. Call it on the leader.
     ///
     /// # Errors
-    /// [`RaftGroupError::Invalid`] if `upto` is not a committed entry of this log; as [`RaftGroup::propose`]
-    /// otherwise.
+    /// [`RaftGroupError::Invalid`] if `upto` is not a committed entry of this log; as
+    /// [`RaftGroup::propose`] otherwise.
     pub async fn advance_watermark(
         &self,
         upto: LogId,

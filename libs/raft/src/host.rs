@@ -139,9 +139,9 @@ impl RaftHost {
     /// group. A group with a single voter has a leader soon after.
     ///
     /// # Errors
-    /// [`RaftGroupError::AlreadyOpen`]; [`RaftGroupError::WrongReplica`] if the disk holds another one;
-    /// [`RaftGroupError::Invalid`] if the bootstrap leaves this replica out; [`RaftGroupError::Corrupt`];
-    /// [`RaftGroupError::Stopped`] if it fails while starting.
+    /// [`RaftGroupError::AlreadyOpen`]; [`RaftGroupError::WrongReplica`] if the disk holds another
+    /// one; [`RaftGroupError::Invalid`] if the bootstrap leaves this replica out;
+    /// [`RaftGroupError::Corrupt`]; [`RaftGroupError::Stopped`] if it fails while starting.
     pub async fn open<S: StateMachine>(
         &self,
         spec: GroupSpec,
@@ -296,8 +296,8 @@ impl RaftHost {
     /// Handles a request from the [`Transport`] of a peer.
     ///
     /// # Errors
-    /// [`RaftGroupError::NotOpen`], [`RaftGroupError::WrongReplica`], [`RaftGroupError::LogMissing`], [`RaftGroupError::Corrupt`],
-    /// [`RaftGroupError::Stopped`].
+    /// [`RaftGroupError::NotOpen`], [`RaftGroupError::WrongReplica`],
+    /// [`RaftGroupError::LogMissing`], [`RaftGroupError::Corrupt`], [`RaftGroupError::Stopped`].
     pub async fn handle(&self, group: GroupId, request: Bytes) -> Result<Bytes, RaftGroupError> {
         let member = self.registry.get(group)?;
         member.handle(request).await

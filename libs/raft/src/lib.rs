@@ -2,15 +2,15 @@
 //! process for all groups. Neither library shows through.
 //!
 //! - A [`LogStore`] is the process's log database with its single writer thread.
-//! - A [`RaftHost`] opens replicas of groups on it and answers their peers; a [`Transport`] connects it
-//!   to other hosts.
+//! - A [`RaftHost`] opens replicas of groups on it and answers their peers; a [`Transport`]
+//!   connects it to other hosts.
 //! - A [`RaftGroup`] replicates commands into a [`StateMachine`] (the metastore's catalog); a
-//!   [`ShardGroup`] is a log of payloads that is consumed with [`RaftGroup::read_committed`] and purged
-//!   by [`RaftGroup::advance_watermark`] up to its watermark, exactly.
+//!   [`ShardGroup`] is a log of payloads that is consumed with [`RaftGroup::read_committed`] and
+//!   purged by [`RaftGroup::advance_watermark`] up to its watermark, exactly.
 //!
 //! Invariants:
-//! - What [`RaftGroup::propose`] or [`RaftGroup::append`] returned successfully is synced on a majority of
-//!   the voters.
+//! - What [`RaftGroup::propose`] or [`RaftGroup::append`] returned successfully is synced on a
+//!   majority of the voters.
 //! - In every replica: purged ≤ watermark ≤ applied ≤ committed. A purge and its marker are one
 //!   write, and the state that covers it is durable first.
 //! - Every write to the database goes through one queue into one write-ahead log, so that after a

@@ -1,7 +1,7 @@
-//! The one log database of a process: every group's entries, votes and markers on one [`KeyValueStore`] with
-//! one write-ahead log, so that what was written earlier is never newer than what was written
-//! later. The disk is RocksDB's (`rocks`), or one in memory that a simulation can crash
-//! (`simulated`).
+//! The one log database of a process: every group's entries, votes and markers on one
+//! [`KeyValueStore`] with one write-ahead log, so that what was written earlier is never newer than
+//! what was written later. The disk is RocksDB's (`rocks`), or one in memory that a simulation can
+//! crash (`simulated`).
 //!
 //! A single thread (`writer`) writes the waiting data of all groups in one batch with one sync. The
 //! first write or sync that fails stops the store for good, because the kernel may report the next

@@ -86,7 +86,8 @@ impl Metastore {
         }
         let now = inner.deps.clock.monotonic();
         let is_old = last.at.is_none_or(|at| now.saturating_sub(at) >= inner.backups.interval);
-        // A restore would undo the deletion or the setting, or could bring back a log that was given up.
+        // A restore would undo the deletion or the setting, or could bring back a log that was
+        // given up.
         let is_urgent = requested > last.revision || last.incarnation != Some(incarnation);
         if is_old || is_urgent {
             self.back_up().await?;

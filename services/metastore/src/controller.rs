@@ -1,6 +1,6 @@
-//! The work of the leader: it watches where the shards are, and proposes what [`plan_placements`] finds
-//! to do. Every decision is in the catalog before anything moves, so the next leader continues from
-//! there.
+//! The work of the leader: it watches where the shards are, and proposes what [`plan_placements`]
+//! finds to do. Every decision is in the catalog before anything moves, so the next leader
+//! continues from there.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -216,8 +216,8 @@ pub(crate) fn save_for_restart(
     write_synced(&path, &bytes).map_err(|source| disk_error(&path, source))
 }
 
-/// Uses what [`save_for_restart`] saved. A crash in between repeats this, because nobody has seen the catalog
-/// by then.
+/// Uses what [`save_for_restart`] saved. A crash in between repeats this, because nobody has seen
+/// the catalog by then.
 pub(crate) async fn install_recovered(
     data_dir: &Path,
     deps: &Deps,

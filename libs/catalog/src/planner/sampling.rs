@@ -60,7 +60,8 @@ impl CatalogState {
             .any(|block| is_due(block) && !self.tenant_has_quarantined_block(&block.tenant))
     }
 
-    /// The age for which the tenant's rules were last applied to an object; zero if they never were.
+    /// The age for which the tenant's rules were last applied to an object; zero if they never
+    /// were.
     fn sampled_age(&self, object: &ObjectMeta, tenant: &TenantId) -> Duration {
         // New rules also apply to older traces.
         let is_current = self.sampling.get(tenant).is_none_or(|own| own.since <= object.revision);

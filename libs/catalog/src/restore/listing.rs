@@ -34,7 +34,8 @@ pub struct DiscoveredObject {
 pub struct BucketListing {
     /// The keys of all objects.
     pub present: BTreeSet<ObjectKey>,
-    /// The objects selected by [`crate::CatalogState::needs_footer_read`], or all if there is no backup.
+    /// The objects selected by [`crate::CatalogState::needs_footer_read`], or all if there is no
+    /// backup.
     pub found: Vec<DiscoveredObject>,
     /// The selected objects that cannot be read, with the reason.
     pub unreadable: Vec<(ObjectKey, String)>,

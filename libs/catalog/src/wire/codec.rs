@@ -28,8 +28,8 @@ pub(crate) trait WireField: Sized {
     }
 }
 
-/// Implements [`WireMessage`] for structs. List the fields in ascending order of their numbers. Fields
-/// that are not stored come from the value after `..`.
+/// Implements [`WireMessage`] for structs. List the fields in ascending order of their numbers.
+/// Fields that are not stored come from the value after `..`.
 macro_rules! messages {
     ($($name:ident {
         $($number:literal: $field:ident $(with $with:ident)?),+ $(, ..$rest:expr)? $(,)?

@@ -113,8 +113,8 @@ mod if_known {
     }
 }
 
-/// Whether the whole tenant is deleted, or else the traces in ascending order. Series have a flag and
-/// a list of their own.
+/// Whether the whole tenant is deleted, or else the traces in ascending order. Series have a flag
+/// and a list of their own.
 mod scope {
     use super::*;
 

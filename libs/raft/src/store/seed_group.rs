@@ -27,7 +27,8 @@ impl LogStore {
     /// call it again.
     ///
     /// # Errors
-    /// [`RaftGroupError::Invalid`] for an index that no log reaches; [`RaftGroupError::StoreFailed`].
+    /// [`RaftGroupError::Invalid`] for an index that no log reaches;
+    /// [`RaftGroupError::StoreFailed`].
     pub async fn seed_group(
         &self,
         group: GroupId,
