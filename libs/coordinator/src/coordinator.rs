@@ -24,8 +24,8 @@ pub struct QueryCoordinator {
     pub(crate) router: Arc<dyn ReadRouter>,
     pub(crate) shards: ShardClients,
     pub(crate) blocks: BlockExecutor,
-    pub(crate) spread: BlockPlacer,
-    pub(crate) homes: GenerationRings,
+    pub(crate) placer: BlockPlacer,
+    pub(crate) rings: GenerationRings,
     pub(crate) reports: DamageReports,
     pub(crate) catalog: MetastoreClient,
     pub(crate) metastore: Channel,
@@ -47,7 +47,7 @@ impl QueryCoordinator {
         let metrics = Arc::new(CoordinatorMetrics::new(&deps.metrics));
         let catalog = MetastoreClient::new(metastore.clone(), deps.clock.clone());
         let (reports, reporter) = DamageReports::new(deps, catalog.clone(), Arc::clone(&metrics));
-        let root = QueryCoordinator {
+        let coordinator = QueryCoordinator {
             views: CatalogViewCache::new(
                 catalog.clone(),
                 deps.clock.clone(),
@@ -62,8 +62,8 @@ impl QueryCoordinator {
             ),
             router,
             blocks: BlockExecutor::new(bucket, disk, deps, &config),
-            spread: BlockPlacer::new(deps.clock.clone(), config.hedge_after.0),
-            homes: GenerationRings::default(),
+            placer: BlockPlacer::new(deps.clock.clone(), config.hedge_after.0),
+            rings: GenerationRings::default(),
             reports,
             catalog,
             metastore,
@@ -73,7 +73,7 @@ impl QueryCoordinator {
             config,
             metrics,
         };
-        (root, reporter)
+        (coordinator, reporter)
     }
 
     /// The limits of a request, unless its tenant has its own.

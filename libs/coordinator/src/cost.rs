@@ -2,14 +2,14 @@
 
 use clew_proto::query::v1::Inspected;
 
-use super::QueryCoordinator;
+use crate::coordinator::QueryCoordinator;
 
-/// A step of a search, summed over all places.
+/// The cost of one step of a query, summed over all sources.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StepCost {
     pub step: &'static str,
     /// Number of blocks, heads or traces that it read.
-    pub places: u64,
+    pub sources: u64,
     /// Number of traces that it kept.
     pub kept: u64,
     /// How much data it read.
@@ -19,9 +19,9 @@ pub struct StepCost {
 }
 
 impl StepCost {
-    pub(crate) fn new(step: &'static str, places: usize) -> StepCost {
-        let places = places as u64;
-        StepCost { step, places, kept: 0, inspected: Inspected::default(), nanos: 0 }
+    pub(crate) fn new(step: &'static str, sources: usize) -> StepCost {
+        let sources = sources as u64;
+        StepCost { step, sources, kept: 0, inspected: Inspected::default(), nanos: 0 }
     }
 
     /// Adds the cost that a response reports.

@@ -1,13 +1,14 @@
 //! Why the coordinator refuses a request.
 
 use clew_model::ErrorKind;
+use clew_query::QueryError;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::OVER_SHARE;
 
-/// The reason of a PromQL query that is well-formed, but cannot be evaluated.
+/// The error reason for a PromQL query that is well-formed, but cannot be evaluated.
 const PROMQL_EVALUATION: &str = "promql_evaluation";
 
-/// The reason of a PromQL query with more series than [`TenantLimit::Series`] allows.
+/// The error reason for a PromQL query with more series than [`TenantLimit::Series`] allows.
 const PROMQL_SERIES: &str = "promql_series";
 
 /// A limit that can be set per tenant.
@@ -63,7 +64,7 @@ pub fn promql_error(error: clew_promql::PromqlError) -> ServiceError {
         clew_promql::PromqlError::TooLarge { what: "series", .. } => {
             ServiceError::new(ErrorKind::Invalid, PROMQL_SERIES, message)
         }
-        _ if error.is_in_text() => invalid_request(message),
+        _ if error.is_static_error() => invalid_request(message),
         _ => evaluation_error(message),
     }
 }
@@ -72,4 +73,12 @@ pub fn promql_error(error: clew_promql::PromqlError) -> ServiceError {
 /// another status than a syntax error.
 pub fn is_evaluation_error(error: &ServiceError) -> bool {
     [PROMQL_EVALUATION, PROMQL_SERIES].contains(&error.reason.as_str())
+}
+
+/// Converts an error of the query engine, so that it can be sent to other processes.
+pub(crate) fn to_service_error(error: QueryError) -> ServiceError {
+    match error {
+        QueryError::Memory(refused) => refused.into(),
+        _ => ServiceError::new(error.kind(), error.reason(), error.to_string()),
+    }
 }

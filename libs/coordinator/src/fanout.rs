@@ -3,6 +3,7 @@
 
 pub(crate) mod block_placer;
 mod block_set;
+mod blocks;
 mod filter_cache;
 pub(crate) mod heads;
 mod leaf;

@@ -1,11 +1,12 @@
-//! The root of every query: plans it, fans it out to the leaves, and merges their responses. It knows
-//! nothing of HTTP.
+//! The query coordinator: plans a query, fans it out to the leaves, and merges their responses. It
+//! knows nothing of HTTP.
 //!
 //! - [`request`]: what the APIs ask for.
-//! - `snapshot`: fixes what a query reads. These are the objects in one view of the catalog and, from
-//!   the log of every shard, the entries after that view's watermark, up to an index that the leader
-//!   returned. No wall clock decides where data is read.
-//! - `fanout`: sends a leaf query to the leaders of shards, and to the queriers that cache the blocks.
+//! - `snapshot`: fixes what a query reads. These are the objects in one view of the catalog and,
+//!   from the log of every shard, the entries after that view's watermark, up to an index that the
+//!   leader returned. No wall clock decides where data is read.
+//! - `fanout`: sends a leaf query to the leaders of shards, and to the queriers that cache the
+//!   blocks.
 //! - `split`: evaluates traces that have spans in several sources.
 //! - [`queries`]: one module per kind of query, which puts these steps together.
 //! - `partial`: records what could not be read, in [`MissingSources`]. So a response is either

@@ -15,7 +15,7 @@ const BYTES_MAX: usize = 1 << 20;
 #[derive(Debug, Clone, Default)]
 pub struct ProgressUpdate<T> {
     /// New results since the last call, if there are any.
-    pub news: Option<T>,
+    pub latest: Option<T>,
     /// Number of completed steps.
     pub done: u32,
     /// Number of steps known so far.
@@ -35,43 +35,43 @@ pub type SearchProgress = QueryProgress<Vec<TraceSearchMetadata>>;
 pub type SeriesProgress = QueryProgress<Vec<StepSeries>>;
 
 impl<T: Default> QueryProgress<T> {
-    /// Creates one with a listener.
+    /// Creates a collector whose results a listener will [take](QueryProgress::take).
     pub fn with_listener() -> QueryProgress<T> {
         QueryProgress(Some(Arc::default()))
     }
 
     /// The results since the last call, and the progress of the query.
     pub fn take(&self) -> ProgressUpdate<T> {
-        let Some(found) = &self.0 else { return ProgressUpdate::default() };
-        let mut found = found.lock();
-        ProgressUpdate { news: found.news.take(), done: found.done, steps: found.steps }
+        let Some(update) = &self.0 else { return ProgressUpdate::default() };
+        let mut update = update.lock();
+        ProgressUpdate { latest: update.latest.take(), done: update.done, steps: update.steps }
     }
 
     /// Adds steps to be done.
     pub fn add_steps(&self, steps: usize) {
-        if let Some(found) = &self.0 {
-            let mut found = found.lock();
-            found.steps = found.steps.saturating_add(u32::try_from(steps).unwrap_or(u32::MAX));
+        if let Some(update) = &self.0 {
+            let mut update = update.lock();
+            update.steps = update.steps.saturating_add(u32::try_from(steps).unwrap_or(u32::MAX));
         }
     }
 
     /// Completes steps.
-    pub fn advance(&self, steps: usize) {
-        if let Some(found) = &self.0 {
-            let mut found = found.lock();
-            found.done = found.done.saturating_add(u32::try_from(steps).unwrap_or(u32::MAX));
+    pub(crate) fn advance(&self, steps: usize) {
+        if let Some(update) = &self.0 {
+            let mut update = update.lock();
+            update.done = update.done.saturating_add(u32::try_from(steps).unwrap_or(u32::MAX));
         }
     }
 
-    /// Whether the last results were taken, so that it is worth preparing others.
-    pub fn is_awaited(&self) -> bool {
-        self.0.as_ref().is_some_and(|found| found.lock().news.is_none())
+    /// Whether the listener has taken the last results, so that it is worth computing new ones.
+    pub(crate) fn is_update_due(&self) -> bool {
+        self.0.as_ref().is_some_and(|update| update.lock().latest.is_none())
     }
 
     /// Replaces the results.
-    pub fn publish(&self, news: T) {
-        if let Some(found) = &self.0 {
-            found.lock().news = Some(news);
+    pub(crate) fn publish(&self, latest: T) {
+        if let Some(update) = &self.0 {
+            update.lock().latest = Some(latest);
         }
     }
 }

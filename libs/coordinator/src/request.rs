@@ -6,6 +6,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clew_block::StepGrid;
 use clew_model::{TraceId, UnixNanos};
+use clew_proto::query::v1 as query;
+
+use crate::config::QueryConfig;
 
 /// A time range, including both ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,7 +21,7 @@ impl RequestRange {
     pub const ALL: RequestRange = RequestRange { start: UnixNanos(0), end: UnixNanos(u64::MAX) };
 
     /// The time that the steps of a grid cover.
-    pub fn from_grid(grid: StepGrid) -> RequestRange {
+    pub(crate) fn from_grid(grid: StepGrid) -> RequestRange {
         RequestRange {
             start: UnixNanos(grid.after().saturating_add(1)),
             end: UnixNanos(grid.until()),
@@ -26,12 +29,12 @@ impl RequestRange {
     }
 
     /// Whether the range overlaps the period from `min` to `max`, including both ends.
-    pub fn overlaps(&self, min: UnixNanos, max: UnixNanos) -> bool {
+    pub(crate) fn overlaps(&self, min: UnixNanos, max: UnixNanos) -> bool {
         min <= self.end && self.start <= max
     }
 
     /// Extends the range by `margin` nanoseconds at both ends.
-    pub fn widened(&self, margin: u64) -> RequestRange {
+    pub(crate) fn widened(&self, margin: u64) -> RequestRange {
         RequestRange {
             start: UnixNanos(self.start.0.saturating_sub(margin)),
             end: UnixNanos(self.end.0.saturating_add(margin)),
@@ -52,7 +55,7 @@ pub struct SearchRequest {
     pub spans_per_spanset: u32,
     /// Whether split traces may be left out if they only match in blocks outside of the range. Then
     /// these blocks need not be searched.
-    pub examples_only: bool,
+    pub exemplars_only: bool,
     /// Split traces that the caller does not want, and that are therefore not evaluated.
     pub skipped_split_traces: BTreeSet<TraceId>,
 }
@@ -131,10 +134,32 @@ pub struct TagNamesQuery {
 pub struct TagValuesQuery {
     /// A TraceQL attribute or intrinsic.
     pub tag: String,
-    /// The intended name if the client encoded it twice, like Grafana.
+    /// The name decoded a second time, in case the client encoded it twice, as Grafana does.
     pub decoded_again: Option<String>,
     pub query: String,
     pub range: Option<RequestRange>,
     /// 0 for all.
     pub limit: u32,
+}
+
+/// The bounds of a range in leaf requests, where 0 for both means no range.
+pub(crate) fn leaf_bounds(range: Option<RequestRange>) -> (u64, u64) {
+    range.map_or((0, 0), |range| (range.start.0, range.end.0))
+}
+
+pub(crate) fn to_leaf_request(ask: &SearchRequest, config: &QueryConfig) -> query::SearchRequest {
+    let (start_unix_nanos, end_unix_nanos) = leaf_bounds(ask.range);
+    query::SearchRequest {
+        tenant: String::new(),
+        query: ask.query.clone(),
+        tags: ask.tags.clone(),
+        min_duration_nanos: ask.min_duration_nanos,
+        max_duration_nanos: ask.max_duration_nanos,
+        start_unix_nanos,
+        end_unix_nanos,
+        limit: ask.limit,
+        spans_per_spanset: ask.spans_per_spanset,
+        split_ids: bytes::Bytes::new(),
+        weight_attribute: config.weight_attribute.clone(),
+    }
 }

@@ -1,5 +1,6 @@
 //! What a query reads: one view of the catalog, and a range of the log of every shard.
 
+pub(crate) mod block_ref;
 pub(crate) mod catalog_view;
 pub(crate) mod rings;
 mod shard;

@@ -11,19 +11,20 @@ use crate::reduce::Reducer;
 use crate::row::{RowBuilder, SeriesRow, format_value};
 use crate::sort::{compare_values, sort_by_value};
 
-/// The work for each value that is sorted.
+/// Work units for each value that is sorted.
 const SORT_WORK: usize = 10;
 
-/// The work for each value that is turned into a label.
+/// Work units for each value that is formatted as a label.
 const FORMAT_WORK: usize = 200;
 
 impl Grouping {
     fn labels(&self, labels: &Labels) -> Labels {
         match self {
-            Grouping::By(names) => labels.kept(|name| names.iter().any(|wanted| wanted == name)),
-            Grouping::Without(names) => {
-                labels.kept(|name| name != NAME && names.iter().all(|left_out| left_out != name))
+            Grouping::By(names) => {
+                labels.filter_names(|name| names.iter().any(|wanted| wanted == name))
             }
+            Grouping::Without(names) => labels
+                .filter_names(|name| name != NAME && names.iter().all(|left_out| left_out != name)),
         }
     }
 
@@ -52,11 +53,11 @@ pub(crate) fn aggregate(
     budget.spend(rows.len() * parameters.len() * reduce.work())?;
     let mut here = Vec::new();
     let groups = grouping.groups(rows, budget)?.into_iter().map(|(labels, mut rows)| {
-        // The result takes the place of the first series.
+        // The result reuses the buffer of the first series.
         for (at, parameter) in parameters.iter().enumerate() {
             here.clear();
             here.extend(rows.iter().filter_map(|row| row.values[at]));
-            rows[0].values[at] = (!here.is_empty()).then(|| reduce.of(&mut here, *parameter));
+            rows[0].values[at] = (!here.is_empty()).then(|| reduce.apply(&mut here, *parameter));
         }
         SeriesRow { labels, values: rows.swap_remove(0).values }
     });
@@ -65,7 +66,7 @@ pub(crate) fn aggregate(
 
 /// Keeps some series of each group at each time. If there is only one time, the highest or lowest
 /// ones are sorted by value.
-pub(crate) fn ranked(
+pub(crate) fn select_ranked(
     ranking: RankingOperator,
     parameters: &[f64],
     rows: Vec<SeriesRow>,
@@ -97,7 +98,7 @@ pub(crate) fn ranked(
         if let (Some(descending), [_]) = (descending, parameters) {
             sort_by_value(descending, &mut rows);
         }
-        kept.extend(rows.into_iter().filter(SeriesRow::is_there));
+        kept.extend(rows.into_iter().filter(SeriesRow::has_values));
     }
     Ok(kept)
 }
@@ -111,7 +112,7 @@ fn sample_by_ratio(ratios: &[f64], rows: Vec<SeriesRow>) -> Vec<SeriesRow> {
         let is_kept = |ratio: f64| if ratio >= 0.0 { point < ratio } else { point >= 1.0 + ratio };
         row.filter_map(|at, value| is_kept(ratios[at]).then_some(value))
     });
-    rows.filter(SeriesRow::is_there).collect()
+    rows.filter(SeriesRow::has_values).collect()
 }
 
 /// Counts the series of each group that have the same value, which becomes the label `label`.

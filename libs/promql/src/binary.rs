@@ -10,7 +10,7 @@ use crate::plan::{
     ArithmeticOperator, BinaryOperator, ComparisonOperator, GroupModifier, SetOperator,
     VectorMatching,
 };
-use crate::row::{PromqlValue, RowBuilder, SeriesRow, distinct, nameless};
+use crate::row::{PromqlValue, RowBuilder, SeriesRow, drop_metric_names, merge_duplicate_series};
 
 /// For each set of labels and each time, the index of the only series with these labels.
 type UniqueSeriesIndex = HashMap<Labels, Vec<Option<u32>>>;
@@ -19,11 +19,11 @@ type UniqueSeriesIndex = HashMap<Labels, Vec<Option<u32>>>;
 type SeriesPresence = HashMap<Labels, Vec<bool>>;
 
 /// Applies an operator to two values. `None` if a filter removes the value; otherwise a filter
-/// returns `kept`.
+/// returns `filter_names`.
 fn apply(operator: BinaryOperator, left: f64, right: f64, kept: f64) -> Option<f64> {
     match operator {
-        BinaryOperator::Arithmetic(arithmetic) => Some(arithmetic.of(left, right)),
-        BinaryOperator::Truth(comparison) => Some(f64::from(comparison.holds(left, right))),
+        BinaryOperator::Arithmetic(arithmetic) => Some(arithmetic.apply(left, right)),
+        BinaryOperator::Bool(comparison) => Some(f64::from(comparison.holds(left, right))),
         BinaryOperator::Filter(comparison) => comparison.holds(left, right).then_some(kept),
         // Set operators work on whole series, not on their values.
         BinaryOperator::Set(_) => None,
@@ -31,7 +31,7 @@ fn apply(operator: BinaryOperator, left: f64, right: f64, kept: f64) -> Option<f
 }
 
 impl ArithmeticOperator {
-    fn of(self, left: f64, right: f64) -> f64 {
+    fn apply(self, left: f64, right: f64) -> f64 {
         match self {
             ArithmeticOperator::Add => left + right,
             ArithmeticOperator::Subtract => left - right,
@@ -76,32 +76,35 @@ pub(crate) fn binary(
             return Ok(PromqlValue::Scalar(both.map(value).collect()));
         }
         (PromqlValue::Vector(rows), PromqlValue::Scalar(numbers)) => {
-            each(rows, |at, value| apply(operator, value, numbers[at], value))
+            map_values(rows, |at, value| apply(operator, value, numbers[at], value))
         }
         (PromqlValue::Scalar(numbers), PromqlValue::Vector(rows)) => {
-            each(rows, |at, value| apply(operator, numbers[at], value, value))
+            map_values(rows, |at, value| apply(operator, numbers[at], value, value))
         }
         (PromqlValue::Vector(left), PromqlValue::Vector(right)) => {
             return Ok(PromqlValue::Vector(match operator {
-                BinaryOperator::Set(operator) => set(operator, left, right, matching, budget)?,
-                _ => joined(operator, left, right, matching, results, budget)?,
+                BinaryOperator::Set(operator) => {
+                    apply_set_operator(operator, left, right, matching, budget)?
+                }
+                _ => join_vectors(operator, left, right, matching, results, budget)?,
             }));
         }
         _ => return Err(PromqlError::Syntax("expected numbers or instant vectors".to_owned())),
     };
-    let rows = if matches!(operator, BinaryOperator::Filter(_)) { rows } else { nameless(rows)? };
+    let rows =
+        if matches!(operator, BinaryOperator::Filter(_)) { rows } else { drop_metric_names(rows)? };
     Ok(PromqlValue::Vector(rows))
 }
 
-fn each(rows: Vec<SeriesRow>, change: impl Fn(usize, f64) -> Option<f64>) -> Vec<SeriesRow> {
-    rows.into_iter().map(|row| row.filter_map(&change)).filter(SeriesRow::is_there).collect()
+fn map_values(rows: Vec<SeriesRow>, change: impl Fn(usize, f64) -> Option<f64>) -> Vec<SeriesRow> {
+    rows.into_iter().map(|row| row.filter_map(&change)).filter(SeriesRow::has_values).collect()
 }
 
 impl VectorMatching {
     /// The labels that series of both sides are matched by.
     fn key(&self, labels: &Labels) -> Labels {
         let named = |name: &str| self.labels.iter().any(|label| label == name);
-        labels.kept(|name| if self.on { named(name) } else { name != NAME && !named(name) })
+        labels.filter_names(|name| if self.on { named(name) } else { name != NAME && !named(name) })
     }
 
     fn presence(
@@ -112,16 +115,19 @@ impl VectorMatching {
         budget.allocate(table_bytes::<bool>(rows))?;
         let mut keys = SeriesPresence::new();
         for row in rows {
-            let there = keys.entry(self.key(&row.labels));
-            let there = there.or_insert_with(|| vec![false; row.values.len()]);
-            there.iter_mut().zip(&row.values).for_each(|(there, value)| *there |= value.is_some());
+            let present = keys.entry(self.key(&row.labels));
+            let present = present.or_insert_with(|| vec![false; row.values.len()]);
+            present
+                .iter_mut()
+                .zip(&row.values)
+                .for_each(|(present, value)| *present |= value.is_some());
         }
         Ok(keys)
     }
 
-    /// For each key, the only one of `rows` with a value at each time. As in Prometheus, there may
-    /// be several at times when `others` has no value at all.
-    fn only(
+    /// For each key and time, the index of the only one of `rows` that has a value. As in
+    /// Prometheus, duplicates are allowed at times when `others` has no value at all.
+    fn unique_series_index(
         &self,
         rows: &[SeriesRow],
         others: &[SeriesRow],
@@ -138,7 +144,7 @@ impl VectorMatching {
             let only = only.or_insert_with(|| vec![None; row.values.len()]);
             for ((only, value), is_needed) in only.iter_mut().zip(&row.values).zip(&is_needed) {
                 if *is_needed && value.is_some() && only.replace(index).is_some() {
-                    return Err(several(&row.labels));
+                    return Err(ambiguous_match_error(&row.labels));
                 }
             }
         }
@@ -146,7 +152,7 @@ impl VectorMatching {
     }
 
     /// Series with the value `fill` wherever `others` has a key that `rows` lacks.
-    fn missing(
+    fn fill_series(
         &self,
         rows: &[SeriesRow],
         others: &[SeriesRow],
@@ -167,21 +173,21 @@ impl VectorMatching {
     }
 }
 
-/// The most memory of a table with a `T` for each key of `rows` and each time.
+/// An upper bound on the memory of a table with a `T` for each key of `rows` and each time.
 fn table_bytes<T>(rows: &[SeriesRow]) -> usize {
     let bytes =
         |row: &SeriesRow| SeriesRow::bytes_for(&row.labels, 0) + row.values.len() * size_of::<T>();
     rows.iter().map(bytes).sum()
 }
 
-fn several(labels: &Labels) -> PromqlError {
+fn ambiguous_match_error(labels: &Labels) -> PromqlError {
     PromqlError::Ambiguous(format!(
         "several series match on one side, including {labels}: match by more labels, or use group_left or \
          group_right"
     ))
 }
 
-fn set(
+fn apply_set_operator(
     operator: SetOperator,
     mut left: Vec<SeriesRow>,
     right: Vec<SeriesRow>,
@@ -189,17 +195,17 @@ fn set(
     budget: &mut QueryBudget,
 ) -> Result<Vec<SeriesRow>, PromqlError> {
     if operator == SetOperator::Or {
-        let more = filtered(right, &matching.presence(&left, budget)?, false, matching);
+        let more = filter_by_presence(right, &matching.presence(&left, budget)?, false, matching);
         left.extend(more);
-        return distinct(left);
+        return merge_duplicate_series(left);
     }
     let others = matching.presence(&right, budget)?;
-    Ok(filtered(left, &others, operator == SetOperator::And, matching))
+    Ok(filter_by_presence(left, &others, operator == SetOperator::And, matching))
 }
 
-/// Keeps the values of `rows` at times when there are others with the same key, or when there are
-/// none.
-fn filtered(
+/// Keeps the values of `rows` at times when `others` has the same key or, without `with_others`,
+/// when it does not.
+fn filter_by_presence(
     rows: Vec<SeriesRow>,
     others: &SeriesPresence,
     with_others: bool,
@@ -208,15 +214,15 @@ fn filtered(
     let rows = rows.into_iter().map(|mut row| {
         let others = others.get(&matching.key(&row.labels));
         for (at, value) in row.values.iter_mut().enumerate() {
-            *value = value.filter(|_| others.is_some_and(|there| there[at]) == with_others);
+            *value = value.filter(|_| others.is_some_and(|present| present[at]) == with_others);
         }
         row
     });
-    rows.filter(SeriesRow::is_there).collect()
+    rows.filter(SeriesRow::has_values).collect()
 }
 
 /// Arithmetic and comparisons between matching series.
-fn joined(
+fn join_vectors(
     operator: BinaryOperator,
     mut left: Vec<SeriesRow>,
     mut right: Vec<SeriesRow>,
@@ -224,12 +230,12 @@ fn joined(
     mut results: RowBuilder,
     budget: &mut QueryBudget,
 ) -> Result<Vec<SeriesRow>, PromqlError> {
-    let missing_left = matching.missing(&left, &right, matching.fill_left, budget)?;
-    right.extend(matching.missing(&right, &left, matching.fill_right, budget)?);
+    let missing_left = matching.fill_series(&left, &right, matching.fill_left, budget)?;
+    right.extend(matching.fill_series(&right, &left, matching.fill_right, budget)?);
     left.extend(missing_left);
     let many_left = matching.group.as_ref().is_none_or(|group| group.left);
     let (many, one) = if many_left { (left, right) } else { (right, left) };
-    let ones = matching.only(&one, &many, budget)?;
+    let ones = matching.unique_series_index(&one, &many, budget)?;
     budget.allocate(table_bytes::<bool>(&one))?;
     let mut matched = SeriesPresence::new();
     for row in many {
@@ -237,7 +243,7 @@ fn joined(
         let Some(ones) = ones.get(&key) else { continue };
         let matched = matched.entry(key).or_insert_with(|| vec![false; row.values.len()]);
         // Reuse the labels for as long as the same series match.
-        let mut place = None;
+        let mut last_match = None;
         for (at, value) in row.values.iter().enumerate() {
             let (Some(value), Some(other)) = (*value, ones[at]) else { continue };
             let SeriesRow { labels: other_labels, values: other_values } = &one[other as usize];
@@ -245,17 +251,17 @@ fn joined(
             let (left, right) = if many_left { (value, counterpart) } else { (counterpart, value) };
             let Some(result) = apply(operator, left, right, left) else { continue };
             if std::mem::replace(&mut matched[at], true) && matching.group.is_none() {
-                return Err(several(&row.labels));
+                return Err(ambiguous_match_error(&row.labels));
             }
             let labels = || result_labels(operator, matching, &row.labels, other_labels);
-            let index = match place {
+            let index = match last_match {
                 Some((known, index)) if known == other => index,
                 _ => {
                     budget.spend(row.labels.bytes())?;
                     results.row(labels(), budget)?
                 }
             };
-            place = Some((other, index));
+            last_match = Some((other, index));
             if results.value_mut(index, at).replace(result).is_some() {
                 return Err(PromqlError::Ambiguous(format!(
                     "several results have the labels {}: match by more labels",
@@ -276,12 +282,12 @@ fn result_labels(
 ) -> Labels {
     let labels = match operator {
         BinaryOperator::Filter(_) => many.clone(),
-        _ => many.nameless(),
+        _ => many.without_name(),
     };
     let named = |name: &str| matching.labels.iter().any(|label| label == name);
     match &matching.group {
-        None if matching.on => labels.kept(named),
-        None => labels.kept(|name| !named(name)),
+        None if matching.on => labels.filter_names(named),
+        None => labels.filter_names(|name| !named(name)),
         Some(GroupModifier { labels: added, .. }) => added
             .iter()
             .fold(labels, |labels, name| labels.with(name.clone().into(), one.get(name).into())),

@@ -48,7 +48,7 @@ impl QueryBudget {
         CancelGuard { _alive: alive }
     }
 
-    /// Fails unless this many more bytes are reserved.
+    /// Fails unless the reservation has room for `bytes` more.
     pub(crate) fn ensure(&self, bytes: usize) -> Result<(), PromqlError> {
         match self.used_bytes.saturating_add(bytes) {
             bytes if bytes > self.reserved_bytes => Err(PromqlError::MemoryNotReserved { bytes }),
@@ -93,7 +93,8 @@ impl QueryBudget {
         }
     }
 
-    /// Runs a step that keeps nothing if it fails, so that only its last attempt counts.
+    /// Runs a step, and rolls back its memory and work if it fails, so that only the last attempt
+    /// counts.
     pub(crate) fn attempt<T>(
         &mut self,
         step: impl FnOnce(&mut QueryBudget) -> Result<T, PromqlError>,

@@ -1,11 +1,11 @@
-//! Compiles calls of functions.
+//! Compiles function calls.
 
 use std::f64::consts::PI;
 
 use promql_parser::parser::value::ValueType;
 use promql_parser::parser::{Call, Expr};
 
-use crate::compile::{PromqlCompiler, millis, unwrapped};
+use crate::compile::{PromqlCompiler, label_name, millis, strip_parentheses};
 use crate::error::PromqlError;
 use crate::grid::EvalGrid;
 use crate::histogram::HistogramFunction;
@@ -18,7 +18,7 @@ use crate::plan::{ArithmeticOperator, CounterWindow, MINUTE, PlanNode};
 use crate::reduce::Reducer;
 use crate::relabel::RelabelRule;
 use crate::row::format_value;
-use crate::selector::{SeriesSelector, certain_labels};
+use crate::selector::{SeriesSelector, equality_labels};
 
 /// The arguments of a call by their types, which the parser has checked.
 #[derive(Default)]
@@ -34,7 +34,7 @@ impl PromqlCompiler {
         let name = call.func.name;
         let mut arguments = CallArguments::default();
         for argument in call.args.args {
-            match unwrapped(*argument) {
+            match strip_parentheses(*argument) {
                 Expr::StringLiteral(text) => arguments.strings.push(text.val),
                 number if number.value_type() == ValueType::Scalar => {
                     arguments.numbers.push(self.node(number, grid)?);
@@ -66,8 +66,8 @@ impl PromqlCompiler {
             ("max_of", Some(a), Some(b)) => PlanNode::arithmetic(ArithmeticOperator::Max, a, b),
             _ => match MathFunction::from_name(name) {
                 Some(function @ MathFunction::Calendar(_)) => {
-                    let of = Box::new(PlanNode::ToVector(Box::new(PlanNode::Time)));
-                    PlanNode::Math { function, parameters: Vec::new(), of }
+                    let input = Box::new(PlanNode::ToVector(Box::new(PlanNode::Time)));
+                    PlanNode::Math { function, parameters: Vec::new(), input }
                 }
                 // The parser lets `ln(0)` and `exp(NaN)` pass.
                 _ => return Err(PromqlError::Syntax(format!("{name}() expects series"))),
@@ -85,10 +85,14 @@ impl PromqlCompiler {
     ) -> Result<PlanNode, PromqlError> {
         let (labels, times) = match &series {
             Expr::VectorSelector(selector) => {
-                let times = self.modified(grid, selector.at.as_ref(), selector.offset.as_ref())?;
-                (certain_labels(&selector.matchers), times)
+                let times = self.apply_time_modifiers(
+                    grid,
+                    selector.at.as_ref(),
+                    selector.offset.as_ref(),
+                )?;
+                (equality_labels(&selector.matchers), times)
             }
-            Expr::MatrixSelector(matrix) => (certain_labels(&matrix.vs.matchers), grid),
+            Expr::MatrixSelector(matrix) => (equality_labels(&matrix.vs.matchers), grid),
             _ => (Labels::default(), grid),
         };
         match (name, series.value_type()) {
@@ -98,45 +102,45 @@ impl PromqlCompiler {
             }
             _ => {}
         }
-        let of = self.boxed(series, grid)?;
+        let input = self.compile_boxed(series, grid)?;
         let descending = name.ends_with("_desc");
         Ok(match (name, strings.as_slice()) {
-            ("scalar", _) => PlanNode::ToScalar(of),
-            ("absent", _) => PlanNode::Absent { labels, of },
-            ("timestamp", _) => PlanNode::Timestamp { of, times },
-            ("sort" | "sort_desc", _) => PlanNode::Sorted { descending, labels: None, of },
+            ("scalar", _) => PlanNode::ToScalar(input),
+            ("absent", _) => PlanNode::Absent { labels, input },
+            ("timestamp", _) => PlanNode::Timestamp { input, times },
+            ("sort" | "sort_desc", _) => PlanNode::Sorted { descending, labels: None, input },
             ("sort_by_label" | "sort_by_label_desc", _) => {
-                PlanNode::Sorted { descending, labels: Some(strings), of }
+                PlanNode::Sorted { descending, labels: Some(strings), input }
             }
             ("label_replace", [target, replacement, source, pattern]) => {
                 let (source, replacement) = (source.clone(), replacement.clone());
                 let regex = self.regexes.compile(pattern)?;
                 let rule = RelabelRule::Replace { source, regex, replacement };
-                PlanNode::Relabel { target: label_name(target)?, rule, of }
+                PlanNode::Relabel { target: label_name(target)?, rule, input }
             }
             ("label_join", [target, separator, sources @ ..]) => {
                 let sources = sources.iter().map(|name| label_name(name));
                 let (sources, separator) = (sources.collect::<Result<_, _>>()?, separator.clone());
                 let rule = RelabelRule::Join { sources, separator };
-                PlanNode::Relabel { target: label_name(target)?, rule, of }
+                PlanNode::Relabel { target: label_name(target)?, rule, input }
             }
             ("histogram_quantile", _) => {
-                PlanNode::Histogram { function: HistogramFunction::Quantile, parameters, of }
+                PlanNode::Histogram { function: HistogramFunction::Quantile, parameters, input }
             }
             ("histogram_fraction", _) => {
-                PlanNode::Histogram { function: HistogramFunction::Fraction, parameters, of }
+                PlanNode::Histogram { function: HistogramFunction::Fraction, parameters, input }
             }
             ("histogram_quantiles", [label]) => {
                 let quantiles = parameters.iter().map(quantile).collect::<Result<_, _>>()?;
                 let function =
                     HistogramFunction::Quantiles { label: label_name(label)?, quantiles };
-                PlanNode::Histogram { function, parameters, of }
+                PlanNode::Histogram { function, parameters, input }
             }
             // These ignore all series but native histograms, and there are none.
             ("histogram_avg" | "histogram_count" | "histogram_sum", _)
             | ("histogram_stddev" | "histogram_stdvar", _) => PlanNode::Union(Vec::new()),
             _ => match MathFunction::from_name(name) {
-                Some(function) => PlanNode::Math { function, parameters, of },
+                Some(function) => PlanNode::Math { function, parameters, input },
                 None => return Err(PromqlError::unsupported(format_args!("{name}()"))),
             },
         })
@@ -150,11 +154,12 @@ impl PromqlCompiler {
     ) -> Result<PlanNode, PromqlError> {
         // Unlike `present_over_time`, this keeps the names that tell series apart.
         let last = RangeFunction::Reduce(Reducer::Last);
-        let of = Box::new(self.range_function(last, range, Vec::new(), grid)?);
-        Ok(PlanNode::Absent { labels, of })
+        let input = Box::new(self.range_function(last, range, Vec::new(), grid)?);
+        Ok(PlanNode::Absent { labels, input })
     }
 
-    /// The change of a counter is known exactly. Everything else is computed from samples.
+    /// The increase of a counter is computed exactly from rollups. Everything else is computed from
+    /// samples.
     fn range_function(
         &mut self,
         function: RangeFunction,
@@ -169,7 +174,8 @@ impl PromqlCompiler {
         {
             let selector = self.selector(&matrix.vs)?;
             let has_gauges = names_gauges(&selector);
-            let times = self.modified(grid, matrix.vs.at.as_ref(), matrix.vs.offset.as_ref())?;
+            let times =
+                self.apply_time_modifiers(grid, matrix.vs.at.as_ref(), matrix.vs.offset.as_ref())?;
             let exact = PlanNode::WithoutName(Box::new(self.select(selector, times, window)));
             if !has_gauges {
                 return Ok(exact);
@@ -177,8 +183,8 @@ impl PromqlCompiler {
             parts.push(exact);
             sampled = CounterWindow::Gauge;
         }
-        let (of, samples) = self.range(range, sampled, grid)?;
-        let node = PlanNode::OverTime { function, parameters, of: Box::new(of), samples };
+        let (input, samples) = self.range(range, sampled, grid)?;
+        let node = PlanNode::OverTime { function, parameters, input: Box::new(input), samples };
         if parts.is_empty() {
             return Ok(node);
         }
@@ -190,10 +196,10 @@ impl PromqlCompiler {
 fn exact_window(function: RangeFunction, range: i64) -> Option<CounterWindow> {
     match function {
         RangeFunction::Rate => Some(CounterWindow::Rate(range)),
-        RangeFunction::Increase | RangeFunction::Delta => Some(CounterWindow::Rise(range)),
-        // The last minute is the latest change that rollups know.
+        RangeFunction::Increase | RangeFunction::Delta => Some(CounterWindow::Increase(range)),
+        // Rollups have a resolution of one minute, so the last minute is the latest change.
         RangeFunction::InstantRate => Some(CounterWindow::Rate(range.min(MINUTE))),
-        RangeFunction::InstantDelta => Some(CounterWindow::Rise(range.min(MINUTE))),
+        RangeFunction::InstantDelta => Some(CounterWindow::Increase(range.min(MINUTE))),
         _ => None,
     }
 }
@@ -201,13 +207,6 @@ fn exact_window(function: RangeFunction, range: i64) -> Option<CounterWindow> {
 fn names_gauges(selector: &SeriesSelector) -> bool {
     names_slo_series(selector)
         || all_metrics().any(|metric| metric.is_gauge() && metric.is_named_by(selector))
-}
-
-pub(crate) fn label_name(name: &str) -> Result<String, PromqlError> {
-    match name {
-        "" => Err(PromqlError::InvalidArgument("the name of a label must not be empty".to_owned())),
-        _ => Ok(name.to_owned()),
-    }
 }
 
 /// A quantile, with its text as in OpenMetrics.

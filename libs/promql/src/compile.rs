@@ -9,15 +9,15 @@ use promql_parser::parser::{
     VectorMatchCardinality, VectorSelector,
 };
 
-use crate::call::label_name;
 use crate::error::PromqlError;
 use crate::grid::EvalGrid;
 use crate::guard;
+use crate::over_time::RangeSamples;
 use crate::pattern::RegexCompiler;
 use crate::plan::{
     ArithmeticOperator, BinaryOperator, ComparisonOperator, CounterWindow, GroupModifier, Grouping,
-    MINUTE, PlanNode, PlanRoot, PromqlPlan, RangeSamples, RankingOperator, SeriesSelection,
-    SetOperator, VectorMatching,
+    MINUTE, PlanNode, PlanRoot, PromqlPlan, RankingOperator, SeriesSelection, SetOperator,
+    VectorMatching,
 };
 use crate::reduce::Reducer;
 use crate::selector::SeriesSelector;
@@ -31,8 +31,18 @@ const TIMES_MAX: usize = 100_000;
 /// Approximate memory of a plan for each of its expressions.
 const NODE_BYTES: usize = 512;
 
+impl PromqlPlan {
+    /// Parses a query for evaluation at the times of `grid`.
+    ///
+    /// # Errors
+    /// [`PromqlError`] if the query is invalid or not supported.
+    pub fn new(query: &str, grid: EvalGrid) -> Result<PromqlPlan, PromqlError> {
+        plan(query, grid)
+    }
+}
+
 pub(crate) fn plan(query: &str, grid: EvalGrid) -> Result<PromqlPlan, PromqlError> {
-    let expr = unwrapped(guard::parse(query)?);
+    let expr = strip_parentheses(guard::parse(query)?);
     let (selections, regexes) = (Vec::new(), RegexCompiler::default());
     let mut compiler = PromqlCompiler { grid, regexes, selections, depth: 0, nodes: 0 };
     let root = match (expr.value_type(), expr) {
@@ -88,7 +98,7 @@ impl PromqlCompiler {
         node
     }
 
-    pub(crate) fn boxed(
+    pub(crate) fn compile_boxed(
         &mut self,
         expr: Expr,
         grid: EvalGrid,
@@ -101,7 +111,8 @@ impl PromqlCompiler {
         selector: &VectorSelector,
         grid: EvalGrid,
     ) -> Result<PlanNode, PromqlError> {
-        let times = self.modified(grid, selector.at.as_ref(), selector.offset.as_ref())?;
+        let times =
+            self.apply_time_modifiers(grid, selector.at.as_ref(), selector.offset.as_ref())?;
         let selector = self.selector(selector)?;
         Ok(self.select(selector, times, CounterWindow::Total))
     }
@@ -113,7 +124,8 @@ impl PromqlCompiler {
         SeriesSelector::compile(selector, &mut self.regexes)
     }
 
-    /// Series that a query selects several times are read once.
+    /// Adds a selection to the plan. Equal selections are shared, so that their series are read
+    /// once.
     pub(crate) fn select(
         &mut self,
         selector: SeriesSelector,
@@ -129,7 +141,7 @@ impl PromqlCompiler {
     }
 
     /// The times at which series are read for the times of `grid`, given `@` and `offset`.
-    pub(crate) fn modified(
+    pub(crate) fn apply_time_modifiers(
         &self,
         grid: EvalGrid,
         at: Option<&AtModifier>,
@@ -137,11 +149,11 @@ impl PromqlCompiler {
     ) -> Result<EvalGrid, PromqlError> {
         let grid = match at {
             None => grid,
-            Some(AtModifier::Start) => grid.pinned(self.grid.first()),
-            Some(AtModifier::End) => grid.pinned(self.grid.last()),
-            Some(AtModifier::At(time)) => grid.pinned(timestamp(*time)?),
+            Some(AtModifier::Start) => grid.pin_to(self.grid.first()),
+            Some(AtModifier::End) => grid.pin_to(self.grid.last()),
+            Some(AtModifier::At(time)) => grid.pin_to(timestamp(*time)?),
         };
-        Ok(grid.earlier(offset(by)?))
+        Ok(grid.shift_back(offset(by)?))
     }
 
     /// Compiles a range: the values of an expression at the steps of a subquery, or those of series
@@ -154,13 +166,17 @@ impl PromqlCompiler {
     ) -> Result<(PlanNode, RangeSamples), PromqlError> {
         match range {
             Expr::MatrixSelector(matrix) => {
-                let ends = self.modified(grid, matrix.vs.at.as_ref(), matrix.vs.offset.as_ref())?;
+                let ends = self.apply_time_modifiers(
+                    grid,
+                    matrix.vs.at.as_ref(),
+                    matrix.vs.offset.as_ref(),
+                )?;
                 let samples = samples(ends, millis(matrix.range)?, MINUTE)?;
                 let selector = self.selector(&matrix.vs)?;
                 Ok((self.select(selector, samples.grid, window), samples))
             }
             Expr::Subquery(SubqueryExpr { expr, offset, at, range, step }) => {
-                let ends = self.modified(grid, at.as_ref(), offset.as_ref())?;
+                let ends = self.apply_time_modifiers(grid, at.as_ref(), offset.as_ref())?;
                 let samples = samples(ends, millis(range)?, step.map_or(Ok(MINUTE), millis)?)?;
                 Ok((self.node(*expr, samples.grid)?, samples))
             }
@@ -179,12 +195,16 @@ impl PromqlCompiler {
             Some(LabelModifier::Include(labels)) => Grouping::By(labels.labels),
             Some(LabelModifier::Exclude(labels)) => Grouping::Without(labels.labels),
         };
-        let of = self.boxed(*expr, grid)?;
-        let parameter = match param.map(|param| unwrapped(*param)) {
+        let input = self.compile_boxed(*expr, grid)?;
+        let parameter = match param.map(|param| strip_parentheses(*param)) {
             Some(Expr::StringLiteral(label)) if op.id() == token::T_COUNT_VALUES => {
-                return Ok(PlanNode::CountValues { label: label_name(&label.val)?, of, grouping });
+                return Ok(PlanNode::CountValues {
+                    label: label_name(&label.val)?,
+                    input,
+                    grouping,
+                });
             }
-            Some(parameter) => self.boxed(parameter, grid)?,
+            Some(parameter) => self.compile_boxed(parameter, grid)?,
             None => Box::new(PlanNode::Number(0.0)),
         };
         let ranking = match op.id() {
@@ -193,13 +213,13 @@ impl PromqlCompiler {
             token::T_LIMITK => RankingOperator::Limit,
             token::T_LIMIT_RATIO => RankingOperator::LimitRatio,
             _ => {
-                let reduce = Reducer::named(&op.to_string());
+                let reduce = Reducer::from_name(&op.to_string());
                 let reduce =
                     reduce.ok_or_else(|| PromqlError::unsupported(format_args!("{op}()")))?;
-                return Ok(PlanNode::Aggregate { reduce, parameter, of, grouping });
+                return Ok(PlanNode::Aggregate { reduce, parameter, input, grouping });
             }
         };
-        Ok(PlanNode::Ranked { ranking, parameter, of, grouping })
+        Ok(PlanNode::Ranked { ranking, parameter, input, grouping })
     }
 
     fn binary(&mut self, binary: BinaryExpr, grid: EvalGrid) -> Result<PlanNode, PromqlError> {
@@ -213,7 +233,7 @@ impl PromqlCompiler {
             let message = "fill is only allowed in arithmetic and comparisons of two vectors";
             return Err(PromqlError::Syntax(message.to_owned()));
         }
-        let (left, right) = (self.boxed(*lhs, grid)?, self.boxed(*rhs, grid)?);
+        let (left, right) = (self.compile_boxed(*lhs, grid)?, self.compile_boxed(*rhs, grid)?);
         Ok(PlanNode::Binary { operator, left, right, matching })
     }
 }
@@ -237,7 +257,7 @@ fn samples(ends: EvalGrid, range: i64, step: i64) -> Result<RangeSamples, Promql
 
 fn operator(op: TokenType, truth: bool) -> Result<BinaryOperator, PromqlError> {
     let compare = |comparison| match truth {
-        true => BinaryOperator::Truth(comparison),
+        true => BinaryOperator::Bool(comparison),
         false => BinaryOperator::Filter(comparison),
     };
     Ok(match op.id() {
@@ -281,7 +301,7 @@ fn matching(modifier: BinModifier) -> VectorMatching {
 }
 
 /// Removes parentheses around an expression.
-pub(crate) fn unwrapped(mut expr: Expr) -> Expr {
+pub(crate) fn strip_parentheses(mut expr: Expr) -> Expr {
     while let Expr::Paren(inner) = expr {
         expr = *inner.expr;
     }
@@ -306,7 +326,7 @@ pub(crate) fn millis(duration: Duration) -> Result<i64, PromqlError> {
     }
 }
 
-/// How much earlier series are read.
+/// The offset in milliseconds. A positive one reads earlier samples.
 fn offset(offset: Option<&Offset>) -> Result<i64, PromqlError> {
     match offset {
         None => Ok(0),
@@ -314,6 +334,13 @@ fn offset(offset: Option<&Offset>) -> Result<i64, PromqlError> {
         Some(Offset::Neg(by)) if by.is_zero() => Ok(0),
         Some(Offset::Pos(by)) => millis(*by),
         Some(Offset::Neg(by)) => millis(*by).map(|by| -by),
+    }
+}
+
+pub(crate) fn label_name(name: &str) -> Result<String, PromqlError> {
+    match name {
+        "" => Err(PromqlError::InvalidArgument("the name of a label must not be empty".to_owned())),
+        _ => Ok(name.to_owned()),
     }
 }
 
@@ -326,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_supported_is_named() {
+    fn unsupported_functions_are_named() {
         for (query, name) in [
             ("info(a)", "info()"),
             ("start_timestamp(a)", "start_timestamp()"),

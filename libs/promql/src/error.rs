@@ -28,19 +28,18 @@ pub enum PromqlError {
     /// The step can be run again once the [budget](crate::QueryBudget) has this much in total.
     #[error("the query needs {bytes} bytes of memory, which are not reserved")]
     MemoryNotReserved { bytes: usize },
-    /// Nobody waits for the result any longer.
+    /// The caller dropped the query.
     #[error("the query was cancelled")]
     Cancelled,
 }
 
 impl PromqlError {
-    /// How the caller should react.
     pub const fn kind(&self) -> ErrorKind {
         ErrorKind::Invalid
     }
 
-    /// Whether the query can be rejected without reading data.
-    pub const fn is_in_text(&self) -> bool {
+    /// Whether the error follows from the query's text alone, without reading data.
+    pub const fn is_static_error(&self) -> bool {
         matches!(self, PromqlError::Syntax(_) | PromqlError::Unsupported(_))
     }
 

@@ -1,15 +1,17 @@
 //! Evaluates a plan once its series have been read.
 
-use crate::aggregate::{aggregate, count_values, ranked};
+use crate::aggregate::{aggregate, count_values, select_ranked};
 use crate::binary::binary;
 use crate::budget::QueryBudget;
 use crate::error::PromqlError;
 use crate::grid::EvalGrid;
 use crate::histogram::HistogramGroups;
 use crate::labels::Labels;
-use crate::loader::check_values;
+use crate::limits::check_values;
 use crate::plan::{PlanNode, PlanRoot, PromqlPlan};
-use crate::row::{PromqlValue, RowBuilder, ScalarArguments, SeriesRow, distinct, nameless};
+use crate::row::{
+    PromqlValue, RowBuilder, ScalarArguments, SeriesRow, drop_metric_names, merge_duplicate_series,
+};
 use crate::sort::{sort_by_labels, sort_by_value};
 
 /// Provides the series that a plan selects.
@@ -29,7 +31,7 @@ pub(crate) fn evaluate(
 ) -> Result<PromqlValue, PromqlError> {
     let mut evaluation = Evaluator { source, values_max, budget };
     let finish = |mut rows: Vec<SeriesRow>, is_over_time: bool| {
-        rows.retain(SeriesRow::is_there);
+        rows.retain(SeriesRow::has_values);
         if is_over_time {
             rows.sort_unstable_by(|a, b| a.labels.cmp(&b.labels));
         }
@@ -63,7 +65,7 @@ impl Evaluator<'_> {
         let bytes = value.bytes();
         self.budget.release_to(before);
         self.budget.allocate(bytes)?;
-        // This covers the one pass that the expression above makes over the result.
+        // This pays for the parent expression's one pass over the result.
         self.budget.spend(bytes / 4)?;
         Ok(value)
     }
@@ -74,8 +76,8 @@ impl Evaluator<'_> {
                 return Ok(PromqlValue::Scalar(vec![*number; grid.count()]));
             }
             PlanNode::Time => return Ok(PromqlValue::Scalar(grid.seconds())),
-            PlanNode::ToScalar(of) => {
-                return Ok(PromqlValue::Scalar(only(&self.rows(of, grid)?, grid)));
+            PlanNode::ToScalar(input) => {
+                return Ok(PromqlValue::Scalar(to_scalar(&self.rows(input, grid)?, grid)));
             }
             PlanNode::Binary { operator, left, right, matching } => {
                 let (left, right) = (self.value(left, grid)?, self.value(right, grid)?);
@@ -83,65 +85,67 @@ impl Evaluator<'_> {
                 return binary(*operator, left, right, matching, results, self.budget);
             }
             PlanNode::Selected(selection) => self.source.select(*selection, self.budget),
-            PlanNode::WithoutName(of) => nameless(self.rows(of, grid)?),
+            PlanNode::WithoutName(input) => drop_metric_names(self.rows(input, grid)?),
             PlanNode::Union(nodes) => {
                 let mut rows = Vec::new();
                 for node in nodes {
                     rows.extend(self.rows(node, grid)?);
                 }
-                distinct(rows)
+                merge_duplicate_series(rows)
             }
-            PlanNode::ToVector(of) => {
-                let values = self.numbers(of, grid)?.into_iter().map(Some).collect();
+            PlanNode::ToVector(input) => {
+                let values = self.numbers(input, grid)?.into_iter().map(Some).collect();
                 Ok(vec![SeriesRow { labels: Labels::default(), values }])
             }
-            PlanNode::Timestamp { of, times } => {
-                let (rows, seconds) = (self.rows(of, grid)?, times.seconds());
+            PlanNode::Timestamp { input, times } => {
+                let (rows, seconds) = (self.rows(input, grid)?, times.seconds());
                 let timestamps = |row: SeriesRow| row.filter_map(|at, _| Some(seconds[at]));
-                nameless(rows.into_iter().map(timestamps).collect())
+                drop_metric_names(rows.into_iter().map(timestamps).collect())
             }
-            PlanNode::Math { function, parameters, of } => {
-                let (parameters, rows) = (self.parameters(parameters, grid)?, self.rows(of, grid)?);
+            PlanNode::Math { function, parameters, input } => {
+                let (parameters, rows) =
+                    (self.parameters(parameters, grid)?, self.rows(input, grid)?);
                 let apply = |at: usize, value: f64| function.apply(value, parameters.at(at));
-                nameless(rows.into_iter().map(|row| row.filter_map(apply)).collect())
+                drop_metric_names(rows.into_iter().map(|row| row.filter_map(apply)).collect())
             }
-            PlanNode::OverTime { function, parameters, of, samples } => {
+            PlanNode::OverTime { function, parameters, input, samples } => {
                 let parameters = self.parameters(parameters, grid)?;
-                let rows = self.rows(of, &samples.grid)?;
+                let rows = self.rows(input, &samples.grid)?;
                 check_values(rows.len() * grid.count(), self.values_max)?;
                 let rows = function.evaluate(&parameters, rows, samples, grid, self.budget)?;
-                if function.keeps_name() { Ok(rows) } else { nameless(rows) }
+                if function.keeps_name() { Ok(rows) } else { drop_metric_names(rows) }
             }
-            PlanNode::Aggregate { reduce, parameter, of, grouping } => {
-                let (parameters, rows) = (self.numbers(parameter, grid)?, self.rows(of, grid)?);
+            PlanNode::Aggregate { reduce, parameter, input, grouping } => {
+                let (parameters, rows) = (self.numbers(parameter, grid)?, self.rows(input, grid)?);
                 aggregate(*reduce, &parameters, rows, grouping, self.budget)
             }
-            PlanNode::Ranked { ranking, parameter, of, grouping } => {
-                let (parameters, rows) = (self.numbers(parameter, grid)?, self.rows(of, grid)?);
-                ranked(*ranking, &parameters, rows, grouping, self.budget)
+            PlanNode::Ranked { ranking, parameter, input, grouping } => {
+                let (parameters, rows) = (self.numbers(parameter, grid)?, self.rows(input, grid)?);
+                select_ranked(*ranking, &parameters, rows, grouping, self.budget)
             }
-            PlanNode::CountValues { label, of, grouping } => {
+            PlanNode::CountValues { label, input, grouping } => {
                 let results = RowBuilder::new(grid.count(), self.values_max);
-                count_values(label, &self.rows(of, grid)?, grouping, results, self.budget)
+                count_values(label, &self.rows(input, grid)?, grouping, results, self.budget)
             }
-            PlanNode::Sorted { descending, labels, of } => {
-                let mut rows = self.rows(of, grid)?;
+            PlanNode::Sorted { descending, labels, input } => {
+                let mut rows = self.rows(input, grid)?;
                 match labels {
                     Some(labels) => sort_by_labels(*descending, labels, &mut rows),
                     None => sort_by_value(*descending, &mut rows),
                 }
                 Ok(rows)
             }
-            PlanNode::Histogram { function, parameters, of } => {
-                let (parameters, rows) = (self.parameters(parameters, grid)?, self.rows(of, grid)?);
+            PlanNode::Histogram { function, parameters, input } => {
+                let (parameters, rows) =
+                    (self.parameters(parameters, grid)?, self.rows(input, grid)?);
                 let histograms = HistogramGroups::new(rows, self.budget)?;
                 histograms.evaluate(function, &parameters, grid, self.values_max, self.budget)
             }
-            PlanNode::Relabel { target, rule, of } => {
-                rule.apply(target, self.rows(of, grid)?, self.budget)
+            PlanNode::Relabel { target, rule, input } => {
+                rule.apply(target, self.rows(input, grid)?, self.budget)
             }
-            PlanNode::Absent { labels, of } => {
-                let rows = self.rows(of, grid)?;
+            PlanNode::Absent { labels, input } => {
+                let rows = self.rows(input, grid)?;
                 let is_absent = |at: usize| rows.iter().all(|row| row.values[at].is_none());
                 let values = (0..grid.count()).map(|at| is_absent(at).then_some(1.0));
                 Ok(vec![SeriesRow { labels: labels.clone(), values: values.collect() }])
@@ -175,7 +179,7 @@ impl Evaluator<'_> {
 }
 
 /// The value of the only series at each time, or NaN if there are none or several.
-fn only(rows: &[SeriesRow], grid: &EvalGrid) -> Vec<f64> {
+fn to_scalar(rows: &[SeriesRow], grid: &EvalGrid) -> Vec<f64> {
     let at = |at: usize| {
         let mut there = rows.iter().filter_map(|row| row.values[at]);
         match (there.next(), there.next()) {

@@ -9,7 +9,8 @@ use crate::{compile, guard};
 /// # Errors
 /// [`PromqlError`] if the query is invalid, or too large to be evaluated.
 pub fn format_query(query: &str) -> Result<String, PromqlError> {
-    // The printer is recursive, and measures each level anew. So the limit on depth applies.
+    // The printer is recursive and measures each level again, so the depth limit has to be checked
+    // first.
     compile::plan(query, EvalGrid::EMPTY)?;
     let formatted = guard::parse(query)?.prettify();
     // The printer leaves out an empty `ignoring ()`, even where `group_left` needs it.

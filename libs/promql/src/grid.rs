@@ -66,13 +66,13 @@ impl EvalGrid {
         self.start.saturating_add(steps.saturating_mul(self.step))
     }
 
-    /// As many times, but all of them are `time`.
-    pub(crate) const fn pinned(&self, time: i64) -> EvalGrid {
+    /// A grid of the same length in which every time is `time`, for the `@` modifier.
+    pub(crate) const fn pin_to(&self, time: i64) -> EvalGrid {
         EvalGrid { start: time, step: 0, count: self.count }
     }
 
     /// The same times, moved back by `by`.
-    pub(crate) const fn earlier(&self, by: i64) -> EvalGrid {
+    pub(crate) const fn shift_back(&self, by: i64) -> EvalGrid {
         EvalGrid { start: self.start.saturating_sub(by), ..*self }
     }
 }

@@ -22,13 +22,13 @@ const DURATION_CHARS_MAX: usize = 12;
 
 /// Parses a query.
 pub(crate) fn parse(text: &str) -> Result<Expr, PromqlError> {
-    let text = with_quotes(text);
+    let text = replace_backticks(text);
     check(&text)?;
     register_holt_winters();
     parser::parse(&text).map_err(PromqlError::Syntax)
 }
 
-/// Teaches the parser the name that `double_exponential_smoothing` has in Prometheus 2.
+/// Registers `holt_winters`, which is the name of `double_exponential_smoothing` in Prometheus 2.
 fn register_holt_winters() {
     static REGISTERED: Once = Once::new();
     REGISTERED.call_once(|| {
@@ -41,7 +41,7 @@ fn register_holt_winters() {
 
 /// Replaces backticks with quotes and escapes, because the parser processes escapes in backticks
 /// too.
-fn with_quotes(text: &str) -> Cow<'_, str> {
+fn replace_backticks(text: &str) -> Cow<'_, str> {
     if !text.contains('`') {
         return Cow::Borrowed(text);
     }
@@ -110,7 +110,8 @@ fn check_duration(token: &str) -> Result<(), PromqlError> {
     }
 }
 
-/// The parser compiles each expression with a limit that is too generous for all of them.
+/// Compiles a regular expression within the query's total limit. The parser's own limit applies to
+/// each one separately, and is too generous.
 fn check_pattern(
     token: &str,
     count: usize,
@@ -160,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_would_break_the_parser_is_refused() {
+    fn queries_that_would_crash_the_parser_are_refused() {
         for text in [
             "a[1e300]",
             "a[inf]",

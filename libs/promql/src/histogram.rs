@@ -6,13 +6,13 @@ use crate::budget::QueryBudget;
 use crate::error::PromqlError;
 use crate::grid::EvalGrid;
 use crate::labels::Labels;
-use crate::loader::check_values;
-use crate::row::{ScalarArguments, SeriesRow, nameless};
+use crate::limits::check_values;
+use crate::row::{ScalarArguments, SeriesRow, drop_metric_names};
 
 /// The label with the upper bound of a bucket.
-pub(crate) const BOUND: &str = "le";
+pub(crate) const BUCKET_LABEL: &str = "le";
 
-/// The work for each bucket at each time.
+/// Work units for each bucket at each time.
 const BUCKET_WORK: usize = 8;
 
 #[derive(Debug, Clone)]
@@ -45,8 +45,8 @@ impl HistogramGroups {
         let mut histograms: BTreeMap<Labels, CumulativeBuckets> = BTreeMap::new();
         for row in rows {
             // A series without a bound is not a bucket.
-            let Ok(bound) = row.labels.get(BOUND).parse::<f64>() else { continue };
-            let labels = row.labels.kept(|name| name != BOUND);
+            let Ok(bound) = row.labels.get(BUCKET_LABEL).parse::<f64>() else { continue };
+            let labels = row.labels.filter_names(|name| name != BUCKET_LABEL);
             histograms.entry(labels).or_default().push((bound, row.values));
         }
         histograms.values_mut().for_each(|buckets| buckets.sort_by(|a, b| a.0.total_cmp(&b.0)));
@@ -73,7 +73,9 @@ impl HistogramGroups {
             };
             match function {
                 HistogramFunction::Quantile => {
-                    add(labels.clone(), &|at, counts| quantile_of(parameters.at(at)[0]?, counts))?;
+                    add(labels.clone(), &|at, counts| {
+                        compute_quantile(parameters.at(at)[0]?, counts)
+                    })?;
                 }
                 HistogramFunction::Fraction => add(labels.clone(), &|at, counts| {
                     let [lower, upper] = parameters.at(at);
@@ -82,12 +84,12 @@ impl HistogramGroups {
                 HistogramFunction::Quantiles { label, quantiles } => {
                     for (quantile, text) in quantiles {
                         let labels = labels.with(label.clone().into(), text.as_str().into());
-                        add(labels, &|_, counts| quantile_of(*quantile, counts))?;
+                        add(labels, &|_, counts| compute_quantile(*quantile, counts))?;
                     }
                 }
             }
         }
-        nameless(rows)
+        drop_metric_names(rows)
     }
 }
 
@@ -100,17 +102,17 @@ fn counts_at(buckets: &CumulativeBuckets, at: usize) -> Vec<(f64, f64)> {
         kept.1 += if is_same { next.1 } else { 0.0 };
         is_same
     });
-    rising(counts)
+    make_monotonic(counts)
 }
 
 /// Counts with a smaller relative difference are equal, because sums of fractions are not exact.
-const SAME: f64 = 1e-12;
+const COUNT_TOLERANCE: f64 = 1e-12;
 
 /// Makes the counts of the buckets monotonic.
-fn rising(mut buckets: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
+fn make_monotonic(mut buckets: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
     let mut below = f64::NEG_INFINITY;
     for (_, count) in &mut buckets {
-        if *count < below || *count - below < SAME * *count {
+        if *count < below || *count - below < COUNT_TOLERANCE * *count {
             *count = below;
         }
         below = *count;
@@ -119,7 +121,7 @@ fn rising(mut buckets: Vec<(f64, f64)>) -> Vec<(f64, f64)> {
 }
 
 /// `buckets` has upper bounds in ascending order, with cumulative counts.
-fn quantile_of(quantile: f64, buckets: &[(f64, f64)]) -> Option<f64> {
+fn compute_quantile(quantile: f64, buckets: &[(f64, f64)]) -> Option<f64> {
     let (last, rest) = buckets.split_last()?;
     if quantile.is_nan() {
         return Some(f64::NAN);
@@ -143,7 +145,7 @@ fn quantile_of(quantile: f64, buckets: &[(f64, f64)]) -> Option<f64> {
     Some(start + (end - start) * ((rank - below) / (count - below)))
 }
 
-/// The share of observations between two values. They count as evenly distributed in a bucket.
+/// The share of observations between two values, assuming an even distribution within a bucket.
 fn histogram_fraction(lower: f64, upper: f64, buckets: &[(f64, f64)]) -> Option<f64> {
     let (last_bound, total) = *buckets.last()?;
     if last_bound != f64::INFINITY || total == 0.0 || lower.is_nan() || upper.is_nan() {
@@ -169,17 +171,17 @@ mod tests {
     #[test]
     fn quantiles_are_found_in_their_bucket() {
         let buckets = [(0.1, 10.0), (0.2, 30.0), (0.4, 30.0), (f64::INFINITY, 40.0)];
-        let of = |quantile| quantile_of(quantile, &buckets).unwrap();
+        let of = |quantile| compute_quantile(quantile, &buckets).unwrap();
         assert_eq!(of(0.125), 0.05);
         assert_eq!(of(0.25), 0.1);
         assert!((of(0.5) - 0.15).abs() < 1e-12);
         assert_eq!(of(0.9), 0.4);
         assert_eq!((of(-1.0), of(2.0)), (f64::NEG_INFINITY, f64::INFINITY));
         assert!(of(f64::NAN).is_nan());
-        assert!(quantile_of(0.5, &buckets[..3]).unwrap().is_nan());
-        assert!(quantile_of(0.5, &[(0.1, 0.0), (f64::INFINITY, 0.0)]).unwrap().is_nan());
-        assert_eq!(quantile_of(0.5, &[]), None);
-        let nearly = rising(vec![(0.1, 3.0), (0.2, 2.9), (f64::INFINITY, 3.0 + 1e-15)]);
-        assert_eq!(quantile_of(1.0, &nearly), Some(0.1));
+        assert!(compute_quantile(0.5, &buckets[..3]).unwrap().is_nan());
+        assert!(compute_quantile(0.5, &[(0.1, 0.0), (f64::INFINITY, 0.0)]).unwrap().is_nan());
+        assert_eq!(compute_quantile(0.5, &[]), None);
+        let nearly = make_monotonic(vec![(0.1, 3.0), (0.2, 2.9), (f64::INFINITY, 3.0 + 1e-15)]);
+        assert_eq!(compute_quantile(1.0, &nearly), Some(0.1));
     }
 }

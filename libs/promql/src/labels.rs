@@ -30,7 +30,7 @@ impl Labels {
         self.0.iter().map(|(name, value)| (name.as_ref(), value))
     }
 
-    /// Approximate size in memory. Texts count in full, although they are often shared.
+    /// Approximate size in memory. Strings count in full, although they are often shared.
     pub fn bytes(&self) -> usize {
         let pairs = self.0.iter().map(|(name, value)| Labels::pair_bytes(name, value.len()));
         size_of::<Labels>() + pairs.sum::<usize>()
@@ -41,20 +41,20 @@ impl Labels {
     }
 
     /// The labels whose names meet a condition.
-    pub(crate) fn kept(&self, keep: impl Fn(&str) -> bool) -> Labels {
+    pub(crate) fn filter_names(&self, keep: impl Fn(&str) -> bool) -> Labels {
         let mut pairs = Vec::with_capacity(self.0.len());
         pairs.extend(self.0.iter().filter(|(name, _)| keep(name)).cloned());
         Labels(pairs)
     }
 
     /// The labels without the name of the metric.
-    pub(crate) fn nameless(&self) -> Labels {
-        self.kept(|name| name != NAME)
+    pub(crate) fn without_name(&self) -> Labels {
+        self.filter_names(|name| name != NAME)
     }
 
     /// Sets the value of a label.
     pub(crate) fn with(&self, name: Cow<'static, str>, value: Arc<str>) -> Labels {
-        let others = self.kept(|known| known != name);
+        let others = self.filter_names(|known| known != name);
         Labels::new(others.0.into_iter().chain([(name, value)]))
     }
 }

@@ -1,8 +1,8 @@
 //! PromQL over [rollups](clew_rollup), as in Prometheus 3.
 //!
 //! - [`PromqlPlan::new`] parses a query. If something is not supported, the error names it.
-//! - A [`SeriesLoader`] lists the rollups that it [needs](SeriesLoader::wanted). It takes them one by one,
-//!   and keeps only the values that the steps of the query need.
+//! - A [`SeriesLoader`] lists the rollups that it [needs](SeriesLoader::required_rollups). It takes
+//!   them one by one, and keeps only the values that the steps of the query need.
 //! - [`SeriesLoader::finish`] evaluates the query.
 //! - An [`SloObjective`] adds the series and the alerts of an SLO.
 //! - A [`QueryBudget`] limits the work, and has the caller reserve memory before it is allocated.
@@ -23,6 +23,7 @@ mod grid;
 mod guard;
 mod histogram;
 mod labels;
+mod limits;
 mod listing;
 mod loader;
 mod math;
@@ -46,13 +47,13 @@ pub use self::error::PromqlError;
 pub use self::format::format_query;
 pub use self::grid::EvalGrid;
 pub use self::labels::{Labels, NAME};
+pub use self::limits::PromqlLimits;
 pub use self::listing::{LabelListing, ListingKind};
+pub use self::loader::SeriesLoader;
 pub use self::metric::{
-    CONNECTOR_PREFIX, METADATA, MetricMetadata, exposed, exposed_with_connector_names,
+    CONNECTOR_PREFIX, METADATA, MetricMetadata, expose_series, expose_with_connector_names,
 };
 pub use self::objective::{AlertRule, BurnRateCondition, Indicator, SloObjective, SloSource};
 pub use self::plan::PromqlPlan;
 pub use self::row::{PromqlValue, SeriesRow, format_value};
 pub use self::selector::{LabelMatcher, SeriesSelector};
-pub use loader::{PromqlLimits, SeriesLoader};
-pub use rollup_selection::between as rollups_between;

@@ -8,12 +8,12 @@ use crate::budget::QueryBudget;
 use crate::error::PromqlError;
 use crate::labels::{Labels, NAME};
 use crate::loader::CACHED_SERIES_BYTES;
-use crate::metric::{MetricDefinition, all_metrics, families_of, metrics_of};
+use crate::metric::{MetricDefinition, all_metrics, metrics_for_series, required_families};
 use crate::objective::{SloObjective, selects};
 use crate::rollup_selection;
 use crate::selector::SeriesSelector;
 
-/// Maximum number of series in rollups that are remembered, so as not to list them again.
+/// Maximum number of rollup series that are remembered, to avoid listing them again.
 const SEEN_MAX: usize = 100_000;
 
 /// Approximate memory of a listed name or value besides its text, here and in the response.
@@ -30,8 +30,10 @@ pub enum ListingKind {
     Values(String),
 }
 
-/// Every method that takes a budget may fail with [`PromqlError::MemoryNotReserved`], and can then be
-/// called again.
+/// Collects series, label names or label values from rollups.
+///
+/// Every method that takes a budget may fail with [`PromqlError::MemoryNotReserved`], and can then
+/// be called again.
 #[derive(Debug)]
 pub struct LabelListing {
     listed: ListingKind,
@@ -59,18 +61,18 @@ impl LabelListing {
         let metrics = all_metrics().filter_map(|metric| {
             let named_by = |position: &usize| metric.is_named_by(&selectors[*position]);
             let named_by: Vec<usize> = (0..selectors.len()).filter(named_by).collect();
-            let is_meant =
+            let is_selected =
                 if selectors.is_empty() { is_listed(metric) } else { !named_by.is_empty() };
-            is_meant.then_some((metric, named_by))
+            is_selected.then_some((metric, named_by))
         });
         let (metrics, series, texts) = (metrics.collect(), BTreeSet::new(), BTreeSet::new());
         LabelListing { listed, selectors, metrics, seen: HashSet::new(), series, texts, max }
     }
 
     /// The rollups needed for a list from `start` to `end`, in milliseconds since 1970.
-    pub fn wanted(&self, start: i64, end: i64, now: i64) -> Vec<RollupSelection> {
-        let is_meant = |name: &str| self.metrics.iter().any(|(metric, _)| metric.name == name);
-        rollup_selection::between(&[start, end], now, families_of(is_meant))
+    pub fn required_rollups(&self, start: i64, end: i64, now: i64) -> Vec<RollupSelection> {
+        let is_selected = |name: &str| self.metrics.iter().any(|(metric, _)| metric.name == name);
+        rollup_selection::rollups_between(&[start, end], now, required_families(is_selected))
     }
 
     /// Adds the series of a rollup.
@@ -96,7 +98,7 @@ impl LabelListing {
         Ok(())
     }
 
-    /// The listed series that a series of a rollup contributes to.
+    /// The listed series that a rollup series contributes to.
     fn select(
         &self,
         series: &RollupSeries,
@@ -104,7 +106,7 @@ impl LabelListing {
     ) -> Result<Vec<Labels>, PromqlError> {
         let mut selected = Vec::new();
         for (metric, named_by) in &self.metrics {
-            if !metrics_of(series).iter().any(|own| own.name == metric.name) {
+            if !metrics_for_series(series).iter().any(|own| own.name == metric.name) {
                 continue;
             }
             if self.selectors.is_empty() {
@@ -128,9 +130,9 @@ impl LabelListing {
         budget: &mut QueryBudget,
     ) -> Result<(), PromqlError> {
         for (labels, _) in objective.series() {
-            let is_meant = self.selectors.is_empty()
+            let is_selected = self.selectors.is_empty()
                 || self.selectors.iter().any(|selector| selects(selector, &labels));
-            if is_meant {
+            if is_selected {
                 self.add_labels(labels, budget)?;
             }
         }

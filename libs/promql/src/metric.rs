@@ -12,7 +12,7 @@ use clew_rollup::{
 
 use crate::budget::QueryBudget;
 use crate::error::PromqlError;
-use crate::histogram::BOUND;
+use crate::histogram::BUCKET_LABEL;
 use crate::labels::{Labels, NAME};
 use crate::selector::SeriesSelector;
 
@@ -25,7 +25,7 @@ pub const CONNECTOR_PREFIX: &str = "traces_span_metrics_";
 /// The connector's label for the service.
 const SERVICE_NAME: &str = "service_name";
 
-/// The work of building the labels of a series.
+/// Work units for building the labels of a series.
 const LABELS_WORK: usize = 100;
 
 /// Upper bounds of a histogram's buckets in nanoseconds, without `+Inf`.
@@ -34,7 +34,7 @@ type BucketBounds = &'static [u64];
 const LATENCY: BucketBounds = &doubling::<14>(2_000_000);
 const CALL: BucketBounds = &doubling::<8>(100_000_000);
 
-/// The connector's default.
+/// The default buckets of the span metrics connector.
 const DURATION: BucketBounds = &from_millis([
     2, 4, 6, 8, 10, 50, 100, 200, 400, 800, 1_000, 1_400, 2_000, 5_000, 10_000, 15_000,
 ]);
@@ -121,7 +121,7 @@ pub(crate) enum MetricQuantity {
     Bytes,
     Seconds,
     Milliseconds,
-    /// Half of the count, for figures that contain every call once per side.
+    /// Half of the count, for stats that contain every call once per side.
     HalfCount,
     HalfErrors,
     /// Number of durations up to the bound at this index, or of all durations if the index is past
@@ -134,8 +134,8 @@ pub(crate) enum MetricQuantity {
 pub(crate) struct MetricDefinition {
     pub(crate) name: &'static str,
     counts: QuantityCounts,
-    /// The metric that counts the same. A selector that matches both, such as `{service="shop"}`,
-    /// only gets that one, so that nothing counts twice.
+    /// The metric that this one duplicates. A selector that matches both, such as
+    /// `{service="shop"}`, only gets the original, so that nothing counts twice.
     alias_of: Option<&'static str>,
 }
 
@@ -215,8 +215,8 @@ const OTHER_CALLS: &[MetricDefinition] = &[
     one("traces_service_graph_request_failed_total", MetricQuantity::HalfErrors),
 ];
 
-/// The metrics that a series of a rollup contributes to.
-pub(crate) const fn metrics_of(series: &RollupSeries) -> &'static [MetricDefinition] {
+/// The metrics that a rollup series contributes to.
+pub(crate) const fn metrics_for_series(series: &RollupSeries) -> &'static [MetricDefinition] {
     match series {
         RollupSeries::Operation { .. } | RollupSeries::Other(SeriesFamily::Operations) => OPERATION,
         RollupSeries::Call { side: CallSide::Server, .. } => SERVED,
@@ -234,24 +234,25 @@ pub(crate) fn all_metrics() -> impl Iterator<Item = &'static MetricDefinition> {
     [OPERATION, SERVED, CALLED].into_iter().flatten()
 }
 
-/// The families of series that are needed for the metrics selected by `is_meant`.
-pub(crate) fn families_of(is_meant: impl Fn(&str) -> bool) -> FamilySet {
+/// The series families that the metrics selected by `is_selected` are computed from.
+pub(crate) fn required_families(is_selected: impl Fn(&str) -> bool) -> FamilySet {
     let any = |metrics: &[&[MetricDefinition]]| {
-        metrics.concat().iter().any(|metric| is_meant(metric.name))
+        metrics.concat().iter().any(|metric| is_selected(metric.name))
     };
     let operations = any(&[OPERATION]).then_some(SeriesFamily::Operations);
     let calls = any(&[SERVED, CALLED]).then_some(SeriesFamily::Calls);
     FamilySet::from_slice(&operations.into_iter().chain(calls).collect::<Vec<_>>())
 }
 
-/// Whether any of the meant metrics has buckets.
-pub(crate) fn has_buckets(is_meant: impl Fn(&str) -> bool) -> bool {
-    all_metrics()
-        .any(|metric| matches!(metric.counts, QuantityCounts::Buckets(_)) && is_meant(metric.name))
+/// Whether any of the selected metrics has buckets.
+pub(crate) fn has_buckets(is_selected: impl Fn(&str) -> bool) -> bool {
+    all_metrics().any(|metric| {
+        matches!(metric.counts, QuantityCounts::Buckets(_)) && is_selected(metric.name)
+    })
 }
 
-/// The labels for a series of a rollup, without the metric's name.
-fn labels_of(series: &RollupSeries, is_connector: bool) -> Labels {
+/// The labels for a rollup series, without the metric's name.
+fn series_labels(series: &RollupSeries, is_connector: bool) -> Labels {
     let (service_label, overflow_label) = match is_connector {
         true => (SERVICE_NAME, "otel_metric_overflow"),
         false => ("service", "metric_overflow"),
@@ -290,18 +291,18 @@ impl MetricDefinition {
         self.alias_of.is_some()
     }
 
-    fn is_of_connector(&self) -> bool {
+    fn is_connector_metric(&self) -> bool {
         self.name.starts_with(CONNECTOR_PREFIX)
     }
 
-    /// Whether only metrics of its kind have this label.
+    /// Whether `label` exists only on metrics with the connector's names, such as this one.
     pub(crate) fn has_own_label(&self, label: &str) -> bool {
-        self.is_of_connector() && label == SERVICE_NAME
+        self.is_connector_metric() && label == SERVICE_NAME
     }
 
-    /// Whether a selector asks for this metric, if its labels match.
+    /// Whether a selector selects this metric, provided that its labels match.
     pub(crate) fn is_named_by(&self, selector: &SeriesSelector) -> bool {
-        let is_singled_out = || match self.is_of_connector() {
+        let is_singled_out = || match self.is_connector_metric() {
             true => selector.mentions("span_metrics") || selector.requires(SERVICE_NAME),
             false => selector.mentions("connection_info"),
         };
@@ -319,7 +320,9 @@ impl MetricDefinition {
         let work = LABELS_WORK + selector.match_work();
         budget.spend(work)?;
         // Most series are rejected here, before the labels of all their buckets are built.
-        if !selector.may_match(&labels_of(series, self.is_of_connector()), &[NAME, BOUND]) {
+        if !selector
+            .may_match(&series_labels(series, self.is_connector_metric()), &[NAME, BUCKET_LABEL])
+        {
             return Ok(Vec::new());
         }
         let mut all = self.series(series);
@@ -328,21 +331,22 @@ impl MetricDefinition {
         Ok(all)
     }
 
-    /// The series of this metric that a series of a rollup contributes to, and what each counts.
+    /// The series of this metric that a rollup series contributes to, and what each counts.
     pub(crate) fn series(&self, series: &RollupSeries) -> Vec<(Labels, MetricQuantity)> {
-        let named = labels_of(series, self.is_of_connector()).with(NAME.into(), self.name.into());
+        let named =
+            series_labels(series, self.is_connector_metric()).with(NAME.into(), self.name.into());
         let bounds = match self.counts {
             QuantityCounts::One(quantity) => return vec![(named, quantity)],
             QuantityCounts::Presence => return vec![(named, MetricQuantity::Count)],
             QuantityCounts::Buckets(bounds) => bounds,
         };
-        let unit = if self.is_of_connector() { MILLISECOND } else { SECOND };
-        let of_bound = |at: usize| {
+        let unit = if self.is_connector_metric() { MILLISECOND } else { SECOND };
+        let bucket_series = |at: usize| {
             let bound = bounds.get(at).map(|nanos| (*nanos as f64 / unit).to_string());
             let bound = bound.unwrap_or_else(|| "+Inf".to_owned());
-            (named.with(BOUND.into(), bound.into()), MetricQuantity::UpTo(bounds, at))
+            (named.with(BUCKET_LABEL.into(), bound.into()), MetricQuantity::UpTo(bounds, at))
         };
-        (0..=bounds.len()).map(of_bound).collect()
+        (0..=bounds.len()).map(bucket_series).collect()
     }
 }
 
@@ -397,7 +401,7 @@ impl<'a> MinuteQuantities<'a> {
             MetricQuantity::Milliseconds => stats.nanos as f64 / MILLISECOND,
             MetricQuantity::UpTo(bounds, at) => {
                 if self.histogram.as_ref().is_none_or(|(known, _)| *known != bounds) {
-                    self.histogram = Some((bounds, up_to(&stats.durations, bounds)));
+                    self.histogram = Some((bounds, cumulative_counts(&stats.durations, bounds)));
                 }
                 self.histogram.as_ref().map_or(0.0, |(_, counts)| counts[at])
             }
@@ -405,18 +409,18 @@ impl<'a> MinuteQuantities<'a> {
     }
 }
 
-/// The series that are exposed for a series of a rollup, with the values of the counters after
-/// these figures.
-pub fn exposed(series: &RollupSeries, stats: &SeriesStats) -> Vec<(Labels, f64)> {
+/// The Prometheus series that a rollup series is exposed as, with the values that `stats` adds to
+/// their counters.
+pub fn expose_series(series: &RollupSeries, stats: &SeriesStats) -> Vec<(Labels, f64)> {
     measure(series, stats, |metric| !metric.is_alias())
 }
 
-/// The series of [`exposed`], and also those with the names of the span metrics connector.
-pub fn exposed_with_connector_names(
+/// The series of [`expose_series`], and also those with the names of the span metrics connector.
+pub fn expose_with_connector_names(
     series: &RollupSeries,
     stats: &SeriesStats,
 ) -> Vec<(Labels, f64)> {
-    measure(series, stats, |metric| !metric.is_alias() || metric.is_of_connector())
+    measure(series, stats, |metric| !metric.is_alias() || metric.is_connector_metric())
 }
 
 fn measure(
@@ -425,14 +429,14 @@ fn measure(
     is_wanted: fn(&MetricDefinition) -> bool,
 ) -> Vec<(Labels, f64)> {
     let mut measured = MinuteQuantities::new(stats);
-    let metrics = metrics_of(series).iter().filter(|metric| is_wanted(metric));
+    let metrics = metrics_for_series(series).iter().filter(|metric| is_wanted(metric));
     let all = metrics.flat_map(|metric| metric.series(series));
     all.map(|(labels, quantity)| (labels, measured.get(quantity))).collect()
 }
 
 /// The cumulative counts at each bound, and then the total. If a bound is within a bucket, its
 /// durations count as evenly distributed.
-fn up_to(durations: &DurationHistogram, bounds: &[u64]) -> Vec<f64> {
+fn cumulative_counts(durations: &DurationHistogram, bounds: &[u64]) -> Vec<f64> {
     let mut counts = vec![0.0; bounds.len() + 1];
     for (low, high, count) in durations.buckets() {
         let first = bounds.partition_point(|bound| *bound < low);
@@ -456,7 +460,7 @@ mod tests {
     }
 
     fn shown(series: &RollupSeries) -> Vec<String> {
-        let all = exposed(series, &SeriesStats::default()).into_iter();
+        let all = expose_series(series, &SeriesStats::default()).into_iter();
         all.map(|(labels, _)| labels.to_string()).collect()
     }
 
@@ -484,11 +488,12 @@ mod tests {
         let (service, mut stats) = (service("shop", ""), SeriesStats::default());
         let series = RollupSeries::Operation { service, name: "GET /".into(), kind: 2, status: 0 };
         stats.count(30_000_000, false, 0);
-        let all = exposed_with_connector_names(&series, &stats);
+        let all = expose_with_connector_names(&series, &stats);
         let (tempo, connector) = all.split_at(4 + 15);
-        assert_eq!((tempo, connector.len()), (exposed(&series, &stats).as_slice(), 3 + 17));
+        assert_eq!((tempo, connector.len()), (expose_series(&series, &stats).as_slice(), 3 + 17));
         assert!(connector.iter().all(|(labels, _)| labels.get(SERVICE_NAME) == "shop"));
-        let values: Vec<_> = connector.iter().map(|(labels, n)| (labels.get(BOUND), *n)).collect();
+        let values: Vec<_> =
+            connector.iter().map(|(labels, n)| (labels.get(BUCKET_LABEL), *n)).collect();
         assert_eq!(values[..3], [("", 1.0), ("", 30.0), ("", 1.0)]);
         assert_eq!(values[7..9], [("10", 0.0), ("50", 1.0)]);
     }
@@ -516,7 +521,7 @@ mod tests {
     }
 
     #[test]
-    fn what_had_no_room_is_served_as_a_sum() {
+    fn overflow_series_are_exposed_as_one_sum() {
         let other = |family| shown(&RollupSeries::Other(family));
         let calls = "{__name__=\"traces_service_graph_request_total\", metric_overflow=\"true\"}";
         assert_eq!(other(SeriesFamily::Calls)[0], calls);
@@ -526,7 +531,7 @@ mod tests {
 
     #[test]
     fn only_families_that_are_asked_for_are_read() {
-        let of = |start: &'static str| families_of(move |name: &str| name.starts_with(start));
+        let of = |start: &'static str| required_families(move |name: &str| name.starts_with(start));
         assert_eq!(of("traces_spanmetrics"), FamilySet::from_slice(&[SeriesFamily::Operations]));
         assert_eq!(of("traces_service"), FamilySet::from_slice(&[SeriesFamily::Calls]));
         assert_eq!(of("x"), FamilySet::from_slice(&[]));
@@ -555,7 +560,8 @@ mod tests {
         assert_eq!(counts, [1., 2., 2., 2., 2., 2., 2., 2., 2., 3., 3., 3., 3., 3., 4.]);
         assert_eq!(measured.get(MetricQuantity::UpTo(CALL, 8)), 4.0);
         assert_eq!(measured.get(MetricQuantity::Bytes), 28.0);
-        // The buckets of the rollup are about 1 % wide, so the one with the bound is divided.
+        // The rollup's buckets are about 1 % wide, so the one that contains the bound is
+        // interpolated.
         let mut stats = SeriesStats::default();
         (0..100).for_each(|_| stats.count(100_000_000, false, 0));
         let here = MinuteQuantities::new(&stats).get(MetricQuantity::UpTo(CALL, 0));

@@ -1,7 +1,7 @@
 //! The series of SLOs, with the names and labels of Sloth, so that its dashboards work.
 //!
-//! Sloth has Prometheus compute them every 30 seconds. Here, they are computed for the times of a
-//! query.
+//! With Sloth, recording rules compute them every 30 seconds. Here, they are computed at query
+//! time.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -22,10 +22,10 @@ const TOLERANCE: f64 = 1e-9;
 
 /// Decides which requests count, and which of them are good.
 pub trait Indicator: Send + Sync + Debug {
-    /// Whether requests in a series of a rollup may count.
-    fn concerns(&self, series: &RollupSeries) -> bool;
+    /// Whether requests in a rollup series may count.
+    fn may_count(&self, series: &RollupSeries) -> bool;
 
-    /// The number of good requests and of all requests in the figures of a series.
+    /// The number of good requests and of all requests in the stats of a series.
     fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> (u64, u64);
 }
 
@@ -33,7 +33,7 @@ pub trait Indicator: Send + Sync + Debug {
 pub struct SloObjective {
     pub service: String,
     pub name: String,
-    /// The promised share of good requests.
+    /// The target share of good requests.
     pub target: f64,
     /// The window of the SLO, in minutes.
     pub minutes: u32,
@@ -55,7 +55,7 @@ pub struct BurnRateCondition {
     pub long_minutes: u32,
     pub short_minutes: u32,
     pub factor: f64,
-    /// The least number of requests in the long window.
+    /// The minimum number of requests in the long window.
     pub requests_min: u64,
 }
 
@@ -67,13 +67,13 @@ pub enum SloSource {
     Record(u64),
 }
 
-/// The value of a series. Windows are in minutes.
+/// How the value of an SLO's series is computed. Windows are in minutes.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum SloMeasure {
     Constant(f64),
     /// The share of bad requests.
     ErrorRatio(u32),
-    /// How many times too fast the error budget is being spent.
+    /// The rate at which the error budget is spent, as a multiple of the sustainable rate.
     BurnRate(u32),
     /// The share of the error budget that is left.
     BudgetLeft(u32),
@@ -81,7 +81,7 @@ pub(crate) enum SloMeasure {
     Alert(usize),
 }
 
-/// A series that depends on requests.
+/// An SLO series that is computed from request counts.
 struct SloRatio {
     name: &'static str,
     /// The value of `sloth_window`, and the minutes. If not set, it is the window of the SLO.
@@ -125,7 +125,7 @@ impl SloObjective {
         Labels::new(pairs.map(|(name, value)| ((*name).into(), Arc::from(*value))))
     }
 
-    /// All its series.
+    /// All series of the SLO.
     pub(crate) fn series(&self) -> Vec<(Labels, SloMeasure)> {
         let percent = format!("{:.10}", self.target * 100.0);
         let percent = percent.trim_end_matches('0').trim_end_matches('.');
@@ -227,7 +227,7 @@ mod tests {
     struct Spans;
 
     impl Indicator for Spans {
-        fn concerns(&self, series: &RollupSeries) -> bool {
+        fn may_count(&self, series: &RollupSeries) -> bool {
             matches!(series, RollupSeries::Operation { .. })
         }
 
@@ -271,13 +271,12 @@ mod tests {
         let limits = PromqlLimits { series_max: 100, values_max: 1_000 };
         let plan = PromqlPlan::new(query, EvalGrid::instant(now)).unwrap();
         let budget = &mut QueryBudget::new(usize::MAX);
-        let mut reading = SeriesLoader::new(&plan, &[objective], now, limits, budget).unwrap();
-        let is_read = |minute| reading.wanted().iter().any(|part| part.minutes.contains(&minute));
+        let mut loader = SeriesLoader::new(&plan, &[objective], now, limits, budget).unwrap();
+        let is_read =
+            |minute| loader.required_rollups().iter().any(|part| part.minutes.contains(&minute));
         assert!(!query.contains("\"shop\"") || is_read(1_009));
-        reading.add(&rollup, 1, budget).unwrap();
-        let PromqlValue::Vector(rows) = reading.finish(budget).unwrap() else {
-            panic!("no vector")
-        };
+        loader.add(&rollup, 1, budget).unwrap();
+        let PromqlValue::Vector(rows) = loader.finish(budget).unwrap() else { panic!("no vector") };
         rows.iter().map(|row| (row.labels.to_string(), row.values[0].unwrap())).collect()
     }
 

@@ -9,13 +9,13 @@ use crate::budget::QueryBudget;
 use crate::error::PromqlError;
 use crate::grid::EvalGrid;
 use crate::labels::Labels;
-use crate::loader::LimitUsage;
+use crate::limits::LimitUsage;
 use crate::objective::{SloMeasure, SloObjective, SloSource, names_slo_series, selects};
 use crate::plan::{MINUTE, SeriesSelection};
 use crate::row::SeriesRow;
 use crate::timeline::{CellIncreases, TimePartition};
 
-/// The work of matching all series of an SLO against a selector.
+/// Work units for matching all series of an SLO against a selector.
 const MATCH_WORK: usize = 1_000;
 
 /// Good requests, and all requests.
@@ -23,7 +23,7 @@ type SloRequestCounts = (f64, f64);
 
 #[derive(Debug, Default)]
 pub(crate) struct ObjectiveSet {
-    /// SLOs with the same windows in a selection share one.
+    /// SLOs with the same windows in a selection share a timeline.
     timelines: Vec<TimePartition>,
     objectives: Vec<SelectedObjective>,
 }
@@ -102,16 +102,16 @@ impl ObjectiveSet {
         needed.filter(|timeline| !timeline.edges().is_empty())
     }
 
-    /// The SLOs for which requests in a series of a rollup may count.
-    pub(crate) fn concerned_with(&self, series: &RollupSeries) -> Vec<usize> {
+    /// The SLOs for which requests in a rollup series may count.
+    pub(crate) fn matching_objectives(&self, series: &RollupSeries) -> Vec<usize> {
         let is_concerned = |position: &usize| match &self.objectives[*position].objective.source {
-            SloSource::Rollups(indicator) => indicator.concerns(series),
+            SloSource::Rollups(indicator) => indicator.may_count(series),
             SloSource::Record(_) => false,
         };
         (0..self.objectives.len()).filter(is_concerned).collect()
     }
 
-    /// The good requests and all requests of an SLO in the figures of a series.
+    /// The good requests and all requests of an SLO in the stats of a series.
     pub(crate) fn count(
         &self,
         objective: usize,
@@ -125,7 +125,7 @@ impl ObjectiveSet {
     }
 
     /// Zero requests for each SLO.
-    pub(crate) fn no_requests(&self) -> Vec<SloRequestCounts> {
+    pub(crate) fn zero_counts(&self) -> Vec<SloRequestCounts> {
         vec![(0.0, 0.0); self.objectives.len()]
     }
 
@@ -139,8 +139,8 @@ impl ObjectiveSet {
     pub(crate) fn reads_record(&self, key: u64) -> bool {
         let has_windows =
             |found: &SelectionMatch| !self.timelines[found.timeline].edges().is_empty();
-        let of_record = self.objectives.iter().filter(|selected| selected.has_record(key));
-        of_record.flat_map(|selected| &selected.matches).any(has_windows)
+        let recorded = self.objectives.iter().filter(|selected| selected.has_record(key));
+        recorded.flat_map(|selected| &selected.matches).any(has_windows)
     }
 
     pub(crate) fn add_recorded(
@@ -180,7 +180,8 @@ impl ObjectiveSet {
                 };
                 let values = grid.times().map(value_at).collect();
                 rows.extend(
-                    Some(SeriesRow { labels: labels.clone(), values }).filter(SeriesRow::is_there),
+                    Some(SeriesRow { labels: labels.clone(), values })
+                        .filter(SeriesRow::has_values),
                 );
             }
         }
@@ -209,7 +210,7 @@ impl SelectedObjective {
     }
 }
 
-/// How long before the time of a value the windows of these series start and end.
+/// The distances from the evaluation time to the start and end of the windows of these series.
 fn lookbacks(objective: &SloObjective, series: &[(Labels, SloMeasure)]) -> Vec<i64> {
     let windows = series.iter().flat_map(|(_, measure)| objective.windows(*measure));
     let mut lookbacks: Vec<i64> =

@@ -5,7 +5,6 @@ use std::ops::Range;
 use crate::budget::QueryBudget;
 use crate::error::PromqlError;
 use crate::grid::EvalGrid;
-use crate::plan::RangeSamples;
 use crate::reduce::{Reducer, compensated_sum};
 use crate::row::{ScalarArguments, SeriesRow};
 
@@ -66,7 +65,7 @@ impl RangeFunction {
             "ts_of_last_over_time" => RangeFunction::TimeOfLast,
             "ts_of_min_over_time" => RangeFunction::TimeOfMin,
             "ts_of_max_over_time" => RangeFunction::TimeOfMax,
-            _ => RangeFunction::Reduce(Reducer::named(name.strip_suffix("_over_time")?)?),
+            _ => RangeFunction::Reduce(Reducer::from_name(name.strip_suffix("_over_time")?)?),
         })
     }
 
@@ -160,7 +159,7 @@ impl RangeFunction {
         let pairs = || values.windows(2).map(|pair| (pair[0], pair[1]));
         let timestamp = |at: usize| step.end as f64 / 1_000.0 + times[at];
         Some(match self {
-            RangeFunction::Reduce(reduce) => reduce.of(values, first_parameter.unwrap_or(0.0)),
+            RangeFunction::Reduce(reduce) => reduce.apply(values, first_parameter.unwrap_or(0.0)),
             RangeFunction::Changes => {
                 pairs().filter(|(a, b)| a != b && !(a.is_nan() && b.is_nan())).count() as f64
             }
@@ -194,7 +193,8 @@ fn seconds_between(from: i64, to: i64) -> f64 {
     to.saturating_sub(from) as f64 / 1_000.0
 }
 
-/// The position of the last value that is at least as extreme as all others. NaN loses.
+/// The position of the last value that is at least as extreme as all others. NaN is only chosen if
+/// there is nothing else.
 fn last_extreme(values: &[f64], beats: fn(f64, f64) -> bool) -> usize {
     let better = |best: usize, at: usize| {
         if beats(values[at], values[best]) || values[best].is_nan() { at } else { best }
@@ -216,7 +216,7 @@ fn extrapolate(times: &[f64], values: &[f64], range: f64, is_counter: bool) -> f
     let extension = |gap: f64| if gap >= interval * 1.1 { interval / 2.0 } else { gap };
     let (mut before, after) = (extension(times[0] + range), extension(-times[last]));
     if is_counter && change > 0.0 && values[0] >= 0.0 {
-        // A counter was never negative.
+        // A counter cannot be extrapolated below zero.
         before = before.min(sampled * values[0] / change);
     }
     change * ((sampled + before + after) / sampled)
@@ -244,4 +244,15 @@ fn smooth(values: &[f64], smoothing: f64, trend_smoothing: f64) -> f64 {
         level = next;
     }
     level
+}
+
+/// The sample times and windows of a range vector.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RangeSamples {
+    /// The times of the samples.
+    pub(crate) grid: EvalGrid,
+    /// Length of each range, in milliseconds.
+    pub(crate) range: i64,
+    /// The end of the range for each time of evaluation.
+    pub(crate) ends: EvalGrid,
 }

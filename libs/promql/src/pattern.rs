@@ -6,8 +6,8 @@ use regex::{Regex, RegexBuilder};
 
 use crate::error::PromqlError;
 
-/// The library does not tell the size of an expression, only whether it fits a limit. So these
-/// limits are tried in turn.
+/// The `regex` crate does not report the size of an expression, only whether it fits a limit. So
+/// these limits are tried in turn.
 const SIZES: [usize; 4] = [16 << 10, 64 << 10, 256 << 10, 1 << 20];
 
 /// Maximum size of all expressions of a query.
@@ -62,7 +62,7 @@ impl RegexCompiler {
         Err(too_large("bytes in a compiled regular expression", SIZES[SIZES.len() - 1]))
     }
 
-    /// The most memory that the compiled expressions use.
+    /// An upper bound on the memory of the compiled expressions.
     pub(crate) const fn bytes(&self) -> usize {
         self.compiled_bytes * OVERHEAD_FACTOR
     }

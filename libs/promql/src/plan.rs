@@ -1,26 +1,25 @@
 //! A compiled query: what to read, and how to evaluate it.
 
-use crate::compile;
-use crate::error::PromqlError;
 use crate::grid::EvalGrid;
 use crate::histogram::HistogramFunction;
 use crate::labels::Labels;
 use crate::math::MathFunction;
-use crate::over_time::RangeFunction;
+use crate::over_time::{RangeFunction, RangeSamples};
 use crate::reduce::Reducer;
 use crate::relabel::RelabelRule;
 use crate::selector::SeriesSelector;
 
 pub(crate) const MINUTE: i64 = 60_000;
 
-/// A series exists at a time if anything was counted in it within this many milliseconds before.
-pub(crate) const ALIVE: i64 = 15 * MINUTE;
+/// A series exists at a time if anything was counted in it within this many milliseconds before,
+/// like the lookback delta of Prometheus.
+pub(crate) const LOOKBACK_DELTA: i64 = 15 * MINUTE;
 
 #[derive(Debug, Clone)]
 pub struct PromqlPlan {
     pub(crate) grid: EvalGrid,
     pub(crate) root: PlanRoot,
-    /// All distinct.
+    /// Without duplicates.
     pub(crate) selections: Vec<SeriesSelection>,
     /// Approximate size in memory.
     pub(crate) bytes: usize,
@@ -47,24 +46,24 @@ pub(crate) struct SeriesSelection {
 /// What is read from a series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CounterWindow {
-    /// The value itself. Counters start [`ALIVE`] before the first time at which the query reads
-    /// any of them in this way.
+    /// The value itself. Counters start [`LOOKBACK_DELTA`] before the first time at which the query
+    /// reads any of them in this way.
     Total,
     /// The value of gauges. Counters are left out.
     Gauge,
     /// The increase of counters over this many milliseconds.
-    Rise(i64),
-    /// The same per second.
+    Increase(i64),
+    /// The per-second rate of counters over this many milliseconds.
     Rate(i64),
 }
 
 impl CounterWindow {
-    /// Whether it applies to a gauge, or to a counter.
+    /// Whether it reads a gauge (`is_gauge`) or a counter.
     pub(crate) const fn reads(self, is_gauge: bool) -> bool {
         match self {
             CounterWindow::Total => true,
             CounterWindow::Gauge => is_gauge,
-            CounterWindow::Rise(_) | CounterWindow::Rate(_) => !is_gauge,
+            CounterWindow::Increase(_) | CounterWindow::Rate(_) => !is_gauge,
         }
     }
 }
@@ -86,57 +85,57 @@ pub(crate) enum PlanNode {
     ToScalar(Box<PlanNode>),
     /// Replaces each value by the time at which it was read.
     Timestamp {
-        of: Box<PlanNode>,
+        input: Box<PlanNode>,
         times: EvalGrid,
     },
     Math {
         function: MathFunction,
         parameters: Vec<PlanNode>,
-        of: Box<PlanNode>,
+        input: Box<PlanNode>,
     },
     OverTime {
         function: RangeFunction,
         parameters: Vec<PlanNode>,
-        of: Box<PlanNode>,
+        input: Box<PlanNode>,
         samples: RangeSamples,
     },
     Aggregate {
         reduce: Reducer,
         parameter: Box<PlanNode>,
-        of: Box<PlanNode>,
+        input: Box<PlanNode>,
         grouping: Grouping,
     },
     /// Some series of each group.
     Ranked {
         ranking: RankingOperator,
         parameter: Box<PlanNode>,
-        of: Box<PlanNode>,
+        input: Box<PlanNode>,
         grouping: Grouping,
     },
     CountValues {
         label: String,
-        of: Box<PlanNode>,
+        input: Box<PlanNode>,
         grouping: Grouping,
     },
     /// Sorts by these labels, or else by value.
     Sorted {
         descending: bool,
         labels: Option<Vec<String>>,
-        of: Box<PlanNode>,
+        input: Box<PlanNode>,
     },
     Histogram {
         function: HistogramFunction,
         parameters: Vec<PlanNode>,
-        of: Box<PlanNode>,
+        input: Box<PlanNode>,
     },
     Relabel {
         target: String,
         rule: RelabelRule,
-        of: Box<PlanNode>,
+        input: Box<PlanNode>,
     },
     Absent {
         labels: Labels,
-        of: Box<PlanNode>,
+        input: Box<PlanNode>,
     },
     Binary {
         operator: BinaryOperator,
@@ -166,17 +165,6 @@ pub(crate) enum RankingOperator {
     LimitRatio,
 }
 
-/// Values over time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct RangeSamples {
-    /// The times of the samples.
-    pub(crate) grid: EvalGrid,
-    /// Length of each range, in milliseconds.
-    pub(crate) range: i64,
-    /// The end of the range for each time of evaluation.
-    pub(crate) ends: EvalGrid,
-}
-
 /// Which labels an aggregation keeps.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Grouping {
@@ -190,7 +178,7 @@ pub(crate) enum BinaryOperator {
     /// Keeps values for which the comparison is true.
     Filter(ComparisonOperator),
     /// 1 if the comparison is true, or else 0.
-    Truth(ComparisonOperator),
+    Bool(ComparisonOperator),
     Set(SetOperator),
 }
 
@@ -239,21 +227,13 @@ pub(crate) struct VectorMatching {
 /// Many series on one side match one on the other.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct GroupModifier {
-    /// Whether the left side has the many.
+    /// Whether the left side is the "many" side, as with `group_left`.
     pub(crate) left: bool,
     /// Labels to copy from the other side.
     pub(crate) labels: Vec<String>,
 }
 
 impl PromqlPlan {
-    /// Parses a query for evaluation at the times of `grid`.
-    ///
-    /// # Errors
-    /// [`PromqlError`] if the query is invalid or not supported.
-    pub fn new(query: &str, grid: EvalGrid) -> Result<PromqlPlan, PromqlError> {
-        compile::plan(query, grid)
-    }
-
     pub const fn grid(&self) -> &EvalGrid {
         &self.grid
     }

@@ -4,8 +4,8 @@
 pub(crate) enum Reducer {
     Sum,
     Average,
-    Lowest,
-    Highest,
+    Min,
+    Max,
     Count,
     /// 1 if there is any value.
     Presence,
@@ -21,12 +21,12 @@ pub(crate) enum Reducer {
 impl Reducer {
     /// The function for the name of an aggregation, or of a function over time without
     /// `_over_time`.
-    pub(crate) fn named(name: &str) -> Option<Reducer> {
+    pub(crate) fn from_name(name: &str) -> Option<Reducer> {
         Some(match name {
             "sum" => Reducer::Sum,
             "avg" => Reducer::Average,
-            "min" => Reducer::Lowest,
-            "max" => Reducer::Highest,
+            "min" => Reducer::Min,
+            "max" => Reducer::Max,
             "count" => Reducer::Count,
             "group" | "present" => Reducer::Presence,
             "stddev" => Reducer::Deviation,
@@ -39,7 +39,7 @@ impl Reducer {
         })
     }
 
-    /// The work for each value.
+    /// Work units for each value.
     pub(crate) const fn work(self) -> usize {
         match self {
             Reducer::Quantile | Reducer::MedianDeviation => 16,
@@ -48,23 +48,23 @@ impl Reducer {
     }
 
     /// Reduces `values`, which must not be empty. `quantile` is only used by [`Reducer::Quantile`].
-    pub(crate) fn of(self, values: &mut [f64], quantile: f64) -> f64 {
+    pub(crate) fn apply(self, values: &mut [f64], quantile: f64) -> f64 {
         let count = values.len() as f64;
         match self {
             Reducer::Sum => compensated_sum(values.iter().copied()),
             Reducer::Average => mean(values),
-            // NaN loses against every number, as in Prometheus.
-            Reducer::Lowest => values.iter().copied().fold(f64::NAN, f64::min),
-            Reducer::Highest => values.iter().copied().fold(f64::NAN, f64::max),
+            // As in Prometheus, the result is only NaN if all values are.
+            Reducer::Min => values.iter().copied().fold(f64::NAN, f64::min),
+            Reducer::Max => values.iter().copied().fold(f64::NAN, f64::max),
             Reducer::Count => count,
             Reducer::Presence => 1.0,
             Reducer::Deviation => variance(values).sqrt(),
             Reducer::Variance => variance(values),
-            Reducer::Quantile => quantile_of(values, quantile),
+            Reducer::Quantile => compute_quantile(values, quantile),
             Reducer::MedianDeviation => {
-                let median = quantile_of(values, 0.5);
+                let median = compute_quantile(values, 0.5);
                 values.iter_mut().for_each(|value| *value = (*value - median).abs());
-                quantile_of(values, 0.5)
+                compute_quantile(values, 0.5)
             }
             Reducer::First => values.first().copied().unwrap_or(f64::NAN),
             Reducer::Last => values.last().copied().unwrap_or(f64::NAN),
@@ -93,14 +93,15 @@ fn mean(values: &[f64]) -> f64 {
 }
 
 fn variance(values: &[f64]) -> f64 {
-    // Relative to one of the values, equal values have no variance despite rounding.
+    // Shifting by one of the values gives equal values a variance of exactly zero, despite
+    // rounding.
     let (count, shifted) = (values.len() as f64, || values.iter().map(|value| value - values[0]));
     let mean = shifted().sum::<f64>() / count;
     shifted().map(|value| (value - mean).powi(2)).sum::<f64>() / count
 }
 
 /// Interpolates between the two values next to the rank.
-fn quantile_of(values: &mut [f64], quantile: f64) -> f64 {
+fn compute_quantile(values: &mut [f64], quantile: f64) -> f64 {
     if quantile.is_nan() {
         return f64::NAN;
     }
@@ -123,17 +124,17 @@ mod tests {
 
     #[test]
     fn values_are_reduced_as_in_prometheus() {
-        let of = |reduce: Reducer| reduce.of(&mut [4.0, 1.0, 3.0, 2.0], 0.5);
+        let of = |reduce: Reducer| reduce.apply(&mut [4.0, 1.0, 3.0, 2.0], 0.5);
         assert_eq!(of(Reducer::Sum), 10.0);
         assert_eq!(of(Reducer::Average), 2.5);
-        assert_eq!((of(Reducer::Lowest), of(Reducer::Highest)), (1.0, 4.0));
+        assert_eq!((of(Reducer::Min), of(Reducer::Max)), (1.0, 4.0));
         assert_eq!((of(Reducer::Count), of(Reducer::Presence)), (4.0, 1.0));
         assert_eq!((of(Reducer::Variance), of(Reducer::Deviation)), (1.25, 1.25f64.sqrt()));
         assert_eq!((of(Reducer::Quantile), of(Reducer::Last)), (2.5, 2.0));
-        let quantile = |quantile| Reducer::Quantile.of(&mut [1.0, 2.0], quantile);
+        let quantile = |quantile| Reducer::Quantile.apply(&mut [1.0, 2.0], quantile);
         assert_eq!((quantile(1.0), quantile(0.0), quantile(0.25)), (2.0, 1.0, 1.25));
         assert_eq!((quantile(1.1), quantile(-0.1)), (f64::INFINITY, f64::NEG_INFINITY));
         assert!(quantile(f64::NAN).is_nan());
-        assert_eq!(Reducer::Lowest.of(&mut [f64::NAN, 2.0], 0.0), 2.0);
+        assert_eq!(Reducer::Min.apply(&mut [f64::NAN, 2.0], 0.0), 2.0);
     }
 }

@@ -5,12 +5,12 @@ use regex::Regex;
 use crate::budget::QueryBudget;
 use crate::error::PromqlError;
 use crate::labels::Labels;
-use crate::row::{SeriesRow, distinct};
+use crate::row::{SeriesRow, merge_duplicate_series};
 
 /// Maximum length of a label's value. Nested calls could otherwise make it grow exponentially.
 const VALUE_BYTES_MAX: usize = 64 << 10;
 
-/// The work of matching one byte against a regular expression with groups.
+/// Work units for matching one byte against a regular expression with groups.
 const MATCH_WORK: usize = 20;
 
 #[derive(Debug, Clone)]
@@ -40,7 +40,7 @@ impl RelabelRule {
                 row.labels = row.labels.with(target.to_owned().into(), value.into());
             }
         }
-        distinct(rows)
+        merge_duplicate_series(rows)
     }
 
     /// An upper bound of the length of the new value.

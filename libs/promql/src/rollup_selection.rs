@@ -18,7 +18,11 @@ const STEPS_AT_ONCE: u32 = 6 * 60;
 
 /// The rollups needed to know what happened between any two of `edges`, which are in milliseconds
 /// since 1970. Nothing after `now` is read.
-pub fn between(edges: &[i64], now: i64, families: FamilySet) -> Vec<RollupSelection> {
+pub(crate) fn rollups_between(
+    edges: &[i64],
+    now: i64,
+    families: FamilySet,
+) -> Vec<RollupSelection> {
     // Clients whose clocks are slightly ahead may have sent spans for the next minutes.
     let latest = minute(now).saturating_add(2);
     let mut marks: Vec<Minute> = Vec::new();
@@ -83,7 +87,7 @@ mod tests {
 
     fn parts(edges: &[i64], now: i64) -> Vec<(Range<Minute>, u32)> {
         let edges: Vec<i64> = edges.iter().map(|minutes| minutes * MINUTE).collect();
-        let wanted = between(&edges, now * MINUTE, FamilySet::ALL);
+        let wanted = rollups_between(&edges, now * MINUTE, FamilySet::ALL);
         wanted.into_iter().map(|wanted| (wanted.minutes, wanted.step)).collect()
     }
 
@@ -118,8 +122,8 @@ mod tests {
         assert_eq!(parts(&[0, 50], 10), [(0..12, 1)]);
         assert_eq!(parts(&[100, 200], 10), []);
         assert_eq!(parts(&[-500, -100], 10), []);
-        assert_eq!(between(&[30_000, 90_000], 1 << 40, FamilySet::from_slice(&[])), []);
-        let half = between(&[30_000, 90_000], 1 << 40, FamilySet::ALL);
+        assert_eq!(rollups_between(&[30_000, 90_000], 1 << 40, FamilySet::from_slice(&[])), []);
+        let half = rollups_between(&[30_000, 90_000], 1 << 40, FamilySet::ALL);
         assert_eq!(half.len(), 1);
         assert_eq!(half[0].minutes, 0..2);
     }

@@ -7,7 +7,7 @@ use crate::budget::QueryBudget;
 use crate::error::PromqlError;
 use crate::grid::EvalGrid;
 use crate::labels::Labels;
-use crate::loader::check_values;
+use crate::limits::check_values;
 
 /// A series, with its value at each time if it has one.
 #[derive(Debug, Clone, PartialEq)]
@@ -52,7 +52,7 @@ impl SeriesRow {
     }
 
     /// Whether the series has any value.
-    pub(crate) fn is_there(&self) -> bool {
+    pub(crate) fn has_values(&self) -> bool {
         self.values.iter().any(Option::is_some)
     }
 
@@ -79,7 +79,7 @@ pub fn format_value(value: f64) -> String {
 pub(crate) struct ScalarArguments(pub(crate) Vec<Vec<f64>>);
 
 impl ScalarArguments {
-    /// The first two at a time.
+    /// The first two arguments at the time with the index `at`.
     pub(crate) fn at(&self, at: usize) -> [Option<f64>; 2] {
         [0, 1].map(|position| self.0.get(position).map(|values| values[at]))
     }
@@ -130,14 +130,16 @@ impl RowBuilder {
 }
 
 /// Removes the metric's name from rows whose values have changed their meaning.
-pub(crate) fn nameless(mut rows: Vec<SeriesRow>) -> Result<Vec<SeriesRow>, PromqlError> {
-    rows.iter_mut().for_each(|row| row.labels = row.labels.nameless());
-    distinct(rows)
+pub(crate) fn drop_metric_names(mut rows: Vec<SeriesRow>) -> Result<Vec<SeriesRow>, PromqlError> {
+    rows.iter_mut().for_each(|row| row.labels = row.labels.without_name());
+    merge_duplicate_series(rows)
 }
 
 /// Removes empty rows, and merges those with the same labels. These must not have values at the
 /// same time.
-pub(crate) fn distinct(mut rows: Vec<SeriesRow>) -> Result<Vec<SeriesRow>, PromqlError> {
+pub(crate) fn merge_duplicate_series(
+    mut rows: Vec<SeriesRow>,
+) -> Result<Vec<SeriesRow>, PromqlError> {
     let mut positions = HashMap::with_capacity(rows.len());
     let labels = rows.iter().map(|row| &row.labels).enumerate();
     let firsts: Vec<usize> =
@@ -154,6 +156,6 @@ pub(crate) fn distinct(mut rows: Vec<SeriesRow>) -> Result<Vec<SeriesRow>, Promq
             }
         }
     }
-    rows.retain(SeriesRow::is_there);
+    rows.retain(SeriesRow::has_values);
     Ok(rows)
 }

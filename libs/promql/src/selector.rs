@@ -97,7 +97,7 @@ impl SeriesSelector {
         self.bytes
     }
 
-    /// The work of matching one series.
+    /// Work units for matching one series.
     pub(crate) fn match_work(&self) -> usize {
         10 * self.alternatives.iter().map(Vec::len).sum::<usize>()
     }
@@ -150,7 +150,7 @@ impl SeriesSelector {
 }
 
 /// Labels that every matching series has, except for its name.
-pub(crate) fn certain_labels(Matchers { matchers, or_matchers }: &Matchers) -> Labels {
+pub(crate) fn equality_labels(Matchers { matchers, or_matchers }: &Matchers) -> Labels {
     let once = |matcher: &&Matcher| {
         or_matchers.is_empty()
             && matcher.name != NAME

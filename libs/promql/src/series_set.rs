@@ -7,9 +7,9 @@ use clew_rollup::RollupSeries;
 use crate::budget::QueryBudget;
 use crate::error::PromqlError;
 use crate::labels::Labels;
-use crate::loader::LimitUsage;
-use crate::metric::{MetricDefinition, MetricQuantity, all_metrics, metrics_of};
-use crate::plan::{ALIVE, CounterWindow, SeriesSelection};
+use crate::limits::LimitUsage;
+use crate::metric::{MetricDefinition, MetricQuantity, all_metrics, metrics_for_series};
+use crate::plan::{CounterWindow, LOOKBACK_DELTA, SeriesSelection};
 use crate::row::SeriesRow;
 use crate::timeline::{CellIncreases, TimePartition};
 
@@ -19,7 +19,8 @@ pub(crate) struct SeriesSet {
     pub(crate) metrics: Vec<&'static MetricDefinition>,
     /// Empty if there are no such metrics.
     pub(crate) timeline: TimePartition,
-    /// The position of each series in `counters`, and whether it only tells that it is active.
+    /// The position of each series in `counters`, and whether it is a gauge that only shows
+    /// activity.
     series: BTreeMap<Labels, (usize, bool)>,
     pub(crate) counters: Vec<CellIncreases>,
 }
@@ -33,12 +34,14 @@ pub(crate) fn selected_metrics(selection: &SeriesSelection) -> Vec<&'static Metr
 }
 
 impl CounterWindow {
-    /// How long before the time of a value lie the end of the window, its start, and the time since
-    /// when the series must have been active.
+    /// The distances from the evaluation time back to the end of the window, to its start, and to
+    /// the earliest activity that keeps the series present.
     fn lookbacks(self) -> [i64; 3] {
         match self {
-            CounterWindow::Total | CounterWindow::Gauge => [0, ALIVE, ALIVE],
-            CounterWindow::Rise(range) | CounterWindow::Rate(range) => [0, range, range.max(ALIVE)],
+            CounterWindow::Total | CounterWindow::Gauge => [0, LOOKBACK_DELTA, LOOKBACK_DELTA],
+            CounterWindow::Increase(range) | CounterWindow::Rate(range) => {
+                [0, range, range.max(LOOKBACK_DELTA)]
+            }
         }
     }
 }
@@ -60,7 +63,7 @@ impl SeriesSet {
         Ok(SeriesSet { metrics, timeline, series: BTreeMap::new(), counters: Vec::new() })
     }
 
-    /// The counters that a series of a rollup adds to, and what it adds. New ones are created.
+    /// The counters that a rollup series adds to, and what it adds. New ones are created.
     pub(crate) fn find_counters(
         &mut self,
         selection: &SeriesSelection,
@@ -69,7 +72,7 @@ impl SeriesSet {
         budget: &mut QueryBudget,
     ) -> Result<Vec<(usize, MetricQuantity)>, PromqlError> {
         let mut found = Vec::new();
-        for metric in metrics_of(series) {
+        for metric in metrics_for_series(series) {
             if !self.metrics.iter().any(|selected| selected.name == metric.name) {
                 continue;
             }
@@ -91,7 +94,7 @@ impl SeriesSet {
         Ok(found)
     }
 
-    /// The most memory that [`SeriesSet::rows`] needs.
+    /// An upper bound on the memory that [`SeriesSet::rows`] needs.
     pub(crate) fn row_bytes(&self, selection: &SeriesSelection) -> usize {
         let steps = selection.grid.count();
         let positions = if self.series.is_empty() { 0 } else { steps * size_of::<[usize; 3]>() };
@@ -124,7 +127,7 @@ impl SeriesSet {
                 (last_active[*until] > *since).then_some(match window {
                     _ if *is_gauge => 1.0,
                     CounterWindow::Total | CounterWindow::Gauge => totals[*until],
-                    CounterWindow::Rise(_) => increase,
+                    CounterWindow::Increase(_) => increase,
                     CounterWindow::Rate(range) => increase * 1_000.0 / *range as f64,
                 })
             };

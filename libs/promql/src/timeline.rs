@@ -1,4 +1,4 @@
-//! Counters that know their value only at the times that a query needs.
+//! Counters that store their value only at the times that a query needs.
 
 use std::ops::Range;
 
@@ -14,15 +14,15 @@ pub(crate) struct TimePartition {
 pub(crate) type CellOverlaps = Vec<(usize, f64)>;
 
 impl TimePartition {
-    /// The most memory for each edge, here and in what is derived from it: the shares of a period,
-    /// the running totals of two counters, and the list of rollups to read.
+    /// An upper bound on the memory per edge, here and in derived data: the shares of a period, the
+    /// running totals of two counters, and the list of rollups to read.
     const EDGE_BYTES: usize = 48;
 
-    /// The edges are `origin`, and each time of `grid` less each of `lookbacks`.
+    /// The edges are `origin`, and each time of `grid` minus each of `lookbacks`.
     pub(crate) fn new(grid: &EvalGrid, lookbacks: &[i64], origin: Option<i64>) -> TimePartition {
         let mut edges = Vec::with_capacity(grid.count() * lookbacks.len() + 1);
         edges.extend(origin);
-        edges.extend(lookbacks.iter().flat_map(|lookback| grid.earlier(*lookback).times()));
+        edges.extend(lookbacks.iter().flat_map(|lookback| grid.shift_back(*lookback).times()));
         // The stable sort merges the ascending runs in linear time.
         edges.sort();
         edges.dedup();
@@ -30,7 +30,7 @@ impl TimePartition {
         TimePartition { edges }
     }
 
-    /// The most memory that [`TimePartition::new`] needs.
+    /// An upper bound on the memory that [`TimePartition::new`] needs.
     pub(crate) const fn bytes_to_build(grid: &EvalGrid, lookbacks: &[i64]) -> usize {
         (grid.count() * lookbacks.len() + 1) * 2 * size_of::<i64>()
     }

@@ -58,19 +58,19 @@ fn evaluate(
 ) -> Result<PromqlValue, PromqlError> {
     let (plan, budget, rollup) =
         (PromqlPlan::new(query, grid)?, &mut QueryBudget::new(reserved), rollup());
-    let mut reading =
+    let mut loader =
         retry(budget, bytes_max, |budget| SeriesLoader::new(&plan, &[], NOW, LIMITS, budget))?;
-    retry(budget, bytes_max, |budget| reading.add(&rollup, 1, budget))?;
-    retry(budget, bytes_max, |budget| reading.finish(budget))
+    retry(budget, bytes_max, |budget| loader.add(&rollup, 1, budget))?;
+    retry(budget, bytes_max, |budget| loader.finish(budget))
 }
 
 /// A balanced sum, which stays below the limit on depth.
-fn sum_of(terms: &[String]) -> String {
+fn balanced_sum(terms: &[String]) -> String {
     match terms {
         [term] => term.clone(),
         _ => {
             let (left, right) = terms.split_at(terms.len() / 2);
-            format!("({}+{})", sum_of(left), sum_of(right))
+            format!("({}+{})", balanced_sum(left), balanced_sum(right))
         }
     }
 }
@@ -90,7 +90,7 @@ fn repeated_steps_count_nothing_twice() {
 }
 
 #[test]
-fn every_way_to_grow_asks_for_memory_first() {
+fn every_large_allocation_is_reserved_first() {
     let minutes = EvalGrid::range(NOW - 9 * MINUTE, NOW, 500).unwrap();
     let selectors: Vec<String> = (1..=50).map(|at| format!("{CALLS} offset {at}s")).collect();
     let operands = (0..40).fold("vector(1)".to_owned(), |inner, _| format!("vector(1)+({inner})"));
@@ -99,7 +99,7 @@ fn every_way_to_grow_asks_for_memory_first() {
         format!("label_replace({inner}, 'span_name', '{}', 'span_name', '(.*)')", "$1".repeat(30))
     });
     for (query, grid) in [
-        (format!("max_over_time({}[1h:1s])", sum_of(&selectors)), EvalGrid::instant(NOW)),
+        (format!("max_over_time({}[1h:1s])", balanced_sum(&selectors)), EvalGrid::instant(NOW)),
         (format!("max_over_time(({operands})[1h:1s])"), EvalGrid::instant(NOW)),
         (format!("max_over_time(({CALLS} @ end())[1h:1s])"), EvalGrid::instant(NOW)),
         (format!("last_over_time({CALLS}[1h:1m])"), EvalGrid::range(NOW, NOW + 9_999, 1).unwrap()),
@@ -117,13 +117,14 @@ fn every_way_to_grow_asks_for_memory_first() {
 
 #[test]
 fn selectors_without_series_and_repeated_ones_cost_little() {
-    let unknown = format!("max_over_time({}[1d:1s])", sum_of(&vec!["a".to_owned(); 240]));
+    let unknown = format!("max_over_time({}[1d:1s])", balanced_sum(&vec!["a".to_owned(); 240]));
     assert_eq!(
         evaluate(&unknown, EvalGrid::instant(NOW), 16 << 20, 0),
         Ok(PromqlValue::Vector(Vec::new()))
     );
     let repeated =
-        PromqlPlan::new(&sum_of(&vec![CALLS.to_owned(); 240]), EvalGrid::instant(NOW)).unwrap();
+        PromqlPlan::new(&balanced_sum(&vec![CALLS.to_owned(); 240]), EvalGrid::instant(NOW))
+            .unwrap();
     assert_eq!(repeated.selectors().count(), 1);
 }
 
@@ -144,18 +145,18 @@ fn limits_apply_however_much_memory_there_is() {
 }
 
 #[test]
-fn a_query_ends_when_nobody_waits_for_it() {
+fn dropping_the_guard_cancels_the_query() {
     let (plan, mut budget) =
         (PromqlPlan::new(CALLS, EvalGrid::instant(NOW)).unwrap(), QueryBudget::new(1 << 20));
     let guard = budget.cancel_on_drop();
-    let mut reading = SeriesLoader::new(&plan, &[], NOW, LIMITS, &mut budget).unwrap();
+    let mut loader = SeriesLoader::new(&plan, &[], NOW, LIMITS, &mut budget).unwrap();
     drop(guard);
-    assert_eq!(reading.add(&rollup(), 1, &mut budget), Err(PromqlError::Cancelled));
-    assert_eq!(reading.finish(&mut budget), Err(PromqlError::Cancelled));
+    assert_eq!(loader.add(&rollup(), 1, &mut budget), Err(PromqlError::Cancelled));
+    assert_eq!(loader.finish(&mut budget), Err(PromqlError::Cancelled));
 }
 
 #[test]
-fn lists_ask_for_memory_first() {
+fn listings_reserve_memory_first() {
     let (mut listing, rollup) =
         (LabelListing::new(ListingKind::Series, Vec::new(), 1_000), rollup());
     let budget = &mut QueryBudget::new(10_000);

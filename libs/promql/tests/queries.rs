@@ -57,9 +57,9 @@ fn shop() -> Rollup {
 
 fn evaluate(query: &str, grid: EvalGrid, now: i64) -> Result<PromqlValue, PromqlError> {
     let budget = &mut QueryBudget::new(usize::MAX);
-    let mut reading = SeriesLoader::new(&PromqlPlan::new(query, grid)?, &[], now, LIMITS, budget)?;
-    reading.add(&shop(), 1, budget)?;
-    reading.finish(budget)
+    let mut loader = SeriesLoader::new(&PromqlPlan::new(query, grid)?, &[], now, LIMITS, budget)?;
+    loader.add(&shop(), 1, budget)?;
+    loader.finish(budget)
 }
 
 /// Rounds off the errors of summed fractions.
@@ -68,7 +68,7 @@ fn rounded(value: f64) -> String {
 }
 
 /// The result at the end of a minute, one line per series.
-fn at(minute: i64, query: &str) -> String {
+fn instant_query(minute: i64, query: &str) -> String {
     match evaluate(query, EvalGrid::instant(minute * MINUTE), 60 * MINUTE) {
         Ok(PromqlValue::Scalar(values)) => rounded(values[0]),
         Ok(PromqlValue::Vector(rows)) => {
@@ -82,7 +82,7 @@ fn at(minute: i64, query: &str) -> String {
     }
 }
 
-fn over(first: i64, last: i64, query: &str) -> Vec<Option<f64>> {
+fn range_query(first: i64, last: i64, query: &str) -> Vec<Option<f64>> {
     let grid = EvalGrid::range(first * MINUTE, last * MINUTE, MINUTE).unwrap();
     match evaluate(query, grid, 60 * MINUTE).unwrap() {
         PromqlValue::Vector(mut rows) if rows.len() == 1 => rows.remove(0).values,
@@ -91,7 +91,7 @@ fn over(first: i64, last: i64, query: &str) -> Vec<Option<f64>> {
 }
 
 #[test]
-fn forms_that_grafana_asks_for() {
+fn grafanas_queries_are_evaluated() {
     for (query, expected) in [
         ("1+1", "2"),
         (
@@ -126,7 +126,7 @@ fn forms_that_grafana_asks_for() {
             "{client=\"web\", server=\"shop\"} 0.15",
         ),
     ] {
-        assert_eq!(at(60, query), expected, "{query}");
+        assert_eq!(instant_query(60, query), expected, "{query}");
     }
 }
 
@@ -135,7 +135,7 @@ fn rates_are_exact_at_the_edges() {
     let calls = "traces_spanmetrics_calls_total{service=\"stock\"}";
     // Before, during and after the first minutes: nothing is extrapolated.
     assert_eq!(
-        over(29, 33, &format!("increase({calls}[2m])")),
+        range_query(29, 33, &format!("increase({calls}[2m])")),
         [None, None, Some(30.0), Some(60.0), Some(60.0)]
     );
     // Half a minute contains half of what was counted in it.
@@ -153,11 +153,11 @@ fn rates_are_exact_at_the_edges() {
 
 #[test]
 fn a_series_ends_a_quarter_of_an_hour_after_its_last_span() {
-    let values = over(58, 76, "rate(traces_spanmetrics_calls_total{service=\"stock\"}[1m])");
+    let values = range_query(58, 76, "rate(traces_spanmetrics_calls_total{service=\"stock\"}[1m])");
     assert_eq!(values[..4], [Some(0.5), Some(0.5), Some(0.5), Some(0.0)]);
     assert_eq!(values[16..], [Some(0.0), None, None]);
     // The counter itself never decreases, and starts 15 minutes before the first time.
-    let counter = over(40, 42, "traces_spanmetrics_calls_total{service=\"stock\"}");
+    let counter = range_query(40, 42, "traces_spanmetrics_calls_total{service=\"stock\"}");
     assert_eq!(counter, [Some(300.0), Some(330.0), Some(360.0)]);
 }
 
@@ -191,7 +191,7 @@ fn aggregations_and_operators_work_as_in_prometheus() {
         (format!("clamp_max(-sum({calls}), -100)"), "{} -100"),
         (format!("sum({calls} offset 40m)"), "{} 66"),
     ] {
-        assert_eq!(at(60, &query.replace("[1m]) offset 40m", "[1m] offset 40m)")), expected, "{query}");
+        assert_eq!(instant_query(60, &query.replace("[1m]) offset 40m", "[1m] offset 40m)")), expected, "{query}");
     }
 }
 
@@ -213,12 +213,12 @@ fn functions_over_time_look_at_each_minute() {
         ),
         (format!("quantile_over_time(0.5, {rate}[10m:])"), "{} 0.5"),
     ] {
-        assert_eq!(at(60, &query), expected, "{query}");
+        assert_eq!(instant_query(60, &query), expected, "{query}");
     }
 }
 
 #[test]
-fn what_cannot_be_answered_says_why() {
+fn errors_name_their_cause() {
     for (query, part) in [
         ("rate({__name__=~\"traces_.+_total\"}[5m])", "several series have the labels"),
         (
@@ -227,17 +227,17 @@ fn what_cannot_be_answered_says_why() {
         ),
         ("foo(", "invalid PromQL query"),
     ] {
-        assert!(at(60, query).contains(part), "{query}: {}", at(60, query));
+        assert!(instant_query(60, query).contains(part), "{query}: {}", instant_query(60, query));
     }
 }
 
 #[test]
-fn limits_are_kept() {
+fn limits_are_enforced() {
     let read = |query: &str, limits| {
         let grid = EvalGrid::range(0, 60 * MINUTE, MINUTE).unwrap();
         let (plan, budget) = (PromqlPlan::new(query, grid)?, &mut QueryBudget::new(usize::MAX));
-        let mut reading = SeriesLoader::new(&plan, &[], 60 * MINUTE, limits, budget)?;
-        reading.add(&shop(), 1, budget).map(|()| budget.used_bytes())
+        let mut loader = SeriesLoader::new(&plan, &[], 60 * MINUTE, limits, budget)?;
+        loader.add(&shop(), 1, budget).map(|()| budget.used_bytes())
     };
     let histogram = "rate(traces_spanmetrics_latency_bucket{span_name=\"GET /\"}[1m])";
     assert!(read(histogram, PromqlLimits { series_max: 2, ..LIMITS }).unwrap() > 0);
@@ -279,13 +279,16 @@ fn all_counters_of_a_query_start_at_the_same_time() {
         ("sum($) - sum(min_over_time($[10m]))", "{} 540"),
         ("max_over_time((sum($) - sum($ offset 2m))[10m:1m])", "{} 120"),
     ] {
-        assert_eq!(at(60, &query.replace('$', calls)), expected, "{query}");
+        assert_eq!(instant_query(60, &query.replace('$', calls)), expected, "{query}");
     }
-    assert_eq!(over(40, 42, &format!("sum({calls}) - sum({calls} offset 3m)")), [Some(180.0); 3]);
+    assert_eq!(
+        range_query(40, 42, &format!("sum({calls}) - sum({calls} offset 3m)")),
+        [Some(180.0); 3]
+    );
 }
 
 #[test]
-fn other_names_answer_only_queries_that_name_them() {
+fn aliases_match_only_selectors_that_name_them() {
     for (query, expected) in [
         (
             "sum by (service_name) (increase(traces_span_metrics_calls_total[1m]))",
@@ -313,7 +316,7 @@ fn other_names_answer_only_queries_that_name_them() {
         ),
         ("count({client='web', le=''})", "{} 4"),
     ] {
-        assert_eq!(at(60, query), expected, "{query}");
+        assert_eq!(instant_query(60, query), expected, "{query}");
     }
     let values = |label: &str| {
         let mut listing = LabelListing::new(ListingKind::Values(label.to_owned()), Vec::new(), 100);

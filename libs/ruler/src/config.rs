@@ -20,7 +20,7 @@ pub struct RulerConfig {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SloConfig {
-    /// A YAML file with SLOs, or a folder with such files. Changes apply within seconds. Empty:
+    /// A YAML file with SLOs, or a directory with such files. Changes apply within seconds. Empty:
     /// none.
     pub path: String,
     /// URLs of Alertmanager, such as `http://alertmanager:9093`. List every member of a cluster.

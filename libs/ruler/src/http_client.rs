@@ -1,4 +1,4 @@
-//! Servers outside of the cluster, which receive metrics and alerts.
+//! The HTTP client for external servers that receive metrics and alerts.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,8 +30,8 @@ pub trait HttpClient: Send + Sync {
     /// contains the values of headers that are marked as sensitive.
     ///
     /// # Errors
-    /// A message that says why the request did not reach a server that understands it: there was no
-    /// response, or only one from a login page.
+    /// Why the request did not reach the intended server: there was no response, or only one from a
+    /// login page.
     async fn post(
         &self,
         url: &str,
@@ -64,7 +64,7 @@ impl HttpResponse {
 pub fn parse_headers(configured: &BTreeMap<String, Secret>) -> Result<HeaderMap, String> {
     let mut headers = HeaderMap::new();
     for (text, value) in configured {
-        // What is not a name may be a misplaced secret.
+        // An invalid name may be a misplaced secret, so it is not shown.
         let name = HeaderName::try_from(text).map_err(|_| "(a header with an invalid name)")?;
         if RESERVED_HEADERS.contains(&name.as_str()) {
             return Err(format!("{text} (Clew sets this header itself)"));
@@ -86,7 +86,7 @@ pub fn sensitive_value(secret: &Secret) -> Option<HeaderValue> {
 
 /// The headers of a request: those of a validated setting, Clew's `User-Agent`, and the tenant,
 /// unless the setting names one.
-pub fn request_headers(
+pub(crate) fn request_headers(
     configured: &BTreeMap<String, Secret>,
     version: &str,
     tenant: Option<&TenantId>,

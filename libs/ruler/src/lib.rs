@@ -7,6 +7,7 @@ mod metrics;
 mod remote_write;
 mod ruler;
 mod slo;
+mod tasks;
 
 pub use config::{RemoteWriteConfig, RulerConfig, SloConfig};
 pub use ruler::Ruler;

@@ -13,7 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Ruler;
 use clew_model::TenantId;
 use clew_rollup::Minute;
 use clew_runtime::{Backoff, ServiceError, StopToken};
@@ -24,23 +23,24 @@ use self::batch::WriteBatch;
 use self::receiver::{RemoteWriteClient, WriteOutcome};
 use self::source::MetricsSource;
 use crate::http_client::HttpClient;
+use crate::ruler::Ruler;
 
-/// A querier that is silent for this long loses the duty.
-const HELD_FOR: Duration = Duration::from_secs(45);
+/// A querier that does not renew its lease for this long loses it.
+const LEASE_DURATION: Duration = Duration::from_secs(45);
 
-/// How often a querier renews its duty.
-const HELD_AGAIN: Duration = Duration::from_secs(15);
+/// How often a querier renews its lease.
+const RENEW_INTERVAL: Duration = Duration::from_secs(15);
 
 /// How long after the end of a minute it is sent. Most spans have arrived by then.
-const SETTLED: Duration = Duration::from_secs(30);
+const SEND_DELAY: Duration = Duration::from_secs(30);
 
 /// Delays after failures.
-const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), HELD_AGAIN);
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), RENEW_INTERVAL);
 
 /// The longest `Retry-After` that is honoured.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(3_600);
 
-/// Unless a setting says otherwise, series may take one part in so many of `read_memory_max`.
+/// By default, the series may use `read_memory_max` divided by this.
 const MEMORY_SHARE: u64 = 4;
 
 const CONFLICT_ADVICE: &str = ", because another sender writes the same series: set \
@@ -76,11 +76,11 @@ pub(crate) async fn run(
         let sender = RemoteWriter {
             ruler: Arc::clone(ruler),
             receiver: RemoteWriteClient::new(ruler, &http_client, &tenant),
-            duty: format!("remote-write/{tenant}"),
+            lease: format!("remote-write/{tenant}"),
             tenant,
             external_labels,
             bytes_max,
-            turn: None,
+            state: None,
             failures: 0,
             retry_at: Duration::ZERO,
         };
@@ -89,7 +89,7 @@ pub(crate) async fn run(
     join_all(senders).await;
 }
 
-/// Sends the metrics of one tenant while it has the duty.
+/// Sends the metrics of one tenant while it holds the lease.
 struct RemoteWriter {
     ruler: Arc<Ruler>,
     receiver: RemoteWriteClient,
@@ -97,15 +97,15 @@ struct RemoteWriter {
     external_labels: BTreeMap<String, String>,
     /// Memory for the tenant's series.
     bytes_max: usize,
-    duty: String,
-    turn: Option<LeaseState>,
-    /// In a row.
+    lease: String,
+    state: Option<LeaseState>,
+    /// Number of consecutive failures.
     failures: u32,
-    /// When to go on after the last failure, on the monotonic clock.
+    /// When to retry after the last failure, on the monotonic clock.
     retry_at: Duration,
 }
 
-/// The state while this querier has the duty.
+/// The state while this querier holds the lease.
 struct LeaseState {
     /// The next minute to send.
     next: Minute,
@@ -118,48 +118,48 @@ struct LeaseState {
     is_retry: bool,
     /// Whether a refusal of that minute was logged.
     is_refusal_logged: bool,
-    /// When the duty was last renewed, on the monotonic clock.
-    held_at: Duration,
-    /// Whether the catalog knows the next minute.
-    is_told: bool,
+    /// When the lease was last renewed, on the monotonic clock.
+    renewed_at: Duration,
+    /// Whether `next` is stored in the catalog.
+    is_progress_stored: bool,
 }
 
 impl RemoteWriter {
     async fn run(mut self, stats: &SenderStats, stop: &StopToken) {
         while !stop.is_stopped() {
-            let pause = self.step().await.unwrap_or_else(|problem| self.back_off(&problem));
+            let pause = self.step().await.unwrap_or_else(|error| self.back_off(&error));
             self.update_gauges(stats);
             if stop.run_until_stopped(self.ruler.deps.clock.sleep(pause)).await.is_none() {
                 break;
             }
         }
-        if let Some(turn) = &self.turn {
-            // Release the duty, so that another querier can continue immediately.
+        if let Some(state) = &self.state {
+            // Release the lease, so that another querier can continue immediately.
             let _ = self
                 .ruler
                 .coordinator
-                .acquire_lease(&self.duty, Duration::ZERO, progress(turn))
+                .acquire_lease(&self.lease, Duration::ZERO, progress(state))
                 .await;
         }
     }
 
     /// Logs a failure, and returns how long to wait.
-    fn back_off(&mut self, problem: &ServiceError) -> Duration {
+    fn back_off(&mut self, error: &ServiceError) -> Duration {
         let (tenant, failures) = (&self.tenant, self.failures);
         if failures.is_power_of_two() || failures == 0 {
-            tracing::warn!(%tenant, failures, reason = %problem.message, "remote write failed, trying again later");
+            tracing::warn!(%tenant, failures, reason = %error.message, "remote write failed, trying again later");
         }
-        let retry_after = problem.retry_after.unwrap_or_default().min(RETRY_AFTER_MAX);
+        let retry_after = error.retry_after.unwrap_or_default().min(RETRY_AFTER_MAX);
         let pause = BACKOFF.delay(failures).max(retry_after);
         self.failures = failures.saturating_add(1);
         self.retry_at = self.ruler.deps.clock.monotonic() + pause;
-        // The duty has to be renewed in between.
-        pause.min(HELD_AGAIN)
+        // The lease has to be renewed in between.
+        pause.min(RENEW_INTERVAL)
     }
 
     fn update_gauges(&self, stats: &SenderStats) {
-        let own = self.turn.as_ref().map_or((0, 0), |turn| {
-            (self.now().saturating_sub(due(turn.next)).as_secs(), turn.source.bytes())
+        let own = self.state.as_ref().map_or((0, 0), |state| {
+            (self.now().saturating_sub(send_time(state.next)).as_secs(), state.source.bytes())
         });
         let mut stats = stats.lock();
         stats.insert(self.tenant.clone(), own);
@@ -176,108 +176,111 @@ impl RemoteWriter {
 
     /// Takes the next step, and returns how long to wait after it.
     async fn step(&mut self) -> Result<Duration, ServiceError> {
-        if !self.has_duty().await? {
+        if !self.hold_lease().await? {
             self.failures = 0;
-            return Ok(HELD_AGAIN);
+            return Ok(RENEW_INTERVAL);
         }
         let pause = self.retry_at.saturating_sub(self.ruler.deps.clock.monotonic());
         if !pause.is_zero() {
-            return Ok(pause.min(HELD_AGAIN));
+            return Ok(pause.min(RENEW_INTERVAL));
         }
-        let Some(mut turn) = self.turn.take() else { return Ok(HELD_AGAIN) };
-        let step = self.send(&mut turn).await;
-        self.turn = Some(turn);
+        let Some(mut state) = self.state.take() else { return Ok(RENEW_INTERVAL) };
+        let step = self.send(&mut state).await;
+        self.state = Some(state);
         step.inspect(|_| self.failures = 0)
     }
 
-    /// Takes or renews the duty.
-    async fn has_duty(&mut self) -> Result<bool, ServiceError> {
+    /// Acquires or renews the lease. Returns whether this querier holds it.
+    async fn hold_lease(&mut self) -> Result<bool, ServiceError> {
         let now = self.ruler.deps.clock.monotonic();
-        let is_held =
-            |turn: &LeaseState| turn.is_told && now.saturating_sub(turn.held_at) < HELD_AGAIN;
-        if self.turn.as_ref().is_some_and(is_held) {
+        let is_held = |state: &LeaseState| {
+            state.is_progress_stored && now.saturating_sub(state.renewed_at) < RENEW_INTERVAL
+        };
+        if self.state.as_ref().is_some_and(is_held) {
             return Ok(true);
         }
-        let known = self.turn.as_ref().map_or(0, progress);
-        let Some(known) = self.ruler.coordinator.acquire_lease(&self.duty, HELD_FOR, known).await?
+        let known = self.state.as_ref().map_or(0, progress);
+        let Some(known) =
+            self.ruler.coordinator.acquire_lease(&self.lease, LEASE_DURATION, known).await?
         else {
-            self.turn = None;
+            self.state = None;
             return Ok(false);
         };
         // While this querier was paused, another one may have sent further minutes.
-        self.turn.take_if(|turn| progress(turn) < known);
-        if let Some(turn) = &mut self.turn {
-            (turn.held_at, turn.is_told) = (now, true);
+        self.state.take_if(|state| progress(state) < known);
+        if let Some(state) = &mut self.state {
+            (state.renewed_at, state.is_progress_stored) = (now, true);
             return Ok(true);
         }
         tracing::info!(tenant = %self.tenant, "this node now sends the tenant's metrics by remote write");
-        // If nobody has sent metrics before, the catalog does not know the first minute yet.
+        // If no querier has sent metrics before, the catalog has no progress yet.
         let is_handover = known != 0;
         let next = if is_handover { known } else { self.now().as_secs() / MINUTE_SECONDS };
-        self.turn = Some(LeaseState {
+        self.state = Some(LeaseState {
             next: Minute::try_from(next).unwrap_or(Minute::MAX),
             is_handover,
             source: MetricsSource::new(&self.ruler, &self.tenant, self.bytes_max),
             batch: None,
             is_retry: false,
             is_refusal_logged: false,
-            held_at: now,
-            is_told: is_handover,
+            renewed_at: now,
+            is_progress_stored: is_handover,
         });
         Ok(true)
     }
 
     /// Sends one request, or waits for the end of the next minute.
-    async fn send(&self, turn: &mut LeaseState) -> Result<Duration, ServiceError> {
-        let pause = due(turn.next).saturating_sub(self.now());
+    async fn send(&self, state: &mut LeaseState) -> Result<Duration, ServiceError> {
+        let pause = send_time(state.next).saturating_sub(self.now());
         if !pause.is_zero() {
-            return Ok(pause.min(HELD_AGAIN));
+            return Ok(pause.min(RENEW_INTERVAL));
         }
-        let batch = match turn.batch.take() {
+        let batch = match state.batch.take() {
             Some(batch) => batch,
-            None => Box::pin(turn.source.read(turn.next)).await?,
+            None => Box::pin(state.source.read(state.next)).await?,
         };
-        let batch = turn.batch.insert(batch);
+        let batch = state.batch.insert(batch);
         let Some(body) = batch.encode_next(&self.external_labels) else {
             if batch.outbox.overlaps() {
-                // Some series still end with the counters of the previous querier, and need their
-                // zero.
-                turn.source.reset();
+                // Some series still end with the previous querier's totals, and need a zero sample
+                // to reset them.
+                state.source.reset();
             }
-            turn.next = turn.next.saturating_add(1);
-            (turn.batch, turn.is_handover, turn.is_refusal_logged) = (None, false, false);
-            // The catalog has to know the progress before another querier takes over.
-            turn.is_told = false;
+            state.next = state.next.saturating_add(1);
+            (state.batch, state.is_handover, state.is_refusal_logged) = (None, false, false);
+            // The progress has to be stored in the catalog before another querier takes over.
+            state.is_progress_stored = false;
             return Ok(Duration::ZERO);
         };
-        let is_retry = std::mem::replace(&mut turn.is_retry, true);
+        let is_retry = std::mem::replace(&mut state.is_retry, true);
         let outcome = self.receiver.write(body).await?;
-        turn.is_retry = false;
+        state.is_retry = false;
         let (reason, advice) = match outcome {
             // The previous querier sent some of the minute, and stopped before it reported that.
-            WriteOutcome::Conflict(_) if turn.is_handover => {
-                batch.outbox.known();
+            WriteOutcome::Conflict(_) if state.is_handover => {
+                batch.outbox.mark_conflict();
                 return Ok(Duration::ZERO);
             }
             WriteOutcome::Conflict(reason) if !is_retry => (Some(reason), CONFLICT_ADVICE),
             WriteOutcome::Refused(reason) => (Some(reason), ""),
             WriteOutcome::Accepted | WriteOutcome::Conflict(_) => (None, ""),
         };
-        batch.outbox.done();
-        if let Some(reason) = reason.filter(|_| !turn.is_refusal_logged) {
+        batch.outbox.mark_done();
+        if let Some(reason) = reason.filter(|_| !state.is_refusal_logged) {
             tracing::warn!(tenant = %self.tenant, reason, "the receiver of remote write rejected samples, which are now lost{advice}");
-            turn.is_refusal_logged = true;
+            state.is_refusal_logged = true;
         }
         Ok(Duration::ZERO)
     }
 }
 
 /// When a minute is sent, as the time since 1970.
-fn due(minute: Minute) -> Duration {
-    Duration::from_secs((u64::from(minute) + 1) * MINUTE_SECONDS) + SETTLED
+fn send_time(minute: Minute) -> Duration {
+    Duration::from_secs((u64::from(minute) + 1) * MINUTE_SECONDS) + SEND_DELAY
 }
 
-/// The first minute that has not been sent. 0 means that nobody has had the duty yet.
-fn progress(turn: &LeaseState) -> u64 {
-    u64::from(turn.next)
+/// The first minute that has not been sent. In the catalog, 0 means that no querier has held the
+/// lease yet.
+fn progress(state: &LeaseState) -> u64 {
+    u64::from(state.next)
 }

@@ -3,54 +3,30 @@
 
 pub(crate) mod alert_rules;
 mod alert_states;
-mod alerts;
+pub(crate) mod alerts;
 mod files;
 mod notifier;
-mod recorder;
+pub(crate) mod recorder;
 mod records;
 mod registry;
+pub(crate) mod state;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
-use crate::Ruler;
-use clew_catalog::DeletionId;
+use async_trait::async_trait;
+use clew_coordinator::queries::promql::SloProvider;
 use clew_coordinator::{MissingSources, RecountBounds};
 use clew_model::TenantId;
-use clew_promql::{Indicator, SloObjective, SloSource};
+use clew_promql::{Indicator, SeriesLoader, SloObjective, SloSource};
 use clew_rollup::{
     FamilySet, Minute, Rollup, RollupSelection, RollupSeries, SeriesFamily, SeriesStats,
 };
 use clew_runtime::ServiceError;
 use clew_slo::{BudgetState, MinuteRange, RecordedHistory, RollupBySeries, Slo, SloHistory};
-use parking_lot::Mutex;
 
-pub(crate) use self::alerts::watch;
-pub(crate) use self::recorder::record;
-use self::registry::LoadedSlos;
-
-/// If data was missing, everything is read again after this time.
-const MISSING_AGAIN: Duration = Duration::from_secs(600);
-
-/// The state of SLOs in this querier.
-#[derive(Debug, Default)]
-pub(crate) struct SloState {
-    known: Mutex<LoadedSlos>,
-    counted: Mutex<HashMap<TenantId, CachedSloHistories>>,
-}
-
-/// The cached history of a tenant's SLOs.
-#[derive(Debug, Default, Clone)]
-struct CachedSloHistories {
-    histories: Vec<(Slo, SloHistory)>,
-    /// Places that could not be read.
-    missing: MissingSources,
-    /// Since when there are any, on the monotonic clock.
-    missing_since: Duration,
-    /// The latest deletion that was under way when they were counted.
-    deletion: Option<DeletionId>,
-}
+use self::state::LoadedSlos;
+use crate::ruler::Ruler;
 
 /// An SLO and its current state.
 #[derive(Debug, Clone)]
@@ -59,7 +35,7 @@ pub struct SloStatus {
     pub state: BudgetState,
     /// When the first request was counted.
     pub since: Option<Minute>,
-    /// `None` if rollups answer it.
+    /// `None` if the SLO is computed from rollups.
     pub record: Option<RecordedHistory>,
 }
 
@@ -69,7 +45,7 @@ pub struct SloStatuses {
     pub missing: MissingSources,
     /// Why some SLOs cannot be read.
     pub errors: Vec<String>,
-    /// What was skipped, or not read as it is written.
+    /// Definitions that were skipped, or interpreted differently than written.
     pub warnings: Vec<String>,
 }
 
@@ -79,8 +55,8 @@ impl Ruler {
     /// # Errors
     /// [`ServiceError`] if nothing can be read.
     pub async fn slo_statuses(&self, tenants: &[TenantId]) -> Result<SloStatuses, ServiceError> {
-        let LoadedSlos { slos, errors, warnings, .. } = self.known_slos().await;
-        let mut standings = SloStatuses {
+        let LoadedSlos { slos, errors, warnings, .. } = self.load_slos().await;
+        let mut statuses = SloStatuses {
             slos: Vec::new(),
             missing: MissingSources::default(),
             errors: self.messages_for(tenants, &errors),
@@ -90,11 +66,11 @@ impl Ruler {
             let own: Vec<Slo> =
                 slos.iter().filter(|slo| self.slo_belongs_to(slo, tenant)).cloned().collect();
             if !own.is_empty() {
-                let missing = &mut standings.missing;
-                standings.slos.extend(self.tenant_slo_statuses(tenant, own, missing).await?);
+                let missing = &mut statuses.missing;
+                statuses.slos.extend(self.tenant_slo_statuses(tenant, own, missing).await?);
             }
         }
-        Ok(standings)
+        Ok(statuses)
     }
 
     async fn tenant_slo_statuses(
@@ -103,12 +79,12 @@ impl Ruler {
         slos: Vec<Slo>,
         missing: &mut MissingSources,
     ) -> Result<Vec<SloStatus>, ServiceError> {
-        let extent = self.coordinator.extent(tenant).await?;
-        let of_rollups = slos.iter().filter(|slo| !slo.needs_spans()).cloned().collect();
+        let bounds = self.coordinator.recount_bounds(tenant).await?;
+        let rollup_slos = slos.iter().filter(|slo| !slo.needs_spans()).cloned().collect();
         let mut histories =
-            self.update_histories(tenant, of_rollups, extent, missing).await?.into_iter();
-        let records = Box::pin(self.records(tenant, &slos, extent, missing)).await;
-        let standing = |slo: Slo| {
+            self.update_histories(tenant, rollup_slos, bounds, missing).await?.into_iter();
+        let records = Box::pin(self.records(tenant, &slos, bounds, missing)).await;
+        let status = |slo: Slo| {
             let record = records.get(&slo.key()).cloned();
             let history = record
                 .as_ref()
@@ -122,14 +98,14 @@ impl Ruler {
                 record,
             })
         };
-        Ok(slos.into_iter().filter_map(standing).collect())
+        Ok(slos.into_iter().filter_map(status).collect())
     }
 
     /// The SLOs of a tenant, for its metrics. Several tenants together have none.
     pub(crate) async fn slo_objectives(&self, tenants: &[TenantId]) -> Vec<SloObjective> {
         let [tenant] = tenants else { return Vec::new() };
-        let known = self.known_slos().await;
-        let own = known.slos.iter().filter(|slo| self.slo_belongs_to(slo, tenant));
+        let loaded = self.load_slos().await;
+        let own = loaded.slos.iter().filter(|slo| self.slo_belongs_to(slo, tenant));
         let objective = |slo: &Slo| SloObjective {
             service: slo.service.clone(),
             name: slo.name.clone(),
@@ -145,22 +121,22 @@ impl Ruler {
     }
 
     async fn tenant_slos(&self, tenant: &TenantId) -> Vec<Slo> {
-        let known = self.known_slos().await;
-        known.slos.iter().filter(|slo| self.slo_belongs_to(slo, tenant)).cloned().collect()
+        let loaded = self.load_slos().await;
+        loaded.slos.iter().filter(|slo| self.slo_belongs_to(slo, tenant)).cloned().collect()
     }
 
     async fn tenants_with_slos(&self) -> Vec<TenantId> {
         if !self.config.multitenancy_enabled {
             return vec![TenantId::single()];
         }
-        let known = self.known_slos().await;
+        let loaded = self.load_slos().await;
         let named: BTreeSet<&str> =
-            known.slos.iter().filter_map(|slo| slo.tenant.as_deref()).collect();
+            loaded.slos.iter().filter_map(|slo| slo.tenant.as_deref()).collect();
         named.into_iter().filter_map(|name| TenantId::parse(name).ok()).collect()
     }
 
-    /// Where histories end. They include the current minute, so that a fault is noticed as soon as
-    /// possible.
+    /// The minute at which histories end. They include the current minute, so that an incident is
+    /// noticed as soon as possible.
     fn next_minute(&self) -> Minute {
         Minute::try_from(self.deps.clock.now_unix().as_seconds() / 60 + 1).unwrap_or(Minute::MAX)
     }
@@ -170,82 +146,61 @@ impl Ruler {
         !self.config.multitenancy_enabled || slo.tenant.as_deref() == Some(tenant.as_str())
     }
 
-    /// Updates the histories of SLOs that rollups answer, and returns them in the same order.
+    /// Updates the histories of SLOs that are computed from rollups, and returns them in the same
+    /// order.
     async fn update_histories(
         &self,
         tenant: &TenantId,
         slos: Vec<Slo>,
-        extent: RecountBounds,
+        bounds: RecountBounds,
         missing: &mut MissingSources,
     ) -> Result<Vec<SloHistory>, ServiceError> {
         let (until, now) = (self.next_minute(), self.deps.clock.monotonic());
-        let mut counted = self.slos.take(tenant, slos, extent, now);
+        let mut cached = self.slos.cached_histories(tenant, slos, bounds, now);
         let mut parts: BTreeMap<MinuteRange, Vec<usize>> = BTreeMap::new();
-        for (at, (slo, history)) in counted.histories.iter_mut().enumerate() {
+        for (at, (slo, history)) in cached.histories.iter_mut().enumerate() {
             for part in history.advance(slo, until) {
                 parts.entry(part).or_default().push(at);
             }
         }
-        for (part, of) in parts {
+        for (part, positions) in parts {
             let families = FamilySet::from_slice(&[SeriesFamily::Operations]);
-            let wanted = RollupSelection {
+            let selection = RollupSelection {
                 minutes: part.start..part.end,
                 step: part.step,
                 families,
                 histograms: FamilySet::ALL,
             };
-            let answer = self.coordinator.rollups(std::slice::from_ref(tenant), &wanted).await?;
-            counted.missing.merge(answer.missing);
-            let (rollup, reservation) = (answer.value.rollup, answer.value.reservation);
-            let mut histories = counted.histories;
+            let response =
+                self.coordinator.rollups(std::slice::from_ref(tenant), &selection).await?;
+            cached.missing.merge(response.missing);
+            let (rollup, reservation) = (response.value.rollup, response.value.reservation);
+            let mut histories = cached.histories;
             let count = move || {
-                count(&mut histories, &part, &of, &rollup);
+                count(&mut histories, &part, &positions, &rollup);
                 histories
             };
-            counted.histories = self.coordinator.compute(count).await?;
+            cached.histories = self.coordinator.compute(count).await?;
             drop(reservation);
         }
-        self.slos.counted.lock().insert(tenant.clone(), counted.clone());
-        missing.merge(counted.missing);
-        Ok(counted.histories.into_iter().map(|(_, history)| history).collect())
+        self.slos.histories.lock().insert(tenant.clone(), cached.clone());
+        missing.merge(cached.missing);
+        Ok(cached.histories.into_iter().map(|(_, history)| history).collect())
     }
 }
 
-/// Counts a rollup for some of the SLOs.
-fn count(histories: &mut [(Slo, SloHistory)], part: &MinuteRange, of: &[usize], rollup: &Rollup) {
+/// Adds a rollup to the histories at `positions`.
+fn count(
+    histories: &mut [(Slo, SloHistory)],
+    part: &MinuteRange,
+    positions: &[usize],
+    rollup: &Rollup,
+) {
     let rollup = RollupBySeries::from_rollup(rollup);
-    for at in of {
+    for at in positions {
         if let Some((slo, history)) = histories.get_mut(*at) {
             history.count(slo, part, &rollup);
         }
-    }
-}
-
-impl SloState {
-    /// The cached history of a tenant's SLOs. New and changed ones start without any.
-    fn take(
-        &self,
-        tenant: &TenantId,
-        slos: Vec<Slo>,
-        extent: RecountBounds,
-        now: Duration,
-    ) -> CachedSloHistories {
-        let mut known = self.counted.lock().get(tenant).cloned().unwrap_or_default();
-        if extent.is_small || extent.deletion > known.deletion {
-            known = CachedSloHistories::default();
-        }
-        if known.missing.is_empty() {
-            known.missing_since = now;
-        } else if now.saturating_sub(known.missing_since) >= MISSING_AGAIN {
-            known = CachedSloHistories { missing_since: now, ..CachedSloHistories::default() };
-        }
-        let with_history = |slo: Slo| {
-            let found = known.histories.iter().find(|(known, _)| *known == slo);
-            let history = found.map(|(_, history)| history.clone()).unwrap_or_default();
-            (slo, history)
-        };
-        let histories = slos.into_iter().map(with_history).collect();
-        CachedSloHistories { histories, deletion: extent.deletion, ..known }
     }
 }
 
@@ -254,12 +209,28 @@ impl SloState {
 struct SloIndicator(Slo);
 
 impl Indicator for SloIndicator {
-    fn concerns(&self, series: &RollupSeries) -> bool {
-        self.0.concerns(series)
+    fn may_count(&self, series: &RollupSeries) -> bool {
+        self.0.may_count(series)
     }
 
     fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> (u64, u64) {
-        let outcome = self.0.count(series, stats);
-        (outcome.good, outcome.total)
+        let counts = self.0.count(series, stats);
+        (counts.good, counts.total)
+    }
+}
+
+#[async_trait]
+impl SloProvider for Ruler {
+    async fn objectives(&self, tenants: &[TenantId]) -> Vec<SloObjective> {
+        self.slo_objectives(tenants).await
+    }
+
+    async fn add_records(
+        &self,
+        tenants: &[TenantId],
+        loader: SeriesLoader,
+        missing: &mut MissingSources,
+    ) -> Result<SeriesLoader, ServiceError> {
+        self.load_records(tenants, loader, missing).await
     }
 }

@@ -4,41 +4,44 @@ use std::time::Duration;
 
 use clew_rollup::{RollupSeries, SeriesStats};
 
-use crate::history::{MINUTES_MAX, RequestCounts};
+use crate::counts::RequestCounts;
 use crate::selection::RequestFilter;
 
-/// What users of a service may count on.
+/// The longest window of an SLO, in minutes.
+pub const MINUTES_MAX: u32 = 90 * 24 * 60;
+
+/// A service level objective: the share of a service's requests that must be good within a window.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Slo {
-    /// Its name, unique for its service and tenant.
+    /// Unique for its service and tenant.
     pub name: String,
-    /// The service that it is about, for labels.
+    /// The value of the label `service`.
     pub service: String,
-    /// What it is for, for people.
     pub description: String,
     /// The tenant whose spans count, if the document names one.
     pub tenant: Option<String>,
-    /// Every request that counts.
+    /// Selects all requests that count.
     pub total: RequestFilter,
-    /// Those of them that are good.
+    /// Selects the good requests among them.
     pub good: RequestFilter,
-    /// The share of good ones that is promised, between 0 and 1.
+    /// The target share of good requests, between 0 and 1.
     pub target: f64,
-    /// The time over which it is promised.
+    /// The rolling window over which the target applies.
     pub window: Duration,
     /// A window with fewer requests does not alert.
     pub requests_min: u64,
-    /// Where it was not read as it is written, for people.
+    /// Warnings about values that were interpreted differently than written.
     pub notes: Vec<String>,
 }
 
 impl Slo {
-    /// The share that may be bad.
+    /// The error budget: the share of requests that may be bad.
     pub fn budget(&self) -> f64 {
         1.0 - self.target
     }
 
-    /// Whether rollups cannot answer it, so that it needs a [`RecordedHistory`](crate::RecordedHistory).
+    /// Whether it cannot be computed from rollups, so that it needs a
+    /// [`RecordedHistory`](crate::RecordedHistory).
     pub const fn needs_spans(&self) -> bool {
         self.total.needs_spans() || self.good.needs_spans()
     }
@@ -46,22 +49,22 @@ impl Slo {
     /// TraceQL filters for the good requests and for all of them. In OpenSLO, the filter for good
     /// ones may also select spans that do not count at all.
     pub fn filters(&self) -> [String; 2] {
-        let good = format!("{{ ({}) && ({}) }}", self.total.inner(), self.good.inner());
+        let good = format!("{{ ({}) && ({}) }}", self.total.condition(), self.good.condition());
         [good, self.total.text().to_owned()]
     }
 
-    /// The key of its record. It depends on the filters alone, so an SLO keeps its past if it gets
-    /// another name, target or window.
+    /// The key of its record. It depends on the filters alone, so an SLO keeps its history if its
+    /// name, target or window changes.
     pub fn key(&self) -> u64 {
         clew_ring::hash::hash(0, self.filters().concat().as_bytes())
     }
 
-    /// Whether requests in a series of rollups may count.
-    pub fn concerns(&self, series: &RollupSeries) -> bool {
-        self.total.concerns(series)
+    /// Whether requests in a rollup series may count.
+    pub fn may_count(&self, series: &RollupSeries) -> bool {
+        self.total.may_count(series)
     }
 
-    /// The requests in the figures of a series.
+    /// Counts the good requests and all requests in the stats of a series.
     pub fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> RequestCounts {
         let total = self.total.count(series, stats);
         RequestCounts { good: self.good.count(series, stats).min(total), total }
@@ -73,7 +76,7 @@ impl Slo {
     }
 
     /// A TraceQL filter for the requests that are not good.
-    pub fn bad(&self) -> String {
-        format!("{{ ({}) && !({}) }}", self.total.inner(), self.good.inner())
+    pub fn bad_filter(&self) -> String {
+        format!("{{ ({}) && !({}) }}", self.total.condition(), self.good.condition())
     }
 }

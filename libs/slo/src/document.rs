@@ -5,9 +5,8 @@ use std::time::Duration;
 use clew_model::time::parse_duration;
 use serde_json::{Map, Value};
 
-use crate::definition::Slo;
+use crate::definition::{MINUTES_MAX, Slo};
 use crate::error::SloError;
-use crate::history::MINUTES_MAX;
 use crate::selection::{RequestFilter, good_filter, service_filter};
 use crate::target::{TargetUnit, parse_target};
 
@@ -22,8 +21,8 @@ pub(crate) const WINDOW_MAX: Duration = Duration::from_secs(MINUTES_MAX as u64 *
 /// The days of a month and of a quarter, by their letters in OpenSLO.
 const CALENDAR_UNITS: [(char, u32); 2] = [('M', 30), ('Q', 90)];
 
-/// Reads a single SLO, which is called `name` whether the document says so or not. The document
-/// that comes back does.
+/// Reads a single SLO called `name`, which the document may omit. The returned document includes
+/// the name.
 ///
 /// # Errors
 /// [`SloError`] for the first part that cannot be used.
@@ -57,28 +56,28 @@ pub(crate) const SLO_KEYS: [&str; 10] = [
     "requests_min",
 ];
 
-pub(crate) fn checked_window(window: Duration, place: &str) -> Result<Duration, SloError> {
+pub(crate) fn checked_window(window: Duration, location: &str) -> Result<Duration, SloError> {
     let minutes = window.as_secs() / 60;
     match (1..=u64::from(MINUTES_MAX)).contains(&minutes) {
         true => Ok(window),
-        false => Err(SloError::new(place, "use a duration from 1m to 90d")),
+        false => Err(SloError::new(location, "use a duration from 1m to 90d")),
     }
 }
 
-/// A mapping with its place in the document.
+/// A YAML mapping with its path in the document, for error messages.
 pub(crate) struct DocumentMapping<'a> {
-    place: String,
+    location: String,
     pub(crate) fields: &'a Map<String, Value>,
 }
 
 impl<'a> DocumentMapping<'a> {
     pub(crate) fn from_value(
         value: &'a Value,
-        place: String,
+        location: String,
     ) -> Result<DocumentMapping<'a>, SloError> {
         match value.as_object() {
-            Some(fields) => Ok(DocumentMapping { place, fields }),
-            None => Err(SloError::new(place, "use a mapping, such as `name: checkout`")),
+            Some(fields) => Ok(DocumentMapping { location, fields }),
+            None => Err(SloError::new(location, "use a mapping, such as `name: checkout`")),
         }
     }
 
@@ -127,7 +126,7 @@ impl<'a> DocumentMapping<'a> {
     }
 
     pub(crate) fn key_path(&self, key: &str) -> String {
-        if self.place.is_empty() { key.to_owned() } else { format!("{}.{key}", self.place) }
+        if self.location.is_empty() { key.to_owned() } else { format!("{}.{key}", self.location) }
     }
 
     pub(crate) fn error(&self, key: &str, message: impl Into<String>) -> SloError {
@@ -161,7 +160,7 @@ impl<'a> DocumentMapping<'a> {
         text.ok_or_else(|| self.error(key, "missing"))
     }
 
-    /// A target as a ratio, and a note if it was not read as it is written.
+    /// A target as a ratio, and a warning if it was interpreted differently than written.
     pub(crate) fn target(
         &self,
         key: &str,
@@ -193,6 +192,15 @@ impl<'a> DocumentMapping<'a> {
     }
 }
 
+/// The documents that are not empty. OpenSLO's tools also write several objects as one list.
+pub(crate) fn objects_in(documents: &[Value]) -> impl Iterator<Item = &Value> {
+    let objects = documents.iter().flat_map(|document| match document.as_array() {
+        Some(list) if list.iter().any(|item| item.get("apiVersion").is_some()) => list.as_slice(),
+        _ => std::slice::from_ref(document),
+    });
+    objects.filter(|object| !object.is_null())
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -218,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_wrong_is_named() {
+    fn errors_name_the_invalid_key() {
         let good = json!({"name": "a", "service": "b", "target": 99});
         for (key, value, part) in [
             ("name", json!(""), "slos[0].name: missing"),

@@ -6,7 +6,7 @@ use clew_model::TenantId;
 use serde_json::Value;
 
 use crate::definition::Slo;
-use crate::document::{DocumentMapping, SLO_KEYS};
+use crate::document::{DocumentMapping, SLO_KEYS, objects_in};
 use crate::error::SloError;
 use crate::openslo::{self, OpenSloDefinitions, OpenSloRejection};
 
@@ -18,7 +18,7 @@ const SLOS_MAX: usize = 1_000;
 pub struct SloFile {
     /// The SLOs that can be used.
     pub slos: Vec<Slo>,
-    /// Mistakes, each of which costs an SLO or a document.
+    /// Each error drops one SLO or one document.
     pub errors: Vec<SloFileDiagnostic>,
     /// Documents that are valid, but were skipped.
     pub warnings: Vec<SloFileDiagnostic>,
@@ -29,7 +29,7 @@ pub struct SloFile {
 pub struct SloFileDiagnostic {
     /// The only tenant that it concerns, if that is known.
     pub tenant: Option<String>,
-    /// The place in the file, and what is the matter.
+    /// The location in the file, and what is wrong.
     pub message: String,
 }
 
@@ -42,25 +42,17 @@ pub fn read_files(files: &[Vec<Value>], multitenancy: bool) -> Vec<SloFile> {
         let mut reader = FileReader { multitenancy, names: &mut names, read: SloFile::default() };
         let count = objects_in(documents).count();
         for (at, document) in objects_in(documents).enumerate() {
-            let place = if count == 1 { String::new() } else { format!("document {}: ", at + 1) };
+            let location =
+                if count == 1 { String::new() } else { format!("document {}: ", at + 1) };
             if document.get("apiVersion").is_some() {
-                reader.add_openslo(document, &place, &definitions, file);
-            } else if let Err(error) = reader.add_own(document, &place) {
-                reader.read.errors.push(diagnostic(&place, None, &error));
+                reader.add_openslo(document, &location, &definitions, file);
+            } else if let Err(error) = reader.add_own(document, &location) {
+                reader.read.errors.push(diagnostic(&location, None, &error));
             }
         }
         reader.read
     };
     files.iter().enumerate().map(read).collect()
-}
-
-/// The documents that are not empty. OpenSLO's tools also write several objects as one list.
-pub(crate) fn objects_in(documents: &[Value]) -> impl Iterator<Item = &Value> {
-    let objects = documents.iter().flat_map(|document| match document.as_array() {
-        Some(list) if list.iter().any(|item| item.get("apiVersion").is_some()) => list.as_slice(),
-        _ => std::slice::from_ref(document),
-    });
-    objects.filter(|object| !object.is_null())
 }
 
 struct FileReader<'a> {
@@ -72,7 +64,7 @@ struct FileReader<'a> {
 
 impl FileReader<'_> {
     /// Adds a document in Clew's own format.
-    fn add_own(&mut self, document: &Value, place: &str) -> Result<(), SloError> {
+    fn add_own(&mut self, document: &Value, location: &str) -> Result<(), SloError> {
         if !document.is_object() {
             return Err(SloError::new("the document", "use a mapping with the list `slos`"));
         }
@@ -95,7 +87,7 @@ impl FileReader<'_> {
                     self.add(entry.slo(tenant.clone())?, &entry.key_path("tenant"), advice)
                 });
             if let Err(error) = added {
-                self.read.errors.push(diagnostic(place, tenant, &error));
+                self.read.errors.push(diagnostic(location, tenant, &error));
             }
         }
         Ok(())
@@ -104,13 +96,13 @@ impl FileReader<'_> {
     fn add_openslo(
         &mut self,
         document: &Value,
-        place: &str,
+        location: &str,
         definitions: &OpenSloDefinitions<'_>,
         file: usize,
     ) {
-        let place = match (document["kind"].as_str(), document["metadata"]["name"].as_str()) {
+        let location = match (document["kind"].as_str(), document["metadata"]["name"].as_str()) {
             (Some(kind), Some(name)) => format!("{kind} {name}: "),
-            _ => place.to_owned(),
+            _ => location.to_owned(),
         };
         let tenant = openslo::document_tenant(document);
         match openslo::read(document, definitions, file) {
@@ -119,15 +111,15 @@ impl FileReader<'_> {
                     let tenant = slo.tenant.clone();
                     let advice = "add `labels: {tenant: NAME}` to the metadata of the SLO";
                     if let Err(error) = self.add(slo, "metadata.labels.tenant", advice) {
-                        self.read.errors.push(diagnostic(&place, tenant, &error));
+                        self.read.errors.push(diagnostic(&location, tenant, &error));
                     }
                 }
             }
             Err(OpenSloRejection::Invalid(error)) => {
-                self.read.errors.push(diagnostic(&place, tenant, &error));
+                self.read.errors.push(diagnostic(&location, tenant, &error));
             }
             Err(OpenSloRejection::Unsupported(error)) => {
-                self.read.warnings.push(diagnostic(&format!("skipped {place}"), tenant, &error));
+                self.read.warnings.push(diagnostic(&format!("skipped {location}"), tenant, &error));
             }
         }
     }
@@ -155,10 +147,10 @@ impl FileReader<'_> {
     }
 }
 
-/// Nobody can ask as a tenant with an invalid name, so a message for one is for all.
-fn diagnostic(place: &str, tenant: Option<String>, error: &SloError) -> SloFileDiagnostic {
+/// No request can have an invalid tenant, so a message for such a tenant is shown to all.
+fn diagnostic(location: &str, tenant: Option<String>, error: &SloError) -> SloFileDiagnostic {
     let tenant = tenant.filter(|name| TenantId::parse(name).is_ok());
-    SloFileDiagnostic { tenant, message: format!("{place}{error}") }
+    SloFileDiagnostic { tenant, message: format!("{location}{error}") }
 }
 
 /// The SLOs of one file, or its first error.
@@ -175,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_mistake_costs_one_slo_and_is_reported_to_its_tenant() {
+    fn an_error_drops_one_slo_and_is_reported_to_its_tenant() {
         let slo = |name: &str, tenant: Value, target: u32| json!({"name": name, "service": "shop", "tenant": tenant, "target": target});
         let first = json!({"slos": [
             slo("a", json!(null), 99), slo("b", json!("x"), 100), slo("c", json!("x y"), 99),

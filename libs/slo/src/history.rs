@@ -1,75 +1,50 @@
-//! Good and all requests of an SLO over time: recent ones by the minute, earlier ones by the hour
-//! and by the day.
+//! The request counts of an SLO over time: recent ones by the minute, earlier ones by the hour and
+//! by the day.
 //!
-//! Rollups of the last few minutes bring a history up to date, so that looking at an SLO often
-//! costs little.
+//! Updating a history only reads the rollups of the last few minutes, so frequent evaluation is
+//! cheap.
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 
 use clew_rollup::{Minute, Rollup, RollupSeries, SeriesStats};
 
-use crate::definition::Slo;
+use crate::counts::RequestCounts;
+use crate::definition::{MINUTES_MAX, Slo};
 
 const HOUR: u32 = 60;
 pub(crate) const DAY: u32 = 24 * HOUR;
 
-/// The longest window of an SLO, in minutes.
-pub const MINUTES_MAX: u32 = 90 * DAY;
-
-/// How many minutes the steps of each level have, the shortest first, and how far back they reach
-/// at least.
+/// For each level, finest first: the length of its steps, and how far back it reaches at least.
+/// Both are in minutes.
 pub(crate) const LEVELS: [(u32, u32); 3] = [(1, 6 * HOUR), (HOUR, 3 * DAY), (DAY, MINUTES_MAX)];
 
 /// Minutes that are read again every time, because their spans may still be arriving.
-pub(crate) const ARRIVING: u32 = 15;
+pub(crate) const LATE_ARRIVAL_MINUTES: u32 = 15;
 
-/// After so many minutes, all steps of the first level are read again: spans may have arrived late,
-/// or have been deleted.
+/// After this many minutes, all steps of the first level are read again, because spans may have
+/// arrived late or been deleted.
 pub(crate) const READ_AGAIN_AFTER: u32 = 60;
 
-/// Steps of one part: their rollups are in memory at the same time.
+/// Maximum number of steps in a [`MinuteRange`], whose rollups are in memory at the same time.
 const STEPS_MAX: u32 = 240;
 
-/// Requests that were good, and all of them.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct RequestCounts {
-    /// Good requests.
-    pub good: u64,
-    /// All requests.
-    pub total: u64,
-}
-
-impl RequestCounts {
-    /// The share of requests that were not good; nothing without requests.
-    pub fn error_ratio(self) -> Option<f64> {
-        let bad = self.total.saturating_sub(self.good);
-        (self.total > 0).then(|| bad as f64 / self.total as f64)
-    }
-
-    fn add(&mut self, other: RequestCounts) {
-        self.good = self.good.saturating_add(other.good);
-        self.total = self.total.saturating_add(other.total);
-    }
-}
-
-/// Minutes that have to be counted.
+/// A range of minutes to count, in steps.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MinuteRange {
     /// The first minute.
     pub start: Minute,
     /// The minute after the last one.
     pub end: Minute,
-    /// How many minutes count as one.
+    /// The length of a step in minutes.
     pub step: u32,
 }
 
-/// A rollup, series by series: whether a series concerns an SLO is found out only once.
+/// A rollup grouped by series, so that each series is matched against an SLO only once.
 #[derive(Debug)]
 pub struct RollupBySeries<'a>(HashMap<&'a RollupSeries, Vec<(Minute, &'a SeriesStats)>>);
 
 impl<'a> RollupBySeries<'a> {
-    /// What there is in `rollup`.
     pub fn from_rollup(rollup: &'a Rollup) -> RollupBySeries<'a> {
         let mut all: HashMap<&RollupSeries, Vec<(Minute, &SeriesStats)>> = HashMap::new();
         for (minute, series) in rollup.minutes() {
@@ -81,10 +56,10 @@ impl<'a> RollupBySeries<'a> {
     }
 }
 
-/// See the [module](self).
+/// The request counts of an SLO, in steps that get longer with age.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SloHistory {
-    /// What happened in each step, by its first minute, for each of [`LEVELS`].
+    /// For each of [`LEVELS`], the counts of each step by its first minute.
     pub(crate) steps: [BTreeMap<Minute, RequestCounts>; LEVELS.len()],
     /// The minute at which it ends; 0 if nothing was read yet.
     pub(crate) until: Minute,
@@ -93,8 +68,8 @@ pub struct SloHistory {
 }
 
 impl SloHistory {
-    /// Goes on until the beginning of a minute. Every part that this returns has to be
-    /// [counted](SloHistory::count) then.
+    /// Extends the history to the start of the minute `until`. The caller must then
+    /// [count](SloHistory::count) every range that this returns.
     pub fn advance(&mut self, slo: &Slo, until: Minute) -> Vec<MinuteRange> {
         // Another caller may have looked at the clock a little earlier.
         let until =
@@ -105,7 +80,7 @@ impl SloHistory {
         if is_known {
             self.merge_old(&levels);
             let is_due = until - self.read_at >= READ_AGAIN_AFTER;
-            let recent = self.until.saturating_sub(ARRIVING).max(levels[0].start);
+            let recent = self.until.saturating_sub(LATE_ARRIVAL_MINUTES).max(levels[0].start);
             let from = if is_due { levels[0].start } else { recent };
             divide(from..until, 1, &mut parts);
         } else {
@@ -124,10 +99,10 @@ impl SloHistory {
         parts
     }
 
-    /// Counts the rollup of a part.
+    /// Adds the rollup of a range that [`SloHistory::advance`] returned.
     pub fn count(&mut self, slo: &Slo, part: &MinuteRange, rollup: &RollupBySeries<'_>) {
         let Some(level) = LEVELS.iter().position(|(step, _)| *step == part.step) else { return };
-        for (series, minutes) in rollup.0.iter().filter(|(series, _)| slo.concerns(series)) {
+        for (series, minutes) in rollup.0.iter().filter(|(series, _)| slo.may_count(series)) {
             for (minute, stats) in minutes {
                 let here = slo.count(series, stats);
                 if here.total > 0 {
@@ -137,25 +112,26 @@ impl SloHistory {
         }
     }
 
-    /// Adds up steps that are too old for their level.
+    /// Merges steps that are too old for their level into the next one.
     pub(crate) fn merge_old(&mut self, levels: &[Range<Minute>; LEVELS.len()]) {
         for (level, range) in levels.iter().enumerate() {
             let kept = self.steps[level].split_off(&range.start);
             let old = std::mem::replace(&mut self.steps[level], kept);
             let Some((length, _)) = LEVELS.get(level + 1) else { break };
-            for (minute, outcome) in old {
-                self.steps[level + 1].entry(minute - minute % length).or_default().add(outcome);
+            for (minute, counts) in old {
+                self.steps[level + 1].entry(minute - minute % length).or_default().add(counts);
             }
         }
     }
 
-    /// The requests of the last minutes. A window that begins within a step has all of it.
+    /// The requests of the last `minutes`. A window that begins within a step includes all of that
+    /// step.
     pub fn last(&self, minutes: u32) -> RequestCounts {
         let from = self.until.saturating_sub(minutes);
         let mut sum = RequestCounts::default();
         for (steps, (length, _)) in self.steps.iter().zip(LEVELS) {
             let within = steps.range((from + 1).saturating_sub(length)..);
-            within.for_each(|(_, outcome)| sum.add(*outcome));
+            within.for_each(|(_, counts)| sum.add(*counts));
         }
         sum
     }
@@ -163,7 +139,7 @@ impl SloHistory {
     /// The first minute, the length and the requests of every step that has any.
     pub fn steps(&self) -> impl Iterator<Item = (Minute, u32, RequestCounts)> {
         self.steps.iter().zip(LEVELS).flat_map(|(steps, (length, _))| {
-            steps.iter().map(move |(minute, outcome)| (*minute, length, *outcome))
+            steps.iter().map(move |(minute, counts)| (*minute, length, *counts))
         })
     }
 
@@ -191,7 +167,7 @@ pub(crate) fn levels(window: u32, until: Minute) -> [Range<Minute>; LEVELS.len()
     [minutes..until, hours..minutes, days..hours]
 }
 
-/// Adds `range` in parts of a bounded number of steps.
+/// Appends `range` to `parts`, in ranges of at most [`STEPS_MAX`] steps.
 fn divide(range: Range<Minute>, step: u32, parts: &mut Vec<MinuteRange>) {
     let length = step * STEPS_MAX;
     let starts = range.clone().step_by(length as usize);
@@ -216,7 +192,7 @@ mod tests {
         crate::read(&[document]).unwrap().remove(0)
     }
 
-    /// What a querier answers.
+    /// The rollup that a query for `part` would return.
     fn rollup(traffic: &Traffic, part: &MinuteRange) -> Rollup {
         let mut rollup = Rollup::default();
         for (minute, (total, bad)) in traffic.range(part.start..part.end) {
@@ -230,7 +206,11 @@ mod tests {
         rollup
     }
 
-    fn look(history: &mut SloHistory, traffic: &Traffic, until: Minute) -> Vec<MinuteRange> {
+    fn update_history(
+        history: &mut SloHistory,
+        traffic: &Traffic,
+        until: Minute,
+    ) -> Vec<MinuteRange> {
         let slo = slo();
         let parts = history.advance(&slo, until);
         for part in &parts {
@@ -240,44 +220,44 @@ mod tests {
     }
 
     #[test]
-    fn a_history_that_goes_on_equals_a_new_one() {
+    fn an_advanced_history_equals_a_new_one() {
         let first = 20_000 * 60 + 17;
         let requests = |at: u32| (u64::from(at % 7), u64::from(at % 7 / 5));
         let traffic: Traffic = (0..3_000).map(|at| (first - 2_500 + at, requests(at))).collect();
         let mut history = SloHistory::default();
         for after in [0, 1, 1, 14, 59, 61, 200, 359, 499] {
-            look(&mut history, &traffic, first + after);
+            update_history(&mut history, &traffic, first + after);
             let mut new = SloHistory::default();
-            look(&mut new, &traffic, first + after);
+            update_history(&mut new, &traffic, first + after);
             assert_eq!(history.steps, new.steps, "after {after} minutes");
         }
-        let of_day = |minutes: u32| {
+        let exact_total = |minutes: u32| {
             let within = traffic.range(history.until - minutes..history.until);
             within.map(|(_, (total, _))| total).sum::<u64>()
         };
-        assert_eq!(history.last(5).total, of_day(5));
-        assert_eq!(history.last(360).total, of_day(360));
-        assert!(history.last(1_440).total >= of_day(1_440));
-        assert!(history.last(1_440).total <= of_day(1_500));
+        assert_eq!(history.last(5).total, exact_total(5));
+        assert_eq!(history.last(360).total, exact_total(360));
+        assert!(history.last(1_440).total >= exact_total(1_440));
+        assert!(history.last(1_440).total <= exact_total(1_500));
     }
 
     #[test]
-    fn little_is_read_again() {
+    fn only_recent_minutes_are_read_again() {
         let (mut history, mut traffic) = (SloHistory::default(), Traffic::new());
         let now = 29_000_000;
         let read =
             |parts: Vec<MinuteRange>| parts.iter().map(|part| part.end - part.start).sum::<u32>();
-        assert!(read(look(&mut history, &traffic, now)) >= 30 * DAY);
-        assert_eq!(read(look(&mut history, &traffic, now + 1)), ARRIVING + 1);
+        assert!(read(update_history(&mut history, &traffic, now)) >= 30 * DAY);
+        assert_eq!(read(update_history(&mut history, &traffic, now + 1)), LATE_ARRIVAL_MINUTES + 1);
         assert_eq!(history.since(), None);
         // Spans arrive late: soon in one case, much later in the other.
         traffic.extend([(now - 10, (3, 1)), (now - 100, (5, 0))]);
-        look(&mut history, &traffic, now + 2);
+        update_history(&mut history, &traffic, now + 2);
         assert_eq!(history.last(360), RequestCounts { good: 2, total: 3 });
-        look(&mut history, &traffic, now + 60);
+        update_history(&mut history, &traffic, now + 60);
         assert_eq!(history.last(360), RequestCounts { good: 7, total: 8 });
         assert_eq!(history.since(), Some(now - 100));
         // A clock that was wrong for a while.
-        assert!(read(look(&mut history, &traffic, now - 5_000)) >= 30 * DAY);
+        assert!(read(update_history(&mut history, &traffic, now - 5_000)) >= 30 * DAY);
     }
 }

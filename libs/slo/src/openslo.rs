@@ -7,9 +7,10 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::definition::Slo;
-use crate::document::{DocumentMapping, REQUESTS_MIN, WINDOW, WINDOW_MAX, checked_window};
+use crate::document::{
+    DocumentMapping, REQUESTS_MIN, WINDOW, WINDOW_MAX, checked_window, objects_in,
+};
 use crate::error::SloError;
-use crate::files::objects_in;
 use crate::selection::RequestFilter;
 use crate::target::{TargetUnit, to_percent};
 
@@ -19,7 +20,7 @@ const VERSION: &str = "openslo/v1";
 const OTHER_KINDS: [&str; 6] =
     ["SLI", "DataSource", "Service", "AlertPolicy", "AlertCondition", "AlertNotificationTarget"];
 
-/// Why a document gives no SLO.
+/// Why a document yields no SLO.
 pub(crate) enum OpenSloRejection {
     Invalid(SloError),
     /// It may be valid, but is not for Clew.
@@ -145,7 +146,8 @@ pub(crate) fn read(
             notes,
         });
     }
-    // The target comes before the position, because it stays if the objectives are reordered.
+    // Prefer the target as a suffix, because unlike the position it survives reordering the
+    // objectives.
     disambiguate(&mut slos, |_, slo| to_percent(slo.target).to_string());
     disambiguate(&mut slos, |at, _| (at + 1).to_string());
     Ok(slos)
@@ -164,7 +166,7 @@ fn unsupported(object: &DocumentMapping<'_>, key: &str, message: &str) -> OpenSl
     OpenSloRejection::Unsupported(object.error(key, message))
 }
 
-/// The entries under a key. A single one may lack its dash.
+/// The entries under a key. A single entry need not be in a list.
 fn list<'a>(object: &DocumentMapping<'a>, key: &str) -> &'a [Value] {
     match object.fields.get(key) {
         None | Some(Value::Null) => &[],
@@ -173,8 +175,8 @@ fn list<'a>(object: &DocumentMapping<'a>, key: &str) -> &'a [Value] {
     }
 }
 
-/// The rolling window that comes closest, and how it differs from what was asked for. Alerts do not
-/// depend on it.
+/// The closest rolling window, and warnings about how it differs from the requested one. Alerts do
+/// not depend on it.
 fn window(spec: &DocumentMapping<'_>) -> Result<(Duration, Vec<String>), SloError> {
     let Some(window) = list(spec, "timeWindow").first() else { return Ok((WINDOW, Vec::new())) };
     let window = DocumentMapping::from_value(window, spec.key_path("timeWindow[0]"))?;
@@ -196,7 +198,7 @@ fn window(spec: &DocumentMapping<'_>) -> Result<(Duration, Vec<String>), SloErro
     Ok((checked_window(duration.min(WINDOW_MAX), &window.key_path("duration"))?, notes))
 }
 
-/// What counts, and what of it is good.
+/// The filters for all requests and for the good ones.
 #[derive(Clone)]
 struct OpenSloIndicator {
     total: RequestFilter,
@@ -233,7 +235,7 @@ impl OpenSloIndicator {
             return Err(ratio.error(key, "use the same tenant as for total").into());
         }
         if key == "bad" {
-            let filter = format!("{{ ({}) && !({}) }}", total.inner(), good.inner());
+            let filter = format!("{{ ({}) && !({}) }}", total.condition(), good.condition());
             good = RequestFilter::parse(&filter).map_err(|error| ratio.error(key, error))?;
         }
         Ok(Some(OpenSloIndicator { total, good, tenant: tenant.or(other_tenant) }))

@@ -8,9 +8,10 @@ mod tests;
 use clew_model::inject_bug;
 use clew_rollup::Minute;
 
+use crate::counts::RequestCounts;
+use crate::definition::MINUTES_MAX;
 use crate::history::{
-    ARRIVING, DAY, LEVELS, MINUTES_MAX, MinuteRange, READ_AGAIN_AFTER, RequestCounts, SloHistory,
-    levels,
+    DAY, LATE_ARRIVAL_MINUTES, LEVELS, MinuteRange, READ_AGAIN_AFTER, SloHistory, levels,
 };
 
 /// The clock of the node that wrote a record may be this many minutes ahead.
@@ -19,13 +20,13 @@ const SKEW_MAX: u32 = 5;
 /// Larger records are written less often: about this many steps per minute.
 const STEPS_PER_MINUTE: usize = 120;
 
-/// See the [module](self).
+/// The stored request counts of an SLO, and the progress of its backfill.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecordedHistory {
     history: SloHistory,
     /// When recording began. Earlier requests were counted from the spans that were left.
     began: Minute,
-    /// How far back the past has been counted.
+    /// How far back the history has been backfilled.
     from: Minute,
     /// Whether the time before `from` will never be counted.
     is_cut: bool,
@@ -52,13 +53,13 @@ impl RecordedHistory {
         (self.from > self.history.until.saturating_sub(MINUTES_MAX)).then_some(self.from)
     }
 
-    /// Whether some of the [past](RecordedHistory::past) is still to be counted.
+    /// Whether there is still a [range to backfill](RecordedHistory::next_backfill_range).
     pub fn is_backfilling(&self) -> bool {
         !self.is_cut && self.uncounted_before().is_some()
     }
 
-    /// Gives up on the rest of the past.
-    pub const fn cut_past(&mut self) {
+    /// Gives up on the rest of the backfill.
+    pub const fn abandon_backfill(&mut self) {
         self.is_cut = true;
     }
 
@@ -68,14 +69,14 @@ impl RecordedHistory {
         self.is_backfilling() || age >= self.history.steps().count() / STEPS_PER_MINUTE
     }
 
-    /// Goes on until the beginning of a minute. Returns what is new or may have got late spans,
-    /// which has to be [counted](RecordedHistory::count) then.
+    /// Extends the record to the start of the minute `until`. Returns the ranges that are new or
+    /// may have late spans, which the caller must then [count](RecordedHistory::count).
     pub fn advance(&mut self, until: Minute) -> Vec<MinuteRange> {
         if self.history.until.saturating_sub(until) > SKEW_MAX {
-            self.turn_back(until);
+            self.rewind(until);
         }
         let history = &mut self.history;
-        let mut start = history.until.saturating_sub(ARRIVING);
+        let mut start = history.until.saturating_sub(LATE_ARRIVAL_MINUTES);
         history.until = history.until.max(until);
         let [minutes, hours, days] = levels(MINUTES_MAX, history.until);
         if history.until.abs_diff(history.read_at) >= READ_AGAIN_AFTER {
@@ -91,9 +92,9 @@ impl RecordedHistory {
         self.days().filter(|part| part.end > start).map(shortened).collect()
     }
 
-    /// After a clock was far ahead, recent minutes are in steps that are too long. They are counted
-    /// again.
-    fn turn_back(&mut self, until: Minute) {
+    /// After a clock was far ahead, recent minutes have been merged into steps that are too long.
+    /// This drops them, so that they are counted again.
+    fn rewind(&mut self, until: Minute) {
         for (steps, range) in self.history.steps.iter_mut().zip(levels(MINUTES_MAX, until)) {
             steps.retain(|minute, _| *minute < range.end);
         }
@@ -101,8 +102,8 @@ impl RecordedHistory {
         (self.began, self.from, self.is_cut) = (self.began.min(until), until, false);
     }
 
-    /// All of its time in as few parts as possible, the newest first.
-    pub fn whole(&self) -> impl Iterator<Item = MinuteRange> + use<> {
+    /// The record's whole time span in as few ranges as possible, newest first.
+    pub fn all_ranges(&self) -> impl Iterator<Item = MinuteRange> + use<> {
         let levels = levels(MINUTES_MAX, self.history.until).into_iter().zip(LEVELS);
         let parts = levels.map(|(range, (step, _))| MinuteRange {
             start: range.start,
@@ -112,9 +113,9 @@ impl RecordedHistory {
         parts.filter(|part| part.start < part.end)
     }
 
-    /// The same in parts of at most a day.
+    /// The same in ranges of at most a day.
     fn days(&self) -> impl Iterator<Item = MinuteRange> {
-        self.whole().flat_map(|MinuteRange { start, end, step }| {
+        self.all_ranges().flat_map(|MinuteRange { start, end, step }| {
             let starts = (start..end).step_by(DAY as usize).rev();
             starts.map(move |start| MinuteRange {
                 start,
@@ -124,18 +125,21 @@ impl RecordedHistory {
         })
     }
 
-    /// The next part of the past to count.
-    pub fn past(&self) -> Option<MinuteRange> {
+    /// The newest range that has not been backfilled.
+    pub fn next_backfill_range(&self) -> Option<MinuteRange> {
         self.days().find(|part| part.start < self.from).filter(|_| self.is_backfilling())
     }
 
-    /// Takes the requests in each step of a part. A step that now has fewer than before stays as it
-    /// is, because its spans have expired.
-    pub fn count(&mut self, part: &MinuteRange, outcomes: impl IntoIterator<Item = RequestCounts>) {
+    /// Sets the counts of each step in a range. A step that now has fewer requests than before
+    /// stays as it is, because its spans have expired.
+    pub fn count(
+        &mut self,
+        part: &MinuteRange,
+        step_counts: impl IntoIterator<Item = RequestCounts>,
+    ) {
         let Some(level) = LEVELS.iter().position(|(step, _)| *step == part.step) else { return };
-        let steps = (part.start..part.end).step_by(part.step as usize).zip(outcomes);
-        for (minute, RequestCounts { good, total }) in
-            steps.filter(|(_, outcome)| outcome.total > 0)
+        let steps = (part.start..part.end).step_by(part.step as usize).zip(step_counts);
+        for (minute, RequestCounts { good, total }) in steps.filter(|(_, counts)| counts.total > 0)
         {
             let known = self.history.steps[level].entry(minute).or_default();
             inject_bug!("bug::slo_forgets", known.total = 0);

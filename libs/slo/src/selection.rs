@@ -8,7 +8,8 @@ use clew_traceql::{
     AttributeScope, Intrinsic, ScopedField, SpanFilter, SpanKind, SpanStatus, SpanValues, Static,
 };
 
-/// See the [module](self).
+/// A TraceQL span filter that selects requests, and can be evaluated on rollups if it uses only
+/// their fields.
 #[derive(Debug, Clone)]
 pub struct RequestFilter {
     text: String,
@@ -35,7 +36,7 @@ impl RequestFilter {
         };
         let fields: Vec<ScopedField> =
             expr.fields().iter().flat_map(|field| field.fields()).collect();
-        let needs_spans = !fields.iter().all(is_known)
+        let needs_spans = !fields.iter().all(is_in_rollups)
             || expr.fields().iter().any(|field| field.fields().is_empty());
         let by_duration = fields.contains(&ScopedField::Intrinsic(Intrinsic::Duration));
         Ok(RequestFilter {
@@ -57,7 +58,7 @@ impl RequestFilter {
     }
 
     /// The filter without its braces.
-    pub(crate) fn inner(&self) -> &str {
+    pub(crate) fn condition(&self) -> &str {
         let inner = self.text.trim().strip_prefix('{').and_then(|text| text.strip_suffix('}'));
         match inner.map(str::trim) {
             None | Some("") => "true",
@@ -66,7 +67,7 @@ impl RequestFilter {
     }
 
     /// Whether spans of a series may be selected.
-    pub(crate) fn concerns(&self, series: &RollupSeries) -> bool {
+    pub(crate) fn may_count(&self, series: &RollupSeries) -> bool {
         match self.by_duration {
             true => matches!(series, RollupSeries::Operation { .. }),
             false => self.selects(series, 0),
@@ -92,7 +93,7 @@ impl RequestFilter {
     }
 }
 
-fn is_known(field: &ScopedField) -> bool {
+fn is_in_rollups(field: &ScopedField) -> bool {
     match field {
         ScopedField::Attribute(AttributeScope::Resource, name) => {
             matches!(&**name, "service.name" | "service.namespace")
@@ -105,7 +106,7 @@ fn is_known(field: &ScopedField) -> bool {
     }
 }
 
-/// What a rollup knows of a span.
+/// The fields of a span that a rollup has.
 struct RollupSpanValues<'a> {
     service: &'a ServiceIdentity,
     name: &'a std::sync::Arc<str>,
@@ -196,7 +197,7 @@ pub(crate) fn good_filter(
     total: &RequestFilter,
     limit: Option<Duration>,
 ) -> Result<RequestFilter, String> {
-    let inner = total.inner();
+    let inner = total.condition();
     let limit = limit.map(|limit| format!(" && duration <= {}ns", limit.as_nanos()));
     RequestFilter::parse(&format!(
         "{{ ({inner}) && status != error{} }}",
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_count_spans_that_are_gone() {
+    fn filters_count_spans_from_rollups() {
         let shop = series("shop", "GET /", 2, 0);
         for (filter, expected) in [
             ("{}", 10),
@@ -237,7 +238,7 @@ mod tests {
         let user =
             RequestFilter::parse(&service_filter("shop", None, Some("GET /user/*"))).unwrap();
         let selected = ["GET /user/*", "GET /user/7", "GET /users"]
-            .map(|name| user.concerns(&series("shop", name, 2, 0)));
+            .map(|name| user.may_count(&series("shop", name, 2, 0)));
         assert_eq!(selected, [true, true, false]);
         let good = good_filter(&total, Some(Duration::from_millis(250))).unwrap();
         assert_eq!(count(good.text(), &shop), 2);
@@ -246,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn what_rollups_do_not_know_needs_spans() {
+    fn filters_on_attributes_need_spans() {
         for filter in ["{ .a = 1 }", "{ span.http.status_code = 500 }", "{ event:name = \"x\" }"] {
             assert!(RequestFilter::parse(filter).unwrap().needs_spans(), "{filter}");
         }

@@ -1,9 +1,9 @@
 //! Targets, which people write as percentages and as ratios.
 
-/// What a key means by a number without a percent sign.
+/// How a key interprets a number without a percent sign.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TargetUnit {
-    /// A percentage, unless it is below 1: nobody promises so little.
+    /// A percentage, unless it is below 1, because no real target is that low.
     PercentOrRatio,
     /// A ratio, unless it is above 1.
     RatioOrPercent,

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct QuerierConfig {
-    /// Whether the tenant is taken from `X-Scope-OrgID`; otherwise everything belongs to one.
+    /// Whether the tenant is taken from `X-Scope-OrgID`. Otherwise there is a single tenant.
     #[serde(skip)]
     pub multitenancy_enabled: bool,
     /// Allow queries over several tenants, with `X-Scope-OrgID: a|b`.
@@ -36,12 +36,11 @@ pub struct QuerierConfig {
     /// Maximum number of queries that run at the same time.
     pub concurrent_queries_max: usize,
     /// Percentage of `concurrent_queries_max` and of `read_memory_max` that the queries of one
-    /// tenant may use. Further ones wait for their turn, or are refused for lack of memory. `clew
-    /// tenant limit` changes this for a single tenant, as well as the limits on the time range and
-    /// the series of its queries.
+    /// tenant may use. Further ones are queued, or are refused for lack of memory. `clew tenant
+    /// limit` changes this for a single tenant, as well as the limits on the time range and the
+    /// series of its queries.
     pub tenant_queries_percent: u32,
-    /// Maximum number of queries that wait for their turn. Further ones are refused with status
-    /// 429.
+    /// Maximum number of queued queries. Further ones are refused with status 429.
     pub queued_queries_max: usize,
     /// Maximum number of blocks that a query reads at the same time.
     pub concurrent_reads_max: usize,
@@ -60,7 +59,8 @@ pub struct QuerierConfig {
     pub cache_bytes: AutoBytes,
     /// Local disk for sections of blocks.
     pub disk_cache: DiskCacheConfig,
-    /// Memory for the trace ID filters of blocks. They take just over two bytes per trace in the bucket.
+    /// Memory for the trace ID filters of blocks. They take just over two bytes per trace in the
+    /// bucket.
     pub filter_cache_bytes: ByteSize,
     /// Deprecated name of `trace_horizon`. It applies if neither that nor `ingester.trace_horizon`
     /// is set.
@@ -78,7 +78,7 @@ pub struct QuerierConfig {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DiskCacheConfig {
-    /// Folder for a cache on local disk, used by this process alone. Its contents may be lost.
+    /// Directory for a cache on local disk, used by this process alone. Its contents may be lost.
     /// Empty: no cache.
     pub path: String,
     /// Maximum size of the cache on disk.
@@ -139,13 +139,12 @@ pub enum QuerierBuildError {
         value: String,
         allowed: &'static str,
     },
-    /// The folder of the disk cache cannot be used.
+    /// The directory of the disk cache cannot be used.
     #[error("config key querier.disk_cache.path: cannot use {path}: {message}")]
     DiskCache { path: String, message: String },
 }
 
 impl QuerierBuildError {
-    /// How the caller should react.
     pub const fn kind(&self) -> ErrorKind {
         match self {
             QuerierBuildError::Setting { .. } | QuerierBuildError::DiskCache { .. } => {

@@ -1,6 +1,6 @@
 //! `GET /api/diagnose`: why requests are slow, or fail.
 
-pub(crate) mod encode;
+mod encode;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -14,16 +14,16 @@ use clew_model::UnixNanos;
 use clew_rollup::{MINUTE_NANOS, Minute};
 use http::{HeaderMap, Uri};
 
+use self::encode::diagnosis_json;
+use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
-use crate::http::limiter::run_limited;
 use crate::http::query_string::QueryParams;
 use crate::http::response::{serialize_json, with_partial_header};
 use crate::http::tenant;
 use crate::http::time_params::time;
 use crate::state::QuerierState;
-use crate::tempo::encode::diagnosis_json;
 use crate::tempo::metrics_params::range;
-use crate::tempo::params::expression;
+use crate::tempo::params::parse_expression;
 
 /// The default quantile of durations.
 const QUANTILE: f64 = 0.99;
@@ -40,9 +40,13 @@ pub(crate) async fn diagnose(
     run_limited(&api, "diagnose", &headers, async {
         let tenants = tenant::request_tenants(&headers, &api.config)?;
         let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
-        let ask = read(&parameters, &api.limits.for_tenants(&tenants), api.deps.clock.now_unix())?;
+        let request = parse_request(
+            &parameters,
+            &api.limits.for_tenants(&tenants),
+            api.deps.clock.now_unix(),
+        )?;
         let PartialResult { value, missing } =
-            run_diagnosis(&api.coordinator, &tenants, &ask).await?;
+            run_diagnosis(&api.coordinator, &tenants, &request).await?;
         api.count_missing(&missing);
         let response = serialize_json(&diagnosis_json(&value, missing.message().as_deref()))?;
         Ok(with_partial_header(response, &missing))
@@ -50,7 +54,7 @@ pub(crate) async fn diagnose(
     .await
 }
 
-fn read(
+fn parse_request(
     parameters: &QueryParams,
     limits: &QueryConfig,
     now: UnixNanos,
@@ -70,7 +74,8 @@ fn read(
     };
     let baseline = baseline.map(|baseline| exclude_window(baseline, &window)).transpose()?;
     let service = parameters.get("service").map(str::to_owned);
-    let query = expression(parameters, &["q"], limits)?.filter(|query| !query.trim().is_empty());
+    let query =
+        parse_expression(parameters, &["q"], limits)?.filter(|query| !query.trim().is_empty());
     if service.is_some() && query.is_some() {
         return Err(ApiError::bad_request(
             "give either service or q; a filter can name a service: \
@@ -170,25 +175,25 @@ mod tests {
 
     const NOW: UnixNanos = UnixNanos::from_seconds(600_030);
 
-    fn ask(query: &str) -> Result<DiagnoseRequest, ApiError> {
-        read(&QueryParams::parse(query).unwrap(), &QueryConfig::default(), NOW)
+    fn parse(query: &str) -> Result<DiagnoseRequest, ApiError> {
+        parse_request(&QueryParams::parse(query).unwrap(), &QueryConfig::default(), NOW)
     }
 
     #[test]
     fn requests_are_read() {
-        let found = ask("service=cart&start=6000&end=6200&about=errors&quantile=0.5").unwrap();
+        let found = parse("service=cart&start=6000&end=6200&about=errors&quantile=0.5").unwrap();
         assert_eq!((found.window, found.baseline), (100..104, None));
         assert_eq!((found.service.as_deref(), found.about), (Some("cart"), Some(Symptom::Errors)));
         assert_eq!(found.quantile, 0.5);
-        let found = ask("start=6000&end=6060&baseline_start=5400&baseline_end=6030").unwrap();
+        let found = parse("start=6000&end=6060&baseline_start=5400&baseline_end=6030").unwrap();
         assert_eq!((found.window, found.baseline), (100..101, Some(90..100)));
-        let found = ask("since=10m&q={status=error}").unwrap();
+        let found = parse("since=10m&q={status=error}").unwrap();
         assert_eq!(found.window, 9_990..10_001);
         assert_eq!(found.query.as_deref(), Some("{status=error}"));
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_what_would_be_right() {
+    fn errors_name_the_parameter_and_valid_values() {
         for (query, part) in [
             ("start=x", "invalid start"),
             ("start=5&end=5", "end must be greater than start"),
@@ -203,9 +208,9 @@ mod tests {
             ("q={", "invalid q"),
             ("q={}|rate()", "not a metrics query"),
         ] {
-            let fault = ask(query).expect_err(query);
-            assert_eq!(fault.status, http::StatusCode::BAD_REQUEST);
-            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+            let error = parse(query).expect_err(query);
+            assert_eq!(error.status, http::StatusCode::BAD_REQUEST);
+            assert!(error.message.contains(part), "{query}: {}", error.message);
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What the HTTP APIs share: admission, tenants, parameters, responses and errors.
 
+pub(crate) mod admission;
 pub(crate) mod body;
 pub(crate) mod error;
 pub(crate) mod limiter;

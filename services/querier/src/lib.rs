@@ -2,8 +2,8 @@
 //! queries, and `clew_ruler` the periodic tasks.
 //!
 //! - [`QuerierConfig::build`] creates a [`Querier`], and [`Querier::router`] has its routes.
-//! - `tempo`, `prometheus`, `diagnose` and `admin` each parse the requests of one API, and encode its
-//!   responses. `http` has what they share.
+//! - `tempo`, `prometheus`, `diagnose` and `admin` each parse the requests of one API, and encode
+//!   its responses. `http` has what they share.
 //! - A response is either complete or says what is missing: in the header `X-Clew-Partial` and, if
 //!   the format has room for it, as `status: PARTIAL` with a message. If nothing can be read, the
 //!   status is 503.

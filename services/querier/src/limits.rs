@@ -58,8 +58,8 @@ impl TenantQueryLimits {
     /// The limits of a query over these tenants. The strictest ones apply.
     pub(crate) fn for_tenants(&self, tenants: &[TenantId]) -> QueryConfig {
         let (own, general) = (self.overrides(tenants), &self.general);
-        let strictest = |general: HumanDuration, own_of: fn(&TenantLimits) -> Option<Duration>| {
-            let limits = own.iter().map(|own| own_of(own).unwrap_or(general.0));
+        let strictest = |general: HumanDuration, field: fn(&TenantLimits) -> Option<Duration>| {
+            let limits = own.iter().map(|own| field(own).unwrap_or(general.0));
             HumanDuration(limits.filter(|limit| !limit.is_zero()).min().unwrap_or_default())
         };
         let series = own_series_max(&own).and_then(|max| u32::try_from(max).ok());
@@ -90,27 +90,28 @@ impl TenantQueryLimits {
     pub(crate) fn check_search(
         &self,
         tenants: &[TenantId],
-        ask: SearchRequest,
+        request: SearchRequest,
     ) -> Result<SearchRequest, ApiError> {
         let own = self.overrides(tenants);
         let longest = own.iter().filter_map(|own| own.search_range_max);
         let longest = longest.filter(|longest| !longest.is_zero()).min();
-        let Some(longest) = longest.filter(|_| ask.range.is_none()) else { return Ok(ask) };
+        let Some(longest) = longest.filter(|_| request.range.is_none()) else { return Ok(request) };
         let (longest, limit) = (HumanDuration(longest), TenantLimit::SearchRange);
         let message = format!(
-            "start and end are missing: a search can be about {longest} at most ({limit}), not about \
-             all times"
+            "start and end are missing: a search can cover {longest} at most ({limit}), not \
+             all time"
         );
         Err(ApiError::bad_request(message).with_limit(limit))
     }
 
-    /// Why a metrics query failed: the engine does not know whose limit it has reached.
-    pub(crate) fn to_api_error(&self, tenants: &[TenantId], problem: ServiceError) -> ApiError {
+    /// Converts the error of a metrics query, naming the tenant's series limit if that was the
+    /// cause. The engine does not know whose limit it has reached.
+    pub(crate) fn to_api_error(&self, tenants: &[TenantId], error: ServiceError) -> ApiError {
         let own = own_series_max(&self.overrides(tenants));
         let own = own.filter(|max| *max < u64::from(self.general.series_max));
-        match own.filter(|_| problem.reason == TOO_MANY_SERIES) {
+        match own.filter(|_| error.reason == TOO_MANY_SERIES) {
             Some(max) => too_many_series(&format!("more than {max}"), max),
-            None => problem.into(),
+            None => error.into(),
         }
     }
 
@@ -128,8 +129,8 @@ impl TenantQueryLimits {
     }
 
     /// Counts a rejected query, if a limit was the reason.
-    pub(crate) fn count(&self, tenants: &[TenantId], fault: &ApiError) {
-        let Some(limit) = fault.limit else { return };
+    pub(crate) fn count(&self, tenants: &[TenantId], error: &ApiError) {
+        let Some(limit) = error.limit else { return };
         let mut labels = self.labels.lock();
         for tenant in tenants {
             if labels.len() < LABELS_MAX {
@@ -168,9 +169,9 @@ mod tests {
     use super::*;
 
     /// Tenant `a` has limits, and tenant `free` has none.
-    struct Known;
+    struct FixedLimitsRouter;
 
-    impl ReadRouter for Known {
+    impl ReadRouter for FixedLimitsRouter {
         fn leader(&self, _: ShardId) -> Option<LeaderConnection> {
             None
         }
@@ -198,7 +199,7 @@ mod tests {
     fn the_strictest_limit_of_all_tenants_counts() {
         let metrics = MetricsRegistry::new();
         let config = QuerierConfig { tenant_queries_percent: 50, ..QuerierConfig::default() };
-        let limits = TenantQueryLimits::new(&config, Arc::new(Known), &metrics);
+        let limits = TenantQueryLimits::new(&config, Arc::new(FixedLimitsRouter), &metrics);
         let of = |names: &[&str]| {
             let tenants: Vec<_> = names.iter().map(|name| TenantId::parse(name).unwrap()).collect();
             let query = limits.for_tenants(&tenants);
@@ -217,12 +218,12 @@ mod tests {
     fn a_limited_search_needs_a_range() {
         let limits = TenantQueryLimits::new(
             &QuerierConfig::default(),
-            Arc::new(Known),
+            Arc::new(FixedLimitsRouter),
             &MetricsRegistry::new(),
         );
         let check = |name: &str, range| {
-            let ask = SearchRequest { range, ..SearchRequest::default() };
-            limits.check_search(&[TenantId::parse(name).unwrap()], ask)
+            let request = SearchRequest { range, ..SearchRequest::default() };
+            limits.check_search(&[TenantId::parse(name).unwrap()], request)
         };
         let refused = check("a", None).unwrap_err();
         assert!(refused.message.contains("1m at most (search_range_max)"), "{refused:?}");
@@ -233,20 +234,23 @@ mod tests {
     #[test]
     fn refused_queries_are_counted_for_each_tenant() {
         let metrics = MetricsRegistry::new();
-        let limits = TenantQueryLimits::new(&QuerierConfig::default(), Arc::new(Known), &metrics);
+        let limits = TenantQueryLimits::new(
+            &QuerierConfig::default(),
+            Arc::new(FixedLimitsRouter),
+            &metrics,
+        );
         let tenants = ["a", "b"].map(|name| TenantId::parse(name).unwrap());
         assert_eq!(limits.check_series(&tenants, 5), Ok(()));
         assert_eq!(limits.check_series(&tenants[1..], 6), Ok(()));
-        let fault = limits.check_series(&tenants, 6).unwrap_err();
-        assert!(fault.message.contains("6 series, the limit is 5 (series_max)"), "{fault:?}");
-        limits.count(&tenants, &fault);
+        let error = limits.check_series(&tenants, 6).unwrap_err();
+        assert!(error.message.contains("6 series, the limit is 5 (series_max)"), "{error:?}");
+        limits.count(&tenants, &error);
         limits.count(&tenants, &ApiError::bad_request("no limit"));
-        // Only the limit of a tenant counts as one.
-        let problem =
-            || ServiceError::new(ErrorKind::Invalid, TOO_MANY_SERIES, "the engine's words");
-        let own = limits.to_api_error(&tenants, problem());
+        // The error only names a limit if it is the tenant's own.
+        let error = || ServiceError::new(ErrorKind::Invalid, TOO_MANY_SERIES, "the engine's words");
+        let own = limits.to_api_error(&tenants, error());
         assert!(own.limit.is_some() && own.message.contains("more than 5 series"), "{own:?}");
-        let general = limits.to_api_error(&tenants[1..], problem());
+        let general = limits.to_api_error(&tenants[1..], error());
         assert_eq!((general.limit, &*general.message), (None, "the engine's words"));
         let text = metrics.render().unwrap();
         for tenant in ["a", "b"] {

@@ -4,7 +4,7 @@ use clew_runtime::MetricsRegistry;
 use prometheus::{HistogramVec, IntCounterVec, IntGauge};
 
 pub(crate) struct QuerierMetrics {
-    /// By route and status code. 499 means that the client went away.
+    /// By route and status code. 499 means that the client disconnected.
     pub(crate) requests: IntCounterVec,
     pub(crate) seconds: HistogramVec,
     pub(crate) inflight: IntGauge,

@@ -25,8 +25,8 @@ use serde_json::json;
 
 use self::request::PrometheusRequest;
 use self::response::{PrometheusResponse, ResponseData, error_response};
+use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
-use crate::http::limiter::run_admitted;
 use crate::state::QuerierState;
 
 /// The version of Prometheus whose API this implements. Grafana uses it to decide how to request
@@ -101,42 +101,42 @@ async fn respond(api: &Arc<QuerierState>, call: PrometheusEndpoint, request: Req
     // If the tenants are invalid, the request fails later with the reason.
     let tenants =
         crate::http::tenant::request_tenants(request.headers(), &api.config).unwrap_or_default();
-    let code_of = |response: &Response| response.status().as_u16();
-    let answer = Box::pin(async {
-        let mut asked = PrometheusRequest::read(request, &api.config).await?;
-        asked.limits = api.limits.for_tenants(&asked.tenants);
-        let said = execute(api, &call, &asked).await?;
-        api.count_missing(&said.missing);
-        said.response(api).await
+    let status_code = |response: &Response| response.status().as_u16();
+    let query = Box::pin(async {
+        let mut request = PrometheusRequest::read(request, &api.config).await?;
+        request.limits = api.limits.for_tenants(&request.tenants);
+        let response = execute(api, &call, &request).await?;
+        api.count_missing(&response.missing);
+        response.response(api).await
     });
-    let answered = run_admitted(api, call.route(), &tenants, answer, code_of).await;
-    answered.unwrap_or_else(error_response)
+    let result = run_admitted(api, call.route(), &tenants, query, status_code).await;
+    result.unwrap_or_else(error_response)
 }
 
 async fn execute(
     api: &QuerierState,
     call: &PrometheusEndpoint,
-    asked: &PrometheusRequest,
+    request: &PrometheusRequest,
 ) -> Result<PrometheusResponse, ApiError> {
     match call {
         PrometheusEndpoint::Query => {
-            evaluate(api, asked, asked.instant(api.coordinator.now_millis())?).await
+            evaluate(api, request, request.instant(api.coordinator.now_millis())?).await
         }
-        PrometheusEndpoint::QueryRange => evaluate(api, asked, asked.steps()?).await,
-        PrometheusEndpoint::Exemplars => exemplars::query_exemplars(api, asked).await,
-        PrometheusEndpoint::Series if asked.selectors()?.is_empty() => {
+        PrometheusEndpoint::QueryRange => evaluate(api, request, request.steps()?).await,
+        PrometheusEndpoint::Exemplars => exemplars::query_exemplars(api, request).await,
+        PrometheusEndpoint::Series if request.selectors()?.is_empty() => {
             Err(ApiError::bad_request("invalid match[]: expected at least one selector"))
         }
-        PrometheusEndpoint::Series => list(api, asked, ListingKind::Series).await,
-        PrometheusEndpoint::Labels => list(api, asked, ListingKind::Names).await,
+        PrometheusEndpoint::Series => list(api, request, ListingKind::Series).await,
+        PrometheusEndpoint::Labels => list(api, request, ListingKind::Names).await,
         PrometheusEndpoint::Values(name) => {
-            list(api, asked, ListingKind::Values(name.clone())).await
+            list(api, request, ListingKind::Values(name.clone())).await
         }
-        PrometheusEndpoint::Metadata => Ok(PrometheusResponse::complete(metadata(asked)?)),
+        PrometheusEndpoint::Metadata => Ok(PrometheusResponse::complete(metadata(request)?)),
         PrometheusEndpoint::Rules => Ok(PrometheusResponse::complete(json!({"groups": []}))),
-        PrometheusEndpoint::Alerts => alerts::list_alerts(api, &asked.tenants).await,
+        PrometheusEndpoint::Alerts => alerts::list_alerts(api, &request.tenants).await,
         PrometheusEndpoint::FormatQuery => {
-            let query = asked.query()?.to_owned();
+            let query = request.query()?.to_owned();
             let formatted = api.coordinator.compute(move || format_query(&query)).await?;
             Ok(PrometheusResponse::complete(formatted.map_err(promql_error)?.into()))
         }
@@ -154,14 +154,14 @@ async fn execute(
 /// Evaluates a query at the times of `grid`.
 async fn evaluate(
     api: &QuerierState,
-    asked: &PrometheusRequest,
+    request: &PrometheusRequest,
     grid: EvalGrid,
 ) -> Result<PrometheusResponse, ApiError> {
-    let query = asked.query()?.to_owned();
-    let check = |wanted: &[RollupSelection]| asked.check_range(wanted);
+    let query = request.query()?.to_owned();
+    let check = |wanted: &[RollupSelection]| request.check_range(wanted);
     let PromqlResult { value, missing, reservation } = api
         .coordinator
-        .evaluate_promql(&*api.ruler, &asked.tenants, &asked.limits, query, grid, check)
+        .evaluate_promql(&*api.ruler, &request.tenants, &request.limits, query, grid, check)
         .await?;
     let data = ResponseData::Value { value, grid };
     Ok(PrometheusResponse { data, missing, warnings: Vec::new(), reservation })
@@ -170,24 +170,24 @@ async fn evaluate(
 /// Lists the series in the requested range.
 async fn list(
     api: &QuerierState,
-    asked: &PrometheusRequest,
+    request: &PrometheusRequest,
     listed: ListingKind,
 ) -> Result<PrometheusResponse, ApiError> {
-    let max = asked.limit()?.unwrap_or(LISTED_MAX).min(LISTED_MAX);
-    let (selectors, _reservation) = compile_selectors(api, asked).await?;
+    let max = request.limit()?.unwrap_or(LISTED_MAX).min(LISTED_MAX);
+    let (selectors, _reservation) = compile_selectors(api, request).await?;
     // Ask for one more to know whether the list is complete.
     let listing = BudgetedState::new(LabelListing::new(listed.clone(), selectors, max + 1));
-    let objectives = api.ruler.objectives(&asked.tenants).await;
+    let objectives = api.ruler.objectives(&request.tenants).await;
     let add_objectives = move |listing: &mut LabelListing, budget: &mut QueryBudget| {
         objectives.iter().try_for_each(|objective| listing.add_objective(objective, budget))
     };
     let (mut listing, ()) = listing.run(&api.coordinator, add_objectives).await?;
-    let (start, end) = asked.range(api.coordinator.now_millis())?;
-    let wanted = listing.state.wanted(start, end, api.coordinator.now_millis());
-    asked.check_range(&wanted)?;
+    let (start, end) = request.range(api.coordinator.now_millis())?;
+    let wanted = listing.state.required_rollups(start, end, api.coordinator.now_millis());
+    request.check_range(&wanted)?;
     let mut missing = MissingSources::default();
     for wanted in wanted {
-        let part = api.coordinator.rollups(&asked.tenants, &wanted).await?;
+        let part = api.coordinator.rollups(&request.tenants, &wanted).await?;
         missing.merge(part.missing);
         let read = part.value;
         let add = move |listing: &mut LabelListing, budget: &mut QueryBudget| {
@@ -211,10 +211,10 @@ async fn list(
 /// The selectors of a request for a list, and the memory reserved for them.
 async fn compile_selectors(
     api: &QuerierState,
-    asked: &PrometheusRequest,
+    request: &PrometheusRequest,
 ) -> Result<(Vec<SeriesSelector>, MemoryReservation), ApiError> {
     let (mut selectors, mut reservation) = (Vec::new(), memory_budget::new_reservation());
-    for text in asked.selectors()? {
+    for text in request.selectors()? {
         let text = text.to_owned();
         selectors.push(
             api.coordinator
@@ -228,18 +228,18 @@ async fn compile_selectors(
 }
 
 /// Descriptions of all metrics.
-fn metadata(asked: &PrometheusRequest) -> Result<serde_json::Value, ApiError> {
+fn metadata(request: &PrometheusRequest) -> Result<serde_json::Value, ApiError> {
     #[derive(Serialize)]
     struct MetadataEntry {
         r#type: &'static str,
         help: &'static str,
         unit: &'static str,
     }
-    let wanted = asked.parameters.get("metric");
+    let wanted = request.parameters.get("metric");
     let known = METADATA.iter().filter(|metric| wanted.is_none_or(|name| name == metric.name));
     let entry = |metric: &clew_promql::MetricMetadata| {
         let entry = MetadataEntry { r#type: metric.kind, help: metric.help, unit: "" };
         (metric.name.to_owned(), json!([entry]))
     };
-    Ok(known.take(asked.limit()?.unwrap_or(usize::MAX)).map(entry).collect())
+    Ok(known.take(request.limit()?.unwrap_or(usize::MAX)).map(entry).collect())
 }

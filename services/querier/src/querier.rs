@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::routing::any;
-use clew_coordinator::LeafService;
-use clew_coordinator::{DamageReporter, QueryCoordinator, ReadRouter};
+use clew_coordinator::{DamageReporter, LeafService, QueryCoordinator, ReadRouter};
 use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_server::BlockServiceServer;
 use clew_proto::tempopb::streaming_querier_server::{
@@ -40,14 +39,14 @@ pub struct QuerierDeps {
     pub http_client: Option<Arc<dyn HttpClient>>,
 }
 
-/// Answers queries. Cheap to clone.
+/// Serves the query APIs. Cheap to clone.
 #[derive(Clone)]
 pub struct Querier {
     api: Arc<QuerierState>,
     background: Arc<Mutex<Option<BackgroundTasks>>>,
 }
 
-/// Parts that are moved into the background work.
+/// What [`Querier::run`] takes ownership of.
 struct BackgroundTasks {
     http_client: Option<Arc<dyn HttpClient>>,
     reporter: DamageReporter,
@@ -71,7 +70,7 @@ impl QuerierConfig {
         let coordinator = Arc::new(coordinator);
         let ruler_config = self.ruler_config(&version.version);
         let ruler = Arc::new(Ruler::new(ruler_config, deps.clone(), Arc::clone(&coordinator)));
-        let gate = QueryLimiter::new(
+        let limiter = QueryLimiter::new(
             self.concurrent_queries_max,
             self.queued_queries_max,
             self.query_timeout.0,
@@ -83,7 +82,7 @@ impl QuerierConfig {
             coordinator,
             metrics,
             version,
-            gate,
+            limiter,
             limits,
             ruler,
         });
@@ -136,8 +135,7 @@ impl Querier {
     }
 
     /// Runs background work until `stop`: reports damaged blocks to the metastore, removes old
-    /// files from the disk cache, sends metrics, and looks after SLOs. Only the first call has an
-    /// effect.
+    /// files from the disk cache, and runs the ruler. Only the first call has an effect.
     pub async fn run(&self, stop: StopToken) {
         let background = self.background.lock().take();
         let Some(BackgroundTasks { http_client, reporter, disk }) = background else {

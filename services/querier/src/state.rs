@@ -2,12 +2,14 @@
 
 use std::sync::Arc;
 
-use clew_coordinator::QueryCoordinator;
+use axum::response::Response;
+use clew_coordinator::{MissingSources, QueryCoordinator};
 use clew_ruler::Ruler;
 use clew_runtime::Deps;
 
 use crate::config::QuerierConfig;
 use crate::http::limiter::QueryLimiter;
+use crate::http::response::with_partial_header;
 use crate::limits::TenantQueryLimits;
 use crate::metrics::QuerierMetrics;
 
@@ -20,14 +22,30 @@ pub struct VersionInfo {
     pub build_date: String,
 }
 
-/// State that handlers share.
 pub(crate) struct QuerierState {
     pub(crate) config: QuerierConfig,
     pub(crate) deps: Deps,
     pub(crate) coordinator: Arc<QueryCoordinator>,
     pub(crate) metrics: Arc<QuerierMetrics>,
     pub(crate) version: VersionInfo,
-    pub(crate) gate: QueryLimiter,
+    pub(crate) limiter: QueryLimiter,
     pub(crate) limits: TenantQueryLimits,
     pub(crate) ruler: Arc<Ruler>,
+}
+
+impl QuerierState {
+    /// Marks a partial response, and counts what is missing.
+    pub(crate) fn finish(&self, response: Response, missing: &MissingSources) -> Response {
+        self.count_missing(missing);
+        with_partial_header(response, missing)
+    }
+
+    /// Counts a partial response in the metrics, by reason.
+    pub(crate) fn count_missing(&self, missing: &MissingSources) {
+        // A truncated list has only reached its size limit, which says nothing about the cluster's
+        // health.
+        for reason in missing.reasons().filter(|reason| *reason != "cut") {
+            self.metrics.partial.with_label_values(&[reason]).inc();
+        }
+    }
 }

@@ -7,7 +7,7 @@ use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
 use http::{StatusCode, header};
 
-/// The page refers to the folder of the files, which is named by a hash of their content.
+/// The page refers to the files in a directory that is named after a hash of their content.
 const PAGE: &str = include_str!("../../web/dist/index.html");
 
 /// Name, type and content.
@@ -49,8 +49,8 @@ async fn page() -> Response {
 }
 
 async fn file(Path((build, name)): Path<(String, String)>) -> Response {
-    // During an upgrade, a page of another release may request its files here. Ours must not be
-    // cached under those names.
+    // During an upgrade, a page of another release may request its files here. This release's files
+    // must not be cached under those names.
     let is_ours = PAGE.contains(&format!("\"ui/{build}/app.js\""));
     let found = FILES.iter().find(|(file, _, _)| is_ours && *file == name);
     let Some((_, content_type, content)) = found else {

@@ -13,15 +13,17 @@ use clew_proto::shard::v1::FlushRequest;
 use clew_runtime::ServiceError;
 use futures::future::join_all;
 
-use crate::partial::missing::MissingSources;
+use crate::coordinator::QueryCoordinator;
+use crate::fanout::shard_clients::ShardClient;
+use crate::partial::missing::{MissingSources, PartialResult};
+use crate::progress::SearchProgress;
 use crate::request::{DeletionRequest, SearchRequest};
-use crate::{PartialResult, QueryCoordinator, SearchProgress};
 
-/// Maximum number of traces that are found and deleted in one step.
-pub(crate) const STEP_TRACES: usize = 20_000;
+/// Maximum number of traces that are found and deleted in one batch.
+pub(crate) const BATCH_TRACES: usize = 20_000;
 
 /// Maximum number of IDs in a response.
-pub(crate) const SHOWN_IDS: usize = 100;
+pub(crate) const RESPONSE_IDS_MAX: usize = 100;
 
 /// The result of a deletion.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -45,36 +47,37 @@ impl QueryCoordinator {
     pub async fn delete(
         &self,
         tenant: &TenantId,
-        ask: &DeletionRequest,
+        request: &DeletionRequest,
     ) -> Result<DeletionResult, ServiceError> {
         let mut deleted = DeletionResult::default();
         loop {
-            let ids = match &ask.search {
-                None => ask.ids.clone(),
+            let ids = match &request.search {
+                None => request.ids.clone(),
                 Some(search) => self.find_all(tenant, search).await?,
             };
             let found = ids.len();
             deleted.traces += found as u64;
-            let room = SHOWN_IDS.saturating_sub(deleted.ids.len());
+            let room = RESPONSE_IDS_MAX.saturating_sub(deleted.ids.len());
             deleted.ids.extend(ids.iter().take(room));
-            if ask.dry_run {
-                deleted.more = ask.search.is_some() && found >= STEP_TRACES;
+            if request.dry_run {
+                deleted.more = request.search.is_some() && found >= BATCH_TRACES;
                 return Ok(deleted);
             }
             if found > 0 {
                 self.flush_heads(tenant).await?;
-                let query = ask.search.as_ref().map(|s| mask_values(&s.query)).unwrap_or_default();
+                let query =
+                    request.search.as_ref().map(|s| mask_values(&s.query)).unwrap_or_default();
                 for part in ids.chunks(DELETION_TRACES_MAX) {
-                    let request = DeleteTraces {
+                    let command = DeleteTraces {
                         tenant: tenant.clone(),
                         ids: part.to_vec(),
                         query: query.clone(),
                         request: self.request_id(),
                     };
-                    deleted.deletions.push(self.accept(request).await?);
+                    deleted.deletions.push(self.propose_deletion(command).await?);
                 }
             }
-            if ask.search.is_none() || found < STEP_TRACES {
+            if request.search.is_none() || found < BATCH_TRACES {
                 return Ok(deleted);
             }
         }
@@ -87,7 +90,7 @@ impl QueryCoordinator {
     pub async fn remove_tenant(&self, tenant: &TenantId) -> Result<u64, ServiceError> {
         self.flush_heads(tenant).await?;
         let request = RemoveTenant { tenant: tenant.clone(), request: self.request_id() };
-        self.accept(request).await
+        self.propose_deletion(request).await
     }
 
     /// Past deletions of `tenant`, latest first.
@@ -101,16 +104,16 @@ impl QueryCoordinator {
         Ok(client.deletions(request).await?.into_inner().deletions)
     }
 
-    /// The matching traces, up to the limit of one step.
+    /// The matching traces, up to the size of one batch.
     pub(crate) async fn find_all(
         &self,
         tenant: &TenantId,
         search: &SearchRequest,
     ) -> Result<Vec<TraceId>, ServiceError> {
-        let limit = u32::try_from(STEP_TRACES).unwrap_or(u32::MAX);
-        let ask = SearchRequest { limit, spans_per_spanset: 1, ..search.clone() };
+        let limit = u32::try_from(BATCH_TRACES).unwrap_or(u32::MAX);
+        let request = SearchRequest { limit, spans_per_spanset: 1, ..search.clone() };
         let found =
-            self.search(std::slice::from_ref(tenant), &ask, &SearchProgress::default()).await?;
+            self.search(std::slice::from_ref(tenant), &request, &SearchProgress::default()).await?;
         let PartialResult { value, missing } = found;
         require_complete(&missing)?;
         let ids = value.response.traces.iter().map(|trace| TraceId::parse_padded(&trace.trace_id));
@@ -119,14 +122,14 @@ impl QueryCoordinator {
         })
     }
 
-    /// Flushes all heads, because a deletion applies to the objects that existed before it.
+    /// Flushes all heads, because a deletion only applies to objects that existed before it.
     async fn flush_heads(&self, tenant: &TenantId) -> Result<(), ServiceError> {
         let mut missing = MissingSources::default();
         let view = self.views.fresh_view(tenant, &mut missing).await?;
         require_complete(&missing)?;
         let flushes = view.shards.keys().map(|shard| async move {
             let request = FlushRequest { shards: vec![shard.0] };
-            let call = |client: crate::fanout::shard_clients::ShardClient| {
+            let call = |client: ShardClient| {
                 let request = request.clone();
                 async move { client.flush(request).await }
             };
@@ -138,7 +141,7 @@ impl QueryCoordinator {
         Ok(())
     }
 
-    pub(crate) async fn accept<R>(&self, request: R) -> Result<u64, ServiceError>
+    pub(crate) async fn propose_deletion<R>(&self, request: R) -> Result<u64, ServiceError>
     where
         R: CatalogRequest<Answer = DeletionOutcome>,
     {

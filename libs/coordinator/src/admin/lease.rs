@@ -1,36 +1,38 @@
-//! Duties: background work that one querier at a time does for the whole cluster.
+//! Leases on background tasks that one querier at a time runs for the whole cluster.
 
 use std::time::Duration;
 
 use clew_catalog::{CatalogRequest, DutyOutcome, HoldDuty};
 use clew_runtime::ServiceError;
 
-use crate::QueryCoordinator;
+use crate::coordinator::QueryCoordinator;
 
 impl QueryCoordinator {
-    /// Takes or renews a duty for some time. Returns its progress, or `None` if another querier has
-    /// it.
+    /// Acquires or renews a lease for `time`. Returns the task's stored progress, or `None` if
+    /// another querier holds the lease.
     ///
     /// # Errors
-    /// [`ServiceError`] if the metastore is unavailable, or some nodes run a release without duties.
+    /// [`ServiceError`] if the metastore is unavailable, or some nodes run a release without
+    /// leases.
     pub async fn acquire_lease(
         &self,
-        duty: &str,
+        lease: &str,
         time: Duration,
         progress: u64,
     ) -> Result<Option<u64>, ServiceError> {
         let queriers = self.router.queriers();
         let own = queriers.iter().find(|peer| peer.channel.is_none());
-        // A node that is being drained does not take duties.
+        // A node that is being drained acquires no leases.
         let Some(own) = own else { return Ok(None) };
-        let request = HoldDuty { duty: duty.to_owned(), node: own.node.clone(), time, progress };
+        let request = HoldDuty { duty: lease.to_owned(), node: own.node.clone(), time, progress };
         match self.propose(request, "duty_refused").await? {
             DutyOutcome::Held { progress } => Ok(Some(progress)),
             DutyOutcome::Taken => Ok(None),
         }
     }
 
-    /// Asks the metastore to change the catalog. If it refuses, the problem has the code `refused`.
+    /// Proposes a change to the catalog. If the metastore rejects it, the error has the reason
+    /// `refused`.
     pub(crate) async fn propose<R: CatalogRequest>(
         &self,
         request: R,

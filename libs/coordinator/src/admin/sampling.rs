@@ -6,13 +6,13 @@ use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClien
 use clew_proto::metastore::v1::{SamplingRequest, SamplingResponse};
 use clew_runtime::ServiceError;
 
-use crate::QueryCoordinator;
+use crate::coordinator::QueryCoordinator;
 
 impl QueryCoordinator {
     /// The rules that were set for a tenant, if there are any.
     ///
     /// # Errors
-    /// [`ServiceError`] when the metastore is away.
+    /// [`ServiceError`] if the metastore is unavailable.
     pub async fn sampling(
         &self,
         tenant: &TenantId,
@@ -21,14 +21,14 @@ impl QueryCoordinator {
             return Ok(None);
         }
         let mut client = CompactionServiceClient::new(self.metastore.clone());
-        let answer = client.sampling(SamplingRequest { tenant: tenant.to_string() }).await?;
-        Ok(Some(answer.into_inner()).filter(|answer| answer.is_set))
+        let response = client.sampling(SamplingRequest { tenant: tenant.to_string() }).await?;
+        Ok(Some(response.into_inner()).filter(|response| response.is_set))
     }
 
     /// Sets the rules of a tenant, or removes them.
     ///
     /// # Errors
-    /// [`ServiceError`] when the metastore is away, or refuses them.
+    /// [`ServiceError`] if the metastore is unavailable or rejects them.
     pub async fn set_sampling(
         &self,
         tenant: &TenantId,

@@ -1,8 +1,8 @@
-//! Deletes series of rollups by name. Rollups outlive spans, so they have names that no deletion of
-//! traces can reach.
+//! Deletes rollup series by name. Rollups outlive spans, so they contain names that deleting traces
+//! cannot remove.
 //!
-//! Most rollups are counted again from spans, so a name can only be erased for good if no stored
-//! trace has it. Such traces are deleted first if the caller agrees; otherwise it is refused.
+//! Most rollups are recomputed from spans, so a name can only be erased for good if no stored trace
+//! has it. Such traces are deleted first if the caller agrees; otherwise the request is refused.
 
 use std::collections::BTreeSet;
 
@@ -13,11 +13,11 @@ use clew_rollup::{FamilySet, PEER_ATTRIBUTES, RollupSelection, RollupSeries, TEX
 use clew_runtime::ServiceError;
 use clew_traceql::Static;
 
-use super::deletion::{DeletionResult, SHOWN_IDS, STEP_TRACES, require_complete};
-use crate::QueryCoordinator;
+use super::deletion::{BATCH_TRACES, DeletionResult, RESPONSE_IDS_MAX, require_complete};
+use crate::coordinator::QueryCoordinator;
 use crate::request::{DeletionRequest, SearchRequest};
 
-/// Every series, with as few figures as possible.
+/// Selects every series, with as few cells as possible.
 const ALL_SERIES: RollupSelection =
     RollupSelection { step: 24 * 60, histograms: FamilySet::NONE, ..RollupSelection::ALL };
 
@@ -38,7 +38,7 @@ pub struct SeriesDeletionRequest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SeriesCount {
     pub count: usize,
-    /// Whether there may be more among the series that exceeded the limit of a rollup.
+    /// Whether the overflow series of a rollup may hide more.
     pub is_lower_bound: bool,
 }
 
@@ -47,13 +47,14 @@ impl QueryCoordinator {
     /// that have one.
     ///
     /// # Errors
-    /// [`ServiceError`] if traces have a name and are to stay, or if anything cannot be read.
+    /// [`ServiceError`] if stored traces have one of the names and `with_traces` is not set, or if
+    /// anything cannot be read.
     pub async fn delete_series(
         &self,
         tenant: &TenantId,
         request: &SeriesDeletionRequest,
     ) -> Result<DeletionResult, ServiceError> {
-        // Before any trace is deleted.
+        // Check the feature level before any trace is deleted.
         let (level, needs) = (self.router.feature_level(), FeatureLevel::SERIES_DELETION);
         if level < needs {
             let message = format!(
@@ -65,9 +66,9 @@ impl QueryCoordinator {
         let mut deleted = DeletionResult::default();
         loop {
             let ids = self.find_traces_with_names(tenant, &request.names).await?;
-            let has_more = ids.len() >= STEP_TRACES;
+            let has_more = ids.len() >= BATCH_TRACES;
             deleted.traces += ids.len() as u64;
-            deleted.ids.extend(ids.iter().take(SHOWN_IDS.saturating_sub(deleted.ids.len())));
+            deleted.ids.extend(ids.iter().take(RESPONSE_IDS_MAX.saturating_sub(deleted.ids.len())));
             if request.dry_run {
                 return Ok(DeletionResult { more: has_more, ..deleted });
             }
@@ -87,7 +88,7 @@ impl QueryCoordinator {
         let name_hashes = request.names.iter().map(|name| DeletedNames::hash_name(name)).collect();
         let command =
             DeleteSeries { tenant: tenant.clone(), name_hashes, request: self.request_id() };
-        deleted.deletions.push(self.accept(command).await?);
+        deleted.deletions.push(self.propose_deletion(command).await?);
         Ok(deleted)
     }
 
@@ -110,7 +111,7 @@ impl QueryCoordinator {
         })
     }
 
-    /// The traces that have one of the names. It stops when there are enough for one step.
+    /// The traces that have one of the names. Stops once there are enough for one batch.
     async fn find_traces_with_names(
         &self,
         tenant: &TenantId,
@@ -122,7 +123,7 @@ impl QueryCoordinator {
             ids.extend(
                 self.find_all(tenant, &SearchRequest { query, ..SearchRequest::default() }).await?,
             );
-            if ids.len() >= STEP_TRACES {
+            if ids.len() >= BATCH_TRACES {
                 break;
             }
         }
@@ -133,7 +134,7 @@ impl QueryCoordinator {
 /// A TraceQL query for the spans that can bring a name into a rollup.
 fn query_for_name(name: &str, replaces_ids: bool) -> String {
     let name = DeletedNames::truncate_name(name);
-    // A longer name is cut before the first character that does not fit as a whole.
+    // Rollups truncate a longer name before the first character that does not fit completely.
     let rest = match TEXT_BYTES_MAX - name.len() {
         0 => "(?s:.*)",
         1 => r"(?s:[^\x00-\x7f].*)?",

@@ -1,4 +1,5 @@
-//! What the metastore stores for SLOs: those that were set by API, and records of their requests.
+//! Reads and writes what the metastore stores for SLOs: the definitions that were set by API, and
+//! recorded request counts.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +11,8 @@ use clew_proto::metastore::v1::compaction_service_client::CompactionServiceClien
 use clew_proto::metastore::v1::{SlosRequest, SlosResponse, StoredSlo};
 use clew_runtime::ServiceError;
 
-use crate::{MissingSources, QueryCoordinator};
+use crate::coordinator::QueryCoordinator;
+use crate::partial::missing::MissingSources;
 
 /// Up to this many blocks and spans, it is cheap to count everything that a tenant has.
 const FEW_BLOCKS: usize = 32;
@@ -20,17 +22,17 @@ const FEW_SPANS: u64 = 500_000;
 #[derive(Debug, Default)]
 pub struct StoredRecords {
     pub by_key: BTreeMap<u64, Bytes>,
-    /// The revision of the catalog that they are from.
+    /// The catalog revision at which they were read.
     pub revision: u64,
 }
 
-/// What decides how much of a tenant's past is counted again.
+/// Decides how much of a tenant's history is recounted.
 #[derive(Debug, Clone, Copy)]
 pub struct RecountBounds {
-    /// Whether all of it can be counted every time. Then spans of any age show at once, such as
-    /// recorded ones that somebody replays to try an SLO.
+    /// Whether the tenant is small enough to recount everything every time. Then spans of any age
+    /// show up at once, such as recorded spans that are replayed to try out an SLO.
     pub is_small: bool,
-    /// The latest deletion that is under way.
+    /// The latest deletion in progress.
     pub deletion: Option<DeletionId>,
 }
 
@@ -46,15 +48,15 @@ impl QueryCoordinator {
         Ok(self.fetch_slos(SlosRequest::default()).await?.slos)
     }
 
-    /// Whether every node of the cluster knows records of SLOs.
-    pub fn keeps_records(&self) -> bool {
+    /// Whether every node of the cluster supports SLO records.
+    pub fn supports_slo_records(&self) -> bool {
         self.router.feature_level() >= FeatureLevel::SLOS_ARE_RECORDED
     }
 
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn stored_records(&self, tenant: &TenantId) -> Result<StoredRecords, ServiceError> {
-        if !self.keeps_records() {
+        if !self.supports_slo_records() {
             return Ok(StoredRecords::default());
         }
         let response = self.fetch_slos(SlosRequest { records_of: tenant.to_string() }).await?;
@@ -75,7 +77,7 @@ impl QueryCoordinator {
 
     /// # Errors
     /// [`ServiceError`] if there is no view of the catalog.
-    pub async fn extent(&self, tenant: &TenantId) -> Result<RecountBounds, ServiceError> {
+    pub async fn recount_bounds(&self, tenant: &TenantId) -> Result<RecountBounds, ServiceError> {
         // If the view is old, the queries that follow report it.
         let view = self.views.fresh_view(tenant, &mut MissingSources::default()).await?;
         let spans = || view.blocks(tenant).map(|(_, block)| block.spans);

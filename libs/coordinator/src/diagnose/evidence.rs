@@ -3,33 +3,34 @@
 
 use std::collections::BTreeMap;
 
-use crate::QueryCoordinator;
-use crate::request::metrics::MetricsParams;
-use clew_diagnose::{Cause, CauseKind, DistinguishingAttribute};
+use clew_diagnose::{Cause, CauseKind, Diagnosis, DistinguishingAttribute};
 use clew_model::{TenantId, UnixNanos};
 use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_traceql::series::StepSeries;
 
-use super::filters::{CauseFilters, per_minute};
-use super::{DiagnoseRequest, IllustratedDiagnosis};
+use super::filters::{CauseFilters, counts_per_minute};
+use super::request::DiagnoseRequest;
+use crate::coordinator::QueryCoordinator;
+use crate::partial::missing::MissingSources;
+use crate::progress::{SearchProgress, SeriesProgress};
+use crate::request::metrics::MetricsParams;
 use crate::request::{RequestRange, SearchRequest};
-use crate::{MissingSources, SearchProgress, SeriesProgress};
 
 /// Number of traces of each kind in the response.
 const TRACES: u32 = 3;
 
-/// Approximate number of spans of an operation that are looked at first.
-const SPANS_FIRST: u64 = 200;
+/// Approximate number of an operation's spans in the first sample.
+const SPANS_INITIAL: u64 = 200;
 
-/// If this many of them match a filter, their shares are precise enough.
+/// If this many sampled spans match a filter, the shares of their values are precise enough.
 const SPANS_ENOUGH: f64 = 60.0;
 
-/// Otherwise, up to this many are looked at.
-const SPANS_WANTED: u64 = 20_000;
+/// Otherwise, the sample grows up to this many spans.
+const SPANS_MAX: u64 = 20_000;
 
-/// The same if whole traces have to be evaluated.
-const TRACES_WANTED: u64 = 1_000;
+/// The maximum sample size if whole traces have to be evaluated.
+const TRACES_MAX: u64 = 1_000;
 
 /// With fewer spans, a common value may be a coincidence.
 const SPANS_MIN: f64 = 8.0;
@@ -39,21 +40,21 @@ const REQUESTS_MIN: f64 = 5.0;
 
 /// The more common a value is, the more requests must have it. This is the accepted probability
 /// that all of them have it by chance.
-const CHANCE: f64 = 1e-4;
+const FALSE_POSITIVE_RATE: f64 = 1e-4;
 
 /// Maximum number of values that are checked this way.
 const CHECKS_MAX: usize = 10;
 
-/// A value stands out if its share among slow spans exceeds that among others by this much, and by
-/// this fraction of the possible difference. If one of two pods is slow, half of the other spans
-/// are from it as well.
+/// A value is distinguishing if its share among slow spans exceeds its share among the others by
+/// the first number, and by the second as a fraction of the largest possible difference. If one of
+/// two pods is slow, half of the other spans are from it as well.
 const LIFT_MIN: (f64, f64) = (0.25, 0.6);
 
 /// Maximum number of values in the response.
 const VALUES_MAX: usize = 5;
 
 /// Attributes that help most to locate a fault, in this order. All others come after them.
-const TELLING: [&str; 12] = [
+const PREFERRED_ATTRIBUTES: [&str; 12] = [
     "resource.service.version",
     "resource.k8s.pod.name",
     "resource.service.instance.id",
@@ -68,8 +69,8 @@ const TELLING: [&str; 12] = [
     "span.customer.id",
 ];
 
-/// Attributes that describe the fault itself, or the place that is already known.
-const KNOWN: [&str; 6] =
+/// Attributes that describe the failure itself, or the operation, which is already known.
+const IGNORED_ATTRIBUTES: [&str; 6] =
     ["name", "status", "statusMessage", "kind", "resource.service.name", "span.error"];
 
 /// Attributes that describe a failure, apart from events.
@@ -131,7 +132,7 @@ fn distinguishing_values(slow: &ValueShares, others: &ValueShares) -> Vec<Distin
     let mut found: Vec<DistinguishingAttribute> = slow
         .values
         .iter()
-        .filter(|((attribute, _), _)| !KNOWN.contains(&attribute.as_str()))
+        .filter(|((attribute, _), _)| !IGNORED_ATTRIBUTES.contains(&attribute.as_str()))
         .map(|(key, share)| DistinguishingAttribute {
             attribute: key.0.clone(),
             value: key.1.clone(),
@@ -144,10 +145,12 @@ fn distinguishing_values(slow: &ValueShares, others: &ValueShares) -> Vec<Distin
         })
         .collect();
     let rank = |only: &DistinguishingAttribute| {
-        TELLING.iter().position(|telling| *telling == only.attribute)
+        PREFERRED_ATTRIBUTES.iter().position(|telling| *telling == only.attribute)
     };
     found.sort_by(|a, b| {
-        let telling = rank(a).unwrap_or(TELLING.len()).cmp(&rank(b).unwrap_or(TELLING.len()));
+        let telling = rank(a)
+            .unwrap_or(PREFERRED_ATTRIBUTES.len())
+            .cmp(&rank(b).unwrap_or(PREFERRED_ATTRIBUTES.len()));
         telling.then(b.lift.total_cmp(&a.lift)).then_with(|| a.attribute.cmp(&b.attribute))
     });
     found
@@ -161,46 +164,48 @@ fn distinguishing_values(slow: &ValueShares, others: &ValueShares) -> Vec<Distin
     reason = "a few dozen at most, as the probability is kept in range"
 )]
 fn requests_needed(usual: f64) -> u32 {
-    (CHANCE.ln() / usual.clamp(0.001, 0.8).ln()).max(REQUESTS_MIN).ceil() as u32
+    (FALSE_POSITIVE_RATE.ln() / usual.clamp(0.001, 0.8).ln()).max(REQUESTS_MIN).ceil() as u32
 }
 
-/// Reads spans of the first cause.
+/// Reads spans to find evidence for the first cause.
 pub(super) struct EvidenceCollector<'a> {
     pub(super) coordinator: &'a QueryCoordinator,
     pub(super) tenants: &'a [TenantId],
     pub(super) rollup: &'a Rollup,
-    pub(super) ask: &'a DiagnoseRequest,
+    pub(super) request: &'a DiagnoseRequest,
 }
 
 impl EvidenceCollector<'_> {
     /// Adds the evidence to the response.
     pub(super) async fn add_to(
         &self,
-        shown: &mut IllustratedDiagnosis,
+        illustrated: &mut IllustratedDiagnosis,
         missing: &mut MissingSources,
     ) -> Result<(), ServiceError> {
-        let minutes = shown.diagnosis.changed.minutes.clone();
-        let Some(cause) = shown.diagnosis.causes.first_mut() else { return Ok(()) };
-        let counts = per_minute(self.rollup, cause);
+        let minutes = illustrated.diagnosis.changed.minutes.clone();
+        let Some(cause) = illustrated.diagnosis.causes.first_mut() else { return Ok(()) };
+        let counts = counts_per_minute(self.rollup, cause);
         let filters = self.filters(cause, &counts, minutes.start, missing).await?;
         let during = time_range(minutes.start, minutes.end);
-        let before = self.earlier(minutes.start);
-        shown.slow_traces = self.traces(&filters.with, during, TRACES, missing).await?;
-        let mut normal = self.traces(&filters.without, before, TRACES, missing).await?;
+        let before = self.baseline_range(minutes.start);
+        illustrated.slow_traces =
+            self.find_trace_ids(&filters.with, during, TRACES, missing).await?;
+        let mut normal = self.find_trace_ids(&filters.without, before, TRACES, missing).await?;
         if normal.is_empty() {
-            normal = self.traces(&filters.without, during, TRACES, missing).await?;
+            normal = self.find_trace_ids(&filters.without, during, TRACES, missing).await?;
         }
-        shown.normal_traces = normal;
+        illustrated.normal_traces = normal;
         // If a request is merely made more often, its spans look like all others.
         if matches!(cause.kind, CauseKind::MoreCalls | CauseKind::Mix) {
             return Ok(());
         }
-        let wanted = if filters.need_traces() { TRACES_WANTED } else { SPANS_WANTED };
+        let wanted = if filters.need_traces() { TRACES_MAX } else { SPANS_MAX };
         let busiest = counts.iter().map(|(_, count)| *count).max().unwrap_or(0);
-        let slow = self.shares(&filters.with, (during, busiest), wanted, missing).await?;
-        let others = self.shares(&filters.without, (before, busiest), wanted, missing).await?;
+        let slow = self.value_shares(&filters.with, (during, busiest), wanted, missing).await?;
+        let others =
+            self.value_shares(&filters.without, (before, busiest), wanted, missing).await?;
         for only in distinguishing_values(&slow, &others).into_iter().take(CHECKS_MAX) {
-            if self.has_requests(&filters.with, &only, &slow, during, missing).await? {
+            if self.has_enough_requests(&filters.with, &only, &slow, during, missing).await? {
                 cause.found.only.push(only);
             }
             if cause.found.only.len() == VALUES_MAX {
@@ -208,7 +213,8 @@ impl EvidenceCollector<'_> {
             }
         }
         if cause.kind == CauseKind::Error {
-            let exception = match self.exception(&filters.with, during, missing).await? {
+            let exception = match self.most_common_exception(&filters.with, during, missing).await?
+            {
                 Some(exception) => Some(exception),
                 None => slow.most_common(&EXCEPTIONS).map(str::to_owned),
             };
@@ -218,7 +224,7 @@ impl EvidenceCollector<'_> {
         Ok(())
     }
 
-    /// Reads how long the spans of a cause took in the last normal minutes.
+    /// Builds the filters for a cause. Their duration threshold comes from the last normal minutes.
     async fn filters(
         &self,
         cause: &Cause,
@@ -226,17 +232,18 @@ impl EvidenceCollector<'_> {
         since: Minute,
         missing: &mut MissingSources,
     ) -> Result<CauseFilters, ServiceError> {
-        let normal = counts.iter().rev().filter(|(minute, _)| self.is_base(*minute, since));
+        let normal = counts.iter().rev().filter(|(minute, _)| self.is_baseline(*minute, since));
         let last = normal.clone().next().map(|(minute, _)| *minute);
         // The rollup of a sample has all families.
-        let (Some(family), Some(last), None) = (CauseFilters::family(cause), last, &self.ask.query)
+        let (Some(family), Some(last), None) =
+            (CauseFilters::family(cause), last, &self.request.query)
         else {
             return Ok(CauseFilters::for_cause(cause, self.rollup, since));
         };
         let (mut minutes, mut spans) = (last..last + 1, 0);
         for (minute, count) in normal {
             (minutes.start, spans) = (*minute, spans + count);
-            if spans >= SPANS_FIRST {
+            if spans >= SPANS_INITIAL {
                 break;
             }
         }
@@ -245,59 +252,59 @@ impl EvidenceCollector<'_> {
             families: FamilySet::from_slice(&[family]),
             ..RollupSelection::ALL
         };
-        let answer = self.coordinator.rollups(self.tenants, &wanted).await?;
-        missing.merge(answer.missing);
-        Ok(CauseFilters::for_cause(cause, &answer.value.rollup, last + 1))
+        let response = self.coordinator.rollups(self.tenants, &wanted).await?;
+        missing.merge(response.missing);
+        Ok(CauseFilters::for_cause(cause, &response.value.rollup, last + 1))
     }
 
-    fn is_base(&self, minute: Minute, since: Minute) -> bool {
-        self.ask.baseline.as_ref().map_or(minute < since, |baseline| baseline.contains(&minute))
+    fn is_baseline(&self, minute: Minute, since: Minute) -> bool {
+        self.request.baseline.as_ref().map_or(minute < since, |baseline| baseline.contains(&minute))
     }
 
-    /// The last few minutes that have data to compare with.
-    fn earlier(&self, since: Minute) -> RequestRange {
-        let is_base = |minute: &Minute| self.is_base(*minute, since);
+    /// The last few minutes of the baseline that have data.
+    fn baseline_range(&self, since: Minute) -> RequestRange {
+        let is_baseline = |minute: &Minute| self.is_baseline(*minute, since);
         let minutes: Vec<Minute> =
-            self.rollup.minutes().map(|(minute, _)| minute).filter(is_base).collect();
+            self.rollup.minutes().map(|(minute, _)| minute).filter(is_baseline).collect();
         let end = minutes.last().map_or(since, |last| last + 1);
         let start = minutes.iter().rev().take(10).next_back().copied();
         time_range(start.unwrap_or(since.saturating_sub(1)), end)
     }
 
-    async fn traces(
+    async fn find_trace_ids(
         &self,
         query: &str,
         range: RequestRange,
         limit: u32,
         missing: &mut MissingSources,
     ) -> Result<Vec<String>, ServiceError> {
-        let ask = SearchRequest {
+        let request = SearchRequest {
             query: query.to_owned(),
             range: Some(range),
             limit,
             spans_per_spanset: 1,
-            examples_only: true,
+            exemplars_only: true,
             ..SearchRequest::default()
         };
-        let answer =
-            self.coordinator.search(self.tenants, &ask, &SearchProgress::default()).await?;
-        missing.merge(answer.missing);
-        let traces = answer.value.response.traces.into_iter();
+        let response =
+            self.coordinator.search(self.tenants, &request, &SearchProgress::default()).await?;
+        missing.merge(response.missing);
+        let traces = response.value.response.traces.into_iter();
         Ok(traces.map(|trace| trace.trace_id).collect())
     }
 
     /// Whether enough requests have matching spans with this value. A single request can have
     /// hundreds of them.
-    async fn has_requests(
+    async fn has_enough_requests(
         &self,
         filter: &str,
         only: &DistinguishingAttribute,
-        known: &ValueShares,
+        shares: &ValueShares,
         range: RequestRange,
         missing: &mut MissingSources,
     ) -> Result<bool, ServiceError> {
         let key = (only.attribute.clone(), only.value.clone());
-        let value = known.literals.get(&key).zip(known.values.get(&key));
+        let value = shares.literals.get(&key).zip(shares.values.get(&key));
         let Some((spans, (literal, share))) = filter.strip_suffix(" }").zip(value) else {
             return Ok(false);
         };
@@ -307,7 +314,7 @@ impl EvidenceCollector<'_> {
             return Ok(false);
         }
         let needed = requests_needed(share - only.lift);
-        let traces = self.traces(&query, range, needed, missing).await?;
+        let traces = self.find_trace_ids(&query, range, needed, missing).await?;
         Ok(traces.len() >= needed as usize)
     }
 
@@ -325,24 +332,24 @@ impl EvidenceCollector<'_> {
             ..MetricsParams::default()
         };
         let now = self.coordinator.clock.now_unix();
-        let ask = request.check(&self.coordinator.config.query, now)?;
-        let answer =
-            self.coordinator.metrics(self.tenants, &ask, &SeriesProgress::default()).await?;
-        missing.merge(answer.missing);
-        Ok(answer.value.series)
+        let request = request.check(&self.coordinator.config.query, now)?;
+        let response =
+            self.coordinator.metrics(self.tenants, &request, &SeriesProgress::default()).await?;
+        missing.merge(response.missing);
+        Ok(response.value.series)
     }
 
-    /// Reads longer and longer parts of the range, until there are enough spans.
-    async fn shares(
+    /// Reads ever longer parts of the range, until the sample has enough spans.
+    async fn value_shares(
         &self,
         filter: &str,
         (range, per_minute): (RequestRange, u64),
         spans_max: u64,
         missing: &mut MissingSources,
     ) -> Result<ValueShares, ServiceError> {
-        let (query, mut spans) = (format!("{filter} | compare({{ }}, 20)"), SPANS_FIRST);
+        let (query, mut spans) = (format!("{filter} | compare({{ }}, 20)"), SPANS_INITIAL);
         loop {
-            let part = shortened(range, spans.min(spans_max), per_minute);
+            let part = shorten_range(range, spans.min(spans_max), per_minute);
             let shares =
                 ValueShares::from_series(&self.series(query.clone(), part, missing).await?);
             if shares.spans >= SPANS_ENOUGH || part.start == range.start || spans >= spans_max {
@@ -353,7 +360,7 @@ impl EvidenceCollector<'_> {
     }
 
     /// The exception type that most of the spans recorded.
-    async fn exception(
+    async fn most_common_exception(
         &self,
         filter: &str,
         range: RequestRange,
@@ -370,24 +377,34 @@ impl EvidenceCollector<'_> {
     }
 }
 
-/// From the beginning of one minute to that of another.
+/// The time range from the start of minute `from` to the start of minute `to`.
 pub(super) fn time_range(from: Minute, to: Minute) -> RequestRange {
     let nanos = |minute: Minute| u64::from(minute) * MINUTE_NANOS;
     RequestRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) }
 }
 
 /// Shortens a range to its last part, with approximately the wanted number of spans.
-fn shortened(range: RequestRange, wanted: u64, per_minute: u64) -> RequestRange {
+fn shorten_range(range: RequestRange, wanted: u64, per_minute: u64) -> RequestRange {
     let length = MINUTE_NANOS.saturating_mul(wanted) / per_minute.max(1);
     let start = range.end.0.saturating_sub(length.max(1_000_000_000));
     RequestRange { start: UnixNanos(start.max(range.start.0)), ..range }
+}
+
+/// A diagnosis with traces that illustrate the first cause.
+#[derive(Debug, Clone)]
+pub struct IllustratedDiagnosis {
+    pub diagnosis: Diagnosis,
+    /// Traces with the first cause.
+    pub slow_traces: Vec<String>,
+    /// Traces without it.
+    pub normal_traces: Vec<String>,
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn shares(spans: f64, values: &[(&str, &str, f64)]) -> ValueShares {
+    fn value_shares(spans: f64, values: &[(&str, &str, f64)]) -> ValueShares {
         let values = values.iter();
         let key = |attribute: &str, value: &str| (attribute.to_owned(), value.to_owned());
         ValueShares {
@@ -398,8 +415,8 @@ mod tests {
     }
 
     #[test]
-    fn what_only_slow_spans_have_stands_out_with_the_most_telling_first() {
-        let slow = shares(
+    fn distinguishing_values_are_found_and_ranked() {
+        let slow = value_shares(
             100.0,
             &[
                 ("name", "buy", 1.0),
@@ -409,7 +426,7 @@ mod tests {
                 ("span.user", "u1", 0.1),
             ],
         );
-        let others = shares(
+        let others = value_shares(
             100.0,
             &[("resource.host.name", "h7", 0.3), ("resource.k8s.pod.name", "cart-7", 0.3)],
         );

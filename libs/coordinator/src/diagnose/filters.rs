@@ -53,7 +53,7 @@ fn escape_regex(text: &str) -> String {
 }
 
 impl CauseFilters {
-    /// The family of series that says what is slow for a cause, if durations matter.
+    /// The series family that provides the duration threshold for a cause, if durations matter.
     pub(super) const fn family(cause: &Cause) -> Option<SeriesFamily> {
         match cause.kind {
             CauseKind::OwnTime => Some(SeriesFamily::Operations),
@@ -62,7 +62,7 @@ impl CauseFilters {
         }
     }
 
-    /// `rollup` has that family, and its minutes before `since` are normal.
+    /// `rollup` must contain that family. Its minutes before `since` are the baseline.
     pub(super) fn for_cause(cause: &Cause, rollup: &Rollup, since: Minute) -> CauseFilters {
         let spans =
             format!("{} && {}", service_filter(&cause.service), name_filter(&cause.operation));
@@ -79,7 +79,7 @@ impl CauseFilters {
                 format!("{{ {spans} && status != error }}"),
             ),
             CauseKind::Call if is_called => {
-                let limit = limit(rollup, since, &|series| is_call(series, cause));
+                let limit = slow_threshold(rollup, since, &|series| is_call(series, cause));
                 let calls = |comparison: &str| {
                     if cause.is_traced {
                         format!("{{ {caller} && duration {comparison} {limit} }} > {{ {spans} }}")
@@ -110,7 +110,8 @@ impl CauseFilters {
             // All calls that the service makes. The operation may belong to any service that it
             // calls.
             CauseKind::Call => {
-                let limit = limit(rollup, since, &|series| is_made_by(series, &cause.service));
+                let limit =
+                    slow_threshold(rollup, since, &|series| is_made_by(series, &cause.service));
                 let calls = |comparison: &str| {
                     let service = service_filter(&cause.service);
                     format!("{{ {service} && kind = client && duration {comparison} {limit} }}")
@@ -118,7 +119,7 @@ impl CauseFilters {
                 pair(calls(">"), calls("<="))
             }
             CauseKind::OwnTime => {
-                let limit = limit(rollup, since, &|series| is_operation(series, cause));
+                let limit = slow_threshold(rollup, since, &|series| is_operation(series, cause));
                 pair(
                     format!("{{ {spans} && duration > {limit} }}"),
                     format!("{{ {spans} && duration <= {limit} }}"),
@@ -152,25 +153,29 @@ fn is_made_by(series: &RollupSeries, caller: &str) -> bool {
 }
 
 /// How often the operation of a cause ran in each minute that has data.
-pub(super) fn per_minute(rollup: &Rollup, cause: &Cause) -> Vec<(Minute, u64)> {
-    let is_meant = |series: &RollupSeries| match (series, cause.is_traced) {
+pub(super) fn counts_per_minute(rollup: &Rollup, cause: &Cause) -> Vec<(Minute, u64)> {
+    let is_selected = |series: &RollupSeries| match (series, cause.is_traced) {
         (RollupSeries::Own { service, operation, .. }, true)
         | (RollupSeries::Gap { server: service, operation, .. }, false) => {
             service.name == cause.service && matches(&cause.operation, operation)
         }
         _ => false,
     };
-    let meant: Vec<bool> = rollup.series().iter().map(is_meant).collect();
-    let count = |(at, stats): (usize, &SeriesStats)| meant[at].then_some(stats.count);
+    let selected: Vec<bool> = rollup.series().iter().map(is_selected).collect();
+    let count = |(at, stats): (usize, &SeriesStats)| selected[at].then_some(stats.count);
     rollup.indexed().map(|(minute, cells)| (minute, cells.filter_map(count).sum())).collect()
 }
 
-/// The duration that nearly all spans stayed below before, in TraceQL syntax.
-fn limit(rollup: &Rollup, since: Minute, is_meant: &dyn Fn(&RollupSeries) -> bool) -> Static {
+/// The [`SLOW`] quantile of the durations before `since`, as a TraceQL value.
+fn slow_threshold(
+    rollup: &Rollup,
+    since: Minute,
+    is_selected: &dyn Fn(&RollupSeries) -> bool,
+) -> Static {
     let mut durations = DurationHistogram::default();
     for (_, series) in rollup.minutes().filter(|(minute, _)| *minute < since) {
-        let meant = series.filter(|(series, _)| is_meant(series));
-        meant.for_each(|(_, stats)| durations.merge(&stats.durations));
+        let selected = series.filter(|(series, _)| is_selected(series));
+        selected.for_each(|(_, stats)| durations.merge(&stats.durations));
     }
     Static::Duration(i64::try_from(durations.quantile(SLOW).unwrap_or(0)).unwrap_or(i64::MAX))
 }

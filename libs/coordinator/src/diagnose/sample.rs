@@ -4,7 +4,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use crate::QueryCoordinator;
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_query::{PartialRollup, RollupPlan};
@@ -13,8 +12,10 @@ use clew_runtime::ServiceError;
 use futures::future::try_join_all;
 
 use super::evidence::time_range;
+use crate::coordinator::QueryCoordinator;
+use crate::partial::missing::MissingSources;
+use crate::progress::SearchProgress;
 use crate::request::{RequestRange, SearchRequest};
-use crate::{MissingSources, SearchProgress};
 
 /// Maximum number of parts that the time range is divided into.
 const PARTS_MAX: u32 = 12;
@@ -28,7 +29,7 @@ const SPANS_ENOUGH: u64 = 30_000;
 /// Number of traces that are read concurrently.
 const READS: usize = 8;
 
-/// How far from its known time the spans of a trace are looked for.
+/// How far before and after its known time range to look for the spans of a trace.
 const MARGIN_NANOS: u64 = 60 * MINUTE_NANOS;
 
 /// Samples the traces of one diagnosis. A long trace is found in every part that it overlaps, but
@@ -39,7 +40,7 @@ pub(super) struct TraceSampler<'a> {
     query: &'a str,
     plan: RollupPlan,
     counted: BTreeSet<TraceId>,
-    /// When the spans of large split traces start.
+    /// For each large split trace, the range in which its spans start.
     large: BTreeMap<TraceId, RequestRange>,
     /// Large split traces that the search of a part has already had the chance to find.
     searched: BTreeSet<TraceId>,
@@ -107,7 +108,7 @@ impl<'a> TraceSampler<'a> {
     ) -> Result<Vec<TraceSearchMetadata>, ServiceError> {
         let elsewhere =
             self.large.iter().filter(|(_, starts)| !range.overlaps(starts.start, starts.end));
-        let ask = SearchRequest {
+        let request = SearchRequest {
             skipped_split_traces: elsewhere
                 .map(|(id, _)| id)
                 .chain(&self.searched)
@@ -119,7 +120,8 @@ impl<'a> TraceSampler<'a> {
             spans_per_spanset: 1,
             ..SearchRequest::default()
         };
-        let found = self.coordinator.search(self.tenants, &ask, &SearchProgress::default()).await?;
+        let found =
+            self.coordinator.search(self.tenants, &request, &SearchProgress::default()).await?;
         missing.merge(found.missing);
         self.large
             .extend(found.value.large_split_traces.iter().map(|trace| (trace.id, trace.starts)));
@@ -133,15 +135,16 @@ impl<'a> TraceSampler<'a> {
         sum: &mut PartialRollup,
         missing: &mut MissingSources,
     ) -> Result<(), ServiceError> {
-        let root = &self.coordinator;
-        let reads = batch.iter().map(|(id, near)| root.trace(self.tenants, *id, Some(*near), None));
+        let coordinator = &self.coordinator;
+        let reads =
+            batch.iter().map(|(id, near)| coordinator.trace(self.tenants, *id, Some(*near), None));
         let (mut traces, mut reservations) = (Vec::new(), Vec::new());
-        for answer in try_join_all(reads).await? {
-            missing.merge(answer.missing);
-            traces.extend(answer.value.trace);
-            reservations.extend(answer.value.reservations);
+        for response in try_join_all(reads).await? {
+            missing.merge(response.missing);
+            traces.extend(response.value.trace);
+            reservations.extend(response.value.reservations);
         }
-        for part in root.roll_up_traces(traces, &self.plan, missing).await? {
+        for part in coordinator.roll_up_traces(traces, &self.plan, missing).await? {
             sum.merge(part);
         }
         Ok(())
@@ -162,7 +165,7 @@ fn newest_in(all: &[TraceSearchMetadata], range: RequestRange) -> Vec<TraceSearc
     all.iter().filter(overlaps).take(TRACES as usize).cloned().collect()
 }
 
-/// The traces to read of those that were found in `range`, each with the time to look in.
+/// Selects which of the traces found in `range` to read, each with the time range to look in.
 fn select_traces(
     found: &[TraceSearchMetadata],
     range: RequestRange,

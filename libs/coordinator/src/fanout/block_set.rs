@@ -1,5 +1,4 @@
-//! Messages to the querier that should read some blocks, and from it about those that it could not
-//! read.
+//! Encodes the blocks that a peer should read, and the failures that it reports back.
 
 use std::sync::Arc;
 
@@ -10,8 +9,9 @@ use clew_proto::query::v1::{BlockFailure, BlockSet};
 use clew_query::{DeletedNames, decode_ids, encode_ids};
 use clew_runtime::ServiceError;
 
-use super::local_blocks::{UnreadableBlock, to_service_error};
-use crate::snapshot::tenant::BlockRef;
+use super::local_blocks::UnreadableBlock;
+use crate::error::to_service_error;
+use crate::snapshot::block_ref::BlockRef;
 
 pub(crate) fn encode(blocks: &[BlockRef]) -> BlockSet {
     let mut lists: Vec<&Arc<[TraceId]>> = Vec::new();
@@ -74,7 +74,7 @@ pub(crate) fn decode(
     }
     let mut names = vec![DeletedNames::default()];
     names.extend(deleted_names.into_iter().map(|list| DeletedNames::from_iter(list.hashes)));
-    let block_of = |block: Block| {
+    let to_block_ref = |block: Block| {
         let object = ObjectKey::parse(&block.object).map_err(|error| invalid(error.to_string()))?;
         let end = block.offset.checked_add(block.length);
         let fits = end.is_some_and(|end| end <= OBJECT_BYTES_MAX)
@@ -103,7 +103,7 @@ pub(crate) fn decode(
             _ => Err(invalid(format!("block {object} is out of bounds"))),
         }
     };
-    blocks.into_iter().map(block_of).collect()
+    blocks.into_iter().map(to_block_ref).collect()
 }
 
 pub(crate) fn encode_failures(failed: Vec<UnreadableBlock>) -> Vec<BlockFailure> {
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn blocks_arrive_as_they_were_sent() {
+    fn block_sets_round_trip() {
         let none: Arc<[TraceId]> = Arc::new([]);
         let some: Arc<[TraceId]> = Arc::new([TraceId([1; 16]), TraceId([2; 16])]);
         let more: Arc<[TraceId]> = Arc::new([TraceId([3; 16])]);
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn nonsense_is_refused() {
+    fn malformed_block_sets_are_refused() {
         let none: Arc<[TraceId]> = Arc::new([]);
         let good = encode(&[block(1, &none)]);
         type Change = fn(&mut BlockSet);

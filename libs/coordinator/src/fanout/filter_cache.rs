@@ -8,7 +8,7 @@ use clew_catalog::ObjectKey;
 use clew_model::TraceId;
 use moka::sync::Cache;
 
-use crate::snapshot::tenant::BlockRef;
+use crate::snapshot::block_ref::BlockRef;
 
 /// Approximate overhead of an entry.
 const ENTRY_BYTES: usize = 160;
@@ -33,7 +33,7 @@ impl TraceFilterCache {
         }
     }
 
-    pub(crate) fn is_known(&self, block: &BlockRef) -> bool {
+    pub(crate) fn contains(&self, block: &BlockRef) -> bool {
         self.0.contains_key(&key(block))
     }
 

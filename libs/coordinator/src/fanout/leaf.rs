@@ -1,4 +1,4 @@
-//! Reads blocks for the roots of other queriers.
+//! Executes leaf requests from the coordinators of other queriers.
 
 use clew_model::{ErrorKind, TenantId};
 use clew_proto::query::v1::leaf_request::{Place, Question};
@@ -7,15 +7,19 @@ use clew_query::{LeafOutcome, decode_ids};
 use clew_runtime::ServiceError;
 
 use super::block_set::{decode, encode_failures};
-use super::local_blocks::{block_failures, to_service_error};
-use crate::QueryCoordinator;
+use super::local_blocks::block_failures;
+use crate::coordinator::QueryCoordinator;
+use crate::error::to_service_error;
 
 impl QueryCoordinator {
-    /// Answers a question about blocks.
+    /// Runs a leaf query on the blocks in the request.
     ///
     /// # Errors
     /// [`ServiceError`] if the request is invalid or exceeds a limit.
-    pub async fn execute_leaf(&self, request: LeafRequest) -> Result<LeafResponse, ServiceError> {
+    pub(crate) async fn execute_leaf(
+        &self,
+        request: LeafRequest,
+    ) -> Result<LeafResponse, ServiceError> {
         let invalid =
             |message: &str| ServiceError::new(ErrorKind::Invalid, "leaf_request", message);
         let tenant = TenantId::parse(&request.tenant)
@@ -23,23 +27,23 @@ impl QueryCoordinator {
         let Some(Place::Blocks(blocks)) = request.place else {
             return Err(invalid("a querier can only read blocks"));
         };
-        let question = request.question.ok_or_else(|| invalid("the request has no question"))?;
-        let which = decode(&tenant, Some(blocks))?;
-        let possible = match &question {
+        let question = request.question.ok_or_else(|| invalid("the request has no query"))?;
+        let blocks = decode(&tenant, Some(blocks))?;
+        let candidates = match &question {
             Question::Fetch(request) => {
                 let ids = decode_ids(&request.trace_ids).map_err(to_service_error)?;
-                Some(self.blocks.candidate_blocks(&which, &ids))
+                Some(self.blocks.candidate_blocks(&blocks, &ids))
             }
             _ => None,
         };
-        let sources = self.blocks.sources(possible.as_ref().unwrap_or(&which));
+        let sources = self.blocks.sources(candidates.as_ref().unwrap_or(&blocks));
         let part = self.blocks.engine().execute(&sources, question);
         let outcome = self.reads.run_leaf(tenant.as_str(), part).await;
-        if let Some(possible) = &possible {
-            self.blocks.cache_filters(possible);
+        if let Some(candidates) = &candidates {
+            self.blocks.cache_filters(candidates);
         }
         let LeafOutcome { response, failed } = outcome.map_err(to_service_error)?;
-        let failed = encode_failures(block_failures(failed, &which));
+        let failed = encode_failures(block_failures(failed, &blocks));
         Ok(LeafResponse { answer: Some(response), failed })
     }
 }

@@ -1,6 +1,6 @@
-//! The questions that the root of a query asks every place: the heads of shards, blocks that this
-//! process reads, and blocks that other queriers read. Each kind of question is a [`LeafQuery`], and
-//! all are sent the same way.
+//! The queries that the coordinator sends to every source: the heads of shards, blocks that this
+//! process reads, and blocks that other queriers read. Each kind implements [`LeafQuery`], so all
+//! are sent the same way.
 
 use std::sync::Arc;
 
@@ -15,33 +15,33 @@ use clew_query::{
 };
 use clew_runtime::ServiceError;
 
-use super::local_blocks::to_service_error;
+use crate::error::to_service_error;
 
-/// A kind of question, compiled for this process and as a message for others.
+/// A leaf query in two forms: compiled for this process, and as a message for others.
 #[async_trait]
 pub(crate) trait LeafQuery: Sync {
-    type Answer: Send;
+    type Response: Send;
 
     /// The request to another process.
     fn message(&self) -> Message;
 
-    /// Decodes the response of another process. `None` if it belongs to another kind of question.
-    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError>;
+    /// Decodes the response of another process. `None` if it belongs to another kind of query.
+    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError>;
 
-    /// Answers the question from blocks that this process reads.
-    async fn answer(
+    /// Runs the query on blocks that this process reads.
+    async fn execute(
         &self,
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
-    ) -> Result<LeafOutcome<Self::Answer>, QueryError>;
+    ) -> Result<LeafOutcome<Self::Response>, QueryError>;
 
-    /// The traces that the question is limited to, if any.
+    /// The traces that the query is limited to, if any.
     fn traces(&self) -> Option<&[TraceId]> {
         None
     }
 
-    /// Whether nodes from before feature level 4 also support this question.
-    fn is_old(&self) -> bool {
+    /// Whether nodes from before feature level 4 have an RPC for this query.
+    fn has_legacy_rpc(&self) -> bool {
         true
     }
 }
@@ -52,7 +52,7 @@ pub(crate) struct SearchLeafQuery<'a> {
     pub(crate) plan: &'a SearchPlan,
 }
 
-/// Fetches what a place has of some traces.
+/// Fetches a source's fragments of some traces.
 #[derive(Clone, Copy)]
 pub(crate) struct FetchLeafQuery<'a> {
     pub(crate) ids: &'a [TraceId],
@@ -63,10 +63,10 @@ pub(crate) struct FetchLeafQuery<'a> {
 #[derive(Clone, Copy)]
 pub(crate) enum FetchDetail<'a> {
     Spans,
-    /// What a search needs.
-    Pieces(SearchLeafQuery<'a>),
-    /// What rollups need.
-    Skeletons,
+    /// The partial matches of a search.
+    PartialMatches(SearchLeafQuery<'a>),
+    /// Span trees, from which rollups are computed.
+    SpanTrees,
 }
 
 /// Lists attribute names.
@@ -89,56 +89,56 @@ pub(crate) struct RollupLeafQuery<'a>(pub(crate) &'a RollupPlan);
 
 #[async_trait]
 impl LeafQuery for SearchLeafQuery<'_> {
-    type Answer = query::SearchResponse;
+    type Response = query::SearchResponse;
 
     fn message(&self) -> Message {
         Message::Search(self.request.clone())
     }
 
-    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
         Ok(if let Answer::Search(answer) = answer { Some(answer) } else { None })
     }
 
-    async fn answer(
+    async fn execute(
         &self,
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
-    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+    ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         engine.search(sources, self.plan).await
     }
 }
 
 #[async_trait]
 impl LeafQuery for FetchLeafQuery<'_> {
-    type Answer = FetchedTraces;
+    type Response = FetchedTraces;
 
     fn message(&self) -> Message {
         Message::Fetch(query::FetchRequest {
             tenant: String::new(),
             trace_ids: encode_ids(self.ids).into(),
             judge: match self.detail {
-                FetchDetail::Pieces(search) => Some(search.request.clone()),
+                FetchDetail::PartialMatches(search) => Some(search.request.clone()),
                 _ => None,
             },
-            skeletons: matches!(self.detail, FetchDetail::Skeletons),
+            skeletons: matches!(self.detail, FetchDetail::SpanTrees),
         })
     }
 
-    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
         let Answer::Fetch(answer) = answer else { return Ok(None) };
         FetchedTraces::decode(answer).map(Some)
     }
 
-    async fn answer(
+    async fn execute(
         &self,
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
-    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+    ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         match self.detail {
-            FetchDetail::Pieces(search) => {
+            FetchDetail::PartialMatches(search) => {
                 engine.partial_matches(sources, search.plan, self.ids).await
             }
-            FetchDetail::Skeletons => engine.span_trees(sources, self.ids).await,
+            FetchDetail::SpanTrees => engine.span_trees(sources, self.ids).await,
             FetchDetail::Spans => engine.fetch_traces(sources, self.ids).await,
         }
     }
@@ -150,133 +150,133 @@ impl LeafQuery for FetchLeafQuery<'_> {
 
 #[async_trait]
 impl LeafQuery for TagNamesLeafQuery<'_> {
-    type Answer = query::TagNamesResponse;
+    type Response = query::TagNamesResponse;
 
     fn message(&self) -> Message {
         Message::TagNames(self.0.clone())
     }
 
-    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
         Ok(if let Answer::TagNames(answer) = answer { Some(answer) } else { None })
     }
 
-    async fn answer(
+    async fn execute(
         &self,
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
-    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+    ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         engine.tag_names(sources, self.0).await
     }
 }
 
 #[async_trait]
 impl LeafQuery for TagValuesLeafQuery<'_> {
-    type Answer = query::TagValuesResponse;
+    type Response = query::TagValuesResponse;
 
     fn message(&self) -> Message {
         Message::TagValues(self.0.clone())
     }
 
-    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
         Ok(if let Answer::TagValues(answer) = answer { Some(answer) } else { None })
     }
 
-    async fn answer(
+    async fn execute(
         &self,
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
-    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+    ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         engine.tag_values(sources, self.0).await
     }
 }
 
 #[async_trait]
 impl LeafQuery for SplitIdsLeafQuery {
-    type Answer = Vec<TraceId>;
+    type Response = Vec<TraceId>;
 
     fn message(&self) -> Message {
         Message::SplitIds(query::SplitIdsRequest {})
     }
 
-    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
         let Answer::SplitIds(answer) = answer else { return Ok(None) };
         decode_ids(&answer.split_ids).map(Some)
     }
 
-    async fn answer(
+    async fn execute(
         &self,
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
-    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+    ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         Ok(engine.split_ids(sources).await)
     }
 }
 
 #[async_trait]
 impl LeafQuery for MetricsLeafQuery<'_> {
-    type Answer = PartialMetrics;
+    type Response = PartialMetrics;
 
     fn message(&self) -> Message {
         Message::Metrics(self.request.clone())
     }
 
-    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
         let Answer::Metrics(answer) = answer else { return Ok(None) };
         PartialMetrics::decode(self.plan, answer).map(Some)
     }
 
-    async fn answer(
+    async fn execute(
         &self,
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
-    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+    ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         engine.metrics(sources, self.plan).await
     }
 
-    fn is_old(&self) -> bool {
+    fn has_legacy_rpc(&self) -> bool {
         false
     }
 }
 
 #[async_trait]
 impl LeafQuery for RollupLeafQuery<'_> {
-    type Answer = PartialRollup;
+    type Response = PartialRollup;
 
     fn message(&self) -> Message {
         Message::Rollup(self.0.request())
     }
 
-    fn read(&self, answer: Answer) -> Result<Option<Self::Answer>, QueryError> {
+    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
         let Answer::Rollup(answer) = answer else { return Ok(None) };
         PartialRollup::decode(&answer).map(Some)
     }
 
-    async fn answer(
+    async fn execute(
         &self,
         engine: &QueryEngine,
         sources: &[Arc<dyn SpanSource>],
-    ) -> Result<LeafOutcome<Self::Answer>, QueryError> {
+    ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         engine.roll_up(sources, self.0).await
     }
 
-    fn is_old(&self) -> bool {
+    fn has_legacy_rpc(&self) -> bool {
         false
     }
 }
 
 /// Decodes the response of another process.
-pub(crate) fn read_answer<Q: LeafQuery>(
-    question: &Q,
+pub(crate) fn decode_leaf_response<Q: LeafQuery>(
+    query: &Q,
     answer: Option<Answer>,
-) -> Result<Q::Answer, ServiceError> {
-    let read = answer.map(|answer| question.read(answer)).transpose();
+) -> Result<Q::Response, ServiceError> {
+    let read = answer.map(|answer| query.decode_response(answer)).transpose();
     let unreadable = |why: String| {
         let message = format!("invalid response from a leaf: {why}");
         ServiceError::new(ErrorKind::Internal, "leaf_answer", message)
     };
     match read {
         Ok(answer) => {
-            answer.flatten().ok_or_else(|| unreadable("it does not match the question".to_owned()))
+            answer.flatten().ok_or_else(|| unreadable("it does not match the request".to_owned()))
         }
         // The sum of all responses exceeds a limit.
         Err(error) if error.is_of_query() => Err(to_service_error(error)),

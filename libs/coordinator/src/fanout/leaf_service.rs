@@ -1,11 +1,11 @@
-//! Reads blocks for the roots of other queriers (`clew.query.v1.BlockService`).
+//! Reads blocks for the coordinators of other queriers (`clew.query.v1.BlockService`).
 //!
-//! If the caller goes away, its call is cancelled. The number of concurrent calls is limited like
-//! that of queries. Others wait, and their roots may read the blocks themselves in the meantime.
+//! If the caller disconnects, its call is cancelled. The number of concurrent calls has the same
+//! limit as that of queries. Further calls wait, and their coordinators may read the blocks
+//! themselves in the meantime.
 
 use std::sync::Arc;
 
-use crate::QueryCoordinator;
 use clew_net::rpc::MESSAGE_BYTES_MAX;
 use clew_proto::query::v1::block_service_server::{BlockService, BlockServiceServer};
 use clew_proto::query::v1::leaf_request::{Place, Question};
@@ -20,7 +20,9 @@ use clew_runtime::ServiceError;
 use tokio::sync::Semaphore;
 use tonic::{Request, Response, Status};
 
-/// The blocks of this process, for other queriers.
+use crate::coordinator::QueryCoordinator;
+
+/// The gRPC service through which other queriers have this process read blocks.
 #[derive(Clone)]
 pub struct LeafService {
     coordinator: Arc<QueryCoordinator>,
@@ -39,22 +41,22 @@ impl LeafService {
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
 
-    /// Runs a call when it is its turn, within the time limit of a query.
+    /// Runs a call once it has a permit, within the query timeout.
     async fn run<T>(
         &self,
         work: impl Future<Output = Result<T, ServiceError>>,
     ) -> Result<Response<T>, Status> {
-        let turn = async {
+        let admitted = async {
             let permit = self.running.acquire().await;
             let _permit = permit.map_err(|_| Status::unavailable("shutting down"))?;
             Ok(Response::new(work.await?))
         };
-        let late = || Err(Status::deadline_exceeded("the blocks were not read in time"));
+        let timed_out = || Err(Status::deadline_exceeded("the blocks were not read in time"));
         self.coordinator
             .clock
-            .timeout(self.coordinator.config.query_timeout.0, turn)
+            .timeout(self.coordinator.config.query_timeout.0, admitted)
             .await
-            .unwrap_or_else(late)
+            .unwrap_or_else(timed_out)
     }
 
     /// Handles a call from a release before `Ask`.
@@ -64,7 +66,7 @@ impl LeafService {
         blocks: Option<BlockSet>,
         question: Question,
     ) -> Result<(Option<Answer>, Vec<BlockFailure>), Status> {
-        let request = as_question(tenant, blocks, question);
+        let request = legacy_leaf_request(tenant, blocks, question);
         let LeafResponse { answer, failed } =
             self.run(self.coordinator.execute_leaf(request)).await?.into_inner();
         Ok((answer, failed))
@@ -72,7 +74,7 @@ impl LeafService {
 }
 
 /// Converts a request from a release before `Ask`.
-fn as_question(tenant: &str, blocks: Option<BlockSet>, question: Question) -> LeafRequest {
+fn legacy_leaf_request(tenant: &str, blocks: Option<BlockSet>, question: Question) -> LeafRequest {
     LeafRequest {
         tenant: tenant.to_owned(),
         place: blocks.map(Place::Blocks),

@@ -1,5 +1,5 @@
 //! Requests to nodes of earlier releases during a rolling upgrade. These do not support `Ask`, and
-//! have a separate call for each kind of question.
+//! have a separate RPC for each kind of query.
 
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::leaf_request::{Place, Question};
@@ -11,15 +11,15 @@ use tonic::{Response, Status};
 use super::block_placer::BlockClient;
 use super::shard_clients::ShardClient;
 
-/// The error for questions that no earlier release supports.
+/// The error for queries that no earlier release supports.
 fn unsupported_error() -> Status {
     Status::unimplemented(
         "the node runs an earlier release that does not support this request: upgrade it",
     )
 }
 
-/// Extracts the response to one kind of question from that of a shard's leader.
-macro_rules! answer_of {
+/// Converts a shard leader's response to a legacy RPC into a [`LeafResponse`].
+macro_rules! into_leaf_response {
     ($answer:expr, $module:ident, $kind:path) => {{
         let answer = match $answer.into_inner().answer {
             Some(shard::$module::Answer::Result(response)) => Some($kind(response)),
@@ -32,7 +32,7 @@ macro_rules! answer_of {
     }};
 }
 
-/// Asks the leader of a shard.
+/// Sends a leaf request to the leader of a shard.
 pub(crate) async fn query_shard(
     client: ShardClient,
     request: LeafRequest,
@@ -45,21 +45,29 @@ pub(crate) async fn query_shard(
     match question {
         Some(Question::Search(request)) => {
             let request = shard::ShardSearchRequest { cut, request: Some(request) };
-            answer_of!(client.search(request).await?, shard_search_response, Answer::Search)
+            into_leaf_response!(
+                client.search(request).await?,
+                shard_search_response,
+                Answer::Search
+            )
         }
         Some(Question::Fetch(request)) => {
             let request = Some(query::FetchRequest { tenant, ..request });
             let request = shard::ShardFetchRequest { cut, request };
-            answer_of!(client.fetch(request).await?, shard_fetch_response, Answer::Fetch)
+            into_leaf_response!(client.fetch(request).await?, shard_fetch_response, Answer::Fetch)
         }
         Some(Question::TagNames(request)) => {
             let request = shard::ShardTagNamesRequest { cut, request: Some(request) };
-            answer_of!(client.tag_names(request).await?, shard_tag_names_response, Answer::TagNames)
+            into_leaf_response!(
+                client.tag_names(request).await?,
+                shard_tag_names_response,
+                Answer::TagNames
+            )
         }
         Some(Question::TagValues(request)) => {
             let request = shard::ShardTagValuesRequest { cut, request: Some(request) };
             let answer = client.tag_values(request).await?;
-            answer_of!(answer, shard_tag_values_response, Answer::TagValues)
+            into_leaf_response!(answer, shard_tag_values_response, Answer::TagValues)
         }
         // Some leaders may already run this release.
         question @ Some(Question::Metrics(_) | Question::Rollup(_)) => {
@@ -70,7 +78,7 @@ pub(crate) async fn query_shard(
     }
 }
 
-/// Asks a querier about blocks.
+/// Sends a leaf request for blocks to another querier.
 pub(crate) async fn query_peer(
     mut client: BlockClient,
     request: LeafRequest,

@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::config::CoordinatorConfig;
 use clew_model::{ErrorKind, TraceId};
 use clew_query::{
     BlockCache, BlockReader, DiskCache, LeafOutcome, QueryEngine, QueryError, QueryLimits,
@@ -14,15 +13,17 @@ use clew_storage::Bucket;
 
 use super::filter_cache::TraceFilterCache;
 use super::leaf_query::LeafQuery;
-use crate::snapshot::tenant::BlockRef;
+use crate::config::CoordinatorConfig;
+use crate::error::to_service_error;
+use crate::snapshot::block_ref::BlockRef;
 
-/// By default, the cache uses one part in this many of the process's memory.
+/// By default, the cache gets the process's memory divided by this.
 const CACHE_SHARE: u64 = 8;
 
-/// The default is at least this many bytes.
-const CACHE_LEAST: u64 = 128 << 20;
+/// The minimum default size of the cache.
+const CACHE_BYTES_MIN: u64 = 128 << 20;
 
-/// The blocks of the bucket, and the engine that reads them.
+/// Runs leaf queries on blocks in this process, and owns their caches.
 pub(crate) struct BlockExecutor {
     reader: BlockReader,
     cache: BlockCache,
@@ -48,7 +49,7 @@ impl BlockExecutor {
             samples_max: query.samples_max,
             ..QueryLimits::default()
         };
-        let share = (deps.memory / CACHE_SHARE).max(CACHE_LEAST);
+        let share = (deps.memory / CACHE_SHARE).max(CACHE_BYTES_MIN);
         let cache = BlockCache::new(config.cache_bytes.bytes_or(share));
         let tasks = deps.tasks.clone();
         let reader = BlockReader::new(bucket, cache.clone(), tasks.clone()).with_disk_cache(disk);
@@ -57,17 +58,17 @@ impl BlockExecutor {
         BlockExecutor { reader, cache, filters, engine, tasks }
     }
 
-    /// Answers a question from blocks that this process reads itself.
+    /// Runs a leaf query on `blocks`.
     pub(crate) async fn execute<Q: LeafQuery>(
         &self,
         blocks: &[BlockRef],
-        question: &Q,
-    ) -> Result<BlockResults<Q::Answer>, ServiceError> {
-        let possible = question.traces().map(|traces| self.candidate_blocks(blocks, traces));
-        let sources = self.sources(possible.as_deref().unwrap_or(blocks));
-        let outcome = question.answer(&self.engine, &sources).await;
-        if let Some(possible) = &possible {
-            self.cache_filters(possible);
+        query: &Q,
+    ) -> Result<BlockResults<Q::Response>, ServiceError> {
+        let candidates = query.traces().map(|traces| self.candidate_blocks(blocks, traces));
+        let sources = self.sources(candidates.as_deref().unwrap_or(blocks));
+        let outcome = query.execute(&self.engine, &sources).await;
+        if let Some(candidates) = &candidates {
+            self.cache_filters(candidates);
         }
         let LeafOutcome { response, failed } = outcome.map_err(to_service_error)?;
         Ok(BlockResults { value: response, failed: block_failures(failed, blocks) })
@@ -101,7 +102,7 @@ impl BlockExecutor {
 
     /// Caches the filters of blocks that were just opened.
     pub(crate) fn cache_filters(&self, blocks: &[BlockRef]) {
-        for block in blocks.iter().filter(|block| !self.filters.is_known(block)) {
+        for block in blocks.iter().filter(|block| !self.filters.contains(block)) {
             if let Some(filter) = self.reader.source(block_location(block)).cached_filter() {
                 self.filters.insert(block, filter);
             }
@@ -161,13 +162,5 @@ fn block_location(block: &BlockRef) -> clew_query::BlockLocation {
         flush: block.object.flushed().map(|(incarnation, through)| (incarnation.0, through)),
         deleted: Arc::clone(&block.deleted),
         deleted_names: block.deleted_names.clone(),
-    }
-}
-
-/// Converts an error of the engine for other processes.
-pub(crate) fn to_service_error(error: QueryError) -> ServiceError {
-    match error {
-        QueryError::Memory(refused) => refused.into(),
-        _ => ServiceError::new(error.kind(), error.reason(), error.to_string()),
     }
 }

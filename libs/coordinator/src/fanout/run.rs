@@ -7,10 +7,9 @@ use clew_runtime::ServiceError;
 use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
-use crate::partial::missing::MissingSources;
-use crate::request::RequestRange;
+use crate::coordinator::QueryCoordinator;
+use crate::partial::missing::{MissingSources, PartialResult};
 use crate::snapshot::tenant::TenantSnapshot;
-use crate::{PartialResult, QueryCoordinator};
 
 /// How many times a query starts again because a shard was flushed.
 const RESTARTS_MAX: usize = 4;
@@ -18,7 +17,7 @@ const RESTARTS_MAX: usize = 4;
 /// Number of tenants that a query reads concurrently.
 const TENANTS_AT_ONCE: usize = 8;
 
-/// Reads one snapshot for a kind of query.
+/// A kind of query, as a read of one tenant's snapshot.
 #[async_trait]
 pub(crate) trait SnapshotRead: Send + Sync {
     type Value: Send;
@@ -28,11 +27,11 @@ pub(crate) trait SnapshotRead: Send + Sync {
         None
     }
 
-    /// Reads a snapshot. Places that cannot be read are added to `missing`. In the `last` attempt,
+    /// Reads a snapshot. Sources that cannot be read are added to `missing`. In the `last` attempt,
     /// this includes shards that were flushed in the meantime.
     async fn read(
         &self,
-        root: &QueryCoordinator,
+        coordinator: &QueryCoordinator,
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
@@ -67,7 +66,7 @@ impl QueryCoordinator {
             let last = restarts == RESTARTS_MAX;
             let step = read.read(self, &snapshot, last, &mut missing).await?;
             if let ReadStep::Done(value) = step {
-                if snapshot.is_blind(&missing) {
+                if snapshot.is_nothing_readable(&missing) {
                     return Err(nothing_readable_error(&missing));
                 }
                 return Ok(PartialResult { value, missing });
@@ -78,19 +77,9 @@ impl QueryCoordinator {
     }
 }
 
-/// The bounds of a range for requests, where 0 for both means that there is none.
-pub(crate) fn bounds(range: Option<RequestRange>) -> (u64, u64) {
-    range.map_or((0, 0), |range| (range.start.0, range.end.0))
-}
-
-/// Whether the request itself was rejected, as opposed to a place that could not be read.
-pub(crate) fn is_of_request(problem: &ServiceError) -> bool {
-    matches!(problem.kind, ErrorKind::Invalid | ErrorKind::Overloaded)
-}
-
-/// The name of a shard in messages.
-pub(crate) fn shard_name(shard: u32) -> String {
-    format!("shard {shard}")
+/// Whether the request itself was rejected, as opposed to a source that could not be read.
+pub(crate) fn is_request_error(error: &ServiceError) -> bool {
+    matches!(error.kind, ErrorKind::Invalid | ErrorKind::Overloaded)
 }
 
 /// The error if nothing could be read.
@@ -116,20 +105,20 @@ fn join_tenants<T>(
     let mut failed = None;
     for (tenant, run) in tenants.iter().zip(runs) {
         match run {
-            Ok(answer) => {
-                values.push(answer.value);
-                missing.merge(answer.missing);
+            Ok(response) => {
+                values.push(response.value);
+                missing.merge(response.missing);
             }
             // An invalid or too large request fails for every tenant.
-            Err(problem) if is_of_request(&problem) => return Err(problem),
-            Err(problem) => {
-                missing.add("tenant", format!("tenant {tenant}"), problem.message.clone());
-                failed = Some(problem);
+            Err(error) if is_request_error(&error) => return Err(error),
+            Err(error) => {
+                missing.add("tenant", format!("tenant {tenant}"), error.message.clone());
+                failed = Some(error);
             }
         }
     }
     match failed {
-        Some(problem) if values.is_empty() => Err(problem),
+        Some(error) if values.is_empty() => Err(error),
         _ => Ok((values, missing)),
     }
 }

@@ -21,10 +21,10 @@ use crate::timeout::with_timeout;
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Additional time for a leader to respond to a call that is normally quick.
-const ANSWER_MARGIN: Duration = Duration::from_secs(1);
+const RESPONSE_MARGIN: Duration = Duration::from_secs(1);
 
-/// Maximum duration of one attempt of such a call. After that, the leader is looked up again,
-/// because it may have been cut off.
+/// Timeout of one attempt of such a call. After that, the leader is looked up again, because it may
+/// be partitioned from the cluster.
 const ATTEMPT_MAX: Duration = Duration::from_millis(1500);
 
 /// A connection to a shard's leader.
@@ -37,7 +37,8 @@ pub enum LeaderConnection {
     There(Channel),
 }
 
-/// Knows the leaders of shards.
+/// Provides the cluster's topology to queries: shard leaders, peers, tenant limits and feature
+/// level.
 pub trait ReadRouter: Send + Sync + 'static {
     /// The node that probably leads `shard`. This is called again after every failure, in case
     /// there is a new leader.
@@ -137,20 +138,21 @@ impl ShardClients {
         loop {
             // Subscribe before looking up the leader, so that no change is missed in between.
             let moved = self.router.moved(shard);
-            let problem = match self.router.leader(shard) {
+            let error = match self.router.leader(shard) {
                 None => {
                     ServiceError::new(ErrorKind::Unavailable, "no_leader", "no leader is known")
                 }
                 Some(leader) => {
                     let client = ShardClient(leader);
-                    // A leader that was cut off or stopped never responds, but its successor will.
+                    // A leader that is partitioned or stopped never responds, but its successor
+                    // will.
                     let first = select(Box::pin(call(client)), moved);
-                    let answer = match attempt_max {
+                    let response = match attempt_max {
                         Some(limit) => with_timeout(&self.clock, limit, first).await,
                         None => Some(first.await),
                     };
-                    match answer {
-                        Some(Either::Left((Ok(answer), _))) => return Ok(answer.into_inner()),
+                    match response {
+                        Some(Either::Left((Ok(response), _))) => return Ok(response.into_inner()),
                         Some(Either::Left((Err(status), _))) => ServiceError::from(status),
                         Some(Either::Right(_)) => continue,
                         None => timeout_error(),
@@ -159,16 +161,16 @@ impl ShardClients {
             };
             let over = self.clock.monotonic().saturating_add(RETRY_DELAY) >= deadline;
             // A node without memory for the query may have some in a moment.
-            if problem.kind != ErrorKind::Unavailable || over {
-                return Err(problem);
+            if error.kind != ErrorKind::Unavailable || over {
+                return Err(error);
             }
             self.clock.sleep(RETRY_DELAY).await;
         }
     }
 
-    /// The same for calls that are normally quick. All attempts together take no longer than the
-    /// wait, so that a leader that hangs does not hold up the query.
-    pub(crate) async fn call_soon<T, F>(
+    /// Like [`ShardClients::call`], for calls that are normally quick. All attempts together take
+    /// no longer than the leader wait, so that a hanging leader does not hold up the query.
+    pub(crate) async fn call_with_deadline<T, F>(
         &self,
         shard: ShardId,
         call: impl Fn(ShardClient) -> F,
@@ -178,9 +180,9 @@ impl ShardClients {
     {
         // Allow a little more time, so that the result is an error from the leader rather than a
         // timeout.
-        let wait = self.wait.saturating_add(ANSWER_MARGIN);
-        let answer = self.attempt(shard, Some(ATTEMPT_MAX), call);
-        with_timeout(&self.clock, wait, answer).await.unwrap_or_else(|| Err(timeout_error()))
+        let wait = self.wait.saturating_add(RESPONSE_MARGIN);
+        let response = self.attempt(shard, Some(ATTEMPT_MAX), call);
+        with_timeout(&self.clock, wait, response).await.unwrap_or_else(|| Err(timeout_error()))
     }
 }
 

@@ -1,44 +1,44 @@
-//! Lists what is missing from a response: the places that could not be read, and why.
+//! Tracks what is missing from a response: the sources that could not be read, and why.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Number of places that a message names. The others are only counted.
+/// Number of sources that a message names. The others are only counted.
 const NAMED_MAX: usize = 8;
 
-/// Maximum length of the reason for one place, in characters.
+/// Maximum length of the reason for one source, in characters.
 const REASON_CHARS_MAX: usize = 200;
 
-/// The missing places. If there are none, the response is complete.
+/// The missing sources. If there are none, the response is complete.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MissingSources {
-    places: BTreeMap<String, String>,
+    sources: BTreeMap<String, String>,
     reasons: BTreeSet<&'static str>,
 }
 
 impl MissingSources {
-    /// Adds a place that could not be read. `reason` is a label value for metrics, and `why` is for
-    /// humans.
-    pub fn add(&mut self, reason: &'static str, place: String, why: impl Into<String>) {
+    /// Adds a source that could not be read. `reason` is a label value for metrics, and `why` is
+    /// for humans.
+    pub fn add(&mut self, reason: &'static str, source: String, why: impl Into<String>) {
         let why: String = why.into();
         let why = why.chars().take(REASON_CHARS_MAX).collect();
         self.reasons.insert(reason);
-        self.places.entry(place).or_insert(why);
+        self.sources.entry(source).or_insert(why);
     }
 
     pub fn merge(&mut self, other: MissingSources) {
         self.reasons.extend(other.reasons);
-        for (place, why) in other.places {
-            self.places.entry(place).or_insert(why);
+        for (source, why) in other.sources {
+            self.sources.entry(source).or_insert(why);
         }
     }
 
-    pub fn contains(&self, place: &str) -> bool {
-        self.places.contains_key(place)
+    pub fn contains(&self, source: &str) -> bool {
+        self.sources.contains_key(source)
     }
 
     /// Whether the response is complete.
     pub fn is_empty(&self) -> bool {
-        self.places.is_empty()
+        self.sources.is_empty()
     }
 
     /// Whether a later query may be able to read more.
@@ -56,9 +56,10 @@ impl MissingSources {
         if self.is_empty() {
             return None;
         }
-        let named = self.places.iter().take(NAMED_MAX);
-        let mut parts: Vec<String> = named.map(|(place, why)| format!("{place}: {why}")).collect();
-        if let Some(more) = self.places.len().checked_sub(NAMED_MAX).filter(|more| *more > 0) {
+        let named = self.sources.iter().take(NAMED_MAX);
+        let mut parts: Vec<String> =
+            named.map(|(source, why)| format!("{source}: {why}")).collect();
+        if let Some(more) = self.sources.len().checked_sub(NAMED_MAX).filter(|more| *more > 0) {
             parts.push(format!("and {more} more"));
         }
         Some(parts.join("; "))
@@ -72,12 +73,17 @@ pub struct PartialResult<T> {
     pub missing: MissingSources,
 }
 
+/// The name of a shard in messages.
+pub(crate) fn shard_name(shard: u32) -> String {
+    format!("shard {shard}")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn places_are_named_once_and_bounded() {
+    fn sources_are_named_once_and_bounded() {
         let mut missing = MissingSources::default();
         assert_eq!(missing.message(), None);
         missing.add("shard", "shard 2".to_owned(), "no leader");

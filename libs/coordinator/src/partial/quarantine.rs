@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::metrics::CoordinatorMetrics;
 use clew_catalog::{ObjectKey, QuarantineBlock};
 use clew_metastore_client::MetastoreClient;
 use clew_model::TenantId;
@@ -14,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::unreadable::UnreadableBlockLog;
+use crate::metrics::CoordinatorMetrics;
 
 /// Maximum number of reports waiting to be sent. If there are more, they are dropped. The next
 /// query that reads the block will report it again.
@@ -39,21 +39,21 @@ struct DamageReport {
 /// The reported blocks, with the time of each report.
 type ReportedBlocks = BTreeMap<(TenantId, ObjectKey), Duration>;
 
-/// Receives reports from queries.
+/// The queue to which queries report damaged and unreadable blocks.
 #[derive(Clone)]
 pub(crate) struct DamageReports {
     clock: Clock,
-    known: Arc<Mutex<ReportedBlocks>>,
+    reported: Arc<Mutex<ReportedBlocks>>,
     waiting: mpsc::Sender<DamageReport>,
     metrics: Arc<CoordinatorMetrics>,
     unreadable: Arc<UnreadableBlockLog>,
 }
 
-/// Sends the reports.
+/// The background task that has the metastore quarantine reported blocks.
 pub struct DamageReporter {
     catalog: MetastoreClient,
     clock: Clock,
-    known: Arc<Mutex<ReportedBlocks>>,
+    reported: Arc<Mutex<ReportedBlocks>>,
     waiting: mpsc::Receiver<DamageReport>,
 }
 
@@ -64,15 +64,15 @@ impl DamageReports {
         metrics: Arc<CoordinatorMetrics>,
     ) -> (DamageReports, DamageReporter) {
         let (sender, waiting) = mpsc::channel(WAITING_MAX);
-        let known = Arc::<Mutex<ReportedBlocks>>::default();
+        let reported = Arc::<Mutex<ReportedBlocks>>::default();
         let reporter = DamageReporter {
             catalog,
             clock: deps.clock.clone(),
-            known: Arc::clone(&known),
+            reported: Arc::clone(&reported),
             waiting,
         };
         let (clock, unreadable) = (deps.clock.clone(), Arc::default());
-        (DamageReports { clock, known, waiting: sender, metrics, unreadable }, reporter)
+        (DamageReports { clock, reported, waiting: sender, metrics, unreadable }, reporter)
     }
 
     /// Records that a block could not be read, although it is not known to be damaged.
@@ -84,19 +84,19 @@ impl DamageReports {
 
     /// Records that a block of `tenant` failed verification.
     pub(crate) fn report_damaged(&self, object: ObjectKey, tenant: &TenantId, reason: &str) {
-        let place = (tenant.clone(), object);
+        let key = (tenant.clone(), object);
         let now = self.clock.monotonic();
         {
-            let mut known = self.known.lock();
-            known.retain(|_, at| now.saturating_sub(*at) < REMEMBERED_FOR);
-            if known.contains_key(&place) || known.len() >= REMEMBERED_MAX {
+            let mut reported = self.reported.lock();
+            reported.retain(|_, at| now.saturating_sub(*at) < REMEMBERED_FOR);
+            if reported.contains_key(&key) || reported.len() >= REMEMBERED_MAX {
                 return;
             }
             let report = DamageReport { object, tenant: tenant.clone(), reason: reason.to_owned() };
             if self.waiting.try_send(report).is_err() {
                 return;
             }
-            known.insert(place, now);
+            reported.insert(key, now);
         }
         self.metrics.damaged_blocks.inc();
         tracing::error!(%object, %tenant, reason, "found a damaged block");
@@ -107,12 +107,12 @@ impl DamageReporter {
     /// Sends reports until `stop`.
     pub async fn run(mut self, stop: StopToken) {
         while let Some(Some(report)) = stop.run_until_stopped(self.waiting.recv()).await {
-            while let Err(problem) = self.send(&report).await {
+            while let Err(error) = self.send(&report).await {
                 let (object, tenant) = (&report.object, &report.tenant);
-                if !problem.kind.is_retryable() {
-                    tracing::warn!(%object, %tenant, %problem, "cannot quarantine a damaged block");
+                if !error.kind.is_retryable() {
+                    tracing::warn!(%object, %tenant, problem = %error, "cannot quarantine a damaged block");
                     // The next query that reads the block reports it again.
-                    self.known.lock().remove(&(report.tenant.clone(), report.object));
+                    self.reported.lock().remove(&(report.tenant.clone(), report.object));
                     break;
                 }
                 if stop.run_until_stopped(self.clock.sleep(RETRY_DELAY)).await.is_none() {

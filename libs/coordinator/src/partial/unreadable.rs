@@ -1,4 +1,4 @@
-//! Remembers which blocks could not be read. So each is logged at most once a minute, however many
+//! Rate-limits the log of unreadable blocks: each is logged at most once a minute, however many
 //! queries need it.
 
 use std::collections::BTreeMap;
@@ -7,7 +7,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 /// How often a block is logged.
-const SAID_EVERY: Duration = Duration::from_secs(60);
+const LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Maximum number of remembered blocks. If there are more, for example because the whole bucket is
 /// unavailable, the others are not logged.
@@ -21,22 +21,22 @@ impl UnreadableBlockLog {
     /// Counts a failure. If it should be logged now, returns the number of failures since the last
     /// time.
     pub(crate) fn record(&self, block: &str, now: Duration) -> Option<u64> {
-        let mut known = self.0.lock();
-        if let Some((said, times)) = known.get_mut(block) {
+        let mut blocks = self.0.lock();
+        if let Some((logged_at, times)) = blocks.get_mut(block) {
             *times += 1;
-            if now.saturating_sub(*said) < SAID_EVERY {
+            if now.saturating_sub(*logged_at) < LOG_INTERVAL {
                 return None;
             }
-            *said = now;
+            *logged_at = now;
             return Some(std::mem::take(times));
         }
-        if known.len() >= REMEMBERED_MAX {
-            known.retain(|_, (said, _)| now.saturating_sub(*said) < SAID_EVERY);
-            if known.len() >= REMEMBERED_MAX {
+        if blocks.len() >= REMEMBERED_MAX {
+            blocks.retain(|_, (logged_at, _)| now.saturating_sub(*logged_at) < LOG_INTERVAL);
+            if blocks.len() >= REMEMBERED_MAX {
                 return None;
             }
         }
-        known.insert(block.to_owned(), (now, 0));
+        blocks.insert(block.to_owned(), (now, 0));
         Some(1)
     }
 }
@@ -61,12 +61,12 @@ mod tests {
     #[test]
     fn memory_is_bounded() {
         let unreadable = UnreadableBlockLog::default();
-        let said = |at: u64| {
+        let logged_at = |at: u64| {
             let logged = |n: &usize| unreadable.record(&n.to_string(), Duration::from_secs(at));
             (0..2 * REMEMBERED_MAX).filter(|n| logged(n).is_some()).count()
         };
-        assert_eq!(said(0), REMEMBERED_MAX);
-        assert_eq!(said(0), 0);
+        assert_eq!(logged_at(0), REMEMBERED_MAX);
+        assert_eq!(logged_at(0), 0);
         assert_eq!(unreadable.0.lock().len(), REMEMBERED_MAX);
     }
 }

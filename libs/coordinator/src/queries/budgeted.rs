@@ -1,10 +1,10 @@
-//! Runs the steps of a PromQL query on the compute threads, within the memory budget of reads.
+//! Runs the steps of a PromQL query on the compute threads, within the memory budget for reads.
 
 use clew_promql::{PromqlError, QueryBudget};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryRefusal, MemoryReservation};
 
-use crate::QueryCoordinator;
+use crate::coordinator::QueryCoordinator;
 use crate::error::{evaluation_error, promql_error};
 
 /// A reservation grows by a quarter more than is needed, and at least by this much, so that a step
@@ -27,8 +27,8 @@ impl<S: Send + 'static> BudgetedState<S> {
         }
     }
 
-    /// Runs a step, and again whenever it stops because it needs more memory. If the request is
-    /// dropped, the step ends early, and the memory stays reserved until it has.
+    /// Runs a step, and repeats it with a larger reservation whenever it runs out of memory. If the
+    /// request is dropped, the step is cancelled, and the memory stays reserved until it has ended.
     pub async fn run<T, F>(
         mut self,
         coordinator: &QueryCoordinator,
@@ -55,7 +55,7 @@ impl<S: Send + 'static> BudgetedState<S> {
         }
     }
 
-    /// Continues with another state.
+    /// Replaces the state, and keeps the budget and the reservation.
     pub fn with_state<T>(self, state: T) -> BudgetedState<T> {
         BudgetedState { state, budget: self.budget, reservation: self.reservation }
     }

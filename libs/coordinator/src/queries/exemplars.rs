@@ -8,8 +8,9 @@ use clew_runtime::ServiceError;
 use clew_traceql::Static;
 use clew_traceql::series::{Exemplar, StepSeries};
 
+use crate::coordinator::QueryCoordinator;
+use crate::progress::SeriesProgress;
 use crate::request::metrics::MetricsParams;
-use crate::{QueryCoordinator, SeriesProgress};
 
 /// The fields that distinguish series of spans.
 pub const OPERATION: &str = "resource.service.name, resource.service.namespace, name, kind, status";
@@ -27,7 +28,7 @@ pub const KINDS: [(&str, &str); 6] = [
 pub const CODES: [(&str, &str); 3] =
     [("STATUS_CODE_UNSET", "unset"), ("STATUS_CODE_OK", "ok"), ("STATUS_CODE_ERROR", "error")];
 
-/// An example span of an operation.
+/// A span that serves as an exemplar of an operation.
 pub struct SpanExemplar {
     /// The labels of the operation.
     pub labels: BTreeMap<&'static str, String>,
@@ -56,19 +57,19 @@ impl QueryCoordinator {
             step: Some(MINUTE_NANOS),
             ..MetricsParams::default()
         };
-        let ask = request.check(&self.config.query, self.clock.now_unix())?;
-        let answer = self.metrics(tenants, &ask, &SeriesProgress::default()).await?;
-        let of_series = |series: &StepSeries| {
+        let request = request.check(&self.config.query, self.clock.now_unix())?;
+        let response = self.metrics(tenants, &request, &SeriesProgress::default()).await?;
+        let series_exemplars = |series: &StepSeries| {
             let labels = to_prometheus_labels(series, false);
-            let example = |exemplar: &Exemplar| SpanExemplar {
+            let to_exemplar = |exemplar: &Exemplar| SpanExemplar {
                 labels: labels.clone(),
-                trace_id: label(exemplar, "trace:id"),
+                trace_id: exemplar_label(exemplar, "trace:id"),
                 seconds: exemplar.value,
                 time: i64::try_from(exemplar.start / 1_000_000).unwrap_or(i64::MAX),
             };
-            series.exemplars.iter().map(example).collect::<Vec<_>>()
+            series.exemplars.iter().map(to_exemplar).collect::<Vec<_>>()
         };
-        Ok(answer.value.series.iter().flat_map(of_series).collect())
+        Ok(response.value.series.iter().flat_map(series_exemplars).collect())
     }
 }
 
@@ -97,7 +98,7 @@ pub fn to_prometheus_labels(series: &StepSeries, is_call: bool) -> BTreeMap<&'st
 }
 
 /// The value of a label of an exemplar, or an empty string.
-pub fn label(exemplar: &Exemplar, name: &str) -> String {
+pub fn exemplar_label(exemplar: &Exemplar, name: &str) -> String {
     let found = exemplar.labels.iter().find(|(known, _)| &**known == name);
     found.map(|(_, value)| value.text().to_string()).unwrap_or_default()
 }

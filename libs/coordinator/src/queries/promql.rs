@@ -11,10 +11,11 @@ use clew_runtime::memory_budget::MemoryReservation;
 
 use super::budgeted::BudgetedState;
 use crate::config::QueryConfig;
+use crate::coordinator::QueryCoordinator;
 use crate::error::promql_error;
-use crate::{MissingSources, QueryCoordinator};
+use crate::partial::missing::MissingSources;
 
-/// A query that ends at most this long ago asks for the present.
+/// A query that ends at most this long ago is treated as a query for the current time.
 const PRESENT_MILLIS: i64 = 1_000;
 
 /// Gives PromQL queries the series of SLOs.
@@ -23,7 +24,8 @@ pub trait SloProvider: Sync {
     /// The SLOs of a tenant. Several tenants together have none.
     async fn objectives(&self, tenants: &[TenantId]) -> Vec<SloObjective>;
 
-    /// Adds the recorded counts of those SLOs that the query reads and rollups cannot answer.
+    /// Adds the recorded counts of those SLOs that the query reads and that cannot be computed from
+    /// rollups.
     ///
     /// # Errors
     /// If nothing can be read.
@@ -60,35 +62,36 @@ impl QueryCoordinator {
             series_max: usize::try_from(limits.series_max).unwrap_or(usize::MAX),
             values_max: limits.samples_max,
         };
-        // A query for the present has to count all of the current minute, although some time has passed.
+        // A query for the current time has to count all of the current minute, although some time
+        // has passed since it was sent.
         let now = self.now_millis();
         let now =
             if (now - PRESENT_MILLIS..now).contains(&grid.last()) { grid.last() } else { now };
         let objectives = slos.objectives(tenants).await;
         let plan = self.compile_promql(query, grid).await?;
         let start = move |(): &mut (), budget: &mut QueryBudget| {
-            let reading = SeriesLoader::new(&plan, &objectives, now, limits, budget)?;
-            Ok((reading.wanted(), reading))
+            let loader = SeriesLoader::new(&plan, &objectives, now, limits, budget)?;
+            Ok((loader.required_rollups(), loader))
         };
-        let (budgeted, (wanted, reading)) = BudgetedState::new(()).run(self, start).await?;
+        let (budgeted, (wanted, loader)) = BudgetedState::new(()).run(self, start).await?;
         check(&wanted)?;
         let mut missing = MissingSources::default();
-        let mut reading =
-            budgeted.with_state(slos.add_records(tenants, reading, &mut missing).await?);
+        let mut loader =
+            budgeted.with_state(slos.add_records(tenants, loader, &mut missing).await?);
         for wanted in wanted {
             let part = self.rollups(tenants, &wanted).await?;
             missing.merge(part.missing);
             let read = part.value;
-            let add = move |reading: &mut SeriesLoader, budget: &mut QueryBudget| {
+            let add = move |loader: &mut SeriesLoader, budget: &mut QueryBudget| {
                 // The closure owns the reservation of the rollup, too.
                 let read = &read;
-                reading.add(&read.rollup, wanted.step, budget)
+                loader.add(&read.rollup, wanted.step, budget)
             };
-            (reading, ()) = reading.run(self, add).await?;
+            (loader, ()) = loader.run(self, add).await?;
         }
-        let (reading, value) = reading.run(self, |reading, budget| reading.finish(budget)).await?;
-        let (reading, mut reservation) = reading.into_parts();
-        drop(reading);
+        let (loader, value) = loader.run(self, |loader, budget| loader.finish(budget)).await?;
+        let (loader, mut reservation) = loader.into_parts();
+        drop(loader);
         reservation.shrink(value.bytes() as u64);
         Ok(PromqlResult { value, missing, reservation })
     }

@@ -14,9 +14,10 @@ use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery, RollupLeafQuery};
 use crate::fanout::run::{ReadStep, SnapshotRead};
 use crate::partial::missing::MissingSources;
 use crate::request::RequestRange;
-use crate::snapshot::tenant::{BlockRef, TenantSnapshot};
-use crate::split::batches::{PendingSplitTraces, count_sound};
-use crate::split::fetch::is_too_much;
+use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
+use crate::split::fetch::exceeds_fetch_limit;
 use crate::{PartialResult, QueryCoordinator, StepCost};
 
 /// Number of traces whose skeletons are requested in one step. This is large, because each step
@@ -118,11 +119,11 @@ impl SplitRollupRun<'_> {
     ) -> Result<ReadStep<PartialRollup>, ServiceError> {
         let SplitRollupRun { root, snapshot, range, last, plan } = self;
         let (wanted, mut lacks) =
-            (FetchLeafQuery { ids, detail: FetchDetail::Skeletons }, MissingSources::default());
+            (FetchLeafQuery { ids, detail: FetchDetail::SpanTrees }, MissingSources::default());
         let found = match root.gather_fragments(snapshot, wanted, range, last, &mut lacks).await {
             Ok(ReadStep::Done(found)) => found,
             Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
-            Err(problem) if is_too_much(&problem) => {
+            Err(problem) if exceeds_fetch_limit(&problem) => {
                 return Ok(ReadStep::Done(PartialRollup {
                     split: ids.to_vec(),
                     ..PartialRollup::default()
@@ -133,10 +134,10 @@ impl SplitRollupRun<'_> {
         missing.merge(lacks);
         // Places that run an earlier release respond with spans.
         let decoded = found.traces.iter().map(|trace| trace.id);
-        let (rest, plan) = (SplitSet::from_iter(decoded.chain(found.unjudged)), plan.clone());
+        let (rest, plan) = (SplitSet::from_iter(decoded.chain(found.unevaluated)), plan.clone());
         let count = move || {
             let is_wanted = |id: &TraceId| !rest.contains(id);
-            let (rollup, mut split) = count_skeletons(&found.skeletons, &plan, is_wanted);
+            let (rollup, mut split) = count_skeletons(&found.span_trees, &plan, is_wanted);
             split.extend(rest.ids());
             PartialRollup { rollup, split, inspected: found.inspected }
         };
@@ -203,7 +204,9 @@ impl QueryCoordinator {
         plan: &RollupPlan,
         missing: &mut MissingSources,
     ) -> Result<Vec<PartialRollup>, ServiceError> {
-        count_sound(traces, missing, |traces| self.blocks.engine().rollup_from_traces(traces, plan))
-            .await
+        count_skipping_damaged(traces, missing, |traces| {
+            self.blocks.engine().rollup_from_traces(traces, plan)
+        })
+        .await
     }
 }

@@ -1,7 +1,6 @@
-//! Runs searches. Leaves evaluate traces that are in one place, and the root evaluates split
-//! traces. The response has the newest matches of both.
+//! Runs searches. Leaves evaluate traces that are in a single source, and the coordinator evaluates
+//! split traces. The response has the newest matches of both.
 
-use crate::config::QueryConfig;
 use async_trait::async_trait;
 use clew_model::TenantId;
 use clew_proto::query::v1 as query;
@@ -11,21 +10,24 @@ use clew_query::{SearchPlan, SplitSet, decode_ids, encode_ids, merge_search, res
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
+use crate::coordinator::QueryCoordinator;
+use crate::cost::StepCost;
+use crate::error::to_service_error;
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::{SearchLeafQuery, SplitIdsLeafQuery};
-use crate::fanout::local_blocks::to_service_error;
-use crate::fanout::run::{ReadStep, SnapshotRead, bounds};
-use crate::partial::missing::MissingSources;
-use crate::request::{RequestRange, SearchRequest};
-use crate::snapshot::tenant::{BlockRef, TenantSnapshot};
+use crate::fanout::run::{ReadStep, SnapshotRead};
+use crate::partial::missing::{MissingSources, PartialResult};
+use crate::progress::SearchProgress;
+use crate::request::{RequestRange, SearchRequest, to_leaf_request};
+use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::search::{LargeSplitTrace, SplitSearch};
-use crate::{PartialResult, QueryCoordinator, SearchProgress, StepCost};
 
 /// The result of a search for one tenant.
 struct TenantSearchResult {
     response: query::SearchResponse,
     reservation: MemoryReservation,
-    reach: SearchExtent,
+    extent: SearchExtent,
     costs: Vec<StepCost>,
     large: Vec<LargeSplitTrace>,
 }
@@ -33,7 +35,7 @@ struct TenantSearchResult {
 /// A compiled search.
 struct SearchRead<'a> {
     plan: &'a SearchPlan,
-    ask: &'a SearchRequest,
+    search: &'a SearchRequest,
     progress: &'a SearchProgress,
 }
 
@@ -43,39 +45,40 @@ impl SnapshotRead for SearchRead<'_> {
 
     async fn read(
         &self,
-        root: &QueryCoordinator,
+        coordinator: &QueryCoordinator,
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<Self::Value>, ServiceError> {
-        let SearchRead { plan, ask, progress } = self;
-        let range = ask.range.unwrap_or(RequestRange::ALL);
+        let SearchRead { plan, search, progress } = self;
+        let range = search.range.unwrap_or(RequestRange::ALL);
         snapshot.report_known_missing(range, missing);
         let mut costs = Vec::new();
-        let (split, nanos) = root.timed(root.split_set(snapshot, range, missing)).await;
+        let (split, nanos) =
+            coordinator.timed(coordinator.split_set(snapshot, range, missing)).await;
         let split = split?;
-        let named = split.ids().len() as u64;
-        costs.push(StepCost { kept: named, nanos, ..StepCost::new("list split traces", 0) });
+        let split_count = split.ids().len() as u64;
+        costs.push(StepCost { kept: split_count, nanos, ..StepCost::new("list split traces", 0) });
         let plan = plan.with_split(split.ids().iter().copied());
-        let wide = !split.is_empty() && !ask.examples_only;
-        let blocks = snapshot.remaining_blocks(range, root.horizon(), wide, missing);
+        let wide = !split.is_empty() && !search.exemplars_only;
+        let blocks = snapshot.remaining_blocks(range, coordinator.horizon(), wide, missing);
         let request = query::SearchRequest {
             tenant: snapshot.tenant.to_string(),
             split_ids: encode_ids(split.ids()).into(),
-            ..to_leaf_request(ask, &root.config.query)
+            ..to_leaf_request(search, &coordinator.config.query)
         };
         let leaves = blocks.len() + snapshot.cuts.len();
         progress.add_steps(leaves);
-        let work = SearchLeafQuery { request: &request, plan: &plan };
-        let ((of_blocks, blocks_nanos), (heads, heads_nanos)) = futures::join!(
-            root.timed(root.query_blocks(snapshot, &blocks, &work, missing)),
-            root.timed(root.query_heads(snapshot, &work))
+        let leaf_query = SearchLeafQuery { request: &request, plan: &plan };
+        let ((block_responses, blocks_nanos), (heads, heads_nanos)) = futures::join!(
+            coordinator.timed(coordinator.query_blocks(snapshot, &blocks, &leaf_query, missing)),
+            coordinator.timed(coordinator.query_heads(snapshot, &leaf_query))
         );
-        let mut responses = of_blocks?;
+        let mut responses = block_responses?;
         let mut cost = StepCost::new("search blocks", blocks.len());
         cost.nanos = blocks_nanos;
         responses.iter().for_each(|part| cost.add(part.traces.len(), part.inspected.as_ref()));
-        root.check_cost(&cost.inspected)?;
+        coordinator.check_cost(&cost.inspected)?;
         costs.push(cost);
         let ReadStep::Done(heads) = collect_head_responses(heads, last, missing)? else {
             return Ok(ReadStep::Moved);
@@ -92,11 +95,11 @@ impl SnapshotRead for SearchRead<'_> {
         reservation.shrink(response_bytes(&merged));
         let candidates = std::mem::take(&mut merged.split_candidates);
         let mut candidates = decode_ids(&candidates).map_err(to_service_error)?;
-        candidates.retain(|id| !ask.skipped_split_traces.contains(id));
+        candidates.retain(|id| !search.skipped_split_traces.contains(id));
         progress.report(leaves, &merged);
         let plan = &plan;
         let mut split = SplitSearch {
-            root,
+            coordinator,
             snapshot,
             range,
             last,
@@ -107,7 +110,7 @@ impl SnapshotRead for SearchRead<'_> {
             large: Vec::new(),
         };
         let rest =
-            match split.evaluate_partial_matches(candidates, ask, missing, &mut costs).await? {
+            match split.evaluate_partial_matches(candidates, search, missing, &mut costs).await? {
                 ReadStep::Done(rest) => rest,
                 ReadStep::Moved => return Ok(ReadStep::Moved),
             };
@@ -119,7 +122,7 @@ impl SnapshotRead for SearchRead<'_> {
         Ok(ReadStep::Done(TenantSearchResult {
             response,
             reservation,
-            reach: SearchExtent::from_blocks(&blocks),
+            extent: SearchExtent::from_blocks(&blocks),
             costs,
             large,
         }))
@@ -134,10 +137,10 @@ impl QueryCoordinator {
     pub async fn search(
         &self,
         tenants: &[TenantId],
-        ask: &SearchRequest,
+        search: &SearchRequest,
         progress: &SearchProgress,
     ) -> Result<PartialResult<SearchResult>, ServiceError> {
-        let request = to_leaf_request(ask, &self.config.query);
+        let request = to_leaf_request(search, &self.config.query);
         let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
         if plan.is_empty() {
             let response = tempopb::SearchResponse {
@@ -148,14 +151,14 @@ impl QueryCoordinator {
             let value = SearchResult { response, explanation, ..SearchResult::default() };
             return Ok(PartialResult { value, missing: MissingSources::default() });
         }
-        let (found, missing) = self.run(tenants, &SearchRead { plan, ask, progress }).await?;
+        let (found, missing) = self.run(tenants, &SearchRead { plan, search, progress }).await?;
         let mut blocks = SearchExtent::default();
         let mut explanation = QueryExplanation { plan: plan.explain(), steps: Vec::new() };
         let mut large_split_traces = Vec::new();
         let (mut responses, mut reservations) = (Vec::new(), Vec::new());
-        for TenantSearchResult { response, reservation, reach, costs, large } in found {
+        for TenantSearchResult { response, reservation, extent, costs, large } in found {
             large_split_traces.extend(large);
-            blocks.add(reach);
+            blocks.add(extent);
             responses.push(response);
             reservations.push(reservation);
             explanation.steps.extend(costs);
@@ -167,7 +170,7 @@ impl QueryCoordinator {
         })
     }
 
-    /// F: the traces that may have spans in several places, and may overlap `range`.
+    /// The split set: the traces that may have spans in several sources, and may overlap `range`.
     pub(crate) async fn split_set(
         &self,
         snapshot: &TenantSnapshot,
@@ -182,23 +185,6 @@ impl QueryCoordinator {
         let lists = self.query_blocks(snapshot, &blocks, &SplitIdsLeafQuery, missing).await?;
         let ids = lists.into_iter().flatten().chain(snapshot.head_split_ids.iter().copied());
         Ok(ids.collect())
-    }
-}
-
-pub(crate) fn to_leaf_request(ask: &SearchRequest, config: &QueryConfig) -> query::SearchRequest {
-    let (start_unix_nanos, end_unix_nanos) = bounds(ask.range);
-    query::SearchRequest {
-        tenant: String::new(),
-        query: ask.query.clone(),
-        tags: ask.tags.clone(),
-        min_duration_nanos: ask.min_duration_nanos,
-        max_duration_nanos: ask.max_duration_nanos,
-        start_unix_nanos,
-        end_unix_nanos,
-        limit: ask.limit,
-        spans_per_spanset: ask.spans_per_spanset,
-        split_ids: bytes::Bytes::new(),
-        weight_attribute: config.weight_attribute.clone(),
     }
 }
 
@@ -222,7 +208,7 @@ pub struct QueryExplanation {
     pub steps: Vec<StepCost>,
 }
 
-/// How much data a search could have read, for the metrics in its response.
+/// The number and size of the blocks in a query's range, for the metrics in its response.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct SearchExtent {
     pub blocks: u64,
@@ -242,15 +228,15 @@ impl SearchExtent {
 }
 
 /// How much data a query read, as a message.
-pub fn search_metrics(inspected: Inspected, reach: SearchExtent) -> tempopb::SearchMetrics {
+pub fn search_metrics(inspected: Inspected, extent: SearchExtent) -> tempopb::SearchMetrics {
     let Inspected { traces, spans, bytes, reads, read_bytes, .. } = inspected;
     let small = |number: u64| u32::try_from(number).unwrap_or(u32::MAX);
     tempopb::SearchMetrics {
         inspected_traces: small(traces),
         inspected_bytes: bytes,
         inspected_spans: spans,
-        total_blocks: small(reach.blocks),
-        total_block_bytes: reach.bytes,
+        total_blocks: small(extent.blocks),
+        total_block_bytes: extent.bytes,
         backend_reads: reads,
         backend_bytes: read_bytes,
         // Grafana shows the share of completed jobs, so a finished query reports one of one.
@@ -262,9 +248,9 @@ pub fn search_metrics(inspected: Inspected, reach: SearchExtent) -> tempopb::Sea
 
 fn to_tempo_response(
     response: query::SearchResponse,
-    reach: SearchExtent,
+    extent: SearchExtent,
 ) -> tempopb::SearchResponse {
-    let metrics = search_metrics(response.inspected.unwrap_or_default(), reach);
+    let metrics = search_metrics(response.inspected.unwrap_or_default(), extent);
     let traces = response.traces.into_iter().filter_map(|found| found.metadata).collect();
     tempopb::SearchResponse { traces, metrics: Some(metrics), ..Default::default() }
 }

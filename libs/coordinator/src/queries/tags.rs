@@ -11,18 +11,19 @@ use clew_query::{
 };
 use clew_runtime::ServiceError;
 
+use crate::coordinator::QueryCoordinator;
+use crate::error::to_service_error;
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query;
-use crate::fanout::local_blocks::to_service_error;
-use crate::fanout::run::{ReadStep, SnapshotRead, bounds};
-use crate::partial::missing::MissingSources;
-use crate::request::{RequestRange, TagNamesQuery, TagValuesQuery};
-use crate::snapshot::tenant::{BlockRef, TenantSnapshot};
+use crate::fanout::run::{ReadStep, SnapshotRead};
+use crate::partial::missing::{MissingSources, PartialResult};
+use crate::request::{RequestRange, TagNamesQuery, TagValuesQuery, leaf_bounds};
+use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::batches::PendingSplitTraces;
-use crate::{PartialResult, QueryCoordinator};
 
-/// The metric that says that a list was truncated.
-const CUT: &str = "truncated";
+/// The key in `additional_metrics` that marks a list as truncated.
+const TRUNCATED_METRIC: &str = "truncated";
 
 /// Names by scope.
 #[derive(Debug, Default)]
@@ -46,51 +47,54 @@ impl SnapshotRead for TagNamesRead<'_> {
 
     async fn read(
         &self,
-        root: &QueryCoordinator,
+        coordinator: &QueryCoordinator,
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<TagNamesResponse>, ServiceError> {
-        let ask = self.0;
-        let range = ask.range.unwrap_or(RequestRange::ALL);
+        let tags_query = self.0;
+        let range = tags_query.range.unwrap_or(RequestRange::ALL);
         snapshot.report_known_missing(range, missing);
         let (split, blocks) =
-            root.split_for_tags(snapshot, &ask.query, None, range, missing).await?;
-        let (start_unix_nanos, end_unix_nanos) = bounds(ask.range);
+            coordinator.split_for_tags(snapshot, &tags_query.query, None, range, missing).await?;
+        let (start_unix_nanos, end_unix_nanos) = leaf_bounds(tags_query.range);
         let request = TagNamesRequest {
             tenant: snapshot.tenant.to_string(),
-            scope: ask.scope.leaf_scope().unwrap_or_default().to_owned(),
-            query: ask.query.clone(),
+            scope: tags_query.scope.leaf_scope().unwrap_or_default().to_owned(),
+            query: tags_query.query.clone(),
             start_unix_nanos,
             end_unix_nanos,
-            limit: ask.limit,
+            limit: tags_query.limit,
             split_ids: encode_ids(split.ids()).into(),
         };
-        let work = leaf_query::TagNamesLeafQuery(&request);
-        let (of_blocks, heads) = futures::join!(
-            root.query_blocks(snapshot, &blocks, &work, missing),
-            root.query_heads(snapshot, &work)
+        let leaf_query = leaf_query::TagNamesLeafQuery(&request);
+        let (block_responses, heads) = futures::join!(
+            coordinator.query_blocks(snapshot, &blocks, &leaf_query, missing),
+            coordinator.query_heads(snapshot, &leaf_query)
         );
-        let of_blocks = of_blocks?;
-        let ReadStep::Done(answers) = collect_head_responses(heads, last, missing)? else {
+        let block_responses = block_responses?;
+        let ReadStep::Done(responses) = collect_head_responses(heads, last, missing)? else {
             return Ok(ReadStep::Moved);
         };
-        let mut answers: Vec<_> = answers.into_iter().map(|(_, answer)| answer).collect();
-        answers.extend(of_blocks);
-        let named = answers.iter().map(|answer| answer.split_candidates.as_ref());
-        let mut waiting = PendingSplitTraces::from_id_lists(named)?;
+        let mut responses: Vec<_> = responses.into_iter().map(|(_, response)| response).collect();
+        responses.extend(block_responses);
+        let named = responses.iter().map(|response| response.split_candidates.as_ref());
+        let mut pending = PendingSplitTraces::from_id_lists(named)?;
         loop {
-            match root.next_whole_traces(snapshot, &mut waiting, range, last, missing).await? {
+            match coordinator
+                .next_whole_traces(snapshot, &mut pending, range, last, missing)
+                .await?
+            {
                 ReadStep::Moved => return Ok(ReadStep::Moved),
                 ReadStep::Done(None) => break,
                 ReadStep::Done(Some(whole)) => {
-                    let of_traces =
-                        root.blocks.engine().tag_names_from_traces(whole.traces, &request);
-                    answers.push(of_traces.await.map_err(to_service_error)?);
+                    let trace_response =
+                        coordinator.blocks.engine().tag_names_from_traces(whole.traces, &request);
+                    responses.push(trace_response.await.map_err(to_service_error)?);
                 }
             }
         }
-        Ok(ReadStep::Done(merge_tag_names(answers, ask.limit)))
+        Ok(ReadStep::Done(merge_tag_names(responses, tags_query.limit)))
     }
 }
 
@@ -102,60 +106,63 @@ impl SnapshotRead for TagValuesRead<'_> {
 
     async fn read(
         &self,
-        root: &QueryCoordinator,
+        coordinator: &QueryCoordinator,
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<TagValuesResponse>, ServiceError> {
-        let ask = self.0;
-        let field = TagField::parse(&ask.tag).map_err(to_service_error)?;
-        let range = ask.range.unwrap_or(RequestRange::ALL);
+        let tags_query = self.0;
+        let field = TagField::parse(&tags_query.tag).map_err(to_service_error)?;
+        let range = tags_query.range.unwrap_or(RequestRange::ALL);
         snapshot.report_known_missing(range, missing);
-        let (split, blocks) =
-            root.split_for_tags(snapshot, &ask.query, Some(&field), range, missing).await?;
-        let (start_unix_nanos, end_unix_nanos) = bounds(ask.range);
-        let bytes_max = root.config.query.tag_values_bytes_max.0;
+        let (split, blocks) = coordinator
+            .split_for_tags(snapshot, &tags_query.query, Some(&field), range, missing)
+            .await?;
+        let (start_unix_nanos, end_unix_nanos) = leaf_bounds(tags_query.range);
+        let bytes_max = coordinator.config.query.tag_values_bytes_max.0;
         let request = TagValuesRequest {
             tenant: snapshot.tenant.to_string(),
-            tag: ask.tag.clone(),
-            query: ask.query.clone(),
+            tag: tags_query.tag.clone(),
+            query: tags_query.query.clone(),
             start_unix_nanos,
             end_unix_nanos,
-            limit: ask.limit,
+            limit: tags_query.limit,
             bytes_max,
             split_ids: encode_ids(split.ids()).into(),
         };
-        let work = leaf_query::TagValuesLeafQuery(&request);
-        let (of_blocks, heads) = futures::join!(
-            root.query_blocks(snapshot, &blocks, &work, missing),
-            root.query_heads(snapshot, &work)
+        let leaf_query = leaf_query::TagValuesLeafQuery(&request);
+        let (block_responses, heads) = futures::join!(
+            coordinator.query_blocks(snapshot, &blocks, &leaf_query, missing),
+            coordinator.query_heads(snapshot, &leaf_query)
         );
-        let of_blocks = of_blocks?;
-        let ReadStep::Done(answers) = collect_head_responses(heads, last, missing)? else {
+        let block_responses = block_responses?;
+        let ReadStep::Done(responses) = collect_head_responses(heads, last, missing)? else {
             return Ok(ReadStep::Moved);
         };
-        let mut answers: Vec<_> = answers.into_iter().map(|(_, answer)| answer).collect();
-        answers.extend(of_blocks);
-        let named = answers.iter().map(|answer| answer.split_candidates.as_ref());
-        let mut waiting = PendingSplitTraces::from_id_lists(named)?;
+        let mut responses: Vec<_> = responses.into_iter().map(|(_, response)| response).collect();
+        responses.extend(block_responses);
+        let named = responses.iter().map(|response| response.split_candidates.as_ref());
+        let mut pending = PendingSplitTraces::from_id_lists(named)?;
         loop {
-            match root.next_whole_traces(snapshot, &mut waiting, range, last, missing).await? {
+            match coordinator
+                .next_whole_traces(snapshot, &mut pending, range, last, missing)
+                .await?
+            {
                 ReadStep::Moved => return Ok(ReadStep::Moved),
                 ReadStep::Done(None) => break,
                 ReadStep::Done(Some(whole)) => {
-                    let of_traces =
-                        root.blocks.engine().tag_values_from_traces(whole.traces, &request);
-                    answers.push(of_traces.await.map_err(to_service_error)?);
+                    let trace_response =
+                        coordinator.blocks.engine().tag_values_from_traces(whole.traces, &request);
+                    responses.push(trace_response.await.map_err(to_service_error)?);
                 }
             }
         }
-        Ok(ReadStep::Done(merge_tag_values(answers, ask.limit, bytes_max)))
+        Ok(ReadStep::Done(merge_tag_values(responses, tags_query.limit, bytes_max)))
     }
 }
 
 impl QueryCoordinator {
-    /// The blocks to ask and, if the query of a tag request is evaluated on whole traces, the set
-    /// F.
+    /// The blocks to query and, if the filter of a tag request needs whole traces, the split set.
     async fn split_for_tags(
         &self,
         snapshot: &TenantSnapshot,
@@ -179,10 +186,10 @@ impl QueryCoordinator {
     pub async fn tag_names(
         &self,
         tenants: &[TenantId],
-        ask: &TagNamesQuery,
+        tags_query: &TagNamesQuery,
     ) -> Result<PartialResult<TagNamesResult>, ServiceError> {
-        let (found, mut missing) = self.run(tenants, &TagNamesRead(ask)).await?;
-        let merged = merge_tag_names(found, ask.limit);
+        let (found, mut missing) = self.run(tenants, &TagNamesRead(tags_query)).await?;
+        let merged = merge_tag_names(found, tags_query.limit);
         let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
         let scope = |scope: clew_proto::query::v1::tag_names_response::Scope| {
             tempopb::SearchTagsV2Scope { name: scope.name, tags: scope.tags }
@@ -199,10 +206,11 @@ impl QueryCoordinator {
     pub async fn tag_values(
         &self,
         tenants: &[TenantId],
-        ask: &TagValuesQuery,
+        tags_query: &TagValuesQuery,
     ) -> Result<PartialResult<TagValuesResult>, ServiceError> {
-        let (found, mut missing) = self.run(tenants, &TagValuesRead(ask)).await?;
-        let merged = merge_tag_values(found, ask.limit, self.config.query.tag_values_bytes_max.0);
+        let (found, mut missing) = self.run(tenants, &TagValuesRead(tags_query)).await?;
+        let merged =
+            merge_tag_values(found, tags_query.limit, self.config.query.tag_values_bytes_max.0);
         let metrics = self.tag_metrics(merged.inspected, merged.cut, &mut missing);
         let value = |value: clew_proto::query::v1::tag_values_response::Value| tempopb::TagValue {
             r#type: value.r#type,
@@ -234,7 +242,7 @@ impl QueryCoordinator {
                 format!("it was truncated to {limit}: use a narrower query or a shorter range");
             missing.add("cut", "the list".to_owned(), why);
             // Streamed responses have no other field for this.
-            metrics.additional_metrics.insert(CUT.to_owned(), 1);
+            metrics.additional_metrics.insert(TRUNCATED_METRIC.to_owned(), 1);
         }
         metrics
     }

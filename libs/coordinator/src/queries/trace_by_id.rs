@@ -7,21 +7,21 @@ use clew_query::{SampleWeightSource, SpanPruner};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 
+use crate::coordinator::QueryCoordinator;
+use crate::error::to_service_error;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
-use crate::fanout::local_blocks::to_service_error;
 use crate::fanout::run::{ReadStep, SnapshotRead};
-use crate::partial::missing::MissingSources;
+use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::RequestRange;
 use crate::snapshot::tenant::TenantSnapshot;
-use crate::split::fetch::{FetchedFragments, is_too_much};
-use crate::{PartialResult, QueryCoordinator};
+use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
 
 /// The result of a look-up.
 #[derive(Debug, Default)]
 pub struct TraceLookupResult {
-    /// `None` if no place has any of its spans.
+    /// `None` if no source has any of its spans.
     pub trace: Option<Trace>,
-    /// The number of traces that it stands for, if others were removed or never sent.
+    /// The number of traces that it stands for, if others were dropped by sampling.
     pub weight: u64,
     /// Whether the trace is too large, so that `trace` only has some of its spans.
     pub too_large: bool,
@@ -49,27 +49,27 @@ impl SnapshotRead for TraceLookup {
 
     async fn read(
         &self,
-        root: &QueryCoordinator,
+        coordinator: &QueryCoordinator,
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
         snapshot.report_known_missing(self.range, missing);
         let blocks = snapshot.blocks_in(self.range, 0, false);
-        let wanted = FetchLeafQuery { ids: &[self.id], detail: FetchDetail::Spans };
-        let mut of_heads = MissingSources::default();
-        let (heads, of_blocks) = futures::join!(
-            root.fragments_from_heads(snapshot, wanted, last, &mut of_heads),
-            root.fragments_from_blocks(snapshot, &blocks, wanted, missing),
+        let fetch = FetchLeafQuery { ids: &[self.id], detail: FetchDetail::Spans };
+        let mut heads_missing = MissingSources::default();
+        let (heads, block_fragments) = futures::join!(
+            coordinator.fragments_from_heads(snapshot, fetch, last, &mut heads_missing),
+            coordinator.fragments_from_blocks(snapshot, &blocks, fetch, missing),
         );
-        missing.merge(of_heads);
+        missing.merge(heads_missing);
         let heads = match heads {
             Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
             Ok(ReadStep::Done(heads)) => Ok(heads),
-            Err(problem) => Err(problem),
+            Err(error) => Err(error),
         };
         let mut fragments = or_too_large(heads)?;
-        fragments.add(or_too_large(of_blocks)?);
+        fragments.add(or_too_large(block_fragments)?);
         Ok(ReadStep::Done(fragments))
     }
 }
@@ -94,7 +94,7 @@ impl QueryCoordinator {
             fragments.add(found);
         }
         let limit = self.config.query.trace_bytes_max.0;
-        let senders = SampleWeightSource::with_attribute(&self.config.query.weight_attribute);
+        let weight_source = SampleWeightSource::with_attribute(&self.config.query.weight_attribute);
         let inspected_bytes = fragments.inspected.bytes;
         let finish = move || {
             let mut trace = Trace::merge(fragments.traces.into_iter().filter(|t| t.id == id))
@@ -102,7 +102,7 @@ impl QueryCoordinator {
             let (mut too_large, mut left_out) = (fragments.too_large, 0);
             let mut weight = fragments.weights.get(&id).copied().unwrap_or(1);
             if let Some(trace) = &mut trace {
-                weight = weight.saturating_mul(senders.weight_from_spans(trace));
+                weight = weight.saturating_mul(weight_source.weight_from_spans(trace));
                 trace.unshare_span_ids();
                 if let Some(prune) = prune {
                     left_out = prune.apply(trace)?;
@@ -129,7 +129,7 @@ fn or_too_large(
     fetched: Result<FetchedFragments, ServiceError>,
 ) -> Result<FetchedFragments, ServiceError> {
     match fetched {
-        Err(problem) if is_too_much(&problem) => {
+        Err(error) if exceeds_fetch_limit(&error) => {
             Ok(FetchedFragments { too_large: true, ..FetchedFragments::default() })
         }
         other => other,

@@ -24,7 +24,7 @@ pub const DEFAULT_RANGE: u64 = 3_600 * SECOND;
 const STEPS_MAX: u64 = 10_000;
 
 /// Approximate number of steps by default.
-const STEPS_WANTED: u64 = 240;
+const DEFAULT_STEPS: u64 = 240;
 
 /// A default step is a multiple of the longest of these units that is not longer than the step.
 const STEP_UNITS: [u64; 6] =
@@ -49,7 +49,7 @@ pub struct MetricsRequest {
     pub series: u32,
     /// Queries with more series are rejected.
     pub series_max: u32,
-    /// Traces count once, even if they stand for others that were thinned out.
+    /// Whether each trace counts once, regardless of its sampling weight.
     pub as_stored: bool,
 }
 
@@ -62,7 +62,7 @@ impl MetricsRequest {
     /// Whether series and values that were computed from some of the spans still exist when all
     /// have been counted. Clients merge what they receive while a query runs, and never remove
     /// anything.
-    pub fn is_monotonic(&self) -> bool {
+    pub(crate) fn is_monotonic(&self) -> bool {
         match &self.expr {
             MetricsExpr::Query(query) => !matches!(query.function, MetricsFunction::Compare { .. }),
             _ => false,
@@ -163,10 +163,10 @@ pub fn check_range(start: u64, end: u64, limits: &QueryConfig) -> Result<(), Ser
     }
     let longest = limits.metrics_range_max;
     if !longest.0.is_zero() && u128::from(end - start) > longest.0.as_nanos() {
-        let (limit, asked) =
+        let (limit, length) =
             (TenantLimit::MetricsRange, HumanDuration(Duration::from_nanos(end - start)));
         let message = format!(
-            "range specified by start and end exceeds {longest} ({limit}): it is {asked}; ask for a \
+            "range specified by start and end exceeds {longest} ({limit}): it is {length}; ask for a \
              shorter one"
         );
         return Err(ServiceError::new(ErrorKind::Invalid, limit.as_str(), message));
@@ -206,7 +206,7 @@ const fn covers(step: u64, range: u64) -> bool {
 }
 
 fn default_step(range: u64) -> u64 {
-    let wanted = range / STEPS_WANTED;
+    let wanted = range / DEFAULT_STEPS;
     let unit = STEP_UNITS.into_iter().find(|unit| *unit <= wanted).unwrap_or(SHORT_STEP_UNIT);
     (wanted / unit * unit).max(SHORT_STEP_UNIT)
 }

@@ -29,7 +29,7 @@ pub(crate) struct CatalogViewCache {
     wait: Duration,
     age_max: Duration,
     objects_max: usize,
-    held: Mutex<CachedViews>,
+    cached: Mutex<CachedViews>,
 }
 
 #[derive(Default)]
@@ -37,7 +37,7 @@ struct CachedViews {
     views: BTreeMap<TenantId, CachedView>,
     objects: usize,
     /// Since when all attempts to reach the metastore have failed.
-    away_since: Option<Duration>,
+    unavailable_since: Option<Duration>,
 }
 
 #[derive(Clone)]
@@ -58,7 +58,7 @@ impl CatalogViewCache {
         age_max: Duration,
         objects_max: usize,
     ) -> CatalogViewCache {
-        CatalogViewCache { client, clock, wait, age_max, objects_max, held: Mutex::default() }
+        CatalogViewCache { client, clock, wait, age_max, objects_max, cached: Mutex::default() }
     }
 
     /// The catalog for `tenant`, as of some time after the start of this call. If the metastore is
@@ -69,36 +69,36 @@ impl CatalogViewCache {
         tenant: &TenantId,
         missing: &mut MissingSources,
     ) -> Result<Arc<CatalogView>, ServiceError> {
-        let known = self.held.lock().views.get(tenant).cloned();
-        let known_revision = known.as_ref().map_or(0, |held| held.revision);
+        let known = self.cached.lock().views.get(tenant).cloned();
+        let known_revision = known.as_ref().map_or(0, |cached| cached.revision);
         let failure = match self.fetch(tenant, known_revision).await {
-            Ok(answer) => match self.accept(tenant, known.as_ref(), answer) {
+            Ok(response) => match self.accept(tenant, known.as_ref(), response) {
                 Ok(view) => return Ok(view),
-                Err(problem) => problem,
+                Err(error) => error,
             },
-            Err(problem) => problem,
+            Err(error) => error,
         };
         let now = self.clock.monotonic();
-        let usable = known.filter(|held| now.saturating_sub(held.confirmed_at) <= self.age_max);
-        let Some(held) = usable else { return Err(failure) };
+        let usable = known.filter(|cached| now.saturating_sub(cached.confirmed_at) <= self.age_max);
+        let Some(cached) = usable else { return Err(failure) };
         missing.add("metastore", "metastore".to_owned(), failure.message);
-        Ok(held.view)
+        Ok(cached.view)
     }
 
     fn accept(
         &self,
         tenant: &TenantId,
         known: Option<&CachedView>,
-        answer: ViewResponse,
+        response: ViewResponse,
     ) -> Result<Arc<CatalogView>, ServiceError> {
         let now = self.clock.monotonic();
-        let view = match (answer.unchanged, known) {
-            (true, Some(held)) => Arc::clone(&held.view),
+        let view = match (response.unchanged, known) {
+            (true, Some(cached)) => Arc::clone(&cached.view),
             (true, None) => {
                 return Err(decode_error("no change since a view that was never requested"));
             }
             (false, _) => {
-                let view = CatalogView::decode(&answer.view).map_err(decode_error)?;
+                let view = CatalogView::decode(&response.view).map_err(decode_error)?;
                 if !view.covers(tenant) {
                     return Err(decode_error("the view does not cover the tenant"));
                 }
@@ -106,37 +106,37 @@ impl CatalogViewCache {
             }
         };
         let objects = view.blocks(tenant).count() + 1;
-        let held = CachedView {
+        let cached = CachedView {
             view: Arc::clone(&view),
-            revision: answer.revision,
+            revision: response.revision,
             confirmed_at: now,
             used_at: now,
             objects,
         };
-        self.insert(tenant, held);
+        self.insert(tenant, cached);
         Ok(view)
     }
 
     fn insert(&self, tenant: &TenantId, view: CachedView) {
-        let mut held = self.held.lock();
-        held.away_since = None;
+        let mut cached = self.cached.lock();
+        cached.unavailable_since = None;
         // A slower query may return with an older response.
-        if held.views.get(tenant).is_some_and(|newer| newer.revision > view.revision) {
+        if cached.views.get(tenant).is_some_and(|newer| newer.revision > view.revision) {
             return;
         }
-        held.objects += view.objects;
-        if let Some(old) = held.views.insert(tenant.clone(), view) {
-            held.objects -= old.objects;
+        cached.objects += view.objects;
+        if let Some(old) = cached.views.insert(tenant.clone(), view) {
+            cached.objects -= old.objects;
         }
-        while held.objects > self.objects_max && held.views.len() > 1 {
-            let oldest = held.views.iter().filter(|(other, _)| *other != tenant);
+        while cached.objects > self.objects_max && cached.views.len() > 1 {
+            let oldest = cached.views.iter().filter(|(other, _)| *other != tenant);
             let oldest = oldest.min_by_key(|(_, view)| view.used_at).map(|(t, _)| t.clone());
-            let Some(gone) = oldest.and_then(|oldest| held.views.remove(&oldest)) else { break };
-            held.objects -= gone.objects;
+            let Some(gone) = oldest.and_then(|oldest| cached.views.remove(&oldest)) else { break };
+            cached.objects -= gone.objects;
         }
     }
 
-    /// Asks until there is a response or the wait for a leader is over. If the metastore has been
+    /// Retries until the metastore responds or the leader wait is over. If it has already been
     /// unavailable for longer than that, there is only one attempt, because a refused connection
     /// fails quickly.
     async fn fetch(
@@ -145,7 +145,7 @@ impl CatalogViewCache {
         known_revision: u64,
     ) -> Result<ViewResponse, ServiceError> {
         let began = self.clock.monotonic();
-        let since = self.held.lock().away_since.unwrap_or(began);
+        let since = self.cached.lock().unavailable_since.unwrap_or(began);
         let deadline = since.saturating_add(self.wait);
         loop {
             let request = ViewRequest {
@@ -153,19 +153,19 @@ impl CatalogViewCache {
                 known_revision,
                 ..ViewRequest::default()
             };
-            let answer = self.client.read(request);
-            let problem = match with_timeout(&self.clock, self.wait.max(ATTEMPT_MIN), answer).await
+            let response = self.client.read(request);
+            let error = match with_timeout(&self.clock, self.wait.max(ATTEMPT_MIN), response).await
             {
-                Some(Ok(answer)) => return Ok(answer),
-                Some(Err(problem)) => problem,
+                Some(Ok(response)) => return Ok(response),
+                Some(Err(error)) => error,
                 None => metastore_unavailable("the metastore does not respond"),
             };
-            let retryable = problem.kind.is_retryable()
-                || matches!(problem.kind, ErrorKind::Fenced | ErrorKind::Cancelled);
+            let retryable = error.kind.is_retryable()
+                || matches!(error.kind, ErrorKind::Fenced | ErrorKind::Cancelled);
             let over = self.clock.monotonic().saturating_add(RETRY_DELAY) >= deadline;
             if !retryable || over {
-                self.held.lock().away_since.get_or_insert(began);
-                return Err(problem);
+                self.cached.lock().unavailable_since.get_or_insert(began);
+                return Err(error);
             }
             self.clock.sleep(RETRY_DELAY).await;
         }
@@ -193,12 +193,14 @@ mod tests {
 
     use super::*;
 
-    /// Never responds. These tests only need what is cached.
+    /// Fails every call. These tests only need what is cached.
     #[derive(Clone)]
-    struct Nobody;
+    struct UnavailableMetastore;
 
     #[tonic::async_trait]
-    impl clew_proto::metastore::v1::metastore_service_server::MetastoreService for Nobody {
+    impl clew_proto::metastore::v1::metastore_service_server::MetastoreService
+        for UnavailableMetastore
+    {
         async fn apply(
             &self,
             _: tonic::Request<clew_proto::metastore::v1::ApplyRequest>,
@@ -221,7 +223,7 @@ mod tests {
 
     fn views(objects_max: usize) -> (CatalogViewCache, ManualTime) {
         let time = ManualTime::default();
-        let channel = Channel::local(MetastoreServiceServer::new(Nobody));
+        let channel = Channel::local(MetastoreServiceServer::new(UnavailableMetastore));
         let client = MetastoreClient::new(channel, time.clock());
         (
             CatalogViewCache::new(
@@ -235,41 +237,41 @@ mod tests {
         )
     }
 
-    fn answer(tenant: &TenantId, revision: u64) -> ViewResponse {
+    fn response(tenant: &TenantId, revision: u64) -> ViewResponse {
         let view = CatalogState::new().view(std::slice::from_ref(tenant)).encode().into();
         ViewResponse { revision, view, ..ViewResponse::default() }
     }
 
     #[test]
-    fn views_used_longest_ago_make_room() {
+    fn least_recently_used_views_are_evicted() {
         let (views, time) = views(2);
         for name in ["a", "b", "c"] {
             time.advance(Duration::from_secs(1));
-            views.accept(&tenant(name), None, answer(&tenant(name), 1)).unwrap();
+            views.accept(&tenant(name), None, response(&tenant(name), 1)).unwrap();
         }
-        let held = views.held.lock();
-        let kept: Vec<&str> = held.views.keys().map(TenantId::as_str).collect();
-        assert_eq!((kept, held.objects), (vec!["b", "c"], 2));
+        let cached = views.cached.lock();
+        let kept: Vec<&str> = cached.views.keys().map(TenantId::as_str).collect();
+        assert_eq!((kept, cached.objects), (vec!["b", "c"], 2));
     }
 
     #[test]
-    fn a_slower_answer_does_not_replace_a_newer_one() {
+    fn a_late_response_does_not_replace_a_newer_view() {
         let (views, _time) = views(10);
         let a = tenant("a");
-        views.accept(&a, None, answer(&a, 7)).unwrap();
-        views.accept(&a, None, answer(&a, 5)).unwrap();
-        assert_eq!(views.held.lock().views[&a].revision, 7);
+        views.accept(&a, None, response(&a, 7)).unwrap();
+        views.accept(&a, None, response(&a, 5)).unwrap();
+        assert_eq!(views.cached.lock().views[&a].revision, 7);
     }
 
     #[test]
-    fn hostile_answers_are_refused() {
+    fn invalid_responses_are_refused() {
         let (views, _time) = views(10);
         let a = tenant("a");
         let unchanged = ViewResponse { revision: 1, unchanged: true, ..ViewResponse::default() };
         assert!(views.accept(&a, None, unchanged).is_err());
-        let garbage = ViewResponse { view: vec![0xff; 9].into(), ..answer(&a, 1) };
+        let garbage = ViewResponse { view: vec![0xff; 9].into(), ..response(&a, 1) };
         assert!(views.accept(&a, None, garbage).is_err());
-        assert!(views.accept(&a, None, answer(&tenant("b"), 1)).is_err());
-        assert!(views.held.lock().views.is_empty());
+        assert!(views.accept(&a, None, response(&tenant("b"), 1)).is_err());
+        assert!(views.cached.lock().views.is_empty());
     }
 }

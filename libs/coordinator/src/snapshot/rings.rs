@@ -1,5 +1,5 @@
-//! Finds the shards that may contain a trace: its home and the alternatives, in every live
-//! generation of the shard map. A look-up by ID only asks these, however many shards there are.
+//! Finds the shards that may contain a trace: its home shard and the fallbacks, in every live
+//! generation of the shard map. A look-up by ID only queries these, however many shards there are.
 //!
 //! Writers use the same rings ([`clew_ring::Ring`]), and send spans nowhere else.
 
@@ -28,18 +28,18 @@ impl GenerationRings {
             return None;
         }
         let rings = self.rings(generations);
-        let places = rings.iter().map(|ring| ring.candidate_shards(tenant, trace, 0));
-        Some(places.flat_map(|places| places.all().to_vec()).collect())
+        let candidates = rings.iter().map(|ring| ring.candidate_shards(tenant, trace, 0));
+        Some(candidates.flat_map(|candidates| candidates.all().to_vec()).collect())
     }
 
     fn rings(&self, generations: &[Generation]) -> Arc<[Ring]> {
-        let known = self.0.lock().clone();
+        let cached = self.0.lock().clone();
         let same = |(ring, generation): (&Ring, &Generation)| *ring.map() == *generation.map;
-        if known.len() == generations.len() && known.iter().zip(generations).all(same) {
-            return known;
+        if cached.len() == generations.len() && cached.iter().zip(generations).all(same) {
+            return cached;
         }
         let ring = |generation: &Generation| {
-            let prepared = known.iter().find(|ring| *ring.map() == *generation.map);
+            let prepared = cached.iter().find(|ring| *ring.map() == *generation.map);
             prepared.cloned().unwrap_or_else(|| Ring::new(Arc::clone(&generation.map)))
         };
         let rings: Arc<[Ring]> = generations.iter().map(ring).collect();
@@ -56,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_places_of_every_generation_are_asked_and_no_others() {
+    fn candidates_are_the_shards_of_every_generation() {
         let mut state = CatalogState::new();
         let create = CreateCluster { cluster: ClusterId([1; 16]), shard_count: 16 };
         state.apply(1, &CatalogCommand::CreateCluster(create).encode(UnixNanos(1)));
@@ -66,21 +66,21 @@ mod tests {
         state.apply(2, &CatalogCommand::AddGeneration(add).encode(UnixNanos(2)));
         let both = generations(&state);
         assert_eq!((first.len(), both.len()), (1, 2));
-        let (homes, tenant) = (GenerationRings::default(), TenantId::single());
-        assert_eq!(homes.candidate_shards(&[], &tenant, TraceId([1; 16])), None);
+        let (rings, tenant) = (GenerationRings::default(), TenantId::single());
+        assert_eq!(rings.candidate_shards(&[], &tenant, TraceId([1; 16])), None);
         for n in 0..100 {
             let trace = TraceId([n; 16]);
-            let places = |generation: &Generation| {
+            let candidates = |generation: &Generation| {
                 Ring::new(generation.map.clone())
                     .tenant(&tenant, 0)
                     .candidate_shards(trace)
                     .all()
                     .to_vec()
             };
-            let one = homes.candidate_shards(&first, &tenant, trace).unwrap();
-            assert_eq!(one, places(&both[0]).into_iter().collect());
-            let two = homes.candidate_shards(&both, &tenant, trace).unwrap();
-            assert_eq!(two, both.iter().flat_map(places).collect());
+            let one = rings.candidate_shards(&first, &tenant, trace).unwrap();
+            assert_eq!(one, candidates(&both[0]).into_iter().collect());
+            let two = rings.candidate_shards(&both, &tenant, trace).unwrap();
+            assert_eq!(two, both.iter().flat_map(candidates).collect());
             assert!(one.len() == 3 && two.len() <= 6);
         }
     }

@@ -10,7 +10,7 @@ use clew_proto::shard::v1::{Behind, CutRequest, cut_response};
 use clew_query::decode_ids;
 use clew_runtime::ServiceError;
 
-use crate::fanout::shard_clients::ShardClients;
+use crate::fanout::shard_clients::{ShardClient, ShardClients};
 
 /// How many times a shard may report another flush before the query takes a new view.
 const BEHIND_MAX: usize = 8;
@@ -22,7 +22,7 @@ pub(crate) struct ShardSnapshot {
     pub(crate) cut: Cut,
     /// Objects that are not in the view yet, oldest first.
     pub(crate) objects: Vec<Arc<ObjectMeta>>,
-    /// Split traces in the head's part.
+    /// The split traces among those entries.
     pub(crate) split_ids: Vec<TraceId>,
 }
 
@@ -32,7 +32,7 @@ pub(crate) enum ShardSnapshotError {
     /// The leader no longer knows all objects since the view's watermark.
     TooOld,
     /// The shard does not respond.
-    Away(ServiceError),
+    Unavailable(ServiceError),
 }
 
 impl ShardClients {
@@ -50,25 +50,25 @@ impl ShardClients {
             watermark: view.watermark.index,
         };
         for _ in 0..BEHIND_MAX {
-            let ask = |client: crate::fanout::shard_clients::ShardClient| {
+            let call = |client: ShardClient| {
                 let request = request.clone();
                 async move { client.cut(request).await }
             };
-            let answer = match self.call_soon(view.shard, ask).await {
+            let answer = match self.call_with_deadline(view.shard, call).await {
                 Ok(answer) => answer,
                 // The log of the shard was recreated since the view was taken.
-                Err(problem) if problem.kind == ErrorKind::Conflict => {
+                Err(error) if error.kind == ErrorKind::Conflict => {
                     return Err(ShardSnapshotError::TooOld);
                 }
-                Err(problem) => return Err(ShardSnapshotError::Away(problem)),
+                Err(error) => return Err(ShardSnapshotError::Unavailable(error)),
             };
             match answer.answer {
                 Some(cut_response::Answer::Taken(taken)) => {
                     let split_ids = decode_ids(&taken.split_ids).map_err(|error| {
-                        ShardSnapshotError::Away(decode_error(&error.to_string()))
+                        ShardSnapshotError::Unavailable(decode_error(&error.to_string()))
                     })?;
                     if taken.upto < request.watermark {
-                        return Err(ShardSnapshotError::Away(decode_error(
+                        return Err(ShardSnapshotError::Unavailable(decode_error(
                             "a cut that ends before it begins",
                         )));
                     }
@@ -80,14 +80,17 @@ impl ShardClients {
                 }
                 Some(cut_response::Answer::Behind(behind)) => {
                     let from = request.watermark;
-                    let Some(more) = covering(view.shard, view.incarnation, from, &behind) else {
+                    let Some(more) = covering_objects(view.shard, view.incarnation, from, &behind)
+                    else {
                         return Err(ShardSnapshotError::TooOld);
                     };
                     objects.extend(more);
                     request.watermark = behind.watermark;
                 }
                 Some(cut_response::Answer::TooOld(_)) => return Err(ShardSnapshotError::TooOld),
-                None => return Err(ShardSnapshotError::Away(decode_error("an empty response"))),
+                None => {
+                    return Err(ShardSnapshotError::Unavailable(decode_error("an empty response")));
+                }
             }
         }
         Err(ShardSnapshotError::TooOld)
@@ -95,8 +98,8 @@ impl ShardClients {
 }
 
 /// The objects of `behind` if they cover the log from `from` to its watermark, without gaps or
-/// overlaps. Otherwise, it is safer to take a new view.
-fn covering(
+/// overlaps. Otherwise, it is safer to fetch a new view.
+fn covering_objects(
     shard: ShardId,
     incarnation: Incarnation,
     from: u64,
@@ -148,7 +151,7 @@ mod tests {
 
     fn covered(watermark: u64, objects: Vec<bytes::Bytes>) -> Option<usize> {
         let behind = Behind { watermark, objects };
-        covering(ShardId(1), Incarnation(2), 10, &behind).map(|objects| objects.len())
+        covering_objects(ShardId(1), Incarnation(2), 10, &behind).map(|objects| objects.len())
     }
 
     #[test]
@@ -157,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn anything_else_makes_the_view_too_old() {
+    fn gaps_and_overlaps_make_the_view_too_old() {
         let good = || object(1, 2, 10, 20);
         for (watermark, objects) in [
             (20, vec![]),

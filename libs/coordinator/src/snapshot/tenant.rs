@@ -13,30 +13,17 @@ use clew_query::DeletedNames;
 use clew_runtime::ServiceError;
 use futures::future::join_all;
 
+use super::block_ref::BlockRef;
 use super::shard::ShardSnapshotError;
-use crate::QueryCoordinator;
-use crate::fanout::run::shard_name;
-use crate::partial::missing::MissingSources;
+use crate::coordinator::QueryCoordinator;
+use crate::partial::missing::{MissingSources, shard_name};
 use crate::request::RequestRange;
 
-/// How many views a query may take if shards say that the view is too old.
+/// How many views a query may fetch if shards report that the view is too old.
 const VIEWS_MAX: usize = 3;
 
 /// The traces and names that were deleted after a block was written.
 type Tombstones = (Arc<[TraceId]>, DeletedNames);
-
-/// A block to read.
-#[derive(Debug, Clone)]
-pub(crate) struct BlockRef {
-    /// The object with the block.
-    pub(crate) object: ObjectKey,
-    /// Its position in the object, and what the catalog knows about it.
-    pub(crate) block: TenantBlock,
-    /// Traces that were deleted after the block was written, in ascending order.
-    pub(crate) deleted: Arc<[TraceId]>,
-    /// Names that were deleted from rollups since then.
-    pub(crate) deleted_names: DeletedNames,
-}
 
 /// A consistent cut through the data of one tenant.
 #[derive(Debug)]
@@ -54,7 +41,7 @@ pub(crate) struct TenantSnapshot {
     quarantined: Vec<QuarantinedBlock>,
     /// Data that is known to be lost since the catalog was restored, for all tenants.
     gaps: Vec<DataGap>,
-    /// Places that cannot be read.
+    /// Sources that cannot be read.
     pub(crate) missing: MissingSources,
 }
 
@@ -66,19 +53,20 @@ impl QueryCoordinator {
         tenant: &TenantId,
         trace: Option<TraceId>,
     ) -> Result<TenantSnapshot, ServiceError> {
-        let mut taken = 0;
+        let mut views_taken = 0;
         loop {
             let mut missing = MissingSources::default();
             let view = self.views.fresh_view(tenant, &mut missing).await?;
             // A restored catalog may not know earlier shard maps.
             let trace = trace.filter(|_| !view.map_guessed);
-            let homes = trace
-                .and_then(|trace| self.homes.candidate_shards(&view.generations, tenant, trace));
-            let is_asked = |shard: ShardId| homes.as_ref().is_none_or(|h| h.contains(&shard));
-            let shards: Vec<_> = view.shards.values().filter(|s| is_asked(s.shard)).collect();
+            let candidates = trace
+                .and_then(|trace| self.rings.candidate_shards(&view.generations, tenant, trace));
+            let is_candidate =
+                |shard: ShardId| candidates.as_ref().is_none_or(|h| h.contains(&shard));
+            let shards: Vec<_> = view.shards.values().filter(|s| is_candidate(s.shard)).collect();
             let cuts = join_all(shards.iter().map(|shard| self.shards.cut(tenant, shard))).await;
-            taken += 1;
-            if taken < VIEWS_MAX
+            views_taken += 1;
+            if views_taken < VIEWS_MAX
                 && cuts.iter().any(|cut| matches!(cut, Err(ShardSnapshotError::TooOld)))
             {
                 continue;
@@ -91,10 +79,10 @@ impl QueryCoordinator {
                 head_split_ids: Vec::new(),
                 quarantined: view
                     .quarantined(tenant)
-                    .filter(|damaged| is_asked(damaged.object.shard()))
+                    .filter(|damaged| is_candidate(damaged.object.shard()))
                     .cloned()
                     .collect(),
-                gaps: view.gaps.iter().filter(|gap| is_asked(gap.shard)).cloned().collect(),
+                gaps: view.gaps.iter().filter(|gap| is_candidate(gap.shard)).cloned().collect(),
                 missing,
             };
             let mut newer = Vec::new();
@@ -108,7 +96,7 @@ impl QueryCoordinator {
                     Err(error) => snapshot.mark_shard_missing(shard.shard.0, error),
                 }
             }
-            snapshot.take_blocks(&view, newer, is_asked);
+            snapshot.take_blocks(&view, newer, is_candidate);
             return Ok(snapshot);
         }
     }
@@ -120,7 +108,7 @@ impl TenantSnapshot {
             ShardSnapshotError::TooOld => {
                 "every view of the catalog was older than its last flushes".to_owned()
             }
-            ShardSnapshotError::Away(problem) => problem.message,
+            ShardSnapshotError::Unavailable(error) => error.message,
         };
         self.missing.add("shard", shard_name(shard), why);
     }
@@ -129,7 +117,7 @@ impl TenantSnapshot {
         &mut self,
         view: &CatalogView,
         newer: Vec<Arc<ObjectMeta>>,
-        is_asked: impl Fn(ShardId) -> bool,
+        is_candidate: impl Fn(ShardId) -> bool,
     ) {
         // A map by key, because a view that was taken during a flush may already contain its
         // objects.
@@ -137,8 +125,8 @@ impl TenantSnapshot {
         // Many blocks can share a list, because a deletion applies to all blocks that are older
         // than it.
         let mut deleted: BTreeMap<Option<DeletionId>, Tombstones> = BTreeMap::new();
-        let known = view.blocks(&self.tenant).filter(|(object, _)| is_asked(object.shard()));
-        for (object, block) in known {
+        let listed = view.blocks(&self.tenant).filter(|(object, _)| is_candidate(object.shard()));
+        for (object, block) in listed {
             let first = view.first_deletion(&self.tenant, object.revision);
             let lists = deleted.entry(first).or_insert_with(|| {
                 let names = view.deleted_names(&self.tenant, object.revision);
@@ -156,13 +144,13 @@ impl TenantSnapshot {
                 blocks.insert(object.key, (block.clone(), Tombstones::default()));
             }
         }
-        let block_of = |(object, (block, (deleted, deleted_names)))| BlockRef {
+        let to_block_ref = |(object, (block, (deleted, deleted_names)))| BlockRef {
             object,
             block,
             deleted,
             deleted_names,
         };
-        let blocks = blocks.into_iter().map(block_of);
+        let blocks = blocks.into_iter().map(to_block_ref);
         (self.rollups, self.blocks) = blocks.partition(|block| block.block.spans == 0);
         let newest = |block: &BlockRef| (std::cmp::Reverse(block.block.max_time), block.object);
         self.blocks.sort_by_key(newest);
@@ -185,7 +173,7 @@ impl TenantSnapshot {
     }
 
     /// Whether nothing could be read: neither a head nor any of the blocks.
-    pub(crate) fn is_blind(&self, missing: &MissingSources) -> bool {
+    pub(crate) fn is_nothing_readable(&self, missing: &MissingSources) -> bool {
         let heads =
             self.cuts.iter().filter(|cut| !missing.contains(&shard_name(cut.shard))).count();
         let named = |block: &&BlockRef| !missing.contains(&block.display_name());
@@ -200,9 +188,9 @@ impl TenantSnapshot {
         self.blocks.iter().filter(wanted).cloned().collect()
     }
 
-    /// The result of [`TenantSnapshot::blocks_in`], without blocks that are already reported as missing.
-    /// If a block could not list its split traces but can now be read, their spans would count
-    /// twice.
+    /// The result of [`TenantSnapshot::blocks_in`], without blocks that are already reported as
+    /// missing. If a block could not list its split traces but can now be read, their spans would
+    /// count twice.
     pub(crate) fn remaining_blocks(
         &self,
         range: RequestRange,
@@ -213,12 +201,5 @@ impl TenantSnapshot {
         let mut blocks = self.blocks_in(range, horizon, wide);
         blocks.retain(|block| !missing.contains(&block.display_name()));
         blocks
-    }
-}
-
-impl BlockRef {
-    /// The name of the block in messages.
-    pub(crate) fn display_name(&self) -> String {
-        format!("block {}", self.object)
     }
 }

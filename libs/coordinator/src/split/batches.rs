@@ -1,29 +1,28 @@
-//! Gathers traces with spans in several places, a few at a time.
+//! Fetches split traces from all sources, in batches.
 
 use clew_model::{ErrorKind, Trace, TraceId};
 use clew_query::{QueryError, decode_ids, merge_traces};
 use clew_runtime::ServiceError;
 
-use super::fetch::{FetchedFragments, is_too_much};
-use crate::QueryCoordinator;
+use super::fetch::{FetchedFragments, exceeds_fetch_limit};
+use crate::coordinator::QueryCoordinator;
+use crate::error::to_service_error;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
-use crate::fanout::local_blocks::to_service_error;
 use crate::fanout::run::ReadStep;
 use crate::partial::missing::MissingSources;
 use crate::request::RequestRange;
 use crate::snapshot::tenant::TenantSnapshot;
 
-/// Maximum number of traces that are gathered in one step. Large traces are gathered in smaller
-/// steps.
-const GATHER_IDS: usize = 256;
+/// Maximum number of traces in a batch. Batches with large traces are halved until they fit.
+const FETCH_BATCH_IDS: usize = 256;
 
-/// Traces that have not been gathered yet.
+/// Batches of split traces that have not been fetched yet.
 pub(crate) struct PendingSplitTraces(Vec<Vec<TraceId>>);
 
 impl PendingSplitTraces {
-    /// These traces, starting with the last.
+    /// Divides `ids` into batches. The last batch is fetched first.
     pub(crate) fn new(ids: &[TraceId]) -> PendingSplitTraces {
-        PendingSplitTraces(ids.chunks(GATHER_IDS).map(<[TraceId]>::to_vec).collect())
+        PendingSplitTraces(ids.chunks(FETCH_BATCH_IDS).map(<[TraceId]>::to_vec).collect())
     }
 
     /// The traces in lists of IDs from leaves.
@@ -39,7 +38,7 @@ impl PendingSplitTraces {
         Ok(PendingSplitTraces::new(&ids))
     }
 
-    /// Number of steps, unless there are large traces.
+    /// Number of batches, unless some have to be halved.
     pub(crate) fn steps(&self) -> usize {
         self.0.len()
     }
@@ -47,7 +46,7 @@ impl PendingSplitTraces {
 
 /// Runs `count` on whole traces. Damaged ones are reported as missing, and do not affect the
 /// others.
-pub(crate) async fn count_sound<T, F: Future<Output = Result<T, QueryError>>>(
+pub(crate) async fn count_skipping_damaged<T, F: Future<Output = Result<T, QueryError>>>(
     traces: Vec<Trace>,
     missing: &mut MissingSources,
     count: impl Fn(Vec<Trace>) -> F,
@@ -72,11 +71,11 @@ pub(crate) async fn count_sound<T, F: Future<Output = Result<T, QueryError>>>(
 }
 
 impl QueryCoordinator {
-    /// The next few traces as a whole, or `None` if all were gathered.
+    /// The next batch of traces with their fragments merged, or `None` if all were fetched.
     pub(crate) async fn next_whole_traces(
         &self,
         snapshot: &TenantSnapshot,
-        waiting: &mut PendingSplitTraces,
+        pending: &mut PendingSplitTraces,
         range: RequestRange,
         last: bool,
         missing: &mut MissingSources,
@@ -85,41 +84,41 @@ impl QueryCoordinator {
             traces: merge_traces(fragments.traces),
             ..fragments
         };
-        Ok(match self.next_fragments(snapshot, waiting, range, last, missing).await? {
+        Ok(match self.next_fragments(snapshot, pending, range, last, missing).await? {
             ReadStep::Done(fragments) => ReadStep::Done(fragments.map(whole)),
             ReadStep::Moved => ReadStep::Moved,
         })
     }
 
-    /// All fragments of the next few traces, or `None` if all were gathered. A trace that is too
-    /// large for a response is reported as missing.
+    /// All fragments of the next batch of traces, or `None` if all were fetched. A trace that is
+    /// too large for a response is reported as missing.
     pub(crate) async fn next_fragments(
         &self,
         snapshot: &TenantSnapshot,
-        waiting: &mut PendingSplitTraces,
+        pending: &mut PendingSplitTraces,
         range: RequestRange,
         last: bool,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<Option<FetchedFragments>>, ServiceError> {
-        while let Some(ids) = waiting.0.pop() {
-            let mut lacks = MissingSources::default();
-            let wanted = FetchLeafQuery { ids: &ids, detail: FetchDetail::Spans };
-            match self.gather_fragments(snapshot, wanted, range, last, &mut lacks).await {
+        while let Some(ids) = pending.0.pop() {
+            let mut batch_missing = MissingSources::default();
+            let fetch = FetchLeafQuery { ids: &ids, detail: FetchDetail::Spans };
+            match self.gather_fragments(snapshot, fetch, range, last, &mut batch_missing).await {
                 Ok(ReadStep::Done(fragments)) => {
-                    missing.merge(lacks);
+                    missing.merge(batch_missing);
                     return Ok(ReadStep::Done(Some(fragments)));
                 }
                 Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
-                Err(problem) if is_too_much(&problem) => match ids.as_slice() {
+                Err(error) if exceeds_fetch_limit(&error) => match ids.as_slice() {
                     [id] => {
-                        missing.add("trace_too_large", format!("trace {id}"), problem.message);
+                        missing.add("trace_too_large", format!("trace {id}"), error.message);
                     }
                     _ => {
                         let (left, right) = ids.split_at(ids.len() / 2);
-                        waiting.0.extend([left.to_vec(), right.to_vec()]);
+                        pending.0.extend([left.to_vec(), right.to_vec()]);
                     }
                 },
-                Err(problem) => return Err(problem),
+                Err(error) => return Err(error),
             }
         }
         Ok(ReadStep::Done(None))

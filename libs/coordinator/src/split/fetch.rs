@@ -1,4 +1,5 @@
-//! Gathers fragments of traces, or what indexes know of them, from every place that may have any.
+//! Fetches fragments of traces, or their partial matches or span trees, from every source that may
+//! have any.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,60 +12,63 @@ use clew_rollup::SpanTrees;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
-use crate::QueryCoordinator;
+use crate::coordinator::QueryCoordinator;
+use crate::error::to_service_error;
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::FetchLeafQuery;
-use crate::fanout::local_blocks::to_service_error;
 use crate::fanout::run::ReadStep;
 use crate::partial::missing::MissingSources;
 use crate::request::RequestRange;
-use crate::snapshot::tenant::{BlockRef, TenantSnapshot};
+use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::tenant::TenantSnapshot;
 
 impl QueryCoordinator {
-    /// Gathers the fragments of traces that are near `range`. Fragments of a trace are no further
-    /// apart than the horizon, so more and more blocks are asked until no fragment reaches beyond
-    /// them.
+    /// Fetches the fragments of traces that are near `range`. Fragments of a trace are no further
+    /// apart than the horizon, so the range of blocks is widened until no fragment's horizon
+    /// reaches beyond it.
     pub(crate) async fn gather_fragments(
         &self,
         snapshot: &TenantSnapshot,
-        wanted: FetchLeafQuery<'_>,
+        fetch: FetchLeafQuery<'_>,
         range: RequestRange,
         last: bool,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
-        let heads = self.fragments_from_heads(snapshot, wanted, last, missing).await?;
+        let heads = self.fragments_from_heads(snapshot, fetch, last, missing).await?;
         let ReadStep::Done(mut fragments) = heads else { return Ok(ReadStep::Moved) };
-        let mut reach = self.extend_reach(range.widened(self.horizon()), &fragments);
-        let mut asked: BTreeSet<ObjectKey> = BTreeSet::new();
+        let mut extent = self.extend_range(range.widened(self.horizon()), &fragments);
+        let mut queried: BTreeSet<ObjectKey> = BTreeSet::new();
         loop {
-            let blocks = snapshot.blocks_in(reach, 0, false);
+            let blocks = snapshot.blocks_in(extent, 0, false);
             let fresh: Vec<BlockRef> =
-                blocks.into_iter().filter(|block| asked.insert(block.object)).collect();
+                blocks.into_iter().filter(|block| queried.insert(block.object)).collect();
             if fresh.is_empty() {
                 return Ok(ReadStep::Done(fragments));
             }
-            let fetched = self.fragments_from_blocks(snapshot, &fresh, wanted, missing).await?;
-            reach = self.extend_reach(reach, &fetched);
+            let fetched = self.fragments_from_blocks(snapshot, &fresh, fetch, missing).await?;
+            extent = self.extend_range(extent, &fetched);
             fragments.add(fetched);
         }
     }
 
-    /// Extends `reach` to cover the horizon of all fragments.
-    fn extend_reach(&self, reach: RequestRange, fragments: &FetchedFragments) -> RequestRange {
-        let of_trace = |trace: &Trace| {
+    /// Extends `extent` to cover the horizon of all fragments.
+    fn extend_range(&self, extent: RequestRange, fragments: &FetchedFragments) -> RequestRange {
+        let trace_interval = |trace: &Trace| {
             let summary = trace.summary();
             TimeInterval { start: summary.start.0, end: summary.end.0 }
         };
-        let traces = fragments.traces.iter().map(of_trace);
-        let skeletons = fragments.skeletons.iter().filter_map(|of_place| of_place.extent());
-        let skeletons = skeletons.map(|(start, end)| TimeInterval { start, end });
-        let periods = traces.chain(fragments.pieces.iter().map(piece_interval)).chain(skeletons);
+        let traces = fragments.traces.iter().map(trace_interval);
+        let span_trees = fragments.span_trees.iter().filter_map(|trees| trees.extent());
+        let span_trees = span_trees.map(|(start, end)| TimeInterval { start, end });
+        let periods = traces
+            .chain(fragments.partial_matches.iter().map(partial_match_interval))
+            .chain(span_trees);
         periods.filter(|period| period.is_known()).fold(
-            reach,
-            |reach, TimeInterval { start, end }| {
-                let extent = RequestRange { start: UnixNanos(start), end: UnixNanos(end) };
-                let near = extent.widened(self.horizon());
-                RequestRange { start: reach.start.min(near.start), end: reach.end.max(near.end) }
+            extent,
+            |extent, TimeInterval { start, end }| {
+                let period = RequestRange { start: UnixNanos(start), end: UnixNanos(end) };
+                let near = period.widened(self.horizon());
+                RequestRange { start: extent.start.min(near.start), end: extent.end.max(near.end) }
             },
         )
     }
@@ -74,16 +78,16 @@ impl QueryCoordinator {
         &self,
         snapshot: &TenantSnapshot,
         blocks: &[BlockRef],
-        wanted: FetchLeafQuery<'_>,
+        fetch: FetchLeafQuery<'_>,
         missing: &mut MissingSources,
     ) -> Result<FetchedFragments, ServiceError> {
-        let possible = self.blocks.candidate_blocks(blocks, wanted.ids);
+        let possible = self.blocks.candidate_blocks(blocks, fetch.ids);
         let mut fragments = FetchedFragments::default();
-        for fetched in self.query_blocks(snapshot, &possible, &wanted, missing).await? {
+        for fetched in self.query_blocks(snapshot, &possible, &fetch, missing).await? {
             fragments.take(fetched).await?;
         }
         let limit = self.config.query.fetched_bytes_max.0;
-        if fragments.inspected.bytes.saturating_add(fragments.pieces_bytes) > limit {
+        if fragments.inspected.bytes.saturating_add(fragments.partial_match_bytes) > limit {
             return Err(to_service_error(QueryError::TooMuch { what: "bytes of traces", limit }));
         }
         Ok(fragments)
@@ -93,16 +97,16 @@ impl QueryCoordinator {
     pub(crate) async fn fragments_from_heads(
         &self,
         snapshot: &TenantSnapshot,
-        wanted: FetchLeafQuery<'_>,
+        fetch: FetchLeafQuery<'_>,
         last: bool,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
-        let answers = self.query_heads(snapshot, &wanted).await;
-        let ReadStep::Done(answers) = collect_head_responses(answers, last, missing)? else {
+        let responses = self.query_heads(snapshot, &fetch).await;
+        let ReadStep::Done(responses) = collect_head_responses(responses, last, missing)? else {
             return Ok(ReadStep::Moved);
         };
         let mut fragments = FetchedFragments::default();
-        for (_, fetched) in answers {
+        for (_, fetched) in responses {
             fragments.take(fetched).await?;
         }
         Ok(ReadStep::Done(fragments))
@@ -111,12 +115,12 @@ impl QueryCoordinator {
 
 /// Whether a fetch failed because the traces are too large for one response. Nothing else in such a
 /// request can be invalid.
-pub(crate) fn is_too_much(problem: &ServiceError) -> bool {
-    problem.kind == ErrorKind::Invalid
+pub(crate) fn exceeds_fetch_limit(error: &ServiceError) -> bool {
+    error.kind == ErrorKind::Invalid
 }
 
-/// The period of a piece's spans.
-fn piece_interval(piece: &Piece) -> TimeInterval {
+/// The time interval that the spans of a partial match cover.
+fn partial_match_interval(piece: &Piece) -> TimeInterval {
     let spans = piece.starts.iter().zip(&piece.durations);
     let periods = spans.map(|(start, duration)| TimeInterval {
         start: *start,
@@ -125,32 +129,33 @@ fn piece_interval(piece: &Piece) -> TimeInterval {
     periods.fold(TimeInterval::default(), TimeInterval::covering)
 }
 
-/// Fragments from several places, and the cost of finding them.
+/// Fragments from several sources, and the cost of finding them.
 #[derive(Debug, Default)]
 pub(crate) struct FetchedFragments {
     pub(crate) traces: Vec<Trace>,
-    pub(crate) pieces: Vec<Piece>,
-    pub(crate) pieces_bytes: u64,
-    pub(crate) skeletons: Vec<Arc<SpanTrees>>,
-    /// Traces for which a place could not create a piece or skeleton.
-    pub(crate) unjudged: Vec<TraceId>,
-    /// How many traces each of those stands for that stand for others, which were removed with age.
+    pub(crate) partial_matches: Vec<Piece>,
+    pub(crate) partial_match_bytes: u64,
+    pub(crate) span_trees: Vec<Arc<SpanTrees>>,
+    /// Traces for which a source could not create a partial match or a span tree.
+    pub(crate) unevaluated: Vec<TraceId>,
+    /// The sampling weights of the traces that stand for others, which were dropped with age.
     pub(crate) weights: BTreeMap<TraceId, u64>,
     pub(crate) inspected: Inspected,
-    /// Whether a place has more than fits into a response. None of that is included.
+    /// Whether a source has more than fits into a response. None of that is included.
     pub(crate) too_large: bool,
     /// The memory reserved for all of this.
     pub(crate) reservations: Vec<MemoryReservation>,
 }
 
 impl FetchedFragments {
-    /// Merges fragments from other places.
+    /// Merges fragments from other sources.
     pub(crate) fn add(&mut self, other: FetchedFragments) {
         self.traces.extend(other.traces);
-        self.pieces.extend(other.pieces);
-        self.skeletons.extend(other.skeletons);
-        self.pieces_bytes = self.pieces_bytes.saturating_add(other.pieces_bytes);
-        self.unjudged.extend(other.unjudged);
+        self.partial_matches.extend(other.partial_matches);
+        self.span_trees.extend(other.span_trees);
+        self.partial_match_bytes =
+            self.partial_match_bytes.saturating_add(other.partial_match_bytes);
+        self.unevaluated.extend(other.unevaluated);
         add_weights(&mut self.weights, other.weights);
         self.too_large |= other.too_large;
         self.reservations.extend(other.reservations);
@@ -163,10 +168,10 @@ impl FetchedFragments {
         self.reservations.push(reservation);
         self.traces.extend(fetched.traces);
         let bytes = fetched.pieces.iter().map(prost::Message::encoded_len).sum::<usize>() as u64;
-        self.pieces_bytes = self.pieces_bytes.saturating_add(bytes);
-        self.pieces.extend(fetched.pieces);
-        self.skeletons.extend(fetched.skeletons);
-        self.unjudged.extend(fetched.unjudged);
+        self.partial_match_bytes = self.partial_match_bytes.saturating_add(bytes);
+        self.partial_matches.extend(fetched.pieces);
+        self.span_trees.extend(fetched.skeletons);
+        self.unevaluated.extend(fetched.unjudged);
         add_weights(&mut self.weights, fetched.weights);
         self.count(fetched.inspected);
         Ok(())

@@ -1,5 +1,5 @@
-//! Evaluates the traces in F for a search: from the indexes of all places or, if these are not
-//! sufficient, from their spans.
+//! Evaluates the split set for a search: from the indexes of all sources or, if these are not
+//! sufficient, from the spans.
 
 use std::collections::BTreeSet;
 
@@ -14,19 +14,20 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 
 use super::batches::PendingSplitTraces;
-use super::fetch::{FetchedFragments, is_too_much};
+use super::fetch::{FetchedFragments, exceeds_fetch_limit};
+use crate::coordinator::QueryCoordinator;
+use crate::cost::StepCost;
+use crate::error::to_service_error;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery, SearchLeafQuery};
-use crate::fanout::local_blocks::to_service_error;
 use crate::fanout::run::ReadStep;
 use crate::partial::missing::MissingSources;
-use crate::queries::search::to_leaf_request;
-use crate::request::{RequestRange, SearchRequest};
+use crate::progress::SearchProgress;
+use crate::request::{RequestRange, SearchRequest, to_leaf_request};
 use crate::snapshot::tenant::TenantSnapshot;
-use crate::{QueryCoordinator, SearchProgress, StepCost};
 
-/// Number of traces for which pieces are requested in one step. This is large, because each step
-/// looks up the filters in every place again.
-const PIECES_IDS: usize = 8192;
+/// Number of traces whose partial matches are requested in one batch. This is large, because each
+/// batch evaluates the filters in every source again.
+const PARTIAL_MATCH_BATCH_IDS: usize = 8192;
 
 /// Split traces with at least this many spans are reported as [`LargeSplitTrace`]s.
 const LARGE_TRACE_SPANS: usize = 1_000;
@@ -52,9 +53,9 @@ impl LargeSplitTrace {
     }
 }
 
-/// A search that has reached its split traces.
+/// The state of a search while it evaluates its split traces.
 pub(crate) struct SplitSearch<'a> {
-    pub(crate) root: &'a QueryCoordinator,
+    pub(crate) coordinator: &'a QueryCoordinator,
     pub(crate) snapshot: &'a TenantSnapshot,
     pub(crate) range: RequestRange,
     pub(crate) last: bool,
@@ -68,11 +69,12 @@ pub(crate) struct SplitSearch<'a> {
 }
 
 impl SplitSearch<'_> {
-    /// Evaluates traces by their pieces, and returns those for which these are not sufficient.
+    /// Evaluates traces by their partial matches, and returns those for which these are not
+    /// sufficient.
     pub(crate) async fn evaluate_partial_matches(
         &mut self,
         ids: Vec<TraceId>,
-        ask: &SearchRequest,
+        search: &SearchRequest,
         missing: &mut MissingSources,
         costs: &mut Vec<StepCost>,
     ) -> Result<ReadStep<Vec<TraceId>>, ServiceError> {
@@ -80,30 +82,36 @@ impl SplitSearch<'_> {
             return Ok(ReadStep::Done(ids));
         }
         let tenant = self.snapshot.tenant.to_string();
-        let request =
-            query::SearchRequest { tenant, ..to_leaf_request(ask, &self.root.config.query) };
+        let request = query::SearchRequest {
+            tenant,
+            ..to_leaf_request(search, &self.coordinator.config.query)
+        };
         let mut cost = StepCost::new("judge split traces by index", ids.len());
         let mut rest = Vec::new();
-        for ids in ids.chunks(PIECES_IDS) {
-            let wanted = FetchLeafQuery {
+        for ids in ids.chunks(PARTIAL_MATCH_BATCH_IDS) {
+            let fetch = FetchLeafQuery {
                 ids,
-                detail: FetchDetail::Pieces(SearchLeafQuery { request: &request, plan: self.plan }),
+                detail: FetchDetail::PartialMatches(SearchLeafQuery {
+                    request: &request,
+                    plan: self.plan,
+                }),
             };
-            let mut lacks = MissingSources::default();
-            let told = self.root.gather_fragments(
+            let mut batch_missing = MissingSources::default();
+            let fragments = self.coordinator.gather_fragments(
                 self.snapshot,
-                wanted,
+                fetch,
                 self.range,
                 self.last,
-                &mut lacks,
+                &mut batch_missing,
             );
-            let (told, nanos) = self.root.timed(told).await;
+            let (fragments, nanos) = self.coordinator.timed(fragments).await;
             cost.nanos = cost.nanos.saturating_add(nanos);
-            match told {
-                Ok(ReadStep::Done(mut told)) => {
-                    missing.merge(lacks);
-                    told.pieces.sort_by(|a, b| a.trace_id.cmp(&b.trace_id));
-                    let by_trace = told.pieces.chunk_by(|a, b| a.trace_id == b.trace_id);
+            match fragments {
+                Ok(ReadStep::Done(mut fragments)) => {
+                    missing.merge(batch_missing);
+                    fragments.partial_matches.sort_by(|a, b| a.trace_id.cmp(&b.trace_id));
+                    let by_trace =
+                        fragments.partial_matches.chunk_by(|a, b| a.trace_id == b.trace_id);
                     self.large.extend(by_trace.filter_map(|parts| {
                         let id = TraceId::from_wire(&parts.first()?.trace_id)?;
                         LargeSplitTrace::new(
@@ -111,17 +119,17 @@ impl SplitSearch<'_> {
                             parts.iter().flat_map(|part| part.starts.iter().copied()),
                         )
                     }));
-                    let (judged, unjudged) =
-                        self.root.evaluate_from_responses(told, self.plan).await?;
-                    cost.add(judged.traces.len(), judged.inspected.as_ref());
-                    rest.extend(unjudged);
-                    self.add(judged);
+                    let (evaluated, unevaluated) =
+                        self.coordinator.evaluate_from_responses(fragments, self.plan).await?;
+                    cost.add(evaluated.traces.len(), evaluated.inspected.as_ref());
+                    rest.extend(unevaluated);
+                    self.add(evaluated);
                     self.reservation.set(response_bytes(&self.merged)).await?;
                 }
                 Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
-                // The traces are gathered instead, in smaller steps.
-                Err(problem) if is_too_much(&problem) => rest.extend_from_slice(ids),
-                Err(problem) => return Err(problem),
+                // The traces' spans are fetched instead, in smaller batches.
+                Err(error) if exceeds_fetch_limit(&error) => rest.extend_from_slice(ids),
+                Err(error) => return Err(error),
             }
         }
         costs.push(cost);
@@ -135,14 +143,19 @@ impl SplitSearch<'_> {
         missing: &mut MissingSources,
         costs: &mut Vec<StepCost>,
     ) -> Result<ReadStep<()>, ServiceError> {
-        let (root, plan) = (self.root, self.plan);
-        let mut waiting = PendingSplitTraces::new(ids);
-        self.progress.add_steps(waiting.steps());
+        let (coordinator, plan) = (self.coordinator, self.plan);
+        let mut pending = PendingSplitTraces::new(ids);
+        self.progress.add_steps(pending.steps());
         let mut cost = StepCost::new("gather split traces", ids.len());
         loop {
-            let next =
-                root.next_fragments(self.snapshot, &mut waiting, self.range, self.last, missing);
-            let (next, nanos) = root.timed(next).await;
+            let next = coordinator.next_fragments(
+                self.snapshot,
+                &mut pending,
+                self.range,
+                self.last,
+                missing,
+            );
+            let (next, nanos) = coordinator.timed(next).await;
             cost.nanos = cost.nanos.saturating_add(nanos);
             let fragments = match next? {
                 ReadStep::Done(Some(fragments)) => fragments,
@@ -161,14 +174,14 @@ impl SplitSearch<'_> {
                         .map(|span| span.start_unix_nanos),
                 )
             }));
-            let mut judged = root.evaluate_traces(traces, plan, missing).await?;
-            judged.iter_mut().for_each(|part| multiply_weights(part, &weights));
+            let mut evaluated = coordinator.evaluate_traces(traces, plan, missing).await?;
+            evaluated.iter_mut().for_each(|part| multiply_weights(part, &weights));
             let Inspected { reads, read_bytes, .. } = inspected;
             let inspected = Some(Inspected { reads, read_bytes, ..Inspected::default() });
             self.add(query::SearchResponse { inspected, ..Default::default() });
-            judged.iter().for_each(|part| cost.add(part.traces.len(), part.inspected.as_ref()));
-            root.check_cost(&cost.inspected)?;
-            judged.into_iter().for_each(|part| self.add(part));
+            evaluated.iter().for_each(|part| cost.add(part.traces.len(), part.inspected.as_ref()));
+            coordinator.check_cost(&cost.inspected)?;
+            evaluated.into_iter().for_each(|part| self.add(part));
             self.reservation.set(response_bytes(&self.merged)).await?;
             self.progress.report(1, &self.merged);
         }
@@ -182,40 +195,41 @@ impl SplitSearch<'_> {
 }
 
 impl QueryCoordinator {
-    /// Evaluates traces by the responses of all places, and returns those for which these are not
-    /// sufficient.
+    /// Evaluates traces by the partial matches from all sources, and returns those for which these
+    /// are not sufficient.
     async fn evaluate_from_responses(
         &self,
-        told: FetchedFragments,
+        fragments: FetchedFragments,
         plan: &SearchPlan,
     ) -> Result<(query::SearchResponse, Vec<TraceId>), ServiceError> {
-        let FetchedFragments { traces, mut pieces, unjudged, inspected, .. } = told;
-        // Places that run an earlier release respond with spans.
-        let mut rest: BTreeSet<TraceId> = unjudged.into_iter().collect();
+        let FetchedFragments { traces, mut partial_matches, unevaluated, inspected, .. } =
+            fragments;
+        // Sources that run an earlier release respond with spans.
+        let mut rest: BTreeSet<TraceId> = unevaluated.into_iter().collect();
         rest.extend(traces.iter().map(|trace| trace.id));
         if !rest.is_empty() {
-            let is_told = |piece: &Piece| {
-                TraceId::from_wire(&piece.trace_id).is_some_and(|id| !rest.contains(&id))
+            let is_decidable = |partial_match: &Piece| {
+                TraceId::from_wire(&partial_match.trace_id).is_some_and(|id| !rest.contains(&id))
             };
-            pieces.retain(is_told);
+            partial_matches.retain(is_decidable);
         }
         let plan = plan.clone();
-        let judge = move || clew_query::evaluate_split_traces(pieces, &plan);
-        let (mut judged, untold) = self.blocks.compute(judge).await?;
-        judged.inspected = Some(inspected);
-        rest.extend(untold);
-        Ok((judged, rest.into_iter().collect()))
+        let evaluate = move || clew_query::evaluate_split_traces(partial_matches, &plan);
+        let (mut evaluated, undecided) = self.blocks.compute(evaluate).await?;
+        evaluated.inspected = Some(inspected);
+        rest.extend(undecided);
+        Ok((evaluated, rest.into_iter().collect()))
     }
 
-    /// Gathered traces count towards the limits of the whole query.
+    /// Checks the limits of the whole query, towards which fetched traces count as well.
     pub(crate) fn check_cost(&self, inspected: &Inspected) -> Result<(), ServiceError> {
         let limits = &self.config.query;
-        let too_much = |what, limit| Err(to_service_error(QueryError::TooMuch { what, limit }));
+        let limit_error = |what, limit| Err(to_service_error(QueryError::TooMuch { what, limit }));
         if inspected.bytes > limits.inspected_bytes_max.0 {
-            return too_much("bytes of spans", limits.inspected_bytes_max.0);
+            return limit_error("bytes of spans", limits.inspected_bytes_max.0);
         }
         if inspected.spans > limits.inspected_spans_max {
-            return too_much("spans", limits.inspected_spans_max);
+            return limit_error("spans", limits.inspected_spans_max);
         }
         Ok(())
     }

@@ -16,7 +16,7 @@ const MINUTE_MILLIS: i64 = 60_000;
 
 /// A new counter has a first sample of zero this many milliseconds after the start of its first
 /// minute.
-const SOON: i64 = 1;
+const ZERO_SAMPLE_OFFSET: i64 = 1;
 
 /// The approximate size of a time series without the names of its service and operation.
 const SERIES_BYTES: usize = 500;
@@ -96,7 +96,7 @@ impl WriteBatch {
         let Some(total) = &update.total else {
             return labels.iter().map(|labels| series(labels, None, STALE)).collect();
         };
-        let zero = Sample { value: 0.0, timestamp: timestamp - MINUTE_MILLIS + SOON };
+        let zero = Sample { value: 0.0, timestamp: timestamp - MINUTE_MILLIS + ZERO_SAMPLE_OFFSET };
         let first = update.is_new.then_some(zero);
         let values = labels.iter().zip(total);
         let mut all: Vec<_> = values.map(|(labels, value)| series(labels, first, *value)).collect();
@@ -130,7 +130,7 @@ mod tests {
         };
         let batch = WriteBatch::new(
             1,
-            clew_promql::exposed,
+            clew_promql::expose_series,
             vec![ended],
             gauges,
             OperationExemplars::default(),

@@ -1,7 +1,8 @@
-//! Computes counters that never decrease from rollups that may still change, in bounded memory.
+//! Computes monotonic counters from rollups that may still change, in bounded memory.
 //!
-//! For each minute, the rollups of the last hour are read again. A series remembers only their sum,
-//! so its size does not depend on its traffic. What that sum has gained since was counted late.
+//! For each minute, the rollups of the last hour are read again. A series stores only their sum, so
+//! its size does not depend on its traffic. Any growth of that sum since the last read comes from
+//! late spans.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -13,18 +14,18 @@ use clew_rollup::{CallSide, Minute, Rollup, RollupSeries, SeriesFamily, SeriesSt
 /// Number of recent minutes for which spans may still arrive.
 const RECENT: Minute = 60;
 
-/// A series has this many lists of values at most: two in its [`CumulativeCounter`], and three in its
-/// [`SeriesObservation`], whose place is then taken by its [`CounterUpdate`].
+/// Maximum number of value lists per series: two in its [`CumulativeCounter`], and three in its
+/// [`SeriesObservation`], which its [`CounterUpdate`] later replaces.
 const LISTS: usize = 5;
 
-/// Sums that differ by less than this share were only added up in another order.
+/// Sums with a smaller relative difference differ only by floating-point rounding.
 const ROUNDING: f64 = 1e-13;
 
-/// Gives the Prometheus series that a series of a rollup is sent as, with their values for some
-/// figures. The series must not depend on the figures, and the values must add up as those do.
+/// Maps a rollup series and its stats to the Prometheus series that are sent, with their values.
+/// The series must not depend on the stats, and the values must be additive in them.
 pub(super) type SeriesExposition = fn(&RollupSeries, &SeriesStats) -> Vec<(Labels, f64)>;
 
-/// The values of the Prometheus series that a series of a rollup is exposed as.
+/// The values of the Prometheus series that a rollup series is exposed as.
 type ExposedValues = Box<[f64]>;
 
 /// The counters of a tenant.
@@ -36,7 +37,7 @@ pub(super) struct CumulativeCounters {
     bytes_max: usize,
     /// Whether the last hour was read completely once, so that late spans can be recognised.
     has_baseline: bool,
-    /// The first minute in which no series was turned away for lack of memory.
+    /// The first minute in which no series was rejected for lack of memory.
     overflow_end: Minute,
 }
 
@@ -51,14 +52,14 @@ struct CumulativeCounter {
     is_started: bool,
 }
 
-/// What the rollups say about the hour that ends with a minute. Dropping it changes no counter.
+/// The counts in the rollups of the hour that ends with a minute. Dropping it changes no counter.
 #[derive(Debug)]
 pub(super) struct HourlyCounts {
     minute: Minute,
     series: HashMap<RollupSeries, SeriesObservation>,
     /// Memory for series that have no counter yet.
     new_bytes: usize,
-    /// Whether series were turned away.
+    /// Whether series were rejected for lack of memory.
     pub(super) has_overflow: bool,
 }
 
@@ -69,7 +70,7 @@ struct SeriesObservation {
     parts: [ExposedValues; 3],
 }
 
-/// What the receiver has to know about a series at the end of a minute.
+/// The state of a series at the end of a minute, as it is sent to the receiver.
 #[derive(Debug)]
 pub(super) struct CounterUpdate {
     pub(super) series: RollupSeries,
@@ -98,7 +99,7 @@ impl HourlyCounts {
         }
     }
 
-    /// Adds figures to a series, by part.
+    /// Adds stats to a series, one for each of its parts.
     fn add(
         &mut self,
         expose: SeriesExposition,
@@ -130,7 +131,7 @@ impl CumulativeCounters {
         }
     }
 
-    /// The most memory that the present series need while a minute is read and sent.
+    /// An upper bound on the memory that the current series need while a minute is read and sent.
     pub(super) const fn bytes(&self) -> usize {
         self.bytes
     }
@@ -143,13 +144,13 @@ impl CumulativeCounters {
         }
     }
 
-    /// Adds a rollup with some of the [minutes](HourlyCounts::minutes). New series are admitted while
-    /// there is memory, the busiest first. The others count in the overflow series.
-    pub(super) fn observe(&self, tally: &mut HourlyCounts, rollup: &Rollup) {
+    /// Adds a rollup with some of the [minutes](HourlyCounts::minutes). New series are admitted
+    /// while there is memory, the busiest first. The others count in the overflow series.
+    pub(super) fn observe(&self, counts: &mut HourlyCounts, rollup: &Rollup) {
         let all = rollup.series();
         let mut cells: Vec<Vec<(Minute, &SeriesStats)>> = vec![Vec::new(); all.len()];
-        for (minute, of_minute) in rollup.indexed() {
-            of_minute.for_each(|(at, stats)| cells[at].push((minute, stats)));
+        for (minute, cells_in_minute) in rollup.indexed() {
+            cells_in_minute.for_each(|(at, stats)| cells[at].push((minute, stats)));
         }
         let mut by_traffic: Vec<_> = all.iter().zip(cells).collect();
         by_traffic.sort_by_cached_key(|(_, cells)| {
@@ -158,10 +159,10 @@ impl CumulativeCounters {
         let mut overflow: HashMap<SeriesFamily, [SeriesStats; 3]> = HashMap::new();
         for (series, cells) in by_traffic {
             let last = cells.last().map_or(0, |(minute, _)| *minute);
-            let since = self.admit(tally, series, last);
+            let since = self.admit(counts, series, last);
             let mut own: [SeriesStats; 3] = Default::default();
             for (minute, stats) in cells {
-                let part = tally.minute_index(minute);
+                let part = counts.minute_index(minute);
                 if since.is_some_and(|since| since <= minute) {
                     own[part].merge(stats);
                     continue;
@@ -176,23 +177,23 @@ impl CumulativeCounters {
                 let sum = &mut overflow.entry(family).or_default()[part];
                 (0..times).for_each(|_| sum.merge(stats));
             }
-            tally.add(self.expose, series, since.unwrap_or(0), &own);
+            counts.add(self.expose, series, since.unwrap_or(0), &own);
         }
         for (family, stats) in overflow {
-            tally.add(self.expose, &RollupSeries::Other(family), 0, &stats);
+            counts.add(self.expose, &RollupSeries::Other(family), 0, &stats);
         }
     }
 
-    /// The minute from which a series counts by itself, or `None` if it does not. `last` is its
-    /// last minute with spans.
+    /// The minute from which a series has its own counter, or `None` if it counts as overflow.
+    /// `last` is its last minute with spans.
     fn admit(
         &self,
-        tally: &mut HourlyCounts,
+        counts: &mut HourlyCounts,
         series: &RollupSeries,
         last: Minute,
     ) -> Option<Minute> {
         let counted = self.series.get(series).map(|counter| counter.since);
-        if let Some(since) = counted.or_else(|| Some(tally.series.get(series)?.since)) {
+        if let Some(since) = counted.or_else(|| Some(counts.series.get(series)?.since)) {
             return Some(since);
         }
         if matches!(series, RollupSeries::Other(_)) {
@@ -201,22 +202,26 @@ impl CumulativeCounters {
         if last < self.overflow_end {
             return None;
         }
-        let free = self.bytes_max.saturating_sub(self.bytes + tally.new_bytes);
-        // Once one series is turned away, all others are, without the cost of finding their size.
-        let bytes = (!tally.has_overflow)
+        let free = self.bytes_max.saturating_sub(self.bytes + counts.new_bytes);
+        // Once one series is rejected, all further ones are, without computing their size.
+        let bytes = (!counts.has_overflow)
             .then(|| series_memory(series, exposed_labels(self.expose, series).len()));
         let Some(bytes) = bytes.filter(|bytes| *bytes <= free) else {
-            tally.has_overflow = true;
+            counts.has_overflow = true;
             return None;
         };
-        tally.new_bytes += bytes;
+        counts.new_bytes += bytes;
         Some(self.overflow_end)
     }
 
-    /// Advances the counters to the end of the tally's minute, and returns them in an order that is
-    /// the same for all senders. `is_complete` says whether all spans could be read.
-    pub(super) fn advance(&mut self, tally: HourlyCounts, is_complete: bool) -> Vec<CounterUpdate> {
-        let HourlyCounts { minute, series: observed, has_overflow, .. } = tally;
+    /// Advances the counters to the end of the minute of `counts`, and returns them in an order
+    /// that is the same for all senders. `is_complete` says whether all spans could be read.
+    pub(super) fn advance(
+        &mut self,
+        counts: HourlyCounts,
+        is_complete: bool,
+    ) -> Vec<CounterUpdate> {
+        let HourlyCounts { minute, series: observed, has_overflow, .. } = counts;
         let mut updates = Vec::new();
         self.series.retain(|series, counter| {
             if observed.contains_key(series) {
@@ -236,11 +241,11 @@ impl CumulativeCounters {
             let values = counter.total.iter_mut().zip(&mut counter.recent);
             for (at, (total, recent)) in values.enumerate() {
                 let gained = oldest[at] + middle[at] - *recent;
-                // A loss means that traces were deleted. What was sent is not taken back.
+                // A decrease means that traces were deleted. Counters that were sent never go down.
                 let is_late = self.has_baseline && gained > *recent * ROUNDING;
                 *total += newest[at] + if is_late { gained } else { 0.0 };
-                // Spans that could not be read were counted before, and must not look late when
-                // they are back.
+                // Spans that could not be read were counted before, and must not count as late once
+                // they are readable again.
                 let unread = if is_complete { 0.0 } else { (-gained).max(0.0) };
                 *recent = middle[at] + newest[at] + unread;
             }
@@ -264,7 +269,7 @@ fn zeros(count: usize) -> ExposedValues {
     vec![0.0; count].into()
 }
 
-/// The Prometheus series that a series of a rollup is exposed as, in the order of their values.
+/// The Prometheus series that a rollup series is exposed as, in the order of their values.
 pub(super) fn exposed_labels(expose: SeriesExposition, series: &RollupSeries) -> Vec<Labels> {
     expose(series, &SeriesStats::default()).into_iter().map(|(labels, _)| labels).collect()
 }
@@ -282,8 +287,8 @@ pub(super) fn name_bytes(series: &RollupSeries) -> usize {
     }
 }
 
-/// The most memory that a series with this many values needs. Hash maps may be half empty, and a
-/// counter and its observation each keep their own names.
+/// An upper bound on the memory of a series with this many values. Hash maps may be half empty, and
+/// a counter and its observation each keep their own names.
 fn series_memory(series: &RollupSeries, values: usize) -> usize {
     let entries = size_of::<(RollupSeries, CumulativeCounter)>()
         + size_of::<(RollupSeries, SeriesObservation)>();

@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn requests_are_written_as_the_specification_has_them() {
+    fn requests_are_encoded_as_in_the_specification() {
         let labels = Labels::new([("__name__".into(), "a".into()), ("b".into(), "c".into())]);
         let samples = vec![Sample { value: 1.5, timestamp: 2 }];
         let external = [("a", "d"), ("b", "hidden"), ("empty", "")];

@@ -16,14 +16,14 @@ pub(super) struct Outbox {
     /// Where the next full request starts.
     next: usize,
     /// Series of a rejected request that the receiver may still lack.
-    doubtful: Range<usize>,
+    unconfirmed: Range<usize>,
     /// Whether the receiver has some series from another sender.
     overlaps: bool,
 }
 
 impl Outbox {
     pub(super) const fn new(sizes: Vec<usize>) -> Outbox {
-        Outbox { sizes, next: 0, doubtful: 0..0, overlaps: false }
+        Outbox { sizes, next: 0, unconfirmed: 0..0, overlaps: false }
     }
 
     /// The positions of the series in the next request, or `None` if the minute is done.
@@ -32,8 +32,8 @@ impl Outbox {
     }
 
     fn range(&self) -> Range<usize> {
-        if !self.doubtful.is_empty() {
-            return self.doubtful.start + self.doubtful.len() / 2..self.doubtful.end;
+        if !self.unconfirmed.is_empty() {
+            return self.unconfirmed.start + self.unconfirmed.len() / 2..self.unconfirmed.end;
         }
         let mut bytes = 0;
         let fitting = self.sizes.iter().skip(self.next).take_while(|size| {
@@ -44,18 +44,18 @@ impl Outbox {
         self.next..self.next + fitting.count()
     }
 
-    /// The request needs no further attempt.
-    pub(super) fn done(&mut self) {
+    /// Marks the current request as finished, so that it is not retried.
+    pub(super) fn mark_done(&mut self) {
         let sent = self.range();
         self.next = self.next.max(sent.end);
-        self.doubtful.end = self.doubtful.end.min(sent.start);
+        self.unconfirmed.end = self.unconfirmed.end.min(sent.start);
     }
 
-    /// The receiver already has at least the first series of the request.
-    pub(super) fn known(&mut self) {
+    /// Records that the receiver already has at least the first series of the current request.
+    pub(super) fn mark_conflict(&mut self) {
         let sent = self.range();
         self.next = self.next.max(sent.end);
-        (self.doubtful, self.overlaps) = (sent.start + 1..sent.end, true);
+        (self.unconfirmed, self.overlaps) = (sent.start + 1..sent.end, true);
     }
 
     pub(super) const fn overlaps(&self) -> bool {
@@ -76,10 +76,10 @@ mod tests {
                 assert!(request.len() <= 2_000);
                 requests += 1;
                 if request.start < delivered {
-                    outbox.known();
+                    outbox.mark_conflict();
                 } else {
                     accepted.extend(request);
-                    outbox.done();
+                    outbox.mark_done();
                 }
             }
             accepted.sort_unstable();

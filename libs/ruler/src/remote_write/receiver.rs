@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Ruler;
 use bytes::Bytes;
 use clew_model::{ErrorKind, TenantId};
 use clew_runtime::ServiceError;
 use http::{HeaderMap, HeaderValue, header};
 
 use crate::http_client::{HttpClient, request_headers, sensitive_value};
+use crate::ruler::Ruler;
 
 /// How long a receiver may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -17,7 +17,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// How Prometheus, Mimir and Thanos say that a series already has a sample at or after this time.
 const CONFLICT_MESSAGES: [&str; 3] = ["out of order", "out-of-order", "duplicate"];
 
-/// The receiver of a tenant's metrics.
+/// Posts the metrics of a tenant to the remote write receiver.
 pub(super) struct RemoteWriteClient {
     ruler: Arc<Ruler>,
     http_client: Arc<dyn HttpClient>,

@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::Ruler;
 use clew_model::{ErrorKind, TenantId};
 use clew_promql::{EvalGrid, Labels, PromqlValue, SeriesRow};
 use clew_rollup::{FamilySet, Minute, RollupSelection, SeriesFamily};
@@ -12,6 +11,7 @@ use clew_runtime::ServiceError;
 use super::batch::{WriteBatch, mark_stale, sample_timestamp};
 use super::counters::{CumulativeCounters, HourlyCounts, SeriesExposition};
 use super::exemplars::OperationExemplars;
+use crate::ruler::Ruler;
 
 /// How many times an incomplete minute is read again before it is sent as it is.
 const INCOMPLETE_READS_MAX: u32 = 8;
@@ -19,7 +19,8 @@ const INCOMPLETE_READS_MAX: u32 = 8;
 /// Selects all series of SLOs.
 const SLO_SERIES: &str = "{__name__=~\"slo:.+|sloth_slo_info\"}";
 
-/// The series of a tenant since this querier took the duty.
+/// Reads the series of a tenant, and keeps their counters for as long as this querier holds the
+/// lease.
 pub(super) struct MetricsSource {
     ruler: Arc<Ruler>,
     tenant: TenantId,
@@ -28,10 +29,10 @@ pub(super) struct MetricsSource {
     counters: Arc<parking_lot::Mutex<CumulativeCounters>>,
     /// The series of SLOs that had a value in the last minute.
     gauges: BTreeSet<Labels>,
-    /// In a row. It keeps growing while minutes are sent as they are, so that a lasting gap does
-    /// not delay each of them.
+    /// Number of consecutive incomplete reads. It keeps growing while incomplete minutes are sent,
+    /// so that a lasting gap does not delay each of them.
     incomplete_reads: u32,
-    /// How many minutes are read at once. It shrinks if they exceed a limit of queries.
+    /// How many minutes are read at once. It shrinks if a read exceeds a query limit.
     minutes_per_read: Minute,
     has_overflow: bool,
 }
@@ -39,8 +40,8 @@ pub(super) struct MetricsSource {
 impl MetricsSource {
     pub(super) fn new(ruler: &Arc<Ruler>, tenant: &TenantId, bytes_max: usize) -> MetricsSource {
         let expose: SeriesExposition = match ruler.config.remote_write.connector_names {
-            true => clew_promql::exposed_with_connector_names,
-            false => clew_promql::exposed,
+            true => clew_promql::expose_with_connector_names,
+            false => clew_promql::expose_series,
         };
         MetricsSource {
             expose,
@@ -69,7 +70,7 @@ impl MetricsSource {
     /// # Errors
     /// [`ServiceError`] if the same minute has to be read again later.
     pub(super) async fn read(&mut self, minute: Minute) -> Result<WriteBatch, ServiceError> {
-        let (tally, missing) = Box::pin(self.tally(minute)).await?;
+        let (counts, missing) = Box::pin(self.read_hourly_counts(minute)).await?;
         let (ruler, tenant) = (Arc::clone(&self.ruler), self.tenant.clone());
         let gauges =
             ruler.deps.reads.run_root(tenant.as_str(), Box::pin(self.read_slos(minute))).await;
@@ -88,10 +89,10 @@ impl MetricsSource {
             Box::pin(ruler.coordinator.span_exemplars(std::slice::from_ref(&tenant), minute));
         // Metrics without exemplars are better than none.
         let spans = ruler.deps.reads.run_root(tenant.as_str(), spans).await.unwrap_or_default();
-        self.report_overflow(tally.has_overflow);
+        self.report_overflow(counts.has_overflow);
         let counters = Arc::clone(&self.counters);
         let updates =
-            ruler.coordinator.compute(move || counters.lock().advance(tally, is_complete)).await?;
+            ruler.coordinator.compute(move || counters.lock().advance(counts, is_complete)).await?;
         // Nothing may fail from here on, because the first sample of a counter is only created
         // once.
         let mut gauges = gauges.unwrap_or_default();
@@ -101,46 +102,47 @@ impl MetricsSource {
 
     /// Reads the rollups of the hour that ends with `minute`, and says what is missing from them.
     /// The newest minutes come first, so that active series get the memory.
-    async fn tally(
+    async fn read_hourly_counts(
         &mut self,
         minute: Minute,
     ) -> Result<(HourlyCounts, Option<String>), ServiceError> {
-        let (mut tally, mut missing) = (HourlyCounts::new(minute), None);
-        let mut unread = tally.minutes();
+        let (mut counts, mut missing) = (HourlyCounts::new(minute), None);
+        let mut unread = counts.minutes();
         while !unread.is_empty() {
             let length = self.minutes_per_read.min(unread.end - unread.start);
             let families = FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]);
             let minutes = unread.end - length..unread.end;
-            let wanted = RollupSelection { minutes, families, ..RollupSelection::ALL };
-            let read = self.ruler.coordinator.rollups(std::slice::from_ref(&self.tenant), &wanted);
+            let selection = RollupSelection { minutes, families, ..RollupSelection::ALL };
+            let read =
+                self.ruler.coordinator.rollups(std::slice::from_ref(&self.tenant), &selection);
             let read =
                 match self.ruler.deps.reads.run_root(self.tenant.as_str(), Box::pin(read)).await {
                     Ok(read) => read,
-                    Err(problem) if problem.kind == ErrorKind::Invalid && length > 1 => {
+                    Err(error) if error.kind == ErrorKind::Invalid && length > 1 => {
                         self.minutes_per_read = length / 2;
                         continue;
                     }
                     // Not even one minute fits. Waiting for it would stop remote write for good.
-                    Err(problem) if problem.kind == ErrorKind::Invalid => {
-                        missing = Some(problem.message);
+                    Err(error) if error.kind == ErrorKind::Invalid => {
+                        missing = Some(error.message);
                         unread.end -= length;
                         continue;
                     }
-                    Err(problem) => return Err(problem),
+                    Err(error) => return Err(error),
                 };
             missing = missing.or_else(|| read.missing.message());
             let (counters, rollups) = (Arc::clone(&self.counters), read.value);
             let observe = move || {
-                counters.lock().observe(&mut tally, &rollups.rollup);
+                counters.lock().observe(&mut counts, &rollups.rollup);
                 drop(rollups);
-                tally
+                counts
             };
-            tally = self.ruler.coordinator.compute(observe).await?;
+            counts = self.ruler.coordinator.compute(observe).await?;
             unread.end -= length;
         }
         // Try longer reads again, because the cause may have passed.
         self.minutes_per_read = self.minutes_per_read.saturating_add(1);
-        Ok((tally, missing))
+        Ok((counts, missing))
     }
 
     /// The series of SLOs at the end of a minute.

@@ -1,4 +1,4 @@
-//! Remembers when alerts started and ended, and writes them for Alertmanager's API.
+//! Tracks when alerts started and ended, and encodes them for Alertmanager's API.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +33,7 @@ impl AlertStates {
     pub(super) fn update(&mut self, firing: BTreeMap<AlertLabels, Value>, now: UnixNanos) {
         self.0.retain(|labels, state| {
             if firing.contains_key(labels) {
-                // One that fires again after its end is a new alert.
+                // An alert that fires again after it was resolved is a new alert.
                 return state.resolved_at.is_none();
             }
             // Alertmanager rejects an end before the start, as after a clock was set back.

@@ -1,11 +1,10 @@
-//! Monitors the SLOs, and tells Alertmanager which ones need attention. Alertmanager groups,
-//! silences and forwards the alerts.
+//! Evaluates the SLOs periodically, and sends the firing alerts to Alertmanager, which groups,
+//! silences and routes them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Ruler;
 use bytes::Bytes;
 use clew_coordinator::SearchProgress;
 use clew_coordinator::request::{RequestRange, SearchRequest};
@@ -19,27 +18,28 @@ use super::alert_states::{AlertLabels, AlertStates};
 use super::notifier::{AlertNotification, AlertmanagerClient};
 use super::{SloStatus, SloStatuses};
 use crate::http_client::HttpClient;
+use crate::ruler::Ruler;
 
-/// The name of the duty. One querier at a time has it.
-const DUTY: &str = "slo";
+/// The name of the lease. One querier at a time holds it.
+const LEASE: &str = "slo";
 
-/// A querier that is silent for this long loses the duty.
-const HELD_FOR: Duration = Duration::from_secs(45);
+/// A querier that does not renew its lease for this long loses it.
+const LEASE_DURATION: Duration = Duration::from_secs(45);
 
 /// How often SLOs are evaluated.
-const WATCHED_EVERY: Duration = Duration::from_secs(20);
+const EVALUATION_INTERVAL: Duration = Duration::from_secs(20);
 
 /// Number of traces in an alert.
 const TRACES: usize = 5;
 
-/// They are the slowest among this many of the newest ones.
+/// Those traces are the slowest among this many of the newest bad ones.
 const CANDIDATES: u32 = 200;
 
 /// How far back to search for traces, and the window of the diagnosis.
-const FAULT: Duration = Duration::from_secs(1_800);
+const INCIDENT_WINDOW: Duration = Duration::from_secs(1_800);
 
 /// Evaluates the SLOs until `stop`, if there is an Alertmanager.
-pub(crate) async fn watch(
+pub(crate) async fn run(
     ruler: &Arc<Ruler>,
     http_client: Option<Arc<dyn HttpClient>>,
     stop: &StopToken,
@@ -47,35 +47,35 @@ pub(crate) async fn watch(
     let is_on = !ruler.config.slo.alertmanagers.is_empty();
     let Some(http_client) = http_client.filter(|_| is_on) else { return };
     let notifier = AlertmanagerClient::new(ruler, http_client);
-    let mut alerts = AlertNotifier { ruler: Arc::clone(ruler), notifier, states: BTreeMap::new() };
+    let mut alerts = AlertEvaluator { ruler: Arc::clone(ruler), notifier, states: BTreeMap::new() };
     while !stop.is_stopped() {
-        match ruler.coordinator.acquire_lease(DUTY, HELD_FOR, 0).await {
+        match ruler.coordinator.acquire_lease(LEASE, LEASE_DURATION, 0).await {
             Ok(Some(_)) => {
                 let result = if alerts.evaluate().await { "done" } else { "failed" };
                 ruler.metrics.slo_evaluations.with_label_values(&[result]).inc();
             }
-            // Another querier has the duty. It repeats the alerts that still apply, and the others
-            // end by themselves.
+            // Another querier holds the lease. It repeats the alerts that still fire, and the
+            // others expire.
             Ok(None) => alerts.states.clear(),
-            Err(problem) => {
-                tracing::info!(reason = %problem.message, "cannot determine which querier evaluates the SLOs");
+            Err(error) => {
+                tracing::info!(reason = %error.message, "cannot determine which querier evaluates the SLOs");
             }
         }
-        if stop.run_until_stopped(ruler.deps.clock.sleep(WATCHED_EVERY)).await.is_none() {
+        if stop.run_until_stopped(ruler.deps.clock.sleep(EVALUATION_INTERVAL)).await.is_none() {
             break;
         }
     }
-    // Release the duty, so that another querier can continue immediately.
-    let _ = ruler.coordinator.acquire_lease(DUTY, Duration::ZERO, 0).await;
+    // Release the lease, so that another querier can continue immediately.
+    let _ = ruler.coordinator.acquire_lease(LEASE, Duration::ZERO, 0).await;
 }
 
-struct AlertNotifier {
+struct AlertEvaluator {
     ruler: Arc<Ruler>,
     notifier: AlertmanagerClient,
     states: BTreeMap<TenantId, AlertStates>,
 }
 
-impl AlertNotifier {
+impl AlertEvaluator {
     /// Tells Alertmanager which alerts fire and which ones have ended, and returns whether all of
     /// that worked. A tenant that cannot be evaluated keeps its alerts, and does not hold back
     /// those of others.
@@ -87,13 +87,13 @@ impl AlertNotifier {
         tenants.sort();
         tenants.dedup();
         for tenant in tenants {
-            match self.firing(&tenant).await {
+            match self.firing_alerts(&tenant).await {
                 Ok(firing) => {
                     let now = self.ruler.deps.clock.now_unix();
                     self.states.entry(tenant).or_default().update(firing, now);
                 }
-                Err(problem) => {
-                    tracing::warn!(%tenant, reason = %problem.message, "cannot evaluate the SLOs");
+                Err(error) => {
+                    tracing::warn!(%tenant, reason = %error.message, "cannot evaluate the SLOs");
                     is_complete = false;
                 }
             }
@@ -108,27 +108,26 @@ impl AlertNotifier {
     }
 
     /// The alerts of a tenant that fire, with their annotations.
-    async fn firing(
+    async fn firing_alerts(
         &self,
         tenant: &TenantId,
     ) -> Result<BTreeMap<AlertLabels, Value>, ServiceError> {
-        let standings = self.ruler.slo_statuses(std::slice::from_ref(tenant));
+        let statuses = self.ruler.slo_statuses(std::slice::from_ref(tenant));
         let SloStatuses { slos, missing, .. } =
-            Box::pin(self.ruler.deps.reads.run_root(tenant.as_str(), standings)).await?;
+            Box::pin(self.ruler.deps.reads.run_root(tenant.as_str(), statuses)).await?;
         if let Some(missing) = missing.message() {
             tracing::info!(%tenant, missing, "evaluated the SLOs without some of the spans");
         }
         let mut firing = BTreeMap::new();
-        for standing in &slos {
-            let burning = standing.state.burning;
+        for status in &slos {
+            let burning = status.state.burning;
             if !burning.page && !burning.ticket {
                 continue;
             }
-            let annotations = self.annotations(tenant, standing).await;
+            let annotations = self.annotations(tenant, status).await;
             for (severity, fires) in [("page", burning.page), ("ticket", burning.ticket)] {
                 if fires {
-                    firing
-                        .insert(self.labels(tenant, &standing.slo, severity), annotations.clone());
+                    firing.insert(self.labels(tenant, &status.slo, severity), annotations.clone());
                 }
             }
         }
@@ -150,10 +149,10 @@ impl AlertNotifier {
         labels
     }
 
-    /// Information for humans.
-    async fn annotations(&self, tenant: &TenantId, standing: &SloStatus) -> Value {
-        let SloStatus { slo, state, .. } = standing;
-        let rates = state.rates.iter().zip(WINDOWS).filter(|((outcome, _), _)| outcome.total > 0);
+    /// The annotations of an alert: a summary, the burn rates, and links to traces and a diagnosis.
+    async fn annotations(&self, tenant: &TenantId, status: &SloStatus) -> Value {
+        let SloStatus { slo, state, .. } = status;
+        let rates = state.rates.iter().zip(WINDOWS).filter(|((counts, _), _)| counts.total > 0);
         let rates: Vec<String> =
             rates.map(|((_, rate), window)| format!("{rate:.1} in {}", window.name)).collect();
         let traces = self.worst_traces(tenant, slo).await;
@@ -175,7 +174,7 @@ impl AlertNotifier {
             false => String::new(),
         };
         let to = self.ruler.deps.clock.now_unix().as_seconds();
-        let times = format!("from={}&to={to}", to.saturating_sub(FAULT.as_secs()));
+        let times = format!("from={}&to={to}", to.saturating_sub(INCIDENT_WINDOW.as_secs()));
         let service = percent_encode(&slo.service);
         let links = traces.iter().map(|id| format!("{url}/#/trace/{id}?{times}{tenant}"));
         annotations["traces"] = json!(links.collect::<Vec<_>>().join(" "));
@@ -187,18 +186,20 @@ impl AlertNotifier {
     /// The slowest recent traces with requests that did not meet the objective.
     async fn worst_traces(&self, tenant: &TenantId, slo: &Slo) -> Vec<String> {
         let now = self.ruler.deps.clock.now_unix();
-        let start = UnixNanos::from_seconds(now.as_seconds().saturating_sub(FAULT.as_secs()));
-        let ask = SearchRequest {
-            query: slo.bad(),
+        let start =
+            UnixNanos::from_seconds(now.as_seconds().saturating_sub(INCIDENT_WINDOW.as_secs()));
+        let request = SearchRequest {
+            query: slo.bad_filter(),
             range: Some(RequestRange { start, end: now }),
             limit: CANDIDATES,
             spans_per_spanset: 1,
             ..SearchRequest::default()
         };
         let progress = SearchProgress::default();
-        let search = self.ruler.coordinator.search(std::slice::from_ref(tenant), &ask, &progress);
+        let search =
+            self.ruler.coordinator.search(std::slice::from_ref(tenant), &request, &progress);
         let found = Box::pin(self.ruler.deps.reads.run_root(tenant.as_str(), search)).await;
-        // An alert without examples is better than none.
+        // An alert without traces is better than none.
         let Ok(found) = found else { return Vec::new() };
         let mut traces = found.value.response.traces;
         traces.sort_by_key(|trace| std::cmp::Reverse(trace.duration_ms));

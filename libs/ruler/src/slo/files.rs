@@ -17,7 +17,7 @@ const TOTAL_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of files in a directory.
 const FILES_MAX: usize = 1_000;
 
-/// The SLOs that are in effect, and what the authors of the files should know.
+/// The SLOs that are in effect, with the errors and warnings from their files.
 #[derive(Debug, Clone, Default)]
 pub(super) struct SloFiles {
     by_file: BTreeMap<PathBuf, Vec<Slo>>,
@@ -36,14 +36,14 @@ impl SloFiles {
         let paths = match list_files(path) {
             Ok(paths) => paths,
             Err(error) => {
-                return SloFiles { errors: vec![file_subject(path, &error)], ..self.clone() };
+                return SloFiles { errors: vec![file_diagnostic(path, &error)], ..self.clone() };
             }
         };
         let mut loaded = SloFiles::default();
         let (mut damaged, mut bytes_left) = (HashSet::new(), TOTAL_BYTES_MAX);
         let read = |path| {
             read_documents(path, &mut bytes_left).unwrap_or_else(|error| {
-                loaded.errors.push(file_subject(path, &error));
+                loaded.errors.push(file_diagnostic(path, &error));
                 damaged.insert(path);
                 Vec::new()
             })
@@ -55,7 +55,7 @@ impl SloFiles {
             }
             let located = |SloFileDiagnostic { tenant, message }| SloFileDiagnostic {
                 tenant,
-                ..file_subject(path, &message)
+                ..file_diagnostic(path, &message)
             };
             loaded.errors.extend(file.errors.into_iter().map(located));
             loaded.warnings.extend(file.warnings.into_iter().map(located));
@@ -71,7 +71,7 @@ impl SloFiles {
     }
 }
 
-fn file_subject(path: &Path, message: &dyn Display) -> SloFileDiagnostic {
+fn file_diagnostic(path: &Path, message: &dyn Display) -> SloFileDiagnostic {
     SloFileDiagnostic { tenant: None, message: format!("{}: {message}", path.display()) }
 }
 

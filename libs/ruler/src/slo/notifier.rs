@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Ruler;
 use bytes::Bytes;
 use clew_config::hide_password;
 use clew_model::TenantId;
@@ -11,13 +10,14 @@ use futures::future::join_all;
 use http::{HeaderValue, header};
 
 use crate::http_client::{HttpClient, request_headers};
+use crate::ruler::Ruler;
 
 const PATH: &str = "/api/v2/alerts";
 
 /// How long Alertmanager may take to respond.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An Alertmanager that keeps failing is logged once in so many rounds.
+/// An Alertmanager that keeps failing is logged once per this many rounds.
 const ROUNDS_PER_WARNING: u32 = 15;
 
 /// The alerts of a tenant as JSON. Each tenant gets a request of its own, because Mimir has an
@@ -27,7 +27,7 @@ pub(super) type AlertNotification = (TenantId, Bytes);
 pub(super) struct AlertmanagerClient {
     ruler: Arc<Ruler>,
     http_client: Arc<dyn HttpClient>,
-    /// For each Alertmanager, the rounds in a row in which it failed.
+    /// For each Alertmanager, the number of consecutive rounds in which it failed.
     failures: Vec<u32>,
 }
 
@@ -63,8 +63,8 @@ impl AlertmanagerClient {
         results.iter().any(Result::is_ok)
     }
 
-    /// A refusal of one tenant does not hold back the others. Without a response, the rest waits
-    /// for the next round.
+    /// A rejection for one tenant does not hold back the others. If there is no response, the rest
+    /// waits for the next round.
     async fn send_to(
         &self,
         address: &str,

@@ -1,9 +1,8 @@
-//! Answers SLOs that need spans: from their stored records, and from the spans that have arrived
+//! Computes SLOs that need spans: from their stored records, and from the spans that have arrived
 //! since. See `docs/design/slo-records.md`.
 
 use std::collections::BTreeMap;
 
-use crate::Ruler;
 use clew_block::StepGrid;
 use clew_coordinator::{MissingSources, RecountBounds, StoredRecords};
 use clew_model::{ErrorKind, TenantId};
@@ -12,7 +11,8 @@ use clew_rollup::MINUTE_NANOS;
 use clew_runtime::ServiceError;
 use clew_slo::{MinuteRange, RecordedHistory, RequestCounts, Slo};
 
-use super::registry::ANSWERED_WITHIN;
+use super::registry::METASTORE_TIMEOUT;
+use crate::ruler::Ruler;
 
 /// Counts spans into the record of one SLO.
 pub(super) struct SloRecordUpdate<'a> {
@@ -25,14 +25,14 @@ pub(super) struct SloRecordUpdate<'a> {
 
 impl SloRecordUpdate<'_> {
     /// Brings the record up to date.
-    pub(super) async fn catch_up(&mut self, extent: RecountBounds) -> Result<(), ServiceError> {
+    pub(super) async fn catch_up(&mut self, bounds: RecountBounds) -> Result<(), ServiceError> {
         for part in self.record.advance(self.ruler.next_minute()) {
             self.count(&part, false).await?;
         }
-        if extent.is_small {
-            // Estimates for traces that were thinned out since must not replace exact counts.
+        if bounds.is_small {
+            // Estimates from traces that have since been downsampled must not replace exact counts.
             let as_stored = self.record.uncounted_before().is_none();
-            for part in self.record.whole() {
+            for part in self.record.all_ranges() {
                 self.count(&part, as_stored).await?;
             }
         }
@@ -54,14 +54,15 @@ impl SloRecordUpdate<'_> {
             self.ruler.coordinator.count_spans(self.tenant, &filters, grid, as_stored).await?;
         self.missing.merge(counted.missing);
         let [good, total] = counted.value;
-        let outcome = |(good, total)| RequestCounts { good: whole(good), total: whole(total) };
-        self.record.count(part, good.into_iter().zip(total).map(outcome));
+        let counts =
+            |(good, total)| RequestCounts { good: round_count(good), total: round_count(total) };
+        self.record.count(part, good.into_iter().zip(total).map(counts));
         Ok(())
     }
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "saturates, and no value becomes 0")]
-fn whole(count: f64) -> u64 {
+fn round_count(count: f64) -> u64 {
     count.round() as u64
 }
 
@@ -77,27 +78,27 @@ impl Ruler {
         &self,
         tenant: &TenantId,
         slos: &[Slo],
-        extent: RecountBounds,
+        bounds: RecountBounds,
         missing: &mut MissingSources,
     ) -> BTreeMap<u64, RecordedHistory> {
         let (slos, mut records) = (by_key(slos), BTreeMap::new());
         if slos.is_empty() {
             return records;
         }
-        let stored = self.stored_records(tenant).await.unwrap_or_else(|problem| {
-            missing.add("metastore", "the records of SLOs".to_owned(), problem.message);
+        let stored = self.stored_records(tenant).await.unwrap_or_else(|error| {
+            missing.add("metastore", "the records of SLOs".to_owned(), error.message);
             StoredRecords::default()
         });
         for (key, slo) in slos {
-            let place = || format!("SLO {}", slo.name);
-            let mut record = self.record_in(&stored, key).unwrap_or_else(|problem| {
-                missing.add("slo", place(), problem.message);
+            let source = || format!("SLO {}", slo.name);
+            let mut record = self.decode_record(&stored, key).unwrap_or_else(|error| {
+                missing.add("slo", source(), error.message);
                 RecordedHistory::new(self.next_minute())
             });
-            let mut counting =
+            let mut update =
                 SloRecordUpdate { ruler: self, tenant, slo, record: &mut record, missing };
-            if let Err(problem) = counting.catch_up(extent).await {
-                missing.add("slo", place(), problem.message);
+            if let Err(error) = update.catch_up(bounds).await {
+                missing.add("slo", source(), error.message);
             }
             records.insert(key, record);
         }
@@ -108,15 +109,18 @@ impl Ruler {
         &self,
         tenant: &TenantId,
     ) -> Result<StoredRecords, ServiceError> {
-        let asked =
-            self.deps.clock.timeout(ANSWERED_WITHIN, self.coordinator.stored_records(tenant)).await;
-        asked.ok_or_else(|| {
+        let response = self
+            .deps
+            .clock
+            .timeout(METASTORE_TIMEOUT, self.coordinator.stored_records(tenant))
+            .await;
+        response.ok_or_else(|| {
             ServiceError::new(ErrorKind::Unavailable, "metastore", "the metastore does not respond")
         })?
     }
 
     /// The stored record with this key, or a new one.
-    pub(super) fn record_in(
+    pub(super) fn decode_record(
         &self,
         stored: &StoredRecords,
         key: u64,
@@ -136,24 +140,24 @@ impl Ruler {
     pub(crate) async fn load_records(
         &self,
         tenants: &[TenantId],
-        mut reading: SeriesLoader,
+        mut loader: SeriesLoader,
         missing: &mut MissingSources,
     ) -> Result<SeriesLoader, ServiceError> {
-        let [tenant] = tenants else { return Ok(reading) };
+        let [tenant] = tenants else { return Ok(loader) };
         let mut slos = self.tenant_slos(tenant).await;
-        slos.retain(|slo| slo.needs_spans() && reading.reads_record(slo.key()));
+        slos.retain(|slo| slo.needs_spans() && loader.reads_record(slo.key()));
         if slos.is_empty() {
-            return Ok(reading);
+            return Ok(loader);
         }
-        let extent = self.coordinator.extent(tenant).await?;
-        let records = Box::pin(self.records(tenant, &slos, extent, missing)).await;
+        let bounds = self.coordinator.recount_bounds(tenant).await?;
+        let records = Box::pin(self.records(tenant, &slos, bounds, missing)).await;
         let add = move || {
             for (key, record) in records {
                 for (minute, step, RequestCounts { good, total }) in record.history().steps() {
-                    reading.add_recorded(key, minute, step, (good, total));
+                    loader.add_recorded(key, minute, step, (good, total));
                 }
             }
-            reading
+            loader
         };
         self.coordinator.compute(add).await
     }

@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::Ruler;
 use clew_model::TenantId;
 use clew_proto::metastore::v1::StoredSlo;
 use clew_runtime::ServiceError;
@@ -13,71 +12,57 @@ use clew_slo::{Slo, SloFileDiagnostic};
 use serde_json::Value;
 
 use super::files::SloFiles;
+use super::state::LoadedSlos;
+use crate::ruler::Ruler;
 
 /// How often the SLOs are read.
-const READ_EVERY: Duration = Duration::from_secs(5);
+const RELOAD_INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long the metastore may take to respond. After that, the last known SLOs are used.
-pub(super) const ANSWERED_WITHIN: Duration = Duration::from_secs(2);
+pub(super) const METASTORE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Maximum number of errors, and of warnings, in a response and in the log at a time.
 const MESSAGES_MAX: usize = 50;
 
-/// The SLOs when they were last read.
-#[derive(Debug, Default, Clone)]
-pub(super) struct LoadedSlos {
-    pub(super) slos: Arc<[Slo]>,
-    /// Why some SLOs cannot be read.
-    pub(super) errors: Arc<BTreeSet<SloFileDiagnostic>>,
-    /// What was skipped, or not read as it is written.
-    pub(super) warnings: Arc<BTreeSet<SloFileDiagnostic>>,
-    in_files: Arc<SloFiles>,
-    stored: Arc<[Slo]>,
-    /// When they were read, on the monotonic clock.
-    read_at: Option<Duration>,
-    /// Number of times that this querier has set an SLO.
-    changes: u64,
-}
-
 impl Ruler {
     /// All SLOs. If one can no longer be read, its last version counts.
-    pub(super) async fn known_slos(&self) -> LoadedSlos {
+    pub(super) async fn load_slos(&self) -> LoadedSlos {
         let now = self.deps.clock.monotonic();
-        let mut known = self.slos.known.lock().clone();
-        if known.read_at.is_some_and(|read_at| now.saturating_sub(read_at) < READ_EVERY) {
-            return known;
+        let mut loaded = self.slos.loaded.lock().clone();
+        if loaded.read_at.is_some_and(|read_at| now.saturating_sub(read_at) < RELOAD_INTERVAL) {
+            return loaded;
         }
-        let in_files = self.slos_in_files(Arc::clone(&known.in_files));
+        let in_files = self.slos_in_files(Arc::clone(&loaded.in_files));
         let (in_files, stored) = futures::join!(in_files, self.slos_set_by_api());
         let mut failures = Vec::new();
         match in_files {
-            Ok(files) => known.in_files = Arc::new(files),
+            Ok(files) => loaded.in_files = Arc::new(files),
             Err(failure) => failures.push(failure),
         }
         match stored {
-            Ok(slos) => known.stored = slos.into(),
+            Ok(slos) => loaded.stored = slos.into(),
             Err(failure) => failures.push(format!("SLOs that were set by API: {failure}")),
         }
-        let files = Arc::clone(&known.in_files);
-        let is_free = |slo: &&Slo| !files.slos().any(|other| self.is_same(other, slo));
-        known.slos = files.slos().chain(known.stored.iter().filter(is_free)).cloned().collect();
+        let files = Arc::clone(&loaded.in_files);
+        let is_free = |slo: &&Slo| !files.slos().any(|other| self.is_same_slo(other, slo));
+        loaded.slos = files.slos().chain(loaded.stored.iter().filter(is_free)).cloned().collect();
         let failures =
             failures.into_iter().map(|message| SloFileDiagnostic { tenant: None, message });
         let errors = files.errors.iter().cloned().chain(failures).collect();
-        let notes = known.slos.iter().flat_map(collect_notes);
+        let notes = loaded.slos.iter().flat_map(collect_notes);
         let warnings = files.warnings.iter().cloned().chain(notes).collect();
-        log_new(&known.errors, &errors, "cannot read an SLO, keeping its last version if any");
-        log_new(&known.warnings, &warnings, "an SLO is not used as it is written");
+        log_new(&loaded.errors, &errors, "cannot read an SLO, keeping its last version if any");
+        log_new(&loaded.warnings, &warnings, "an SLO is not used as it is written");
         self.metrics.slo_errors.set(i64::try_from(files.errors.len()).unwrap_or(i64::MAX));
-        (known.errors, known.warnings) = (Arc::new(errors), Arc::new(warnings));
-        known.read_at = Some(now);
-        let mut last = self.slos.known.lock();
-        if last.changes != known.changes {
+        (loaded.errors, loaded.warnings) = (Arc::new(errors), Arc::new(warnings));
+        loaded.read_at = Some(now);
+        let mut last = self.slos.loaded.lock();
+        if last.changes != loaded.changes {
             // An SLO was set since they were read.
-            (known.read_at, known.changes) = (None, last.changes);
+            (loaded.read_at, loaded.changes) = (None, last.changes);
         }
-        *last = known.clone();
-        known
+        *last = loaded.clone();
+        loaded
     }
 
     async fn slos_in_files(&self, last: Arc<SloFiles>) -> Result<SloFiles, String> {
@@ -107,9 +92,10 @@ impl Ruler {
     }
 
     async fn slos_set_by_api(&self) -> Result<Vec<Slo>, String> {
-        let asked = self.deps.clock.timeout(ANSWERED_WITHIN, self.coordinator.stored_slos()).await;
+        let response =
+            self.deps.clock.timeout(METASTORE_TIMEOUT, self.coordinator.stored_slos()).await;
         let stored =
-            asked.ok_or("the metastore does not respond")?.map_err(|problem| problem.message)?;
+            response.ok_or("the metastore does not respond")?.map_err(|error| error.message)?;
         let read = |stored: &StoredSlo| {
             let (slo, _) = clew_slo::read_one(&stored.name, &stored_document(stored)).ok()?;
             let tenant = self.config.multitenancy_enabled.then(|| stored.tenant.clone());
@@ -119,7 +105,7 @@ impl Ruler {
         Ok(stored.iter().filter(|slo| self.is_served(&slo.tenant)).filter_map(read).collect())
     }
 
-    /// Whether this tenant can have requests.
+    /// Whether this tenant can exist with the current `multitenancy_enabled`.
     fn is_served(&self, tenant: &str) -> bool {
         self.config.multitenancy_enabled || tenant == TenantId::single().as_str()
     }
@@ -151,8 +137,8 @@ impl Ruler {
     ) -> Result<(), ServiceError> {
         let document = document.map(Value::to_string).unwrap_or_default();
         self.coordinator.store_slo(tenant, name, document).await?;
-        let mut known = self.slos.known.lock();
-        (known.read_at, known.changes) = (None, known.changes + 1);
+        let mut loaded = self.slos.loaded.lock();
+        (loaded.read_at, loaded.changes) = (None, loaded.changes + 1);
         Ok(())
     }
 
@@ -160,12 +146,12 @@ impl Ruler {
     pub async fn is_in_files(&self, tenant: &TenantId, slo: &Slo) -> bool {
         let tenant = self.config.multitenancy_enabled.then(|| tenant.to_string());
         let slo = Slo { tenant, ..slo.clone() };
-        self.known_slos().await.in_files.slos().any(|known| self.is_same(known, &slo))
+        self.load_slos().await.in_files.slos().any(|loaded| self.is_same_slo(loaded, &slo))
     }
 
-    fn is_same(&self, one: &Slo, other: &Slo) -> bool {
-        let is_of_same_tenant = !self.config.multitenancy_enabled || one.tenant == other.tenant;
-        is_of_same_tenant && (&one.service, &one.name) == (&other.service, &other.name)
+    fn is_same_slo(&self, one: &Slo, other: &Slo) -> bool {
+        let is_same_tenant = !self.config.multitenancy_enabled || one.tenant == other.tenant;
+        is_same_tenant && (&one.service, &one.name) == (&other.service, &other.name)
     }
 }
 

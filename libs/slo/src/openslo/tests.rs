@@ -100,7 +100,7 @@ fn objectives_get_distinct_names() {
 }
 
 #[test]
-fn what_is_for_other_tools_is_skipped_with_the_reason() {
+fn documents_for_other_tools_are_skipped_with_a_reason() {
     let indicator = |spec: Value| slo(&json!({"indicator": {"spec": spec}, "objectives": null}));
     let mut alpha = slo(&json!({}));
     alpha["apiVersion"] = json!("openslo/v1alpha");

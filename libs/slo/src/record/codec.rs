@@ -6,7 +6,8 @@ use clew_rollup::Minute;
 use prost::Message;
 
 use super::RecordedHistory;
-use crate::history::{RequestCounts, SloHistory};
+use crate::counts::RequestCounts;
+use crate::history::SloHistory;
 
 const VERSION: u32 = 1;
 
@@ -37,7 +38,7 @@ struct LevelMessage {
     distances: Vec<u32>,
     #[prost(uint64, repeated, tag = "2")]
     total: Vec<u64>,
-    /// Usually a much shorter number than that of good requests.
+    /// Stored instead of the good requests, because the number is usually much smaller.
     #[prost(uint64, repeated, tag = "3")]
     bad: Vec<u64>,
 }

@@ -11,11 +11,11 @@ const NOW: Minute = 20_000 * DAY + 77;
 
 /// Counts spans with ten requests in each minute of `stored`, of which one is bad.
 fn count(record: &mut RecordedHistory, part: &MinuteRange, stored: &Range<Minute>) {
-    let outcome = |start: Minute| {
+    let counts = |start: Minute| {
         let minutes = (start + part.step).min(stored.end).saturating_sub(start.max(stored.start));
         RequestCounts { good: 9 * u64::from(minutes), total: 10 * u64::from(minutes) }
     };
-    record.count(part, (part.start..part.end).step_by(part.step as usize).map(outcome));
+    record.count(part, (part.start..part.end).step_by(part.step as usize).map(counts));
 }
 
 /// One round of a querier. Returns the number of minutes with requests.
@@ -23,7 +23,7 @@ fn round(record: &mut RecordedHistory, until: Minute, stored: Range<Minute>) -> 
     for part in record.advance(until) {
         count(record, &part, &stored);
     }
-    while let Some(part) = record.past() {
+    while let Some(part) = record.next_backfill_range() {
         count(record, &part, &stored);
     }
     assert_eq!(RecordedHistory::decode(&record.encode()).as_ref(), Some(&*record));
@@ -42,7 +42,7 @@ fn requests_count_once_and_outlive_their_spans() {
         assert_eq!(record.uncounted_before(), None);
     }
     let before = record.clone();
-    before.whole().for_each(|part| count(&mut record, &part, &(NOW + 5..NOW + 12 * DAY)));
+    before.all_ranges().for_each(|part| count(&mut record, &part, &(NOW + 5..NOW + 12 * DAY)));
     assert_eq!(record, before);
 }
 
@@ -50,7 +50,7 @@ fn requests_count_once_and_outlive_their_spans() {
 fn late_spans_count() {
     let mut record = RecordedHistory::new(NOW);
     assert_eq!(round(&mut record, NOW, 0..0), 0);
-    assert_eq!(round(&mut record, NOW + 1, NOW - 100..NOW), ARRIVING);
+    assert_eq!(round(&mut record, NOW + 1, NOW - 100..NOW), LATE_ARRIVAL_MINUTES);
     assert_eq!(round(&mut record, NOW + READ_AGAIN_AFTER, NOW - 100..NOW), 100);
 }
 
@@ -74,9 +74,9 @@ fn records_stay_small() {
     }
 }
 
-/// If either changes, SLOs lose their past in an upgrade.
+/// If either changes, SLOs lose their history in an upgrade.
 #[test]
-fn keys_and_records_are_written_as_ever() {
+fn keys_and_encoding_are_stable() {
     let key = |name: &str, target: u32| {
         let filter = "{ span.http.route =~ `/a.*` || .b > 1.5 }";
         let document = json!({"filter": filter, "faster_than": "1s", "target": target});

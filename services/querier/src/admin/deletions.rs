@@ -14,8 +14,8 @@ use clew_query::DELETED_NAME;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
 use serde_json::{Value, json};
 
+use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
-use crate::http::limiter::run_limited;
 use crate::http::query_string::QueryParams;
 use crate::http::response::json as json_body;
 use crate::http::tenant;
@@ -26,7 +26,7 @@ use crate::tempo::params;
 const IDS_MAX: usize = 1_000;
 
 /// `POST /api/deletions` deletes traces or series, and `GET` lists past deletions.
-pub(crate) async fn deletions(
+pub(crate) async fn handle_deletions(
     State(api): State<Arc<QuerierState>>,
     method: Method,
     uri: Uri,
@@ -45,9 +45,9 @@ pub(crate) async fn deletions(
         if parameters.iter().any(|(name, _)| name == "series") {
             return delete_series(&api, &tenant, &parameters).await;
         }
-        let ask = parse_request(&api, &parameters)?;
-        let deleted = api.coordinator.delete(&tenant, &ask).await?;
-        Ok(json_body(describe(&deleted, ask.dry_run).to_string()))
+        let request = parse_request(&api, &parameters)?;
+        let deleted = api.coordinator.delete(&tenant, &request).await?;
+        Ok(json_body(describe(&deleted, request.dry_run).to_string()))
     })
     .await
 }
@@ -93,8 +93,8 @@ fn describe(deleted: &DeletionResult, dry_run: bool) -> Value {
     })
 }
 
-/// The parameters of the URL and of a form. Proxies log URLs, so a form is the better place for what
-/// is to be forgotten.
+/// The parameters of the URL and of a form. Proxies log URLs, so values that are to be erased are
+/// better sent in a form.
 fn read_parameters(uri: &Uri, headers: &HeaderMap, body: &[u8]) -> Result<QueryParams, ApiError> {
     let content_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok());
     let media_type = content_type.and_then(|value| value.split(';').next()).unwrap_or("");
@@ -109,8 +109,8 @@ fn read_parameters(uri: &Uri, headers: &HeaderMap, body: &[u8]) -> Result<QueryP
 fn read_flag(parameters: &QueryParams, flag: &str) -> Result<bool, ApiError> {
     match parameters.iter().find(|(name, _)| *name == flag) {
         None | Some((_, "false")) => Ok(false),
-        // A parameter without a value counts as well. Whoever mentions a dry run must not lose
-        // data.
+        // A parameter without a value counts as true: a request that mentions a dry run must not
+        // delete data.
         Some((_, "true" | "")) => Ok(true),
         Some((_, other)) => Err(ApiError::bad_request(format!("invalid {flag}: {other}"))),
     }
@@ -165,7 +165,7 @@ fn parse_request(
     check_parameter_names(parameters, "traceID", &["q", "start", "end", "dryRun"])?;
     let dry_run = read_flag(parameters, "dryRun")?;
     let ids = parameters.iter().filter(|(name, _)| *name == "traceID").map(|(_, value)| value);
-    let ids = ids.map(params::trace_id).collect::<Result<Vec<_>, _>>()?;
+    let ids = ids.map(params::parse_trace_id).collect::<Result<Vec<_>, _>>()?;
     if ids.iter().any(|id| id.0 == [0; 16]) {
         return Err(ApiError::bad_request("invalid traceID: must not be all zeros"));
     }
@@ -192,7 +192,7 @@ fn parse_request(
             if query.len() as u64 > api.config.query.expression_bytes_max.0 {
                 return Err(ApiError::bad_request("the query is too long"));
             }
-            let range = params::trace_range(parameters)?;
+            let range = params::parse_trace_range(parameters)?;
             let search = SearchRequest { query, range, ..SearchRequest::default() };
             Ok(DeletionRequest { ids: Vec::new(), search: Some(search), dry_run })
         }

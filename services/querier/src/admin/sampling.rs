@@ -1,5 +1,4 @@
-//! `/api/sampling`: the rules by which traces of a tenant are removed with age, if they are set by
-//! API.
+//! `/api/sampling`: sets the rules by which a tenant's traces are downsampled with age.
 
 use std::sync::Arc;
 
@@ -16,14 +15,14 @@ use clew_sampling::SamplingRuleSet;
 use http::{HeaderMap, Method, StatusCode};
 use serde::{Deserialize, Serialize};
 
+use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
 use crate::http::error::ApiError;
-use crate::http::limiter::run_limited;
 use crate::http::response::serialize_json;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 
-/// The rules of a tenant, with the keys that settings have.
+/// The rules of a tenant, with the same keys as in the settings.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct SamplingDocument {
@@ -44,8 +43,8 @@ impl SamplingDocument {
     }
 }
 
-/// `PUT` sets the rules of a tenant, `GET` answers them, `DELETE` removes them.
-pub(crate) async fn sampling(
+/// `PUT` sets the rules of a tenant, `GET` returns them, `DELETE` removes them.
+pub(crate) async fn handle_sampling(
     State(api): State<Arc<QuerierState>>,
     connection: Option<Extension<ConnectionId>>,
     method: Method,
@@ -62,7 +61,7 @@ pub(crate) async fn sampling(
             let SamplingDocument { rules, bytes_per_day, .. } =
                 document.map_err(|error| ApiError::bad_request(format!("invalid body: {error}")))?;
             let document = SamplingDocument::new(rules, bytes_per_day);
-            let sampling = read(&document, api.config.trace_horizon)?;
+            let sampling = validate_rules(&document, api.config.trace_horizon)?;
             if !sampling.ages.is_empty() {
                 check_deletions_enabled(&api, "these rules remove traces")?;
             }
@@ -100,8 +99,11 @@ fn check_deletions_enabled(api: &QuerierState, consequence: &str) -> Result<(), 
     Err(ApiError::new(StatusCode::FORBIDDEN, message))
 }
 
-/// What the catalog keeps of a document, if its rules can work.
-fn read(document: &SamplingDocument, horizon: HumanDuration) -> Result<TenantSampling, ApiError> {
+/// Validates the rules of a document, and converts them to the form that the catalog stores.
+fn validate_rules(
+    document: &SamplingDocument,
+    horizon: HumanDuration,
+) -> Result<TenantSampling, ApiError> {
     let bad = |error: &dyn std::error::Error| ApiError::bad_request(format!("rules: {error}"));
     let rules = SamplingRuleSet::parse(&document.rules).map_err(|error| bad(&error))?;
     if let Some(rule) = rules.iter().find(|rule| rule.tenant.is_some()) {
@@ -128,15 +130,15 @@ mod tests {
 
     #[test]
     fn rules_are_checked_before_they_are_kept() {
-        let read = |document| {
+        let validate = |document| {
             let document: SamplingDocument =
                 serde_json::from_value(document).map_err(|e| e.to_string())?;
-            read(&document, HumanDuration::seconds(3_600)).map_err(|fault| fault.message)
+            validate_rules(&document, HumanDuration::seconds(3_600)).map_err(|error| error.message)
         };
         let rules = ["keep all when { status = error }", "keep 1% after 3d", "keep some after 6h"];
-        let known = read(json!({"rules": rules, "bytes_per_day": "50GiB"})).unwrap();
+        let known = validate(json!({"rules": rules, "bytes_per_day": "50GiB"})).unwrap();
         assert_eq!((known.ages.len(), known.bytes_per_day), (2, Some(50 << 30)));
-        assert_eq!(read(json!({"rules": []})), Ok(TenantSampling::default()));
+        assert_eq!(validate(json!({"rules": []})), Ok(TenantSampling::default()));
         for (document, expected) in [
             (json!({}), "missing field `rules`"),
             (json!({"rules": [], "x": 1}), "unknown field `x`"),
@@ -146,7 +148,7 @@ mod tests {
             (json!({"rules": ["keep some after 9h"]}), "set bytes_per_day"),
             (json!({"rules": ["keep all when { parent = nil }"]}), "rules: "),
         ] {
-            let error = read(document.clone()).unwrap_err();
+            let error = validate(document.clone()).unwrap_err();
             assert!(error.contains(expected), "{document}: {error}");
         }
     }

@@ -12,38 +12,41 @@ use clew_slo::{RecordedHistory, Slo, WINDOWS};
 use http::{HeaderMap, Method, StatusCode};
 use serde_json::{Value, json};
 
+use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
 use crate::http::error::ApiError;
-use crate::http::limiter::run_limited;
 use crate::http::response::{serialize_json, with_partial_header};
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 
 /// `GET /api/slos`
-pub(crate) async fn slos(State(api): State<Arc<QuerierState>>, headers: HeaderMap) -> Response {
+pub(crate) async fn list_slos(
+    State(api): State<Arc<QuerierState>>,
+    headers: HeaderMap,
+) -> Response {
     run_limited(&api, "slos", &headers, async {
         let tenants = request_tenants(&headers, &api.config)?;
-        let standings = api.ruler.slo_statuses(&tenants).await?;
-        let slos: Vec<Value> = standings.slos.iter().map(status_json).collect();
-        let mut answer = json!({"slos": slos});
-        if let Some(message) = standings.missing.message() {
-            answer["status"] = json!("PARTIAL");
-            answer["message"] = json!(message);
+        let statuses = api.ruler.slo_statuses(&tenants).await?;
+        let slos: Vec<Value> = statuses.slos.iter().map(status_json).collect();
+        let mut response = json!({"slos": slos});
+        if let Some(message) = statuses.missing.message() {
+            response["status"] = json!("PARTIAL");
+            response["message"] = json!(message);
         }
-        if !standings.errors.is_empty() {
-            answer["problem"] = json!(standings.errors.join("; "));
+        if !statuses.errors.is_empty() {
+            response["problem"] = json!(statuses.errors.join("; "));
         }
-        if !standings.warnings.is_empty() {
-            answer["warnings"] = json!(standings.warnings);
+        if !statuses.warnings.is_empty() {
+            response["warnings"] = json!(statuses.warnings);
         }
-        api.count_missing(&standings.missing);
-        Ok(with_partial_header(serialize_json(&answer)?, &standings.missing))
+        api.count_missing(&statuses.missing);
+        Ok(with_partial_header(serialize_json(&response)?, &statuses.missing))
     })
     .await
 }
 
 /// `/api/slos/{name}`: `PUT` sets an SLO, `GET` returns its document, `DELETE` removes it.
-pub(crate) async fn slo(
+pub(crate) async fn handle_slo(
     State(api): State<Arc<QuerierState>>,
     Path(name): Path<String>,
     method: Method,
@@ -93,11 +96,11 @@ pub(crate) async fn slo(
 
 fn status_json(SloStatus { slo, state, since, record }: &SloStatus) -> Value {
     let window =
-        |((outcome, rate), window): (&(clew_slo::RequestCounts, f64), clew_slo::BurnWindow)| {
+        |((counts, rate), window): (&(clew_slo::RequestCounts, f64), clew_slo::BurnWindow)| {
             json!({
                 "window": window.name,
-                "good": outcome.good,
-                "total": outcome.total,
+                "good": counts.good,
+                "total": counts.total,
                 "burnRate": rate,
             })
         };
@@ -110,14 +113,14 @@ fn status_json(SloStatus { slo, state, since, record }: &SloStatus) -> Value {
         "windowSeconds": slo.window.as_secs(),
         "since": since.map(seconds),
         "source": if record.is_some() { "spans" } else { "rollups" },
-        "good": state.promised.good,
-        "total": state.promised.total,
-        "sli": state.promised.error_ratio().map(|ratio| 1.0 - ratio),
+        "good": state.window_counts.good,
+        "total": state.window_counts.total,
+        "sli": state.window_counts.error_ratio().map(|ratio| 1.0 - ratio),
         "budgetLeft": state.budget_left,
         "page": state.burning.page,
         "ticket": state.burning.ticket,
         "windows": windows,
-        "query": {"total": slo.total.text(), "good": slo.good.text(), "bad": slo.bad()},
+        "query": {"total": slo.total.text(), "good": slo.good.text(), "bad": slo.bad_filter()},
     });
     if let Some(tenant) = &slo.tenant {
         shown["tenant"] = json!(tenant);
@@ -126,16 +129,16 @@ fn status_json(SloStatus { slo, state, since, record }: &SloStatus) -> Value {
         shown["recordedSince"] = json!(seconds(record.began()));
         shown["backfilling"] = json!(record.is_backfilling());
     }
-    let of_record = record.as_ref().and_then(|record| note(slo, record));
-    let notes: Vec<String> = slo.notes.iter().cloned().chain(of_record).collect();
+    let record_note = record.as_ref().and_then(|record| backfill_note(slo, record));
+    let notes: Vec<String> = slo.notes.iter().cloned().chain(record_note).collect();
     if record.is_some() || !notes.is_empty() {
         shown["note"] = json!((!notes.is_empty()).then(|| notes.join("; ")));
     }
     shown
 }
 
-/// Says so if a part of the window was counted in hindsight, or not at all.
-fn note(slo: &Slo, record: &RecordedHistory) -> Option<String> {
+/// A warning if part of the window was backfilled, or not counted at all.
+fn backfill_note(slo: &Slo, record: &RecordedHistory) -> Option<String> {
     let start = record.history().until().saturating_sub(slo.minutes());
     let (minute, what) = match record.uncounted_before().filter(|minute| *minute > start) {
         Some(minute) if record.is_backfilling() => (minute, "are still being counted"),

@@ -39,7 +39,7 @@ impl QuerierConfig {
     }
 }
 
-/// Whether every Prometheus accepts the name, and it is free for users.
+/// Whether every Prometheus version accepts the name, and it is not reserved.
 fn is_label_name(name: &str) -> bool {
     name.starts_with(|first: char| !first.is_ascii_digit())
         && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')

@@ -31,7 +31,7 @@ pub(crate) fn diagnosis_json(shown: &IllustratedDiagnosis, missing: Option<&str>
         first.insert("slow_traces".to_owned(), json!(slow_traces));
         first.insert("normal_traces".to_owned(), json!(normal_traces));
     }
-    let mut answer = json!({
+    let mut response = json!({
         "changed": {
             "about": about,
             "since": time(changed.minutes.start),
@@ -45,11 +45,11 @@ pub(crate) fn diagnosis_json(shown: &IllustratedDiagnosis, missing: Option<&str>
         "explained": rounded(diagnosis.explained, 2),
         "verdict": diagnosis.verdict(),
     });
-    if let (Some(message), Value::Object(answer)) = (missing, &mut answer) {
-        answer.insert("status".to_owned(), json!(PARTIAL));
-        answer.insert("message".to_owned(), json!(message));
+    if let (Some(message), Value::Object(response)) = (missing, &mut response) {
+        response.insert("status".to_owned(), json!(PARTIAL));
+        response.insert("message".to_owned(), json!(message));
     }
-    answer
+    response
 }
 
 fn cause(cause: &Cause) -> Value {

@@ -6,10 +6,10 @@ use serde_json::Value;
 
 use super::error::ApiError;
 
-/// Maximum size of a request. Less of it is stored, without comments and spaces.
+/// Maximum size of a body. The stored form is smaller, without comments and whitespace.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
-/// Maximum memory of its values. Only aliases can make a body of that size need more.
+/// Maximum memory of its parsed values. Only YAML aliases can make a body of that size need more.
 const VALUE_BYTES_MAX: usize = 64 * BODY_BYTES_MAX;
 
 /// Parses the body as YAML or JSON with a single document. `what` begins the error for one that is

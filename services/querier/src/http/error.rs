@@ -9,7 +9,7 @@ use clew_runtime::ServiceError;
 use clew_runtime::error::http_status;
 use http::{HeaderValue, StatusCode, header};
 
-/// The default for when to retry.
+/// The default for `Retry-After`.
 const RETRY_AFTER_DEFAULT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,12 +22,12 @@ pub(crate) struct ApiError {
 }
 
 impl ApiError {
-    /// A fault without a retry hint.
+    /// An error without a retry hint.
     pub(crate) fn new(status: StatusCode, message: impl Into<String>) -> ApiError {
         ApiError { status, message: message.into(), retry_after: None, limit: None }
     }
 
-    /// Names the limit that caused the fault.
+    /// Names the limit that caused the error.
     pub(crate) fn with_limit(self, limit: TenantLimit) -> ApiError {
         ApiError { limit: Some(limit), ..self }
     }
@@ -45,18 +45,18 @@ impl ApiError {
 }
 
 impl From<ServiceError> for ApiError {
-    fn from(problem: ServiceError) -> ApiError {
-        let status = match is_evaluation_error(&problem) {
+    fn from(error: ServiceError) -> ApiError {
+        let status = match is_evaluation_error(&error) {
             true => StatusCode::UNPROCESSABLE_ENTITY,
-            false => http_status(problem.kind),
+            false => http_status(error.kind),
         };
         let retryable = matches!(
-            problem.kind,
+            error.kind,
             ErrorKind::Unavailable | ErrorKind::Overloaded | ErrorKind::Fenced
         );
-        let retry_after = retryable.then(|| problem.retry_after.unwrap_or(RETRY_AFTER_DEFAULT));
-        let limit = TenantLimit::exceeded_by(&problem);
-        ApiError { retry_after, limit, ..ApiError::new(status, problem.message) }
+        let retry_after = retryable.then(|| error.retry_after.unwrap_or(RETRY_AFTER_DEFAULT));
+        let limit = TenantLimit::exceeded_by(&error);
+        ApiError { retry_after, limit, ..ApiError::new(status, error.message) }
     }
 }
 
@@ -87,10 +87,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn problems_keep_their_status_and_hint() {
-        let problem = ServiceError::new(ErrorKind::Unavailable, "no_leader", "no leader")
+    fn service_errors_keep_their_status_and_retry_hint() {
+        let error = ServiceError::new(ErrorKind::Unavailable, "no_leader", "no leader")
             .retry_after(Duration::from_millis(1_200));
-        let response = ApiError::from(problem).into_response();
+        let response = ApiError::from(error).into_response();
         assert_eq!(response.status(), StatusCode::SERVICE_UNAVAILABLE);
         assert_eq!(response.headers()[header::RETRY_AFTER], "2");
         let never =

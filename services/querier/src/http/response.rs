@@ -13,7 +13,7 @@ const PARTIAL_HEADER: &str = "x-clew-partial";
 /// Maximum length of its value in bytes.
 const PARTIAL_HEADER_BYTES_MAX: usize = 1_024;
 
-/// The header of a trace that stands for others; its value says how many there were.
+/// The header with the sampling weight of a trace: the number of traces that it stands for.
 const WEIGHT_HEADER: &str = "x-clew-weight";
 
 const PROTOBUF: &str = "application/protobuf";
@@ -44,7 +44,7 @@ pub(crate) fn serialize_json(shape: &impl serde::Serialize) -> Result<Response, 
     Ok(json(body))
 }
 
-/// Says how many traces the one in an answer stands for, unless that is itself alone.
+/// Adds the header with a trace's sampling weight, unless that is 1.
 pub(crate) fn with_weight_header(mut response: Response, weight: u64) -> Response {
     if weight > 1 {
         response.headers_mut().insert(WEIGHT_HEADER, HeaderValue::from(weight));

@@ -4,7 +4,7 @@ use clew_model::TenantId;
 use http::HeaderMap;
 
 use super::error::ApiError;
-use crate::QuerierConfig;
+use crate::config::QuerierConfig;
 
 /// The header with the tenant, or several as `a|b`.
 pub(crate) const TENANT_HEADER: &str = "x-scope-orgid";
@@ -42,7 +42,7 @@ mod tests {
 
     use super::*;
 
-    fn ask(header: Option<&[u8]>, config: &QuerierConfig) -> Result<Vec<String>, ApiError> {
+    fn parse(header: Option<&[u8]>, config: &QuerierConfig) -> Result<Vec<String>, ApiError> {
         let mut headers = HeaderMap::new();
         if let Some(header) = header {
             headers.insert(TENANT_HEADER, HeaderValue::from_bytes(header).unwrap());
@@ -53,8 +53,8 @@ mod tests {
     #[test]
     fn without_multitenancy_the_header_is_ignored() {
         let config = QuerierConfig::default();
-        assert_eq!(ask(Some(b"a/b"), &config), Ok(vec!["single-tenant".to_owned()]));
-        assert_eq!(ask(None, &config), Ok(vec!["single-tenant".to_owned()]));
+        assert_eq!(parse(Some(b"a/b"), &config), Ok(vec!["single-tenant".to_owned()]));
+        assert_eq!(parse(None, &config), Ok(vec!["single-tenant".to_owned()]));
     }
 
     #[test]
@@ -64,21 +64,21 @@ mod tests {
             tenants_per_query_max: 3,
             ..QuerierConfig::default()
         };
-        assert_eq!(ask(Some(b"b|a|b"), &config), Ok(vec!["a".to_owned(), "b".to_owned()]));
-        assert_eq!(ask(Some(b"*"), &config), Ok(vec!["*".to_owned()]));
-        let missing = ask(None, &config).unwrap_err();
+        assert_eq!(parse(Some(b"b|a|b"), &config), Ok(vec!["a".to_owned(), "b".to_owned()]));
+        assert_eq!(parse(Some(b"*"), &config), Ok(vec!["*".to_owned()]));
+        let missing = parse(None, &config).unwrap_err();
         assert_eq!(
             (missing.status, missing.message.as_str()),
             (StatusCode::UNAUTHORIZED, "no org id")
         );
-        assert_eq!(ask(Some(b""), &config).unwrap_err().status, StatusCode::UNAUTHORIZED);
+        assert_eq!(parse(Some(b""), &config).unwrap_err().status, StatusCode::UNAUTHORIZED);
         let long = "a".repeat(151);
         for bad in [&b"a|"[..], b"|", b"a||b", b"a/b", b"..", b"\xff", b"a|b|c|d", long.as_bytes()]
         {
-            assert_eq!(ask(Some(bad), &config).unwrap_err().status, StatusCode::BAD_REQUEST);
+            assert_eq!(parse(Some(bad), &config).unwrap_err().status, StatusCode::BAD_REQUEST);
         }
         let alone = QuerierConfig { multi_tenant_queries_enabled: false, ..config };
-        assert_eq!(ask(Some(b"a|b"), &alone).unwrap_err().status, StatusCode::BAD_REQUEST);
-        assert_eq!(ask(Some(b"a"), &alone), Ok(vec!["a".to_owned()]));
+        assert_eq!(parse(Some(b"a|b"), &alone).unwrap_err().status, StatusCode::BAD_REQUEST);
+        assert_eq!(parse(Some(b"a"), &alone), Ok(vec!["a".to_owned()]));
     }
 }

@@ -26,9 +26,9 @@ pub(super) async fn list_alerts(
     let (mut alerts, mut missing, mut warnings) =
         (Vec::new(), MissingSources::default(), Vec::new());
     for tenant in tenants {
-        let standings = Box::pin(api.ruler.slo_statuses(std::slice::from_ref(tenant))).await?;
-        missing.merge(standings.missing);
-        let firing: Vec<_> = standings.slos.iter().flat_map(firing_alerts).collect();
+        let statuses = Box::pin(api.ruler.slo_statuses(std::slice::from_ref(tenant))).await?;
+        missing.merge(statuses.missing);
+        let firing: Vec<_> = statuses.slos.iter().flat_map(firing_alerts).collect();
         if firing.is_empty() {
             continue;
         }
@@ -87,7 +87,7 @@ fn alert_key(labels: &Labels) -> [String; 3] {
     ["service", "slo", "severity"].map(|name| labels.get(name).to_owned())
 }
 
-/// For each alert that fired at the last full minute, the minute since which it has.
+/// For each alert that was firing at the last full minute, the minute at which it started.
 async fn find_starts(
     api: &QuerierState,
     tenant: &TenantId,

@@ -1,10 +1,12 @@
-//! Exemplars: spans behind series. Rollups do not have any, so this runs a metrics query that
+//! `/api/v1/query_exemplars`. Rollups have no exemplars, so this runs a TraceQL metrics query that
 //! selects the spans which the series count.
 
 use std::collections::BTreeMap;
 
 use clew_coordinator::queries::budgeted::reserve;
-use clew_coordinator::queries::exemplars::{CODES, KINDS, OPERATION, label, to_prometheus_labels};
+use clew_coordinator::queries::exemplars::{
+    CODES, KINDS, OPERATION, exemplar_label, to_prometheus_labels,
+};
 use clew_coordinator::request::metrics::MetricsParams;
 use clew_coordinator::{MissingSources, SeriesProgress};
 use clew_promql::{CONNECTOR_PREFIX, EvalGrid, LabelMatcher, SeriesSelector};
@@ -18,8 +20,8 @@ use crate::http::error::ApiError;
 use crate::state::QuerierState;
 
 /// Only metrics with this prefix have exemplars.
-const OF_SPANS: &str = "traces_spanmetrics_";
-const OF_CALLS: &str = "traces_service_graph_request_";
+const SPAN_METRICS_PREFIX: &str = "traces_spanmetrics_";
+const SERVICE_GRAPH_PREFIX: &str = "traces_service_graph_request_";
 
 /// Approximate memory of an exemplar or of the labels of a series, as a JSON value and as text.
 const EXEMPLAR_BYTES: usize = 2 << 10;
@@ -29,35 +31,36 @@ const SERVICE: &str = "resource.service.name";
 /// The exemplars of every series that a query reads.
 pub(super) async fn query_exemplars(
     api: &QuerierState,
-    asked: &PrometheusRequest,
+    request: &PrometheusRequest,
 ) -> Result<PrometheusResponse, ApiError> {
-    let (start, end) = asked.range(api.coordinator.now_millis())?;
+    let (start, end) = request.range(api.coordinator.now_millis())?;
     let plan =
-        api.coordinator.compile_promql(asked.query()?.to_owned(), EvalGrid::instant(0)).await?;
+        api.coordinator.compile_promql(request.query()?.to_owned(), EvalGrid::instant(0)).await?;
     let (mut reservation, mut entries) = (clew_runtime::memory_budget::new_reservation(), 0);
     let (mut found, mut missing) = (Vec::new(), MissingSources::default());
     let mut queries: Vec<(String, BTreeMap<&str, String>)> =
-        plan.selectors().filter_map(traceql).collect();
+        plan.selectors().filter_map(to_traceql).collect();
     queries.sort();
     queries.dedup();
     for (query, labels) in queries {
-        let request = MetricsParams {
+        let params = MetricsParams {
             query,
             start: Some(nanos(start)),
             end: Some(nanos(end)),
             ..MetricsParams::default()
         };
-        let ask = request.check(&asked.limits, api.deps.clock.now_unix())?;
-        let nobody = SeriesProgress::default();
-        let answer = api.coordinator.metrics(&asked.tenants, &ask, &nobody).await?;
-        missing.merge(answer.missing);
-        let with_exemplars = answer.value.series.iter().filter(|one| !one.exemplars.is_empty());
+        let metrics = params.check(&request.limits, api.deps.clock.now_unix())?;
+        let no_progress = SeriesProgress::default();
+        let response = api.coordinator.metrics(&request.tenants, &metrics, &no_progress).await?;
+        missing.merge(response.missing);
+        let with_exemplars = response.value.series.iter().filter(|one| !one.exemplars.is_empty());
         entries += with_exemplars.map(|series| 1 + series.exemplars.len()).sum::<usize>();
         reserve(&mut reservation, entries * EXEMPLAR_BYTES).await?;
-        found.extend(answer.value.series.iter().filter_map(|series| series_json(series, &labels)));
+        found
+            .extend(response.value.series.iter().filter_map(|series| series_json(series, &labels)));
     }
-    let said = PrometheusResponse::complete(Value::Array(found));
-    Ok(PrometheusResponse { missing, reservation, ..said })
+    let response = PrometheusResponse::complete(Value::Array(found));
+    Ok(PrometheusResponse { missing, reservation, ..response })
 }
 
 /// Converts milliseconds to nanoseconds.
@@ -67,35 +70,48 @@ fn nanos(millis: i64) -> u64 {
 
 /// The metrics query for the spans that a selector counts, and the labels that are known from the
 /// selector. `None` if the selector cannot match any series.
-fn traceql(selector: &SeriesSelector) -> Option<(String, BTreeMap<&str, String>)> {
+fn to_traceql(selector: &SeriesSelector) -> Option<(String, BTreeMap<&str, String>)> {
     let conditions: Vec<LabelMatcher<'_>> = selector.conditions()?.collect();
     let is_connector = selector.metric()?.starts_with(CONNECTOR_PREFIX);
     let service_label = if is_connector { "service_name" } else { "service" };
-    let (is_of, by) = match selector.metric()? {
-        name if name.starts_with(OF_SPANS) || is_connector => (OF_SPANS, OPERATION),
-        name if name.starts_with(OF_CALLS) => (OF_CALLS, SERVICE),
+    let (prefix, by) = match selector.metric()? {
+        name if name.starts_with(SPAN_METRICS_PREFIX) || is_connector => {
+            (SPAN_METRICS_PREFIX, OPERATION)
+        }
+        name if name.starts_with(SERVICE_GRAPH_PREFIX) => (SERVICE_GRAPH_PREFIX, SERVICE),
         _ => return None,
     };
     let mut labels = BTreeMap::from([("__name__", selector.metric()?.to_owned())]);
-    let (mut of_span, mut of_caller) = (Vec::new(), Vec::new());
+    let (mut span_conditions, mut caller_conditions) = (Vec::new(), Vec::new());
     for condition in conditions {
         let label = condition.label();
-        match (is_of, label) {
+        match (prefix, label) {
             (_, "le" | "__name__") => continue,
-            (OF_SPANS, _) if label == service_label => {
-                of_span.push(string_condition(SERVICE, condition))
+            (SPAN_METRICS_PREFIX, _) if label == service_label => {
+                span_conditions.push(string_condition(SERVICE, condition))
             }
-            (OF_CALLS, "server") => of_span.push(string_condition(SERVICE, condition)),
-            (OF_SPANS, "service_namespace") | (OF_CALLS, "server_service_namespace") => {
-                of_span.push(string_condition("resource.service.namespace", condition));
+            (SERVICE_GRAPH_PREFIX, "server") => {
+                span_conditions.push(string_condition(SERVICE, condition))
             }
-            (OF_CALLS, "client") => of_caller.push(string_condition(SERVICE, condition)),
-            (OF_CALLS, "client_service_namespace") => {
-                of_caller.push(string_condition("resource.service.namespace", condition));
+            (SPAN_METRICS_PREFIX, "service_namespace")
+            | (SERVICE_GRAPH_PREFIX, "server_service_namespace") => {
+                span_conditions.push(string_condition("resource.service.namespace", condition));
             }
-            (OF_SPANS, "span_name") => of_span.push(string_condition("name", condition)),
-            (OF_SPANS, "span_kind") => of_span.push(enum_condition("kind", &KINDS, condition)?),
-            (OF_SPANS, "status_code") => of_span.push(enum_condition("status", &CODES, condition)?),
+            (SERVICE_GRAPH_PREFIX, "client") => {
+                caller_conditions.push(string_condition(SERVICE, condition))
+            }
+            (SERVICE_GRAPH_PREFIX, "client_service_namespace") => {
+                caller_conditions.push(string_condition("resource.service.namespace", condition));
+            }
+            (SPAN_METRICS_PREFIX, "span_name") => {
+                span_conditions.push(string_condition("name", condition))
+            }
+            (SPAN_METRICS_PREFIX, "span_kind") => {
+                span_conditions.push(enum_condition("kind", &KINDS, condition)?)
+            }
+            (SPAN_METRICS_PREFIX, "status_code") => {
+                span_conditions.push(enum_condition("status", &CODES, condition)?)
+            }
             // All other labels are absent, or have no field of their own.
             _ if condition.holds("") => continue,
             _ => return None,
@@ -104,15 +120,15 @@ fn traceql(selector: &SeriesSelector) -> Option<(String, BTreeMap<&str, String>)
             labels.insert(label, condition.value().to_owned());
         }
     }
-    if is_of == OF_CALLS {
-        of_span.push("kind = server".to_owned());
+    if prefix == SERVICE_GRAPH_PREFIX {
+        span_conditions.push("kind = server".to_owned());
     }
     if labels["__name__"].ends_with("_failed_total") {
-        of_span.push("status = error".to_owned());
+        span_conditions.push("status = error".to_owned());
     }
-    let span = format!("{{ {} }}", of_span.join(" && "));
-    let spans = match is_of {
-        OF_CALLS => format!("{{ {} }} > {span}", of_caller.join(" && ")),
+    let span = format!("{{ {} }}", span_conditions.join(" && "));
+    let spans = match prefix {
+        SERVICE_GRAPH_PREFIX => format!("{{ {} }} > {span}", caller_conditions.join(" && ")),
         _ => span,
     };
     Some((format!("{spans} | max_over_time(duration) by ({by})"), labels))
@@ -152,7 +168,8 @@ fn series_json(series: &StepSeries, known: &BTreeMap<&str, String>) -> Option<Va
         return None;
     }
     let mut labels = known.clone();
-    labels.extend(to_prometheus_labels(series, known["__name__"].starts_with(OF_CALLS)));
+    labels
+        .extend(to_prometheus_labels(series, known["__name__"].starts_with(SERVICE_GRAPH_PREFIX)));
     let is_connector = known["__name__"].starts_with(CONNECTOR_PREFIX);
     if is_connector && let Some(service) = labels.remove("service") {
         labels.insert("service_name", service);
@@ -166,7 +183,7 @@ fn series_json(series: &StepSeries, known: &BTreeMap<&str, String>) -> Option<Va
 fn exemplar(exemplar: &Exemplar, scale: f64) -> Value {
     let seconds = (exemplar.start / 1_000_000) as f64 / 1_000.0;
     json!({
-        "labels": {"trace_id": label(exemplar, "trace:id"), "span_id": label(exemplar, "span:id")},
+        "labels": {"trace_id": exemplar_label(exemplar, "trace:id"), "span_id": exemplar_label(exemplar, "span:id")},
         "value": (exemplar.value * scale).to_string(),
         "timestamp": seconds,
     })
@@ -177,7 +194,7 @@ mod tests {
     use super::*;
 
     fn query(selector: &str) -> Option<String> {
-        traceql(&SeriesSelector::parse(selector).unwrap()).map(|(query, _)| query)
+        to_traceql(&SeriesSelector::parse(selector).unwrap()).map(|(query, _)| query)
     }
 
     #[test]

@@ -8,7 +8,7 @@ use clew_rollup::RollupSelection;
 use clew_runtime::units::HumanDuration;
 use http::{Method, StatusCode, header};
 
-use crate::QuerierConfig;
+use crate::config::QuerierConfig;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::http::tenant::request_tenants;
@@ -24,7 +24,7 @@ const STEPS_MAX: usize = 11_000;
 const SELECTORS_MAX: usize = 100;
 
 /// How far back a list goes by default, in milliseconds.
-const LISTED: i64 = 3_600_000;
+const LIST_LOOKBACK: i64 = 3_600_000;
 
 const MILLI: u64 = 1_000_000;
 
@@ -115,7 +115,7 @@ impl PrometheusRequest {
     /// The time range of a list or of exemplars.
     pub(super) fn range(&self, now: i64) -> Result<(i64, i64), ApiError> {
         let end = self.time("end")?.unwrap_or(now);
-        let start = self.time("start")?.unwrap_or(end.saturating_sub(LISTED));
+        let start = self.time("start")?.unwrap_or(end.saturating_sub(LIST_LOOKBACK));
         match start <= end {
             true => Ok((start, end)),
             false => Err(ApiError::bad_request("invalid end: must not be before start")),
@@ -130,9 +130,9 @@ impl PrometheusRequest {
         if longest.0.is_zero() || minutes * 60 <= longest.0.as_secs() + 60 {
             return Ok(());
         }
-        let (limit, asked) = (TenantLimit::MetricsRange, HumanDuration::seconds(minutes * 60));
+        let (limit, length) = (TenantLimit::MetricsRange, HumanDuration::seconds(minutes * 60));
         let message = format!(
-            "the query reads {asked}, but the limit is {longest} ({limit}); use a shorter range"
+            "the query reads {length}, but the limit is {longest} ({limit}); use a shorter range"
         );
         Err(ApiError::bad_request(message).with_limit(limit))
     }
@@ -177,7 +177,7 @@ impl PrometheusRequest {
 mod tests {
     use super::*;
 
-    async fn ask(target: &str, form: &str) -> PrometheusRequest {
+    async fn parse(target: &str, form: &str) -> PrometheusRequest {
         let request = http::Request::post(format!("/x?{target}"))
             .header(header::CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(axum::body::Body::from(form.to_owned()))
@@ -186,17 +186,17 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn forms_count_before_the_target() {
-        let asked = ask("query=b&time=5", "query=a%2Bb&match[]=x&match%5B%5D=y").await;
-        assert_eq!(asked.query().unwrap(), "a+b");
-        assert_eq!(asked.instant(0).unwrap(), EvalGrid::instant(5_000));
-        assert_eq!(asked.selectors().unwrap().len(), 2);
-        assert_eq!(asked.limit().unwrap(), None);
+    async fn form_parameters_override_the_url() {
+        let request = parse("query=b&time=5", "query=a%2Bb&match[]=x&match%5B%5D=y").await;
+        assert_eq!(request.query().unwrap(), "a+b");
+        assert_eq!(request.instant(0).unwrap(), EvalGrid::instant(5_000));
+        assert_eq!(request.selectors().unwrap().len(), 2);
+        assert_eq!(request.limit().unwrap(), None);
     }
 
     #[tokio::test]
     async fn steps_are_bounded() {
-        let steps = async |text: &str| ask(text, "").await.steps().map(|grid| grid.count());
+        let steps = async |text: &str| parse(text, "").await.steps().map(|grid| grid.count());
         assert_eq!(steps("start=0.5&end=60.5&step=15").await.unwrap(), 5);
         assert_eq!(steps("start=0&end=3600&step=1m").await.unwrap(), 61);
         for (query, part) in [
@@ -208,8 +208,8 @@ mod tests {
             ("start=0&end=11000&step=1", "use at least 2s"),
             ("start=0&end=9999999999&step=0.001", "invalid step"),
         ] {
-            let fault = steps(query).await.unwrap_err();
-            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+            let error = steps(query).await.unwrap_err();
+            assert!(error.message.contains(part), "{query}: {}", error.message);
         }
     }
 }

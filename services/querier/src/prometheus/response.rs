@@ -82,8 +82,8 @@ struct SuccessJson {
 }
 
 /// An error, with a status that tells the client how to react.
-pub(super) fn error_response(fault: ApiError) -> Response {
-    let kind = match fault.status {
+pub(super) fn error_response(error: ApiError) -> Response {
+    let kind = match error.status {
         StatusCode::UNPROCESSABLE_ENTITY => "execution",
         StatusCode::GATEWAY_TIMEOUT => "timeout",
         StatusCode::SERVICE_UNAVAILABLE => "unavailable",
@@ -99,13 +99,13 @@ pub(super) fn error_response(fault: ApiError) -> Response {
         error: &'a str,
     }
     let body =
-        serialize_json(&ErrorJson { status: "error", error_type: kind, error: &fault.message });
+        serialize_json(&ErrorJson { status: "error", error_type: kind, error: &error.message });
     // Prometheus uses this status for all queries that take too long.
-    let status = match fault.status {
+    let status = match error.status {
         StatusCode::GATEWAY_TIMEOUT => StatusCode::SERVICE_UNAVAILABLE,
         status => status,
     };
-    let mut response = fault.into_response();
+    let mut response = error.into_response();
     if let Ok(body) = body {
         let (parts, body) = body.into_parts();
         response.headers_mut().extend(parts.headers);
@@ -199,9 +199,9 @@ impl Serialize for ResponseData {
                 QueryDataJson { result_type: "string", result }.serialize(serializer)
             }
             ResponseData::Value { value: PromqlValue::Vector(rows), grid } if grid.is_instant() => {
-                let of_row = |row: &'_ SeriesRow| row.values.first().copied().flatten();
+                let first_value = |row: &'_ SeriesRow| row.values.first().copied().flatten();
                 let result = rows.iter().filter_map(|row| {
-                    let value = (TimestampJson(grid.first()), format_sample(of_row(row)?));
+                    let value = (TimestampJson(grid.first()), format_sample(first_value(row)?));
                     Some(VectorSampleJson { metric: LabelsJson(&row.labels), value })
                 });
                 let result: Vec<_> = result.collect();

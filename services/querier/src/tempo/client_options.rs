@@ -9,7 +9,7 @@ use clew_proto::tempopb::{MetadataMetrics, SearchMetrics, SearchResponse};
 use http::header::USER_AGENT;
 use http::{HeaderMap, StatusCode};
 
-use crate::QuerierConfig;
+use crate::config::QuerierConfig;
 use crate::http::error::ApiError;
 
 /// The request header that selects [`ResponseFields`].
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_passing_fault_asks_for_a_retry() {
+    fn only_temporary_errors_are_retryable() {
         for (reason, status, retries) in [("shard", 503, true), ("quarantined", 422, false)] {
             let mut missing = MissingSources::default();
             assert_eq!(PartialSearchPolicy::Fail.check(&missing), Ok(()));

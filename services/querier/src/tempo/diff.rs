@@ -14,8 +14,8 @@ use serde_json::Value;
 
 use super::encode::{DiffSide, diff_json};
 use super::params;
+use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
-use crate::http::limiter::run_limited;
 use crate::http::query_string::QueryParams;
 use crate::http::response::json;
 use crate::http::tenant;
@@ -24,7 +24,7 @@ use crate::state::QuerierState;
 /// The only supported format.
 const FORMAT: &str = "trace-patch-v0";
 
-/// A comparison needs this many times more memory than the traces.
+/// A diff needs this many times the memory of its traces.
 const GROWTH: u64 = 4;
 
 #[derive(Deserialize)]
@@ -52,14 +52,14 @@ impl DiffTarget {
         };
         let range =
             QueryParams::from_pairs([("start", text(&self.start)), ("end", text(&self.end))]);
-        let parsed =
-            params::trace_id(&self.trace_id).and_then(|id| Ok((id, params::trace_range(&range)?)));
+        let parsed = params::parse_trace_id(&self.trace_id)
+            .and_then(|id| Ok((id, params::parse_trace_range(&range)?)));
         parsed.map_err(|error| ApiError::bad_request(format!("{side}: {}", error.message)))
     }
 }
 
 /// `POST /api/v2/traces/diff`
-pub(crate) async fn diff(
+pub(crate) async fn diff_traces(
     State(api): State<Arc<QuerierState>>,
     method: Method,
     headers: HeaderMap,

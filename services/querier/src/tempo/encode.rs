@@ -13,7 +13,6 @@ mod tags;
 mod trace;
 mod value;
 
-pub(crate) use crate::diagnose::encode::diagnosis_json;
 pub(crate) use diff::{DiffSide, diff_json};
 pub(crate) use explain::explanation_json;
 pub(crate) use metrics::{instant_json, range_json};

@@ -28,11 +28,11 @@ use tonic::codec::CompressionEncoding;
 use tonic::{Code, Request, Response, Status};
 
 use super::client_options::PartialSearchPolicy;
-use super::metrics_params::{from_instant, from_range};
-use super::params::{from_search, from_tag_names, from_tag_values};
+use super::metrics_params::{parse_grpc_instant, parse_grpc_range};
+use super::params::{parse_grpc_search, parse_grpc_tag_names, parse_grpc_tag_values};
 use super::responses::{self, MetricsResult};
+use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
-use crate::http::limiter::run_admitted;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 
@@ -73,9 +73,9 @@ impl StreamingService {
     }
 
     /// Rejects a request before it runs.
-    fn refuse(&self, tenants: &[TenantId], fault: ApiError) -> Status {
-        self.0.limits.count(tenants, &fault);
-        to_grpc_status(fault)
+    fn refuse(&self, tenants: &[TenantId], error: ApiError) -> Status {
+        self.0.limits.count(tenants, &error);
+        to_grpc_status(error)
     }
 
     /// Runs a request whose response is only sent at the end.
@@ -83,7 +83,7 @@ impl StreamingService {
         &self,
         route: &'static str,
         tenants: Vec<TenantId>,
-        answer: impl Future<Output = Result<PartialResult<T>, ApiError>> + Send + 'static,
+        response: impl Future<Output = Result<PartialResult<T>, ApiError>> + Send + 'static,
         packets: impl FnOnce(T) -> I + Send + 'static,
     ) -> Response<ResponseStream<T>>
     where
@@ -93,21 +93,21 @@ impl StreamingService {
         respond(self.run_streaming(
             route,
             tenants,
-            answer,
+            response,
             || None,
             move |whole| (packets(whole), ()),
         ))
     }
 
-    /// Runs a request. While it runs, the client receives the messages from `news`, and then the
+    /// Runs a request. While it runs, the client receives the messages from `latest`, and then the
     /// packets of the response. These are encoded as the client reads them. The memory of the
     /// response stays reserved until then.
     fn run_streaming<T, W, I, H>(
         &self,
         route: &'static str,
         tenants: Vec<TenantId>,
-        answer: impl Future<Output = Result<PartialResult<W>, ApiError>> + Send + 'static,
-        mut news: impl FnMut() -> Option<T> + Send + 'static,
+        response: impl Future<Output = Result<PartialResult<W>, ApiError>> + Send + 'static,
+        mut latest: impl FnMut() -> Option<T> + Send + 'static,
         packets: impl FnOnce(W) -> (I, H) + Send + 'static,
     ) -> MessageReceiver<T>
     where
@@ -119,20 +119,20 @@ impl StreamingService {
         let (api, (sender, receiver)) = (Arc::clone(&self.0), mpsc::channel(WAITING_MAX));
         self.0.deps.tasks.spawn(async move {
             // Boxed, because the futures of some queries are large.
-            let mut query = Box::pin(run_admitted(&api, route, &tenants, answer, |_| 200));
-            let answered = loop {
+            let mut query = Box::pin(run_admitted(&api, route, &tenants, response, |_| 200));
+            let result = loop {
                 tokio::select! {
-                    answered = &mut query => break answered,
-                    // A client that went away needs no response.
+                    result = &mut query => break result,
+                    // A client that disconnected needs no response.
                     () = sender.closed() => return,
                     () = api.deps.clock.sleep(PROGRESS_EVERY) => {
-                        if let Some(news) = news() {
-                            let _ = sender.try_send(Ok(news));
+                        if let Some(latest) = latest() {
+                            let _ = sender.try_send(Ok(latest));
                         }
                     }
                 }
             };
-            match answered {
+            match result {
                 Ok(PartialResult { value, missing }) => {
                     api.count_missing(&missing);
                     let (packets, reservation) = packets(value);
@@ -143,8 +143,8 @@ impl StreamingService {
                     }
                     drop(reservation);
                 }
-                Err(fault) => {
-                    let _ = sender.send(Err(fault)).await;
+                Err(error) => {
+                    let _ = sender.send(Err(error)).await;
                 }
             }
         });
@@ -156,16 +156,17 @@ impl StreamingService {
         &self,
         route: &'static str,
         tenants: Vec<TenantId>,
-        ask: SearchRequest,
+        request: SearchRequest,
         partial: PartialSearchPolicy,
     ) -> MessageReceiver<SearchResponse> {
-        let (api, of, progress) =
+        let (api, query_tenants, progress) =
             (Arc::clone(&self.0), tenants.clone(), SearchProgress::with_listener());
-        let (heard, mut sent) = (progress.clone(), SentTraces::default());
-        let answer =
-            async move { responses::search(&api, &tenants, &ask, partial, &progress).await };
-        let news = move || Some(sent.next_update(&heard));
-        self.run_streaming(route, of, answer, news, |found| {
+        let (listener, mut sent) = (progress.clone(), SentTraces::default());
+        let response = async move {
+            responses::run_search(&api, &tenants, &request, partial, &progress).await
+        };
+        let latest = move || Some(sent.next_update(&listener));
+        self.run_streaming(route, query_tenants, response, latest, |found| {
             let SearchResult { response, reservations, .. } = found;
             (search_packets(response), reservations)
         })
@@ -190,10 +191,10 @@ impl StreamingQuerier for StreamingService {
         let partial =
             PartialSearchPolicy::from_headers(request.metadata().as_ref(), &self.0.config);
         let partial = partial.map_err(to_grpc_status)?;
-        let ask = from_search(request.into_inner(), &self.0.limits.for_tenants(&tenants));
-        let ask = ask.and_then(|ask| self.0.limits.check_search(&tenants, ask));
-        let ask = ask.map_err(|fault| self.refuse(&tenants, fault))?;
-        Ok(respond(self.stream_search("stream_search", tenants, ask, partial)))
+        let request = parse_grpc_search(request.into_inner(), &self.0.limits.for_tenants(&tenants));
+        let request = request.and_then(|request| self.0.limits.check_search(&tenants, request));
+        let request = request.map_err(|error| self.refuse(&tenants, error))?;
+        Ok(respond(self.stream_search("stream_search", tenants, request, partial)))
     }
 
     async fn search_tags(
@@ -201,11 +202,11 @@ impl StreamingQuerier for StreamingService {
         request: Request<SearchTagsRequest>,
     ) -> Result<Response<Self::SearchTagsStream>, Status> {
         let tenants = self.tenants(&request)?;
-        let ask =
-            from_tag_names(request.into_inner(), &self.0.config.query).map_err(to_grpc_status)?;
-        let (api, of) = (Arc::clone(&self.0), tenants.clone());
-        let answer = async move { responses::tag_names_v1(&api, &tenants, &ask).await };
-        Ok(self.run_unary("stream_tag_names_v1", of, answer, |whole| {
+        let request = parse_grpc_tag_names(request.into_inner(), &self.0.config.query)
+            .map_err(to_grpc_status)?;
+        let (api, query_tenants) = (Arc::clone(&self.0), tenants.clone());
+        let response = async move { responses::run_tag_names_v1(&api, &tenants, &request).await };
+        Ok(self.run_unary("stream_tag_names_v1", query_tenants, response, |whole| {
             let SearchTagsResponse { tag_names, metrics } = whole;
             let packet =
                 move |tag_names| SearchTagsResponse { tag_names, metrics: metrics.clone() };
@@ -218,12 +219,12 @@ impl StreamingQuerier for StreamingService {
         request: Request<SearchTagsRequest>,
     ) -> Result<Response<Self::SearchTagsV2Stream>, Status> {
         let tenants = self.tenants(&request)?;
-        let ask =
-            from_tag_names(request.into_inner(), &self.0.config.query).map_err(to_grpc_status)?;
-        let (api, of) = (Arc::clone(&self.0), tenants.clone());
-        let answer = async move { responses::tag_names_v2(&api, &tenants, &ask).await };
+        let request = parse_grpc_tag_names(request.into_inner(), &self.0.config.query)
+            .map_err(to_grpc_status)?;
+        let (api, query_tenants) = (Arc::clone(&self.0), tenants.clone());
+        let response = async move { responses::run_tag_names_v2(&api, &tenants, &request).await };
         // The size of tags is limited, so the response fits into one packet.
-        Ok(self.run_unary("stream_tag_names_v2", of, answer, iter::once))
+        Ok(self.run_unary("stream_tag_names_v2", query_tenants, response, iter::once))
     }
 
     async fn search_tag_values(
@@ -231,11 +232,11 @@ impl StreamingQuerier for StreamingService {
         request: Request<SearchTagValuesRequest>,
     ) -> Result<Response<Self::SearchTagValuesStream>, Status> {
         let tenants = self.tenants(&request)?;
-        let ask =
-            from_tag_values(request.into_inner(), &self.0.config.query).map_err(to_grpc_status)?;
-        let (api, of) = (Arc::clone(&self.0), tenants.clone());
-        let answer = async move { responses::tag_values_v1(&api, &tenants, &ask).await };
-        Ok(self.run_unary("stream_tag_values_v1", of, answer, |whole| {
+        let request = parse_grpc_tag_values(request.into_inner(), &self.0.config.query)
+            .map_err(to_grpc_status)?;
+        let (api, query_tenants) = (Arc::clone(&self.0), tenants.clone());
+        let response = async move { responses::run_tag_values_v1(&api, &tenants, &request).await };
+        Ok(self.run_unary("stream_tag_values_v1", query_tenants, response, |whole| {
             let SearchTagValuesResponse { tag_values, metrics } = whole;
             let packet =
                 move |tag_values| SearchTagValuesResponse { tag_values, metrics: metrics.clone() };
@@ -248,11 +249,11 @@ impl StreamingQuerier for StreamingService {
         request: Request<SearchTagValuesRequest>,
     ) -> Result<Response<Self::SearchTagValuesV2Stream>, Status> {
         let tenants = self.tenants(&request)?;
-        let ask =
-            from_tag_values(request.into_inner(), &self.0.config.query).map_err(to_grpc_status)?;
-        let (api, of) = (Arc::clone(&self.0), tenants.clone());
-        let answer = async move { responses::tag_values_v2(&api, &tenants, &ask).await };
-        Ok(self.run_unary("stream_tag_values_v2", of, answer, |whole| {
+        let request = parse_grpc_tag_values(request.into_inner(), &self.0.config.query)
+            .map_err(to_grpc_status)?;
+        let (api, query_tenants) = (Arc::clone(&self.0), tenants.clone());
+        let response = async move { responses::run_tag_values_v2(&api, &tenants, &request).await };
+        Ok(self.run_unary("stream_tag_values_v2", query_tenants, response, |whole| {
             let SearchTagValuesV2Response { tag_values, metrics } = whole;
             let packet = move |tag_values| SearchTagValuesV2Response {
                 tag_values,
@@ -268,24 +269,32 @@ impl StreamingQuerier for StreamingService {
     ) -> Result<Response<Self::MetricsQueryRangeStream>, Status> {
         let tenants = self.tenants(&request)?;
         let now = self.0.deps.clock.now_unix();
-        let ask = from_range(request.into_inner(), &self.0.limits.for_tenants(&tenants), now);
-        let ask = ask.map_err(|fault| self.refuse(&tenants, fault))?;
-        let (api, of, progress) =
+        let request =
+            parse_grpc_range(request.into_inner(), &self.0.limits.for_tenants(&tenants), now);
+        let request = request.map_err(|error| self.refuse(&tenants, error))?;
+        let (api, query_tenants, progress) =
             (Arc::clone(&self.0), tenants.clone(), SeriesProgress::with_listener());
-        let (heard, asked) = (progress.clone(), ask.clone());
-        let answer = async move { responses::metrics_range(&api, &tenants, &ask, &progress).await };
-        let news = move || Some(responses::range_so_far(&heard, &asked));
-        Ok(respond(self.run_streaming("stream_metrics_range", of, answer, news, |counted| {
-            let MetricsResult { response, reservation, .. } = counted;
-            let QueryRangeResponse { series, metrics, status, message } = response;
-            let packet = move |series| QueryRangeResponse {
-                series,
-                metrics: metrics.clone(),
-                status,
-                message: message.clone(),
-            };
-            (chunks(series, Message::encoded_len).map(packet), reservation)
-        })))
+        let (listener, streamed_request) = (progress.clone(), request.clone());
+        let response =
+            async move { responses::run_metrics_range(&api, &tenants, &request, &progress).await };
+        let latest = move || Some(responses::range_update(&listener, &streamed_request));
+        Ok(respond(self.run_streaming(
+            "stream_metrics_range",
+            query_tenants,
+            response,
+            latest,
+            |counted| {
+                let MetricsResult { response, reservation, .. } = counted;
+                let QueryRangeResponse { series, metrics, status, message } = response;
+                let packet = move |series| QueryRangeResponse {
+                    series,
+                    metrics: metrics.clone(),
+                    status,
+                    message: message.clone(),
+                };
+                (chunks(series, Message::encoded_len).map(packet), reservation)
+            },
+        )))
     }
 
     async fn metrics_query_instant(
@@ -294,18 +303,24 @@ impl StreamingQuerier for StreamingService {
     ) -> Result<Response<Self::MetricsQueryInstantStream>, Status> {
         let tenants = self.tenants(&request)?;
         let now = self.0.deps.clock.now_unix();
-        let ask = from_instant(request.into_inner(), &self.0.limits.for_tenants(&tenants), now);
-        let ask = ask.map_err(|fault| self.refuse(&tenants, fault))?;
-        let (api, of, progress) =
+        let request =
+            parse_grpc_instant(request.into_inner(), &self.0.limits.for_tenants(&tenants), now);
+        let request = request.map_err(|error| self.refuse(&tenants, error))?;
+        let (api, query_tenants, progress) =
             (Arc::clone(&self.0), tenants.clone(), SeriesProgress::with_listener());
-        let (heard, mut last) = (progress.clone(), Vec::new());
-        let answer =
-            async move { responses::metrics_instant(&api, &tenants, &ask, &progress).await };
-        let news = move || Some(responses::instant_so_far(&heard, &mut last));
+        let (listener, mut last) = (progress.clone(), Vec::new());
+        let response = async move {
+            responses::run_metrics_instant(&api, &tenants, &request, &progress).await
+        };
+        let latest = move || Some(responses::instant_update(&listener, &mut last));
         // In one packet, because clients only show the last message of such a query.
-        Ok(respond(self.run_streaming("stream_metrics_instant", of, answer, news, |counted| {
-            (iter::once(counted.response), counted.reservation)
-        })))
+        Ok(respond(self.run_streaming(
+            "stream_metrics_instant",
+            query_tenants,
+            response,
+            latest,
+            |counted| (iter::once(counted.response), counted.reservation),
+        )))
     }
 }
 
@@ -320,7 +335,7 @@ impl SentTraces {
         let mut traces = Vec::new();
         let mut bytes = 0;
         let metrics = Some(responses::progress_metrics(&found));
-        for mut trace in found.news.unwrap_or_default() {
+        for mut trace in found.latest.unwrap_or_default() {
             responses::show_first_spanset(&mut trace);
             bytes += trace.encoded_len();
             if self.0.get(&trace.trace_id) == Some(&trace) {
@@ -354,7 +369,7 @@ fn search_packets(whole: SearchResponse) -> impl Iterator<Item = SearchResponse>
 /// Divides a list into parts that fit into a packet. An empty list becomes one empty part.
 fn chunks<T>(
     all: impl IntoIterator<Item = T>,
-    bytes_of: impl Fn(&T) -> usize,
+    size: impl Fn(&T) -> usize,
 ) -> impl Iterator<Item = Vec<T>> {
     // Maximum overhead of an entry: a tag and a length.
     const FRAMING: usize = 8;
@@ -362,7 +377,7 @@ fn chunks<T>(
     std::iter::from_fn(move || {
         let (mut chunk, mut bytes) = (Vec::new(), 0);
         while let Some(next) = all.peek() {
-            bytes += bytes_of(next) + FRAMING;
+            bytes += size(next) + FRAMING;
             if !chunk.is_empty() && bytes > PACKET_BYTES_MAX - 4096 {
                 break;
             }
@@ -383,8 +398,8 @@ fn respond<T: Send + 'static>(parts: MessageReceiver<T>) -> Response<ResponseStr
 }
 
 /// Converts status codes like Tempo.
-fn to_grpc_status(fault: ApiError) -> Status {
-    let code = match fault.status {
+fn to_grpc_status(error: ApiError) -> Status {
+    let code = match error.status {
         StatusCode::BAD_REQUEST | StatusCode::UNPROCESSABLE_ENTITY => Code::InvalidArgument,
         StatusCode::UNAUTHORIZED => Code::Unauthenticated,
         StatusCode::NOT_FOUND => Code::NotFound,
@@ -394,11 +409,11 @@ fn to_grpc_status(fault: ApiError) -> Status {
         status if status.is_server_error() => Code::Internal,
         _ => Code::Unknown,
     };
-    match fault.retry_after {
-        None => Status::new(code, fault.message),
+    match error.retry_after {
+        None => Status::new(code, error.message),
         Some(delay) => {
-            let details = retry_info_details(code, &fault.message, delay);
-            Status::with_details(code, fault.message, details.into())
+            let details = retry_info_details(code, &error.message, delay);
+            Status::with_details(code, error.message, details.into())
         }
     }
 }
@@ -408,7 +423,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_cut_into_packets_and_none_is_lost() {
+    fn responses_are_split_into_packets_without_loss() {
         let trace = |at: usize| TraceSearchMetadata {
             trace_id: format!("{at:x}"),
             root_trace_name: "x".repeat(100_000),
@@ -445,24 +460,24 @@ mod tests {
             }
         };
         let (progress, mut sent) = (SearchProgress::with_listener(), SentTraces::default());
-        let mut news = || {
-            let news = sent.next_update(&progress);
-            let metrics = news.metrics.unwrap();
-            let names = news.traces.into_iter().map(|trace| trace.trace_id).collect::<Vec<_>>();
+        let mut latest = || {
+            let latest = sent.next_update(&progress);
+            let metrics = latest.metrics.unwrap();
+            let names = latest.traces.into_iter().map(|trace| trace.trace_id).collect::<Vec<_>>();
             (names.join(" "), metrics.completed_jobs, metrics.total_jobs)
         };
         progress.add_steps(2);
-        assert_eq!(news(), (String::new(), 0, 2));
+        assert_eq!(latest(), (String::new(), 0, 2));
         progress.report(2, &found(&[("a", 1), ("b", 1)]));
-        assert_eq!(news(), ("a b".to_owned(), 2, 2));
-        assert_eq!(news(), (String::new(), 2, 2));
+        assert_eq!(latest(), ("a b".to_owned(), 2, 2));
+        assert_eq!(latest(), (String::new(), 2, 2));
         progress.add_steps(1);
         progress.report(1, &found(&[("a", 1), ("b", 2), ("c", 1)]));
-        assert_eq!(news(), ("b c".to_owned(), 3, 3));
+        assert_eq!(latest(), ("b c".to_owned(), 3, 3));
     }
 
     #[test]
-    fn faults_have_the_code_that_tempo_gives_them() {
+    fn errors_have_the_same_grpc_codes_as_in_tempo() {
         for (status, code) in [
             (StatusCode::BAD_REQUEST, Code::InvalidArgument),
             (StatusCode::TOO_MANY_REQUESTS, Code::ResourceExhausted),

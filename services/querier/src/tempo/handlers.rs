@@ -5,9 +5,7 @@ use std::sync::Arc;
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use clew_coordinator::request::{TagNamesQuery, TagValuesQuery};
-use clew_coordinator::{
-    MissingSources, PartialResult, SearchProgress, SeriesProgress, TraceLookupResult,
-};
+use clew_coordinator::{PartialResult, SearchProgress, SeriesProgress, TraceLookupResult};
 use clew_model::TenantId;
 use clew_model::otlp::encode_for_clients;
 use clew_proto::tempopb;
@@ -25,16 +23,14 @@ use super::sse::{search_events, wants_events};
 use super::streaming_body::{BodyEncoding, search_body, series_body};
 use super::tag_path::tag_from_path;
 use super::{metrics_params, params};
+use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
-use crate::http::limiter::run_limited;
 use crate::http::query_string::QueryParams;
-use crate::http::response::{
-    json, protobuf, serialize_json, wants_protobuf, with_partial_header, with_weight_header,
-};
+use crate::http::response::{json, protobuf, serialize_json, wants_protobuf, with_weight_header};
 use crate::http::tenant;
 use crate::state::QuerierState;
 
-/// A response is this many times larger as JSON.
+/// A response is up to this many times larger as JSON.
 const JSON_GROWTH: u64 = 4;
 
 /// What all requests have in common.
@@ -60,23 +56,6 @@ impl RequestContext {
     }
 }
 
-impl QuerierState {
-    /// Marks a partial response, and counts what is missing.
-    pub(crate) fn finish(&self, response: Response, missing: &MissingSources) -> Response {
-        self.count_missing(missing);
-        with_partial_header(response, missing)
-    }
-
-    /// Counts what a response lacks.
-    pub(crate) fn count_missing(&self, missing: &MissingSources) {
-        // A truncated list is as long as it may be. That does not mean that anything is wrong with
-        // the cluster.
-        for reason in missing.reasons().filter(|reason| *reason != "cut") {
-            self.metrics.partial.with_label_values(&[reason]).inc();
-        }
-    }
-}
-
 /// `GET /api/traces/{id}`
 pub(crate) async fn trace_v1(
     State(api): State<Arc<QuerierState>>,
@@ -85,8 +64,8 @@ pub(crate) async fn trace_v1(
     headers: HeaderMap,
 ) -> Response {
     run_limited(&api, "trace_v1", &headers, async {
-        let asked = RequestContext::from_request(&api, &uri, &headers)?;
-        let PartialResult { value, missing } = find_trace(&api, &asked, &id, None).await?;
+        let context = RequestContext::from_request(&api, &uri, &headers)?;
+        let PartialResult { value, missing } = find_trace(&api, &context, &id, None).await?;
         if value.too_large {
             let max = api.config.query.trace_bytes_max;
             return Err(ApiError::new(
@@ -103,7 +82,7 @@ pub(crate) async fn trace_v1(
             };
         };
         let bytes = traces_bytes(std::slice::from_ref(&trace));
-        let response = if asked.protobuf {
+        let response = if context.protobuf {
             protobuf(api.encode_trace(bytes, move || encode_for_clients(&trace)).await?)
         } else {
             let write = move || Ok(trace_v1_json(&trace)?.into_bytes());
@@ -123,9 +102,9 @@ pub(crate) async fn trace_v2(
     headers: HeaderMap,
 ) -> Response {
     run_limited(&api, "trace_v2", &headers, async {
-        let asked = RequestContext::from_request(&api, &uri, &headers)?;
-        let prune = params::prune(&asked.parameters, &api.config.query)?;
-        let PartialResult { value, mut missing } = find_trace(&api, &asked, &id, prune).await?;
+        let context = RequestContext::from_request(&api, &uri, &headers)?;
+        let prune = params::parse_prune(&context.parameters, &api.config.query)?;
+        let PartialResult { value, mut missing } = find_trace(&api, &context, &id, prune).await?;
         if value.left_out > 0 {
             let why = format!("{} spans do not match the filter", value.left_out);
             missing.add("filtered", "trace".to_owned(), why);
@@ -137,14 +116,14 @@ pub(crate) async fn trace_v2(
         }
         let message = missing.message();
         let (bytes, weight) = (traces_bytes(value.trace.as_slice()), value.weight);
-        let response = if asked.protobuf {
+        let response = if context.protobuf {
             let status = match message {
                 Some(_) => tempopb::PartialStatus::Partial,
                 None => tempopb::PartialStatus::Complete,
             };
             let encode = move || {
                 let trace = value.trace.as_ref().map(encode_for_clients).transpose()?;
-                let answer = tempopb::TraceByIdResponse {
+                let response = tempopb::TraceByIdResponse {
                     trace: Some(trace.unwrap_or_default().into()),
                     metrics: Some(tempopb::TraceByIdMetrics {
                         inspected_bytes: value.inspected_bytes,
@@ -154,11 +133,11 @@ pub(crate) async fn trace_v2(
                     message: message.unwrap_or_default(),
                     weight: if weight > 1 { weight } else { 0 },
                 };
-                Ok(answer.encode_to_vec())
+                Ok(response.encode_to_vec())
             };
             protobuf(api.encode_trace(2 * bytes, encode).await?)
         } else {
-            let weight = asked.fields.extension(Some(weight)).unwrap_or(1);
+            let weight = context.fields.extension(Some(weight)).unwrap_or(1);
             let write = move || {
                 let (trace, inspected) = (value.trace.as_ref(), value.inspected_bytes);
                 Ok(trace_v2_json(trace, weight, inspected, message.as_deref())?.into_bytes())
@@ -173,13 +152,13 @@ pub(crate) async fn trace_v2(
 
 pub(crate) async fn find_trace(
     api: &QuerierState,
-    asked: &RequestContext,
+    context: &RequestContext,
     id: &str,
     prune: Option<SpanPruner>,
 ) -> Result<PartialResult<TraceLookupResult>, ApiError> {
-    let id = params::trace_id(id)?;
-    let range = params::trace_range(&asked.parameters)?;
-    Ok(api.coordinator.trace(&asked.tenants, id, range, prune).await?)
+    let id = params::parse_trace_id(id)?;
+    let range = params::parse_trace_range(&context.parameters)?;
+    Ok(api.coordinator.trace(&context.tenants, id, range, prune).await?)
 }
 
 /// `GET /api/search`
@@ -193,22 +172,31 @@ pub(crate) async fn search(
         return events.unwrap_or_else(IntoResponse::into_response);
     }
     run_limited(&api, "search", &headers, async {
-        let asked = RequestContext::from_request(&api, &uri, &headers)?;
+        let context = RequestContext::from_request(&api, &uri, &headers)?;
         let now = api.deps.clock.now_unix();
-        let ask = params::search(&asked.parameters, &api.limits.for_tenants(&asked.tenants), now)?;
-        let ask = api.limits.check_search(&asked.tenants, ask)?;
-        let explain = params::explain(&asked.parameters)?;
+        let request = params::parse_search(
+            &context.parameters,
+            &api.limits.for_tenants(&context.tenants),
+            now,
+        )?;
+        let request = api.limits.check_search(&context.tenants, request)?;
+        let explain = params::parse_explain(&context.parameters)?;
         let partial = PartialSearchPolicy::from_headers(&headers, &api.config)?;
-        let PartialResult { mut value, missing } =
-            responses::search(&api, &asked.tenants, &ask, partial, &SearchProgress::default())
-                .await?;
-        let response = if asked.protobuf {
+        let PartialResult { mut value, missing } = responses::run_search(
+            &api,
+            &context.tenants,
+            &request,
+            partial,
+            &SearchProgress::default(),
+        )
+        .await?;
+        let response = if context.protobuf {
             protobuf(search_body(BodyEncoding::Protobuf, value, None, None, &api.deps.clock)?)
         } else {
-            asked.fields.restrict_search(&mut value.response);
-            let message = asked.fields.extension(missing.message());
-            let explained = explain.then(|| explanation_json(&ask.query, &value.explanation));
-            let explained = asked.fields.extension(explained.as_ref());
+            context.fields.restrict_search(&mut value.response);
+            let message = context.fields.extension(missing.message());
+            let explained = explain.then(|| explanation_json(&request.query, &value.explanation));
+            let explained = context.fields.extension(explained.as_ref());
             json(search_body(
                 BodyEncoding::Json,
                 value,
@@ -227,17 +215,18 @@ async fn search_in_events(
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<Response, ApiError> {
-    let asked = RequestContext::from_request(api, uri, headers)?;
+    let context = RequestContext::from_request(api, uri, headers)?;
     let now = api.deps.clock.now_unix();
-    let ask = params::search(&asked.parameters, &api.limits.for_tenants(&asked.tenants), now);
-    let ask = ask.and_then(|ask| api.limits.check_search(&asked.tenants, ask));
-    let ask = ask.inspect_err(|fault| api.limits.count(&asked.tenants, fault))?;
+    let request =
+        params::parse_search(&context.parameters, &api.limits.for_tenants(&context.tenants), now);
+    let request = request.and_then(|request| api.limits.check_search(&context.tenants, request));
+    let request = request.inspect_err(|error| api.limits.count(&context.tenants, error))?;
     let partial = PartialSearchPolicy::from_headers(headers, &api.config)?;
-    search_events(api, asked.tenants, ask, partial).await
+    search_events(api, context.tenants, request, partial).await
 }
 
 macro_rules! metrics_routes {
-    ($($(#[$doc:meta])* $handler:ident answers $answer:path as $json:ident, instant: $instant:expr;)*) => {$(
+    ($($(#[$doc:meta])* $handler:ident calls $respond:path as $json:ident, instant: $instant:expr;)*) => {$(
         $(#[$doc])*
         pub(crate) async fn $handler(
             State(api): State<Arc<QuerierState>>,
@@ -245,18 +234,18 @@ macro_rules! metrics_routes {
             headers: HeaderMap,
         ) -> Response {
             run_limited(&api, stringify!($handler), &headers, async {
-                let asked = RequestContext::from_request(&api, &uri, &headers)?;
+                let context = RequestContext::from_request(&api, &uri, &headers)?;
                 let now = api.deps.clock.now_unix();
-                let limits = api.limits.for_tenants(&asked.tenants);
-                let ask = metrics_params::metrics(&asked.parameters, &limits, now, $instant)?;
-                let explain = params::explain(&asked.parameters)?;
-                let nobody = SeriesProgress::default();
+                let limits = api.limits.for_tenants(&context.tenants);
+                let request = metrics_params::parse_metrics(&context.parameters, &limits, now, $instant)?;
+                let explain = params::parse_explain(&context.parameters)?;
+                let no_progress = SeriesProgress::default();
                 let PartialResult { value, missing } =
-                    $answer(&api, &asked.tenants, &ask, &nobody).await?;
+                    $respond(&api, &context.tenants, &request, &no_progress).await?;
                 let MetricsResult { mut response, explanation, reservation } = value;
-                asked.fields.restrict_search_metrics(&mut response.metrics);
-                let explained = explain.then(|| explanation_json(&ask.expr.to_string(), &explanation));
-                let chunks = $json(response, asked.fields.extension(explained.as_ref()));
+                context.fields.restrict_search_metrics(&mut response.metrics);
+                let explained = explain.then(|| explanation_json(&request.expr.to_string(), &explanation));
+                let chunks = $json(response, context.fields.extension(explained.as_ref()));
                 let response = json(series_body(chunks, reservation, &api.deps.clock)?);
                 Ok(api.finish(response, &missing))
             })
@@ -267,13 +256,13 @@ macro_rules! metrics_routes {
 
 metrics_routes! {
     /// `GET /api/metrics/query_range`
-    metrics_range answers responses::metrics_range as range_json, instant: false;
+    metrics_range calls responses::run_metrics_range as range_json, instant: false;
     /// `GET /api/metrics/query`
-    metrics_instant answers responses::metrics_instant as instant_json, instant: true;
+    metrics_instant calls responses::run_metrics_instant as instant_json, instant: true;
 }
 
 macro_rules! tag_routes {
-    ($($(#[$doc:meta])* $handler:ident reads $ask:expr, answers $answer:path as $json:ident;)*) => {$(
+    ($($(#[$doc:meta])* $handler:ident reads $parse:expr, calls $respond:path as $json:ident;)*) => {$(
         $(#[$doc])*
         pub(crate) async fn $handler(
             State(api): State<Arc<QuerierState>>,
@@ -281,14 +270,14 @@ macro_rules! tag_routes {
             headers: HeaderMap,
         ) -> Response {
             run_limited(&api, stringify!($handler), &headers, async {
-                let asked = RequestContext::from_request(&api, &uri, &headers)?;
-                let ask = $ask(&api, &asked, &uri)?;
-                let PartialResult { mut value, missing } = $answer(&api, &asked.tenants, &ask).await?;
-                let response = if asked.protobuf {
+                let context = RequestContext::from_request(&api, &uri, &headers)?;
+                let request = $parse(&api, &context, &uri)?;
+                let PartialResult { mut value, missing } = $respond(&api, &context.tenants, &request).await?;
+                let response = if context.protobuf {
                     protobuf(value.encode_to_vec())
                 } else {
-                    asked.fields.restrict_tag_metrics(&mut value.metrics);
-                    let message = asked.fields.extension(missing.message());
+                    context.fields.restrict_tag_metrics(&mut value.metrics);
+                    let message = context.fields.extension(missing.message());
                     serialize_json(&$json { response: &value, missing: message.as_deref() })?
                 };
                 Ok(api.finish(response, &missing))
@@ -300,27 +289,27 @@ macro_rules! tag_routes {
 
 tag_routes! {
     /// `GET /api/search/tags`
-    tag_names_v1 reads parse_names_request, answers responses::tag_names_v1 as TagNamesJson;
+    tag_names_v1 reads parse_names_request, calls responses::run_tag_names_v1 as TagNamesJson;
     /// `GET /api/v2/search/tags`
-    tag_names_v2 reads parse_names_request, answers responses::tag_names_v2 as TagNamesV2Json;
+    tag_names_v2 reads parse_names_request, calls responses::run_tag_names_v2 as TagNamesV2Json;
     /// `GET /api/search/tag/{tag}/values`
-    tag_values_v1 reads parse_values_request, answers responses::tag_values_v1 as TagValuesJson;
+    tag_values_v1 reads parse_values_request, calls responses::run_tag_values_v1 as TagValuesJson;
     /// `GET /api/v2/search/tag/{tag}/values`
-    tag_values_v2 reads parse_values_request, answers responses::tag_values_v2 as TagValuesV2Json;
+    tag_values_v2 reads parse_values_request, calls responses::run_tag_values_v2 as TagValuesV2Json;
 }
 
 fn parse_names_request(
     api: &QuerierState,
-    asked: &RequestContext,
+    context: &RequestContext,
     _: &Uri,
 ) -> Result<TagNamesQuery, ApiError> {
-    params::tag_names(&asked.parameters, &api.config.query)
+    params::parse_tag_names(&context.parameters, &api.config.query)
 }
 
 fn parse_values_request(
     api: &QuerierState,
-    asked: &RequestContext,
+    context: &RequestContext,
     uri: &Uri,
 ) -> Result<TagValuesQuery, ApiError> {
-    params::tag_values(&asked.parameters, tag_from_path(uri.path())?, &api.config.query)
+    params::parse_tag_values(&context.parameters, tag_from_path(uri.path())?, &api.config.query)
 }

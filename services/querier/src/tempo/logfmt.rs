@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn bad_pairs_name_the_place() {
+    fn errors_name_the_position() {
         for (text, message) in [
             ("=a", "unexpected '=' at pos 1"),
             ("a==b", "unexpected '=' at pos 3"),

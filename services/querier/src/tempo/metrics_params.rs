@@ -7,13 +7,13 @@ use clew_coordinator::request::metrics::{
 use clew_model::UnixNanos;
 use clew_proto::tempopb;
 
-use super::params::expression;
+use super::params::parse_expression;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::http::time_params::{self, time};
 
 /// Parses a request for series or, with `instant`, for one value over the whole range.
-pub(crate) fn metrics(
+pub(crate) fn parse_metrics(
     parameters: &QueryParams,
     limits: &QueryConfig,
     now: UnixNanos,
@@ -21,7 +21,7 @@ pub(crate) fn metrics(
 ) -> Result<MetricsRequest, ApiError> {
     let (start, end) = parse_bounds(parameters, now)?;
     let request = MetricsParams {
-        query: expression(parameters, &["q", "query"], limits)?.unwrap_or_default(),
+        query: parse_expression(parameters, &["q", "query"], limits)?.unwrap_or_default(),
         start: Some(start),
         end: Some(end),
         step: if instant { None } else { time_params::step(parameters)? },
@@ -33,7 +33,7 @@ pub(crate) fn metrics(
 }
 
 /// Converts a request for series from gRPC.
-pub(crate) fn from_range(
+pub(crate) fn parse_grpc_range(
     request: tempopb::QueryRangeRequest,
     limits: &QueryConfig,
     now: UnixNanos,
@@ -51,7 +51,7 @@ pub(crate) fn from_range(
 }
 
 /// Converts a request for values from gRPC.
-pub(crate) fn from_instant(
+pub(crate) fn parse_grpc_instant(
     request: tempopb::QueryInstantRequest,
     limits: &QueryConfig,
     now: UnixNanos,
@@ -111,17 +111,17 @@ mod tests {
     const MILLI: u64 = 1_000_000;
     const NOW: UnixNanos = UnixNanos::from_seconds(10_000);
 
-    fn ask(query: &str) -> Result<MetricsRequest, ApiError> {
-        metrics(&QueryParams::parse(query).unwrap(), &QueryConfig::default(), NOW, false)
+    fn parse(query: &str) -> Result<MetricsRequest, ApiError> {
+        parse_metrics(&QueryParams::parse(query).unwrap(), &QueryConfig::default(), NOW, false)
     }
 
     #[test]
     fn steps_end_at_multiples_and_cover_the_range() {
-        let ask = ask("q={}|rate()&start=1003&end=1062&step=15").unwrap();
+        let request = parse("q={}|rate()&start=1003&end=1062&step=15").unwrap();
         let ends: Vec<u64> =
-            (0..ask.grid.count()).map(|step| ask.grid.step_end(step) / SECOND).collect();
+            (0..request.grid.count()).map(|step| request.grid.step_end(step) / SECOND).collect();
         assert_eq!(ends, [990, 1005, 1020, 1035, 1050, 1065]);
-        assert_eq!((ask.window, ask.exemplars, ask.series), (15 * SECOND, 100, 0));
+        assert_eq!((request.window, request.exemplars, request.series), (15 * SECOND, 100, 0));
     }
 
     #[test]
@@ -134,10 +134,14 @@ mod tests {
             ("start=100&end=162&step=60", 3),
             ("start=100&end=101.5&step=1", 3),
         ] {
-            let ask = ask(&format!("q={{}}|rate()&{query}")).unwrap();
-            assert_eq!(ask.grid.count(), count, "{query}");
+            let request = parse(&format!("q={{}}|rate()&{query}")).unwrap();
+            assert_eq!(request.grid.count(), count, "{query}");
             if count == 1 {
-                assert_eq!(ask.window, ask.grid.until() - ask.grid.after() - 1, "{query}");
+                assert_eq!(
+                    request.window,
+                    request.grid.until() - request.grid.after() - 1,
+                    "{query}"
+                );
             }
         }
     }
@@ -145,14 +149,14 @@ mod tests {
     #[test]
     fn an_instant_query_has_one_step_with_both_ends() {
         let parameters = QueryParams::parse("query={}|rate()&start=100&end=160").unwrap();
-        let ask = metrics(&parameters, &QueryConfig::default(), NOW, true).unwrap();
-        assert_eq!((ask.grid.count(), ask.window, ask.exemplars), (1, 60 * SECOND, 0));
+        let request = parse_metrics(&parameters, &QueryConfig::default(), NOW, true).unwrap();
+        assert_eq!((request.grid.count(), request.window, request.exemplars), (1, 60 * SECOND, 0));
         let at = [100 * SECOND - 1, 100 * SECOND, 160 * SECOND, 160 * SECOND + 1];
-        assert_eq!(at.map(|time| ask.grid.step_at(time) == 0), [false, true, true, false]);
+        assert_eq!(at.map(|time| request.grid.step_at(time) == 0), [false, true, true, false]);
     }
 
     #[test]
-    fn messages_mean_the_same_as_parameters() {
+    fn grpc_requests_equal_http_parameters() {
         let limits = QueryConfig::default();
         let request = tempopb::QueryRangeRequest {
             query: "{}|rate()".to_owned(),
@@ -161,10 +165,10 @@ mod tests {
             step: 15 * SECOND,
             ..tempopb::QueryRangeRequest::default()
         };
-        let found = from_range(request.clone(), &limits, NOW);
-        assert_eq!(found, ask("q={}|rate()&start=1003&end=1062&step=15"));
+        let found = parse_grpc_range(request.clone(), &limits, NOW);
+        assert_eq!(found, parse("q={}|rate()&start=1003&end=1062&step=15"));
         let request = tempopb::QueryRangeRequest { query: request.query, ..Default::default() };
-        assert_eq!(from_range(request, &limits, NOW), ask("q={}|rate()"));
+        assert_eq!(parse_grpc_range(request, &limits, NOW), parse("q={}|rate()"));
     }
 
     #[test]
@@ -178,15 +182,15 @@ mod tests {
             let found = time(&QueryParams::from_pairs([("t", text.to_owned())]), "t").unwrap();
             assert_eq!(found, Some(nanos), "{text}");
         }
-        let default = ask("q={}|rate()").unwrap();
+        let default = parse("q={}|rate()").unwrap();
         assert_eq!(default.grid.until(), NOW.0.next_multiple_of(15 * SECOND));
         assert_eq!(default.grid.step(), 15 * SECOND);
-        let since = ask("q={}|rate()&since=60s").unwrap();
+        let since = parse("q={}|rate()&since=60s").unwrap();
         assert_eq!(since.grid.step(), 250 * MILLI);
     }
 
     #[test]
-    fn what_is_wrong_is_named_with_what_would_be_right() {
+    fn errors_name_the_parameter_and_valid_values() {
         for (query, part) in [
             ("", "expected a metrics query"),
             ("q={}", "with a function such as rate()"),
@@ -199,9 +203,9 @@ mod tests {
             ("q={}|rate()&exemplars=many", "invalid exemplars"),
             ("q={}|rate()&end=18446744073709551615&start=1", "out of range"),
         ] {
-            let fault = ask(query).unwrap_err();
-            assert!(fault.message.contains(part), "{query}: {}", fault.message);
-            assert_eq!(fault.status, http::StatusCode::BAD_REQUEST);
+            let error = parse(query).unwrap_err();
+            assert!(error.message.contains(part), "{query}: {}", error.message);
+            assert_eq!(error.status, http::StatusCode::BAD_REQUEST);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `GET /api/v2/traces/{id}/outline`: what a waterfall chart needs of a trace of any size.
+//! `GET /api/v2/traces/{id}/outline`: the data for a waterfall chart of a trace of any size.
 
 use std::sync::Arc;
 
@@ -12,8 +12,8 @@ use http::{HeaderMap, StatusCode, Uri};
 
 use super::encode::outline_json;
 use super::handlers::{RequestContext, find_trace};
+use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
-use crate::http::limiter::run_limited;
 use crate::http::query_string::QueryParams;
 use crate::http::response::{json, with_weight_header};
 use crate::state::QuerierState;
@@ -26,16 +26,17 @@ const SPANS_DEFAULT: usize = 200_000;
 const SPAN_BYTES: u64 = 160;
 
 /// `GET /api/v2/traces/{id}/outline`
-pub(crate) async fn outline(
+pub(crate) async fn trace_outline(
     State(api): State<Arc<QuerierState>>,
     Path(id): Path<String>,
     uri: Uri,
     headers: HeaderMap,
 ) -> Response {
     run_limited(&api, "outline", &headers, async {
-        let asked = RequestContext::from_request(&api, &uri, &headers)?;
-        let (limit, below) = (limit(&asked.parameters)?, parse_subtree_root(&asked.parameters)?);
-        let PartialResult { value, mut missing } = find_trace(&api, &asked, &id, None).await?;
+        let context = RequestContext::from_request(&api, &uri, &headers)?;
+        let (limit, below) =
+            (limit(&context.parameters)?, parse_subtree_root(&context.parameters)?);
+        let PartialResult { value, mut missing } = find_trace(&api, &context, &id, None).await?;
         if value.too_large {
             let max = api.config.query.trace_bytes_max;
             let why = format!("trace exceeds max size (max bytes: {})", max.0);

@@ -37,12 +37,14 @@ const SECOND: u64 = 1_000_000_000;
 const MILLI: u64 = 1_000_000;
 
 /// Parses the trace ID in a path.
-pub(crate) fn trace_id(segment: &str) -> Result<TraceId, ApiError> {
+pub(crate) fn parse_trace_id(segment: &str) -> Result<TraceId, ApiError> {
     TraceId::parse_padded(segment).map_err(|error| ApiError::bad_request(error.to_string()))
 }
 
 /// The time range of a look-up by ID. It is only a hint, so either end may be missing.
-pub(crate) fn trace_range(parameters: &QueryParams) -> Result<Option<RequestRange>, ApiError> {
+pub(crate) fn parse_trace_range(
+    parameters: &QueryParams,
+) -> Result<Option<RequestRange>, ApiError> {
     let (start, end) = (plausible_time(parameters, "start")?, plausible_time(parameters, "end")?);
     if let (Some(start), Some(end)) = (start, end)
         && end <= start
@@ -59,20 +61,20 @@ pub(crate) fn trace_range(parameters: &QueryParams) -> Result<Option<RequestRang
 }
 
 /// Which spans of a trace to keep, or `None` if there is no filter.
-pub(crate) fn prune(
+pub(crate) fn parse_prune(
     parameters: &QueryParams,
     limits: &QueryConfig,
 ) -> Result<Option<SpanPruner>, ApiError> {
-    let Some(query) = expression(parameters, &["q"], limits)? else { return Ok(None) };
+    let Some(query) = parse_expression(parameters, &["q"], limits)? else { return Ok(None) };
     if query.trim().is_empty() {
         return Ok(None);
     }
     // Without the hierarchy, the number of ancestors is not even parsed.
     let up = match parse_bool(parameters, "keep_hierarchy")? {
-        true => depth(parameters, "ancestor_depth", None)?,
+        true => parse_depth(parameters, "ancestor_depth", None)?,
         false => Some(0),
     };
-    let down = depth(parameters, "match_depth", Some(0))?;
+    let down = parse_depth(parameters, "match_depth", Some(0))?;
     Ok(Some(
         SpanPruner::new(&query, up, down)
             .map_err(|error| ApiError::bad_request(error.to_string()))?,
@@ -80,7 +82,7 @@ pub(crate) fn prune(
 }
 
 /// Whether the response should explain how the search ran.
-pub(crate) fn explain(parameters: &QueryParams) -> Result<bool, ApiError> {
+pub(crate) fn parse_explain(parameters: &QueryParams) -> Result<bool, ApiError> {
     parse_bool(parameters, "explain")
 }
 
@@ -99,12 +101,12 @@ fn parse_bool(parameters: &QueryParams, name: &str) -> Result<bool, ApiError> {
 }
 
 /// A number of generations, where -1 means all.
-fn depth(
+fn parse_depth(
     parameters: &QueryParams,
     name: &str,
     default: Option<u32>,
 ) -> Result<Option<u32>, ApiError> {
-    match integer(parameters, name)? {
+    match parse_integer(parameters, name)? {
         None => Ok(default),
         Some(-1) => Ok(None),
         Some(hops) if hops < -1 => {
@@ -114,13 +116,13 @@ fn depth(
     }
 }
 
-pub(crate) fn search(
+pub(crate) fn parse_search(
     parameters: &QueryParams,
     limits: &QueryConfig,
     now: UnixNanos,
 ) -> Result<SearchRequest, ApiError> {
-    let query = expression(parameters, &["q", "query"], limits)?;
-    let ask = SearchRequest {
+    let query = parse_expression(parameters, &["q", "query"], limits)?;
+    let request = SearchRequest {
         tags: search_tags(parameters, query.is_some())?,
         query: query.unwrap_or_default(),
         min_duration_nanos: duration(parameters, "minDuration")?.unwrap_or(0),
@@ -131,30 +133,30 @@ pub(crate) fn search(
             }
             None => time_range(parameters)?,
         },
-        limit: match integer(parameters, "limit")? {
+        limit: match parse_integer(parameters, "limit")? {
             None => limits.default_limit,
             Some(limit) if limit <= 0 => {
                 return Err(ApiError::bad_request("invalid limit: must be a positive number"));
             }
             Some(limit) => u32::try_from(limit).unwrap_or(u32::MAX),
         },
-        spans_per_spanset: match integer(parameters, "spss")? {
+        spans_per_spanset: match parse_integer(parameters, "spss")? {
             // Tempo's command line sends zero for "not set".
             None | Some(0) => limits.default_spans_per_spanset,
             Some(spss) => u32::try_from(spss).map_err(|_| {
                 ApiError::bad_request("invalid spss: must be a non-negative number")
             })?,
         },
-        examples_only: false,
+        exemplars_only: false,
         skipped_split_traces: BTreeSet::new(),
     };
-    check_search(&ask, limits)?;
-    Ok(ask)
+    check_search(&request, limits)?;
+    Ok(request)
 }
 
-fn check_search(ask: &SearchRequest, limits: &QueryConfig) -> Result<(), ApiError> {
+fn check_search(request: &SearchRequest, limits: &QueryConfig) -> Result<(), ApiError> {
     let SearchRequest { min_duration_nanos, max_duration_nanos, limit, spans_per_spanset, .. } =
-        *ask;
+        *request;
     if max_duration_nanos != 0 && max_duration_nanos < min_duration_nanos {
         return Err(ApiError::bad_request("invalid maxDuration: must be greater than minDuration"));
     }
@@ -168,7 +170,7 @@ fn check_search(ask: &SearchRequest, limits: &QueryConfig) -> Result<(), ApiErro
             "spss {spans_per_spanset} exceeds max spss {max}"
         )));
     }
-    check_range(ask.range, limits)
+    check_range(request.range, limits)
 }
 
 fn check_range(range: Option<RequestRange>, limits: &QueryConfig) -> Result<(), ApiError> {
@@ -176,10 +178,10 @@ fn check_range(range: Option<RequestRange>, limits: &QueryConfig) -> Result<(), 
     let longest = limits.search_range_max;
     let (start, end) = (range.start.as_seconds(), range.end.as_seconds());
     if !longest.0.is_zero() && end.saturating_sub(start) > longest.0.as_secs() {
-        let (limit, asked) = (TenantLimit::SearchRange, HumanDuration::seconds(end - start));
+        let (limit, length) = (TenantLimit::SearchRange, HumanDuration::seconds(end - start));
         let message = format!(
             "range specified by start and end exceeds {longest} ({limit}). received start={start} \
-             end={end}, which is {asked}"
+             end={end}, which is {length}"
         );
         return Err(ApiError::bad_request(message).with_limit(limit));
     }
@@ -213,7 +215,7 @@ fn search_tags(
 }
 
 /// Converts a search from gRPC.
-pub(crate) fn from_search(
+pub(crate) fn parse_grpc_search(
     request: tempopb::SearchRequest,
     limits: &QueryConfig,
 ) -> Result<SearchRequest, ApiError> {
@@ -223,7 +225,7 @@ pub(crate) fn from_search(
         ));
     }
     check_length(&request.query, limits)?;
-    let ask = SearchRequest {
+    let request = SearchRequest {
         query: request.query,
         tags: request.tags,
         min_duration_nanos: u64::from(request.min_duration_ms) * MILLI,
@@ -234,21 +236,21 @@ pub(crate) fn from_search(
             request.spans_per_span_set,
             limits.default_spans_per_spanset,
         ),
-        examples_only: false,
+        exemplars_only: false,
         skipped_split_traces: BTreeSet::new(),
     };
-    check_search(&ask, limits)?;
-    Ok(ask)
+    check_search(&request, limits)?;
+    Ok(request)
 }
 
 /// Converts a request for names from gRPC.
-pub(crate) fn from_tag_names(
+pub(crate) fn parse_grpc_tag_names(
     request: tempopb::SearchTagsRequest,
     limits: &QueryConfig,
 ) -> Result<TagNamesQuery, ApiError> {
     check_length(&request.query, limits)?;
     Ok(TagNamesQuery {
-        scope: scope(&request.scope)?,
+        scope: parse_scope(&request.scope)?,
         query: request.query,
         range: range_in_seconds(request.start, request.end)?,
         limit: request.max_tags_per_scope,
@@ -256,7 +258,7 @@ pub(crate) fn from_tag_names(
 }
 
 /// Converts a request for values from gRPC.
-pub(crate) fn from_tag_values(
+pub(crate) fn parse_grpc_tag_values(
     request: tempopb::SearchTagValuesRequest,
     limits: &QueryConfig,
 ) -> Result<TagValuesQuery, ApiError> {
@@ -275,24 +277,24 @@ const fn unless_zero(number: u32, default: u32) -> u32 {
     if number == 0 { default } else { number }
 }
 
-fn scope(name: &str) -> Result<TagScope, ApiError> {
+fn parse_scope(name: &str) -> Result<TagScope, ApiError> {
     TagScope::parse(name)
         .ok_or_else(|| ApiError::bad_request(format!("invalid scope: {}", name.escape_debug())))
 }
 
-pub(crate) fn tag_names(
+pub(crate) fn parse_tag_names(
     parameters: &QueryParams,
     limits: &QueryConfig,
 ) -> Result<TagNamesQuery, ApiError> {
     Ok(TagNamesQuery {
-        scope: scope(parameters.get("scope").unwrap_or_default())?,
-        query: expression(parameters, &["q"], limits)?.unwrap_or_default(),
+        scope: parse_scope(parameters.get("scope").unwrap_or_default())?,
+        query: parse_expression(parameters, &["q"], limits)?.unwrap_or_default(),
         range: time_range(parameters)?,
         limit: parse_lenient_limit(parameters, "limit"),
     })
 }
 
-pub(crate) fn tag_values(
+pub(crate) fn parse_tag_values(
     parameters: &QueryParams,
     TagInPath { tag, decoded_again }: TagInPath,
     limits: &QueryConfig,
@@ -300,14 +302,14 @@ pub(crate) fn tag_values(
     Ok(TagValuesQuery {
         tag,
         decoded_again,
-        query: expression(parameters, &["q"], limits)?.unwrap_or_default(),
+        query: parse_expression(parameters, &["q"], limits)?.unwrap_or_default(),
         range: time_range(parameters)?,
         limit: parse_lenient_limit(parameters, "limit"),
     })
 }
 
 /// The first of these parameters that is set, as TraceQL.
-pub(crate) fn expression(
+pub(crate) fn parse_expression(
     parameters: &QueryParams,
     names: &[&str],
     limits: &QueryConfig,
@@ -354,7 +356,7 @@ fn inclusive_end(end: u64) -> UnixNanos {
     UnixNanos(if end.is_multiple_of(SECOND) { end.saturating_add(SECOND - 1) } else { end })
 }
 
-fn integer(parameters: &QueryParams, name: &str) -> Result<Option<i64>, ApiError> {
+fn parse_integer(parameters: &QueryParams, name: &str) -> Result<Option<i64>, ApiError> {
     let Some(text) = parameters.get(name) else { return Ok(None) };
     let number = text.parse().map_err(|_| {
         ApiError::bad_request(format!(
@@ -376,36 +378,36 @@ mod tests {
 
     const NOW: UnixNanos = UnixNanos::from_seconds(1_000_000);
 
-    fn ask(query: &str) -> Result<SearchRequest, ApiError> {
-        search(&QueryParams::parse(query).unwrap(), &QueryConfig::default(), NOW)
+    fn parse(query: &str) -> Result<SearchRequest, ApiError> {
+        parse_search(&QueryParams::parse(query).unwrap(), &QueryConfig::default(), NOW)
     }
 
     #[test]
     fn searches_are_read() {
-        let found = ask("q=%7B%7D&limit=7&spss=0&start=10&end=20&minDuration=1ms").unwrap();
+        let found = parse("q=%7B%7D&limit=7&spss=0&start=10&end=20&minDuration=1ms").unwrap();
         assert_eq!(found.query, "{}");
         assert_eq!((found.limit, found.spans_per_spanset), (7, 3));
         assert_eq!(found.min_duration_nanos, 1_000_000);
         let range = found.range.unwrap();
         assert_eq!((range.start.0, range.end.0), (10 * SECOND, 21 * SECOND - 1));
-        let found = ask("").unwrap();
+        let found = parse("").unwrap();
         assert_eq!((found.limit, found.spans_per_spanset, found.range), (20, 3, None));
         assert!(found.query.is_empty() && found.tags.is_empty());
-        assert_eq!(ask("start=0&end=0").unwrap().range, None);
-        assert!(ask("start=1&end=604801").is_ok());
-        let in_seconds = ask("q={}&start=1735689600&end=1735693200&minDuration=90s");
+        assert_eq!(parse("start=0&end=0").unwrap().range, None);
+        assert!(parse("start=1&end=604801").is_ok());
+        let in_seconds = parse("q={}&start=1735689600&end=1735693200&minDuration=90s");
         assert_eq!(
-            ask("q={}&start=2025-01-01T00:00:00Z&end=1735693200000&minDuration=1.5+minutes"),
+            parse("q={}&start=2025-01-01T00:00:00Z&end=1735693200000&minDuration=1.5+minutes"),
             in_seconds
         );
-        let range = ask("start=1.5&end=2.25").unwrap().range.unwrap();
+        let range = parse("start=1.5&end=2.25").unwrap().range.unwrap();
         assert_eq!((range.start.0, range.end.0), (1_500 * MILLI, 2_250 * MILLI));
-        let since = ask("since=1h").unwrap().range.unwrap();
+        let since = parse("since=1h").unwrap().range.unwrap();
         assert_eq!((since.start.as_seconds(), since.end), (1_000_000 - 3_600, NOW));
     }
 
     #[test]
-    fn messages_mean_the_same_as_parameters() {
+    fn grpc_requests_equal_http_parameters() {
         let limits = QueryConfig::default();
         let request = tempopb::SearchRequest {
             query: "{}".to_owned(),
@@ -415,22 +417,22 @@ mod tests {
             min_duration_ms: 1,
             ..tempopb::SearchRequest::default()
         };
-        let found = from_search(request.clone(), &limits);
-        assert_eq!(found, ask("q={}&limit=7&start=10&end=20&minDuration=1ms"));
-        assert_eq!(from_search(tempopb::SearchRequest::default(), &limits), ask(""));
+        let found = parse_grpc_search(request.clone(), &limits);
+        assert_eq!(found, parse("q={}&limit=7&start=10&end=20&minDuration=1ms"));
+        assert_eq!(parse_grpc_search(tempopb::SearchRequest::default(), &limits), parse(""));
         for (request, part) in [
             (tempopb::SearchRequest { end: 5, ..request.clone() }, "start=10 end=5"),
             (tempopb::SearchRequest { limit: u32::MAX, ..request.clone() }, "exceeds max limit"),
             (tempopb::SearchRequest { query: "a".repeat((128 << 10) + 1), ..request }, "too long"),
         ] {
-            let fault = from_search(request, &limits).unwrap_err();
-            assert!(fault.message.contains(part), "{}", fault.message);
+            let error = parse_grpc_search(request, &limits).unwrap_err();
+            assert!(error.message.contains(part), "{}", error.message);
         }
     }
 
     #[test]
     fn tags_come_in_two_forms() {
-        let tags = |query: &str| ask(query).unwrap().tags.into_iter().collect::<Vec<_>>();
+        let tags = |query: &str| parse(query).unwrap().tags.into_iter().collect::<Vec<_>>();
         let pair = |k: &str, v: &str| (k.to_owned(), v.to_owned());
         assert_eq!(tags("tags=a%3Db+c%3D%22d+e%22"), [pair("a", "b"), pair("c", "d e")]);
         assert_eq!(
@@ -472,24 +474,25 @@ mod tests {
             ("since=8d", "exceeds 7d"),
             ("since=soon", "invalid since"),
         ] {
-            let fault = ask(query).expect_err(query);
-            assert_eq!(fault.status, 400, "{query}");
-            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+            let error = parse(query).expect_err(query);
+            assert_eq!(error.status, 400, "{query}");
+            assert!(error.message.contains(part), "{query}: {}", error.message);
         }
         let long = format!("q={}", "a".repeat((128 << 10) + 1));
-        assert!(ask(&long).unwrap_err().message.contains("too long"));
+        assert!(parse(&long).unwrap_err().message.contains("too long"));
     }
 
     #[test]
     fn a_filter_on_a_trace_is_read_with_its_hops() {
-        let ask = |query: &str| {
-            prune(&QueryParams::parse(query).unwrap(), &QueryConfig::default()).map(|p| p.is_some())
+        let parse = |query: &str| {
+            parse_prune(&QueryParams::parse(query).unwrap(), &QueryConfig::default())
+                .map(|p| p.is_some())
         };
-        assert_eq!(ask(""), Ok(false));
-        assert_eq!(ask("q=+&keep_hierarchy=perhaps"), Ok(false));
-        assert_eq!(ask("q={.a}&keep_hierarchy=T&ancestor_depth=-1&match_depth=2"), Ok(true));
+        assert_eq!(parse(""), Ok(false));
+        assert_eq!(parse("q=+&keep_hierarchy=perhaps"), Ok(false));
+        assert_eq!(parse("q={.a}&keep_hierarchy=T&ancestor_depth=-1&match_depth=2"), Ok(true));
         // This is only parsed if the hierarchy is kept.
-        assert_eq!(ask("q={.a}&ancestor_depth=-7"), Ok(true));
+        assert_eq!(parse("q={.a}&ancestor_depth=-7"), Ok(true));
         for (query, part) in [
             ("q={.a}&keep_hierarchy=perhaps", "invalid keep_hierarchy"),
             ("q={.a}&keep_hierarchy=true&ancestor_depth=-2", "invalid ancestor_depth"),
@@ -499,44 +502,44 @@ mod tests {
             ("q={}|count()>1", "invalid q"),
             ("q={rootName=`a`}", "invalid q"),
         ] {
-            let fault = ask(query).expect_err(query);
-            assert_eq!(fault.status, 400, "{query}");
-            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+            let error = parse(query).expect_err(query);
+            assert_eq!(error.status, 400, "{query}");
+            assert!(error.message.contains(part), "{query}: {}", error.message);
         }
     }
 
     #[test]
     fn tag_requests_are_read() {
         let limits = QueryConfig::default();
-        let ask = |query: &str| tag_names(&QueryParams::parse(query).unwrap(), &limits);
-        let found = ask("scope=span&limit=x&q=%7B&start=1&end=2").unwrap();
+        let parse = |query: &str| parse_tag_names(&QueryParams::parse(query).unwrap(), &limits);
+        let found = parse("scope=span&limit=x&q=%7B&start=1&end=2").unwrap();
         assert_eq!((found.scope, found.limit, found.query.as_str()), (TagScope::Span, 0, "{"));
-        assert_eq!(ask("scope=none").unwrap().scope, TagScope::All);
+        assert_eq!(parse("scope=none").unwrap().scope, TagScope::All);
         for (query, part) in [
             ("scope=spam", "invalid scope: spam"),
             ("start=1", "start and end"),
             ("start=3&end=2", "start=3 end=2"),
             ("start=x&end=2", "invalid start"),
         ] {
-            let fault = ask(query).expect_err(query);
-            assert!(fault.message.contains(part), "{query}: {}", fault.message);
+            let error = parse(query).expect_err(query);
+            assert!(error.message.contains(part), "{query}: {}", error.message);
         }
         let tag = TagInPath { tag: ".a".to_owned(), decoded_again: None };
-        let values = tag_values(&QueryParams::parse("limit=5").unwrap(), tag, &limits);
+        let values = parse_tag_values(&QueryParams::parse("limit=5").unwrap(), tag, &limits);
         assert_eq!(values.unwrap().limit, 5);
     }
 
     #[test]
     fn a_trace_range_is_a_hint_that_must_not_be_empty() {
-        let ask = |query: &str| trace_range(&QueryParams::parse(query).unwrap());
-        assert_eq!(ask("").unwrap(), None);
-        assert_eq!(ask("start=5").unwrap().unwrap().start.as_seconds(), 5);
-        assert_eq!(ask("end=5").unwrap().unwrap().start.as_seconds(), 0);
-        assert!(ask("start=5&end=5").is_err());
-        assert!(ask("start=5&end=4").is_err());
-        assert!(ask("start=a").is_err());
-        assert!(trace_id("xyz").unwrap_err().message.contains("position 1"));
-        assert!(trace_id(&"1".repeat(33)).is_err());
-        assert!(trace_id("ABC").is_ok());
+        let parse = |query: &str| parse_trace_range(&QueryParams::parse(query).unwrap());
+        assert_eq!(parse("").unwrap(), None);
+        assert_eq!(parse("start=5").unwrap().unwrap().start.as_seconds(), 5);
+        assert_eq!(parse("end=5").unwrap().unwrap().start.as_seconds(), 0);
+        assert!(parse("start=5&end=5").is_err());
+        assert!(parse("start=5&end=4").is_err());
+        assert!(parse("start=a").is_err());
+        assert!(parse_trace_id("xyz").unwrap_err().message.contains("position 1"));
+        assert!(parse_trace_id(&"1".repeat(33)).is_err());
+        assert!(parse_trace_id("ABC").is_ok());
     }
 }

@@ -28,24 +28,24 @@ const MESSAGE_GROWTH: u64 = 2;
 
 /// The newest matching traces. For older clients, the first spanset has to be
 /// [repeated](show_first_spanset).
-pub(crate) async fn search(
+pub(crate) async fn run_search(
     api: &QuerierState,
     tenants: &[TenantId],
-    ask: &SearchRequest,
+    request: &SearchRequest,
     partial: PartialSearchPolicy,
     progress: &SearchProgress,
 ) -> Result<PartialResult<SearchResult>, ApiError> {
-    let mut answer = api.coordinator.search(tenants, ask, progress).await?;
-    partial.check(&answer.missing).inspect_err(|_| api.count_missing(&answer.missing))?;
-    let response = &mut answer.value.response;
-    if let Some(message) = answer.missing.message() {
+    let mut result = api.coordinator.search(tenants, request, progress).await?;
+    partial.check(&result.missing).inspect_err(|_| api.count_missing(&result.missing))?;
+    let response = &mut result.value.response;
+    if let Some(message) = result.missing.message() {
         response.status = tempopb::PartialStatus::Partial.into();
         response.message = message;
     }
-    Ok(answer)
+    Ok(result)
 }
 
-/// Older clients only look at this field.
+/// Copies the first spanset to `span_set`, the only field that older clients read.
 pub(crate) fn show_first_spanset(trace: &mut tempopb::TraceSearchMetadata) {
     trace.span_set = trace.span_sets.first().cloned();
 }
@@ -72,22 +72,22 @@ impl<T: Message> MetricsResult<T> {
 }
 
 /// The series of a metrics query.
-pub(crate) async fn metrics_range(
+pub(crate) async fn run_metrics_range(
     api: &QuerierState,
     tenants: &[TenantId],
-    ask: &MetricsRequest,
+    request: &MetricsRequest,
     progress: &SeriesProgress,
 ) -> Result<PartialResult<MetricsResult<tempopb::QueryRangeResponse>>, ApiError> {
-    let counted = api.coordinator.metrics(tenants, ask, progress).await;
-    let counted = counted.map_err(|problem| api.limits.to_api_error(tenants, problem));
+    let counted = api.coordinator.metrics(tenants, request, progress).await;
+    let counted = counted.map_err(|error| api.limits.to_api_error(tenants, error));
     let PartialResult { value, mut missing } = counted?;
-    let MetricsOutput { mut series, inspected, reach, explanation, reservation } = value;
+    let MetricsOutput { mut series, inspected, extent, explanation, reservation } = value;
     api.limits.check_series(tenants, series.len())?;
-    truncate_series(&mut series, ask, &mut missing);
+    truncate_series(&mut series, request, &mut missing);
     let (status, message) = partial_status(&missing);
     let value = tempopb::QueryRangeResponse {
-        series: all_time_series(series, ask),
-        metrics: Some(search_metrics(inspected, reach)),
+        series: all_time_series(series, request),
+        metrics: Some(search_metrics(inspected, extent)),
         status,
         message,
     };
@@ -95,22 +95,22 @@ pub(crate) async fn metrics_range(
 }
 
 /// The values of a metrics query over its whole range.
-pub(crate) async fn metrics_instant(
+pub(crate) async fn run_metrics_instant(
     api: &QuerierState,
     tenants: &[TenantId],
-    ask: &MetricsRequest,
+    request: &MetricsRequest,
     progress: &SeriesProgress,
 ) -> Result<PartialResult<MetricsResult<tempopb::QueryInstantResponse>>, ApiError> {
-    let counted = api.coordinator.metrics(tenants, ask, progress).await;
-    let counted = counted.map_err(|problem| api.limits.to_api_error(tenants, problem));
+    let counted = api.coordinator.metrics(tenants, request, progress).await;
+    let counted = counted.map_err(|error| api.limits.to_api_error(tenants, error));
     let PartialResult { value, mut missing } = counted?;
-    let MetricsOutput { mut series, inspected, reach, explanation, reservation } = value;
+    let MetricsOutput { mut series, inspected, extent, explanation, reservation } = value;
     api.limits.check_series(tenants, series.len())?;
-    truncate_series(&mut series, ask, &mut missing);
+    truncate_series(&mut series, request, &mut missing);
     let (status, message) = partial_status(&missing);
     let value = tempopb::QueryInstantResponse {
         series: series.into_iter().map(instant_series).collect(),
-        metrics: Some(search_metrics(inspected, reach)),
+        metrics: Some(search_metrics(inspected, extent)),
         status,
         message,
     };
@@ -118,26 +118,26 @@ pub(crate) async fn metrics_instant(
 }
 
 /// The series of a running metrics query that changed since the last call.
-pub(crate) fn range_so_far(
+pub(crate) fn range_update(
     progress: &SeriesProgress,
-    ask: &MetricsRequest,
+    request: &MetricsRequest,
 ) -> tempopb::QueryRangeResponse {
     let found = progress.take();
     let metrics = Some(progress_metrics(&found));
-    let series = all_time_series(found.news.unwrap_or_default(), ask);
+    let series = all_time_series(found.latest.unwrap_or_default(), request);
     tempopb::QueryRangeResponse { series, metrics, ..tempopb::QueryRangeResponse::default() }
 }
 
 /// The values of a running metrics query. If nothing changed, those in `last` are repeated, because
 /// clients only show the latest message.
-pub(crate) fn instant_so_far(
+pub(crate) fn instant_update(
     progress: &SeriesProgress,
     last: &mut Vec<tempopb::InstantSeries>,
 ) -> tempopb::QueryInstantResponse {
     let found = progress.take();
     let metrics = Some(progress_metrics(&found));
-    if let Some(news) = found.news {
-        *last = news.into_iter().map(instant_series).collect();
+    if let Some(latest) = found.latest {
+        *last = latest.into_iter().map(instant_series).collect();
     }
     let series = last.clone();
     tempopb::QueryInstantResponse { series, metrics, ..tempopb::QueryInstantResponse::default() }
@@ -155,10 +155,10 @@ pub(crate) fn progress_metrics<T>(found: &ProgressUpdate<T>) -> tempopb::SearchM
 /// Truncates the series to the requested number, and reports that some are missing.
 fn truncate_series(
     series: &mut Vec<StepSeries>,
-    ask: &MetricsRequest,
+    request: &MetricsRequest,
     missing: &mut MissingSources,
 ) {
-    let (found, wanted) = (series.len(), usize::try_from(ask.series).unwrap_or(usize::MAX));
+    let (found, wanted) = (series.len(), usize::try_from(request.series).unwrap_or(usize::MAX));
     if wanted > 0 && found > wanted {
         series.truncate(wanted);
         let why = format!("only {wanted} of {found} are shown (maxSeries)");
@@ -192,8 +192,9 @@ fn millis(nanos: u64) -> i64 {
     i64::try_from(nanos / 1_000_000).unwrap_or(i64::MAX)
 }
 
-fn all_time_series(series: Vec<StepSeries>, ask: &MetricsRequest) -> Vec<tempopb::TimeSeries> {
-    let times = Vec::from_iter((0..ask.grid.count()).map(|step| millis(ask.grid.step_end(step))));
+fn all_time_series(series: Vec<StepSeries>, request: &MetricsRequest) -> Vec<tempopb::TimeSeries> {
+    let times =
+        Vec::from_iter((0..request.grid.count()).map(|step| millis(request.grid.step_end(step))));
     series.into_iter().map(|series| time_series(series, &times)).collect()
 }
 
@@ -221,15 +222,15 @@ fn time_series(series: StepSeries, times: &[i64]) -> tempopb::TimeSeries {
 }
 
 /// Attribute names in one sorted list.
-pub(crate) async fn tag_names_v1(
+pub(crate) async fn run_tag_names_v1(
     api: &QuerierState,
     tenants: &[TenantId],
-    ask: &TagNamesQuery,
+    request: &TagNamesQuery,
 ) -> Result<PartialResult<tempopb::SearchTagsResponse>, ApiError> {
-    let PartialResult { value, missing } = names(api, tenants, ask).await?;
+    let PartialResult { value, missing } = query_tag_names(api, tenants, request).await?;
     let mut tag_names: Vec<String> =
         value.scopes.into_iter().flat_map(|scope| scope.tags).collect();
-    if ask.scope == TagScope::Intrinsic {
+    if request.scope == TagScope::Intrinsic {
         tag_names.extend(INTRINSIC_NAMES.map(str::to_owned));
     }
     tag_names.sort();
@@ -239,14 +240,14 @@ pub(crate) async fn tag_names_v1(
 }
 
 /// Attribute names by scope, including intrinsics.
-pub(crate) async fn tag_names_v2(
+pub(crate) async fn run_tag_names_v2(
     api: &QuerierState,
     tenants: &[TenantId],
-    ask: &TagNamesQuery,
+    request: &TagNamesQuery,
 ) -> Result<PartialResult<tempopb::SearchTagsV2Response>, ApiError> {
-    let PartialResult { value, missing } = names(api, tenants, ask).await?;
+    let PartialResult { value, missing } = query_tag_names(api, tenants, request).await?;
     let mut scopes = value.scopes;
-    if ask.scope.has_intrinsics() {
+    if request.scope.has_intrinsics() {
         let tags = INTRINSIC_NAMES.map(str::to_owned).to_vec();
         scopes.push(tempopb::SearchTagsV2Scope { name: "intrinsic".to_owned(), tags });
     }
@@ -254,28 +255,29 @@ pub(crate) async fn tag_names_v2(
     Ok(PartialResult { value, missing })
 }
 
-async fn names(
+async fn query_tag_names(
     api: &QuerierState,
     tenants: &[TenantId],
-    ask: &TagNamesQuery,
+    request: &TagNamesQuery,
 ) -> Result<PartialResult<TagNamesResult>, ApiError> {
-    if ask.scope.leaf_scope().is_none() {
+    if request.scope.leaf_scope().is_none() {
         return Ok(PartialResult {
             value: TagNamesResult::default(),
             missing: MissingSources::default(),
         });
     }
-    Ok(api.coordinator.tag_names(tenants, ask).await?)
+    Ok(api.coordinator.tag_names(tenants, request).await?)
 }
 
 /// The values of a tag named as in version 1 of the API, as text.
-pub(crate) async fn tag_values_v1(
+pub(crate) async fn run_tag_values_v1(
     api: &QuerierState,
     tenants: &[TenantId],
-    ask: &TagValuesQuery,
+    request: &TagValuesQuery,
 ) -> Result<PartialResult<tempopb::SearchTagValuesResponse>, ApiError> {
-    let readings = tag_interpretations(ask).map(tag_v1).collect();
-    let PartialResult { value, missing } = values(api, tenants, ask, readings).await?;
+    let interpretations = tag_interpretations(request).map(tag_v1).collect();
+    let PartialResult { value, missing } =
+        query_tag_values(api, tenants, request, interpretations).await?;
     let mut tag_values: Vec<String> = value.values.into_iter().map(|value| value.value).collect();
     tag_values.sort();
     tag_values.dedup();
@@ -284,19 +286,19 @@ pub(crate) async fn tag_values_v1(
 }
 
 /// The values of a TraceQL attribute, with their types.
-pub(crate) async fn tag_values_v2(
+pub(crate) async fn run_tag_values_v2(
     api: &QuerierState,
     tenants: &[TenantId],
-    ask: &TagValuesQuery,
+    request: &TagValuesQuery,
 ) -> Result<PartialResult<tempopb::SearchTagValuesV2Response>, ApiError> {
-    let read =
-        tag_interpretations(ask).map(|tag| clew_traceql::parse_field(tag).map(|_| tag.to_owned()));
+    let read = tag_interpretations(request)
+        .map(|tag| clew_traceql::parse_field(tag).map(|_| tag.to_owned()));
     let (valid, wrong): (Vec<_>, Vec<_>) = read.partition(Result::is_ok);
     let valid: Vec<String> = valid.into_iter().flatten().collect();
     if let (true, Some(Err(error))) = (valid.is_empty(), wrong.last()) {
         return Err(ApiError::bad_request(format!("please provide a valid tagName: {error}")));
     }
-    let PartialResult { value, missing } = values(api, tenants, ask, valid).await?;
+    let PartialResult { value, missing } = query_tag_values(api, tenants, request, valid).await?;
     let value = tempopb::SearchTagValuesV2Response {
         tag_values: value.values,
         metrics: Some(value.metrics),
@@ -305,31 +307,33 @@ pub(crate) async fn tag_values_v2(
 }
 
 /// The possible interpretations of the tag's name.
-fn tag_interpretations(ask: &TagValuesQuery) -> impl Iterator<Item = &str> {
-    [Some(&ask.tag), ask.decoded_again.as_ref()].into_iter().flatten().map(String::as_str)
+fn tag_interpretations(request: &TagValuesQuery) -> impl Iterator<Item = &str> {
+    [Some(&request.tag), request.decoded_again.as_ref()].into_iter().flatten().map(String::as_str)
 }
 
 /// The values of the first interpretation that has any.
-async fn values(
+async fn query_tag_values(
     api: &QuerierState,
     tenants: &[TenantId],
-    ask: &TagValuesQuery,
-    readings: Vec<String>,
+    request: &TagValuesQuery,
+    interpretations: Vec<String>,
 ) -> Result<PartialResult<TagValuesResult>, ApiError> {
-    let mut answer =
+    let mut response =
         PartialResult { value: TagValuesResult::default(), missing: MissingSources::default() };
-    for tag in readings {
-        answer = match enum_values(&tag, ask.limit) {
+    for tag in interpretations {
+        response = match enum_values(&tag, request.limit) {
             Some(value) => PartialResult { value, missing: MissingSources::default() },
             None => {
-                api.coordinator.tag_values(tenants, &TagValuesQuery { tag, ..ask.clone() }).await?
+                api.coordinator
+                    .tag_values(tenants, &TagValuesQuery { tag, ..request.clone() })
+                    .await?
             }
         };
-        if !answer.value.values.is_empty() {
+        if !response.value.values.is_empty() {
             break;
         }
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// All possible values of a status or a kind, whether a span has them or not.

@@ -34,13 +34,13 @@ pub(crate) fn wants_events(headers: &HeaderMap) -> bool {
 pub(crate) async fn search_events(
     api: &Arc<QuerierState>,
     tenants: Vec<TenantId>,
-    ask: SearchRequest,
+    request: SearchRequest,
     partial: PartialSearchPolicy,
 ) -> Result<Response, ApiError> {
     let mut parts = StreamingService::new(Arc::clone(api)).stream_search(
         "search_events",
         tenants,
-        ask,
+        request,
         partial,
     );
     let stopping = || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the server is stopping");

@@ -30,7 +30,7 @@ const READ_WITHIN: Duration = Duration::from_secs(600);
 /// Bytes whose memory is reserved until they are sent.
 struct ReservedBytes {
     bytes: Vec<u8>,
-    _hold: MemoryReservation,
+    _reservation: MemoryReservation,
 }
 
 impl AsRef<[u8]> for ReservedBytes {
@@ -60,7 +60,7 @@ impl QuerierState {
         let bytes =
             self.coordinator.compute(encode).await?.map_err(|error| encoding_error(&error))?;
         reservation.shrink(bytes.capacity() as u64);
-        Ok(Bytes::from_owner(ReservedBytes { bytes, _hold: reservation }))
+        Ok(Bytes::from_owner(ReservedBytes { bytes, _reservation: reservation }))
     }
 }
 
@@ -73,7 +73,7 @@ pub(crate) enum BodyEncoding {
 
 /// A search response that is being sent.
 struct SearchBodyChunks {
-    form: BodyEncoding,
+    encoding: BodyEncoding,
     traces: vec::IntoIter<TraceSearchMetadata>,
     count: usize,
     /// Bytes before the traces. Taken when they are sent.
@@ -86,7 +86,7 @@ struct SearchBodyChunks {
 
 /// The body of a search response.
 pub(crate) fn search_body(
-    form: BodyEncoding,
+    encoding: BodyEncoding,
     found: SearchResult,
     missing: Option<&str>,
     explained: Option<&serde_json::Value>,
@@ -94,7 +94,7 @@ pub(crate) fn search_body(
 ) -> Result<Body, ApiError> {
     let SearchResult { mut response, reservations, .. } = found;
     let traces = std::mem::take(&mut response.traces);
-    let (head, tail) = match form {
+    let (head, tail) = match encoding {
         BodyEncoding::Json => {
             let json = SearchJson { response: &response, missing, explained };
             json.around_traces().map_err(|error| encoding_error(&error))?
@@ -102,7 +102,7 @@ pub(crate) fn search_body(
         BodyEncoding::Protobuf => (Vec::new(), response.encode_to_vec()),
     };
     let writing = SearchBodyChunks {
-        form,
+        encoding,
         count: traces.len(),
         traces: traces.into_iter(),
         head,
@@ -163,7 +163,7 @@ impl Iterator for SearchBodyChunks {
                 chunk.extend(self.tail.take().unwrap_or_default());
                 break;
             };
-            match self.form {
+            match self.encoding {
                 BodyEncoding::Json => {
                     if self.traces.len() + 1 < self.count {
                         chunk.push(b',');
@@ -219,18 +219,18 @@ mod tests {
     const MISSING: Option<&str> = Some("a \"shard\"");
 
     fn body(
-        form: BodyEncoding,
+        encoding: BodyEncoding,
         response: &SearchResponse,
         reservations: Vec<MemoryReservation>,
         clock: &Clock,
     ) -> Body {
         let response = response.clone();
         let found = SearchResult { response, reservations, ..SearchResult::default() };
-        search_body(form, found, MISSING, None, clock).unwrap()
+        search_body(encoding, found, MISSING, None, clock).unwrap()
     }
 
     #[tokio::test]
-    async fn what_is_written_in_parts_is_the_whole_answer() {
+    async fn chunks_add_up_to_the_whole_response() {
         let clock = ManualTime::default().clock();
         for traces in [0, 1, 2, 3_000] {
             let response = response(traces);

@@ -1,4 +1,4 @@
-//! The API as clients see it: shapes, statuses, parameters, tenants.
+//! The Tempo API as clients see it: response formats, status codes, parameters and tenants.
 
 use std::io::Read as _;
 use std::time::Duration;
@@ -11,17 +11,17 @@ use clew_runtime::units::{ByteSize, HumanDuration};
 use prost::Message;
 use serde_json::json;
 
-use crate::cluster::Cluster;
-use crate::spans::{SECOND, Span, child, encode, root};
+use crate::cluster::TestCluster;
+use crate::spans::{SECOND, TestSpan, child, encode, root};
 
 /// Three traces, each of a root and a child, a minute apart.
-fn three() -> Vec<Vec<Span>> {
+fn three_traces() -> Vec<Vec<TestSpan>> {
     (1..=3).map(|n| vec![root(n, n * 60), child(&root(n, n * 60), 2)]).collect()
 }
 
-async fn shop(flushed: bool) -> Cluster {
-    let cluster = Cluster::new(2);
-    for (at, spans) in three().iter().enumerate() {
+async fn shop_cluster(flushed: bool) -> TestCluster {
+    let cluster = TestCluster::new(2);
+    for (at, spans) in three_traces().iter().enumerate() {
         cluster.append(at % 2, spans);
     }
     if flushed {
@@ -34,20 +34,20 @@ async fn shop(flushed: bool) -> Cluster {
 
 #[tokio::test]
 async fn health_and_version() {
-    let cluster = Cluster::new(1);
+    let cluster = TestCluster::new(1);
     let echo = cluster.get("/api/echo").await;
     assert_eq!((echo.status.as_u16(), echo.text()), (200, "echo\n"));
     let info = cluster.get("/api/status/buildinfo").await.json();
     let keys: Vec<&str> = info.as_object().unwrap().keys().map(String::as_str).collect();
     assert_eq!(keys, ["version", "revision", "branch", "buildDate", "buildUser", "goVersion"]);
-    // Grafana takes 2.2.0 and later for "streams searches", 2.7.0 for "streams metrics" too.
+    // Grafana streams searches from version 2.2.0, and metrics from 2.7.0.
     assert_eq!(info["version"], "2.7.0");
 }
 
 #[tokio::test]
 async fn a_trace_in_all_its_forms() {
     for flushed in [false, true] {
-        let cluster = shop(flushed).await;
+        let cluster = shop_cluster(flushed).await;
         let v1 = cluster.get("/api/traces/2").await;
         assert_eq!(v1.status, 200);
         let batches = v1.json()["batches"].as_array().unwrap().clone();
@@ -63,7 +63,7 @@ async fn a_trace_in_all_its_forms() {
         let protobuf = [("accept", "application/protobuf")];
         let v1 = cluster.get_with("/api/traces/2", &protobuf).await;
         assert_eq!(v1.headers["content-type"], "application/protobuf");
-        let trace = Trace::merge(Trace::decode(&encode(&three()[1])).unwrap()).unwrap();
+        let trace = Trace::merge(Trace::decode(&encode(&three_traces()[1])).unwrap()).unwrap();
         let expected = encode_for_clients(&trace).unwrap();
         assert_eq!(v1.body, expected);
         let v2 = cluster.get_with("/api/v2/traces/2", &protobuf).await;
@@ -73,27 +73,27 @@ async fn a_trace_in_all_its_forms() {
 }
 
 #[tokio::test]
-async fn a_trace_that_is_not_there() {
-    let cluster = shop(true).await;
+async fn a_missing_trace_is_404_in_v1_and_empty_in_v2() {
+    let cluster = shop_cluster(true).await;
     let v1 = cluster.get("/api/traces/abc").await;
     assert_eq!((v1.status.as_u16(), v1.text()), (404, ""));
     let v2 = cluster.get("/api/v2/traces/abc").await;
     assert_eq!(v2.status, 200);
     assert_eq!(v2.json()["trace"], json!({"resourceSpans": []}));
     let v2 = cluster.get_with("/api/v2/traces/abc", &[("accept", "application/protobuf")]).await;
-    // An empty trace, not none: clients in Go read it through a pointer.
+    // An empty trace rather than none, because Go clients dereference the pointer.
     assert!(v2.body.starts_with(b"\x0a\x00"));
 }
 
 #[tokio::test]
 async fn shared_span_ids_of_zipkin_are_told_apart() {
-    let cluster = Cluster::new(1);
+    let cluster = TestCluster::new(1);
     let server = root(1, 10);
-    let client = Span { id: server.id, kind: 3, ..child(&server, 2) };
-    let client = Span { parent: 77, ..client };
+    let client = TestSpan { id: server.id, kind: 3, ..child(&server, 2) };
+    let client = TestSpan { parent: 77, ..client };
     cluster.append(0, &[server, client]);
-    let reply = cluster.get_with("/api/traces/1", &[("accept", "application/protobuf")]).await;
-    let trace = Trace::decode(&reply.body.into()).unwrap().remove(0);
+    let response = cluster.get_with("/api/traces/1", &[("accept", "application/protobuf")]).await;
+    let trace = Trace::decode(&response.body.into()).unwrap().remove(0);
     let mut ids: Vec<_> = trace
         .spans
         .iter()
@@ -105,11 +105,11 @@ async fn shared_span_ids_of_zipkin_are_told_apart() {
 }
 
 #[tokio::test]
-async fn a_trace_over_the_limit_is_told() {
+async fn a_trace_over_the_size_limit_is_reported() {
     let query = QueryConfig { trace_bytes_max: ByteSize(150), ..QueryConfig::default() };
-    let cluster = Cluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
+    let cluster = TestCluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
     let parent = root(1, 10);
-    let spans: Vec<Span> = (2..20).map(|n| child(&parent, n)).collect();
+    let spans: Vec<TestSpan> = (2..20).map(|n| child(&parent, n)).collect();
     cluster.append(0, &spans);
     let v1 = cluster.get("/api/traces/1").await;
     assert_eq!(v1.status, 422);
@@ -123,14 +123,14 @@ async fn a_trace_over_the_limit_is_told() {
 }
 
 #[tokio::test]
-async fn a_search_answers_what_grafana_reads() {
+async fn a_search_returns_the_fields_that_grafana_reads() {
     for flushed in [false, true] {
-        let cluster = shop(flushed).await;
-        let reply =
+        let cluster = shop_cluster(flushed).await;
+        let response =
             cluster.search("{ .db.system = \"postgres\" && name =~ \"child.*\" }", "").await;
-        assert_eq!(reply.ids(), ["3", "2", "1"]);
-        assert_eq!(reply.partial(), None);
-        let json = reply.json();
+        assert_eq!(response.ids(), ["3", "2", "1"]);
+        assert_eq!(response.partial(), None);
+        let json = response.json();
         let set = json!({
             "spans": [{
                 "spanID": "0000000000000bba",
@@ -162,7 +162,7 @@ async fn a_search_answers_what_grafana_reads() {
 #[tokio::test]
 async fn searches_are_newest_first_and_bounded() {
     for flushed in [false, true] {
-        let cluster = shop(flushed).await;
+        let cluster = shop_cluster(flushed).await;
         assert_eq!(cluster.search("{}", "&limit=2").await.ids(), ["3", "2"]);
         assert_eq!(cluster.search("{}", "&start=60&end=61").await.ids(), ["1"]);
         assert_eq!(cluster.search("{}", "&start=1&end=125").await.ids(), ["2", "1"]);
@@ -182,18 +182,18 @@ async fn searches_are_newest_first_and_bounded() {
 
 #[tokio::test]
 async fn a_search_in_protobuf() {
-    let cluster = shop(true).await;
+    let cluster = shop_cluster(true).await;
     let accept = [("accept", "application/protobuf, application/json")];
-    let reply = cluster.get_with("/api/search?limit=1", &accept).await;
-    let answer = tempopb::SearchResponse::decode(reply.body.as_slice()).unwrap();
-    assert_eq!(answer.traces[0].trace_id, "3");
-    assert_eq!(answer.traces[0].duration_ms, 1_000);
+    let response = cluster.get_with("/api/search?limit=1", &accept).await;
+    let response = tempopb::SearchResponse::decode(response.body.as_slice()).unwrap();
+    assert_eq!(response.traces[0].trace_id, "3");
+    assert_eq!(response.traces[0].duration_ms, 1_000);
 }
 
 #[tokio::test]
 async fn names_and_values_of_attributes() {
     for flushed in [false, true] {
-        let cluster = shop(flushed).await;
+        let cluster = shop_cluster(flushed).await;
         let v2 = cluster.get("/api/v2/search/tags").await.json();
         let scopes = v2["scopes"].as_array().unwrap();
         let tags = |name: &str| {
@@ -244,7 +244,7 @@ async fn names_and_values_of_attributes() {
 
 #[tokio::test]
 async fn wrong_requests_are_400_in_plain_text() {
-    let cluster = shop(false).await;
+    let cluster = shop_cluster(false).await;
     for (path, part) in [
         ("/api/traces/xyz", "position 1"),
         ("/api/traces/123456789012345678901234567890123", "128 bits"),
@@ -268,10 +268,10 @@ async fn wrong_requests_are_400_in_plain_text() {
         ("/api/metrics/query_range?q=", "expected a metrics query"),
         ("/api/metrics/query", "expected a metrics query"),
     ] {
-        let reply = cluster.get(path).await;
-        assert_eq!(reply.status, 400, "{path}: {}", reply.text());
-        assert!(reply.text().contains(part), "{path}: {}", reply.text());
-        assert_eq!(reply.headers["content-type"], "text/plain; charset=utf-8");
+        let response = cluster.get(path).await;
+        assert_eq!(response.status, 400, "{path}: {}", response.text());
+        assert!(response.text().contains(part), "{path}: {}", response.text());
+        assert_eq!(response.headers["content-type"], "text/plain; charset=utf-8");
     }
     assert_eq!(cluster.get("/api/v2/search/tag/a").await.status, 404);
     assert_eq!(cluster.get("/api/nothing").await.status, 404);
@@ -280,46 +280,47 @@ async fn wrong_requests_are_400_in_plain_text() {
 }
 
 #[tokio::test]
-async fn tenants_are_walls_unless_asked_for_together() {
+async fn tenants_are_isolated_unless_queried_together() {
     let config = QuerierConfig { multitenancy_enabled: true, ..QuerierConfig::default() };
-    let cluster = Cluster::with(2, config);
+    let cluster = TestCluster::with(2, config);
     let tenant = |name: &str| TenantId::parse(name).unwrap();
     cluster.shards[0].append(&tenant("a"), &[root(1, 60)], false);
     cluster.shards[0].append(&tenant("b"), &[root(2, 120)], false);
     cluster.shards[0].flush().await.unwrap();
     cluster.shards[1].append(&tenant("a"), &[root(3, 180)], false);
     cluster.shards[1].append(&tenant("b"), &[child(&root(3, 180), 2)], false);
-    let ask = async |path: &str, org: &str| cluster.get_with(path, &[("X-Scope-OrgID", org)]).await;
-    assert_eq!(ask("/api/search", "a").await.ids(), ["3", "1"]);
-    assert_eq!(ask("/api/search", "b").await.ids(), ["3", "2"]);
-    assert_eq!(ask("/api/search", "c").await.ids(), [""; 0]);
-    assert_eq!(ask("/api/traces/2", "a").await.status, 404);
-    let both = ask("/api/search", "b|a|b").await;
+    let get_as =
+        async |path: &str, org: &str| cluster.get_with(path, &[("X-Scope-OrgID", org)]).await;
+    assert_eq!(get_as("/api/search", "a").await.ids(), ["3", "1"]);
+    assert_eq!(get_as("/api/search", "b").await.ids(), ["3", "2"]);
+    assert_eq!(get_as("/api/search", "c").await.ids(), [""; 0]);
+    assert_eq!(get_as("/api/traces/2", "a").await.status, 404);
+    let both = get_as("/api/search", "b|a|b").await;
     assert_eq!(both.ids(), ["3", "2", "1"]);
-    let joined = ask("/api/traces/3", "a|b").await.json();
+    let joined = get_as("/api/traces/3", "a|b").await.json();
     assert_eq!(joined["batches"].as_array().unwrap().len(), 2);
-    let values = ask("/api/search/tag/service.name/values", "a|b").await.json();
+    let values = get_as("/api/search/tag/service.name/values", "a|b").await.json();
     assert_eq!(values["tagValues"], json!(["db", "shop"]));
-    let values = ask("/api/search/tag/service.name/values", "a").await.json();
+    let values = get_as("/api/search/tag/service.name/values", "a").await.json();
     assert_eq!(values["tagValues"], json!(["shop"]));
     let nobody = cluster.get("/api/search").await;
     assert_eq!((nobody.status.as_u16(), nobody.text()), (401, "no org id"));
     for bad in ["a/b", "a|", ".."] {
-        assert_eq!(ask("/api/search", bad).await.status, 400, "{bad}");
+        assert_eq!(get_as("/api/search", bad).await.status, 400, "{bad}");
     }
 }
 
 #[tokio::test]
-async fn answers_are_compressed_and_routes_move_with_the_prefix() {
-    let cluster = Cluster::with(
+async fn responses_are_compressed_and_routes_have_the_prefix() {
+    let cluster = TestCluster::with(
         1,
         QuerierConfig { http_api_prefix: "/tempo".to_owned(), ..QuerierConfig::default() },
     );
-    cluster.append(0, &three().concat());
-    let reply = cluster.get_with("/tempo/api/search", &[("accept-encoding", "gzip")]).await;
-    assert_eq!(reply.headers["content-encoding"], "gzip");
+    cluster.append(0, &three_traces().concat());
+    let response = cluster.get_with("/tempo/api/search", &[("accept-encoding", "gzip")]).await;
+    assert_eq!(response.headers["content-encoding"], "gzip");
     let mut text = String::new();
-    flate2::read::GzDecoder::new(reply.body.as_slice()).read_to_string(&mut text).unwrap();
+    flate2::read::GzDecoder::new(response.body.as_slice()).read_to_string(&mut text).unwrap();
     assert!(text.starts_with("{\"traces\":[{\"traceID\":\"3\""), "{text}");
     let tag = cluster.get("/tempo/api/v2/search/tag/name/values").await;
     assert_eq!(tag.json()["tagValues"].as_array().unwrap().len(), 4);
@@ -328,16 +329,16 @@ async fn answers_are_compressed_and_routes_move_with_the_prefix() {
 }
 
 #[tokio::test]
-async fn queries_wait_their_turn_and_not_for_ever() {
+async fn queries_are_queued_and_time_out() {
     let config = QuerierConfig {
         concurrent_queries_max: 1,
         queued_queries_max: 1,
         query_timeout: HumanDuration::seconds(30),
         ..QuerierConfig::default()
     };
-    let cluster = Cluster::waiting(1, config, Duration::from_secs(3_600));
-    cluster.append(0, &three().concat());
-    cluster.shards[0].away.store(true, std::sync::atomic::Ordering::SeqCst);
+    let cluster = TestCluster::with_leader_wait(1, config, Duration::from_secs(3_600));
+    cluster.append(0, &three_traces().concat());
+    cluster.shards[0].unavailable.store(true, std::sync::atomic::Ordering::SeqCst);
     let first = cluster.get("/api/search");
     let second = cluster.get("/api/search");
     tokio::pin!(first, second);
@@ -352,7 +353,7 @@ async fn queries_wait_their_turn_and_not_for_ever() {
         "{}",
         third.text()
     );
-    // The first has taken five seconds so far, and the second comes after it.
+    // The first has taken five seconds so far, and the second is queued behind it.
     assert_eq!(third.headers["retry-after"], "10");
     cluster.time.advance(Duration::from_secs(31));
     assert_eq!(first.await.status, 504);
@@ -360,16 +361,16 @@ async fn queries_wait_their_turn_and_not_for_ever() {
 }
 
 /// Trace n in two blocks, for n from 1 to 4; trace 4 is larger than the others.
-async fn split_traces(fetched_bytes_max: u64) -> Cluster {
+async fn split_traces(fetched_bytes_max: u64) -> TestCluster {
     let query =
         QueryConfig { fetched_bytes_max: ByteSize(fetched_bytes_max), ..QueryConfig::default() };
-    let cluster = Cluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
-    let roots: Vec<Span> = (1..=4).map(|n| root(n, n * 60)).collect();
+    let cluster = TestCluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
+    let roots: Vec<TestSpan> = (1..=4).map(|n| root(n, n * 60)).collect();
     cluster.append(0, &roots);
     cluster.shards[0].flush().await.unwrap();
     for (trace, root) in roots.iter().enumerate() {
         let children = if trace == 3 { 20 } else { 1 };
-        let children: Vec<Span> = (2..2 + children).map(|n| child(root, n)).collect();
+        let children: Vec<TestSpan> = (2..2 + children).map(|n| child(root, n)).collect();
         cluster.append(0, &children);
     }
     cluster.shards[0].flush().await.unwrap();
@@ -377,8 +378,8 @@ async fn split_traces(fetched_bytes_max: u64) -> Cluster {
 }
 
 #[tokio::test]
-async fn split_traces_that_do_not_fit_together_are_judged_apart() {
-    // All of them have more bytes of spans than may be fetched in one step, each alone has not.
+async fn large_split_traces_are_evaluated_in_smaller_batches() {
+    // Together, the traces exceed the limit of one fetch, but each one alone fits.
     let cluster = split_traces(4_000).await;
     let whole = split_traces(1 << 20).await.search("{ name = \"child 2\" }", "").await;
     let found = cluster.search("{ name = \"child 2\" }", "").await;
@@ -390,9 +391,9 @@ async fn split_traces_that_do_not_fit_together_are_judged_apart() {
     let found = cluster.search("{ name = \"child 2\" }", "").await;
     assert_eq!(found.ids(), ["3", "2", "1"]);
     assert!(found.partial().unwrap().contains("trace 00000000000000000000000000000004"));
-    let reply = cluster.get("/api/traces/4").await;
-    assert_eq!(reply.status, 422);
-    let reply = cluster.get("/api/v2/traces/4").await;
-    assert_eq!(reply.json()["status"], "PARTIAL");
+    let response = cluster.get("/api/traces/4").await;
+    assert_eq!(response.status, 422);
+    let response = cluster.get("/api/v2/traces/4").await;
+    assert_eq!(response.json()["status"], "PARTIAL");
     assert_eq!(cluster.get("/api/traces/3").await.status, 200);
 }

@@ -24,20 +24,20 @@ use tower::ServiceExt;
 
 use crate::metastore::FakeMetastore;
 use crate::shard::FakeShard;
-use crate::spans::Span;
+use crate::spans::TestSpan;
 
-/// The moment at which the tests' clock stands.
+/// The initial time of the tests' clock.
 pub(crate) const NOW: UnixNanos = UnixNanos::from_seconds(2_000_000);
 
-/// See the module.
-pub(crate) struct Cluster {
+/// A querier with a fake metastore and fake shards.
+pub(crate) struct TestCluster {
     pub(crate) metastore: FakeMetastore,
     pub(crate) shards: Vec<FakeShard>,
     pub(crate) bucket: Bucket,
     config: QuerierConfig,
     pub(crate) querier: Querier,
     queriers: Arc<Mutex<Arc<[PeerQuerier]>>>,
-    /// What every node of the cluster understands.
+    /// The feature level of the cluster.
     pub(crate) level: Arc<Mutex<FeatureLevel>>,
     pub(crate) metrics: MetricsRegistry,
     pub(crate) tasks: TaskSpawner,
@@ -45,15 +45,15 @@ pub(crate) struct Cluster {
     pub(crate) stop: StopToken,
 }
 
-/// An answer over HTTP.
+/// An HTTP response with its whole body.
 #[derive(Debug)]
-pub(crate) struct Reply {
+pub(crate) struct TestResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Vec<u8>,
 }
 
-impl Reply {
+impl TestResponse {
     pub(crate) fn text(&self) -> &str {
         std::str::from_utf8(&self.body).unwrap()
     }
@@ -71,20 +71,20 @@ impl Reply {
         traces.iter().map(|trace| trace["traceID"].as_str().unwrap().to_owned()).collect()
     }
 
-    /// What the answer says that it misses.
+    /// The header that lists what is missing from a partial response.
     pub(crate) fn partial(&self) -> Option<&str> {
         self.headers.get("x-clew-partial").map(|value| value.to_str().unwrap())
     }
 }
 
-/// What a querier knows of the others: shards and their leaders, and who else reads blocks.
-struct Known {
+/// A fixed topology: the shard leaders, the peer queriers and the feature level.
+struct FakeRouter {
     shards: Vec<FakeShard>,
     queriers: Arc<Mutex<Arc<[PeerQuerier]>>>,
     level: Arc<Mutex<FeatureLevel>>,
 }
 
-impl ReadRouter for Known {
+impl ReadRouter for FakeRouter {
     fn queriers(&self) -> Arc<[PeerQuerier]> {
         self.queriers.lock().clone()
     }
@@ -95,7 +95,7 @@ impl ReadRouter for Known {
 
     fn leader(&self, shard: ShardId) -> Option<LeaderConnection> {
         let leader = self.shards.iter().find(|leader| leader.shard == shard)?.clone();
-        // Both ways to reach a leader are in use.
+        // Exercise both kinds of connection.
         Some(match shard.0 % 2 {
             0 => LeaderConnection::Here(Arc::new(leader)),
             _ => LeaderConnection::There(Channel::local(ShardServiceServer::new(leader))),
@@ -103,19 +103,23 @@ impl ReadRouter for Known {
     }
 }
 
-impl Cluster {
-    /// A cluster of that many shards, whose querier does not wait for leaders.
-    pub(crate) fn new(shards: u32) -> Cluster {
-        Cluster::with(shards, QuerierConfig::default())
+impl TestCluster {
+    /// A cluster with this many shards, whose querier does not wait for leaders.
+    pub(crate) fn new(shards: u32) -> TestCluster {
+        TestCluster::with(shards, QuerierConfig::default())
     }
 
     /// The same with other settings.
-    pub(crate) fn with(shards: u32, config: QuerierConfig) -> Cluster {
-        Cluster::waiting(shards, config, Duration::ZERO)
+    pub(crate) fn with(shards: u32, config: QuerierConfig) -> TestCluster {
+        TestCluster::with_leader_wait(shards, config, Duration::ZERO)
     }
 
-    /// The same, waiting that long for leaders.
-    pub(crate) fn waiting(shards: u32, config: QuerierConfig, wait: Duration) -> Cluster {
+    /// The same with a querier that waits up to `wait` for leaders.
+    pub(crate) fn with_leader_wait(
+        shards: u32,
+        config: QuerierConfig,
+        wait: Duration,
+    ) -> TestCluster {
         let config =
             QuerierConfig { leader_wait: clew_runtime::units::HumanDuration(wait), ..config };
         let metastore = FakeMetastore::default();
@@ -129,14 +133,14 @@ impl Cluster {
         let (tasks, metrics) = (deps.tasks.clone(), deps.metrics.clone());
         let queriers = Arc::default();
         let level = Arc::new(Mutex::new(FeatureRange::OURS.newest));
-        let known = Known {
+        let router = FakeRouter {
             shards: shards.clone(),
             queriers: Arc::clone(&queriers),
             level: Arc::clone(&level),
         };
-        let parts = parts(&metastore, &bucket, known);
+        let parts = parts(&metastore, &bucket, router);
         let querier = config.clone().build(deps, parts).unwrap();
-        Cluster {
+        TestCluster {
             metastore,
             shards,
             bucket,
@@ -152,18 +156,18 @@ impl Cluster {
     }
 
     /// The same cluster seen through one more querier, with a cache of its own.
-    pub(crate) fn another_querier(&self) -> Cluster {
+    pub(crate) fn another_querier(&self) -> TestCluster {
         let clock = self.time.clock();
         let deps = Deps { clock, rng: Rng::seeded(2), ..Deps::system(2) };
         let (tasks, metrics) = (deps.tasks.clone(), deps.metrics.clone());
         let queriers = Arc::default();
-        let known = Known {
+        let router = FakeRouter {
             shards: self.shards.clone(),
             queriers: Arc::clone(&queriers),
             level: Arc::clone(&self.level),
         };
-        let parts = parts(&self.metastore, &self.bucket, known);
-        Cluster {
+        let parts = parts(&self.metastore, &self.bucket, router);
+        TestCluster {
             metastore: self.metastore.clone(),
             shards: self.shards.clone(),
             bucket: self.bucket.clone(),
@@ -178,7 +182,7 @@ impl Cluster {
         }
     }
 
-    /// Has this querier share the blocks with others, each with a name and a way to reach it.
+    /// Makes this querier, called `own`, share the blocks with the named peers.
     pub(crate) fn share_blocks(&self, own: &str, others: &[(&str, Channel)]) {
         let peer =
             |name: &str, channel| PeerQuerier { node: NodeId::parse(name).unwrap(), channel };
@@ -187,7 +191,7 @@ impl Cluster {
         *self.queriers.lock() = peers.into();
     }
 
-    /// How others reach the blocks of this querier.
+    /// A channel to this querier's leaf service.
     pub(crate) fn blocks(&self) -> Channel {
         Channel::local(self.querier.block_server())
     }
@@ -205,17 +209,17 @@ impl Cluster {
     }
 
     /// Appends spans of the only tenant to a shard.
-    pub(crate) fn append(&self, shard: usize, spans: &[Span]) {
+    pub(crate) fn append(&self, shard: usize, spans: &[TestSpan]) {
         self.shards[shard].append(&TenantId::single(), spans, false);
     }
 
-    /// Asks for a path as the only tenant.
-    pub(crate) async fn get(&self, path: &str) -> Reply {
+    /// Sends a GET request as the only tenant.
+    pub(crate) async fn get(&self, path: &str) -> TestResponse {
         self.get_with(path, &[]).await
     }
 
-    /// Asks for a path with headers.
-    pub(crate) async fn get_with(&self, path: &str, headers: &[(&str, &str)]) -> Reply {
+    /// Sends a GET request with headers.
+    pub(crate) async fn get_with(&self, path: &str, headers: &[(&str, &str)]) -> TestResponse {
         let mut request = Request::get(path);
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -224,32 +228,37 @@ impl Cluster {
         let response = self.querier.router().oneshot(request).await.unwrap();
         let (parts, body) = response.into_parts();
         let body = axum::body::to_bytes(body, 64 << 20).await.unwrap();
-        Reply { status: parts.status, headers: parts.headers, body: body.to_vec() }
+        TestResponse { status: parts.status, headers: parts.headers, body: body.to_vec() }
     }
 
-    /// How many spans that start in the range pass a filter.
+    /// Counts the spans that start in the range and match a filter.
     pub(crate) async fn count(&self, filter: &str, start: u64, end: u64) -> f64 {
         let query = format!("{filter} | count_over_time()");
         let query =
             percent_encoding::utf8_percent_encode(&query, percent_encoding::NON_ALPHANUMERIC);
         let path = format!("/api/metrics/query?q={query}&start={start}&end={end}");
-        let reply = self.get(&path).await;
-        assert_eq!((reply.status, reply.partial()), (StatusCode::OK, None), "{}", reply.text());
-        reply.json()["series"][0]["value"].as_f64().unwrap()
+        let response = self.get(&path).await;
+        assert_eq!(
+            (response.status, response.partial()),
+            (StatusCode::OK, None),
+            "{}",
+            response.text()
+        );
+        response.json()["series"][0]["value"].as_f64().unwrap()
     }
 
-    /// A search's answer; `query` is TraceQL.
-    pub(crate) async fn search(&self, query: &str, more: &str) -> Reply {
+    /// Runs a TraceQL search. `more` is appended to the query string.
+    pub(crate) async fn search(&self, query: &str, more: &str) -> TestResponse {
         let query =
             percent_encoding::utf8_percent_encode(query, percent_encoding::NON_ALPHANUMERIC);
         self.get(&format!("/api/search?q={query}{more}")).await
     }
 }
 
-fn parts(metastore: &FakeMetastore, bucket: &Bucket, known: Known) -> QuerierDeps {
+fn parts(metastore: &FakeMetastore, bucket: &Bucket, router: FakeRouter) -> QuerierDeps {
     QuerierDeps {
         metastore: Channel::local(MetastoreServiceServer::new(metastore.clone())),
-        shards: Arc::new(known),
+        shards: Arc::new(router),
         bucket: bucket.clone(),
         version: VersionInfo { version: "0.1.0".to_owned(), ..VersionInfo::default() },
         http_client: None,

@@ -1,5 +1,5 @@
-//! Flushes in the middle of a query, shards and metastores that are away, damaged blocks: answers
-//! stay exact, or say what they miss.
+//! Flushes during a query, unavailable shards and metastores, and damaged blocks: responses stay
+//! exact, or say what is missing.
 
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::Duration;
@@ -9,28 +9,28 @@ use clew_querier::QuerierConfig;
 use clew_runtime::units::HumanDuration;
 use serde_json::json;
 
-use crate::cluster::Cluster;
-use crate::spans::{Span, child, root};
+use crate::cluster::TestCluster;
+use crate::spans::{TestSpan, child, root};
 
 /// Traces 1 to `count`, a minute apart, trace n on shard n modulo the number of shards.
-fn fill(cluster: &Cluster, count: u64) {
+fn fill(cluster: &TestCluster, count: u64) {
     for n in 1..=count {
         let at = usize::try_from(n).unwrap() % cluster.shards.len();
         cluster.append(at, &[root(n, n * 60)]);
     }
 }
 
-async fn span_count(cluster: &Cluster, trace: u64) -> usize {
-    let reply = cluster.get(&format!("/api/traces/{trace}")).await;
-    let Some(batches) = reply.json()["batches"].as_array().cloned() else { return 0 };
+async fn span_count(cluster: &TestCluster, trace: u64) -> usize {
+    let response = cluster.get(&format!("/api/traces/{trace}")).await;
+    let Some(batches) = response.json()["batches"].as_array().cloned() else { return 0 };
     let spans =
         |batch: &serde_json::Value| batch["scopeSpans"][0]["spans"].as_array().unwrap().len();
     batches.iter().map(spans).sum()
 }
 
 #[tokio::test]
-async fn a_query_spans_blocks_and_heads_without_gap_or_double() {
-    let cluster = Cluster::new(1);
+async fn a_query_reads_blocks_and_heads_without_gaps_or_duplicates() {
+    let cluster = TestCluster::new(1);
     for n in 1..=6 {
         cluster.append(0, &[root(n, n * 60)]);
         if n % 2 == 0 {
@@ -44,7 +44,7 @@ async fn a_query_spans_blocks_and_heads_without_gap_or_double() {
 
 #[tokio::test]
 async fn views_are_sent_only_when_they_changed() {
-    let cluster = Cluster::new(1);
+    let cluster = TestCluster::new(1);
     fill(&cluster, 2);
     for _ in 0..3 {
         assert_eq!(cluster.search("{}", "").await.ids(), ["2", "1"]);
@@ -59,39 +59,39 @@ async fn views_are_sent_only_when_they_changed() {
 
 #[tokio::test]
 async fn a_flush_between_view_and_cut_is_followed() {
-    let cluster = Cluster::new(2);
+    let cluster = TestCluster::new(2);
     fill(&cluster, 4);
     cluster.shards[0].flushes_before_cut.store(1, SeqCst);
-    let reply = cluster.search("{}", "").await;
-    assert_eq!(reply.ids(), ["4", "3", "2", "1"]);
-    assert_eq!(reply.partial(), None);
-    // The objects came with the answer; the view was not taken again.
+    let response = cluster.search("{}", "").await;
+    assert_eq!(response.ids(), ["4", "3", "2", "1"]);
+    assert_eq!(response.partial(), None);
+    // The leader's response listed the objects, so the view was not fetched again.
     assert_eq!(cluster.metastore.whole_views.load(SeqCst), 1);
 }
 
 #[tokio::test]
 async fn a_leader_that_forgot_its_flushes_makes_the_query_take_a_new_view() {
-    let cluster = Cluster::new(2);
+    let cluster = TestCluster::new(2);
     fill(&cluster, 4);
     cluster.shards[0].recent_max.store(0, SeqCst);
     cluster.shards[0].flushes_before_cut.store(1, SeqCst);
-    let reply = cluster.search("{}", "").await;
-    assert_eq!((reply.ids().len(), reply.partial()), (4, None));
+    let response = cluster.search("{}", "").await;
+    assert_eq!((response.ids().len(), response.partial()), (4, None));
     assert_eq!(cluster.metastore.whole_views.load(SeqCst), 2);
 }
 
 #[tokio::test]
 async fn a_flush_between_cut_and_read_starts_the_query_again() {
     for remembered in [0, 64] {
-        let cluster = Cluster::new(2);
+        let cluster = TestCluster::new(2);
         fill(&cluster, 4);
         for shard in &cluster.shards {
             shard.recent_max.store(remembered, SeqCst);
             shard.flushes_before_read.store(1, SeqCst);
         }
-        let reply = cluster.search("{}", "").await;
-        assert_eq!(reply.ids(), ["4", "3", "2", "1"]);
-        assert_eq!(reply.partial(), None);
+        let response = cluster.search("{}", "").await;
+        assert_eq!(response.ids(), ["4", "3", "2", "1"]);
+        assert_eq!(response.partial(), None);
         let metrics = cluster.metrics.render().unwrap();
         assert!(!metrics.contains("clew_querier_restarts_total 0"), "{metrics}");
         cluster.append(0, &[child(&root(4, 240), 2)]);
@@ -105,20 +105,20 @@ async fn a_flush_between_cut_and_read_starts_the_query_again() {
 }
 
 #[tokio::test]
-async fn a_shard_that_never_stands_still_is_missing_in_the_end() {
-    let cluster = Cluster::new(1);
+async fn a_shard_that_flushes_during_every_attempt_is_reported_missing() {
+    let cluster = TestCluster::new(1);
     fill(&cluster, 1);
-    // Something to flush before every read, for ever.
+    // There is always something new to flush before a read.
     cluster.shards[0].flushes_before_read.store(usize::MAX, SeqCst);
     cluster.shards[0].grows.store(true, SeqCst);
-    let reply = cluster.search("{}", "").await;
-    assert!(reply.partial().unwrap().contains("shard 0"), "{:?}", reply.partial());
-    assert_eq!(reply.json()["status"], "PARTIAL");
+    let response = cluster.search("{}", "").await;
+    assert!(response.partial().unwrap().contains("shard 0"), "{:?}", response.partial());
+    assert_eq!(response.json()["status"], "PARTIAL");
 }
 
 #[tokio::test]
-async fn split_traces_are_judged_whole() {
-    let cluster = Cluster::new(2);
+async fn split_traces_are_evaluated_whole() {
+    let cluster = TestCluster::new(2);
     let parent = root(1, 60);
     cluster.append(0, std::slice::from_ref(&parent));
     cluster.shards[0].flush().await.unwrap();
@@ -127,15 +127,15 @@ async fn split_traces_are_judged_whole() {
     cluster.shards[1].append(&TenantId::single(), &[child(&parent, 3)], true);
     cluster.append(0, &[child(&parent, 4)]);
     cluster.append(0, &[root(2, 120)]);
-    let reply = cluster.search("{ kind = client }", "&spss=10").await;
-    assert_eq!(reply.ids(), ["1"]);
-    let trace = &reply.json()["traces"][0];
+    let response = cluster.search("{ kind = client }", "&spss=10").await;
+    assert_eq!(response.ids(), ["1"]);
+    let trace = &response.json()["traces"][0];
     assert_eq!(trace["spanSet"]["matched"], 3);
     assert_eq!(trace["rootTraceName"], "GET /1");
     assert_eq!(trace["serviceStats"], json!({"db": {"spanCount": 3}, "shop": {"spanCount": 1}}));
     assert_eq!(cluster.search("{ kind = server }", "").await.ids(), ["2", "1"]);
     assert_eq!(cluster.search("{ kind = server }", "&limit=1").await.ids(), ["2"]);
-    // A condition on the whole trace, and one on each side of it.
+    // One condition on the whole trace, and one on a span in another fragment.
     let query = "{ rootName = \"GET /1\" && name = \"child 3\" }";
     assert_eq!(cluster.search(query, "").await.ids(), ["1"]);
     assert_eq!(span_count(&cluster, 1).await, 4);
@@ -143,10 +143,10 @@ async fn split_traces_are_judged_whole() {
 
 #[tokio::test]
 async fn a_split_trace_is_found_where_only_another_fragment_is_in_range() {
-    let cluster = Cluster::new(1);
+    let cluster = TestCluster::new(1);
     let parent = root(1, 10_000);
-    let late = Span { start: parent.start + 1_800 * 1_000_000_000, ..child(&parent, 2) };
-    let late = Span { end: late.start + 1_000_000_000, ..late };
+    let late = TestSpan { start: parent.start + 1_800 * 1_000_000_000, ..child(&parent, 2) };
+    let late = TestSpan { end: late.start + 1_000_000_000, ..late };
     cluster.append(0, &[parent]);
     cluster.shards[0].flush().await.unwrap();
     cluster.append(0, &[late]);
@@ -160,21 +160,25 @@ async fn a_split_trace_is_found_where_only_another_fragment_is_in_range() {
 
 #[tokio::test]
 async fn a_shard_without_a_leader_is_named() {
-    let cluster = Cluster::new(2);
+    let cluster = TestCluster::new(2);
     fill(&cluster, 4);
     cluster.shards[0].flush().await.unwrap();
-    cluster.shards[0].away.store(true, SeqCst);
-    let reply = cluster.search("{}", "").await;
+    cluster.shards[0].unavailable.store(true, SeqCst);
+    let response = cluster.search("{}", "").await;
     // Its blocks are still read.
-    assert_eq!(reply.ids(), ["4", "3", "2", "1"]);
-    assert!(reply.partial().unwrap().contains("shard 0: not the leader"), "{:?}", reply.partial());
-    assert_eq!(reply.json()["status"], "PARTIAL");
-    assert!(reply.json()["message"].as_str().unwrap().contains("shard 0"));
+    assert_eq!(response.ids(), ["4", "3", "2", "1"]);
+    assert!(
+        response.partial().unwrap().contains("shard 0: not the leader"),
+        "{:?}",
+        response.partial()
+    );
+    assert_eq!(response.json()["status"], "PARTIAL");
+    assert!(response.json()["message"].as_str().unwrap().contains("shard 0"));
     let found = cluster.get("/api/v2/traces/1").await;
     assert_eq!(found.json()["status"], "PARTIAL");
     assert!(found.partial().is_some());
     assert_eq!(cluster.get("/api/traces/1").await.status, 200);
-    // Version 1 cannot say in its body that it may be elsewhere.
+    // Version 1 cannot say in its body that the trace may be on the missing shard.
     let unknown = cluster.get("/api/traces/99").await;
     assert_eq!(unknown.status, 503);
     assert_eq!(unknown.headers["retry-after"], "1");
@@ -186,38 +190,39 @@ async fn a_shard_without_a_leader_is_named() {
 
 #[tokio::test]
 async fn a_new_leader_is_waited_for() {
-    let cluster = Cluster::waiting(1, QuerierConfig::default(), Duration::from_secs(3));
+    let cluster =
+        TestCluster::with_leader_wait(1, QuerierConfig::default(), Duration::from_secs(3));
     fill(&cluster, 1);
-    cluster.shards[0].away.store(true, SeqCst);
-    let reply = cluster.search("{}", "");
-    tokio::pin!(reply);
+    cluster.shards[0].unavailable.store(true, SeqCst);
+    let response = cluster.search("{}", "");
+    tokio::pin!(response);
     for _ in 0..20 {
-        assert!(futures::poll!(&mut reply).is_pending());
+        assert!(futures::poll!(&mut response).is_pending());
         cluster.time.advance(Duration::from_millis(100));
     }
-    cluster.shards[0].away.store(false, SeqCst);
-    let reply = loop {
-        if let std::task::Poll::Ready(reply) = futures::poll!(&mut reply) {
-            break reply;
+    cluster.shards[0].unavailable.store(false, SeqCst);
+    let response = loop {
+        if let std::task::Poll::Ready(response) = futures::poll!(&mut response) {
+            break response;
         }
         cluster.time.advance(Duration::from_millis(1));
         tokio::task::yield_now().await;
     };
-    assert_eq!((reply.ids().len(), reply.partial()), (1, None));
+    assert_eq!((response.ids().len(), response.partial()), (1, None));
 }
 
 #[tokio::test]
 async fn nothing_readable_is_a_503() {
-    let cluster = Cluster::new(2);
+    let cluster = TestCluster::new(2);
     fill(&cluster, 2);
     for shard in &cluster.shards {
-        shard.away.store(true, SeqCst);
+        shard.unavailable.store(true, SeqCst);
     }
     for path in ["/api/search", "/api/traces/1", "/api/v2/traces/1", "/api/v2/search/tags"] {
-        let reply = cluster.get(path).await;
-        assert_eq!(reply.status, 503, "{path}");
-        assert_eq!(reply.headers["retry-after"], "1", "{path}");
-        assert!(reply.text().contains("shard 0"), "{}", reply.text());
+        let response = cluster.get(path).await;
+        assert_eq!(response.status, 503, "{path}");
+        assert_eq!(response.headers["retry-after"], "1", "{path}");
+        assert!(response.text().contains("shard 0"), "{}", response.text());
     }
 }
 
@@ -225,38 +230,42 @@ async fn nothing_readable_is_a_503() {
 async fn without_a_metastore_the_last_view_serves() {
     let config =
         QuerierConfig { view_age_max: HumanDuration::seconds(600), ..QuerierConfig::default() };
-    let cluster = Cluster::with(1, config);
-    cluster.metastore.away.store(true, SeqCst);
+    let cluster = TestCluster::with(1, config);
+    cluster.metastore.unavailable.store(true, SeqCst);
     assert_eq!(cluster.get("/api/search").await.status, 503);
-    cluster.metastore.away.store(false, SeqCst);
+    cluster.metastore.unavailable.store(false, SeqCst);
     fill(&cluster, 1);
     assert_eq!(cluster.search("{}", "").await.ids(), ["1"]);
     fill(&cluster, 2);
     cluster.shards[0].flush().await.unwrap();
-    cluster.metastore.away.store(true, SeqCst);
-    let reply = cluster.search("{}", "").await;
+    cluster.metastore.unavailable.store(true, SeqCst);
+    let response = cluster.search("{}", "").await;
     // The leader names the objects that the old view lacks.
-    assert_eq!(reply.ids(), ["2", "1"]);
-    assert!(reply.partial().unwrap().contains("metastore: no leader"), "{:?}", reply.partial());
+    assert_eq!(response.ids(), ["2", "1"]);
+    assert!(
+        response.partial().unwrap().contains("metastore: no leader"),
+        "{:?}",
+        response.partial()
+    );
     cluster.time.advance(Duration::from_secs(601));
-    let reply = cluster.search("{}", "").await;
-    assert_eq!(reply.status, 503);
-    cluster.metastore.away.store(false, SeqCst);
+    let response = cluster.search("{}", "").await;
+    assert_eq!(response.status, 503);
+    cluster.metastore.unavailable.store(false, SeqCst);
     assert_eq!(cluster.search("{}", "").await.partial(), None);
 }
 
 #[tokio::test]
 async fn a_damaged_block_is_named_and_quarantined() {
-    let cluster = Cluster::new(2);
+    let cluster = TestCluster::new(2);
     cluster.start();
     fill(&cluster, 4);
     cluster.shards[1].damages.store(true, SeqCst);
     for shard in &cluster.shards {
         shard.flush().await.unwrap();
     }
-    let reply = cluster.search("{}", "").await;
-    assert_eq!(reply.ids(), ["4", "2"]);
-    assert!(reply.partial().unwrap().contains("block flush/00001/"), "{:?}", reply.partial());
+    let response = cluster.search("{}", "").await;
+    assert_eq!(response.ids(), ["4", "2"]);
+    assert!(response.partial().unwrap().contains("block flush/00001/"), "{:?}", response.partial());
     let found = cluster.get("/api/v2/traces/2").await;
     assert_eq!(found.json()["status"], "PARTIAL");
     for _ in 0..10_000 {
@@ -267,9 +276,9 @@ async fn a_damaged_block_is_named_and_quarantined() {
         tokio::task::yield_now().await;
     }
     assert_eq!(cluster.quarantined(), 1);
-    let reply = cluster.search("{}", "").await;
-    assert_eq!(reply.ids(), ["4", "2"]);
-    assert!(reply.partial().unwrap().contains("quarantined"), "{:?}", reply.partial());
+    let response = cluster.search("{}", "").await;
+    assert_eq!(response.ids(), ["4", "2"]);
+    assert!(response.partial().unwrap().contains("quarantined"), "{:?}", response.partial());
     let elsewhere = cluster.search("{}", "&start=1&end=2").await;
     assert_eq!(elsewhere.partial(), None, "a time it has no spans of misses nothing");
     let metrics = cluster.metrics.render().unwrap();
@@ -280,12 +289,12 @@ async fn a_damaged_block_is_named_and_quarantined() {
 
 #[tokio::test]
 async fn an_object_that_is_gone_is_named_but_not_quarantined() {
-    let cluster = Cluster::new(2);
+    let cluster = TestCluster::new(2);
     fill(&cluster, 4);
     let object = cluster.shards[1].flush().await.unwrap();
     cluster.bucket.delete(&object.key.to_string()).await.unwrap();
-    let reply = cluster.search("{}", "").await;
-    assert_eq!(reply.ids(), ["4", "2"]);
-    assert!(reply.partial().unwrap().contains("block flush/00001/"), "{:?}", reply.partial());
+    let response = cluster.search("{}", "").await;
+    assert_eq!(response.ids(), ["4", "2"]);
+    assert!(response.partial().unwrap().contains("block flush/00001/"), "{:?}", response.partial());
     assert_eq!(cluster.quarantined(), 0);
 }

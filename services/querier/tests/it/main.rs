@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test that meets the unexpected has failed")]
 
 mod api;
+mod block_placement;
 mod cluster;
 mod diagnose;
 mod faults;
@@ -11,7 +12,6 @@ mod prometheus;
 mod random;
 mod shard;
 mod spans;
-mod spread;
 mod stream;
 mod ui;
 mod values;

@@ -16,9 +16,9 @@ use tonic::{Request, Response, Status};
 #[derive(Clone, Default)]
 pub(crate) struct FakeMetastore {
     state: Arc<Mutex<CatalogState>>,
-    /// While set, every call is refused as without a leader.
-    pub(crate) away: Arc<AtomicBool>,
-    /// Views that were sent whole.
+    /// While set, every call fails as if there were no leader.
+    pub(crate) unavailable: Arc<AtomicBool>,
+    /// Number of responses that contained a full view.
     pub(crate) whole_views: Arc<AtomicUsize>,
 }
 
@@ -30,13 +30,12 @@ impl FakeMetastore {
         (revision, state.apply(revision, command))
     }
 
-    /// Looks at the catalog.
     pub(crate) fn read<T>(&self, look: impl FnOnce(&CatalogState) -> T) -> T {
         look(&self.state.lock())
     }
 
-    fn present(&self) -> Result<(), Status> {
-        if self.away.load(Ordering::SeqCst) {
+    fn check_available(&self) -> Result<(), Status> {
+        if self.unavailable.load(Ordering::SeqCst) {
             return Err(ServiceError::new(ErrorKind::Unavailable, "no_leader", "no leader").into());
         }
         Ok(())
@@ -49,14 +48,14 @@ impl MetastoreService for FakeMetastore {
         &self,
         request: Request<ApplyRequest>,
     ) -> Result<Response<ApplyResponse>, Status> {
-        self.present()?;
+        self.check_available()?;
         let (revision, outcome) = self.apply_bytes(&request.into_inner().command);
         let outcome = Bytes::from(outcome.encode());
         Ok(Response::new(ApplyResponse { revision, outcome }))
     }
 
     async fn view(&self, request: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
-        self.present()?;
+        self.check_available()?;
         let request = request.into_inner();
         let tenants: Result<Vec<TenantId>, _> =
             request.tenants.iter().map(|tenant| TenantId::parse(tenant)).collect();

@@ -8,13 +8,13 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use crate::cluster::{Cluster, NOW};
-use crate::spans::{Span, child, root};
+use crate::cluster::{NOW, TestCluster};
+use crate::spans::{TestSpan, child, root};
 
 const API: &str = "/prometheus/api/v1";
 
-/// In each of the last ten minutes as many requests, one of which fails. Each calls a database.
-fn requests() -> Vec<Span> {
+/// Ten minutes with six requests each, one of which fails. Each request calls a database.
+fn requests() -> Vec<TestSpan> {
     let now = NOW.as_seconds();
     let start = now - now % 60 - 600;
     let mut spans = Vec::new();
@@ -29,9 +29,9 @@ fn requests() -> Vec<Span> {
     spans
 }
 
-async fn shop() -> Cluster {
-    let cluster = Cluster::new(2);
-    let (first, second): (Vec<Span>, Vec<Span>) =
+async fn shop_cluster() -> TestCluster {
+    let cluster = TestCluster::new(2);
+    let (first, second): (Vec<TestSpan>, Vec<TestSpan>) =
         requests().into_iter().partition(|span| span.trace.is_multiple_of(2));
     cluster.append(0, &first);
     cluster.append(1, &second);
@@ -39,7 +39,7 @@ async fn shop() -> Cluster {
     cluster
 }
 
-async fn form(cluster: &Cluster, path: &str, pairs: &[(&str, &str)]) -> (StatusCode, Value) {
+async fn form(cluster: &TestCluster, path: &str, pairs: &[(&str, &str)]) -> (StatusCode, Value) {
     let encoded = |(name, value): &(&str, &str)| {
         format!("{name}={}", utf8_percent_encode(value, NON_ALPHANUMERIC))
     };
@@ -54,11 +54,11 @@ async fn form(cluster: &Cluster, path: &str, pairs: &[(&str, &str)]) -> (StatusC
     (status, serde_json::from_slice(&body).unwrap())
 }
 
-async fn ask(cluster: &Cluster, path: &str, pairs: &[(&str, &str)]) -> Value {
-    let (status, answer) = form(cluster, path, pairs).await;
-    assert_eq!((status, &answer["status"]), (StatusCode::OK, &json!("success")), "{answer}");
-    assert_eq!(answer.get("warnings"), None);
-    answer["data"].clone()
+async fn post_ok(cluster: &TestCluster, path: &str, pairs: &[(&str, &str)]) -> Value {
+    let (status, body) = form(cluster, path, pairs).await;
+    assert_eq!((status, &body["status"]), (StatusCode::OK, &json!("success")), "{body}");
+    assert_eq!(body.get("warnings"), None);
+    body["data"].clone()
 }
 
 fn end() -> String {
@@ -67,9 +67,9 @@ fn end() -> String {
 
 #[tokio::test]
 async fn queries_are_answered_from_heads_and_blocks() {
-    let cluster = shop().await;
+    let cluster = shop_cluster().await;
     let calls = "sum by (status_code) (increase(traces_spanmetrics_calls_total{span_kind=\"SPAN_KIND_SERVER\"}[10m]))";
-    let data = ask(&cluster, "query", &[("query", calls), ("time", &end())]).await;
+    let data = post_ok(&cluster, "query", &[("query", calls), ("time", &end())]).await;
     let time: u64 = end().parse().unwrap();
     assert_eq!(
         data,
@@ -81,24 +81,24 @@ async fn queries_are_answered_from_heads_and_blocks() {
     let (start, end) = ((time - 300).to_string(), end());
     let range = [("query", "sum(increase(traces_spanmetrics_calls_total[5m]))"), ("start", &start)];
     let range = [&range[..], &[("end", end.as_str()), ("step", "150")]].concat();
-    let data = ask(&cluster, "query_range", &range).await;
+    let data = post_ok(&cluster, "query_range", &range).await;
     let values = json!([[time - 300, "60"], [time - 150, "60"], [time, "60"]]);
     assert_eq!(data["result"], json!([{"metric": {}, "values": values}]));
     let edges = "sum by (client, server, connection_type) (increase(traces_service_graph_request_total[10m]))";
-    let data = ask(&cluster, "query", &[("query", edges), ("time", &end)]).await;
+    let data = post_ok(&cluster, "query", &[("query", edges), ("time", &end)]).await;
     let labels = json!({"client": "shop", "connection_type": "database", "server": "postgres"});
     assert_eq!(data["result"], json!([{"metric": labels, "value": [time, "60"]}]));
 }
 
 #[tokio::test]
-async fn what_grafana_asks_at_first_is_answered() {
-    let cluster = shop().await;
-    let health = ask(&cluster, "query", &[("query", "1+1"), ("time", "5")]).await;
+async fn grafanas_initial_requests_succeed() {
+    let cluster = shop_cluster().await;
+    let health = post_ok(&cluster, "query", &[("query", "1+1"), ("time", "5")]).await;
     assert_eq!(health, json!({"resultType": "scalar", "result": [5, "2"]}));
-    assert_eq!(ask(&cluster, "query_exemplars", &[("query", "test")]).await, json!([]));
-    assert_eq!(ask(&cluster, "rules", &[]).await, json!({"groups": []}));
-    assert_eq!(ask(&cluster, "status/buildinfo", &[]).await["version"], "2.24.0");
-    let known = ask(&cluster, "metadata", &[("metric", "traces_spanmetrics_latency")]).await;
+    assert_eq!(post_ok(&cluster, "query_exemplars", &[("query", "test")]).await, json!([]));
+    assert_eq!(post_ok(&cluster, "rules", &[]).await, json!({"groups": []}));
+    assert_eq!(post_ok(&cluster, "status/buildinfo", &[]).await["version"], "2.24.0");
+    let known = post_ok(&cluster, "metadata", &[("metric", "traces_spanmetrics_latency")]).await;
     assert_eq!(known["traces_spanmetrics_latency"][0]["type"], "histogram");
     let values = cluster.get(&format!("{API}/label/span_name/values")).await.json();
     assert_eq!(values["data"], json!(["GET /", "child 2"]));
@@ -106,17 +106,17 @@ async fn what_grafana_asks_at_first_is_answered() {
     assert_eq!(limited["data"], json!(["GET /"]));
     assert_eq!(limited["warnings"], json!(["results truncated due to limit"]));
     let selector = "traces_spanmetrics_calls_total{span_kind=\"SPAN_KIND_CLIENT\"}";
-    let series = ask(&cluster, "series", &[("match[]", selector)]).await;
+    let series = post_ok(&cluster, "series", &[("match[]", selector)]).await;
     assert_eq!(series.as_array().unwrap().len(), 2, "{series}");
-    let names = ask(&cluster, "labels", &[("match[]", "{client!=\"\"}")]).await;
+    let names = post_ok(&cluster, "labels", &[("match[]", "{client!=\"\"}")]).await;
     assert_eq!(names, json!(["__name__", "client", "connection_type", "le", "server"]));
 }
 
 #[tokio::test]
 async fn exemplars_name_traces() {
-    let cluster = shop().await;
+    let cluster = shop_cluster().await;
     let query = "histogram_quantile(0.9, sum by (le) (rate(traces_spanmetrics_latency_bucket{service=\"shop\"}[5m])))";
-    let series = ask(&cluster, "query_exemplars", &[("query", query)]).await;
+    let series = post_ok(&cluster, "query_exemplars", &[("query", query)]).await;
     let labels = &series[0]["seriesLabels"];
     assert_eq!(labels["service"], "shop");
     assert_eq!(labels["__name__"], "traces_spanmetrics_latency_bucket");
@@ -127,9 +127,9 @@ async fn exemplars_name_traces() {
 }
 
 #[tokio::test]
-async fn errors_are_as_prometheus_has_them() {
+async fn errors_have_the_format_of_prometheus() {
     let query = QueryConfig { series_max: 1, ..QueryConfig::default() };
-    let cluster = Cluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
+    let cluster = TestCluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
     cluster.append(0, &requests());
     for (path, pairs, status, kind, part) in [
         ("query", vec![("query", "foo(")], 400, "bad_data", "invalid PromQL query"),
@@ -145,17 +145,17 @@ async fn errors_are_as_prometheus_has_them() {
             "more than 1 series",
         ),
     ] {
-        let (code, answer) = form(&cluster, path, &pairs).await;
-        assert_eq!((code.as_u16(), &answer["errorType"]), (status, &json!(kind)), "{answer}");
-        assert_eq!(answer["status"], "error");
-        assert!(answer["error"].as_str().unwrap().contains(part), "{answer}");
+        let (code, body) = form(&cluster, path, &pairs).await;
+        assert_eq!((code.as_u16(), &body["errorType"]), (status, &json!(kind)), "{body}");
+        assert_eq!(body["status"], "error");
+        assert!(body["error"].as_str().unwrap().contains(part), "{body}");
     }
 }
 
 #[tokio::test]
-async fn tenants_are_apart_and_partial_answers_say_so() {
+async fn tenants_are_isolated() {
     let config = QuerierConfig { multitenancy_enabled: true, ..QuerierConfig::default() };
-    let cluster = Cluster::with(1, config);
+    let cluster = TestCluster::with(1, config);
     cluster.shards[0].append(&TenantId::parse("a").unwrap(), &requests(), false);
     let path = format!("{API}/query?query=sum(traces_spanmetrics_calls_total)");
     assert_eq!(cluster.get(&path).await.status, StatusCode::UNAUTHORIZED);

@@ -27,7 +27,7 @@ use parking_lot::Mutex;
 use tonic::{Request, Response, Status};
 
 use crate::metastore::FakeMetastore;
-use crate::spans::{Span, encode, trace_id};
+use crate::spans::{TestSpan, encode, trace_id};
 
 /// Clones share the shard.
 #[derive(Clone)]
@@ -37,31 +37,31 @@ pub(crate) struct FakeShard {
     metastore: FakeMetastore,
     bucket: Bucket,
     tasks: TaskSpawner,
-    state: Arc<Mutex<Log>>,
-    /// While set, every call is refused as by a replica that does not lead.
-    pub(crate) away: Arc<AtomicBool>,
-    /// Before this many of the next cuts the shard flushes.
+    state: Arc<Mutex<FakeLog>>,
+    /// While set, every call fails as if this replica were not the leader.
+    pub(crate) unavailable: Arc<AtomicBool>,
+    /// The shard flushes before each of this many next cuts.
     pub(crate) flushes_before_cut: Arc<AtomicUsize>,
-    /// Before this many of the next reads the shard flushes.
+    /// The shard flushes before each of this many next reads.
     pub(crate) flushes_before_read: Arc<AtomicUsize>,
     /// While set, every flush is followed by an entry of trace 1.
     pub(crate) grows: Arc<AtomicBool>,
     /// While set, flushed objects reach the bucket damaged.
     pub(crate) damages: Arc<AtomicBool>,
-    /// Flushed objects that the leader still knows.
+    /// How many flushed objects the leader remembers.
     pub(crate) recent_max: Arc<AtomicUsize>,
     /// Number of requests for spans or partial matches, by trace.
     pub(crate) fetches: Arc<Mutex<BTreeMap<TraceId, usize>>>,
 }
 
 #[derive(Default)]
-struct Log {
-    entries: Vec<Entry>,
+struct FakeLog {
+    entries: Vec<FakeLogEntry>,
     watermark: u64,
     flushed: Vec<ObjectMeta>,
 }
 
-struct Entry {
+struct FakeLogEntry {
     index: u64,
     tenant: TenantId,
     traces: BTreeSet<TraceId>,
@@ -69,7 +69,7 @@ struct Entry {
     data: Bytes,
 }
 
-impl Log {
+impl FakeLog {
     fn last(&self) -> u64 {
         self.entries.last().map_or(0, |entry| entry.index)
     }
@@ -80,12 +80,13 @@ impl Log {
         tenant: &'a TenantId,
         after: u64,
         upto: u64,
-    ) -> impl Iterator<Item = &'a Entry> {
-        let inside = move |entry: &&Entry| entry.index > after && entry.index <= upto;
+    ) -> impl Iterator<Item = &'a FakeLogEntry> {
+        let inside = move |entry: &&FakeLogEntry| entry.index > after && entry.index <= upto;
         self.entries.iter().filter(inside).filter(move |entry| entry.tenant == *tenant)
     }
 
-    /// Traces of (after, upto] that are split: seen in an earlier flush, or away from home.
+    /// The split traces in (after, upto]: those seen in an earlier flush, or not on their home
+    /// shard.
     fn split(&self, tenant: &TenantId, after: u64, upto: u64) -> BTreeSet<TraceId> {
         let flushed: BTreeSet<TraceId> =
             self.entries(tenant, 0, after).flat_map(|entry| entry.traces.clone()).collect();
@@ -97,7 +98,7 @@ impl Log {
     }
 }
 
-enum Place {
+enum HeadLookup {
     Source(Arc<dyn SpanSource>, Vec<TraceId>),
     Behind(Behind),
     TooOld(TooOld),
@@ -118,7 +119,7 @@ impl FakeShard {
             bucket,
             tasks,
             state: Arc::default(),
-            away: Arc::default(),
+            unavailable: Arc::default(),
             flushes_before_cut: Arc::default(),
             flushes_before_read: Arc::default(),
             grows: Arc::default(),
@@ -129,15 +130,15 @@ impl FakeShard {
     }
 
     /// Appends one entry. `fallback` for spans whose home is another shard.
-    pub(crate) fn append(&self, tenant: &TenantId, spans: &[Span], fallback: bool) {
+    pub(crate) fn append(&self, tenant: &TenantId, spans: &[TestSpan], fallback: bool) {
         let mut log = self.state.lock();
         let index = log.last() + 1;
         let traces = spans.iter().map(|span| trace_id(span.trace)).collect();
         let data = encode(spans);
-        log.entries.push(Entry { index, tenant: tenant.clone(), traces, fallback, data });
+        log.entries.push(FakeLogEntry { index, tenant: tenant.clone(), traces, fallback, data });
     }
 
-    /// Flushes everything appended so far; the object, if there was anything.
+    /// Flushes everything appended so far. Returns the object, if there was anything to flush.
     pub(crate) async fn flush(&self) -> Option<ObjectMeta> {
         let (object, mut bytes) = self.build()?;
         if self.damages.load(Ordering::SeqCst) {
@@ -206,8 +207,8 @@ impl FakeShard {
         Some((object, bytes))
     }
 
-    fn present(&self) -> Result<(), Status> {
-        if self.away.load(Ordering::SeqCst) {
+    fn check_available(&self) -> Result<(), Status> {
+        if self.unavailable.load(Ordering::SeqCst) {
             return Err(
                 ServiceError::new(ErrorKind::Unavailable, "not_leader", "not the leader").into()
             );
@@ -215,7 +216,7 @@ impl FakeShard {
         Ok(())
     }
 
-    /// Flushes if `counter` says so.
+    /// Flushes and decrements `counter`, unless it is zero.
     async fn maybe_flush(&self, counter: &AtomicUsize) {
         let less = |count: usize| count.checked_sub(1);
         if counter.fetch_update(Ordering::SeqCst, Ordering::SeqCst, less).is_ok() {
@@ -223,7 +224,7 @@ impl FakeShard {
         }
     }
 
-    fn place(&self, tenant: &str, cut: &Cut) -> Result<Place, Status> {
+    fn look_up_head(&self, tenant: &str, cut: &Cut) -> Result<HeadLookup, Status> {
         let tenant = TenantId::parse(tenant).unwrap();
         let log = self.state.lock();
         assert_eq!(cut.shard, self.shard.0);
@@ -237,10 +238,10 @@ impl FakeShard {
             let mut known: Vec<_> = known.filter(|object| object.from >= cut.watermark).collect();
             known.reverse();
             if known.first().is_none_or(|object| object.from != cut.watermark) {
-                return Ok(Place::TooOld(TooOld { watermark }));
+                return Ok(HeadLookup::TooOld(TooOld { watermark }));
             }
             let objects = known.iter().map(|object| Bytes::from(object.encode())).collect();
-            return Ok(Place::Behind(Behind { watermark, objects }));
+            return Ok(HeadLookup::Behind(Behind { watermark, objects }));
         }
         assert_eq!(log.watermark, cut.watermark, "a cut before the shard's watermark");
         let split = log.split(&tenant, cut.watermark, cut.upto);
@@ -255,7 +256,7 @@ impl FakeShard {
         let rows = table.row_count();
         let name = format!("head of shard {}", self.shard);
         let source = TableSource::sealed(&name, Arc::new(table), rows, self.tasks.clone());
-        Ok(Place::Source(Arc::new(source), split.into_iter().collect()))
+        Ok(HeadLookup::Source(Arc::new(source), split.into_iter().collect()))
     }
 
     fn engine(&self) -> QueryEngine {
@@ -263,43 +264,44 @@ impl FakeShard {
     }
 }
 
-fn failed(error: QueryError) -> Status {
+fn to_status(error: QueryError) -> Status {
     ServiceError::new(error.kind(), "query", error.to_string()).into()
 }
 
-/// The answer to a call of the release before `Ask`.
-macro_rules! older {
+/// Responds to an RPC of the release before `Ask`.
+macro_rules! legacy_response {
     ($self:ident, $request:ident, $kind:ident, $module:ident) => {{
         let message = $request.into_inner();
         let request = message.request.unwrap();
         let tenant = request.tenant.clone();
         match $self.answer(&tenant, &message.cut.unwrap(), Question::$kind(request)).await? {
             Ok(leaf_response::Answer::$kind(answer)) => $module::Answer::Result(answer),
-            Err(Place::Behind(behind)) => $module::Answer::Behind(behind),
-            Err(Place::TooOld(too_old)) => $module::Answer::TooOld(too_old),
+            Err(HeadLookup::Behind(behind)) => $module::Answer::Behind(behind),
+            Err(HeadLookup::TooOld(too_old)) => $module::Answer::TooOld(too_old),
             _ => panic!("the answer is to another question"),
         }
     }};
 }
 
 impl FakeShard {
-    /// What the head says, or where its entries went.
+    /// Runs a leaf query on the head, or reports that its entries were flushed.
     async fn answer(
         &self,
         tenant: &str,
         cut: &Cut,
         question: Question,
-    ) -> Result<Result<leaf_response::Answer, Place>, Status> {
-        self.present()?;
+    ) -> Result<Result<leaf_response::Answer, HeadLookup>, Status> {
+        self.check_available()?;
         self.maybe_flush(&self.flushes_before_read).await;
         if let Question::Fetch(request) = &question {
             for id in clew_query::decode_ids(&request.trace_ids).unwrap() {
                 *self.fetches.lock().entry(id).or_default() += 1;
             }
         }
-        match self.place(tenant, cut)? {
-            Place::Source(source, _) => {
-                let outcome = self.engine().execute(&[source], question).await.map_err(failed)?;
+        match self.look_up_head(tenant, cut)? {
+            HeadLookup::Source(source, _) => {
+                let outcome =
+                    self.engine().execute(&[source], question).await.map_err(to_status)?;
                 assert!(outcome.failed.is_empty());
                 Ok(Ok(outcome.response))
             }
@@ -315,18 +317,18 @@ impl ShardService for FakeShard {
     }
 
     async fn cut(&self, request: Request<CutRequest>) -> Result<Response<CutResponse>, Status> {
-        self.present()?;
+        self.check_available()?;
         self.maybe_flush(&self.flushes_before_cut).await;
         let CutRequest { tenant, shard, incarnation, watermark } = request.into_inner();
         let upto = self.state.lock().last();
         let cut = Cut { shard, incarnation, watermark, upto, stretch: 0 };
-        let answer = match self.place(&tenant, &cut)? {
-            Place::Source(_, split) => {
+        let answer = match self.look_up_head(&tenant, &cut)? {
+            HeadLookup::Source(_, split) => {
                 let split_ids = encode_ids(&split).into();
                 cut_response::Answer::Taken(cut_response::Taken { upto, split_ids, stretch: 0 })
             }
-            Place::Behind(behind) => cut_response::Answer::Behind(behind),
-            Place::TooOld(too_old) => cut_response::Answer::TooOld(too_old),
+            HeadLookup::Behind(behind) => cut_response::Answer::Behind(behind),
+            HeadLookup::TooOld(too_old) => cut_response::Answer::TooOld(too_old),
         };
         Ok(Response::new(CutResponse { answer: Some(answer) }))
     }
@@ -343,7 +345,7 @@ impl ShardService for FakeShard {
         &self,
         request: Request<ShardSearchRequest>,
     ) -> Result<Response<ShardSearchResponse>, Status> {
-        let answer = older!(self, request, Search, shard_search_response);
+        let answer = legacy_response!(self, request, Search, shard_search_response);
         Ok(Response::new(ShardSearchResponse { answer: Some(answer) }))
     }
 
@@ -351,7 +353,7 @@ impl ShardService for FakeShard {
         &self,
         request: Request<ShardFetchRequest>,
     ) -> Result<Response<ShardFetchResponse>, Status> {
-        let answer = older!(self, request, Fetch, shard_fetch_response);
+        let answer = legacy_response!(self, request, Fetch, shard_fetch_response);
         Ok(Response::new(ShardFetchResponse { answer: Some(answer) }))
     }
 
@@ -359,7 +361,7 @@ impl ShardService for FakeShard {
         &self,
         request: Request<ShardTagNamesRequest>,
     ) -> Result<Response<ShardTagNamesResponse>, Status> {
-        let answer = older!(self, request, TagNames, shard_tag_names_response);
+        let answer = legacy_response!(self, request, TagNames, shard_tag_names_response);
         Ok(Response::new(ShardTagNamesResponse { answer: Some(answer) }))
     }
 
@@ -367,7 +369,7 @@ impl ShardService for FakeShard {
         &self,
         request: Request<ShardTagValuesRequest>,
     ) -> Result<Response<ShardTagValuesResponse>, Status> {
-        let answer = older!(self, request, TagValues, shard_tag_values_response);
+        let answer = legacy_response!(self, request, TagValues, shard_tag_values_response);
         Ok(Response::new(ShardTagValuesResponse { answer: Some(answer) }))
     }
 

@@ -14,7 +14,7 @@ pub(crate) enum Value {
     Int(i64),
     Double(f64),
     Bytes(&'static [u8]),
-    /// Of texts.
+    /// An array of strings.
     Array(&'static [&'static str]),
 }
 
@@ -23,7 +23,7 @@ pub(crate) type Attributes = Vec<(&'static str, Value)>;
 
 /// A span to be written.
 #[derive(Debug, Clone)]
-pub(crate) struct Span {
+pub(crate) struct TestSpan {
     pub(crate) trace: u64,
     pub(crate) id: u64,
     /// 0 for a root.
@@ -37,10 +37,10 @@ pub(crate) struct Span {
     pub(crate) start: u64,
     pub(crate) end: u64,
     pub(crate) attributes: Attributes,
-    /// Of the resource, beside the service.
+    /// Resource attributes besides the service name.
     pub(crate) resource: Attributes,
-    /// Those of each event; the first one happens a millisecond and a half after the start, each
-    /// other one as long after the one before it.
+    /// The attributes of each event. Events are 1.5 ms apart, and the first is 1.5 ms after the
+    /// start.
     pub(crate) events: Vec<Attributes>,
 }
 
@@ -51,9 +51,9 @@ pub(crate) fn trace_id(trace: u64) -> TraceId {
     TraceId(id)
 }
 
-/// A root span of trace `trace` that starts at second `at` and takes one.
-pub(crate) fn root(trace: u64, at: u64) -> Span {
-    Span {
+/// A root span of trace `trace` that starts at second `at` and lasts one second.
+pub(crate) fn root(trace: u64, at: u64) -> TestSpan {
+    TestSpan {
         trace,
         id: trace * 1_000 + 1,
         parent: 0,
@@ -69,9 +69,9 @@ pub(crate) fn root(trace: u64, at: u64) -> Span {
     }
 }
 
-/// Span number `number` of the trace of `parent`, below it and as long.
-pub(crate) fn child(parent: &Span, number: u64) -> Span {
-    Span {
+/// A child of `parent` with the same start and end.
+pub(crate) fn child(parent: &TestSpan, number: u64) -> TestSpan {
+    TestSpan {
         id: parent.trace * 1_000 + number,
         parent: parent.id,
         name: format!("child {number}"),
@@ -83,7 +83,7 @@ pub(crate) fn child(parent: &Span, number: u64) -> Span {
 }
 
 /// The spans as an encoded TracesData, a resource for each.
-pub(crate) fn encode(spans: &[Span]) -> Bytes {
+pub(crate) fn encode(spans: &[TestSpan]) -> Bytes {
     let mut out = Vec::new();
     for span in spans {
         let mut resource = Vec::new();
@@ -101,7 +101,7 @@ pub(crate) fn encode(spans: &[Span]) -> Bytes {
     Bytes::from(out)
 }
 
-fn span_bytes(span: &Span) -> Vec<u8> {
+fn span_bytes(span: &TestSpan) -> Vec<u8> {
     let mut out = Vec::new();
     put_bytes_field(&mut out, 1, &trace_id(span.trace).0);
     put_bytes_field(&mut out, 2, &span.id.to_be_bytes());

@@ -1,4 +1,4 @@
-//! What the web UI is served with: its files, and the endpoints that it needs beside Tempo's.
+//! The web UI's files, and the endpoints that it needs in addition to Tempo's.
 
 use axum::body::Body;
 use axum::http::Request;
@@ -6,11 +6,11 @@ use clew_querier::QuerierConfig;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
-use crate::cluster::Cluster;
+use crate::cluster::TestCluster;
 use crate::spans::{SECOND, child, root};
 
 /// A trace of a root, its child, and a child of that.
-fn chain(cluster: &Cluster, trace: u64, at: u64) {
+fn chain(cluster: &TestCluster, trace: u64, at: u64) {
     let top = root(trace, at);
     let middle = child(&top, 2);
     let mut last = child(&top, 3);
@@ -24,7 +24,7 @@ async fn the_page_names_the_files_that_are_there() {
     for prefix in ["", "/a/b"] {
         let config =
             QuerierConfig { http_api_prefix: prefix.to_owned(), ..QuerierConfig::default() };
-        let cluster = Cluster::with(1, config);
+        let cluster = TestCluster::with(1, config);
         let page = cluster.get(&format!("{prefix}/")).await;
         assert_eq!(
             (page.status.as_u16(), &page.headers["cache-control"]),
@@ -49,7 +49,7 @@ async fn the_page_names_the_files_that_are_there() {
 
 #[tokio::test]
 async fn an_outline_has_the_shape_of_a_trace() {
-    let cluster = Cluster::new(1);
+    let cluster = TestCluster::new(1);
     chain(&cluster, 7, 60);
     let outline = cluster.get("/api/v2/traces/7/outline").await.json();
     let spans = &outline["spans"];
@@ -69,19 +69,19 @@ async fn an_outline_has_the_shape_of_a_trace() {
 
 #[tokio::test]
 async fn a_search_comes_as_events_for_browsers() {
-    let cluster = Cluster::new(1);
+    let cluster = TestCluster::new(1);
     cluster.append(0, &[root(1, 60), root(2, 120)]);
     let events = [("accept", "text/event-stream"), ("accept-encoding", "gzip")];
     let found = cluster.get_with("/api/search", &events).await;
     assert_eq!(found.headers["content-type"], "text/event-stream");
     let last = found.text().trim_end().rsplit("\n\n").next().unwrap().to_owned();
-    let answer: Value = serde_json::from_str(last.strip_prefix("data: ").unwrap()).unwrap();
-    assert_eq!(answer["traces"], cluster.get("/api/search").await.json()["traces"]);
+    let response: Value = serde_json::from_str(last.strip_prefix("data: ").unwrap()).unwrap();
+    assert_eq!(response["traces"], cluster.get("/api/search").await.json()["traces"]);
     let wrong = cluster.get_with("/api/search?q=%7Bx", &events).await;
     assert_eq!(wrong.status, 400, "{}", wrong.text());
 }
 
-async fn diff(cluster: &Cluster, method: &str, body: Value) -> (u16, String) {
+async fn diff(cluster: &TestCluster, method: &str, body: Value) -> (u16, String) {
     let request = Request::builder().method(method).uri("/api/v2/traces/diff");
     let request = request.body(Body::from(body.to_string())).unwrap();
     let response = cluster.querier.router().oneshot(request).await.unwrap();
@@ -92,14 +92,14 @@ async fn diff(cluster: &Cluster, method: &str, body: Value) -> (u16, String) {
 
 #[tokio::test]
 async fn a_difference_names_what_was_added_removed_and_changed() {
-    let cluster = Cluster::new(1);
+    let cluster = TestCluster::new(1);
     chain(&cluster, 1, 60);
     let mut slow = root(2, 120);
     slow.name = "GET /1".to_owned();
     slow.end += 5 * SECOND;
     cluster.append(0, &[slow]);
-    let ask = |base: &str, compare: &str| json!({ "base": { "traceId": base }, "compare": { "traceId": compare } });
-    let (status, text) = diff(&cluster, "POST", ask("1", "2")).await;
+    let diff_request = |base: &str, compare: &str| json!({ "base": { "traceId": base }, "compare": { "traceId": compare } });
+    let (status, text) = diff(&cluster, "POST", diff_request("1", "2")).await;
     assert_eq!(status, 200, "{text}");
     let patch: Value = serde_json::from_str(&text).unwrap();
     assert_eq!(patch["version"], "trace-patch-v0");
@@ -114,13 +114,13 @@ async fn a_difference_names_what_was_added_removed_and_changed() {
         (&change["target"]["name"], &change["after"]),
         (&json!("duration_nanos"), &json!(6 * SECOND))
     );
-    let (_, text) = diff(&cluster, "POST", ask("2", "1")).await;
+    let (_, text) = diff(&cluster, "POST", diff_request("2", "1")).await;
     let back: Value = serde_json::from_str(&text).unwrap();
     assert_eq!(
         back["added"][0]["target"],
         json!({ "type": "span", "parentPath": [0], "index": 0 })
     );
     assert_eq!(diff(&cluster, "GET", Value::Null).await.0, 405);
-    assert_eq!(diff(&cluster, "POST", ask("1", "9")).await.0, 404);
+    assert_eq!(diff(&cluster, "POST", diff_request("1", "9")).await.0, 404);
     assert_eq!(diff(&cluster, "POST", json!({ "base": 1 })).await.0, 400);
 }

@@ -1,14 +1,15 @@
-//! Odd values: what finds them and how they are shown, the same from heads and from blocks.
+//! Unusual attribute values: how they are matched and shown, which must be the same for heads and
+//! blocks.
 
 use serde_json::{Value as Json, json};
 
-use crate::cluster::Cluster;
-use crate::spans::{Attributes, SECOND, Span, Value, root};
+use crate::cluster::TestCluster;
+use crate::spans::{Attributes, SECOND, TestSpan, Value, root};
 
-/// Spans in a head, then in a block.
-async fn places(spans: &[Span]) -> [Cluster; 2] {
+/// Two clusters with these spans: one in a head, and one in a block.
+async fn head_and_block_clusters(spans: &[TestSpan]) -> [TestCluster; 2] {
     let place = async |flushed| {
-        let cluster = Cluster::new(1);
+        let cluster = TestCluster::new(1);
         cluster.append(0, spans);
         if flushed {
             cluster.shards[0].flush().await.unwrap();
@@ -18,18 +19,18 @@ async fn places(spans: &[Span]) -> [Cluster; 2] {
     [place(false).await, place(true).await]
 }
 
-fn with(trace: u64, attributes: Attributes) -> Span {
-    Span { attributes, ..root(trace, trace * 60) }
+fn with(trace: u64, attributes: Attributes) -> TestSpan {
+    TestSpan { attributes, ..root(trace, trace * 60) }
 }
 
-/// The attributes that an answer shows on the first span of the first trace.
-fn shown(answer: &Json) -> Json {
-    answer["traces"][0]["spanSets"][0]["spans"][0]["attributes"].clone()
+/// The attributes of the first span of the first trace in a search response.
+fn first_span_attributes(response: &Json) -> Json {
+    response["traces"][0]["spanSets"][0]["spans"][0]["attributes"].clone()
 }
 
-fn suggested(answer: &Json) -> Vec<(String, String)> {
+fn tag_values(response: &Json) -> Vec<(String, String)> {
     let text = |value: &Json| value.as_str().unwrap().to_owned();
-    let values = answer["tagValues"].as_array().unwrap().iter();
+    let values = response["tagValues"].as_array().unwrap().iter();
     values.map(|value| (text(&value["type"]), text(&value["value"]))).collect()
 }
 
@@ -37,7 +38,9 @@ fn suggested(answer: &Json) -> Vec<(String, String)> {
 async fn numbers_past_the_exact_doubles_are_ordered_exactly() {
     let int = |trace, number| with(trace, vec![("a", Value::Int(number))]);
     let double = with(2, vec![("a", Value::Double(1e18))]);
-    for cluster in places(&[int(1, 9_007_199_254_740_991), double, int(3, i64::MIN)]).await {
+    for cluster in
+        head_and_block_clusters(&[int(1, 9_007_199_254_740_991), double, int(3, i64::MIN)]).await
+    {
         for (filter, ids) in [
             ("span.a > 9007199254740993", vec!["2"]),
             ("span.a >= 9007199254740992", vec!["2"]),
@@ -56,7 +59,7 @@ async fn numbers_past_the_exact_doubles_are_ordered_exactly() {
         }
         let within = "%7Bspan.a%3E1e18%7D";
         let values = cluster.get(&format!("/api/v2/search/tag/span.a/values?q={within}")).await;
-        assert_eq!(suggested(&values.json()), []);
+        assert_eq!(tag_values(&values.json()), []);
     }
 }
 
@@ -73,10 +76,10 @@ async fn every_suggested_number_finds_its_span() {
         Value::Double(f64::NEG_INFINITY),
         Value::Int(i64::MIN),
     ];
-    let spans: Vec<Span> =
+    let spans: Vec<TestSpan> =
         (1..).zip(&numbers).map(|(n, number)| with(n, vec![("a", number.clone())])).collect();
-    for cluster in places(&spans).await {
-        let values = suggested(&cluster.get("/api/v2/search/tag/span.a/values").await.json());
+    for cluster in head_and_block_clusters(&spans).await {
+        let values = tag_values(&cluster.get("/api/v2/search/tag/span.a/values").await.json());
         let texts: Vec<&str> = values.iter().map(|(_, value)| value.as_str()).collect();
         assert_eq!(
             texts,
@@ -98,9 +101,9 @@ async fn every_suggested_number_finds_its_span() {
 
 #[tokio::test]
 async fn durations_and_zeros_are_spelt_as_by_tempo() {
-    let span = Span { events: vec![vec![]], ..with(1, vec![("z", Value::Double(-0.0))]) };
-    let span = Span { end: span.start + 2_345_678, ..span };
-    for cluster in places(&[span]).await {
+    let span = TestSpan { events: vec![vec![]], ..with(1, vec![("z", Value::Double(-0.0))]) };
+    let span = TestSpan { end: span.start + 2_345_678, ..span };
+    for cluster in head_and_block_clusters(&[span]).await {
         let found =
             cluster.search("{ event:timeSinceStart > 1ms } | by(duration)", "").await.json();
         let text = |text: &str| json!({ "stringValue": text });
@@ -110,7 +113,7 @@ async fn durations_and_zeros_are_spelt_as_by_tempo() {
             json!([{ "key": "by(duration)", "value": text("2.345678ms") }])
         );
         let since = json!({ "key": "event:timeSinceStart", "value": text("1.5ms") });
-        assert_eq!(shown(&found), json!([since]));
+        assert_eq!(first_span_attributes(&found), json!([since]));
         let found = cluster.search("{ name = `GET /1` } | select(span.z)", "").await;
         assert!(found.text().contains(r#"{"doubleValue":-0.0}"#), "{}", found.text());
     }
@@ -120,20 +123,20 @@ async fn durations_and_zeros_are_spelt_as_by_tempo() {
 async fn the_event_that_matched_is_shown() {
     let event = |a, b| vec![("a", Value::Text(a)), ("b", Value::Text(b))];
     let events = vec![event("e1", "b1"), event("e2", "b2"), vec![("b", Value::Text("b3"))]];
-    let span = Span { events, ..root(1, 60) };
-    for cluster in places(&[span]).await {
+    let span = TestSpan { events, ..root(1, 60) };
+    for cluster in head_and_block_clusters(&[span]).await {
         for (query, a, b) in [
             (r#"{ event.a = "e2" } | select(event.b)"#, "e2", "b2"),
             (r#"{ event.b =~ "b2.*" } | select(event.a)"#, "e2", "b2"),
             (r#"{ event.a != nil && event:timeSinceStart > 2ms } | select(event.b)"#, "e2", "b2"),
-            // What the event lacks is shown of the first that has it.
+            // An attribute that the matching event lacks is taken from the first event that has it.
             (r#"{ event.b = "b3" } | select(event.a)"#, "e1", "b3"),
             (r#"{ name != "x" } | select(event.a, event.b)"#, "e1", "b1"),
             (r#"{ event.a = "e2" } | by(name) | select(event.b)"#, "e2", "b2"),
             (r#"{ true } && { event.a = "e2" && event.b = "b2" }"#, "e2", "b2"),
         ] {
             let found = cluster.search(query, "").await.json();
-            let shown = shown(&found);
+            let shown = first_span_attributes(&found);
             let value = |key: &str| {
                 let pair = shown.as_array().unwrap().iter().find(|pair| pair["key"] == key);
                 pair.unwrap()["value"]["stringValue"].as_str().unwrap().to_owned()
@@ -144,14 +147,14 @@ async fn the_event_that_matched_is_shown() {
 }
 
 #[tokio::test]
-async fn what_counts_as_absent_on_a_span_is_looked_for_on_its_resource() {
-    let span = |trace, own| Span {
+async fn attributes_absent_on_a_span_fall_back_to_its_resource() {
+    let span = |trace, own| TestSpan {
         resource: vec![("a", Value::Text("r"))],
         ..with(trace, vec![("a", own)])
     };
     let spans =
         [span(1, Value::Array(&[])), span(2, Value::Bytes(b"r")), span(3, Value::Text("s"))];
-    for cluster in places(&spans).await {
+    for cluster in head_and_block_clusters(&spans).await {
         for (filter, ids) in [
             (r#".a = "r""#, vec!["2", "1"]),
             (r#".a != "x""#, vec!["3", "2", "1"]),
@@ -166,14 +169,17 @@ async fn what_counts_as_absent_on_a_span_is_looked_for_on_its_resource() {
         }
         for filter in [r#".a = "r""#, r#".a = "r" && span.z = nil"#, r#".a =~ "r.*""#] {
             let found = cluster.search(&format!("{{ {filter} }}"), "").await.json();
-            assert_eq!(shown(&found)[0], json!({ "key": "a", "value": { "stringValue": "r" } }));
+            assert_eq!(
+                first_span_attributes(&found)[0],
+                json!({ "key": "a", "value": { "stringValue": "r" } })
+            );
         }
     }
 }
 
 #[tokio::test]
 async fn values_in_a_range_do_not_depend_on_where_the_spans_lie() {
-    let at = |id, at: u64, n| Span {
+    let at = |id, at: u64, n| TestSpan {
         id,
         start: at * SECOND,
         end: (at + 1) * SECOND,
@@ -184,7 +190,7 @@ async fn values_in_a_range_do_not_depend_on_where_the_spans_lie() {
     let spans = [at(1, 100, 1), at(2, 1_000, 2), at(3, 3_000, 3)];
     for pieces in [vec![&spans[..]], vec![&spans[..1], &spans[1..2], &spans[2..]]] {
         for flushed in [false, true] {
-            let cluster = Cluster::new(1);
+            let cluster = TestCluster::new(1);
             for piece in &pieces {
                 cluster.append(0, piece);
                 if flushed {
@@ -194,7 +200,7 @@ async fn values_in_a_range_do_not_depend_on_where_the_spans_lie() {
             for filter in ["%7Bname%3D%22A%22%7D", "%7Bname%3D%22A%22%20%26%26%20.z%3Dnil%7D"] {
                 let path =
                     format!("/api/v2/search/tag/span.n/values?q={filter}&start=900&end=2900");
-                let values = suggested(&cluster.get(&path).await.json());
+                let values = tag_values(&cluster.get(&path).await.json());
                 assert_eq!(values, [("int".to_owned(), "2".to_owned())], "{filter} {flushed}");
             }
         }

@@ -1,6 +1,6 @@
 //! Tests of the counters that remote write sends.
 
-use clew_promql::exposed;
+use clew_promql::expose_series;
 use clew_rollup::{ConnectionType, ServiceIdentity};
 use proptest::prelude::*;
 
@@ -14,23 +14,23 @@ fn operation(name: &str) -> RollupSeries {
     RollupSeries::Operation { service: service(name), name: "x".into(), kind: 2, status: 0 }
 }
 
-/// Counts a minute from spans by minute and series, in pieces of seven minutes.
+/// Advances the counters to `minute`, reading the spans in chunks of seven minutes.
 fn advance(
     counters: &mut CumulativeCounters,
     minute: Minute,
     spans: &[(Minute, RollupSeries, u64)],
     is_complete: bool,
 ) -> Vec<CounterUpdate> {
-    let mut tally = HourlyCounts::new(minute);
-    for piece in tally.minutes().collect::<Vec<_>>().rchunks(7) {
+    let mut counts = HourlyCounts::new(minute);
+    for chunk in counts.minutes().collect::<Vec<_>>().rchunks(7) {
         let mut rollup = Rollup::default();
-        for (minute, series, count) in spans.iter().filter(|span| piece.contains(&span.0)) {
+        for (minute, series, count) in spans.iter().filter(|span| chunk.contains(&span.0)) {
             let stats = rollup.stats_mut(*minute, series);
             (0..*count).for_each(|_| stats.count(1, false, 0));
         }
-        counters.observe(&mut tally, &rollup);
+        counters.observe(&mut counts, &rollup);
     }
-    counters.advance(tally, is_complete)
+    counters.advance(counts, is_complete)
 }
 
 /// The updates of a minute as text: `a=3`, with `+` for a new counter and `end` for none.
@@ -46,7 +46,7 @@ fn show(
         format!(
             "{}{}={total}",
             if is_new { "+" } else { "" },
-            exposed_labels(exposed, &series)[0].get("service")
+            exposed_labels(expose_series, &series)[0].get("service")
         )
     };
     let updates = advance(counters, minute, &spans, is_complete);
@@ -55,7 +55,7 @@ fn show(
 
 #[test]
 fn counters_begin_at_zero_and_only_rise() {
-    let counters = &mut CumulativeCounters::new(exposed, usize::MAX);
+    let counters = &mut CumulativeCounters::new(expose_series, usize::MAX);
     assert_eq!(show(counters, 100, &[(100, "a", 3)], true), "+a=3");
     // Two more arrive late, and another service begins.
     let spans = [(100, "a", 5), (101, "a", 1), (101, "b", 1)];
@@ -70,7 +70,7 @@ fn counters_begin_at_zero_and_only_rise() {
 #[test]
 fn series_of_an_earlier_sender_continue_from_zero_and_end_an_hour_after_their_last_span() {
     let (counters, spans) =
-        (&mut CumulativeCounters::new(exposed, usize::MAX), [(100, "a", 3), (130, "b", 1)]);
+        (&mut CumulativeCounters::new(expose_series, usize::MAX), [(100, "a", 3), (130, "b", 1)]);
     assert_eq!(show(counters, 130, &spans, true), "+a=0 +b=1");
     for minute in 131..160 {
         assert_eq!(show(counters, minute, &spans, true), "a=0 b=1");
@@ -81,7 +81,7 @@ fn series_of_an_earlier_sender_continue_from_zero_and_end_an_hour_after_their_la
 
 #[test]
 fn spans_that_cannot_be_read_for_a_while_count_once() {
-    let counters = &mut CumulativeCounters::new(exposed, usize::MAX);
+    let counters = &mut CumulativeCounters::new(expose_series, usize::MAX);
     let spans = [(90, "a", 50), (101, "a", 4), (101, "b", 1), (102, "a", 2), (102, "a", 1)];
     assert_eq!(show(counters, 100, &[], false), "");
     assert_eq!(show(counters, 101, &spans, true), "+a=4 +b=1");
@@ -96,7 +96,7 @@ proptest! {
         arrivals in prop::collection::vec((1..100_u32, 0..30_u32, 0..24_u8, 1..4_u64), 0..40),
         bytes_max in 0..12_000_usize,
     ) {
-        let series_of = |number: u8| match number % 2 {
+        let series_for = |number: u8| match number % 2 {
             0 => vec![operation(&number.to_string())],
             _ => Vec::from([CallSide::Client, CallSide::Server].map(|side| {
                 let (client, server) = (service("web"), service(&number.to_string()));
@@ -104,13 +104,13 @@ proptest! {
             })),
         };
         let overflow = [SeriesFamily::Operations, SeriesFamily::Calls].map(RollupSeries::Other);
-        let spare: usize = overflow.iter().map(|own| series_memory(own, exposed_labels(exposed, own).len())).sum();
-        let (mut counters, mut spans) = (CumulativeCounters::new(exposed, bytes_max), Vec::new());
+        let spare: usize = overflow.iter().map(|own| series_memory(own, exposed_labels(expose_series, own).len())).sum();
+        let (mut counters, mut spans) = (CumulativeCounters::new(expose_series, bytes_max), Vec::new());
         let (mut sent, mut increase) = (HashMap::new(), 0.0);
         for minute in 0..100 {
             for (_, delay, number, count) in arrivals.iter().filter(|span| span.0 == minute) {
                 let start = 1_000 + minute - delay;
-                spans.extend(series_of(*number).into_iter().map(|series| (start, series, *count)));
+                spans.extend(series_for(*number).into_iter().map(|series| (start, series, *count)));
             }
             for update in advance(&mut counters, 1_000 + minute, &spans, true) {
                 let before = sent.remove(&update.series);

@@ -18,7 +18,7 @@ const DURATION_FLOOR: f64 = 1e6;
 
 /// The position of a span is written as a list with a number per ancestor. This is the maximum
 /// total length of these lists.
-const PLACE_NUMBERS_MAX: usize = 1_000_000;
+const PATH_NUMBERS_MAX: usize = 1_000_000;
 
 /// Maximum depth of nested values. Deeper ones are left out.
 const DEPTH_MAX: usize = 32;
@@ -98,7 +98,7 @@ impl DiffSide {
     }
 }
 
-/// Counts the size of the patch, and ends it when it is too large.
+/// Tracks the size of the patch, and truncates it when it gets too large.
 struct PatchBuilder {
     room: usize,
     is_cut: bool,
@@ -124,7 +124,7 @@ impl PatchBuilder {
 /// [`WireError`] if the bytes of a span are damaged.
 pub(crate) fn diff_json(base: &DiffSide, compare: &DiffSide) -> Result<Value, WireError> {
     let matches = SpanAlignment::new(&base.outline, &compare.outline);
-    let mut patch = PatchBuilder { room: PLACE_NUMBERS_MAX, is_cut: false };
+    let mut patch = PatchBuilder { room: PATH_NUMBERS_MAX, is_cut: false };
     let (mut modified, mut added, mut removed) = (Vec::new(), Vec::new(), Vec::new());
     let (mut fields, mut attributes) = (0, 0);
     for (at, found) in matches.of_compare.iter().enumerate() {

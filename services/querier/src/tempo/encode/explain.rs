@@ -15,7 +15,7 @@ fn step_json(cost: &StepCost) -> Value {
     let inspected = &cost.inspected;
     json!({
         "step": cost.step,
-        "places": cost.places,
+        "places": cost.sources,
         "candidates": inspected.candidates,
         "kept": cost.kept,
         "inspectedTraces": inspected.traces,

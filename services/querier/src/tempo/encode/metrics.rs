@@ -1,5 +1,5 @@
-//! Responses to metrics queries. They can have millions of samples, so the keys are written as they
-//! are. A serializer would check each of them for characters to escape.
+//! Encodes responses to metrics queries. They can have millions of samples, so keys are written as
+//! raw bytes. A serializer would check each of them for characters to escape.
 
 use std::vec;
 
@@ -13,7 +13,7 @@ use super::PARTIAL;
 use super::search::SearchMetricsJson;
 use super::value::{AttributesJson, DoubleJson, Int64Json};
 
-/// The length of a long sample in JSON, and the usual one of labels or an exemplar.
+/// Estimated JSON size of a long sample, and of a typical label set or exemplar.
 const SAMPLE_BYTES: usize = 64;
 const LABELS_BYTES: usize = 400;
 
@@ -26,7 +26,7 @@ pub(crate) struct SeriesJson<T> {
     series: vec::IntoIter<T>,
     /// What precedes the next series.
     before: &'static str,
-    /// What follows the last. Taken when it is written.
+    /// What follows the last series. Taken when it is written.
     end: Option<Vec<u8>>,
     times: TimestampCache,
 }
@@ -131,9 +131,9 @@ impl EncodableSeries for TimeSeries {
     fn put(&self, out: &mut Vec<u8>, times: &mut TimestampCache) -> serde_json::Result<()> {
         let TimeSeries { labels, samples, exemplars } = self;
         put(out, r#"{"labels":"#, &AttributesJson(labels))?;
-        let mut places = 0..;
+        let mut positions = 0..;
         put_list(out, r#","samples":"#, samples, |out, sample| {
-            times.put(out, places.next().unwrap_or(0), sample.timestamp_ms)?;
+            times.put(out, positions.next().unwrap_or(0), sample.timestamp_ms)?;
             put_value(out, sample.value)
         })?;
         if !exemplars.is_empty() {
@@ -146,8 +146,8 @@ impl EncodableSeries for TimeSeries {
     }
 }
 
-/// The beginnings of samples that were written before, with their times. Most series have the same
-/// times.
+/// The encoded prefixes of earlier samples, with their timestamps. Most series have the same
+/// timestamps.
 #[derive(Default)]
 pub(crate) struct TimestampCache(Vec<EncodedTimestamp>);
 
@@ -159,19 +159,19 @@ struct EncodedTimestamp {
 }
 
 impl TimestampCache {
-    /// Writes a sample up to its value. `place` is its position in the series.
+    /// Writes a sample up to its value. `position` is its index in the series.
     #[inline]
-    fn put(&mut self, out: &mut Vec<u8>, place: usize, millis: i64) -> serde_json::Result<()> {
+    fn put(&mut self, out: &mut Vec<u8>, position: usize, millis: i64) -> serde_json::Result<()> {
         let begin = out.len();
-        if let Some(known) = self.0.get(place).filter(|known| known.millis == millis) {
-            out.extend_from_slice(&known.text);
-            out.truncate(begin.wrapping_add(known.length));
+        if let Some(cached) = self.0.get(position).filter(|cached| cached.millis == millis) {
+            out.extend_from_slice(&cached.text);
+            out.truncate(begin.wrapping_add(cached.length));
             return Ok(());
         }
         put(out, r#"{"timestampMs":""#, &millis)?;
         out.extend_from_slice(br#"","value":"#);
         let mut time = EncodedTimestamp { millis, text: [0; _], length: out.len() - begin };
-        if place == self.0.len()
+        if position == self.0.len()
             && let Some(text) = time.text.get_mut(..time.length)
         {
             text.copy_from_slice(&out[begin..]);

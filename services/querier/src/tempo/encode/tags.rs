@@ -39,7 +39,7 @@ pub(crate) const INTRINSIC_NAMES: [&str; 25] = [
     "traceDuration",
 ];
 
-macro_rules! tag_answers {
+macro_rules! tag_responses {
     ($($(#[$doc:meta])* $json:ident($response:ty) writes $field:literal as $write:expr;)*) => {$(
         $(#[$doc])*
         pub(crate) struct $json<'a> {
@@ -62,7 +62,7 @@ macro_rules! tag_answers {
         }
     )*};
 }
-tag_answers! {
+tag_responses! {
     /// Names without their scopes.
     TagNamesJson(SearchTagsResponse) writes "tagNames" as |r| r.tag_names.clone().into();
     /// Names by scope.
@@ -117,7 +117,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tag_answers_have_their_shapes() {
+    fn tag_responses_are_encoded_as_in_tempo() {
         let text = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         let metrics = Some(MetadataMetrics { inspected_bytes: 7, ..MetadataMetrics::default() });
         let response = SearchTagsResponse { tag_names: text(&["a", "b"]), metrics: None };

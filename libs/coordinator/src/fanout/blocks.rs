@@ -1,0 +1,193 @@
+//! Sends a leaf query to the queriers that cache the blocks, and hedges slow calls by reading the
+//! blocks in this process.
+
+use std::pin::pin;
+
+use clew_catalog::FeatureLevel;
+use clew_model::ErrorKind;
+use clew_net::rpc::MESSAGE_BYTES_MAX;
+use clew_proto::query::v1::LeafRequest;
+use clew_proto::query::v1::leaf_request::Place;
+use clew_runtime::ServiceError;
+use futures::future::{Either, join_all, select};
+use tonic::{Code, Status};
+
+use super::block_placer::{BlockClient, PeerQuerier};
+use super::leaf_query::{LeafQuery, decode_leaf_response};
+use super::local_blocks::{BlockResults, UnreadableBlock};
+use super::{block_set, legacy_rpc};
+use crate::coordinator::QueryCoordinator;
+use crate::partial::missing::MissingSources;
+use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::tenant::TenantSnapshot;
+
+impl QueryCoordinator {
+    /// Runs a leaf query on blocks, each on its assigned querier. Blocks that could not be read are
+    /// added to `missing` and, if they are damaged, reported.
+    pub(crate) async fn query_blocks<Q: LeafQuery>(
+        &self,
+        snapshot: &TenantSnapshot,
+        blocks: &[BlockRef],
+        query: &Q,
+        missing: &mut MissingSources,
+    ) -> Result<Vec<Q::Response>, ServiceError> {
+        self.metrics.blocks.inc_by(blocks.len() as u64);
+        let peers_support_query = query.has_legacy_rpc() || self.supports_leaf_requests();
+        let queriers = self.router.queriers();
+        let groups =
+            peers_support_query.then(|| self.placer.assign_blocks(&queriers, blocks)).flatten();
+        let Some(groups) = groups else {
+            let BlockResults { value, failed } = self.blocks.execute(blocks, query).await?;
+            self.record_failures(snapshot, blocks, failed, missing);
+            self.update_cache_gauge();
+            return Ok(vec![value]);
+        };
+        let remote = groups.into_iter().map(|(peer, list)| async move {
+            let response = match &peer {
+                None => self.blocks.execute(&list, query).await,
+                Some(peer) => self.query_peer(peer, &list, query).await,
+            };
+            (list, response)
+        });
+        let mut responses = Vec::new();
+        for (list, response) in join_all(remote).await {
+            let BlockResults { value, failed } = response?;
+            self.record_failures(snapshot, &list, failed, missing);
+            responses.push(value);
+        }
+        self.update_cache_gauge();
+        Ok(responses)
+    }
+
+    /// Whether every node supports the RPC `Ask`, which takes any [`LeafRequest`].
+    pub(crate) fn supports_leaf_requests(&self) -> bool {
+        self.router.feature_level() >= FeatureLevel::LEAVES_ARE_ASKED_ALIKE
+    }
+
+    fn update_cache_gauge(&self) {
+        let bytes = self.blocks.cached_bytes();
+        self.metrics.cache_bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
+    }
+
+    /// Runs a leaf query on a peer. If the peer fails or is slow, this process reads the blocks.
+    async fn query_peer<Q: LeafQuery>(
+        &self,
+        peer: &PeerQuerier,
+        blocks: &[BlockRef],
+        query: &Q,
+    ) -> Result<BlockResults<Q::Response>, ServiceError> {
+        self.placer.hedges.earn();
+        let calls = &self.metrics.block_calls;
+        let mut remote = pin!(self.call_peer(peer, blocks, query));
+        let response = loop {
+            let hedge_timer = pin!(self.clock.sleep(self.placer.hedge_after));
+            match select(remote.as_mut(), hedge_timer).await {
+                Either::Left((response, _)) => break response,
+                Either::Right(_) if self.placer.may_hedge(&peer.node) => {}
+                Either::Right(_) => continue,
+            }
+            let local = pin!(self.blocks.execute(blocks, query));
+            match select(remote, local).await {
+                Either::Left((Ok(Some(response)), _)) => break Ok(Some(response)),
+                Either::Left((_, local)) => {
+                    calls.with_label_values(&["failed"]).inc();
+                    return local.await;
+                }
+                Either::Right((response, _)) => {
+                    calls.with_label_values(&["overtaken"]).inc();
+                    self.placer.record_failure(&peer.node);
+                    return response;
+                }
+            }
+        };
+        match response? {
+            Some(response) => {
+                calls.with_label_values(&["answered"]).inc();
+                Ok(response)
+            }
+            None => {
+                calls.with_label_values(&["failed"]).inc();
+                self.blocks.execute(blocks, query).await
+            }
+        }
+    }
+
+    /// The querier's response, or `None` if it cannot be reached.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the request is invalid, because it would fail elsewhere as well.
+    async fn call_peer<Q: LeafQuery>(
+        &self,
+        peer: &PeerQuerier,
+        blocks: &[BlockRef],
+        query: &Q,
+    ) -> Result<Option<BlockResults<Q::Response>>, ServiceError> {
+        let Some(channel) = peer.channel.clone() else { return Ok(None) };
+        let mut client = BlockClient::new(channel)
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX);
+        let tenant = blocks.first().map(|block| block.block.tenant.to_string());
+        let request = LeafRequest {
+            tenant: tenant.unwrap_or_default(),
+            place: Some(Place::Blocks(block_set::encode(blocks))),
+            question: Some(query.message()),
+        };
+        let response = match self.supports_leaf_requests() {
+            true => client.ask(request).await,
+            false => legacy_rpc::query_peer(client, request).await,
+        };
+        let read = response.and_then(|response| {
+            let response = response.into_inner();
+            let failed = block_set::decode_failures(response.failed);
+            let value =
+                decode_leaf_response(query, response.answer).map_err(invalid_response_error)?;
+            Ok(BlockResults { value, failed })
+        });
+        match read {
+            Ok(response) => {
+                self.placer.record_success(&peer.node);
+                Ok(Some(response))
+            }
+            Err(status) if is_invalid_request(&status) => Err(status.into()),
+            Err(status) => {
+                self.placer.record_failure(&peer.node);
+                let (node, error) = (&peer.node, ServiceError::from(status));
+                tracing::warn!(%node, problem = %error, "a querier failed to read blocks, reading them here");
+                Ok(None)
+            }
+        }
+    }
+
+    /// Adds the blocks that could not be read to `missing`, and reports damaged ones.
+    fn record_failures(
+        &self,
+        snapshot: &TenantSnapshot,
+        blocks: &[BlockRef],
+        failed: Vec<UnreadableBlock>,
+        missing: &mut MissingSources,
+    ) {
+        for UnreadableBlock { block, kind, why } in failed {
+            let block = blocks.get(block);
+            let source = block.map_or_else(|| "a block".to_owned(), BlockRef::display_name);
+            match block {
+                Some(block) if kind == ErrorKind::Corrupt => {
+                    self.reports.report_damaged(block.object, &snapshot.tenant, &why);
+                }
+                _ => self.reports.report_unreadable(&source, &why),
+            }
+            missing.add("block", source, why);
+        }
+    }
+}
+
+/// Blames an invalid response on the peer that sent it.
+fn invalid_response_error(error: ServiceError) -> Status {
+    Status::internal(error.message)
+}
+
+/// Whether the request would fail on any querier. `Unimplemented` only means that the peer runs an
+/// older release.
+fn is_invalid_request(status: &Status) -> bool {
+    status.code() != Code::Unimplemented
+        && ServiceError::from(status.clone()).kind == ErrorKind::Invalid
+}

@@ -1,0 +1,27 @@
+//! A block that a query reads, with the deletions that apply to it.
+
+use std::sync::Arc;
+
+use clew_catalog::{ObjectKey, TenantBlock};
+use clew_model::TraceId;
+use clew_query::DeletedNames;
+
+/// A block to read.
+#[derive(Debug, Clone)]
+pub(crate) struct BlockRef {
+    /// The object with the block.
+    pub(crate) object: ObjectKey,
+    /// Its position in the object, and what the catalog knows about it.
+    pub(crate) block: TenantBlock,
+    /// Traces that were deleted after the block was written, in ascending order.
+    pub(crate) deleted: Arc<[TraceId]>,
+    /// Names that were deleted from rollups since then.
+    pub(crate) deleted_names: DeletedNames,
+}
+
+impl BlockRef {
+    /// The name of the block in messages.
+    pub(crate) fn display_name(&self) -> String {
+        format!("block {}", self.object)
+    }
+}
