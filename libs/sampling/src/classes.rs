@@ -1,4 +1,5 @@
-//! Sorts traces into kinds of requests, so that [the floor](crate::SamplingFloor) can keep some of each.
+//! Sorts traces into kinds of requests, so that [the floor](crate::SamplingFloor) can keep some of
+//! each.
 
 use std::borrow::Cow;
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -9,7 +10,7 @@ use crate::facts::WholeTraceFacts;
 
 const HOUR_NANOS: u64 = 3_600_000_000_000;
 
-/// How many segments at the start of a name tell its pattern, as in `GET /user`.
+/// The number of leading segments that form the pattern of a name, as in `GET /user`.
 const PATTERN_SEGMENTS: usize = 2;
 
 /// The requests of an hour with the same root service, root operation and outcome. Operations that
@@ -21,14 +22,14 @@ const PATTERN_SEGMENTS: usize = 2;
 pub struct TraceClass {
     /// The service and the hour.
     pub(crate) service: u32,
-    /// What names have in common that may differ in an ID which is not recognised as one, like
-    /// `GET /user/ann` and `GET /user/bob`.
+    /// Groups names that may differ only in an unrecognised ID, like `GET /user/ann` and `GET
+    /// /user/bob`.
     pub(crate) pattern: u32,
     operation: u64,
 }
 
 impl TraceClass {
-    /// The class of a trace; nothing if its root is missing.
+    /// The class of a trace; `None` if its root is missing.
     pub fn from_trace(facts: &WholeTraceFacts<'_>) -> Option<TraceClass> {
         let (service, name) = facts.root?;
         let (mut pattern, mut operation) = (DefaultHasher::new(), DefaultHasher::new());
@@ -69,7 +70,7 @@ mod tests {
         WholeTraceFacts { start: 1, duration: 1, errors: false, root: Some(("shop", "GET /")) };
 
     #[test]
-    fn a_class_is_an_hour_of_alike_requests() {
+    fn a_class_groups_similar_requests_by_hour() {
         let class = TraceClass::from_trace(&FACTS);
         assert_eq!(
             class,

@@ -1,18 +1,18 @@
-//! What the table of traces in a block tells, and whether it is enough to judge a trace.
+//! Evaluates a query on the summary of a trace in a block's trace table, where that is possible.
 //!
-//! Decoding the spans of a trace costs much more than looking at these facts, and most traces are
-//! judged by rules about errors and durations.
+//! This is much cheaper than decoding the spans, and enough for most rules, which are about errors
+//! and durations.
 
 use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::plan::Intrinsic;
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Query, SpanStatus, Static};
 
-/// Facts about a whole trace.
+/// The summary of a whole trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct WholeTraceFacts<'a> {
-    /// When it began, in nanoseconds since the epoch.
+    /// Start time in nanoseconds since the epoch.
     pub start: u64,
-    /// How long it took, in nanoseconds.
+    /// Duration in nanoseconds.
     pub duration: u64,
     /// Whether a span has the status `error`.
     pub errors: bool,
@@ -20,7 +20,7 @@ pub struct WholeTraceFacts<'a> {
     pub root: Option<(&'a str, &'a str)>,
 }
 
-/// Whether a trace with these facts matches the query; nothing if only its spans tell.
+/// Whether a trace with these facts matches the query; `None` if that takes its spans.
 pub fn evaluate(query: &Query, facts: &WholeTraceFacts<'_>) -> Option<bool> {
     match &query.body {
         QueryBody::Search(pipeline) => pipeline_matches(pipeline, facts),
@@ -38,7 +38,7 @@ fn pipeline_matches(pipeline: &Pipeline, facts: &WholeTraceFacts<'_>) -> Option<
 
 fn spansets_match(spansets: &SpansetExpr, facts: &WholeTraceFacts<'_>) -> Option<bool> {
     match spansets {
-        SpansetExpr::Filter(filter) => Some(some_span(filter, facts)?.matches),
+        SpansetExpr::Filter(filter) => Some(match_filter(filter, facts)?.matches),
         SpansetExpr::Pipeline(pipeline) => pipeline_matches(pipeline, facts),
         SpansetExpr::Binary { op, left, right } => {
             let (left, right) = (spansets_match(left, facts), spansets_match(right, facts));
@@ -51,59 +51,62 @@ fn spansets_match(spansets: &SpansetExpr, facts: &WholeTraceFacts<'_>) -> Option
     }
 }
 
-/// What is known of the spans of a trace.
+/// What the facts imply about a span filter.
 #[derive(Debug, Clone, Copy)]
-struct KnownSpanFields {
-    /// Whether one of them matches.
+struct FilterMatch {
+    /// Whether at least one span matches.
     matches: bool,
-    /// Whether all of them match, or none does.
-    alike: bool,
+    /// Whether the result is the same for all spans.
+    is_uniform: bool,
 }
 
-fn some_span(filter: &FieldExpr, facts: &WholeTraceFacts<'_>) -> Option<KnownSpanFields> {
+fn match_filter(filter: &FieldExpr, facts: &WholeTraceFacts<'_>) -> Option<FilterMatch> {
     match filter {
         FieldExpr::Literal(Static::Bool(matches)) => {
-            Some(KnownSpanFields { matches: *matches, alike: true })
+            Some(FilterMatch { matches: *matches, is_uniform: true })
         }
         FieldExpr::And(terms) => {
-            let known: Vec<_> = terms.iter().map(|term| some_span(term, facts)).collect();
-            let matches = all(known.iter().map(|known| known.map(|known| known.matches)))?;
+            let results: Vec<_> = terms.iter().map(|term| match_filter(term, facts)).collect();
+            let matches =
+                all(results.iter().map(|results| results.map(|results| results.matches)))?;
             // Two spans may each match one of the terms, and none both.
-            let single = known.iter().flatten().filter(|known| !known.alike).count();
+            let single = results.iter().flatten().filter(|results| !results.is_uniform).count();
             (!matches || single <= 1)
-                .then_some(KnownSpanFields { matches, alike: !matches || single == 0 })
+                .then_some(FilterMatch { matches, is_uniform: !matches || single == 0 })
         }
         FieldExpr::Or(terms) => {
-            let known: Vec<_> = terms.iter().map(|term| some_span(term, facts)).collect();
-            let matches = any(known.iter().map(|known| known.map(|known| known.matches)))?;
-            let alike = known.iter().flatten().any(|known| known.matches && known.alike);
-            Some(KnownSpanFields { matches, alike: !matches || alike })
+            let results: Vec<_> = terms.iter().map(|term| match_filter(term, facts)).collect();
+            let matches =
+                any(results.iter().map(|results| results.map(|results| results.matches)))?;
+            let is_uniform =
+                results.iter().flatten().any(|results| results.matches && results.is_uniform);
+            Some(FilterMatch { matches, is_uniform: !matches || is_uniform })
         }
         FieldExpr::Compare { op, left, right } => match (left.as_ref(), right.as_ref()) {
             (
                 FieldExpr::Field(FieldRef::Intrinsic { intrinsic, .. }),
                 FieldExpr::Literal(value),
-            ) => compared(*intrinsic, *op, value, facts),
+            ) => match_comparison(*intrinsic, *op, value, facts),
             _ => None,
         },
         _ => None,
     }
 }
 
-fn compared(
+fn match_comparison(
     intrinsic: Intrinsic,
     op: CompareOp,
     value: &Static,
     facts: &WholeTraceFacts<'_>,
-) -> Option<KnownSpanFields> {
-    let of_trace = |matches| Some(KnownSpanFields { matches, alike: true });
+) -> Option<FilterMatch> {
+    let trace_level = |matches| Some(FilterMatch { matches, is_uniform: true });
     match (intrinsic, op, value) {
         (Intrinsic::Status, CompareOp::Eq, Static::Status(SpanStatus::Error)) => {
-            Some(KnownSpanFields { matches: facts.errors, alike: !facts.errors })
+            Some(FilterMatch { matches: facts.errors, is_uniform: !facts.errors })
         }
         (Intrinsic::TraceDuration, _, Static::Duration(limit)) => {
             let duration = i64::try_from(facts.duration).unwrap_or(i64::MAX);
-            of_trace(match op {
+            trace_level(match op {
                 CompareOp::Eq => duration == *limit,
                 CompareOp::Ne => duration != *limit,
                 CompareOp::Lt => duration < *limit,
@@ -115,13 +118,13 @@ fn compared(
         // No span takes longer than its trace.
         (Intrinsic::Duration, CompareOp::Gt | CompareOp::Ge, Static::Duration(limit)) => {
             let is_short = i64::try_from(facts.duration).is_ok_and(|duration| duration < *limit);
-            is_short.then_some(KnownSpanFields { matches: false, alike: true })
+            is_short.then_some(FilterMatch { matches: false, is_uniform: true })
         }
         (Intrinsic::RootService, CompareOp::Eq, Static::String(name)) => {
-            of_trace(facts.root.is_some_and(|(service, _)| *service == **name))
+            trace_level(facts.root.is_some_and(|(service, _)| *service == **name))
         }
         (Intrinsic::RootName, CompareOp::Eq, Static::String(name)) => {
-            of_trace(facts.root.is_some_and(|(_, root)| *root == **name))
+            trace_level(facts.root.is_some_and(|(_, root)| *root == **name))
         }
         _ => None,
     }
@@ -132,7 +135,7 @@ fn all(terms: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
     negated.map(|negated| !negated)
 }
 
-/// True if one is; otherwise nothing, if one is not known.
+/// Three-valued OR: true if any term is, otherwise `None` if any term is unknown.
 fn any(terms: impl IntoIterator<Item = Option<bool>>) -> Option<bool> {
     let mut all_known = true;
     for term in terms {
@@ -150,7 +153,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn facts_tell_what_they_can() {
+    fn facts_decide_queries_where_possible() {
         const SECOND: u64 = 1_000_000_000;
         let fine = WholeTraceFacts {
             start: 1,
@@ -160,7 +163,7 @@ mod tests {
         };
         let failed = WholeTraceFacts { errors: true, ..fine };
         let (yes, no, unknown) = (Some(true), Some(false), None);
-        for (query, of_fine, of_failed) in [
+        for (query, without_errors, with_errors) in [
             ("{}", yes, yes),
             ("{ status = error }", no, yes),
             ("{ status = error } | count() > 3", no, unknown),
@@ -178,8 +181,8 @@ mod tests {
             ("{ trace:duration > 500ms } | select(name)", yes, yes),
         ] {
             let parsed = clew_traceql::parse(query).unwrap();
-            assert_eq!(evaluate(&parsed, &fine), of_fine, "{query}");
-            assert_eq!(evaluate(&parsed, &failed), of_failed, "{query}, with errors");
+            assert_eq!(evaluate(&parsed, &fine), without_errors, "{query}");
+            assert_eq!(evaluate(&parsed, &failed), with_errors, "{query}, with errors");
         }
         let headless = WholeTraceFacts { root: None, ..fine };
         let query = clew_traceql::parse("{ trace:rootService = `` }").unwrap();

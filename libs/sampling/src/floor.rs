@@ -1,10 +1,10 @@
-//! Keeps rare requests from vanishing: of every [`TraceClass`], some traces stay whatever their share.
+//! Protects rare requests: some traces of every [`TraceClass`] are kept, whatever their keep ratio.
 //!
-//! IDs in names can make every request a rare one, so there is a cap for each service. The patterns
-//! of names take turns below it, so that a pattern with IDs does not crowd out the others.
+//! IDs in names can make every request a rare one, so there is a cap for each service. Name
+//! patterns fill it round-robin, so that a pattern with IDs does not crowd out the others.
 //!
-//! The floor keeps a trace by raising its share to the highest draw with which it would still have
-//! been chosen. This does not depend on the trace's own draw, so weights stay right on average.
+//! The floor keeps a trace by raising its keep ratio to the highest hash with which it would still
+//! have been chosen. This does not depend on the trace's own hash, so weights stay unbiased.
 
 use crate::classes::TraceClass;
 use crate::keep_ratio::{KeepRatio, TraceHash};
@@ -12,10 +12,10 @@ use crate::keep_ratio::{KeepRatio, TraceHash};
 /// The cap of a service grows by one for this many of its traces.
 const TRACES_PER_EXTRA: f64 = 100.0;
 
-/// How many traces stay although their share is too small.
+/// The minimum number of traces that are kept regardless of their keep ratio.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SamplingFloor {
-    /// So many traces of each class stay.
+    /// The number of traces kept of each class.
     pub traces_per_class: usize,
     /// For each service and hour, the floor adds at most as many traces as it would for this many
     /// classes, plus one in a hundred.
@@ -28,45 +28,45 @@ pub struct FloorCandidate {
     /// Identifies the trace for the caller.
     pub index: usize,
     pub class: TraceClass,
-    pub draw: TraceHash,
-    /// The share of its rule, until the floor raises it.
-    pub share: KeepRatio,
+    pub hash: TraceHash,
+    /// The keep ratio of its rule, until the floor raises it.
+    pub keep_ratio: KeepRatio,
     /// How many traces it stands for so far.
     pub weight: f32,
 }
 
 impl SamplingFloor {
-    /// Raises the shares of rare requests. Each trace must be listed once. Reorders the list.
-    pub fn raise_shares(&self, traces: &mut [FloorCandidate]) {
-        traces.sort_unstable_by_key(|trace| (trace.class, trace.draw));
+    /// Raises the keep ratios of rare requests. Each trace must be listed once. Reorders the list.
+    pub fn raise_keep_ratios(&self, traces: &mut [FloorCandidate]) {
+        traces.sort_unstable_by_key(|trace| (trace.class, trace.hash));
         for service in traces.chunk_by_mut(|a, b| a.class.service == b.class.service) {
             let cutoff = self.find_cutoff(service);
             for pattern in service.chunk_by_mut(has_same_pattern) {
                 let cap =
-                    cutoff.map_or(KeepRatio::ALL, |at| cap_share(&self.added_draws(pattern), at));
+                    cutoff.map_or(KeepRatio::ALL, |at| cap_ratio(&self.extra_hashes(pattern), at));
                 for class in pattern.chunk_by_mut(has_same_class) {
                     let next = class.get(self.traces_per_class);
-                    let share =
-                        next.map_or(KeepRatio::ALL, |next| KeepRatio::below(next.draw)).min(cap);
+                    let keep_ratio =
+                        next.map_or(KeepRatio::ALL, |next| KeepRatio::below(next.hash)).min(cap);
                     for trace in class.iter_mut().take(self.traces_per_class) {
-                        trace.share = trace.share.max(share);
+                        trace.keep_ratio = trace.keep_ratio.max(keep_ratio);
                     }
                 }
             }
         }
     }
 
-    /// The draws of the traces of a pattern that only the floor would keep, ascending.
-    fn added_draws(&self, pattern: &[FloorCandidate]) -> Vec<TraceHash> {
+    /// The hashes of the traces of a pattern that only the floor would keep, ascending.
+    fn extra_hashes(&self, pattern: &[FloorCandidate]) -> Vec<TraceHash> {
         let classes = pattern.chunk_by(has_same_class);
         let lowest = classes.flat_map(|class| class.iter().take(self.traces_per_class));
-        let added = lowest.filter(|trace| !trace.share.keeps(trace.draw));
-        let mut draws: Vec<TraceHash> = added.map(|trace| trace.draw).collect();
-        draws.sort_unstable();
-        draws
+        let added = lowest.filter(|trace| !trace.keep_ratio.keeps(trace.hash));
+        let mut hashes: Vec<TraceHash> = added.map(|trace| trace.hash).collect();
+        hashes.sort_unstable();
+        hashes
     }
 
-    /// The first trace that exceeds the cap of a service: its rank in its pattern, and its draw.
+    /// The first trace that exceeds the cap of a service: its rank in its pattern, and its hash.
     fn find_cutoff(&self, service: &[FloorCandidate]) -> Option<(usize, TraceHash)> {
         let traces: f64 = service.iter().map(|trace| f64::from(trace.weight)).sum();
         #[allow(clippy::cast_possible_truncation, reason = "a part of a number of traces")]
@@ -74,19 +74,19 @@ impl SamplingFloor {
         let cap = self.classes_per_service.saturating_mul(self.traces_per_class);
         let patterns = service.chunk_by(has_same_pattern);
         let mut ranked: Vec<(usize, TraceHash)> = patterns
-            .flat_map(|pattern| self.added_draws(pattern).into_iter().enumerate())
+            .flat_map(|pattern| self.extra_hashes(pattern).into_iter().enumerate())
             .collect();
         ranked.sort_unstable();
         ranked.get(cap.saturating_add(extra)).copied()
     }
 }
 
-/// The share that keeps those `draws` of a pattern that come before the cutoff.
-fn cap_share(draws: &[TraceHash], (rank, cutoff): (usize, TraceHash)) -> KeepRatio {
-    match draws.get(rank) {
+/// The ratio that keeps those `hashes` of a pattern that come before the cutoff.
+fn cap_ratio(hashes: &[TraceHash], (rank, cutoff): (usize, TraceHash)) -> KeepRatio {
+    match hashes.get(rank) {
         None => KeepRatio::ALL,
-        Some(draw) if *draw >= cutoff => KeepRatio::below(*draw),
-        Some(_) => KeepRatio::below(draws.get(rank + 1).map_or(cutoff, |next| cutoff.min(*next))),
+        Some(hash) if *hash >= cutoff => KeepRatio::below(*hash),
+        Some(_) => KeepRatio::below(hashes.get(rank + 1).map_or(cutoff, |next| cutoff.min(*next))),
     }
 }
 
@@ -111,7 +111,7 @@ mod tests {
         number.to_string().bytes().map(|digit| char::from(digit - b'0' + b'g')).collect()
     }
 
-    /// The weight of each trace, by its index in `names`; nothing if it goes.
+    /// The weight of each trace, by its index in `names`; `None` if it is dropped.
     fn sample(floor: SamplingFloor, names: &[String], percent: f64, seed: u64) -> Vec<Option<f32>> {
         let candidate = |(index, name): (usize, &String)| {
             let facts = WholeTraceFacts {
@@ -121,26 +121,33 @@ mod tests {
                 root: Some(("shop", name)),
             };
             let id = TraceId((u128::from(seed) << 64 | index as u128).to_be_bytes());
-            let (class, share) =
+            let (class, keep_ratio) =
                 (TraceClass::from_trace(&facts).unwrap(), KeepRatio::percent(percent).unwrap());
-            FloorCandidate { index, class, draw: TraceHash::from_trace_id(&id), share, weight: 1.0 }
+            FloorCandidate {
+                index,
+                class,
+                hash: TraceHash::from_trace_id(&id),
+                keep_ratio,
+                weight: 1.0,
+            }
         };
         let mut traces: Vec<_> = names.iter().enumerate().map(candidate).collect();
-        floor.raise_shares(&mut traces);
+        floor.raise_keep_ratios(&mut traces);
         traces.sort_by_key(|trace| trace.index);
-        let weight = |t: &FloorCandidate| t.share.keeps(t.draw).then(|| t.share.weight(t.draw));
+        let weight =
+            |t: &FloorCandidate| t.keep_ratio.keeps(t.hash).then(|| t.keep_ratio.weight(t.hash));
         traces.iter().map(weight).collect()
     }
 
     proptest! {
         #[test]
-        fn of_each_class_as_many_stay_as_have_to(
+        fn each_class_keeps_its_minimum(
             counts in prop::collection::vec(0usize..40, 1..5),
             least in 0usize..12,
             seed in any::<u64>(),
         ) {
-            let of_class = |(class, count): (usize, &usize)| vec![word(class); *count];
-            let names: Vec<String> = counts.iter().enumerate().flat_map(of_class).collect();
+            let class_names = |(class, count): (usize, &usize)| vec![word(class); *count];
+            let names: Vec<String> = counts.iter().enumerate().flat_map(class_names).collect();
             let floor = SamplingFloor { traces_per_class: least, classes_per_service: 4 };
             let mut weights = sample(floor, &names, 1e-12, seed).into_iter();
             for count in counts {
@@ -163,7 +170,7 @@ mod tests {
 
     /// For rare and for frequent requests, below the cap and above it.
     #[test]
-    fn weights_add_up_to_what_there_was() {
+    fn weights_sum_to_the_original_count() {
         const ROUNDS: u32 = 1_000;
         let floor = SamplingFloor { traces_per_class: 5, classes_per_service: 3 };
         for (count, classes) in [(3u32, 1), (30, 1), (150, 1), (90, 90), (90, 30)] {

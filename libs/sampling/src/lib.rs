@@ -1,14 +1,14 @@
-//! Decides which traces stay when a store thins them out with age.
+//! Decides which traces are kept when old data is sampled.
 //!
-//! - [`SamplingRuleSet`]: the rules of all tenants, read from texts such as `keep 10% after 6h`. The first
-//!   [`SamplingRule`] that applies to a trace names its [`KeepRatio`].
-//! - [`TraceHash`]: a number that follows from the trace ID alone. A trace stays if its draw is within
-//!   the share. So every part of a trace and every later run decide alike, and a smaller share
-//!   keeps a part of what a larger one has kept.
-//! - [`SamplingFloor`]: sees all traces first, and raises the share of rare requests, so that some of
-//!   them stay.
-//! - [`SamplingBudget`]: chooses a share so that what stays fits into a number of bytes.
-//! - [`WholeTraceFacts`]: what is known of a trace without its spans. Often this is enough to judge it.
+//! - [`SamplingRuleSet`]: the rules of all tenants, parsed from texts such as `keep 10% after 6h`.
+//!   The first [`SamplingRule`] that applies to a trace gives its [`KeepRatio`].
+//! - [`TraceHash`]: derived from the trace ID alone. A trace is kept if its hash is below the
+//!   threshold of the ratio. So all fragments of a trace and all later runs decide alike, and a
+//!   smaller ratio keeps a subset of what a larger one has kept.
+//! - [`SamplingFloor`]: sees all traces first, and raises the ratio of rare requests, so that some
+//!   of them are kept.
+//! - [`SamplingBudget`]: chooses a ratio so that the kept traces fit into a number of bytes.
+//! - [`WholeTraceFacts`]: the summary of a trace, which is often enough to evaluate the rules.
 
 mod budget;
 mod classes;

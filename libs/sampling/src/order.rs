@@ -1,4 +1,4 @@
-//! Finds `keep all` rules that can have no effect where they stand.
+//! Finds `keep all` rules that have no effect in their position.
 //!
 //! The first rule that applies decides, and a trace to which none applies stays. So `keep all` only
 //! matters if a later rule would remove its traces. Without such a rule, its author can only have
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::rule::SamplingRule;
 
-/// What the author of some rules should know about them.
+/// A rule that is valid, but probably not what its author meant.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RuleWarning {
     /// A `keep all` with a query, which is applied before all other rules.
@@ -16,31 +16,22 @@ pub enum RuleWarning {
         "the rule {rule:?} would have no effect where it stands, so it is applied first, as an \
          exception to all rules: move it to the top, without `after`"
     )]
-    Misplaced {
-        /// The rule.
-        rule: String,
-    },
+    Misplaced { rule: String },
     /// A `keep all` with a query and without a tenant, although only single tenants lose traces.
     #[error(
         "the rule {rule:?} would have no effect, because only rules with `for` remove traces, so \
          it is applied first for these tenants, too: add `for` to it"
     )]
-    WithoutTenant {
-        /// The rule.
-        rule: String,
-    },
+    WithoutTenant { rule: String },
     /// A `keep all` without a query. As an exception, it would turn all other rules off.
     #[error(
         "the rule {rule:?} has no effect, because traces stay unless a rule removes them: remove \
          it, or add `when` to make it an exception"
     )]
-    Redundant {
-        /// The rule.
-        rule: String,
-    },
+    Redundant { rule: String },
 }
 
-/// What is wrong with the place of the rule with that index, if anything is.
+/// Checks whether the rule at `index` is ineffective in its position.
 pub(crate) fn check_order(rules: &[Arc<SamplingRule>], index: usize) -> Option<RuleWarning> {
     let (earlier, rest) = rules.split_at_checked(index)?;
     let (keep_all, later) = rest.split_first().filter(|(rule, _)| !rule.removes())?;
@@ -92,7 +83,7 @@ mod tests {
         (0..7 * 24).all(|hours| {
             let matches = |_, query: &_| Ok::<_, Infallible>(evaluate(query, &facts).unwrap());
             let Ok(rule) = rules.first_match(Duration::from_secs(3_600 * hours), matches);
-            rules.share(rule) == KeepRatio::ALL
+            rules.keep_ratio(rule) == KeepRatio::ALL
         })
     }
 
@@ -116,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn an_order_that_has_a_meaning_is_followed() {
+    fn meaningful_rule_order_is_preserved() {
         for (texts, keeps) in [
             (&[ERRORS, TENTH][..], true),
             (&[ERRORS], true),

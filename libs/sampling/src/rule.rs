@@ -9,25 +9,23 @@ use clew_traceql::{Query, parse};
 
 use crate::keep_ratio::KeepRatio;
 
-/// Why rules are refused.
+/// Why sampling rules are invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SamplingRuleError {
     /// A text that is not a rule.
     #[error("invalid rule {rule:?}: {reason}")]
     Invalid {
-        /// The text.
         rule: String,
         /// What is wrong, and what to write instead.
         reason: String,
     },
-    /// A rule that never comes into play.
+    /// A rule that is shadowed by an earlier one.
     #[error(
         "the rule {rule:?} never applies, because {earlier:?} comes first: move it up, or remove it"
     )]
     Hidden {
-        /// The rule.
         rule: String,
-        /// The one before it.
+        /// The rule that shadows it.
         earlier: String,
     },
     /// A rule that removes traces before all of their parts can have arrived.
@@ -36,40 +34,31 @@ pub enum SamplingRuleError {
          trace_horizon, so that all parts of a trace have arrived"
     )]
     Early {
-        /// The rule.
         rule: String,
-        /// The lowest age.
+        /// The minimum age.
         least: String,
     },
-    /// A share that a budget has to choose, and no budget.
+    /// A `keep some` rule without a budget.
     #[error("the rule {rule:?} needs a budget: set bytes_per_day, or write a share, as in `10%`")]
-    NoBudget {
-        /// The rule.
-        rule: String,
-    },
-    /// More rules than anybody needs.
+    NoBudget { rule: String },
+    /// More than [`RULES_MAX`](crate::RULES_MAX) rules.
     #[error("there are {count} rules, but at most {limit} are allowed")]
-    TooMany {
-        /// How many there are.
-        count: usize,
-        /// How many there may be.
-        limit: usize,
-    },
+    TooMany { count: usize, limit: usize },
 }
 
-/// Which share of some traces stays, from some age on.
+/// The fraction of matching traces to keep, from some age on.
 #[derive(Debug, Clone, PartialEq)]
 pub struct SamplingRule {
     text: String,
-    /// How much stays; at most, if it is budgeted.
-    pub share: KeepRatio,
-    /// As much stays as a budget allows.
+    /// The keep ratio; an upper bound if the rule is budgeted.
+    pub keep_ratio: KeepRatio,
+    /// Whether the budget decides the ratio (`keep some`).
     pub is_budgeted: bool,
-    /// How old the traces are at least.
+    /// The minimum age of the traces.
     pub after: Duration,
-    /// Whose traces; nothing for everybody who has no rules of their own.
+    /// `None` for all tenants without rules of their own.
     pub tenant: Option<TenantId>,
-    /// Which traces; nothing for all.
+    /// `None` matches all traces.
     pub when: Option<Query>,
 }
 
@@ -80,7 +69,7 @@ impl SamplingRule {
     /// [`SamplingRuleError::Invalid`] naming what to write instead.
     pub fn parse(text: &str) -> Result<SamplingRule, SamplingRuleError> {
         let text = text.trim();
-        read(text).map_err(|reason| {
+        parse_rule(text).map_err(|reason| {
             let rule = text.chars().take(200).collect();
             SamplingRuleError::Invalid { rule, reason }
         })
@@ -91,21 +80,21 @@ impl SamplingRule {
         &self.text
     }
 
-    /// Whether traces are removed by it.
+    /// Whether the rule can drop traces.
     pub fn removes(&self) -> bool {
-        self.share < KeepRatio::ALL || self.is_budgeted
+        self.keep_ratio < KeepRatio::ALL || self.is_budgeted
     }
 }
 
-fn read(text: &str) -> Result<SamplingRule, String> {
+fn parse_rule(text: &str) -> Result<SamplingRule, String> {
     let (head, query) = match text.find(" when ") {
         Some(at) => (&text[..at], Some(text[at + " when ".len()..].trim())),
         None => (text, None),
     };
     let mut words = head.split_whitespace().peekable();
-    let (share, is_budgeted) = match (words.next(), words.next()) {
+    let (keep_ratio, is_budgeted) = match (words.next(), words.next()) {
         (Some("keep"), Some("some")) => (KeepRatio::ALL, true),
-        (Some("keep"), Some(share)) => (parse_share(share)?, false),
+        (Some("keep"), Some(keep_ratio)) => (parse_keep_ratio(keep_ratio)?, false),
         _ => return Err("begin with `keep all`, `keep none` or a share, as in `keep 10%`".into()),
     };
     let (mut after, mut tenant) = (None, None);
@@ -130,15 +119,15 @@ fn read(text: &str) -> Result<SamplingRule, String> {
             _ => return Err(format!("unexpected `{word}`: use `after`, `for` or `when`")),
         }
     }
-    if (share < KeepRatio::ALL || is_budgeted) && after.is_none() {
+    if (keep_ratio < KeepRatio::ALL || is_budgeted) && after.is_none() {
         return Err("add the age at which traces are removed, such as `after 6h`".into());
     }
     let when = query.map(parse_query).transpose()?;
     let (text, after) = (text.to_owned(), after.unwrap_or_default());
-    Ok(SamplingRule { text, share, is_budgeted, after, tenant, when })
+    Ok(SamplingRule { text, keep_ratio, is_budgeted, after, tenant, when })
 }
 
-fn parse_share(text: &str) -> Result<KeepRatio, String> {
+fn parse_keep_ratio(text: &str) -> Result<KeepRatio, String> {
     let percent = || text.strip_suffix('%')?.parse().ok();
     match text {
         "all" => Ok(KeepRatio::ALL),
@@ -169,8 +158,8 @@ fn parse_age(text: &str) -> Result<Duration, String> {
     age.ok_or_else(|| format!("invalid age `{text}`: use a form like `90m`, `6h` or `3d`"))
 }
 
-/// An age as [`SamplingRule::parse`] reads it.
-pub(crate) fn age_text(age: Duration) -> String {
+/// Formats an age in the syntax of [`SamplingRule::parse`].
+pub(crate) fn format_age(age: Duration) -> String {
     match age.as_secs() {
         seconds if seconds % 3_600 == 0 => format!("{}h", seconds / 3_600),
         seconds if seconds % 60 == 0 => format!("{}m", seconds / 60),
@@ -192,21 +181,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rule_says_how_much_of_what_stays_from_when_on() {
+    fn parses_ratio_age_tenant_and_query() {
         let rule =
             SamplingRule::parse(" keep 10% after 1d12h for shop when { name = \"a when b\" } ")
                 .unwrap();
-        assert_eq!(rule.share, KeepRatio::percent(10.0).unwrap());
+        assert_eq!(rule.keep_ratio, KeepRatio::percent(10.0).unwrap());
         assert_eq!(rule.after, Duration::from_secs(36 * 3_600));
         assert_eq!(rule.tenant, Some(TenantId::parse("shop").unwrap()));
         assert_eq!(rule.when, Some(parse("{ name = \"a when b\" }").unwrap()));
         assert_eq!(SamplingRule::parse(rule.text()), Ok(rule));
         let rule = SamplingRule::parse("keep some after 90m").unwrap();
         assert!(rule.is_budgeted && rule.removes());
-        assert_eq!(age_text(rule.after), "90m");
+        assert_eq!(format_age(rule.after), "90m");
         let rule = SamplingRule::parse("keep all when {status=error}").unwrap();
         assert_eq!(
-            (rule.share, rule.after, rule.removes()),
+            (rule.keep_ratio, rule.after, rule.removes()),
             (KeepRatio::ALL, Duration::ZERO, false)
         );
     }
@@ -222,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_name_the_way_out() {
+    fn errors_suggest_a_fix() {
         for (text, expected) in [
             ("", "begin with `keep all`"),
             ("drop 10%", "begin with `keep all`"),

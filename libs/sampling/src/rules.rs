@@ -1,4 +1,4 @@
-//! The rules of all tenants, and those that hold for one.
+//! The sampling rules of all tenants, and those that apply to one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -7,17 +7,18 @@ use clew_model::TenantId;
 
 use crate::keep_ratio::KeepRatio;
 use crate::order::{RuleWarning, check_order};
-use crate::rule::{SamplingRule, SamplingRuleError, age_text};
+use crate::rule::{SamplingRule, SamplingRuleError, format_age};
 
-/// The most rules that there may be.
+/// The maximum number of rules.
 pub const RULES_MAX: usize = 1_000;
 
-/// See the [module](self).
+/// The sampling rules of all tenants.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct SamplingRuleSet {
     /// In the order in which they apply.
     rules: Vec<Arc<SamplingRule>>,
-    /// The first so many rules have no tenant, but apply to tenants with rules of their own, too.
+    /// The number of leading rules that name no tenant, but also apply to tenants with rules of
+    /// their own.
     shared: usize,
     warnings: Vec<RuleWarning>,
 }
@@ -27,11 +28,12 @@ pub struct SamplingRuleSet {
 pub struct TenantSamplingRules(Vec<Arc<SamplingRule>>);
 
 impl SamplingRuleSet {
-    /// Reads rules, one from each text. A `keep all` that could have no effect where it stands is
+    /// Parses one rule from each text. A `keep all` that would have no effect in its position is
     /// moved to the front, with a [warning](SamplingRuleSet::warnings).
     ///
     /// # Errors
-    /// [`SamplingRuleError`] for the first text that is not a rule, and for a rule that never applies.
+    /// [`SamplingRuleError`] for the first text that is not a rule, and for a rule that never
+    /// applies.
     pub fn parse<T: AsRef<str>>(texts: &[T]) -> Result<SamplingRuleSet, SamplingRuleError> {
         if texts.len() > RULES_MAX {
             return Err(SamplingRuleError::TooMany { count: texts.len(), limit: RULES_MAX });
@@ -73,12 +75,11 @@ impl SamplingRuleSet {
         })
     }
 
-    /// What the author of the rules should know about them.
     pub fn warnings(&self) -> &[RuleWarning] {
         &self.warnings
     }
 
-    /// The rules that name the tenant or, if there are none, those that name nobody.
+    /// The rules that name the tenant or, if there are none, those that name no tenant.
     pub fn for_tenant(&self, tenant: &TenantId) -> TenantSamplingRules {
         let TenantSamplingRules(named) = self.naming(Some(tenant));
         if named.is_empty() {
@@ -87,7 +88,7 @@ impl SamplingRuleSet {
         TenantSamplingRules(self.rules.iter().take(self.shared).cloned().chain(named).collect())
     }
 
-    /// The rules that name this tenant, or nobody.
+    /// The rules that name exactly this tenant; for `None`, those that name no tenant.
     pub fn naming(&self, tenant: Option<&TenantId>) -> TenantSamplingRules {
         let rules = self.rules.iter().filter(|rule| rule.tenant.as_ref() == tenant);
         TenantSamplingRules(rules.cloned().collect())
@@ -102,8 +103,8 @@ impl SamplingRuleSet {
         tenants
     }
 
-    /// The lowest age from which on traces are removed.
-    pub fn min_age(&self) -> Option<&SamplingRule> {
+    /// The rule that drops traces at the lowest age.
+    pub fn earliest_dropping_rule(&self) -> Option<&SamplingRule> {
         let rules = self.rules.iter().filter(|rule| rule.removes());
         rules.min_by_key(|rule| rule.after).map(Arc::as_ref)
     }
@@ -111,13 +112,14 @@ impl SamplingRuleSet {
     /// Whether the rules can work if all parts of a trace arrive within `horizon`.
     ///
     /// # Errors
-    /// [`SamplingRuleError::Early`], and [`SamplingRuleError::NoBudget`] if they need a budget that is not there.
+    /// [`SamplingRuleError::Early`], and [`SamplingRuleError::NoBudget`] if they need a budget that
+    /// is not there.
     pub fn check(&self, horizon: Duration, has_budget: bool) -> Result<(), SamplingRuleError> {
         let least = horizon.saturating_mul(2);
-        if let Some(rule) = self.min_age().filter(|rule| rule.after < least) {
+        if let Some(rule) = self.earliest_dropping_rule().filter(|rule| rule.after < least) {
             return Err(SamplingRuleError::Early {
                 rule: rule.text().to_owned(),
-                least: age_text(least),
+                least: format_age(least),
             });
         }
         match self.rules.iter().find(|rule| rule.is_budgeted && !has_budget) {
@@ -131,19 +133,16 @@ impl SamplingRuleSet {
         self.rules.iter()
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.rules.is_empty()
     }
 }
 
 impl TenantSamplingRules {
-    /// The rules.
     pub fn iter(&self) -> impl Iterator<Item = &Arc<SamplingRule>> {
         self.0.iter()
     }
 
-    /// The rule with that number.
     pub fn get(&self, number: usize) -> Option<&SamplingRule> {
         self.0.get(number).map(Arc::as_ref)
     }
@@ -157,8 +156,8 @@ impl TenantSamplingRules {
         ages
     }
 
-    /// The first rule that applies to a trace of that age, by its number. `matches` tells whether
-    /// the trace matches the query of a rule, which it gets with the number of the rule.
+    /// The index of the first rule that applies to a trace of that age. `matches` gets the index
+    /// and query of a rule, and returns whether the trace matches it.
     ///
     /// # Errors
     /// Those of `matches`.
@@ -179,9 +178,9 @@ impl TenantSamplingRules {
         Ok(None)
     }
 
-    /// What stays by a rule; everything without one.
-    pub fn share(&self, rule: Option<usize>) -> KeepRatio {
-        rule.and_then(|at| self.0.get(at)).map_or(KeepRatio::ALL, |rule| rule.share)
+    /// The keep ratio of the rule with this index; everything is kept without a rule.
+    pub fn keep_ratio(&self, rule: Option<usize>) -> KeepRatio {
+        rule.and_then(|at| self.0.get(at)).map_or(KeepRatio::ALL, |rule| rule.keep_ratio)
     }
 }
 
@@ -215,7 +214,7 @@ mod tests {
         assert_eq!(rules.for_tenant(&tenant("shop")).ages(), [hours(6), hours(72)]);
         assert_eq!(rules.for_tenant(&tenant("noisy")).ages(), [hours(1)]);
         assert_eq!(rules.tenants(), [tenant("noisy")]);
-        assert_eq!(rules.min_age().unwrap().text(), EXAMPLE[4]);
+        assert_eq!(rules.earliest_dropping_rule().unwrap().text(), EXAMPLE[4]);
     }
 
     #[test]
@@ -252,22 +251,22 @@ mod tests {
     }
 
     proptest! {
-        /// What stays at an age has stayed at every lower one, and what the first rules keep stays.
+        /// A trace that is kept at one age is kept at every lower one, and `keep all` always holds.
         #[test]
-        fn with_age_traces_only_go(
+        fn dropped_traces_stay_dropped_at_higher_ages(
             id in any::<[u8; 16]>(),
             (errors, seconds) in (any::<bool>(), 0u64..4),
             mut hours in prop::collection::vec(0u64..100, 2..6),
         ) {
             let rules = SamplingRuleSet::parse(&EXAMPLE).unwrap().for_tenant(&tenant("shop"));
             let facts = WholeTraceFacts { start: 1, duration: seconds * 1_000_000_000, errors, root: None };
-            let draw = TraceHash::from_trace_id(&TraceId(id));
+            let hash = TraceHash::from_trace_id(&TraceId(id));
             hours.sort_unstable();
             let stays = |hours: &u64| {
                 let age = Duration::from_secs(3_600 * hours);
                 let matches = |_, query: &_| Ok::<_, Infallible>(evaluate(query, &facts).unwrap());
                 let Ok(rule) = rules.first_match(age, matches);
-                rules.share(rule).keeps(draw)
+                rules.keep_ratio(rule).keeps(hash)
             };
             let stay: Vec<bool> = hours.iter().map(stays).collect();
             prop_assert!(stay.is_sorted_by(|before, after| before >= after), "{:?}", stay);

@@ -1,4 +1,4 @@
-//! The compactor as a component: built from settings, it looks for work until it is stopped.
+//! The compactor role: built from settings, it polls for jobs until it is stopped.
 
 use std::sync::Arc;
 
@@ -14,26 +14,25 @@ use tokio::sync::watch;
 
 use crate::metastore::CompactionClient;
 use crate::metrics::CompactorMetrics;
-use crate::sampling::{ConfiguredRules, SplitLists};
+use crate::sampling::ConfiguredRules;
 use crate::split_flags::ShardRings;
+use crate::split_id_cache::SplitIdCache;
 use crate::throttle::CpuThrottle;
 use crate::{CompactorConfig, CompactorError};
 
 /// What a compactor needs, in addition to its settings.
 pub struct CompactorDeps {
-    /// The metastore, whoever leads it.
+    /// A channel to the metastore's leader.
     pub metastore: Channel,
     /// Connections to the leaders of shards.
     pub pool: ChannelPool,
-    /// Where the blocks are.
     pub bucket: Bucket,
-    /// This node's name.
     pub node: NodeId,
-    /// The cluster as it is known here.
+    /// This node's view of the cluster.
     pub topology: watch::Receiver<SharedTopology>,
 }
 
-/// Merges and deletes until it is told to stop.
+/// Runs compaction jobs and garbage collection.
 pub struct Compactor {
     worker: Arc<CompactionWorker>,
 }
@@ -50,18 +49,18 @@ pub(crate) struct CompactionWorker {
     pub(crate) metrics: CompactorMetrics,
     pub(crate) rings: ShardRings,
     pub(crate) rules: ConfiguredRules,
-    pub(crate) splits: SplitLists,
+    pub(crate) splits: SplitIdCache,
     node: NodeId,
 }
 
 impl CompactorConfig {
-    /// A compactor with these settings.
+    /// Builds the compactor.
     ///
     /// # Errors
     /// [`CompactorError::Config`] naming a setting that cannot work.
     pub fn build(self, deps: Deps, parts: CompactorDeps) -> Result<Compactor, CompactorError> {
-        if let Some(problem) = self.validation_error() {
-            return Err(CompactorError::Config(problem));
+        if let Some(error) = self.validation_error() {
+            return Err(CompactorError::Config(error));
         }
         let bytes_per_day = self.sampling.bytes_per_day.0;
         let rules =
@@ -78,7 +77,7 @@ impl CompactorConfig {
             topology,
             rings: ShardRings::default(),
             rules,
-            splits: SplitLists::default(),
+            splits: SplitIdCache::default(),
             node,
         };
         Ok(Compactor { worker: Arc::new(worker) })
@@ -86,7 +85,7 @@ impl CompactorConfig {
 }
 
 impl Compactor {
-    /// Works until `stop`; a job under way is given back then.
+    /// Runs until `stop`, and then abandons the jobs in progress.
     pub async fn run(self, stop: StopToken) {
         let worker = &self.worker;
         let jobs = (0..worker.config.jobs_max).map(|_| worker.work(stop.clone()));
@@ -101,17 +100,17 @@ impl std::fmt::Debug for Compactor {
 }
 
 impl CompactionWorker {
-    /// Takes one job after the other.
+    /// Leases and runs one job after another.
     async fn work(&self, stop: StopToken) {
-        // Jobs that failed one after the other over something that passes.
+        // Consecutive jobs that failed with a transient error.
         let mut failures = 0;
         while !stop.is_stopped() {
             let found = stop.run_until_stopped(self.lease()).await;
             match found {
                 None => return,
                 Some(Ok(Some(spec))) => {
-                    let passes = self.run_job(spec, failures, &stop).await;
-                    failures = if passes { failures + 1 } else { 0 };
+                    let is_transient = self.run_job(spec, failures, &stop).await;
+                    failures = if is_transient { failures + 1 } else { 0 };
                     continue;
                 }
                 Some(Ok(None)) => {}
@@ -127,35 +126,35 @@ impl CompactionWorker {
         }
     }
 
-    /// The job that is most needed.
+    /// Leases the most urgent job, if there is one.
     async fn lease(&self) -> Result<Option<JobSpec>, CompactorError> {
         let mut request = [0u8; 16];
         request[..8].copy_from_slice(&self.deps.rng.next_u64().to_be_bytes());
         request[8..].copy_from_slice(&self.deps.rng.next_u64().to_be_bytes());
-        let answer = self.metastore.lease(LeaseRequest {
+        let response = self.metastore.lease(LeaseRequest {
             worker: self.node.to_string(),
             request: request.to_vec().into(),
             lease_millis: u64::try_from(self.config.lease.0.as_millis()).unwrap_or(u64::MAX),
             options: Some(self.config.options()),
         });
-        let answer = answer.await?;
+        let response = response.await?;
         let metrics = &self.metrics;
-        metrics.dropped_blocks.inc_by(answer.dropped);
+        metrics.dropped_blocks.inc_by(response.dropped);
         let gauge = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-        metrics.live_objects.set(gauge(answer.live));
-        metrics.dead_objects.set(gauge(answer.dead));
-        metrics.pending_deletions.set(gauge(answer.deletions));
-        if gauge(answer.parked) > metrics.parked_objects.get() {
+        metrics.live_objects.set(gauge(response.live));
+        metrics.dead_objects.set(gauge(response.dead));
+        metrics.pending_deletions.set(gauge(response.deletions));
+        if gauge(response.parked) > metrics.parked_objects.get() {
             tracing::error!(
-                parked = answer.parked,
+                parked = response.parked,
                 "compaction skips objects that it could not read"
             );
         }
-        metrics.parked_objects.set(gauge(answer.parked));
-        if answer.job.is_empty() {
+        metrics.parked_objects.set(gauge(response.parked));
+        if response.job.is_empty() {
             return Ok(None);
         }
-        let spec = JobSpec::decode(&answer.job).map_err(|error| {
+        let spec = JobSpec::decode(&response.job).map_err(|error| {
             let message = format!("cannot read the job: {error}");
             ServiceError::new(ErrorKind::Internal, "metastore_answer", message)
         })?;

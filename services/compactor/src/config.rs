@@ -43,7 +43,7 @@ pub struct CompactorConfig {
     pub zstd_level: i32,
     /// How long spans are kept.
     pub retention: RetentionConfig,
-    /// Which traces stay when they get older.
+    /// Which traces are kept as they age.
     pub sampling: SamplingConfig,
     /// How long after a deletion is requested the data is removed from the bucket.
     pub deletion_delay: HumanDuration,
@@ -74,7 +74,7 @@ pub struct RetentionConfig {
     pub rollups: HumanDuration,
 }
 
-/// Which traces stay when they get older.
+/// Which traces are kept as they age.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SamplingConfig {
@@ -142,35 +142,35 @@ impl Default for SamplingConfig {
 }
 
 impl CompactorConfig {
-    /// What is wrong with the settings, naming the key.
+    /// The first invalid setting, with its key.
     pub fn validation_error(&self) -> Option<String> {
-        let wrong = |key: &str, value: String, allowed: &str| {
+        let invalid = |key: &str, value: String, allowed: &str| {
             Some(format!("compactor.{key}: invalid value {value}: use {allowed}"))
         };
         if !(1..=64).contains(&self.jobs_max) {
-            return wrong("jobs_max", self.jobs_max.to_string(), "1 to 64");
+            return invalid("jobs_max", self.jobs_max.to_string(), "1 to 64");
         }
         if !(0.01..=1.0).contains(&self.cpu_share) {
-            return wrong("cpu_share", self.cpu_share.to_string(), "0.01 to 1");
+            return invalid("cpu_share", self.cpu_share.to_string(), "0.01 to 1");
         }
         if !(2..=256).contains(&self.fan_in) {
-            return wrong("fan_in", self.fan_in.to_string(), "2 to 256");
+            return invalid("fan_in", self.fan_in.to_string(), "2 to 256");
         }
         if !(1..=8).contains(&self.levels) {
-            return wrong("levels", self.levels.to_string(), "1 to 8");
+            return invalid("levels", self.levels.to_string(), "1 to 8");
         }
         if !(1..=19).contains(&self.zstd_level) {
-            return wrong("zstd_level", self.zstd_level.to_string(), "1 to 19");
+            return invalid("zstd_level", self.zstd_level.to_string(), "1 to 19");
         }
         if self.block_spans_max == 0 || self.block_spans_max > 1 << 28 {
-            return wrong("block_spans_max", self.block_spans_max.to_string(), "1 to 268435456");
+            return invalid("block_spans_max", self.block_spans_max.to_string(), "1 to 268435456");
         }
         if self.sampling.traces_per_hour_min > 1_000 {
             let given = self.sampling.traces_per_hour_min.to_string();
-            return wrong("sampling.traces_per_hour_min", given, "0 to 1000");
+            return invalid("sampling.traces_per_hour_min", given, "0 to 1000");
         }
         if self.sampling.rare_kinds_max == 0 {
-            return wrong("sampling.rare_kinds_max", 0.to_string(), "1 or more");
+            return invalid("sampling.rare_kinds_max", 0.to_string(), "1 or more");
         }
         if let Err(reason) = self.rules() {
             return Some(format!("compactor.sampling.rules: {reason}"));
@@ -183,7 +183,7 @@ impl CompactorConfig {
         ];
         for (key, value, low, high) in sizes {
             if value < low || value > high {
-                return wrong(key, value.to_string(), &format!("{low} to {high}"));
+                return invalid(key, value.to_string(), &format!("{low} to {high}"));
             }
         }
         let times = [
@@ -194,15 +194,15 @@ impl CompactorConfig {
         ];
         let zero = times.iter().find(|(_, span)| span.0.is_zero());
         if let Some((key, span)) = zero {
-            return wrong(key, span.to_string(), "more than 0s");
+            return invalid(key, span.to_string(), "more than 0s");
         }
         None
     }
 
-    /// The rules by which traces stay or go.
+    /// Parses the sampling rules.
     ///
     /// # Errors
-    /// What is wrong with them.
+    /// A message about the first invalid rule.
     pub fn rules(&self) -> Result<SamplingRuleSet, String> {
         let rules =
             SamplingRuleSet::parse(&self.sampling.rules).map_err(|error| error.to_string())?;
@@ -214,14 +214,14 @@ impl CompactorConfig {
         Ok(rules)
     }
 
-    /// What the author of the settings should know about them, naming the key.
+    /// Warnings about valid but suspicious settings, with their keys.
     pub fn warnings(&self) -> Vec<String> {
         let rules = self.rules().unwrap_or_default();
         let warnings = rules.warnings().iter();
         warnings.map(|warning| format!("compactor.sampling.rules: {warning}")).collect()
     }
 
-    /// What the metastore plans by.
+    /// The settings that the metastore plans jobs with.
     pub(crate) fn options(&self) -> CompactionOptions {
         let rules = self.rules().unwrap_or_default();
         let ages = |tenant: Option<&TenantId>| SamplingAges {
@@ -283,8 +283,8 @@ mod tests {
         for (change, message) in cases {
             let mut config = CompactorConfig::default();
             change(&mut config);
-            let problem = config.validation_error().unwrap_or_default();
-            assert!(problem.starts_with(message), "{problem}");
+            let error = config.validation_error().unwrap_or_default();
+            assert!(error.starts_with(message), "{error}");
         }
     }
 }

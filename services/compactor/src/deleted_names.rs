@@ -1,8 +1,8 @@
 //! Carries out deletions of series.
 //!
-//! Only rollups that outlive spans need this: those of blocks from which traces were removed with
-//! age, and those that are all that is left of a block. Any other rollup is counted from the spans
-//! of its block, and a deletion of series is refused as long as spans have the name.
+//! Only rollups that outlive spans need this: those of sampled blocks, and those that are all that
+//! is left of a block. Any other rollup is computed from the spans of its block, and a deletion of
+//! series is refused as long as spans have the name.
 
 use clew_catalog::{JobSpec, ObjectMeta};
 use clew_model::TenantId;
@@ -13,7 +13,7 @@ use crate::CompactorError;
 use crate::compactor::CompactionWorker;
 use crate::pages::{InputBlock, damaged};
 
-/// Every series, with as few figures as possible.
+/// Selects every series, with as few cells as possible.
 const SERIES: RollupSelection =
     RollupSelection { step: 24 * 60, histograms: FamilySet::NONE, ..RollupSelection::ALL };
 
@@ -30,13 +30,13 @@ impl CompactionWorker {
         spec: &JobSpec,
         input: &ObjectMeta,
     ) -> Result<bool, CompactorError> {
-        for place in &input.tenants {
-            let names = deleted_names(spec, &place.tenant);
+        for entry in &input.tenants {
+            let names = deleted_names(spec, &entry.tenant);
             if names.is_empty() {
                 continue;
             }
-            let opened = InputBlock::open(&self.bucket, input.key, place.clone()).await?;
-            if place.spans > 0 && !opened.is_thinned() {
+            let opened = InputBlock::open(&self.bucket, input.key, entry.clone()).await?;
+            if entry.spans > 0 && !opened.is_sampled() {
                 continue;
             }
             let Some(stored) = opened.rollup(&self.bucket).await? else { continue };

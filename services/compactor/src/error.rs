@@ -12,7 +12,7 @@ pub enum CompactorError {
     /// A setting that cannot work.
     #[error("config key {0}")]
     Config(String),
-    /// The metastore cannot be asked, or its answer is unreadable.
+    /// The metastore is unavailable, or its response is unreadable.
     #[error("the metastore: {0}")]
     Metastore(#[from] ServiceError),
     /// The catalog refused a command.
@@ -23,27 +23,22 @@ pub enum CompactorError {
     Bucket(#[from] clew_storage::BucketError),
     /// An input cannot be read.
     #[error("{object}: {reason}")]
-    Input {
-        object: ObjectKey,
-        /// What is wrong with it.
-        reason: String,
-    },
+    Input { object: ObjectKey, reason: String },
     /// A block cannot be written.
     #[error("writing a block: {0}")]
     Block(#[from] BlockError),
-    /// Work could not be done.
+    /// A background task panicked or was cancelled.
     #[error(transparent)]
     Task(#[from] TaskError),
     /// Another compactor has the job now, or an input is gone.
     #[error("another compactor has taken over the job, or an input is gone")]
     Superseded,
-    /// Another job may be deciding about traces of this one, which has to know the result.
+    /// Another job may be sampling the same traces, and this one needs its result.
     #[error("another job is sampling parts of the same traces")]
     Contended,
     /// Spans were flushed for the job after it was planned, so it has to be planned again.
     #[error("the shard was flushed after the job was planned")]
     Outdated,
-    /// The process ends.
     #[error("the process is stopping")]
     Stopping,
 }
@@ -53,7 +48,7 @@ impl CompactorError {
     pub fn kind(&self) -> ErrorKind {
         match self {
             CompactorError::Config(_) => ErrorKind::Invalid,
-            CompactorError::Metastore(problem) => problem.kind,
+            CompactorError::Metastore(error) => error.kind,
             CompactorError::Refused(refusal) => refusal.kind(),
             CompactorError::Bucket(error) => error.kind(),
             CompactorError::Input { .. } => ErrorKind::Corrupt,
@@ -69,7 +64,7 @@ impl CompactorError {
 impl From<ApplyError> for CompactorError {
     fn from(error: ApplyError) -> CompactorError {
         match error {
-            ApplyError::Metastore(problem) => CompactorError::Metastore(problem),
+            ApplyError::Metastore(error) => CompactorError::Metastore(error),
             ApplyError::Refused(refusal) => CompactorError::Refused(refusal),
         }
     }

@@ -16,7 +16,8 @@ use clew_storage::Bucket;
 use futures::future::try_join_all;
 
 use crate::compactor::CompactionWorker;
-use crate::merge::{MergeContext, TenantMerge, is_affected};
+use crate::context::MergeContext;
+use crate::merge::{TenantMerge, needs_rewrite};
 use crate::output::OutputWriter;
 use crate::pages::InputBlock;
 use crate::rollups::keep_rollups;
@@ -24,13 +25,13 @@ use crate::sampling::TenantSampler;
 use crate::split_flags::SplitTraceDetector;
 use crate::{CompactorError, crash_point};
 
-/// Between two attempts to reach the metastore.
+/// The delay between attempts to reach the metastore.
 const RETRY_DELAY: Duration = Duration::from_millis(300);
 
 /// Maximum delay after a failed job, in poll intervals. It starts with one, and doubles.
-const REST_MAX: u32 = 16;
+const BACKOFF_POLLS_MAX: u32 = 16;
 
-/// What a job made.
+/// The result of a job, before it is committed.
 struct JobOutput {
     outputs: Vec<ObjectMeta>,
     kept: Vec<ObjectKey>,
@@ -38,15 +39,15 @@ struct JobOutput {
 }
 
 impl CompactionWorker {
-    /// Runs a job. In the end, the catalog knows the result, or the lease expires. Returns whether
-    /// the job failed for a reason that may pass, like the last `failures` jobs.
+    /// Runs a job until the catalog knows the result or the lease expires. Returns whether it
+    /// failed with a transient error. `failures` counts the preceding jobs that did.
     pub(crate) async fn run_job(&self, spec: JobSpec, failures: u32, stop: &StopToken) -> bool {
         let started = self.deps.clock.monotonic();
         self.metrics.running.inc();
         let done = tokio::select! {
             biased;
             () = stop.stopped() => Err(CompactorError::Stopping),
-            lost = self.keep_lease(&spec) => Err(lost),
+            lost = self.renew_lease(&spec) => Err(lost),
             done = Box::pin(self.merge_and_commit(&spec)) => done,
         };
         self.metrics.running.dec();
@@ -68,13 +69,13 @@ impl CompactionWorker {
         self.metrics.jobs.with_label_values(&[outcome]).inc();
         let Err(error) = done else { return false };
         let error = self.check_bucket_ownership(error).await;
-        let passes = error.kind().is_retryable();
-        if passes {
+        let is_transient = error.kind().is_retryable();
+        if is_transient {
             tracing::warn!(job = %spec.job, %error, "a compaction failed");
             self.back_off(&spec, failures, stop).await;
         }
         self.abandon_job(&spec, &error).await;
-        passes
+        is_transient
     }
 
     /// A missing object proves nothing if the bucket belongs to another cluster or does not
@@ -89,17 +90,17 @@ impl CompactionWorker {
         }
     }
 
-    /// Keeps a failed job for a while, twice as long after each failure. If it were returned at
-    /// once, another compactor would take it at once, and each time would cost the metastore two
-    /// commands. While the bucket is down, all compactors together must not keep the metastore
-    /// busy. And as long as this job is taken, the others get other jobs.
+    /// Holds on to a failed job for a while, twice as long after each failure. If it were returned
+    /// at once, another compactor would take it at once, and each round would cost the metastore
+    /// two commands: while the bucket is down, the compactors must not flood the metastore.
+    /// Meanwhile, other compactors get other jobs.
     async fn back_off(&self, spec: &JobSpec, failures: u32, stop: &StopToken) {
         let poll_interval = self.config.poll_interval.0;
-        let backoff = Backoff::new(poll_interval, poll_interval.saturating_mul(REST_MAX));
+        let backoff = Backoff::new(poll_interval, poll_interval.saturating_mul(BACKOFF_POLLS_MAX));
         tokio::select! {
             biased;
             () = stop.stopped() => {}
-            _ = self.keep_lease(spec) => {}
+            _ = self.renew_lease(spec) => {}
             () = self.deps.clock.sleep(backoff.delay(failures)) => {}
         }
     }
@@ -150,7 +151,7 @@ impl CompactionWorker {
             for input in &spec.inputs {
                 let is_sampled = self.has_rules_for(spec, input);
                 if !is_sampled
-                    && !is_affected(&self.bucket, spec, input).await?
+                    && !needs_rewrite(&self.bucket, spec, input).await?
                     && !self.has_deleted_names(spec, input).await?
                 {
                     kept.push(input.key);
@@ -173,12 +174,12 @@ impl CompactionWorker {
         };
         let mut removed = BTreeMap::new();
         let mut output = OutputWriter::new(&context, spec);
-        for terms in &spec.tenants {
+        for tenant_spec in &spec.tenants {
             if spec.level == ROLLUP_LEVEL {
-                keep_rollups(&context, spec, terms, &inputs, &mut output).await?;
+                keep_rollups(&context, spec, tenant_spec, &inputs, &mut output).await?;
                 continue;
             }
-            merge_tenant(&context, spec, topology, terms, &inputs, &mut output, &mut removed)
+            merge_tenant(&context, spec, topology, tenant_spec, &inputs, &mut output, &mut removed)
                 .await?;
         }
         let outputs = output.finish().await?;
@@ -194,7 +195,7 @@ impl CompactionWorker {
         input.tenants.iter().any(is_due)
     }
 
-    /// Commits, again and again while the outcome is unknown.
+    /// Commits the job, retrying while the outcome is unknown.
     async fn commit(&self, commit: CommitJob) -> Result<(), CompactorError> {
         loop {
             match self.metastore.apply(commit.clone()).await {
@@ -211,7 +212,7 @@ impl CompactionWorker {
     }
 
     /// Renews the lease until it is lost.
-    async fn keep_lease(&self, spec: &JobSpec) -> CompactorError {
+    async fn renew_lease(&self, spec: &JobSpec) -> CompactorError {
         let lease = self.config.lease.0;
         loop {
             self.deps.clock.sleep(lease / 3).await;
@@ -220,8 +221,8 @@ impl CompactionWorker {
             let expires_at = UnixNanos(now.saturating_add(length));
             match self.metastore.apply(RenewJob { job: spec.job, expires_at }).await {
                 Ok(JobOutcome::Renewed) => {}
-                // The other half of this job may have committed it, and is about to report that. If
-                // not, it is lost.
+                // The job may just have been committed, with the response still on its way. If not,
+                // the lease is lost.
                 Ok(_) => {
                     self.deps.clock.sleep(RETRY_DELAY * 10).await;
                     return CompactorError::Superseded;
@@ -232,7 +233,7 @@ impl CompactionWorker {
         }
     }
 
-    /// Tells the catalog that nothing comes of a job.
+    /// Returns a job to the catalog, with the inputs that may have caused its failure.
     async fn abandon_job(&self, spec: &JobSpec, error: &CompactorError) {
         let mut strikes = Vec::new();
         match error {
@@ -246,7 +247,7 @@ impl CompactionWorker {
                 let (object, reason) = (*object, error.to_string());
                 strikes.push(InputFailure { object, count: STRIKES_OF_FAILURE, reason });
             }
-            // Whatever it is, it must not go on for ever: every input is a suspect.
+            // The cause is unknown, but the job must not repeat for ever, so blame every input.
             error if !error.kind().is_retryable() => {
                 tracing::warn!(job = %spec.job, %error, "a compaction failed");
                 strikes.extend(spec.inputs.iter().map(|input| InputFailure {
@@ -265,8 +266,8 @@ impl CompactionWorker {
     }
 }
 
-/// The origin of the objects that replace `inputs`. One block of each input is enough, because all
-/// outputs of a merge say the same.
+/// The compaction metadata of the objects that replace `inputs`. One block of each input is enough,
+/// because all outputs of a merge have the same.
 async fn compaction_meta(
     bucket: &Bucket,
     spec: &JobSpec,
@@ -280,8 +281,8 @@ async fn compaction_meta(
                 from: input.from,
                 through: input.through.index,
             });
-        } else if let Some(place) = input.tenants.first() {
-            let opened = InputBlock::open(bucket, input.key, place.clone()).await?;
+        } else if let Some(entry) = input.tenants.first() {
+            let opened = InputBlock::open(bucket, input.key, entry.clone()).await?;
             covers.extend(opened.block.footer().compaction_meta.covers.iter().copied());
         }
     }
@@ -294,25 +295,26 @@ async fn merge_tenant(
     context: &MergeContext<'_>,
     spec: &JobSpec,
     topology: &SharedTopology,
-    terms: &TenantJobSpec,
+    tenant_spec: &TenantJobSpec,
     inputs: &[&Arc<ObjectMeta>],
     output: &mut OutputWriter<'_>,
     removed: &mut BTreeMap<DeletionId, DeletionCounts>,
 ) -> Result<(), CompactorError> {
-    let tenant = &terms.tenant;
-    let places = inputs.iter().filter_map(|input| Some((input.key, input.block(tenant)?.clone())));
-    let opened = places.map(|(key, place)| InputBlock::open(context.bucket, key, place));
+    let tenant = &tenant_spec.tenant;
+    let blocks = inputs.iter().filter_map(|input| Some((input.key, input.block(tenant)?.clone())));
+    let opened = blocks.map(|(key, entry)| InputBlock::open(context.bucket, key, entry));
     let opened = try_join_all(opened.collect::<Vec<_>>()).await?;
     if opened.is_empty() {
         return Ok(());
     }
-    let elsewhere = SplitTraceDetector::load(context.bucket, context.rings, spec, topology, tenant);
-    let elsewhere = elsewhere.await;
+    let split_detector =
+        SplitTraceDetector::load(context.bucket, context.rings, spec, topology, tenant);
+    let split_detector = split_detector.await;
     let sampling =
-        Box::pin(TenantSampler::prepare(context, spec, topology, terms, &opened)).await?;
-    let mut merge = TenantMerge::new(context, spec, terms, opened, elsewhere, sampling)?;
+        Box::pin(TenantSampler::prepare(context, spec, topology, tenant_spec, &opened)).await?;
+    let mut merge = TenantMerge::new(context, spec, tenant_spec, opened, split_detector, sampling)?;
     while let Some(block) = Box::pin(merge.next(context, spec, removed)).await? {
-        output.put(terms, block).await?;
+        output.put(tenant_spec, block).await?;
     }
     Ok(())
 }

@@ -1,8 +1,9 @@
 //! The compactor gets jobs from the metastore, merges blocks, applies retention and deletions, and
 //! deletes objects that nobody reads any more from the bucket.
 //!
-//! It has no state, and can stop between any two steps. What it wrote but did not register is dead
-//! by its name alone. What it registered replaced its inputs in the same command.
+//! It has no state, and can stop between any two steps. An object that it wrote but did not
+//! register can be recognised as garbage by its key alone. Registering the outputs and retiring the
+//! inputs is one command.
 //!
 //! Invariants:
 //! - An object is written once, and registered before anything refers to it.
@@ -12,7 +13,9 @@
 
 mod compactor;
 mod config;
+mod context;
 mod deleted_names;
+mod deleted_traces;
 mod error;
 mod job;
 mod merge;
@@ -23,6 +26,7 @@ mod pages;
 mod rollups;
 mod sampling;
 mod split_flags;
+mod split_id_cache;
 mod sweep;
 mod throttle;
 
@@ -32,7 +36,7 @@ pub use error::CompactorError;
 pub use pages::block_identity;
 pub use sampling::{RuleEvaluator, SamplingDecision};
 
-/// Ends the process if a test asks for it at this point.
+/// A failpoint at which tests can abort the process.
 pub(crate) fn crash_point(name: &str) {
     fail::fail_point!(name, |_| std::process::abort());
     let _ = name;

@@ -1,7 +1,7 @@
 //! Merges the blocks of one tenant: pages in, finished blocks out.
 //!
-//! The work runs in short pieces outside of the async threads, each with the pages that have been
-//! read, so that a job can be slowed down and stopped in between.
+//! The work runs in short steps off the async threads, each on the pages that have been read, so
+//! that a job can be throttled or stopped in between.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,71 +13,42 @@ use clew_block::{
 };
 use clew_catalog::{DeletionCounts, DeletionId, JobSpec, ObjectKey, TenantJobSpec};
 use clew_model::{ErrorKind, TenantId, TraceId};
-use clew_runtime::Deps;
 use clew_storage::Bucket;
 use futures::future::try_join_all;
 
+use crate::CompactorError;
+use crate::context::MergeContext;
 use crate::deleted_names::deleted_names;
+use crate::deleted_traces::{DeletedTraces, deleted_traces};
 use crate::metrics::CompactorMetrics;
 use crate::pages::{InputBlock, StoredPage, damaged};
-use crate::sampling::{ConfiguredRules, SplitLists, TenantSampler};
-use crate::split_flags::{ShardRings, SplitTraceDetector};
-use crate::throttle::CpuThrottle;
-use crate::{CompactorConfig, CompactorError};
+use crate::sampling::TenantSampler;
+use crate::split_flags::SplitTraceDetector;
 
-/// The world that a merge works in.
-pub(crate) struct MergeContext<'a> {
-    pub(crate) config: &'a CompactorConfig,
-    pub(crate) deps: &'a Deps,
-    pub(crate) bucket: &'a Bucket,
-    pub(crate) throttle: &'a CpuThrottle,
-    pub(crate) metrics: &'a CompactorMetrics,
-    pub(crate) rings: &'a ShardRings,
-    pub(crate) rules: &'a ConfiguredRules,
-    pub(crate) splits: &'a SplitLists,
-    /// What the blocks of the job say about where they come from.
-    pub(crate) compaction_meta: &'a CompactionMeta,
-}
-
-/// A block that came out.
+/// A finished block.
 pub(crate) struct OutputBlock {
     pub(crate) bytes: Vec<u8>,
     /// The lowest and the highest trace id, if the tenant's traces lie in several blocks.
     pub(crate) ids: Option<(TraceId, TraceId)>,
 }
 
-/// Traces of each input that are deleted, ascending, with the deletion.
-pub(crate) type DeletedTraces = Vec<(TraceId, DeletionId)>;
-
-/// The traces of `tenant` that are deleted in an object of that revision.
-pub(crate) fn excluded(spec: &JobSpec, tenant: &TenantId, revision: u64) -> DeletedTraces {
-    let concerning =
-        spec.deletions.iter().filter(|d| d.tenant == *tenant && d.applies_to(revision));
-    let mut excluded: DeletedTraces = concerning
-        .flat_map(|deletion| deletion.ids().iter().map(|id| (*id, deletion.id)))
-        .collect();
-    excluded.sort_unstable();
-    excluded.dedup_by_key(|(id, _)| *id);
-    excluded
-}
-
-/// A merge between two pieces of work.
+/// A resumable merge of one tenant's blocks.
 pub(crate) struct TenantMerge {
     inputs: Vec<InputBlock>,
     work: Option<Box<MergeState>>,
     lineage: Vec<String>,
     tenant: TenantId,
-    /// Whether a block came out before.
+    /// The number of blocks finished so far.
     parts: usize,
-    is_thinned: bool,
+    is_sampled: bool,
 }
 
-/// What goes to and fro between async and blocking threads.
+/// The state that moves between the async and the blocking threads.
 struct MergeState {
     merge: BlockMerger,
     objects: Vec<ObjectKey>,
     excluded: Vec<DeletedTraces>,
-    elsewhere: SplitTraceDetector,
+    split_detector: SplitTraceDetector,
     sampling: Option<Box<TenantSampler>>,
     limits: (u32, u64),
     writer: BlockWriter,
@@ -85,7 +56,6 @@ struct MergeState {
     counts: MergeStats,
 }
 
-/// What a merge counted.
 #[derive(Debug, Default)]
 struct MergeStats {
     spans: u64,
@@ -95,7 +65,7 @@ struct MergeStats {
     removed: BTreeMap<DeletionId, (u64, u64)>,
 }
 
-/// Why a piece of work ended.
+/// Why a step of the merge ended.
 enum MergeYield {
     Pages(Vec<PageRequest>),
     Full,
@@ -106,37 +76,37 @@ impl TenantMerge {
     pub(crate) fn new(
         context: &MergeContext<'_>,
         spec: &JobSpec,
-        terms: &TenantJobSpec,
+        tenant_spec: &TenantJobSpec,
         inputs: Vec<InputBlock>,
-        elsewhere: SplitTraceDetector,
+        split_detector: SplitTraceDetector,
         sampling: Option<Box<TenantSampler>>,
     ) -> Result<TenantMerge, CompactorError> {
-        let tenant = terms.tenant.clone();
+        let tenant = tenant_spec.tenant.clone();
         let revision = |key: &ObjectKey| {
             spec.inputs.iter().find(|input| input.key == *key).map_or(0, |input| input.revision)
         };
         let lineage: Vec<String> = inputs.iter().map(|input| input.object.to_string()).collect();
-        let (config, is_thinned) = (context.config, sampling.is_some());
+        let (config, is_sampled) = (context.config, sampling.is_some());
         let merge = BlockMerger::new(inputs.iter().map(|input| input.block.clone()).collect());
         let work = MergeState {
-            merge: if is_thinned { merge.with_fragment_reports() } else { merge },
+            merge: if is_sampled { merge.with_fragment_reports() } else { merge },
             objects: inputs.iter().map(|input| input.object).collect(),
             excluded: inputs
                 .iter()
-                .map(|input| excluded(spec, &tenant, revision(&input.object)))
+                .map(|input| deleted_traces(spec, &tenant, revision(&input.object)))
                 .collect(),
-            elsewhere,
+            split_detector,
             sampling,
             limits: (config.block_spans_max, config.block_bytes_max.0),
-            writer: writer(context, &tenant, spec, &lineage, is_thinned)?,
+            writer: new_writer(context, &tenant, spec, &lineage, is_sampled)?,
             ids: None,
             counts: MergeStats::default(),
         };
         let work = Some(Box::new(work));
-        Ok(TenantMerge { inputs, work, lineage, tenant, parts: 0, is_thinned })
+        Ok(TenantMerge { inputs, work, lineage, tenant, parts: 0, is_sampled })
     }
 
-    /// The next finished block; nothing at the end.
+    /// The next finished block; `None` at the end.
     pub(crate) async fn next(
         &mut self,
         context: &MergeContext<'_>,
@@ -145,23 +115,23 @@ impl TenantMerge {
     ) -> Result<Option<OutputBlock>, CompactorError> {
         let mut pages: Vec<(PageRequest, StoredPage)> = Vec::new();
         while let Some(work) = self.work.take() {
-            let piece = async { context.deps.tasks.compute(move || advance(work, pages)).await };
-            let (mut work, pause) = context.throttle.paced(piece).await??;
+            let task = async { context.deps.tasks.compute(move || advance(work, pages)).await };
+            let (mut work, pause) = context.throttle.paced(task).await??;
             match pause {
-                MergeYield::Pages(wanted) => {
-                    pages = self.read(context.bucket, &wanted).await?;
+                MergeYield::Pages(requests) => {
+                    pages = self.read(context.bucket, &requests).await?;
                     self.work = Some(work);
                 }
                 MergeYield::Full => {
                     let (tenant, lineage) = (&self.tenant, &self.lineage);
-                    let fresh = writer(context, tenant, spec, lineage, self.is_thinned)?;
+                    let fresh = new_writer(context, tenant, spec, lineage, self.is_sampled)?;
                     let full = std::mem::replace(&mut work.writer, fresh);
                     let (ids, sampling) = (work.ids.take(), work.sampling.take());
-                    let (made, sampling) = finish(context, full, ids, sampling).await?;
+                    let (block, sampling) = finish(context, full, ids, sampling).await?;
                     work.sampling = sampling;
                     self.work = Some(work);
                     self.parts += 1;
-                    return Ok(Some(made));
+                    return Ok(Some(block));
                 }
                 MergeYield::End => {
                     let MergeState { mut writer, ids, counts, sampling, .. } = *work;
@@ -191,22 +161,22 @@ impl TenantMerge {
     async fn read(
         &mut self,
         bucket: &Bucket,
-        wanted: &[PageRequest],
+        requests: &[PageRequest],
     ) -> Result<Vec<(PageRequest, StoredPage)>, CompactorError> {
         let reads = self.inputs.iter_mut().enumerate().filter_map(|(at, input)| {
-            let place = *wanted.iter().find(|place| place.input == at)?;
-            Some(async move { Ok((place, input.page(bucket, place.page).await?)) })
+            let request = *requests.iter().find(|request| request.input == at)?;
+            Some(async move { Ok((request, input.page(bucket, request.page).await?)) })
         });
         try_join_all(reads.collect::<Vec<_>>()).await
     }
 }
 
-fn writer(
+fn new_writer(
     context: &MergeContext<'_>,
     tenant: &TenantId,
     spec: &JobSpec,
     lineage: &[String],
-    is_thinned: bool,
+    is_sampled: bool,
 ) -> Result<BlockWriter, CompactorError> {
     let options = BlockOptions {
         page_level: context.config.zstd_level,
@@ -214,13 +184,13 @@ fn writer(
         ..BlockOptions::default()
     };
     let origin = BlockOrigin { shard: u64::from(spec.shard.0), ..BlockOrigin::default() };
-    let compaction_meta = CompactionMeta { thinned: is_thinned, ..context.compaction_meta.clone() };
+    let compaction_meta = CompactionMeta { thinned: is_sampled, ..context.compaction_meta.clone() };
     let meta =
         BlockMeta { tenant: tenant.clone(), origin, lineage: lineage.to_vec(), compaction_meta };
     Ok(BlockWriter::new(&options, meta, context.deps.rng.next_u64())?)
 }
 
-/// Finishes a block. If others follow, `sampling` learns what this one says itself.
+/// Finishes a block. If more blocks follow, its rollup is subtracted from the one in `sampling`.
 async fn finish(
     context: &MergeContext<'_>,
     writer: BlockWriter,
@@ -234,23 +204,23 @@ async fn finish(
         }
         Ok::<_, BlockError>((Vec::from(bytes), sampling))
     };
-    let piece = async { context.deps.tasks.compute(work).await };
-    let (bytes, sampling) = context.throttle.paced(piece).await??;
+    let task = async { context.deps.tasks.compute(work).await };
+    let (bytes, sampling) = context.throttle.paced(task).await??;
     Ok((OutputBlock { bytes, ids }, sampling))
 }
 
-/// Takes the pages in and goes on until more are needed or the block is full.
+/// Supplies the pages and merges until more are needed or the block is full.
 fn advance(
     mut work: Box<MergeState>,
     pages: Vec<(PageRequest, StoredPage)>,
 ) -> Result<(Box<MergeState>, MergeYield), CompactorError> {
-    for (place, stored) in pages {
-        work.take_page(place, &stored)?;
+    for (request, stored) in pages {
+        work.take_page(request, &stored)?;
     }
     loop {
         let step = work.merge.step();
-        match step.map_err(|of| work.damaged(of.input, of.error))? {
-            MergeStep::Pages(wanted) => return Ok((work, MergeYield::Pages(wanted))),
+        match step.map_err(|failure| work.damaged(failure.input, failure.error))? {
+            MergeStep::Pages(requests) => return Ok((work, MergeYield::Pages(requests))),
             MergeStep::End => return Ok((work, MergeYield::End)),
             MergeStep::Trace(merged) => {
                 work.write(&merged)?;
@@ -264,23 +234,27 @@ fn advance(
 }
 
 impl MergeState {
-    fn take_page(&mut self, place: PageRequest, stored: &StoredPage) -> Result<(), CompactorError> {
-        let Some(block) = self.merge.block(place.input) else { return Ok(()) };
-        let page = block.page(place.page, &stored.packed, &stored.columns);
-        let page = page.map_err(|error| self.damaged(place.input, error))?;
-        let excluded = self.excluded.get(place.input).map(Vec::as_slice).unwrap_or_default();
+    fn take_page(
+        &mut self,
+        request: PageRequest,
+        stored: &StoredPage,
+    ) -> Result<(), CompactorError> {
+        let Some(block) = self.merge.block(request.input) else { return Ok(()) };
+        let page = block.page(request.page, &stored.packed, &stored.columns);
+        let page = page.map_err(|error| self.damaged(request.input, error))?;
+        let excluded = self.excluded.get(request.input).map(Vec::as_slice).unwrap_or_default();
         if let Some(sampling) = &mut self.sampling {
             let ids = page.traces().map(|(id, _)| id);
             let is_deleted = |id: &TraceId| excluded.binary_search_by(|(e, _)| e.cmp(id)).is_ok();
             for id in ids.filter(is_deleted) {
-                let piece = page.trace(&id, block.records());
-                let piece =
-                    piece.map_err(|error| damaged_input(&self.objects, place.input, error))?;
-                sampling.forget(place.input, piece);
+                let fragment = page.trace(&id, block.records());
+                let fragment = fragment
+                    .map_err(|error| corrupt_input_at(&self.objects, request.input, error))?;
+                sampling.forget(request.input, fragment);
             }
         }
         let removed = &mut self.counts.removed;
-        let supplied = self.merge.supply(place.input, page, |trace, spans| {
+        let supplied = self.merge.supply(request.input, page, |trace, spans| {
             let found = excluded.binary_search_by(|(id, _)| id.cmp(trace));
             let Some((_, deletion)) = found.ok().and_then(|at| excluded.get(at)) else {
                 return true;
@@ -290,14 +264,14 @@ impl MergeState {
             sums.1 += spans as u64;
             false
         });
-        supplied.map_err(|error| self.damaged(place.input, error))
+        supplied.map_err(|error| self.damaged(request.input, error))
     }
 
     fn write(&mut self, merged: &MergedTrace) -> Result<(), CompactorError> {
         let counts = &mut self.counts;
         counts.duplicates += merged.duplicates;
         counts.joined += u64::from(merged.fragments > 1);
-        let split = merged.split && self.elsewhere.may_hold(&merged.id);
+        let split = merged.split && self.split_detector.may_hold(&merged.id);
         counts.cleared += u64::from(merged.split && !split);
         let mut marks = TraceFlags { split, ..TraceFlags::default() };
         if let Some(sampling) = &mut self.sampling {
@@ -316,13 +290,13 @@ impl MergeState {
         Ok(())
     }
 
-    /// What is wrong with an input.
+    /// Attributes an error to an input.
     fn damaged(&self, input: usize, error: BlockError) -> CompactorError {
-        damaged_input(&self.objects, input, error)
+        corrupt_input_at(&self.objects, input, error)
     }
 }
 
-fn damaged_input(objects: &[ObjectKey], input: usize, error: BlockError) -> CompactorError {
+fn corrupt_input_at(objects: &[ObjectKey], input: usize, error: BlockError) -> CompactorError {
     match objects.get(input) {
         Some(object) => damaged(*object, &error.to_string()),
         None => error.into(),
@@ -347,9 +321,9 @@ fn record_stats(
     }
 }
 
-/// Whether an input has to be rewritten at all: one of its blocks contains a deleted trace, or it
-/// has bytes that no longer belong to anyone.
-pub(crate) async fn is_affected(
+/// Whether an input has to be rewritten: one of its blocks contains a deleted trace, or it has dead
+/// bytes.
+pub(crate) async fn needs_rewrite(
     bucket: &Bucket,
     spec: &JobSpec,
     input: &Arc<clew_catalog::ObjectMeta>,
@@ -357,12 +331,12 @@ pub(crate) async fn is_affected(
     if input.dead_bytes() > 0 {
         return Ok(true);
     }
-    for place in &input.tenants {
-        let excluded = excluded(spec, &place.tenant, input.revision);
+    for entry in &input.tenants {
+        let excluded = deleted_traces(spec, &entry.tenant, input.revision);
         if excluded.is_empty() {
             continue;
         }
-        let opened = InputBlock::open(bucket, input.key, place.clone()).await?;
+        let opened = InputBlock::open(bucket, input.key, entry.clone()).await?;
         if excluded.iter().any(|(id, _)| opened.block.filter().contains(id)) {
             return Ok(true);
         }

@@ -1,4 +1,4 @@
-//! What the compactor asks of the metastore.
+//! The compactor's client of the metastore.
 
 use std::time::Duration;
 

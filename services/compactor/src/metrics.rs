@@ -1,4 +1,4 @@
-//! The compactor's metrics: jobs, what they moved, what was deleted, what waits.
+//! The compactor's metrics: jobs, merged data, deletions and backlog.
 
 use clew_runtime::MetricsRegistry;
 use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge};

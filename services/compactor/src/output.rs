@@ -9,7 +9,8 @@ use clew_block::{pack, pack_last};
 use clew_catalog::{JobSpec, LogPosition, ObjectKey, ObjectMeta, TenantBlock, TenantJobSpec};
 use clew_model::{TenantId, TraceId, UnixNanos};
 
-use crate::merge::{MergeContext, OutputBlock};
+use crate::context::MergeContext;
+use crate::merge::OutputBlock;
 use crate::{CompactorError, crash_point};
 
 /// Collects the blocks of a job.
@@ -17,9 +18,9 @@ pub(crate) struct OutputWriter<'a> {
     context: &'a MergeContext<'a>,
     spec: &'a JobSpec,
     packs: BTreeMap<Duration, PackedObject>,
-    /// A full object. It is held back until it is known whether it is the last one, which contains
+    /// A full object. It is held back until it is known whether it is the last one, which records
     /// the number of objects.
-    held: Option<PackedObject>,
+    pending: Option<PackedObject>,
     objects: Vec<ObjectMeta>,
 }
 
@@ -40,53 +41,53 @@ impl PackedObject {
 
 impl<'a> OutputWriter<'a> {
     pub(crate) fn new(context: &'a MergeContext<'a>, spec: &'a JobSpec) -> OutputWriter<'a> {
-        OutputWriter { context, spec, packs: BTreeMap::new(), held: None, objects: Vec::new() }
+        OutputWriter { context, spec, packs: BTreeMap::new(), pending: None, objects: Vec::new() }
     }
 
-    /// Takes a block. A tenant's blocks that hold parts of its traces come one after the other.
+    /// Adds a block. If a tenant's traces span several blocks, these must be added consecutively.
     pub(crate) async fn put(
         &mut self,
-        terms: &TenantJobSpec,
+        tenant_spec: &TenantJobSpec,
         block: OutputBlock,
     ) -> Result<(), CompactorError> {
         let config = self.context.config;
         let is_large = block.bytes.len() as u64 >= config.own_object_bytes.0;
         if is_large || block.ids.is_some() {
             let mut alone = PackedObject::default();
-            alone.add(&terms.tenant, block);
-            return self.hold(alone).await;
+            alone.add(&tenant_spec.tenant, block);
+            return self.enqueue(alone).await;
         }
-        let pack = self.packs.entry(terms.class).or_default();
-        pack.add(&terms.tenant, block);
+        let pack = self.packs.entry(tenant_spec.class).or_default();
+        pack.add(&tenant_spec.tenant, block);
         if pack.bytes >= config.object_bytes_max.0
-            && let Some(full) = self.packs.remove(&terms.class)
+            && let Some(full) = self.packs.remove(&tenant_spec.class)
         {
-            return self.hold(full).await;
+            return self.enqueue(full).await;
         }
         Ok(())
     }
 
-    /// Stores what is left, and returns all objects.
+    /// Uploads the remaining objects, and returns all that were written.
     pub(crate) async fn finish(mut self) -> Result<Vec<ObjectMeta>, CompactorError> {
         for (_, pack) in std::mem::take(&mut self.packs) {
-            self.hold(pack).await?;
+            self.enqueue(pack).await?;
         }
-        if let Some(last) = self.held.take() {
+        if let Some(last) = self.pending.take() {
             self.store(last, true).await?;
         }
         Ok(self.objects)
     }
 
-    /// Stores what was held so far, and holds this.
-    async fn hold(&mut self, pack: PackedObject) -> Result<(), CompactorError> {
-        match self.held.replace(pack) {
+    /// Uploads the previous pending object, and makes this one pending.
+    async fn enqueue(&mut self, pack: PackedObject) -> Result<(), CompactorError> {
+        match self.pending.replace(pack) {
             Some(earlier) => self.store(earlier, false).await,
             None => Ok(()),
         }
     }
 
-    async fn store(&mut self, made: PackedObject, is_last: bool) -> Result<(), CompactorError> {
-        let PackedObject { blocks, ids, .. } = made;
+    async fn store(&mut self, object: PackedObject, is_last: bool) -> Result<(), CompactorError> {
+        let PackedObject { blocks, ids, .. } = object;
         let objects = u32::try_from(self.objects.len() + 1).unwrap_or(u32::MAX);
         let packed = async {
             let packing = move || match is_last {
@@ -102,10 +103,10 @@ impl<'a> OutputWriter<'a> {
         crash_point("compact::merged");
         self.context.bucket.put_new(&key.to_string(), Bytes::from(bytes)).await?;
         crash_point("compact::uploaded");
-        let ids_of = |tenant: &TenantId| {
-            ids.iter().find(|(whose, _)| whose == tenant).and_then(|(_, ids)| *ids)
+        let id_range = |tenant: &TenantId| {
+            ids.iter().find(|(owner, _)| owner == tenant).and_then(|(_, ids)| *ids)
         };
-        let with_ids = |block: TenantBlock| TenantBlock { ids: ids_of(&block.tenant), ..block };
+        let with_ids = |block: TenantBlock| TenantBlock { ids: id_range(&block.tenant), ..block };
         let metrics = self.context.metrics;
         metrics.output_objects.inc();
         metrics.output_bytes.inc_by(size);

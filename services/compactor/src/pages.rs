@@ -1,4 +1,4 @@
-//! Reading the pages of an input in order, several with one request.
+//! Reads the pages of an input in order, several per request.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -17,9 +17,9 @@ const READ_AHEAD_BYTES: u64 = 2 << 20;
 #[derive(Debug)]
 pub(crate) struct InputBlock {
     pub(crate) object: ObjectKey,
-    pub(crate) place: TenantBlock,
+    pub(crate) entry: TenantBlock,
     pub(crate) block: Block,
-    /// Pages read and not used yet: number, bytes, bytes of columns.
+    /// Pages that were read ahead: index, packed spans, columns.
     ahead: VecDeque<(usize, Bytes, Bytes)>,
 }
 
@@ -33,22 +33,22 @@ impl InputBlock {
     pub(crate) async fn open(
         bucket: &Bucket,
         object: ObjectKey,
-        place: TenantBlock,
+        entry: TenantBlock,
     ) -> Result<InputBlock, CompactorError> {
         let name = object.to_string();
-        let mut tail_length = u64::from(place.tail_length).min(place.length);
+        let mut tail_length = u64::from(entry.tail_length).min(entry.length);
         loop {
-            let end = place.offset.saturating_add(place.length);
+            let end = entry.offset.saturating_add(entry.length);
             let tail = bucket.get_range(&name, end - tail_length..end).await;
             let tail = tail.map_err(|error| input_error(object, error))?;
             match Block::open(&tail) {
                 Ok(block) => {
-                    let checked = block_identity(object, &place).check(block.footer());
+                    let checked = block_identity(object, &entry).check(block.footer());
                     checked.map_err(|error| damaged(object, &error.to_string()))?;
-                    return Ok(InputBlock { object, place, block, ahead: VecDeque::new() });
+                    return Ok(InputBlock { object, entry, block, ahead: VecDeque::new() });
                 }
                 Err(BlockError::TailTooShort { needed })
-                    if needed > tail_length && needed <= place.length =>
+                    if needed > tail_length && needed <= entry.length =>
                 {
                     tail_length = needed;
                 }
@@ -57,12 +57,11 @@ impl InputBlock {
         }
     }
 
-    /// Whether traces were removed from it with age.
-    pub(crate) fn is_thinned(&self) -> bool {
+    /// Whether sampling has been applied to the block.
+    pub(crate) fn is_sampled(&self) -> bool {
         self.block.footer().compaction_meta.thinned
     }
 
-    /// The table of its traces.
     pub(crate) async fn trace_table(&self, bucket: &Bucket) -> Result<TraceTable, CompactorError> {
         let range = self.block.footer().section_range(SectionKind::Traces);
         let range = range.map_err(|error| damaged(self.object, &error.to_string()))?;
@@ -71,27 +70,27 @@ impl InputBlock {
     }
 
     async fn section(&self, bucket: &Bucket, range: Range<u64>) -> Result<Bytes, CompactorError> {
-        let offset = self.place.offset;
-        let place = offset.saturating_add(range.start)..offset.saturating_add(range.end);
-        let bytes = bucket.get_range(&self.object.to_string(), place).await;
+        let offset = self.entry.offset;
+        let range = offset.saturating_add(range.start)..offset.saturating_add(range.end);
+        let bytes = bucket.get_range(&self.object.to_string(), range).await;
         bytes.map_err(|error| input_error(self.object, error))
     }
 
-    /// The block's rollup, unpacked; nothing if an earlier release wrote it without one.
+    /// The block's rollup, unpacked; `None` if an earlier release wrote it without one.
     pub(crate) async fn rollup(&self, bucket: &Bucket) -> Result<Option<Bytes>, CompactorError> {
         let Some(range) = self.block.rollup_range() else { return Ok(None) };
         let rollup = self.block.rollup(&self.section(bucket, range).await?);
         rollup.map(Some).map_err(|error| damaged(self.object, &error.to_string()))
     }
 
-    /// The traces that were removed from it with age.
+    /// The traces that sampling has dropped from the block.
     pub(crate) async fn removed(&self, bucket: &Bucket) -> Result<RemovedTraces, CompactorError> {
         let Some(range) = self.block.removed_range() else { return Ok(RemovedTraces::default()) };
         let removed = self.block.read_removed_traces(&self.section(bucket, range).await?);
         removed.map_err(|error| damaged(self.object, &error.to_string()))
     }
 
-    /// The bytes of a page. Pages are asked for in ascending order.
+    /// The bytes of a page. Pages must be requested in ascending order.
     pub(crate) async fn page(
         &mut self,
         bucket: &Bucket,
@@ -121,7 +120,7 @@ impl InputBlock {
                 break;
             }
             bytes += length;
-            let offset = self.place.offset;
+            let offset = self.entry.offset;
             ranges.push(offset + entry.bytes.start..offset + entry.bytes.end);
             ranges.push(offset + entry.columns.start..offset + entry.columns.end);
         }
@@ -135,16 +134,16 @@ impl InputBlock {
     }
 }
 
-/// What the catalog says of a tenant's block in an object.
-pub fn block_identity(object: ObjectKey, place: &TenantBlock) -> BlockIdentity<'_> {
+/// The identity that the block's footer must have, according to the catalog.
+pub fn block_identity(object: ObjectKey, entry: &TenantBlock) -> BlockIdentity<'_> {
     BlockIdentity {
-        place,
+        place: entry,
         shard: u64::from(object.shard().0),
         flush: object.flushed().map(|(incarnation, through)| (incarnation.0, through)),
     }
 }
 
-/// An error of the bucket, where it tells something of the object rather than of the bucket.
+/// Blames the input for a missing or short object, and the bucket for any other error.
 pub(crate) fn input_error(object: ObjectKey, error: BucketError) -> CompactorError {
     match error {
         BucketError::NotFound { .. } | BucketError::TooShort { .. } => {

@@ -10,8 +10,9 @@ use clew_query::count_trace;
 use clew_rollup::{Rollup, RollupBuilder, RollupSelection, SERIES_MAX};
 
 use crate::CompactorError;
+use crate::context::MergeContext;
 use crate::deleted_names::deleted_names;
-use crate::merge::{MergeContext, OutputBlock};
+use crate::merge::OutputBlock;
 use crate::output::OutputWriter;
 use crate::pages::{InputBlock, damaged};
 

@@ -1,9 +1,9 @@
-//! Thins out the traces of a tenant while its blocks are merged.
+//! Samples the traces of a tenant while its blocks are merged.
 //!
-//! A trace goes or stays as a whole. The first job that applies a rule to one of its parts decides
-//! for all of them, after looking at the parts in other blocks. The merged block names the traces
-//! that went, and the jobs that hold the other parts follow that. What stays knows how many traces it
-//! stands for, and rollups still have those that went.
+//! A trace is kept or dropped as a whole. The first job that applies a rule to one of its fragments
+//! decides for all of them, after looking at the fragments in other blocks. The merged block lists
+//! the dropped traces, and the jobs with the other fragments follow that list. A kept trace stores
+//! how many traces it stands for, and rollups still count the dropped ones.
 //!
 //! All decisions are made before the merge begins.
 
@@ -16,6 +16,7 @@ mod other_shards;
 mod rollups;
 mod rule_evaluator;
 mod rules;
+mod tenant_job;
 mod traces;
 
 use std::collections::BTreeMap;
@@ -26,49 +27,36 @@ use clew_model::Trace;
 use clew_sampling::TenantSamplingRules;
 
 use self::decisions::{SamplingOutcome, TraceDecision, decide};
-pub(crate) use self::other_shards::SplitLists;
 use self::rollups::SampledRollups;
 pub use self::rule_evaluator::{RuleEvaluator, SamplingDecision};
 pub(crate) use self::rules::ConfiguredRules;
 use self::rules::TenantRules;
+use self::tenant_job::TenantJob;
 use self::traces::read_traces;
 use crate::CompactorError;
-use crate::merge::MergeContext;
+use crate::context::MergeContext;
 use crate::metrics::CompactorMetrics;
 use crate::pages::InputBlock;
 
-/// What metrics show in the place of a rule for spans that went because the rest of their trace had
-/// gone.
-const LATE: &str = "late spans";
+/// The `rule` label for spans that were dropped because the rest of their trace had been.
+const LATE_SPANS_LABEL: &str = "late spans";
 
-/// How the traces of a tenant are thinned out in a job.
+/// Applies a job's sampling decisions to the traces of one tenant.
 pub(crate) struct TenantSampler {
     rules: TenantSamplingRules,
     /// For each trace of the inputs, ascending by ID.
     decisions: Vec<TraceDecision>,
-    /// Traces that are marked as split stay, because their other parts would not follow them.
+    /// Traces marked as split are kept, because their other fragments would not be dropped with
+    /// them.
     keeps_split_traces: bool,
     pub(crate) rollups: SampledRollups,
-    /// The traces that went, now and earlier.
+    /// The traces dropped by this job and earlier ones.
     pub(crate) removed: RemovedTraces,
-    /// What became of the traces of each rule, by its text.
+    /// Kept and dropped traces, by the text of their rule.
     counts: BTreeMap<String, SamplingStats>,
     waiting: u64,
-    /// What a span takes in the bucket, on average.
+    /// The average stored size of a span.
     bytes_per_span: f64,
-}
-
-/// The part of a job that concerns one tenant whose rules apply.
-struct TenantJob<'a> {
-    context: &'a MergeContext<'a>,
-    spec: &'a JobSpec,
-    topology: &'a SharedTopology,
-    terms: &'a TenantJobSpec,
-    rules: &'a TenantSamplingRules,
-    bytes_per_day: u64,
-    inputs: &'a [InputBlock],
-    /// The traces that were removed from the inputs.
-    removed: &'a RemovedTraces,
 }
 
 #[derive(Default)]
@@ -84,17 +72,19 @@ struct TraceSpanCounts {
 }
 
 impl TenantSampler {
-    /// What thinning out the inputs takes; nothing if no trace goes and none ever went.
+    /// Decides about all traces of the inputs; `None` if no rule is due and no input was sampled
+    /// before.
     pub(crate) async fn prepare(
         context: &MergeContext<'_>,
         spec: &JobSpec,
         topology: &SharedTopology,
-        terms: &TenantJobSpec,
+        tenant_spec: &TenantJobSpec,
         inputs: &[InputBlock],
     ) -> Result<Option<Box<TenantSampler>>, CompactorError> {
-        let TenantRules { rules, bytes_per_day } = context.rules.for_tenant(spec, &terms.tenant);
+        let TenantRules { rules, bytes_per_day } =
+            context.rules.for_tenant(spec, &tenant_spec.tenant);
         let is_due = rules.ages().first().is_some_and(|first| *first <= spec.age);
-        if !is_due && !inputs.iter().any(InputBlock::is_thinned) {
+        if !is_due && !inputs.iter().any(InputBlock::is_sampled) {
             return Ok(None);
         }
         let (mut rollups, mut removed) = (SampledRollups::default(), RemovedTraces::default());
@@ -103,25 +93,35 @@ impl TenantSampler {
             removed.merge(&input.removed(context.bucket).await?);
         }
         let traces = read_traces(context, spec, inputs).await?;
-        let mut decisions = traces.iter().map(TraceDecision::unjudged).collect();
+        let mut decisions = traces.iter().map(TraceDecision::unevaluated).collect();
         if is_due {
             let (rules, removed) = (&rules, &removed);
-            let job =
-                TenantJob { context, spec, topology, terms, rules, bytes_per_day, inputs, removed };
+            let job = TenantJob {
+                context,
+                spec,
+                topology,
+                tenant_spec,
+                rules,
+                bytes_per_day,
+                inputs,
+                removed,
+            };
             match Box::pin(decide(&job, traces)).await? {
                 Some(decided) => decisions = decided,
-                None => tracing::warn!(job = %spec.job, tenant = %terms.tenant, "no traces are \
-                    removed: it is not known which of them have parts in other blocks"),
+                None => {
+                    tracing::warn!(job = %spec.job, tenant = %tenant_spec.tenant, "no traces are \
+                    removed: it is not known which of them have parts in other blocks")
+                }
             }
         }
-        let sum = |of: fn(&InputBlock) -> u64| inputs.iter().map(of).sum::<u64>();
+        let sum = |field: fn(&InputBlock) -> u64| inputs.iter().map(field).sum::<u64>();
         #[allow(clippy::cast_precision_loss, reason = "an estimate")]
         let bytes_per_span =
-            sum(|input| input.place.length) as f64 / sum(|input| input.place.spans).max(1) as f64;
+            sum(|input| input.entry.length) as f64 / sum(|input| input.entry.spans).max(1) as f64;
         Ok(Some(Box::new(TenantSampler {
             rules,
             decisions,
-            keeps_split_traces: terms.pending.is_none(),
+            keeps_split_traces: tenant_spec.pending.is_none(),
             rollups,
             removed,
             counts: BTreeMap::new(),
@@ -130,8 +130,8 @@ impl TenantSampler {
         })))
     }
 
-    /// How many traces this one stands for from now on; nothing if it goes. `split` tells whether
-    /// it stays marked as split.
+    /// The new weight of a trace; `None` if it is dropped. `split` is whether it stays marked as
+    /// split.
     pub(crate) fn decide(
         &mut self,
         merged: &MergedTrace,
@@ -144,16 +144,16 @@ impl TenantSampler {
         };
         let has_to_wait = split && self.keeps_split_traces;
         let (rule, weight) = match decision.outcome {
-            SamplingOutcome::Unjudged => return Ok(Some(decision.weight)),
-            SamplingOutcome::Judged { rule, weight } if !has_to_wait => {
+            SamplingOutcome::Unevaluated => return Ok(Some(decision.weight)),
+            SamplingOutcome::Evaluated { rule, weight } if !has_to_wait => {
                 let rule = rule.and_then(|number| self.rules.get(number.into()));
                 (rule.map_or("", |rule| rule.text()), weight)
             }
-            SamplingOutcome::Judged { .. } | SamplingOutcome::Waiting => {
+            SamplingOutcome::Evaluated { .. } | SamplingOutcome::Waiting => {
                 self.waiting += 1;
                 return Ok(Some(decision.weight));
             }
-            SamplingOutcome::RemovedElsewhere => (LATE, None),
+            SamplingOutcome::RemovedElsewhere => (LATE_SPANS_LABEL, None),
         };
         count(&mut self.counts, rule, merged.spans, weight.is_some());
         if weight.is_none() {
@@ -162,9 +162,9 @@ impl TenantSampler {
         Ok(weight)
     }
 
-    /// Takes a deleted trace out, as far as an input has it.
-    pub(crate) fn forget(&mut self, input: usize, piece: Trace) {
-        self.rollups.forget(input, piece);
+    /// Removes one input's fragment of a deleted trace from the rollups.
+    pub(crate) fn forget(&mut self, input: usize, fragment: Trace) {
+        self.rollups.forget(input, fragment);
     }
 
     pub(crate) fn record_metrics(&self, metrics: &CompactorMetrics) {
@@ -197,12 +197,4 @@ fn count(counts: &mut BTreeMap<String, SamplingStats>, rule: &str, spans: usize,
         counts.traces += 1;
         counts.spans += spans as u64;
     }
-}
-
-/// Does a piece of work outside of the async threads, within the job's share of the CPU.
-async fn compute<T: Send + 'static>(
-    context: &MergeContext<'_>,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, CompactorError> {
-    Ok(context.throttle.paced(context.deps.tasks.compute(work)).await?)
 }

@@ -1,4 +1,5 @@
-//! Decides when a joined trace loses its mark as split: once no other place can have spans of it.
+//! Decides when a merged trace is no longer marked as split: once no other source can have spans of
+//! it.
 //!
 //! A fragment is marked if other spans of its trace were written earlier or elsewhere. Later
 //! fragments have marks of their own. So a joined trace is complete if this shard is its home
@@ -21,11 +22,11 @@ use crate::pages::InputBlock;
 #[derive(Default)]
 pub(crate) struct ShardRings(Mutex<VecDeque<Ring>>);
 
-/// The most rings that are kept.
+/// The capacity of the cache.
 const RINGS_MAX: usize = 8;
 
 impl ShardRings {
-    pub(crate) fn of(&self, map: &Arc<MapGeneration>) -> Ring {
+    pub(crate) fn for_generation(&self, map: &Arc<MapGeneration>) -> Ring {
         let mut rings = self.0.lock();
         if let Some(ring) = rings.iter().find(|ring| ring.map() == &**map) {
             return ring.clone();
@@ -37,11 +38,11 @@ impl ShardRings {
     }
 }
 
-/// What is known about the other places of one tenant's traces.
+/// Tells whether a tenant's traces may have spans outside of the job's inputs.
 pub(crate) struct SplitTraceDetector {
     shard: ShardId,
-    /// Nothing if it cannot be known.
-    known: Option<SplitEvidence>,
+    /// `None` if it is unavailable; then all marks stay.
+    evidence: Option<SplitEvidence>,
 }
 
 struct SplitEvidence {
@@ -59,7 +60,7 @@ impl SplitTraceDetector {
         tenant: &TenantId,
     ) -> SplitTraceDetector {
         let shard = spec.shard;
-        let unknown = SplitTraceDetector { shard, known: None };
+        let unknown = SplitTraceDetector { shard, evidence: None };
         let has_marks =
             |block: Option<&clew_catalog::TenantBlock>| block.is_some_and(|block| block.splits > 0);
         if !spec.inputs.iter().any(|input| has_marks(input.block(tenant))) {
@@ -72,8 +73,8 @@ impl SplitTraceDetector {
         };
         let mut filters = Vec::new();
         for object in neighbours {
-            let Some(place) = object.block(tenant) else { continue };
-            match InputBlock::open(bucket, object.key, place.clone()).await {
+            let Some(entry) = object.block(tenant) else { continue };
+            match InputBlock::open(bucket, object.key, entry.clone()).await {
                 Ok(opened) => filters.push(Arc::clone(opened.block.filter())),
                 Err(error) => {
                     tracing::info!(object = %object.key, %error, "cannot read a neighbouring block");
@@ -82,14 +83,14 @@ impl SplitTraceDetector {
             }
         }
         let count = generation.map.shards().len();
-        let home = rings.of(&generation.map).tenant(tenant, count);
-        SplitTraceDetector { shard, known: Some(SplitEvidence { home, filters }) }
+        let home = rings.for_generation(&generation.map).tenant(tenant, count);
+        SplitTraceDetector { shard, evidence: Some(SplitEvidence { home, filters }) }
     }
 
     /// Whether there may be spans of the trace elsewhere.
     pub(crate) fn may_hold(&self, id: &TraceId) -> bool {
-        let Some(known) = &self.known else { return true };
-        known.home.candidate_shards(*id).home != self.shard
-            || known.filters.iter().any(|filter| filter.contains(id))
+        let Some(evidence) = &self.evidence else { return true };
+        evidence.home.candidate_shards(*id).home != self.shard
+            || evidence.filters.iter().any(|filter| filter.contains(id))
     }
 }

@@ -10,20 +10,20 @@ use futures::{StreamExt, TryStreamExt, stream};
 use crate::compactor::CompactionWorker;
 use crate::{CompactorError, crash_point};
 
-/// Dead objects that are deleted before the catalog is told.
-const BATCH: u32 = 256;
+/// The number of dead objects that are deleted per confirmation to the catalog.
+const DELETE_BATCH_SIZE: u32 = 256;
 
 /// Objects that are deleted at the same time.
 const DELETES_AT_ONCE: usize = 8;
 
-/// Objects of the bucket that are asked about at once.
-const ASKED_AT_ONCE: usize = 2_000;
+/// The number of listed objects per liveness request to the metastore.
+const CHECK_BATCH_SIZE: usize = 2_000;
 
 impl CompactionWorker {
-    /// Deletes until `stop`.
+    /// Collects garbage until `stop`.
     pub(crate) async fn sweep(&self, stop: StopToken) {
         let interval = self.config.orphan_interval.0;
-        // Compactors that started together do not list the bucket together.
+        // Jitter, so that compactors that started together do not list the bucket at the same time.
         let first = self.deps.rng.below(1_000);
         let share = interval.mul_f64(f64::from(u32::try_from(first).unwrap_or(0)) / 1_000.0);
         let mut next_orphans = self.deps.clock.monotonic().saturating_add(share);
@@ -47,9 +47,9 @@ impl CompactionWorker {
         }
     }
 
-    /// Deletes some dead objects; how many.
+    /// Deletes a batch of dead objects, and returns their number.
     async fn delete_dead(&self) -> Result<usize, CompactorError> {
-        let names = self.metastore.garbage(self.config.grace.0, BATCH).await?;
+        let names = self.metastore.garbage(self.config.grace.0, DELETE_BATCH_SIZE).await?;
         let objects = self.delete(names, "dead").await;
         let count = objects.len();
         if count > 0 {
@@ -61,7 +61,7 @@ impl CompactionWorker {
         Ok(count)
     }
 
-    /// The objects of these names that are gone now.
+    /// Deletes objects, and returns those for which it succeeded.
     async fn delete(&self, names: Vec<String>, reason: &'static str) -> Vec<ObjectKey> {
         let keys: Vec<ObjectKey> =
             names.iter().filter_map(|name| ObjectKey::parse(name).ok()).collect();
@@ -95,12 +95,12 @@ impl CompactionWorker {
         // when it was listed.
         let mut dead = Vec::new();
         let names: Vec<String> = names.into_iter().collect();
-        for chunk in names.chunks(ASKED_AT_ONCE) {
-            let answer = self.metastore.check(chunk.to_vec()).await?;
-            if !answer.ahead.is_empty() {
+        for chunk in names.chunks(CHECK_BATCH_SIZE) {
+            let response = self.metastore.check(chunk.to_vec()).await?;
+            if !response.ahead.is_empty() {
                 if self.metrics.orphan_collection_stopped.get() == 0 {
                     tracing::error!(
-                        object = answer.ahead,
+                        object = response.ahead,
                         "not deleting orphans: the bucket has objects that are newer than the \
                          catalog, or the catalog is still incomplete after a restore"
                     );
@@ -108,7 +108,7 @@ impl CompactionWorker {
                 self.metrics.orphan_collection_stopped.set(1);
                 return Ok(());
             }
-            dead.extend(answer.dead);
+            dead.extend(response.dead);
         }
         self.metrics.orphan_collection_stopped.set(0);
         let found = dead.len();

@@ -1,11 +1,11 @@
-//! Keeps a job from taking the CPU away from ingest and queries. After each piece of work, it rests
-//! long enough to stay within its share.
+//! Keeps a job from taking the CPU away from ingest and queries. After each step, it sleeps long
+//! enough to stay within its share.
 
 use std::time::Duration;
 
 use clew_runtime::Clock;
 
-/// A job's share of a core.
+/// Limits a job to a share of a core.
 #[derive(Debug, Clone)]
 pub(crate) struct CpuThrottle {
     clock: Clock,
@@ -17,13 +17,12 @@ impl CpuThrottle {
         CpuThrottle { clock, share }
     }
 
-    /// How long to rest after so much work.
     fn pause_for(&self, worked: Duration) -> Duration {
         let ratio = (1.0 - self.share) / self.share;
         worked.mul_f64(ratio.clamp(0.0, 1_000.0))
     }
 
-    /// Does a piece of work, then rests.
+    /// Runs `work`, then sleeps in proportion to the time it took.
     pub(crate) async fn paced<T>(&self, work: impl Future<Output = T>) -> T {
         let began = self.clock.monotonic();
         let output = work.await;
@@ -41,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_rest_keeps_the_share() {
+    fn the_pause_matches_the_cpu_share() {
         let rest =
             |share| CpuThrottle::new(Clock::system(), share).pause_for(Duration::from_millis(100));
         assert_eq!(rest(1.0), Duration::ZERO);

@@ -1,8 +1,8 @@
-//! How many spans of a job may stay under `bytes_per_day`.
+//! How many spans a job may keep under `bytes_per_day`.
 //!
 //! Traces are spread evenly, so each shard gets an equal part of the budget. Within the shard, the
-//! job gets its part of what arrived in the 24 hours around its inputs. Blocks that were thinned out
-//! still tell how many traces they had, by their lists of removed traces.
+//! job gets its part of what arrived in the 24 hours around its inputs. For sampled blocks, the
+//! lists of removed traces give the original number of traces.
 
 #![allow(clippy::cast_precision_loss, reason = "estimates")]
 
@@ -13,7 +13,7 @@ use clew_model::TimeInterval;
 use clew_runtime::units::HumanDuration;
 use clew_sampling::DailyUsage;
 
-use super::TenantJob;
+use super::tenant_job::TenantJob;
 use crate::config::nanos;
 use crate::pages::InputBlock;
 
@@ -27,7 +27,7 @@ pub(super) struct BlockUsage {
     traces: u64,
     spans: u64,
     bytes: u64,
-    is_thinned: bool,
+    is_sampled: bool,
     /// The rules are yet to be applied to it at the age of the job.
     is_pending: bool,
 }
@@ -40,20 +40,20 @@ impl BlockUsage {
         removed_traces: usize,
         is_pending: bool,
     ) -> BlockUsage {
-        let place = &input.place;
-        let length = place.max_time.0.saturating_sub(place.min_time.0);
+        let entry = &input.entry;
+        let length = entry.max_time.0.saturating_sub(entry.min_time.0);
         let (length, end) = (length.min(nanos(job.context.config.window)), object.data_at.0);
         BlockUsage {
             arrival: TimeInterval { start: end.saturating_sub(length), end },
-            traces: place.traces.saturating_add(removed_traces as u64),
-            spans: place.spans,
-            bytes: place.length,
-            is_thinned: input.is_thinned(),
+            traces: entry.traces.saturating_add(removed_traces as u64),
+            spans: entry.spans,
+            bytes: entry.length,
+            is_sampled: input.is_sampled(),
             is_pending,
         }
     }
 
-    /// The part of it that arrived within `day`, from 0 to 1.
+    /// The fraction of the block that arrived within `day`.
     fn part_within(&self, day: TimeInterval) -> f64 {
         let (start, end) = (self.arrival.start.max(day.start), self.arrival.end.min(day.end));
         end.checked_sub(start)
@@ -61,12 +61,12 @@ impl BlockUsage {
     }
 }
 
-/// How many spans of the inputs may stay, given the other blocks of the shard.
+/// How many spans of the inputs may be kept, given the other blocks of the shard.
 pub(super) fn allot_spans(job: &TenantJob<'_>, others: &[BlockUsage]) -> f64 {
     let mut inputs = Vec::new();
     for input in job.inputs {
         let Some(object) = job.spec.inputs.iter().find(|o| o.key == input.object) else { continue };
-        // The lists of all inputs are one by now.
+        // The inputs' lists of removed traces are already merged, so count them once.
         let removed = if inputs.is_empty() { job.removed.len() } else { 0 };
         inputs.push(BlockUsage::new(job, object, input, removed, true));
     }
@@ -84,26 +84,28 @@ pub(super) fn allot_spans(job: &TenantJob<'_>, others: &[BlockUsage]) -> f64 {
             false => usage.kept_bytes += part * block.bytes as f64,
         }
     }
-    let of_shard = job.bytes_per_day as f64 / f64::from(job.terms.shards.max(1));
-    let bytes = usage.allot(of_shard, inputs.iter().map(|input| input.traces as f64).sum());
-    let bytes_per_span = bytes_per_whole_span(&inputs).or_else(|| bytes_per_whole_span(others));
-    bytes / bytes_per_span.unwrap_or_else(|| bytes_per_thinned_span(job.inputs))
+    let per_shard = job.bytes_per_day as f64 / f64::from(job.tenant_spec.shards.max(1));
+    let bytes = usage.allot(per_shard, inputs.iter().map(|input| input.traces as f64).sum());
+    let bytes_per_span =
+        bytes_per_unsampled_span(&inputs).or_else(|| bytes_per_unsampled_span(others));
+    bytes / bytes_per_span.unwrap_or_else(|| bytes_per_sampled_span(job.inputs))
 }
 
-/// What a span takes in those of the blocks that were never thinned out, if there are any.
-fn bytes_per_whole_span(blocks: &[BlockUsage]) -> Option<f64> {
-    let whole = || blocks.iter().filter(|block| !block.is_thinned);
+/// The average size of a span in the blocks that were never sampled, if there are any.
+fn bytes_per_unsampled_span(blocks: &[BlockUsage]) -> Option<f64> {
+    let whole = || blocks.iter().filter(|block| !block.is_sampled);
     let spans: f64 = whole().map(|block| block.spans as f64).sum();
     (spans > 0.0).then(|| whole().map(|block| block.bytes as f64).sum::<f64>() / spans)
 }
 
-/// What a span takes in blocks that were thinned out, without what does not shrink with them.
-fn bytes_per_thinned_span(inputs: &[InputBlock]) -> f64 {
+/// The average size of a span in sampled blocks, without the sections that sampling does not
+/// shrink.
+fn bytes_per_sampled_span(inputs: &[InputBlock]) -> f64 {
     let length = |range: Option<Range<u64>>| range.map_or(0, |at| at.end.saturating_sub(at.start));
-    let of_spans = |input: &InputBlock| {
+    let span_bytes = |input: &InputBlock| {
         let fixed = length(input.block.removed_range()) + length(input.block.rollup_range());
-        input.place.length.saturating_sub(fixed + u64::from(input.place.tail_length)) as f64
+        input.entry.length.saturating_sub(fixed + u64::from(input.entry.tail_length)) as f64
     };
-    let spans: f64 = inputs.iter().map(|input| input.place.spans as f64).sum();
-    (inputs.iter().map(of_spans).sum::<f64>() / spans.max(1.0)).max(1.0)
+    let spans: f64 = inputs.iter().map(|input| input.entry.spans as f64).sum();
+    (inputs.iter().map(span_bytes).sum::<f64>() / spans.max(1.0)).max(1.0)
 }

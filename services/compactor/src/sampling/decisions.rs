@@ -1,4 +1,4 @@
-//! Decides about every trace of a job: finds its other parts, then its rule, then its share.
+//! Decides about every trace of a job: finds its other fragments, its rule, and its keep ratio.
 
 use std::sync::Arc;
 
@@ -9,12 +9,13 @@ use clew_sampling::{
 };
 
 use super::budget::allot_spans;
-use super::fetch::fetch_parts;
-use super::neighbours::{NeighbourParts, search_neighbours};
+use super::fetch::fetch_fragments;
+use super::neighbours::{Neighbours, search_neighbours};
 use super::rule_evaluator::{AgeRules, RuleVerdict};
+use super::tenant_job::TenantJob;
 use super::traces::{TraceRecord, TraceStatus};
-use super::{TenantJob, compute};
 use crate::CompactorError;
+use crate::context::compute;
 
 /// About how many spans are in memory for rules that need them.
 const BATCH_SPANS: u64 = 100_000;
@@ -22,34 +23,35 @@ const BATCH_SPANS: u64 = 100_000;
 /// The lowest part of `rare_kinds_max` that a shard gets. Every shard sees the frequent kinds.
 const SHARD_KINDS_MIN: usize = 16;
 
-/// What becomes of a trace.
+/// The sampling decision for one trace.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TraceDecision {
     pub(super) id: TraceId,
-    /// How many traces it stood for before.
+    /// Its weight before this job.
     pub(super) weight: f32,
     pub(super) outcome: SamplingOutcome,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum SamplingOutcome {
-    /// It stays as it is.
-    Unjudged,
+    /// No rule was evaluated, and the trace is kept unchanged.
+    Unevaluated,
     /// See [`TraceStatus::Waiting`].
     Waiting,
     /// See [`TraceStatus::RemovedElsewhere`].
     RemovedElsewhere,
-    /// The rule with this number applies, or none. The trace stays with this weight, or goes.
-    Judged { rule: Option<u16>, weight: Option<f32> },
+    /// The index of the rule that applies, if any, and the new weight, which is `None` for a
+    /// dropped trace.
+    Evaluated { rule: Option<u16>, weight: Option<f32> },
 }
 
 impl TraceDecision {
-    pub(super) fn unjudged(trace: &TraceRecord) -> TraceDecision {
-        TraceDecision { id: trace.id, weight: trace.weight, outcome: SamplingOutcome::Unjudged }
+    pub(super) fn unevaluated(trace: &TraceRecord) -> TraceDecision {
+        TraceDecision { id: trace.id, weight: trace.weight, outcome: SamplingOutcome::Unevaluated }
     }
 }
 
-/// A decision for each of the traces; nothing if their other parts cannot be known.
+/// A decision for each trace; `None` if their other fragments cannot be determined.
 pub(super) async fn decide(
     job: &TenantJob<'_>,
     traces: Vec<TraceRecord>,
@@ -61,10 +63,11 @@ pub(super) async fn decide(
         let (traces, verdicts) = find_rules(job, &neighbours, traces).await?;
         let (rules, floor) = (job.rules.clone(), sampling_floor(job));
         let spans = allot_spans(job, &neighbours.usage);
-        compute(job.context, move || choose(&traces, &verdicts, &rules, floor, spans)).await
+        compute(job.context, move || select_traces(&traces, &verdicts, &rules, floor, spans)).await
     };
     match decided.await {
-        // It is damaged, or was replaced long ago. That must not keep the inputs from being merged.
+        // A neighbour is damaged, or was replaced long ago. That must not keep the inputs from
+        // being merged.
         Err(CompactorError::Input { object, reason })
             if job.inputs.iter().all(|input| input.object != object) =>
         {
@@ -77,29 +80,29 @@ pub(super) async fn decide(
 
 fn sampling_floor(job: &TenantJob<'_>) -> SamplingFloor {
     let config = &job.context.config.sampling;
-    let shards = usize::try_from(job.terms.shards).unwrap_or(usize::MAX).max(1);
-    let of_shard = config.rare_kinds_max.div_ceil(shards).max(SHARD_KINDS_MIN);
+    let shards = usize::try_from(job.tenant_spec.shards).unwrap_or(usize::MAX).max(1);
+    let per_shard = config.rare_kinds_max.div_ceil(shards).max(SHARD_KINDS_MIN);
     SamplingFloor {
         traces_per_class: config.traces_per_hour_min,
-        classes_per_service: of_shard.min(config.rare_kinds_max),
+        classes_per_service: per_shard.min(config.rare_kinds_max),
     }
 }
 
-/// The traces again, and the verdict on each. Only those are decoded whose records are not enough.
+/// Returns the traces and the rule for each. Spans are decoded only where the record is not enough.
 async fn find_rules(
     job: &TenantJob<'_>,
-    neighbours: &NeighbourParts,
+    neighbours: &Neighbours,
     traces: Vec<TraceRecord>,
 ) -> Result<(Vec<TraceRecord>, Vec<RuleVerdict>), CompactorError> {
-    let judge = Arc::new(AgeRules::new(job.rules.clone(), job.spec.age));
+    let evaluator = Arc::new(AgeRules::new(job.rules.clone(), job.spec.age));
     let by_records = {
-        let judge = Arc::clone(&judge);
+        let evaluator = Arc::clone(&evaluator);
         move || {
-            let verdict = |trace: &TraceRecord| match trace.is_judged() && !trace.has_several_roots
-            {
-                true => judge.judge_facts(&trace.facts()),
-                false => RuleVerdict::Unknown,
-            };
+            let verdict =
+                |trace: &TraceRecord| match trace.should_evaluate() && !trace.has_several_roots {
+                    true => evaluator.evaluate_facts(&trace.facts()),
+                    false => RuleVerdict::Unknown,
+                };
             let verdicts: Vec<RuleVerdict> = traces.iter().map(verdict).collect();
             (traces, verdicts)
         }
@@ -109,17 +112,17 @@ async fn find_rules(
         let ids: Vec<TraceId> = batch.iter().map(|index| traces[*index].id).collect();
         let mut parts = Vec::new();
         for block in job.inputs.iter().chain(&neighbours.blocks) {
-            parts.extend(fetch_parts(job.context, block, &ids).await?);
+            parts.extend(fetch_fragments(job.context, block, &ids).await?);
         }
-        let judge = Arc::clone(&judge);
+        let evaluator = Arc::clone(&evaluator);
         let by_spans = move || {
             parts.sort_by_key(|part| part.id);
             let mut parts = parts.into_iter().peekable();
             for (index, id) in batch.into_iter().zip(ids) {
-                let of_trace = std::iter::from_fn(|| parts.next_if(|part| part.id == id));
-                let Some(trace) = Trace::merge(of_trace) else { continue };
-                traces[index].correct(trace.summary());
-                verdicts[index] = judge.judge_spans(&traces[index].facts(), &trace);
+                let fragments = std::iter::from_fn(|| parts.next_if(|part| part.id == id));
+                let Some(trace) = Trace::merge(fragments) else { continue };
+                traces[index].apply_summary(trace.summary());
+                verdicts[index] = evaluator.evaluate_spans(&traces[index].facts(), &trace);
             }
             (traces, verdicts)
         };
@@ -133,7 +136,7 @@ fn batches_to_decode(traces: &[TraceRecord], verdicts: &[RuleVerdict]) -> Vec<Ve
     let mut batches: Vec<Vec<usize>> = Vec::new();
     let mut spans = 0;
     for (index, (trace, verdict)) in traces.iter().zip(verdicts).enumerate() {
-        if !trace.is_judged() || *verdict != RuleVerdict::Unknown {
+        if !trace.should_evaluate() || *verdict != RuleVerdict::Unknown {
             continue;
         }
         spans += u64::from(trace.total_spans);
@@ -148,63 +151,64 @@ fn batches_to_decode(traces: &[TraceRecord], verdicts: &[RuleVerdict]) -> Vec<Ve
     batches
 }
 
-/// Chooses the traces that stay. `spans` may stay, if a rule leaves its share to the budget.
-fn choose(
+/// Chooses the traces to keep. `spans` is the budget for the job.
+fn select_traces(
     traces: &[TraceRecord],
     verdicts: &[RuleVerdict],
     rules: &TenantSamplingRules,
     floor: SamplingFloor,
     spans: f64,
 ) -> Vec<TraceDecision> {
-    let rule_of = |verdict: &RuleVerdict| match verdict {
+    let matched_rule = |verdict: &RuleVerdict| match verdict {
         RuleVerdict::Rule(rule) => rule.and_then(|number| rules.get(number)),
         RuleVerdict::Unknown => None,
     };
     let mut budget = SamplingBudget::default();
     for (trace, verdict) in traces.iter().zip(verdicts) {
         if trace.status != TraceStatus::RemovedElsewhere {
-            budget.add(rule_of(verdict), trace.spans, trace.weight);
+            budget.add(matched_rule(verdict), trace.spans, trace.weight);
         }
     }
-    let of_budget = budget.share(spans);
-    let share_of = |(trace, verdict): (&TraceRecord, &RuleVerdict)| match rule_of(verdict) {
+    let budget_ratio = budget.keep_ratio(spans);
+    let rule_ratio = |(trace, verdict): (&TraceRecord, &RuleVerdict)| match matched_rule(verdict) {
         Some(rule) if rule.removes() && trace.status == TraceStatus::ProbablyRemoved => {
             KeepRatio::NONE
         }
-        Some(rule) if rule.is_budgeted => of_budget,
-        Some(rule) => rule.share,
+        Some(rule) if rule.is_budgeted => budget_ratio,
+        Some(rule) => rule.keep_ratio,
         None => KeepRatio::ALL,
     };
-    let mut shares: Vec<KeepRatio> = traces.iter().zip(verdicts).map(share_of).collect();
-    let candidate = |(index, (trace, share)): (usize, (&TraceRecord, &KeepRatio))| {
-        if !trace.is_judged() || *share == KeepRatio::NONE {
+    let mut keep_ratios: Vec<KeepRatio> = traces.iter().zip(verdicts).map(rule_ratio).collect();
+    let candidate = |(index, (trace, keep_ratio)): (usize, (&TraceRecord, &KeepRatio))| {
+        if !trace.should_evaluate() || *keep_ratio == KeepRatio::NONE {
             return None;
         }
-        let (class, draw) =
+        let (class, hash) =
             (TraceClass::from_trace(&trace.facts())?, TraceHash::from_trace_id(&trace.id));
-        Some(FloorCandidate { index, class, draw, share: *share, weight: trace.weight })
+        Some(FloorCandidate { index, class, hash, keep_ratio: *keep_ratio, weight: trace.weight })
     };
     let mut candidates: Vec<FloorCandidate> =
-        traces.iter().zip(&shares).enumerate().filter_map(candidate).collect();
-    floor.raise_shares(&mut candidates);
+        traces.iter().zip(&keep_ratios).enumerate().filter_map(candidate).collect();
+    floor.raise_keep_ratios(&mut candidates);
     for candidate in candidates {
-        shares[candidate.index] = candidate.share;
+        keep_ratios[candidate.index] = candidate.keep_ratio;
     }
-    let decision = |((trace, verdict), share): ((&TraceRecord, &RuleVerdict), KeepRatio)| {
+    let decision = |((trace, verdict), keep_ratio): ((&TraceRecord, &RuleVerdict), KeepRatio)| {
         let outcome = match (trace.status, verdict) {
             (TraceStatus::RemovedElsewhere, _) => SamplingOutcome::RemovedElsewhere,
             (TraceStatus::Waiting, _) => SamplingOutcome::Waiting,
-            (_, RuleVerdict::Unknown) => SamplingOutcome::Unjudged,
+            (_, RuleVerdict::Unknown) => SamplingOutcome::Unevaluated,
             (_, RuleVerdict::Rule(rule)) => {
-                let draw = TraceHash::from_trace_id(&trace.id);
-                let weight = share.keeps(draw).then(|| trace.weight.max(share.weight(draw)));
-                SamplingOutcome::Judged {
+                let hash = TraceHash::from_trace_id(&trace.id);
+                let weight =
+                    keep_ratio.keeps(hash).then(|| trace.weight.max(keep_ratio.weight(hash)));
+                SamplingOutcome::Evaluated {
                     rule: rule.and_then(|number| number.try_into().ok()),
                     weight,
                 }
             }
         };
-        TraceDecision { outcome, ..TraceDecision::unjudged(trace) }
+        TraceDecision { outcome, ..TraceDecision::unevaluated(trace) }
     };
-    traces.iter().zip(verdicts).zip(shares).map(decision).collect()
+    traces.iter().zip(verdicts).zip(keep_ratios).map(decision).collect()
 }

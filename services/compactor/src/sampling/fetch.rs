@@ -5,9 +5,8 @@ use std::ops::Range;
 use clew_block::BlockError;
 use clew_model::{Trace, TraceId};
 
-use super::compute;
 use crate::CompactorError;
-use crate::merge::MergeContext;
+use crate::context::{MergeContext, compute};
 use crate::pages::{InputBlock, damaged, input_error};
 
 /// Pages that are read with one call.
@@ -16,15 +15,15 @@ const PAGES_AT_ONCE: usize = 16;
 /// For more traces of a page than this, it is cheaper to decode all of them.
 const LOOKUPS_MAX: usize = 8;
 
-/// What a block has of the traces with these IDs, which ascend. A large trace comes in several parts.
-pub(super) async fn fetch_parts(
+/// The fragments in a block of the traces with these ascending IDs. A large trace has one per page.
+pub(super) async fn fetch_fragments(
     context: &MergeContext<'_>,
     input: &InputBlock,
     ids: &[TraceId],
 ) -> Result<Vec<Trace>, CompactorError> {
     let directory = input.block.pages();
     let mut wanted: Vec<(usize, Vec<TraceId>)> = Vec::new();
-    for id in ids.iter().filter(|id| input.place.may_hold(id) && input.block.filter().contains(id))
+    for id in ids.iter().filter(|id| input.entry.may_hold(id) && input.block.filter().contains(id))
     {
         for page in directory.pages_for_trace(id) {
             match wanted.last_mut() {
@@ -33,7 +32,7 @@ pub(super) async fn fetch_parts(
             }
         }
     }
-    let offset = input.place.offset;
+    let offset = input.entry.offset;
     let in_object =
         |at: &Range<u64>| offset.saturating_add(at.start)..offset.saturating_add(at.end);
     let mut parts = Vec::new();

@@ -1,4 +1,4 @@
-//! Has a shard flushed before its traces are judged, so that parts in its head count, too.
+//! Flushes a shard before its traces are sampled, so that fragments in its head count, too.
 
 use std::time::Duration;
 
@@ -20,9 +20,9 @@ impl CompactionWorker {
     /// # Errors
     /// [`CompactorError::Outdated`] if it had spans: the job does not know their block.
     pub(crate) async fn flush_head(&self, spec: &JobSpec) -> Result<(), CompactorError> {
-        let Some(known) = spec.stale_watermark else { return Ok(()) };
+        let Some(planned_watermark) = spec.stale_watermark else { return Ok(()) };
         match self.request_flush(spec).await {
-            Ok(watermark) if watermark > known => return Err(CompactorError::Outdated),
+            Ok(watermark) if watermark > planned_watermark => return Err(CompactorError::Outdated),
             Ok(_) => {}
             // Waiting for one shard would stop the compactions of all. Its spans count as late.
             Err(error) => tracing::info!(job = %spec.job, shard = spec.shard.0, %error, "cannot \
@@ -36,7 +36,7 @@ impl CompactionWorker {
         let unavailable =
             |reason| ServiceError::new(ErrorKind::Unavailable, "shard_not_flushed", reason);
         let topology = self.topology.borrow().clone();
-        let lead = topology.shards.get(&spec.shard).and_then(|place| place.lead.as_ref());
+        let lead = topology.shards.get(&spec.shard).and_then(|placement| placement.lead.as_ref());
         let leader = lead.and_then(|lead| topology.node_for_replica(lead.leader));
         let leader = leader.ok_or_else(|| unavailable("it has no leader"))?;
         let mut client = ShardServiceClient::new(self.pool.get(&leader.addr)?);

@@ -1,8 +1,8 @@
-//! Finds out what other blocks tell about the traces of a job: which have parts there, and of which
-//! parts were removed.
+//! Searches other blocks for the traces of a job: which have fragments there, and which were
+//! dropped there.
 //!
-//! In the job's own shard, any block can have a part of any trace, because a trace that continues
-//! after the horizon is not marked as split. The filters of the blocks find these.
+//! In the job's own shard, any block can have a fragment of any trace, because a trace that
+//! continues after the horizon is not marked as split. The filters of the blocks find these.
 
 use std::sync::Arc;
 
@@ -13,12 +13,13 @@ use clew_runtime::units::HumanDuration;
 use futures::future::try_join_all;
 
 use super::budget::BlockUsage;
-use super::fetch::fetch_parts;
+use super::fetch::fetch_fragments;
 use super::other_shards::HomeShards;
+use super::tenant_job::TenantJob;
 use super::traces::{RootNames, TraceRecord, TraceStatus, find_mut};
-use super::{TenantJob, compute};
 use crate::CompactorError;
 use crate::config::nanos;
+use crate::context::compute;
 use crate::pages::InputBlock;
 
 /// Blocks that are opened at the same time.
@@ -27,13 +28,14 @@ const READS_AT_ONCE: usize = 8;
 /// The most blocks of other shards in which a job looks for the removal of late traces.
 const LATE_BLOCKS_MAX: usize = 512;
 
-/// A few hits in a filter are usually false. Their pages show that for less than the trace table.
+/// Up to this many filter hits are probably false positives. Reading their pages to find out is
+/// cheaper than reading the trace table.
 const FALSE_HITS_MAX: usize = 8;
 
 /// What a job has found in other blocks.
 #[derive(Default)]
-pub(super) struct NeighbourParts {
-    /// The blocks that have parts of its traces.
+pub(super) struct Neighbours {
+    /// The blocks that have fragments of its traces.
     pub(super) blocks: Vec<InputBlock>,
     /// The sizes of all blocks of its shard.
     pub(super) usage: Vec<BlockUsage>,
@@ -56,7 +58,7 @@ struct NeighbourSearch<'a> {
     late: LateTraces,
 }
 
-/// Adds what the objects `around` tell to the records of the traces.
+/// Updates the records of the traces with what is found in the objects `around`.
 ///
 /// # Errors
 /// [`CompactorError::Contended`] if another job may be deciding about one of them.
@@ -64,35 +66,36 @@ pub(super) async fn search_neighbours(
     job: &TenantJob<'_>,
     around: &[Arc<ObjectMeta>],
     traces: &mut [TraceRecord],
-) -> Result<NeighbourParts, CompactorError> {
+) -> Result<Neighbours, CompactorError> {
     let ids: Arc<[TraceId]> = traces.iter().map(|trace| trace.id).collect();
     let homes = HomeShards::find(job, Arc::clone(&ids)).await?;
-    let with_block = around.iter().filter_map(|o| Some((&**o, o.block(&job.terms.tenant)?)));
-    let places: Vec<(&ObjectMeta, &TenantBlock)> = with_block.collect();
-    let late = LateTraces::find(job, traces, &places);
+    let with_block = around.iter().filter_map(|o| Some((&**o, o.block(&job.tenant_spec.tenant)?)));
+    let blocks: Vec<(&ObjectMeta, &TenantBlock)> = with_block.collect();
+    let late = LateTraces::find(job, traces, &blocks);
     let search = NeighbourSearch { job, ids, homes, late };
-    let of_inputs = job.inputs.iter().map(|input| trace_period(&input.place));
-    let of_inputs = of_inputs.fold(TimeInterval::default(), TimeInterval::covering);
-    search.follow_removals(job.removed.clone(), &search.ids, of_inputs, traces).await?;
-    let (mut found, mut parts) = (NeighbourParts::default(), Vec::new());
-    for places in places.chunks(READS_AT_ONCE) {
-        let opening: Vec<_> = places.iter().map(|(o, place)| search.open(o, place)).collect();
+    let input_period = job.inputs.iter().map(|input| trace_period(&input.entry));
+    let input_period = input_period.fold(TimeInterval::default(), TimeInterval::covering);
+    search.follow_removals(job.removed.clone(), &search.ids, input_period, traces).await?;
+    let (mut found, mut parts) = (Neighbours::default(), Vec::new());
+    for blocks in blocks.chunks(READS_AT_ONCE) {
+        let opening: Vec<_> = blocks.iter().map(|(o, entry)| search.open(o, entry)).collect();
         for neighbour in try_join_all(opening).await?.into_iter().flatten() {
             let (count, is_pending) = (parts.len(), search.is_pending(&neighbour));
-            parts.extend(search.find_parts(&neighbour, traces).await?);
+            parts.extend(search.find_fragments(&neighbour, traces).await?);
             let NeighbourBlock { object, input, removed, wanted } = neighbour;
             if object.shard() == job.spec.shard {
                 found.usage.push(BlockUsage::new(job, object, &input, removed.len(), is_pending));
             }
-            search.follow_removals(removed, &wanted, trace_period(&input.place), traces).await?;
+            search.follow_removals(removed, &wanted, trace_period(&input.entry), traces).await?;
             if parts.len() > count {
                 found.blocks.push(input);
             }
         }
     }
-    // Not before, because the lists of removed traces are compared with the job's own parts.
+    // This comes last, because the lists of removed traces are compared with the job's own
+    // fragments.
     for part in parts {
-        find_mut(traces, &part.id).into_iter().for_each(|trace| trace.absorb(&part));
+        find_mut(traces, &part.id).into_iter().for_each(|trace| trace.merge_fragment(&part));
     }
     Ok(found)
 }
@@ -102,14 +105,14 @@ impl NeighbourSearch<'_> {
     async fn open<'o>(
         &self,
         object: &'o ObjectMeta,
-        place: &TenantBlock,
+        entry: &TenantBlock,
     ) -> Result<Option<NeighbourBlock<'o>>, CompactorError> {
         let context = self.job.context;
         let mut wanted = Arc::clone(&self.ids);
         if object.shard() != self.job.spec.shard {
             let mut ids = self.homes.others.get(&object.shard()).cloned().unwrap_or_default();
-            if place.splits > 0 {
-                let marked = context.splits.split_ids(context.bucket, object.key, place).await?;
+            if entry.splits > 0 {
+                let marked = context.splits.split_ids(context.bucket, object.key, entry).await?;
                 ids.extend(marked.iter().filter(|id| self.ids.binary_search(id).is_ok()));
             }
             ids.extend(self.late.ids_for(object));
@@ -120,44 +123,45 @@ impl NeighbourSearch<'_> {
         if wanted.is_empty() {
             return Ok(None);
         }
-        let input = InputBlock::open(context.bucket, object.key, place.clone()).await?;
+        let input = InputBlock::open(context.bucket, object.key, entry.clone()).await?;
         let removed = input.removed(context.bucket).await?;
         Ok(Some(NeighbourBlock { object, input, removed, wanted }))
     }
 
     /// Whether the rules are yet to be applied to a block at the age of this job.
     fn is_pending(&self, neighbour: &NeighbourBlock<'_>) -> bool {
-        match &self.job.terms.pending {
+        match &self.job.tenant_spec.pending {
             Some(pending) => pending.binary_search(&neighbour.object.key).is_ok(),
-            None => !neighbour.input.is_thinned(),
+            None => !neighbour.input.is_sampled(),
         }
     }
 
-    /// What a block has of the traces.
-    async fn find_parts(
+    /// The records of the traces' fragments in a block.
+    async fn find_fragments(
         &self,
         neighbour: &NeighbourBlock<'_>,
         traces: &[TraceRecord],
     ) -> Result<Vec<TraceRecord>, CompactorError> {
         let (context, input) = (self.job.context, &neighbour.input);
         inject_bug!("bug::sample_parts", return Ok(Vec::new()));
-        if input.place.spans == 0 {
+        if input.entry.spans == 0 {
             return Ok(Vec::new());
         }
-        let (filter, place) = (Arc::clone(input.block.filter()), input.place.clone());
+        let (filter, entry) = (Arc::clone(input.block.filter()), input.entry.clone());
         let wanted = Arc::clone(&neighbour.wanted);
         let probe = move || -> Vec<TraceId> {
-            wanted.iter().filter(|id| place.may_hold(id) && filter.contains(id)).copied().collect()
+            wanted.iter().filter(|id| entry.may_hold(id) && filter.contains(id)).copied().collect()
         };
         let hits = compute(context, probe).await?;
-        if hits.len() <= FALSE_HITS_MAX && fetch_parts(context, input, &hits).await?.is_empty() {
+        if hits.len() <= FALSE_HITS_MAX && fetch_fragments(context, input, &hits).await?.is_empty()
+        {
             return Ok(Vec::new());
         }
         let table = input.trace_table(context.bucket).await?;
         let read = move || -> Vec<TraceRecord> {
             let mut names = RootNames::default();
             let entries = hits.iter().filter_map(|id| table.get(table.find(id)?));
-            entries.map(|entry| TraceRecord::new(entry, &mut names)).collect()
+            entries.map(|trace| TraceRecord::new(trace, &mut names)).collect()
         };
         let mut parts = compute(context, read).await?;
         inject_bug!("bug::parts_within_horizon", {
@@ -170,24 +174,28 @@ impl NeighbourSearch<'_> {
             return Err(CompactorError::Contended);
         }
         for part in &mut parts {
-            (part.spans, part.status) = (0, self.part_status(&part.id, neighbour));
+            (part.spans, part.status) = (0, self.fragment_status(&part.id, neighbour));
         }
         Ok(parts)
     }
 
-    /// What follows for a trace from having a part in that block.
-    fn part_status(&self, id: &TraceId, neighbour: &NeighbourBlock<'_>) -> TraceStatus {
-        // Jobs of other shards only read our list of removed traces for traces at home here.
+    /// The status that a trace gets from having a fragment in that block.
+    fn fragment_status(&self, id: &TraceId, neighbour: &NeighbourBlock<'_>) -> TraceStatus {
+        // Jobs of other shards read our list of removed traces only for traces whose home is this
+        // shard.
         let reads_our_list = neighbour.object.shard() == self.job.spec.shard
             || self.homes.diverted.binary_search(id).is_err();
         match self.is_pending(neighbour) {
             false => TraceStatus::KeptElsewhere,
-            true if self.job.terms.pending.is_some() && reads_our_list => TraceStatus::Undecided,
+            true if self.job.tenant_spec.pending.is_some() && reads_our_list => {
+                TraceStatus::Undecided
+            }
             true => TraceStatus::Waiting,
         }
     }
 
-    /// Marks those of the `wanted` traces that were `removed` from a block with spans of that `period`.
+    /// Marks those of the `wanted` traces that were `removed` from a block with spans of that
+    /// `period`.
     async fn follow_removals(
         &self,
         removed: RemovedTraces,
@@ -227,7 +235,7 @@ impl LateTraces {
     fn find(
         job: &TenantJob<'_>,
         traces: &[TraceRecord],
-        places: &[(&ObjectMeta, &TenantBlock)],
+        blocks: &[(&ObjectMeta, &TenantBlock)],
     ) -> LateTraces {
         // Clocks may be off by a part of the lowest age, or altogether.
         let first = job.rules.ages().first().copied().unwrap_or_default();
@@ -235,15 +243,15 @@ impl LateTraces {
         let in_time = arrived.saturating_sub(nanos(HumanDuration(first / 2)))..=arrived;
         let late = || traces.iter().filter(|trace| !in_time.contains(&trace.period.start));
         let period = late().fold(TimeInterval::default(), |all, trace| all.covering(trace.period));
-        let may_be_thinned = |(object, _): &&(&ObjectMeta, &TenantBlock)| {
+        let may_be_sampled = |(object, _): &&(&ObjectMeta, &TenantBlock)| {
             let newer_by = object.data_at.since(UnixNanos(arrived));
             object.shard() != job.spec.shard
                 && object.level > 0
                 && job.spec.age.saturating_sub(newer_by) >= first
         };
-        let mut thinned: Vec<_> = places.iter().filter(may_be_thinned).collect();
+        let mut thinned: Vec<_> = blocks.iter().filter(may_be_sampled).collect();
         if thinned.len() > LATE_BLOCKS_MAX {
-            thinned.retain(|(_, place)| overlap(widen(job, period), trace_period(place)));
+            thinned.retain(|(_, entry)| overlap(widen(job, period), trace_period(entry)));
             thinned.truncate(LATE_BLOCKS_MAX);
         }
         let objects = thinned.into_iter().map(|(object, _)| object.key).collect();
@@ -256,8 +264,8 @@ impl LateTraces {
     }
 }
 
-fn trace_period(place: &TenantBlock) -> TimeInterval {
-    TimeInterval { start: place.min_time.0, end: place.max_time.0 }
+fn trace_period(entry: &TenantBlock) -> TimeInterval {
+    TimeInterval { start: entry.min_time.0, end: entry.max_time.0 }
 }
 
 /// A period with the trace horizon before and after it.

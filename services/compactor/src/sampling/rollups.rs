@@ -52,7 +52,7 @@ impl SampledRollups {
             let rollup = Rollup::decode(&rollup, &RollupSelection::ALL);
             self.sum.merge(rollup.map_err(|error| damaged(input.object, &error.to_string()))?);
         }
-        let (start, end) = (input.place.min_time.0, input.place.max_time.0);
+        let (start, end) = (input.entry.min_time.0, input.entry.max_time.0);
         self.period = self.period.covering(TimeInterval { start, end });
         Ok(())
     }

@@ -7,12 +7,12 @@ use clew_model::Trace;
 use clew_query::{SearchPlan, search_traces};
 use clew_sampling::{TenantSamplingRules, TraceHash, WholeTraceFacts, evaluate};
 
-/// What the rules say of a trace.
+/// The result of matching a trace against the rules.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RuleVerdict {
-    /// This rule applies, or none.
+    /// The index of the rule that applies, if any.
     Rule(Option<usize>),
-    /// Only its spans tell, or not even these.
+    /// The facts are not enough, or a query failed on the spans.
     Unknown,
 }
 
@@ -20,7 +20,7 @@ pub(super) enum RuleVerdict {
 pub(super) struct AgeRules {
     rules: TenantSamplingRules,
     age: Duration,
-    /// The queries of the rules. One that cannot run has none.
+    /// The query plan of each rule; `None` without a query, or if it cannot be planned.
     plans: Vec<Option<SearchPlan>>,
 }
 
@@ -31,14 +31,14 @@ impl AgeRules {
         AgeRules { plans: plans.collect(), rules, age }
     }
 
-    /// Judges a whole trace without its spans, if that is possible.
-    pub(super) fn judge_facts(&self, facts: &WholeTraceFacts<'_>) -> RuleVerdict {
+    /// Matches a whole trace without its spans, if that is possible.
+    pub(super) fn evaluate_facts(&self, facts: &WholeTraceFacts<'_>) -> RuleVerdict {
         let rule = self.rules.first_match(self.age, |_, query| evaluate(query, facts).ok_or(()));
         rule.map_or(RuleVerdict::Unknown, RuleVerdict::Rule)
     }
 
-    /// Judges a whole trace by its spans. If a query fails on them, nothing is known.
-    pub(super) fn judge_spans(&self, facts: &WholeTraceFacts<'_>, trace: &Trace) -> RuleVerdict {
+    /// Matches a whole trace by its spans. If a query fails, the verdict is unknown.
+    pub(super) fn evaluate_spans(&self, facts: &WholeTraceFacts<'_>, trace: &Trace) -> RuleVerdict {
         let rule = self.rules.first_match(self.age, |at, query| match evaluate(query, facts) {
             Some(matches) => Ok(matches),
             None => self.matches(at, trace),
@@ -53,12 +53,12 @@ impl AgeRules {
     }
 }
 
-/// What becomes of a trace.
+/// Whether sampling keeps a trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SamplingDecision {
     Stays,
     Goes,
-    /// It goes if a budget needs that.
+    /// The trace is dropped if the budget requires it.
     Depends,
 }
 
@@ -71,8 +71,7 @@ impl RuleEvaluator {
         RuleEvaluator(AgeRules::new(rules.clone(), age))
     }
 
-    /// The text of the rule that decides about a trace, if there is one, and what becomes of the
-    /// trace.
+    /// The text of the rule that applies to a trace, if any, and its decision.
     pub fn evaluate(&self, trace: &Trace) -> (Option<String>, SamplingDecision) {
         let summary = trace.summary();
         let facts = WholeTraceFacts {
@@ -81,23 +80,23 @@ impl RuleEvaluator {
             errors: summary.error_count > 0,
             root: summary.root_service.as_deref().zip(summary.root_name.as_deref()),
         };
-        let RuleVerdict::Rule(rule) = self.0.judge_spans(&facts, trace) else {
+        let RuleVerdict::Rule(rule) = self.0.evaluate_spans(&facts, trace) else {
             return (None, SamplingDecision::Stays);
         };
         let Some(rule) = rule.and_then(|at| self.0.rules.get(at)) else {
             return (None, SamplingDecision::Stays);
         };
-        let fate = match rule.share.keeps(TraceHash::from_trace_id(&trace.id)) {
+        let decision = match rule.keep_ratio.keeps(TraceHash::from_trace_id(&trace.id)) {
             _ if rule.is_budgeted => SamplingDecision::Depends,
             true => SamplingDecision::Stays,
             false => SamplingDecision::Goes,
         };
-        (Some(rule.text().to_owned()), fate)
+        (Some(rule.text().to_owned()), decision)
     }
 }
 
 impl std::fmt::Debug for RuleEvaluator {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Trial").finish_non_exhaustive()
+        f.debug_struct("RuleEvaluator").finish_non_exhaustive()
     }
 }

@@ -1,5 +1,4 @@
-//! Which rules hold for a tenant: those that were set for it by API or, without any, those of the
-//! settings.
+//! Selects a tenant's rules: those set through the API or, without any, those of the settings.
 
 use clew_catalog::JobSpec;
 use clew_model::TenantId;
@@ -9,7 +8,7 @@ use clew_sampling::{SamplingRuleSet, TenantSamplingRules};
 #[derive(Debug)]
 pub(crate) struct ConfiguredRules {
     pub(crate) rules: SamplingRuleSet,
-    /// What may stay of a day of each tenant, if rules leave shares to that.
+    /// The daily budget of each tenant, for `keep some` rules.
     pub(crate) bytes_per_day: u64,
 }
 
@@ -21,11 +20,11 @@ pub(crate) struct TenantRules {
 }
 
 impl ConfiguredRules {
-    /// The rules of a tenant. Those that a later release has set and this one cannot read remove
-    /// nothing.
+    /// The rules of a tenant. If a later release has set rules that this one cannot parse, nothing
+    /// is dropped.
     pub(crate) fn for_tenant(&self, spec: &JobSpec, tenant: &TenantId) -> TenantRules {
-        let terms = spec.tenants.iter().find(|terms| terms.tenant == *tenant);
-        let Some(own) = terms.and_then(|terms| terms.sampling.as_ref()) else {
+        let tenant_spec = spec.tenants.iter().find(|tenant_spec| tenant_spec.tenant == *tenant);
+        let Some(own) = tenant_spec.and_then(|tenant_spec| tenant_spec.sampling.as_ref()) else {
             let (rules, bytes_per_day) = (self.rules.for_tenant(tenant), self.bytes_per_day);
             return TenantRules { rules, bytes_per_day };
         };

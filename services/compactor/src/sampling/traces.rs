@@ -1,5 +1,5 @@
-//! What the trace tables of blocks tell about the traces of a job, with one record for each trace,
-//! however many blocks have parts or copies of it.
+//! Reads the trace tables of a job's inputs into one record per trace, however many blocks have
+//! fragments or copies of it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,15 +10,15 @@ use clew_model::trace::TraceSummary;
 use clew_model::{TimeInterval, TraceId};
 use clew_sampling::WholeTraceFacts;
 
-use super::compute;
 use crate::CompactorError;
-use crate::merge::{MergeContext, excluded};
+use crate::context::{MergeContext, compute};
+use crate::deleted_traces::deleted_traces;
 use crate::pages::InputBlock;
 
 /// The service and the name of a root span.
 type RootName = (Arc<str>, Arc<str>);
 
-/// A trace, as far as the parts that were found so far tell.
+/// The summary of the fragments of a trace that were found so far.
 #[derive(Debug, Clone)]
 pub(super) struct TraceRecord {
     pub(super) id: TraceId,
@@ -31,28 +31,28 @@ pub(super) struct TraceRecord {
     pub(super) weight: f32,
     root: Option<Arc<RootName>>,
     has_errors: bool,
-    /// Its parts have different roots, so only its spans tell which one counts.
+    /// Its fragments have different roots, so the spans are needed to tell which one counts.
     pub(super) has_several_roots: bool,
     pub(super) status: TraceStatus,
 }
 
-/// Whether a job may decide about a trace. If blocks tell different things, the last of these counts.
+/// Whether a job may decide about a trace. If blocks disagree, the later variant wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum TraceStatus {
-    /// The job decides, and all other parts will follow.
+    /// The job decides, and all other fragments will follow.
     Undecided,
-    /// A list of removed traces seems to name it, but it looks complete, so that may be a collision
-    /// of hashes. It goes, unless the rules keep all traces like it.
+    /// A list of removed traces seems to contain it, but it looks complete, so that may be a hash
+    /// collision. It is dropped, unless the rules keep all traces like it.
     ProbablyRemoved,
-    /// It stays, because it has a part that would not follow its removal.
+    /// It is kept, because it has a fragment that would not be dropped with it.
     Waiting,
-    /// It stays, because another job has kept a part of it at the same age.
+    /// It is kept, because another job has kept a fragment of it at the same age.
     KeptElsewhere,
-    /// It goes, because another job has removed a part of it.
+    /// It is dropped, because another job has dropped a fragment of it.
     RemovedElsewhere,
 }
 
-/// The root names of a block, so that each is in memory once.
+/// Interns the root names of a block.
 #[derive(Default)]
 pub(super) struct RootNames(BTreeSet<Arc<RootName>>);
 
@@ -67,7 +67,7 @@ impl RootNames {
 }
 
 impl TraceRecord {
-    /// The part of a trace that one block has.
+    /// The record of one block's fragment.
     pub(super) fn new(entry: TraceEntry<'_>, names: &mut RootNames) -> TraceRecord {
         let root = entry.root().map(|(service, name)| (Arc::clone(service), Arc::clone(name)));
         TraceRecord {
@@ -83,8 +83,7 @@ impl TraceRecord {
         }
     }
 
-    /// Adds another part of the trace.
-    pub(super) fn absorb(&mut self, part: &TraceRecord) {
+    pub(super) fn merge_fragment(&mut self, part: &TraceRecord) {
         self.period = self.period.covering(part.period);
         self.spans = self.spans.saturating_add(part.spans);
         self.total_spans = self.total_spans.saturating_add(part.total_spans);
@@ -98,8 +97,8 @@ impl TraceRecord {
         }
     }
 
-    /// Replaces what the tables told by what the spans of all parts tell.
-    pub(super) fn correct(&mut self, summary: TraceSummary) {
+    /// Replaces the values from the trace tables with those computed from all spans.
+    pub(super) fn apply_summary(&mut self, summary: TraceSummary) {
         self.period = TimeInterval { start: summary.start.0, end: summary.end.0 };
         self.has_errors = summary.error_count > 0;
         if std::mem::take(&mut self.has_several_roots) {
@@ -121,7 +120,7 @@ impl TraceRecord {
     }
 
     /// Whether the job applies the rules to it.
-    pub(super) fn is_judged(&self) -> bool {
+    pub(super) fn should_evaluate(&self) -> bool {
         self.status <= TraceStatus::ProbablyRemoved
     }
 }
@@ -144,7 +143,7 @@ pub(super) async fn read_traces(
     let mut traces = Vec::new();
     for input in inputs {
         let object = spec.inputs.iter().find(|object| object.key == input.object);
-        let deleted = excluded(spec, &input.place.tenant, object.map_or(0, |o| o.revision));
+        let deleted = deleted_traces(spec, &input.entry.tenant, object.map_or(0, |o| o.revision));
         let table = input.trace_table(context.bucket).await?;
         let read = move || {
             let mut names = RootNames::default();
@@ -162,7 +161,7 @@ pub(super) async fn read_traces(
         traces.dedup_by(|part, trace| {
             let is_same = part.id == trace.id;
             if is_same {
-                trace.absorb(part);
+                trace.merge_fragment(part);
             }
             is_same
         });

@@ -1,5 +1,5 @@
 //! Compactions with a catalog in memory.
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
-mod lying_bucket;
+mod faulty_bucket;
 mod sampling;

@@ -1,4 +1,4 @@
-//! Traces are thinned out with age: each stays whole or goes whole, and rollups count all of them.
+//! Sampling keeps or drops each trace as a whole, and rollups count all of them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering;
@@ -15,13 +15,13 @@ use clew_runtime::Rng;
 use clew_runtime::units::HumanDuration;
 use clew_sampling::{KeepRatio, TraceHash};
 
-use crate::lying_bucket::{World, message, options};
+use crate::faulty_bucket::{Fixture, message, options};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const FLUSHES: usize = 7;
 const TRACES: usize = 120;
 
-/// What the second rule keeps can only be told from spans, and from all of them.
+/// The second rule needs all spans of a trace.
 const RULES: [&str; 4] = [
     "keep all when { status = error }",
     "keep all when { name = `first` } >> { name = `last` }",
@@ -30,7 +30,7 @@ const RULES: [&str; 4] = [
 ];
 
 /// A span, and the flush that brings it.
-struct Sent {
+struct TestSpan {
     id: u64,
     parent: u64,
     name: &'static str,
@@ -39,10 +39,10 @@ struct Sent {
 }
 
 /// A trace of up to five spans, of which some come with later flushes.
-fn trace(rng: &Rng) -> Vec<Sent> {
+fn trace(rng: &Rng) -> Vec<TestSpan> {
     let count = 1 + rng.below(5);
     let mut flush = usize::try_from(rng.below(FLUSHES as u64)).unwrap();
-    let mut spans: Vec<Sent> = Vec::new();
+    let mut spans: Vec<TestSpan> = Vec::new();
     for at in 0..count {
         if rng.below(5) == 0 {
             flush = (flush + 1).min(FLUSHES - 1);
@@ -57,16 +57,16 @@ fn trace(rng: &Rng) -> Vec<Sent> {
         };
         let parent = spans.last().map_or(0, |span| span.id);
         let fails = rng.below(30) == 0;
-        spans.push(Sent { id: rng.next_u64().max(1), parent, name, fails, flush });
+        spans.push(TestSpan { id: rng.next_u64().max(1), parent, name, fails, flush });
     }
     spans
 }
 
-fn is_kept(spans: &[Sent]) -> bool {
+fn is_kept(spans: &[TestSpan]) -> bool {
     spans.iter().any(|span| span.fails || span.name == "last")
 }
 
-fn encoded(id: &TraceId, span: &Sent, now: UnixNanos) -> Vec<u8> {
+fn encode_span(id: &TraceId, span: &TestSpan, now: UnixNanos) -> Vec<u8> {
     message(|out| {
         put_bytes_field(out, 1, &id.0);
         put_bytes_field(out, 2, &span.id.to_be_bytes());
@@ -83,9 +83,8 @@ fn encoded(id: &TraceId, span: &Sent, now: UnixNanos) -> Vec<u8> {
     })
 }
 
-/// What is in the bucket.
 #[derive(Default)]
-struct Found {
+struct BucketContents {
     spans: BTreeMap<TraceId, BTreeSet<u64>>,
     /// By trace, from the tables of the blocks.
     weights: BTreeMap<TraceId, f32>,
@@ -93,11 +92,12 @@ struct Found {
     counted: u64,
 }
 
-async fn find(world: &World) -> Found {
-    let mut found = Found::default();
-    let objects: Vec<_> = world.metastore.state.lock().objects().cloned().collect();
+async fn read_bucket(fixture: &Fixture) -> BucketContents {
+    let mut found = BucketContents::default();
+    let objects: Vec<_> = fixture.metastore.state.lock().objects().cloned().collect();
     for object in objects {
-        let bytes = world.honest.get_range(&object.key.to_string(), 0..object.size).await.unwrap();
+        let bytes =
+            fixture.healthy.get_range(&object.key.to_string(), 0..object.size).await.unwrap();
         let place = &object.tenants[0];
         let at = |from: u64, to: u64| {
             let place = |at: u64| usize::try_from(place.offset + at).unwrap();
@@ -133,42 +133,46 @@ async fn find(world: &World) -> Found {
 }
 
 /// Flushes spans that happened a day ago.
-async fn flush<'a>(world: &mut World, spans: impl IntoIterator<Item = (&'a TraceId, &'a Sent)>) {
+async fn flush<'a>(
+    fixture: &mut Fixture,
+    spans: impl IntoIterator<Item = (&'a TraceId, &'a TestSpan)>,
+) {
     let day = u64::try_from((24 * HOUR).as_nanos()).unwrap();
-    let at = UnixNanos(world.deps.clock.now_unix().0 - day);
+    let at = UnixNanos(fixture.deps.clock.now_unix().0 - day);
     let scope = message(|out| {
         for (id, span) in spans {
-            put_bytes_field(out, 2, &encoded(id, span, at));
+            put_bytes_field(out, 2, &encode_span(id, span, at));
         }
     });
     let resource = message(|out| put_bytes_field(out, 2, &scope));
-    world.flush_data(&Bytes::from(message(|out| put_bytes_field(out, 1, &resource)))).await;
+    fixture.flush_data(&Bytes::from(message(|out| put_bytes_field(out, 1, &resource)))).await;
 }
 
-/// With `is_merged`, jobs join most parts of traces. Otherwise, each flush stays a block of its own.
-async fn whole_or_gone(seed: u64, level: FeatureLevel, is_merged: bool) {
+/// With `is_merged`, jobs join most fragments. Otherwise, each flush stays a block of its own.
+async fn check_traces_are_kept_or_dropped_whole(seed: u64, level: FeatureLevel, is_merged: bool) {
     let sampling = SamplingAges { common: vec![6 * HOUR, 24 * HOUR], ..SamplingAges::default() };
     let input_bytes_max = if is_merged { options().input_bytes_max } else { 1 };
-    let mut world = World::with(CompactionOptions { sampling, input_bytes_max, ..options() });
-    world.metastore.propose(RaiseFeatureLevel { to: level });
+    let mut fixture = Fixture::with(CompactionOptions { sampling, input_bytes_max, ..options() });
+    fixture.metastore.propose(RaiseFeatureLevel { to: level });
     let rng = Rng::seeded(seed);
     let id =
         || TraceId((u128::from(rng.next_u64()) << 64 | u128::from(rng.next_u64())).to_be_bytes());
-    let traces: BTreeMap<TraceId, Vec<Sent>> = (0..TRACES).map(|_| (id(), trace(&rng))).collect();
+    let traces: BTreeMap<TraceId, Vec<TestSpan>> =
+        (0..TRACES).map(|_| (id(), trace(&rng))).collect();
     for flush in 0..FLUSHES {
         let spans = traces.iter().flat_map(|(id, spans)| spans.iter().map(move |span| (id, span)));
-        self::flush(&mut world, spans.filter(|(_, span)| span.flush == flush)).await;
+        self::flush(&mut fixture, spans.filter(|(_, span)| span.flush == flush)).await;
     }
-    // What is deleted goes from the rollups, too.
+    // A deleted trace is removed from the rollups, too.
     let deleted = *traces.keys().next().unwrap();
-    world.metastore.propose(DeleteTraces {
+    fixture.metastore.propose(DeleteTraces {
         tenant: TenantId::single(),
         ids: vec![deleted],
         query: String::new(),
         request: RequestId([9; 16]),
     });
     let rules = RULES.map(str::to_owned).to_vec();
-    let stop = world.start(CompactorConfig {
+    let stop = fixture.start(CompactorConfig {
         jobs_max: 3,
         poll_interval: HumanDuration::millis(2),
         sampling: SamplingConfig { rules, traces_per_hour_min: 0, ..SamplingConfig::default() },
@@ -178,26 +182,29 @@ async fn whole_or_gone(seed: u64, level: FeatureLevel, is_merged: bool) {
     let expected = all - traces[&deleted].len() as u64;
     let mut left = TRACES;
     for (hours, percent) in [(0, 100.0), (7, 40.0), (25, 10.0)] {
-        let share = KeepRatio::percent(percent).unwrap();
+        let keep_ratio = KeepRatio::percent(percent).unwrap();
         let ahead = u64::try_from((hours * HOUR).as_nanos()).unwrap();
-        world.metastore.ahead.store(ahead, Ordering::Relaxed);
-        world.settle().await;
-        let found = find(&world).await;
+        fixture.metastore.ahead.store(ahead, Ordering::Relaxed);
+        fixture.settle().await;
+        let found = read_bucket(&fixture).await;
         assert_eq!(found.counted, expected, "seed {seed}: rollups after {hours} hours");
         for (id, spans) in traces.iter().filter(|(id, _)| **id != deleted) {
             if level >= FeatureLevel::SAMPLING_ACROSS_BLOCKS {
-                let weight =
-                    if is_kept(spans) { 1.0 } else { share.weight(TraceHash::from_trace_id(id)) };
-                let expected =
-                    (is_kept(spans) || share.keeps(TraceHash::from_trace_id(id))).then_some(weight);
+                let weight = if is_kept(spans) {
+                    1.0
+                } else {
+                    keep_ratio.weight(TraceHash::from_trace_id(id))
+                };
+                let expected = (is_kept(spans) || keep_ratio.keeps(TraceHash::from_trace_id(id)))
+                    .then_some(weight);
                 assert_eq!(found.weights.get(id).copied(), expected, "seed {seed}: {id}, {hours}h");
             }
-            let Some(there) = found.spans.get(id) else {
+            let Some(stored) = found.spans.get(id) else {
                 assert!(hours > 0 && !is_kept(spans), "seed {seed}: {id} went after {hours} hours");
                 continue;
             };
             let sent: BTreeSet<u64> = spans.iter().map(|span| span.id).collect();
-            assert_eq!(*there, sent, "seed {seed}: {id} is torn after {hours} hours");
+            assert_eq!(*stored, sent, "seed {seed}: {id} is torn after {hours} hours");
             assert!(
                 !is_kept(spans) || found.weights[id] == 1.0,
                 "seed {seed}: {id} stands for others"
@@ -207,35 +214,45 @@ async fn whole_or_gone(seed: u64, level: FeatureLevel, is_merged: bool) {
         assert!(hours == 0 || found.spans.len() < left, "seed {seed}: nothing went");
         left = found.spans.len();
     }
-    // What comes now would stay by itself. It goes where the rest of its trace has gone.
-    let before = find(&world).await.spans;
+    // These late spans would be kept on their own, but are dropped if the rest of their trace was.
+    let before = read_bucket(&fixture).await.spans;
     for id in [1, 2, 3] {
-        let late = Sent { id, parent: 7, name: "middle", fails: true, flush: FLUSHES };
+        let late = TestSpan { id, parent: 7, name: "middle", fails: true, flush: FLUSHES };
         let ids = traces.keys().filter(|trace| **trace != deleted);
-        flush(&mut world, ids.map(|trace| (trace, &late))).await;
+        flush(&mut fixture, ids.map(|trace| (trace, &late))).await;
     }
-    world.settle().await;
-    let found = find(&world).await;
+    fixture.settle().await;
+    let found = read_bucket(&fixture).await;
     assert_eq!(found.counted, expected + 3 * (TRACES as u64 - 1), "seed {seed}: late spans count");
     assert!(found.spans.keys().eq(before.keys()), "seed {seed}: late spans do not follow");
     for (id, spans) in &found.spans {
         assert_eq!(spans.len(), before[id].len() + 3, "seed {seed}: {id} is torn by late spans");
     }
     stop.stop();
-    world.deps.tasks.finish().await;
+    fixture.deps.tasks.finish().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_trace_stays_whole_or_goes_whole() {
+async fn every_trace_is_kept_or_dropped_whole() {
     for seed in 0..6 {
-        whole_or_gone(seed, FeatureLevel::SAMPLING_ACROSS_BLOCKS, seed % 2 == 0).await;
+        check_traces_are_kept_or_dropped_whole(
+            seed,
+            FeatureLevel::SAMPLING_ACROSS_BLOCKS,
+            seed % 2 == 0,
+        )
+        .await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_trace_is_torn_during_an_upgrade() {
     for seed in 0..2 {
-        whole_or_gone(seed, FeatureLevel::TRACES_ARE_SAMPLED, seed % 2 == 0).await;
+        check_traces_are_kept_or_dropped_whole(
+            seed,
+            FeatureLevel::TRACES_ARE_SAMPLED,
+            seed % 2 == 0,
+        )
+        .await;
     }
 }
 
@@ -243,20 +260,20 @@ async fn no_trace_is_torn_during_an_upgrade() {
 async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
     let retention = Retention { age: Some(HOUR), bytes: None };
     let rollups = Some(48 * HOUR);
-    let mut world = World::with(CompactionOptions { retention, rollups, ..options() });
-    world.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::ROLLUPS_STAY });
+    let mut fixture = Fixture::with(CompactionOptions { retention, rollups, ..options() });
+    fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::ROLLUPS_STAY });
     // Most traces take several pages.
-    world.blocks = BlockOptions { rollup: false, page_bytes: 100, ..BlockOptions::default() };
+    fixture.blocks = BlockOptions { rollup: false, page_bytes: 100, ..BlockOptions::default() };
     let rng = Rng::seeded(1);
     let traces: Vec<_> = (1..30).map(|id| (TraceId([id; 16]), trace(&rng))).collect();
     let spans = traces.iter().flat_map(|(id, spans)| spans.iter().map(move |span| (id, span)));
-    flush(&mut world, spans.clone()).await;
-    world.metastore.ahead.store(u64::try_from(HOUR.as_nanos()).unwrap(), Ordering::Relaxed);
-    let _stop = world.start(CompactorConfig {
+    flush(&mut fixture, spans.clone()).await;
+    fixture.metastore.ahead.store(u64::try_from(HOUR.as_nanos()).unwrap(), Ordering::Relaxed);
+    let _stop = fixture.start(CompactorConfig {
         poll_interval: HumanDuration::millis(2),
         ..CompactorConfig::default()
     });
-    world.settle().await;
-    let found = find(&world).await;
+    fixture.settle().await;
+    let found = read_bucket(&fixture).await;
     assert_eq!((found.spans.len(), found.counted), (0, spans.count() as u64));
 }

@@ -1,5 +1,5 @@
-//! A bucket that fails after storing, cuts off, garbles, stalls and denies: nothing is lost,
-//! nothing is there twice, and in the end the bucket holds what the catalog says.
+//! Compaction with a bucket that fails after storing, truncates, garbles and stalls: nothing is
+//! lost or duplicated, and in the end the bucket matches the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -35,15 +35,15 @@ use tonic::{Request as Call, Response, Status};
 
 /// The catalog behind the two services that a compactor uses, without a log.
 #[derive(Clone)]
-pub(crate) struct Metastore {
+pub(crate) struct FakeMetastore {
     pub(crate) state: Arc<Mutex<CatalogState>>,
     clock: Clock,
     pub(crate) options: CompactionOptions,
-    /// How many nanoseconds older everything seems than it is.
+    /// The offset of the planner's clock in nanoseconds, which ages all objects.
     pub(crate) ahead: Arc<AtomicU64>,
 }
 
-impl Metastore {
+impl FakeMetastore {
     pub(crate) fn now(&self) -> UnixNanos {
         UnixNanos(self.clock.now_unix().0 + self.ahead.load(Ordering::Relaxed))
     }
@@ -61,7 +61,7 @@ impl Metastore {
 }
 
 #[tonic::async_trait]
-impl MetastoreService for Metastore {
+impl MetastoreService for FakeMetastore {
     async fn apply(
         &self,
         call: Call<proto::ApplyRequest>,
@@ -98,24 +98,24 @@ pub(crate) fn options() -> CompactionOptions {
 }
 
 #[tonic::async_trait]
-impl CompactionService for Metastore {
+impl CompactionService for FakeMetastore {
     async fn lease(
         &self,
         call: Call<proto::LeaseRequest>,
     ) -> Result<Response<proto::LeaseResponse>, Status> {
         let request = RequestId(call.into_inner().request.as_ref().try_into().unwrap());
         let now = self.now();
-        let mut answer = proto::LeaseResponse::default();
+        let mut response = proto::LeaseResponse::default();
         let plan = self.state.lock().plan_job(&self.options, now);
         if let Some(PlannedJob { inputs, level }) = plan {
             let expires_at = UnixNanos(now.0 + 60_000_000_000);
             let begin = BeginJob { inputs, level, worker: "w".into(), request, expires_at };
             if let JobOutcome::Begun { job } = self.propose(begin) {
                 let spec = self.state.lock().job_spec(job, &self.options, now);
-                answer.job = spec.unwrap().encode().into();
+                response.job = spec.unwrap().encode().into();
             }
         }
-        Ok(Response::new(answer))
+        Ok(Response::new(response))
     }
 
     async fn garbage(
@@ -183,12 +183,12 @@ impl CompactionService for Metastore {
     }
 }
 
-pub(crate) struct World {
-    pub(crate) metastore: Metastore,
+pub(crate) struct Fixture {
+    pub(crate) metastore: FakeMetastore,
     pub(crate) deps: Deps,
-    pub(crate) honest: Bucket,
-    /// The same as the compactor sees it.
-    lying: Bucket,
+    pub(crate) healthy: Bucket,
+    /// The same bucket with faults, as the compactor sees it.
+    faulty: Bucket,
     plan: FaultPlan,
     expected: BTreeSet<[u8; 8]>,
     watermark: u64,
@@ -220,12 +220,12 @@ fn traces_data(spans: &[(u8, u64)], now: UnixNanos) -> Bytes {
     Bytes::from(message(|out| put_bytes_field(out, 1, &resource)))
 }
 
-impl World {
-    pub(crate) fn new() -> World {
-        World::with(options())
+impl Fixture {
+    pub(crate) fn new() -> Fixture {
+        Fixture::with(options())
     }
 
-    pub(crate) fn with(options: CompactionOptions) -> World {
+    pub(crate) fn with(options: CompactionOptions) -> Fixture {
         let deps = Deps { rng: Rng::seeded(7), ..Deps::system(2) };
         let plan = FaultPlan::new();
         let policy = RetryPolicy {
@@ -235,10 +235,10 @@ impl World {
             attempt_time_max: Duration::from_millis(40),
             ..RetryPolicy::default()
         };
-        let honest = Bucket::memory(&deps);
-        let lying = honest.clone().with_faults(&plan, &deps.clock).with_retry_policy(policy);
+        let healthy = Bucket::memory(&deps);
+        let faulty = healthy.clone().with_faults(&plan, &deps.clock).with_retry_policy(policy);
         let (state, clock) = (Arc::new(Mutex::new(CatalogState::new())), deps.clock.clone());
-        let metastore = Metastore { state, clock, options, ahead: Arc::default() };
+        let metastore = FakeMetastore { state, clock, options, ahead: Arc::default() };
         let node = NodeId::parse("node-0").unwrap();
         metastore.propose(CreateCluster { cluster: ClusterId([1; 16]), shard_count: 1 });
         metastore.propose(RegisterNode {
@@ -257,11 +257,11 @@ impl World {
             request: RequestId([1; 16]),
         });
         let (expected, watermark) = (BTreeSet::new(), 0);
-        World {
+        Fixture {
             metastore,
             deps,
-            honest,
-            lying,
+            healthy,
+            faulty,
             plan,
             expected,
             watermark,
@@ -293,7 +293,7 @@ impl World {
         let (bytes, tenants) = pack(vec![(tenant, block)]).unwrap();
         let key = ObjectKey::flush(ShardId(0), Incarnation(1), number + 1, number);
         let size = bytes.len() as u64;
-        self.honest.put_new(&key.to_string(), bytes.into()).await.unwrap();
+        self.healthy.put_new(&key.to_string(), bytes.into()).await.unwrap();
         let object = ObjectMeta {
             key,
             size,
@@ -309,7 +309,7 @@ impl World {
         self.watermark += 1;
     }
 
-    fn misbehave(&self) {
+    fn inject_fault(&self) {
         let operations = [
             BucketOperation::Get,
             BucketOperation::Get,
@@ -332,7 +332,7 @@ impl World {
         }
     }
 
-    /// Waits until nothing is left to merge or to delete; the bucket is the catalog then.
+    /// Waits until nothing is left to merge or delete, and the bucket matches the catalog.
     pub(crate) async fn settle(&self) {
         loop {
             let (live, settled) = {
@@ -342,21 +342,21 @@ impl World {
                 let planned = state.plan_job(&self.metastore.options, self.metastore.now());
                 (live, idle && planned.is_none())
             };
-            if settled && self.in_bucket().await == live {
+            if settled && self.bucket_keys().await == live {
                 return;
             }
             self.deps.clock.sleep(Duration::from_millis(20)).await;
         }
     }
 
-    /// What is live holds every span once, and verifies.
+    /// Checks that the live objects are readable and hold every span once.
     async fn check(&self) {
         let objects: Vec<Arc<ObjectMeta>> =
             self.metastore.state.lock().objects().cloned().collect();
         let mut found: BTreeMap<[u8; 8], usize> = BTreeMap::new();
         for object in objects {
             let bytes =
-                self.honest.get_range(&object.key.to_string(), 0..object.size).await.unwrap();
+                self.healthy.get_range(&object.key.to_string(), 0..object.size).await.unwrap();
             let block = Block::open(&bytes).unwrap();
             let at = |range: &std::ops::Range<u64>| {
                 bytes.slice(
@@ -377,7 +377,7 @@ impl World {
         assert_eq!(found.into_keys().collect::<BTreeSet<_>>(), self.expected);
     }
 
-    /// Starts a compactor, until what is given back stops.
+    /// Starts a compactor, and returns the token that stops it.
     fn start_compactor(&self, poll_interval: HumanDuration) -> StopToken {
         self.start(CompactorConfig { poll_interval, ..CompactorConfig::default() })
     }
@@ -394,7 +394,7 @@ impl World {
             pool: ChannelPool::with_connector(Arc::new(|addr| {
                 panic!("there is no leader at {addr}")
             })),
-            bucket: self.lying.clone(),
+            bucket: self.faulty.clone(),
             node: NodeId::parse("compactor-0").unwrap(),
             topology: watch::Sender::new(SharedTopology::default()).subscribe(),
         };
@@ -404,92 +404,92 @@ impl World {
         stop
     }
 
-    async fn in_bucket(&self) -> BTreeSet<String> {
-        self.honest.list("").map_ok(|object| object.key).try_collect().await.unwrap()
+    async fn bucket_keys(&self) -> BTreeSet<String> {
+        self.healthy.list("").map_ok(|object| object.key).try_collect().await.unwrap()
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lying_bucket_loses_and_doubles_nothing() {
-    let mut world = World::new();
-    let stop = world.start_compactor(HumanDuration::millis(5));
+async fn a_faulty_bucket_causes_no_loss_or_duplicates() {
+    let mut fixture = Fixture::new();
+    let stop = fixture.start_compactor(HumanDuration::millis(5));
     for round in 0..40 {
         if round % 2 == 0 {
-            world.flush().await;
+            fixture.flush().await;
         }
         for _ in 0..6 {
-            world.misbehave();
+            fixture.inject_fault();
         }
-        world.deps.clock.sleep(Duration::from_millis(30)).await;
+        fixture.deps.clock.sleep(Duration::from_millis(30)).await;
     }
-    world.check().await;
-    // Honest again: whatever was left behind goes. Objects that looked damaged three times are
-    // parked; they are whole, and live.
-    world.settle().await;
-    world.check().await;
+    fixture.check().await;
+    // Without new faults, all leftovers are deleted. Objects that looked damaged three times are
+    // parked, but intact and live.
+    fixture.settle().await;
+    fixture.check().await;
     let parked: Vec<ObjectKey> = {
-        let state = world.metastore.state.lock();
+        let state = fixture.metastore.state.lock();
         assert!(state.objects().any(|object| object.level > 0));
         let parked = state.failure_counts().filter(|(_, strikes)| strikes.is_parked());
         parked.map(|(key, _)| *key).collect()
     };
     assert!(parked.len() < 20, "some of the objects were merged");
-    // Taken up again, they are merged like all others.
-    world.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT });
-    world.metastore.propose(Unpark { objects: parked });
-    world.settle().await;
-    world.check().await;
+    // Once unparked, they are merged like all others.
+    fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT });
+    fixture.metastore.propose(Unpark { objects: parked });
+    fixture.settle().await;
+    fixture.check().await;
     let parked =
-        world.metastore.state.lock().failure_counts().filter(|(_, s)| s.is_parked()).count();
+        fixture.metastore.state.lock().failure_counts().filter(|(_, s)| s.is_parked()).count();
     assert_eq!(parked, 0);
     stop.stop();
-    world.deps.tasks.finish().await;
+    fixture.deps.tasks.finish().await;
 }
 
 /// Every attempt at a job is two commands of the metastore.
 #[tokio::test(start_paused = true)]
-async fn jobs_that_fail_are_not_tried_without_a_pause() {
-    let mut world = World::new();
+async fn failed_jobs_back_off() {
+    let mut fixture = Fixture::new();
     for _ in 0..3 {
-        world.flush().await;
+        fixture.flush().await;
     }
     for _ in 0..10_000 {
-        world.plan.inject(BucketOperation::Get, StorageFault::FailBefore);
+        fixture.plan.inject(BucketOperation::Get, StorageFault::FailBefore);
     }
-    let before = world.metastore.state.lock().revision();
-    let stop = world.start_compactor(HumanDuration::millis(1_000));
-    world.deps.clock.sleep(Duration::from_secs(60)).await;
-    let commands = world.metastore.state.lock().revision() - before;
-    // Rests of 1, 2, 4 and 8 seconds, and of 16 from then on.
+    let before = fixture.metastore.state.lock().revision();
+    let stop = fixture.start_compactor(HumanDuration::millis(1_000));
+    fixture.deps.clock.sleep(Duration::from_secs(60)).await;
+    let commands = fixture.metastore.state.lock().revision() - before;
+    // Delays of 1, 2, 4 and 8 seconds, and of 16 from then on.
     assert!((8..=20).contains(&commands), "{commands} commands within a minute");
     stop.stop();
-    world.deps.tasks.finish().await;
+    fixture.deps.tasks.finish().await;
 }
 
-/// Tells of a bucket that it is not the cluster's.
-struct Elsewhere;
+/// An ownership check that always refuses.
+struct ForeignBucket;
 
 #[tonic::async_trait]
-impl OwnershipCheck for Elsewhere {
+impl OwnershipCheck for ForeignBucket {
     async fn check(&self) -> Result<(), clew_storage::BucketError> {
         Err(clew_storage::BucketError::Refused { reason: "another bucket".to_owned() })
     }
 }
 
 #[tokio::test(start_paused = true)]
-async fn what_another_bucket_lacks_is_not_held_against_the_objects() {
+async fn objects_missing_from_a_foreign_bucket_are_not_parked() {
     for (is_refused, is_parked) in [(true, false), (false, true)] {
-        let mut world = World::new();
+        let mut fixture = Fixture::new();
         for _ in 0..3 {
-            world.flush().await;
+            fixture.flush().await;
         }
-        let empty = Bucket::memory(&world.deps);
-        world.lying = if is_refused { empty.owned_by(Arc::new(Elsewhere)) } else { empty };
-        let stop = world.start_compactor(HumanDuration::millis(1_000));
-        world.deps.clock.sleep(Duration::from_secs(120)).await;
-        let parked = world.metastore.state.lock().failure_counts().any(|(_, s)| s.is_parked());
+        let empty = Bucket::memory(&fixture.deps);
+        fixture.faulty = if is_refused { empty.owned_by(Arc::new(ForeignBucket)) } else { empty };
+        let stop = fixture.start_compactor(HumanDuration::millis(1_000));
+        fixture.deps.clock.sleep(Duration::from_secs(120)).await;
+        let parked = fixture.metastore.state.lock().failure_counts().any(|(_, s)| s.is_parked());
         assert_eq!(parked, is_parked, "refused: {is_refused}");
         stop.stop();
-        world.deps.tasks.finish().await;
+        fixture.deps.tasks.finish().await;
     }
 }
