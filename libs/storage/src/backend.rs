@@ -1,4 +1,4 @@
-//! What a provider has to offer: single requests without retries and limits, which the bucket adds.
+//! The interface of a storage provider: single requests. The bucket adds retries and limits.
 
 use std::ops::Range;
 
@@ -6,17 +6,16 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use clew_model::UnixNanos;
 
-use crate::disk::DiskBackend;
 use crate::error::BucketError;
 
 /// An object in a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ListedObject {
-    /// Its key, below the bucket's prefix. Names that no key can have are listed as they are.
+    /// The key below the bucket's prefix. Names that are not valid keys are listed unchanged.
     pub key: String,
     /// Its size in bytes.
     pub size: u64,
-    /// When the store says it was written.
+    /// The modification time, by the store's clock.
     pub modified: UnixNanos,
 }
 
@@ -29,7 +28,7 @@ pub(crate) enum ReadRange {
     Tail(u64),
 }
 
-/// Bytes of an object, and how large the whole is.
+/// The result of a ranged read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ObjectBytes {
     pub(crate) bytes: Bytes,
@@ -37,15 +36,15 @@ pub(crate) struct ObjectBytes {
     pub(crate) size: u64,
 }
 
-/// Part of a listing.
+/// One page of a listing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ListingPage {
     pub(crate) objects: Vec<ListedObject>,
-    /// What to ask with for the next part, if there is one.
+    /// The continuation token for the next page, if there is one.
     pub(crate) next: Option<String>,
 }
 
-/// What became of an attempt to create an object.
+/// The result of a conditional write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CreateOutcome {
     /// It exists now, durably, with the given bytes.
@@ -63,16 +62,21 @@ pub(crate) trait StorageBackend: Send + Sync + 'static {
     /// Reads part of an object; may return fewer bytes than asked for, which the caller checks.
     async fn read(&self, key: &str, extent: ReadRange) -> Result<ObjectBytes, BucketError>;
 
-    /// The local folder, if this is one.
-    fn as_disk(&self) -> Option<&DiskBackend> {
+    /// Whether this is a local directory, where a read is a single system call.
+    fn is_local(&self) -> bool {
+        false
+    }
+
+    /// Reads several ranges at once. `None` if the backend has no such fast path, or if it failed.
+    async fn read_all(&self, _key: &str, _ranges: &[Range<u64>]) -> Option<Vec<Bytes>> {
         None
     }
 
     /// The size of an object in bytes.
     async fn size(&self, key: &str) -> Result<u64, BucketError>;
 
-    /// The objects whose keys begin with the parts of `prefix`, in no order; empty for all. The
-    /// first part of them, or the one that `next` of an earlier part names.
+    /// One page of the objects below the path `prefix` (empty for all), in no order. `next` is the
+    /// continuation token of the previous page.
     async fn list(&self, prefix: &str, next: Option<String>) -> Result<ListingPage, BucketError>;
 
     /// Deletes an object; no error if there is none.

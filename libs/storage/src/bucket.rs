@@ -27,16 +27,17 @@ use crate::{key, ranges};
 /// The largest object that can be put, and the longest range that can be read, in bytes.
 pub const OBJECT_BYTES_MAX: u64 = 1 << 30;
 
-/// How many reads of one [`Bucket::get_ranges`] run side by side.
+/// The concurrency of one [`Bucket::get_ranges`].
 const PARALLEL_READS: usize = 8;
 
 /// How much of an existing object is compared at a time, in bytes.
 const COMPARE_BYTES: u64 = 8 << 20;
 
-/// The time for one part of a listing. A folder on a slow disk is listed as a whole.
+/// A page of a listing gets the timeout of a transfer of this size, because a directory on a slow
+/// disk is listed in one page.
 const LISTING_BYTES: u64 = 60 << 20;
 
-/// What a successful put found.
+/// The result of a successful put.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PutOutcome {
     /// The object is new.
@@ -59,12 +60,12 @@ pub struct ObjectTail {
 pub struct Bucket {
     backend: Arc<dyn StorageBackend>,
     retrier: Retrier,
-    /// Reads are made once if there is none.
+    /// `None` if reads are not hedged.
     hedger: Option<Hedger>,
-    /// Whom to ask before a change; without one all are allowed.
+    /// Runs before every change; without one, all changes are allowed.
     owner: Option<Arc<dyn OwnershipCheck>>,
     metrics: StorageMetrics,
-    /// What a remote bucket says in its answers.
+    /// The clock of a remote store, from its responses.
     time: Option<ServerTime>,
 }
 
@@ -81,19 +82,19 @@ impl Bucket {
     /// # Errors
     /// [`BucketError::Config`] names the setting that is wrong.
     pub fn open(config: &BucketConfig, deps: &Deps) -> Result<Bucket, BucketError> {
-        Bucket::connected(config, deps, DiskBackend::open)
+        Bucket::open_with(config, deps, DiskBackend::open)
     }
 
-    /// Like [`Bucket::open`], to look at the bucket of another process: does not create a missing
-    /// local folder, and changes nothing in an existing one.
+    /// Like [`Bucket::open`], to inspect the bucket of another process: does not create a missing
+    /// local directory, and changes nothing in an existing one.
     ///
     /// # Errors
     /// As [`Bucket::open`], and for a local directory that does not exist.
     pub fn open_existing(config: &BucketConfig, deps: &Deps) -> Result<Bucket, BucketError> {
-        Bucket::connected(config, deps, DiskBackend::open_existing)
+        Bucket::open_with(config, deps, DiskBackend::open_existing)
     }
 
-    fn connected(
+    fn open_with(
         config: &BucketConfig,
         deps: &Deps,
         open_disk: DiskOpenMode,
@@ -125,12 +126,12 @@ impl Bucket {
         self.time.is_some()
     }
 
-    /// The time by the bucket's clock; nothing if it has none, or has not answered yet.
+    /// The time by the store's clock; `None` if it has none, or has not responded yet.
     pub fn time(&self) -> Option<UnixNanos> {
         self.time.as_ref()?.now()
     }
 
-    /// The same bucket, with reads that take longer than `after` made a second time.
+    /// Hedges reads that take longer than `after`.
     #[must_use]
     pub fn with_hedging(mut self, after: Duration) -> Bucket {
         let hedger = Hedger::new(after, self.retrier.clock.clone(), self.metrics.clone());
@@ -138,14 +139,13 @@ impl Bucket {
         self
     }
 
-    /// The same bucket with another patience.
     #[must_use]
     pub fn with_retry_policy(mut self, policy: RetryPolicy) -> Bucket {
         self.retrier.policy = policy;
         self
     }
 
-    /// The same bucket, in which nothing is changed unless `owner` allows it.
+    /// Refuses all changes unless `owner` allows them.
     #[must_use]
     pub fn owned_by(mut self, owner: Arc<dyn OwnershipCheck>) -> Bucket {
         self.owner = Some(owner);
@@ -164,7 +164,7 @@ impl Bucket {
         }
     }
 
-    pub(crate) fn random(&self) -> u64 {
+    pub(crate) fn random_u64(&self) -> u64 {
         self.retrier.rng.next_u64()
     }
 
@@ -186,9 +186,9 @@ impl Bucket {
     /// same bytes is safe, even after an error.
     ///
     /// # Errors
-    /// [`BucketError::Conflict`] if the key exists with other bytes; [`BucketError::Invalid`] for an empty body
-    /// or one above [`OBJECT_BYTES_MAX`]; [`BucketError::Refused`] if this is the wrong bucket. After
-    /// [`BucketError::Unavailable`] the object may exist.
+    /// [`BucketError::Conflict`] if the key exists with other bytes; [`BucketError::Invalid`] for
+    /// an empty body or one above [`OBJECT_BYTES_MAX`]; [`BucketError::Refused`] if this is the
+    /// wrong bucket. After [`BucketError::Unavailable`] the object may exist.
     pub async fn put_new(&self, key: &str, body: Bytes) -> Result<PutOutcome, BucketError> {
         key::check(key)?;
         let length = body.len() as u64;
@@ -204,36 +204,36 @@ impl Bucket {
         let creation =
             self.retrier.run(BucketOperation::Put, key, length, |_| length, attempt).await?;
         let put = match creation {
-            CreateOutcome::Created => self.confirm(key, length).await,
-            CreateOutcome::Existed => self.compare(key, &body).await,
+            CreateOutcome::Created => self.verify_upload(key, length).await,
+            CreateOutcome::Existed => self.compare_existing(key, &body).await,
         };
-        // The right bucket may have disappeared in between, so this listing may be complete and
-        // belong to another one.
+        // The volume may have been swapped during the upload, so that the object went to another
+        // bucket.
         self.check_owner().await?;
         put
     }
 
-    /// Whether the object that the store says to have taken is there.
-    async fn confirm(&self, key: &str, length: u64) -> Result<PutOutcome, BucketError> {
-        let unkept = |message: String| BucketError::Unavailable {
+    /// Checks that an acknowledged object exists and has the right size.
+    async fn verify_upload(&self, key: &str, length: u64) -> Result<PutOutcome, BucketError> {
+        let not_stored = |message: String| BucketError::Unavailable {
             operation: BucketOperation::Put,
             key: key.to_owned(),
             message,
         };
         match self.head(key).await {
             Ok(size) if size == length => Ok(PutOutcome::Created),
-            Ok(size) => Err(unkept(format!("it accepted {length} bytes, but stored {size}"))),
+            Ok(size) => Err(not_stored(format!("it accepted {length} bytes, but stored {size}"))),
             Err(BucketError::NotFound { .. }) => {
-                Err(unkept("it accepted the object, but did not store it".to_owned()))
+                Err(not_stored("it accepted the object, but did not store it".to_owned()))
             }
-            // A policy may allow no more than writing: the store's word has to do.
+            // A policy may grant only write permission, so the acknowledgement has to do.
             Err(BucketError::Denied { .. }) => Ok(PutOutcome::Created),
             Err(error) => Err(error),
         }
     }
 
-    /// Whether the existing object is the one to be put.
-    async fn compare(&self, key: &str, body: &Bytes) -> Result<PutOutcome, BucketError> {
+    /// Checks that the existing object has the same bytes as `body`.
+    async fn compare_existing(&self, key: &str, body: &Bytes) -> Result<PutOutcome, BucketError> {
         let conflict = || BucketError::Conflict { key: key.to_owned() };
         let length = body.len() as u64;
         let size = match self.head(key).await {
@@ -260,8 +260,8 @@ impl Bucket {
     /// The bytes of an object in `range`, all of them.
     ///
     /// # Errors
-    /// [`BucketError::TooShort`] if the object ends before the range does; [`BucketError::Truncated`] if the
-    /// store keeps sending less than the object has.
+    /// [`BucketError::TooShort`] if the object ends before the range does;
+    /// [`BucketError::Truncated`] if the store keeps sending less than the object has.
     pub async fn get_range(&self, key: &str, range: Range<u64>) -> Result<Bytes, BucketError> {
         key::check(key)?;
         check_range(&range)?;
@@ -273,7 +273,7 @@ impl Bucket {
             let read = self.backend.read(key, ReadRange::Range(range.clone())).await;
             self.check_read(key, &range, read).await
         };
-        let attempt = || self.hedged(wanted, &read);
+        let attempt = || self.read_hedged(wanted, &read);
         self.retrier
             .run(BucketOperation::Get, key, wanted, |bytes| bytes.len() as u64, attempt)
             .await
@@ -296,7 +296,7 @@ impl Bucket {
             let bytes = check_length(key, bytes, wanted)?;
             Ok(ObjectTail { bytes, object_size: size })
         };
-        let attempt = || self.hedged(length, &read);
+        let attempt = || self.read_hedged(length, &read);
         let measure = |tail: &ObjectTail| tail.bytes.len() as u64;
         self.retrier.run(BucketOperation::Get, key, length, measure, attempt).await
     }
@@ -316,10 +316,10 @@ impl Bucket {
         let reads = self.reads_for(ranges);
         let fetched = self.get_each(key, &reads).await?;
         let slice = |range: &Range<u64>| {
-            let Some(place) = ranges::containing_read(&reads, range) else {
+            let Some(index) = ranges::containing_read(&reads, range) else {
                 return Some(Bytes::new());
             };
-            let (read, bytes) = (reads.get(place)?, fetched.get(place)?);
+            let (read, bytes) = (reads.get(index)?, fetched.get(index)?);
             let start = usize::try_from(range.start - read.start).ok()?;
             let end = usize::try_from(range.end - read.start).ok()?;
             (end <= bytes.len()).then(|| bytes.slice(start..end))
@@ -332,7 +332,7 @@ impl Bucket {
 
     /// The reads that [`Bucket::get_ranges`] makes.
     pub fn reads_for(&self, wanted: &[Range<u64>]) -> Vec<Range<u64>> {
-        let is_local = self.backend.as_disk().is_some();
+        let is_local = self.backend.is_local();
         ranges::coalesce_ranges(
             if is_local { ranges::LOCAL_GAP_MAX } else { ranges::GAP_MAX },
             wanted,
@@ -340,10 +340,10 @@ impl Bucket {
     }
 
     async fn get_each(&self, key: &str, reads: &[Range<u64>]) -> Result<Vec<Bytes>, BucketError> {
-        if let Some(disk) = self.backend.as_disk().filter(|_| !reads.is_empty()) {
+        if self.backend.is_local() && !reads.is_empty() {
             let bytes: u64 = reads.iter().map(|read| read.end - read.start).sum();
             let attempt = || async {
-                if let Some(all) = disk.read_all(key, reads).await {
+                if let Some(all) = self.backend.read_all(key, reads).await {
                     return Ok(all);
                 }
                 let mut all = Vec::new();
@@ -368,8 +368,8 @@ impl Bucket {
         self.retrier.run(BucketOperation::Head, key, 0, |_| 0, || self.backend.size(key)).await
     }
 
-    /// The objects whose keys begin with the whole parts of `prefix` (`a/b` has `a/b/c`, not
-    /// `a/bc`), in no order; an empty prefix lists all. After an error, start again.
+    /// The objects below the path `prefix` (`a/b` has `a/b/c`, not `a/bc`), in no order; an empty
+    /// prefix lists all. After an error, start again.
     pub fn list(&self, prefix: &str) -> BoxStream<'static, Result<ListedObject, BucketError>> {
         let prefix = prefix.trim_end_matches('/').to_owned();
         if !prefix.is_empty()
@@ -378,7 +378,7 @@ impl Bucket {
             return stream::once(std::future::ready(Err(error.into()))).boxed();
         }
         let bucket = self.clone();
-        // What is asked for next; nothing once all was listed.
+        // The state is the next continuation token; the outer `None` ends the listing.
         let pages = stream::try_unfold(Some(None), move |next: Option<Option<String>>| {
             let (bucket, prefix) = (bucket.clone(), prefix.clone());
             async move {
@@ -390,7 +390,7 @@ impl Bucket {
         pages.map_ok(|objects| stream::iter(objects.into_iter().map(Ok))).try_flatten().boxed()
     }
 
-    /// One part of a listing.
+    /// Fetches one page of a listing.
     async fn page(&self, prefix: &str, next: Option<String>) -> Result<ListingPage, BucketError> {
         let attempt = || self.backend.list(prefix, next.clone());
         self.retrier.run(BucketOperation::List, prefix, LISTING_BYTES, |_| 0, attempt).await
@@ -409,13 +409,14 @@ impl Bucket {
         self.retrier.run(BucketOperation::Delete, key, 0, |()| 0, attempt).await
     }
 
-    /// One attempt of a read, which may be two requests.
-    async fn hedged<T, F>(&self, bytes: u64, read: &impl Fn() -> F) -> Result<T, BucketError>
+    /// One attempt at a read, which is two requests if it is hedged.
+    async fn read_hedged<T, F>(&self, bytes: u64, read: &impl Fn() -> F) -> Result<T, BucketError>
     where
         F: Future<Output = Result<T, BucketError>>,
     {
         match &self.hedger {
-            // Two requests are a large future, which callers would hold inside of theirs.
+            // Boxed, because two requests make a large future, which would be inlined into those of
+            // all callers.
             Some(hedger) => Box::pin(hedger.run(bytes, read)).await,
             None => read().await,
         }
@@ -433,7 +434,7 @@ impl Bucket {
                 return check_length(key, bytes, range.end - range.start);
             }
             Ok(ObjectBytes { size, .. }) => size,
-            // Stores answer a range past the end with an error of many shapes: look for ourselves.
+            // Stores report a range past the end with many different errors, so check the size.
             Err(error) if error.is_transient() => match self.backend.size(key).await {
                 Ok(size) if size < range.end => size,
                 Err(BucketError::NotFound { key }) => return Err(BucketError::NotFound { key }),
@@ -470,9 +471,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn looking_at_a_folder_does_not_create_it() {
-        let (deps, folder) = (Deps::system(1), tempfile::tempdir().unwrap());
-        let root = folder.path().join("bucket");
+    fn open_existing_does_not_create_the_directory() {
+        let (deps, directory) = (Deps::system(1), tempfile::tempdir().unwrap());
+        let root = directory.path().join("bucket");
         let config = BucketConfig::from_url(root.display().to_string());
         let refused = Bucket::open_existing(&config, &deps).unwrap_err();
         assert!(refused.to_string().contains("a directory that exists"), "{refused}");
@@ -483,8 +484,8 @@ mod tests {
     }
 
     #[test]
-    fn only_remote_buckets_are_asked_twice() {
-        let (deps, folder) = (Deps::system(1), tempfile::tempdir().unwrap());
+    fn only_remote_reads_are_hedged() {
+        let (deps, directory) = (Deps::system(1), tempfile::tempdir().unwrap());
         let hedges = |url: &str, after| {
             let config = BucketConfig { hedge_after: after, ..BucketConfig::from_url(url) };
             Bucket::open(&config, &deps).unwrap().hedger.is_some()
@@ -492,7 +493,7 @@ mod tests {
         let after = BucketConfig::default().hedge_after;
         assert!(hedges("s3://traces", after) && hedges("gs://traces", after));
         assert!(!hedges("s3://traces", HumanDuration::seconds(0)));
-        assert!(!hedges(&folder.path().display().to_string(), after));
+        assert!(!hedges(&directory.path().display().to_string(), after));
         assert!(!hedges("memory://", after));
     }
 }

@@ -5,7 +5,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-/// An extra request costs as much as this many requests earn.
+/// The cost of an extra request, in normal requests.
 const COST: i64 = 10;
 
 /// A budget of extra requests, full at first. Clones share it.
@@ -22,14 +22,14 @@ impl RetryBudget {
         RetryBudget { saved: Arc::new(AtomicI64::new(saved_max)), saved_max }
     }
 
-    /// Counts a request.
+    /// Credits a normal request.
     pub fn earn(&self) {
         let earned = |saved: i64| (saved < self.saved_max).then_some(saved + 1);
         // A full budget stays as it is.
         let _ = self.saved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, earned);
     }
 
-    /// Pays for an extra request; false if there is not enough.
+    /// Debits an extra request. Returns false if the budget is exhausted.
     pub fn spend(&self) -> bool {
         let spent = |saved: i64| (saved >= COST).then_some(saved - COST);
         self.saved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, spent).is_ok()

@@ -1,4 +1,4 @@
-//! Where the bucket is and how to get in: settings only, checked before anything is opened.
+//! The location and credentials of the bucket, validated before anything is opened.
 
 use std::path::PathBuf;
 
@@ -16,46 +16,36 @@ pub enum BucketConfigError {
     /// A value that is not allowed.
     #[error("bucket.{key}: invalid value {value:?}: use {allowed}")]
     Value {
-        /// The setting.
         key: &'static str,
-        /// What was given; never a secret.
+        /// The given value; never a secret.
         value: String,
-        /// What is allowed.
         allowed: String,
     },
     /// A setting that the provider of the URL does not have.
     #[error("bucket.{key}: only for {providers} URLs, not for {url:?}")]
     OtherProvider {
-        /// The setting.
         key: &'static str,
         /// The schemes that have it.
         providers: &'static str,
-        /// The URL given.
         url: String,
     },
     /// A setting that needs another one.
     #[error("bucket.{key}: set {needs} as well")]
     Incomplete {
-        /// The setting given.
         key: &'static str,
-        /// The setting missing.
+        /// The missing setting.
         needs: &'static str,
     },
-    /// The provider's own library refuses the settings.
+    /// The provider's client library rejects the settings.
     #[error("bucket.url: cannot use {url}: {message}")]
-    Provider {
-        /// The URL given.
-        url: String,
-        /// Its words.
-        message: String,
-    },
+    Provider { url: String, message: String },
 }
 
 /// How a store encrypts what is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Encryption {
-    /// As the bucket is set up.
+    /// As configured for the bucket.
     #[default]
     Default,
     /// With keys of S3 (SSE-S3).
@@ -64,14 +54,14 @@ pub enum Encryption {
     Kms,
     /// Twice, with a key of KMS (DSSE-KMS).
     KmsDsse,
-    /// With a key that every request brings along (SSE-C).
+    /// With a key that is sent with every request (SSE-C).
     Customer,
 }
 
 /// The length of a key of [`Encryption::Customer`], in bytes.
 const CUSTOMER_KEY_BYTES: usize = 32;
 
-/// The longest name of a key of KMS, as its API has it, in bytes.
+/// The maximum length of a KMS key ID in the KMS API, in bytes.
 const KMS_KEY_ID_BYTES_MAX: usize = 2_048;
 
 /// Where the bucket is. Empty texts mean: not given; credentials then come from the provider's
@@ -80,7 +70,8 @@ const KMS_KEY_ID_BYTES_MAX: usize = 2_048;
 #[serde(default, deny_unknown_fields)]
 pub struct BucketConfig {
     /// Where the bucket is: a path or `file:///path`, `s3://bucket/prefix`, `gs://bucket/prefix`,
-    /// `az://container/prefix`, or `memory://` for tests. Empty: the folder `bucket` in `data_dir`.
+    /// `az://container/prefix`, or `memory://` for tests. Empty: the directory `bucket` in
+    /// `data_dir`.
     pub url: String,
     /// `s3`, `gs` and `az`: address of a compatible or private store, as `https://host:port`.
     pub endpoint: String,
@@ -139,7 +130,7 @@ impl Default for BucketConfig {
     }
 }
 
-/// A checked URL.
+/// A parsed bucket URL.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum BucketUrl {
     Memory,
@@ -150,12 +141,12 @@ pub(crate) enum BucketUrl {
 }
 
 impl BucketConfig {
-    /// The settings of a bucket at `url` with nothing else given.
+    /// Default settings for the bucket at `url`.
     pub fn from_url(url: impl Into<String>) -> BucketConfig {
         BucketConfig { url: url.into(), ..BucketConfig::default() }
     }
 
-    /// Whether the bucket ends with the process.
+    /// Whether the bucket is lost when the process ends.
     pub fn is_in_memory(&self) -> bool {
         self.parse_url() == Ok(BucketUrl::Memory)
     }
@@ -165,24 +156,24 @@ impl BucketConfig {
     /// # Errors
     /// [`BucketConfigError`] names the setting, the value and what is allowed.
     pub fn validate(&self) -> Result<(), BucketConfigError> {
-        let place = self.parse_url()?;
-        let is_s3 = matches!(place, BucketUrl::S3 { .. });
-        let is_az = matches!(place, BucketUrl::Az { .. });
-        let is_gs = matches!(place, BucketUrl::Gs { .. });
-        let hidden = |secret: &Secret| !secret.reveal().is_empty();
+        let parsed = self.parse_url()?;
+        let is_s3 = matches!(parsed, BucketUrl::S3 { .. });
+        let is_az = matches!(parsed, BucketUrl::Az { .. });
+        let is_gs = matches!(parsed, BucketUrl::Gs { .. });
+        let is_set = |secret: &Secret| !secret.reveal().is_empty();
         let settings = [
             ("endpoint", !self.endpoint.is_empty(), is_s3 || is_gs || is_az, "s3, gs and az"),
             ("region", !self.region.is_empty(), is_s3, "s3"),
             ("access_key_id", !self.access_key_id.is_empty(), is_s3, "s3"),
-            ("secret_access_key", hidden(&self.secret_access_key), is_s3, "s3"),
-            ("session_token", hidden(&self.session_token), is_s3, "s3"),
+            ("secret_access_key", is_set(&self.secret_access_key), is_s3, "s3"),
+            ("session_token", is_set(&self.session_token), is_s3, "s3"),
             ("sse", self.sse != Encryption::Default, is_s3, "s3"),
             ("sse_kms_key_id", !self.sse_kms_key_id.is_empty(), is_s3, "s3"),
             ("sse_bucket_key", self.sse_bucket_key, is_s3, "s3"),
-            ("sse_customer_key", hidden(&self.sse_customer_key), is_s3, "s3"),
+            ("sse_customer_key", is_set(&self.sse_customer_key), is_s3, "s3"),
             ("service_account_path", !self.service_account_path.is_empty(), is_gs, "gs"),
             ("account_name", !self.account_name.is_empty(), is_az, "az"),
-            ("account_key", hidden(&self.account_key), is_az, "az"),
+            ("account_key", is_set(&self.account_key), is_az, "az"),
         ];
         for (key, given, fits, providers) in settings {
             if given && !fits {
@@ -200,12 +191,12 @@ impl BucketConfig {
         }
         let pairs = [
             ("access_key_id", !self.access_key_id.is_empty(), "secret_access_key"),
-            ("secret_access_key", hidden(&self.secret_access_key), "access_key_id"),
+            ("secret_access_key", is_set(&self.secret_access_key), "access_key_id"),
         ];
         if let [(key, true, needs), (_, false, _)] | [(_, false, _), (key, true, needs)] = pairs {
             return Err(BucketConfigError::Incomplete { key, needs });
         }
-        if hidden(&self.account_key) && self.account_name.is_empty() {
+        if is_set(&self.account_key) && self.account_name.is_empty() {
             return Err(BucketConfigError::Incomplete {
                 key: "account_key",
                 needs: "account_name",
@@ -220,7 +211,7 @@ impl BucketConfig {
         if !self.sse_kms_key_id.is_empty() && !is_kms {
             return incomplete("sse_kms_key_id", "sse=kms or sse=kms-dsse");
         }
-        // What goes into a header.
+        // The ID is sent in a header.
         let is_id = self.sse_kms_key_id.bytes().all(|byte| byte.is_ascii_graphic());
         if !is_id || self.sse_kms_key_id.len() > KMS_KEY_ID_BYTES_MAX {
             return Err(BucketConfigError::Value {
@@ -246,7 +237,7 @@ impl BucketConfig {
                 allowed: format!("{CUSTOMER_KEY_BYTES} bytes in base64"),
             });
         }
-        if self.endpoint.starts_with("http://") && !is_this_machine(&self.endpoint) {
+        if self.endpoint.starts_with("http://") && !is_loopback(&self.endpoint) {
             return Err(BucketConfigError::Value {
                 key: "endpoint",
                 value: self.endpoint.clone(),
@@ -257,9 +248,8 @@ impl BucketConfig {
         Ok(())
     }
 
-    /// The URL, taken apart.
     pub(crate) fn parse_url(&self) -> Result<BucketUrl, BucketConfigError> {
-        let wrong = |allowed: &str| BucketConfigError::Value {
+        let invalid = |allowed: &str| BucketConfigError::Value {
             key: "url",
             value: hide_password(&self.url),
             allowed: allowed.to_owned(),
@@ -268,33 +258,37 @@ impl BucketConfig {
                                az://container/prefix or memory://";
         let Some((scheme, rest)) = self.url.split_once("://") else {
             if self.url.is_empty() {
-                return Err(wrong(SCHEMES));
+                return Err(invalid(SCHEMES));
             }
-            // `s3:/traces` would be a folder named `s3:`.
-            return match self.url.split_once([':', '/']).and_then(|(scheme, _)| provider(scheme)) {
-                Some(scheme) if is_misspelled(&self.url) => Err(wrong(&format!(
-                    "{scheme}://bucket/prefix, or ./ before the name of a folder"
+            // `s3:/traces` would be a directory named `s3:`.
+            return match self
+                .url
+                .split_once([':', '/'])
+                .and_then(|(scheme, _)| canonical_scheme(scheme))
+            {
+                Some(scheme) if has_malformed_scheme(&self.url) => Err(invalid(&format!(
+                    "{scheme}://bucket/prefix, or ./ before the name of a directory"
                 ))),
                 _ => Ok(BucketUrl::Disk(PathBuf::from(&self.url))),
             };
         };
         match scheme {
             "memory" if rest.is_empty() => Ok(BucketUrl::Memory),
-            "memory" => Err(wrong("memory:// without a path")),
-            // A path with escapes could be meant either way; as a plain path it is clear.
+            "memory" => Err(invalid("memory:// without a path")),
+            // Percent escapes would be ambiguous, and a plain path can always be used instead.
             "file" if rest.starts_with('/') && !rest.contains(['%', '?', '#']) => {
                 Ok(BucketUrl::Disk(PathBuf::from(rest)))
             }
-            "file" => Err(wrong("file:// with an absolute path without %, ? and #")),
+            "file" => Err(invalid("file:// with an absolute path without %, ? and #")),
             "s3" | "gs" | "az" | "azure" => {
                 let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
                 let prefix = prefix.trim_end_matches('/').to_owned();
                 let in_bucket = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
                 if bucket.is_empty() || bucket.len() > 255 || !bucket.chars().all(in_bucket) {
-                    return Err(wrong("a bucket name of letters, digits and - _ ."));
+                    return Err(invalid("a bucket name of letters, digits and - _ ."));
                 }
                 if !prefix.is_empty() && key::check(&prefix).is_err() {
-                    return Err(wrong(
+                    return Err(invalid(
                         "a prefix of letters, digits and - _ . = / without dot parts",
                     ));
                 }
@@ -305,16 +299,16 @@ impl BucketConfig {
                     _ => BucketUrl::Az { container: bucket, prefix },
                 })
             }
-            _ => Err(match provider(scheme) {
-                Some(known) => wrong(&format!("{known}://{rest}")),
-                None => wrong(SCHEMES),
+            _ => Err(match canonical_scheme(scheme) {
+                Some(known) => invalid(&format!("{known}://{rest}")),
+                None => invalid(SCHEMES),
             }),
         }
     }
 }
 
-/// The scheme of the provider that people and other programs call so.
-fn provider(name: &str) -> Option<&'static str> {
+/// Maps the schemes that other programs use for a provider to Clew's.
+fn canonical_scheme(name: &str) -> Option<&'static str> {
     match name.to_ascii_lowercase().as_str() {
         "s3" | "s3a" | "s3n" | "aws" => Some("s3"),
         "gs" | "gcs" | "google" => Some("gs"),
@@ -325,13 +319,13 @@ fn provider(name: &str) -> Option<&'static str> {
 }
 
 /// Whether a text without `://` was meant to have it: `s3:/bucket`, `s3:bucket` or `s3//bucket`.
-fn is_misspelled(url: &str) -> bool {
+fn has_malformed_scheme(url: &str) -> bool {
     let at = url.find([':', '/']).unwrap_or(url.len());
     url[at..].starts_with(':') || url[at..].starts_with("//")
 }
 
-/// Whether an `http://` address is one that no network carries.
-fn is_this_machine(endpoint: &str) -> bool {
+/// Whether an `http://` endpoint is on the loopback interface.
+fn is_loopback(endpoint: &str) -> bool {
     let host = endpoint.trim_start_matches("http://");
     ["127.0.0.1", "[::1]", "localhost"].iter().any(|local| {
         host.strip_prefix(local).is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/']))
@@ -343,20 +337,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn urls_are_taken_apart() {
-        let place = |url| BucketConfig::from_url(url).parse_url();
-        assert_eq!(place("memory://"), Ok(BucketUrl::Memory));
-        assert_eq!(place("data/bucket"), Ok(BucketUrl::Disk("data/bucket".into())));
-        assert_eq!(place("file:///var/clew"), Ok(BucketUrl::Disk("/var/clew".into())));
-        for folder in ["s3", "s3/traces", "./s3:x", "azure", "a:b"] {
-            assert_eq!(place(folder), Ok(BucketUrl::Disk(folder.into())));
+    fn urls_are_parsed() {
+        let parsed = |url| BucketConfig::from_url(url).parse_url();
+        assert_eq!(parsed("memory://"), Ok(BucketUrl::Memory));
+        assert_eq!(parsed("data/bucket"), Ok(BucketUrl::Disk("data/bucket".into())));
+        assert_eq!(parsed("file:///var/clew"), Ok(BucketUrl::Disk("/var/clew".into())));
+        for directory in ["s3", "s3/traces", "./s3:x", "azure", "a:b"] {
+            assert_eq!(parsed(directory), Ok(BucketUrl::Disk(directory.into())));
         }
         let (bucket, prefix) = ("traces".to_owned(), "a/b".to_owned());
-        assert_eq!(place("s3://traces/a/b/"), Ok(BucketUrl::S3 { bucket, prefix }));
+        assert_eq!(parsed("s3://traces/a/b/"), Ok(BucketUrl::S3 { bucket, prefix }));
         let (bucket, prefix) = ("traces".to_owned(), String::new());
-        assert_eq!(place("gs://traces"), Ok(BucketUrl::Gs { bucket, prefix }));
+        assert_eq!(parsed("gs://traces"), Ok(BucketUrl::Gs { bucket, prefix }));
         let (container, prefix) = ("traces".to_owned(), String::new());
-        assert_eq!(place("azure://traces/"), Ok(BucketUrl::Az { container, prefix }));
+        assert_eq!(parsed("azure://traces/"), Ok(BucketUrl::Az { container, prefix }));
     }
 
     #[test]
@@ -428,9 +422,9 @@ mod tests {
             c.sse = Encryption::Customer;
             c.sse_customer_key = key.to_owned().into();
         };
-        for wrong in ["hush", "aHVzaA==", &"A".repeat(44), &"A".repeat(64)] {
+        for invalid in ["hush", "aHVzaA==", &"A".repeat(44), &"A".repeat(64)] {
             let mut config = BucketConfig::from_url("s3://traces");
-            with_key(&mut config, wrong);
+            with_key(&mut config, invalid);
             let error = config.validate().unwrap_err().to_string();
             assert_eq!(error, format!("{key}invalid value \"<secret>\": use 32 bytes in base64"));
         }

@@ -1,4 +1,4 @@
-//! What every bucket must do, whatever is below it: run [`check`] against each provider.
+//! The conformance suite for buckets: run [`check`] against each provider.
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test suite: it fails by panicking")]
 
 use bytes::Bytes;
@@ -10,17 +10,17 @@ use crate::bucket::{Bucket, ObjectTail, PutOutcome};
 /// Checks an empty bucket and leaves it empty.
 ///
 /// # Panics
-/// When the bucket does not behave.
+/// If the bucket does not conform.
 pub async fn check(bucket: &Bucket) {
     writes_once(bucket).await;
     reads_exactly(bucket).await;
-    lists_by_whole_parts(bucket).await;
-    deletes_once_and_again(bucket).await;
-    refuses_what_no_store_could_keep(bucket).await;
+    lists_by_whole_segments(bucket).await;
+    deletes_idempotently(bucket).await;
+    rejects_invalid_requests(bucket).await;
     assert_eq!(keys(bucket, "").await, Vec::<String>::new(), "the suite leaves nothing");
 }
 
-/// Bytes that differ at every place that tests cut at.
+/// Bytes whose pattern does not repeat at the offsets that the tests use.
 fn pattern(length: usize) -> Bytes {
     (0..length).map(|at| u8::try_from(at * 7 % 251).unwrap()).collect()
 }
@@ -83,7 +83,7 @@ async fn reads_exactly(bucket: &Bucket) {
     }
 }
 
-async fn lists_by_whole_parts(bucket: &Bucket) {
+async fn lists_by_whole_segments(bucket: &Bucket) {
     let all = ["list/a/1.clew", "list/a/2.clew", "list/ab/1.clew", "other.clew"];
     for key in all {
         bucket.put_new(key, pattern(key.len())).await.unwrap();
@@ -100,14 +100,14 @@ async fn lists_by_whole_parts(bucket: &Bucket) {
     }
 }
 
-async fn deletes_once_and_again(bucket: &Bucket) {
+async fn deletes_idempotently(bucket: &Bucket) {
     bucket.delete("delete/never.clew").await.unwrap();
     bucket.put_new("delete/me.clew", pattern(3)).await.unwrap();
     bucket.delete("delete/me.clew").await.unwrap();
     bucket.delete("delete/me.clew").await.unwrap();
 }
 
-async fn refuses_what_no_store_could_keep(bucket: &Bucket) {
+async fn rejects_invalid_requests(bucket: &Bucket) {
     let invalid = |kind| assert_eq!(kind, ErrorKind::Invalid);
     invalid(bucket.put_new("empty.clew", Bytes::new()).await.unwrap_err().kind());
     for key in ["", "../escape", "a//b", ".staging/x", "a b"] {

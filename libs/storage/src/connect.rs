@@ -1,4 +1,4 @@
-//! From settings to a backend: the one place that knows each provider's builder.
+//! Builds a backend from settings. Only this module knows each provider's builder.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::server_time::ServerTime;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Above every limit of the retry policy, which decides.
+/// Longer than any timeout of the retry policy, so that the policy decides.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// How a local directory is opened.
@@ -57,7 +57,7 @@ pub(crate) fn connect(
     }))
 }
 
-/// The endpoint with the bucket in its host name, where `object_store` wants it then.
+/// Adds the bucket to the host name, as `object_store` expects for virtual-hosted requests.
 fn with_bucket_in_host(endpoint: &str, bucket: &str) -> String {
     let Some((scheme, host)) = endpoint.split_once("://") else { return endpoint.to_owned() };
     if host.strip_prefix(bucket).is_some_and(|rest| rest.starts_with('.')) {
@@ -70,8 +70,7 @@ fn s3(config: &BucketConfig, bucket: &str) -> AmazonS3Builder {
     let mut builder = AmazonS3Builder::from_env()
         .with_bucket_name(bucket)
         .with_virtual_hosted_style_request(!config.path_style)
-        // Not every store has the request that deletes several objects (Google's S3 interface has
-        // not).
+        // Not every store supports bulk deletes; Google's S3 interface does not.
         .with_disable_bulk_delete(true)
         .with_retry(no_retries())
         .with_client_options(client(config));
@@ -81,7 +80,7 @@ fn s3(config: &BucketConfig, bucket: &str) -> AmazonS3Builder {
         } else {
             with_bucket_in_host(&config.endpoint, bucket)
         };
-        // `AWS_ENDPOINT_URL_S3` would count more than the other one.
+        // Set both, or `AWS_ENDPOINT_URL_S3` would override the configured endpoint.
         builder =
             builder.with_config(AmazonS3ConfigKey::S3Endpoint, &endpoint).with_endpoint(endpoint);
     }
@@ -89,7 +88,7 @@ fn s3(config: &BucketConfig, bucket: &str) -> AmazonS3Builder {
         builder = builder.with_region(&config.region);
     }
     if !config.access_key_id.is_empty() {
-        // As a whole: a token in the environment belongs to another key.
+        // Replace all credentials: a session token in the environment belongs to another key.
         let token = config.session_token.reveal();
         let credential = AwsCredential {
             key_id: config.access_key_id.clone(),
@@ -104,8 +103,8 @@ fn s3(config: &BucketConfig, bucket: &str) -> AmazonS3Builder {
     builder
 }
 
-/// The builder with the settings of server-side encryption. Those of KMS go with what is written, a
-/// customer's key with every request.
+/// Adds server-side encryption. KMS settings are sent with writes, a customer's key with every
+/// request.
 fn with_encryption(
     mut builder: AmazonS3Builder,
     config: &BucketConfig,
@@ -162,7 +161,7 @@ fn az(config: &BucketConfig, container: &str) -> MicrosoftAzureBuilder {
     builder
 }
 
-/// Plain HTTP is allowed only where the operator wrote it.
+/// Plain HTTP is allowed only if the configured endpoint uses it.
 fn client(config: &BucketConfig) -> ClientOptions {
     ClientOptions::new()
         .with_connect_timeout(CONNECT_TIMEOUT)
@@ -170,7 +169,7 @@ fn client(config: &BucketConfig) -> ClientOptions {
         .with_allow_http(config.endpoint.starts_with("http://"))
 }
 
-/// Retries are the bucket's, on its own clock, budget and metrics.
+/// [`Bucket`](crate::Bucket) retries instead, with its own clock, budget and metrics.
 fn no_retries() -> RetryConfig {
     RetryConfig { max_retries: 0, ..RetryConfig::default() }
 }

@@ -1,10 +1,10 @@
-//! A bucket in a local folder that keeps its objects after a power failure.
+//! A bucket in a local directory that keeps its objects after a power failure.
 //!
-//! Single reads, listings and deletions use `object_store`. Writing is done here, because durability
-//! needs more than that crate does: it syncs every folder on the way, even if another writer or an
-//! earlier process created it, and it syncs a file that already exists before reporting it, because
-//! its writer may have stopped between linking and syncing. Unfinished files are in a staging
-//! folder, apart from all keys, and are removed when the bucket is opened.
+//! Single reads, listings and deletions use `object_store`. Writing is done here, because
+//! durability needs more than that crate does: it syncs every directory on the way, even if another
+//! writer or an earlier process created it, and it syncs a file that already exists before
+//! reporting it, because its writer may have stopped between linking and syncing. Unfinished files
+//! are in a staging directory, apart from all keys, and are removed when the bucket is opened.
 
 use std::fmt::Display;
 use std::fs::{self, File};
@@ -28,7 +28,7 @@ use crate::remote::RemoteBackend;
 
 const STAGING: &str = ".staging";
 
-/// Nobody needs staged files that are older than this: no upload may take as long.
+/// Older staged files are abandoned, since no upload may take this long.
 const STAGED_AGE_MAX: Duration = Duration::from_secs(3_600);
 
 /// Maximum number of concurrent reads.
@@ -39,7 +39,7 @@ pub(crate) struct DiskBackend {
     root: PathBuf,
     files: RemoteBackend,
     tasks: TaskSpawner,
-    /// Waiting for the disk must not take the turns of queries.
+    /// A separate pool, so that waiting for the disk does not use up the permits of queries.
     readers: TaskSpawner,
     rng: Rng,
 }
@@ -48,7 +48,7 @@ impl DiskBackend {
     /// Opens the directory, and creates it when it is missing.
     pub(crate) fn open(root: &Path, deps: &Deps) -> Result<DiskBackend, BucketConfigError> {
         let prepared = prepare(root, deps.clock.now_unix());
-        prepared.map_err(|error| unusable(root, "a writable directory", &error))?;
+        prepared.map_err(|error| unusable_directory_error(root, "a writable directory", &error))?;
         DiskBackend::open_existing(root, deps)
     }
 
@@ -57,7 +57,8 @@ impl DiskBackend {
         root: &Path,
         deps: &Deps,
     ) -> Result<DiskBackend, BucketConfigError> {
-        let missing = |error: &dyn Display| unusable(root, "a directory that exists", error);
+        let missing =
+            |error: &dyn Display| unusable_directory_error(root, "a directory that exists", error);
         let root = fs::canonicalize(root).map_err(|error| missing(&error))?;
         let files = LocalFileSystem::new_with_prefix(&root).map_err(|error| missing(&error))?;
         let files = RemoteBackend::new(Arc::new(files));
@@ -69,23 +70,23 @@ impl DiskBackend {
             rng: deps.rng.clone(),
         })
     }
+}
 
-    /// Reads ranges of an object. Unlike `object_store`, this switches threads only once, and does
-    /// not fill buffers with zeros first. `None` after any error: single reads tell its kind.
-    pub(crate) async fn read_all(&self, key: &str, ranges: &[Range<u64>]) -> Option<Vec<Bytes>> {
+#[async_trait]
+impl StorageBackend for DiskBackend {
+    fn is_local(&self) -> bool {
+        true
+    }
+
+    /// Unlike `object_store`, this switches threads only once, and does not zero buffers first.
+    /// After an error, the caller falls back to single reads, which classify it.
+    async fn read_all(&self, key: &str, ranges: &[Range<u64>]) -> Option<Vec<Bytes>> {
         let (path, ranges) = (self.root.join(key), ranges.to_vec());
         let read = move || {
             let file = File::open(path).ok()?;
             ranges.iter().map(|range| read_range(&file, range)).collect()
         };
         self.readers.compute(read).await.ok()?
-    }
-}
-
-#[async_trait]
-impl StorageBackend for DiskBackend {
-    fn as_disk(&self) -> Option<&DiskBackend> {
-        Some(self)
     }
 
     async fn create(&self, key: &str, body: Bytes) -> Result<CreateOutcome, BucketError> {
@@ -127,7 +128,7 @@ fn read_range(file: &File, range: &Range<u64>) -> Option<Bytes> {
     (read == length).then(|| bytes.into())
 }
 
-fn unusable(root: &Path, allowed: &str, error: &dyn Display) -> BucketConfigError {
+fn unusable_directory_error(root: &Path, allowed: &str, error: &dyn Display) -> BucketConfigError {
     BucketConfigError::Value {
         key: "url",
         value: root.display().to_string(),
@@ -135,7 +136,7 @@ fn unusable(root: &Path, allowed: &str, error: &dyn Display) -> BucketConfigErro
     }
 }
 
-/// Makes the directory and its staging directory durably, and sweeps what crashes left behind.
+/// Durably creates the directory and its staging directory, and deletes files left by crashes.
 fn prepare(root: &Path, now: UnixNanos) -> io::Result<()> {
     let staging = root.join(STAGING);
     fs::create_dir_all(&staging)?;
@@ -153,7 +154,7 @@ fn prepare(root: &Path, now: UnixNanos) -> io::Result<()> {
 
 fn create(root: &Path, staged: &Path, path: &Path, body: &[u8]) -> io::Result<CreateOutcome> {
     let linked = write_staged(staged, body).and_then(|()| link(root, staged, path));
-    // The staged name is of no use any more; the sweep takes it if this fails.
+    // If this fails, the next start deletes the staged file.
     let _ = fs::remove_file(staged);
     linked
 }
@@ -161,8 +162,8 @@ fn create(root: &Path, staged: &Path, path: &Path, body: &[u8]) -> io::Result<Cr
 fn write_staged(staged: &Path, body: &[u8]) -> io::Result<()> {
     let create = || File::options().write(true).create_new(true).open(staged);
     let mut file = match create() {
-        // The volume of the bucket may have been mounted after this process started. If the folder
-        // itself is missing, it is not created.
+        // The volume of the bucket may have been mounted after this process started. If the
+        // directory itself is missing, it is not created.
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             staged.parent().map_or(Ok(()), fs::create_dir)?;
             create()?
@@ -173,7 +174,7 @@ fn write_staged(staged: &Path, body: &[u8]) -> io::Result<()> {
     file.sync_all()
 }
 
-/// Gives the staged file its name unless that is taken: a hard link never replaces.
+/// Publishes the staged file under `path`, unless that exists: a hard link never replaces a file.
 fn link(root: &Path, staged: &Path, path: &Path) -> io::Result<CreateOutcome> {
     let parent = path.parent().unwrap_or(root);
     fs::create_dir_all(parent)?;
@@ -189,8 +190,8 @@ fn link(root: &Path, staged: &Path, path: &Path) -> io::Result<CreateOutcome> {
     Ok(creation)
 }
 
-/// Syncs a directory and those above it, up to `root`. Without one, up to where it is not allowed:
-/// what lies above was not made by us.
+/// Syncs a directory and its ancestors up to `root`. Without a root, stops at the first one that
+/// cannot be synced for lack of permission or support, since Clew did not create it.
 fn sync_directories(directory: &Path, root: Option<&Path>) -> io::Result<()> {
     for directory in directory.ancestors() {
         let synced = File::open(directory).and_then(|opened| opened.sync_all());
@@ -220,8 +221,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_put_leaves_only_its_object() {
-        let folder = tempfile::tempdir().unwrap();
-        let root = folder.path().join("deep/bucket");
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().join("deep/bucket");
         let disk = DiskBackend::open(&root, &Deps::system(1)).unwrap();
         let body = Bytes::from_static(b"spans");
         assert_eq!(disk.create("a/b/c", body.clone()).await.unwrap(), CreateOutcome::Created);
@@ -235,18 +236,18 @@ mod tests {
 
     #[tokio::test]
     async fn a_put_that_fails_leaves_nothing() {
-        let folder = tempfile::tempdir().unwrap();
-        let disk = DiskBackend::open(folder.path(), &Deps::system(1)).unwrap();
+        let directory = tempfile::tempdir().unwrap();
+        let disk = DiskBackend::open(directory.path(), &Deps::system(1)).unwrap();
         disk.create("a", Bytes::from_static(b"a file")).await.unwrap();
         let error = disk.create("a/b", Bytes::from_static(b"below a file")).await.unwrap_err();
         assert_eq!(error.kind(), clew_model::ErrorKind::Unavailable);
-        assert_eq!(staged_files(folder.path()), Vec::<PathBuf>::new());
+        assert_eq!(staged_files(directory.path()), Vec::<PathBuf>::new());
     }
 
     #[tokio::test]
-    async fn a_folder_that_is_exchanged_is_written_to_and_a_missing_one_is_not_made() {
-        let folder = tempfile::tempdir().unwrap();
-        let root = folder.path().join("bucket");
+    async fn a_replaced_directory_is_used_but_a_missing_one_is_not_created() {
+        let directory = tempfile::tempdir().unwrap();
+        let root = directory.path().join("bucket");
         let disk = DiskBackend::open(&root, &Deps::system(1)).unwrap();
         let body = Bytes::from_static(b"spans");
         fs::remove_dir_all(&root).unwrap();
@@ -258,9 +259,9 @@ mod tests {
 
     #[test]
     fn only_old_staged_files_are_swept() {
-        let folder = tempfile::tempdir().unwrap();
-        prepare(folder.path(), UnixNanos(0)).unwrap();
-        let staged = folder.path().join(STAGING).join("0123");
+        let directory = tempfile::tempdir().unwrap();
+        prepare(directory.path(), UnixNanos(0)).unwrap();
+        let staged = directory.path().join(STAGING).join("0123");
         fs::write(&staged, b"half").unwrap();
         let written = fs::metadata(&staged).unwrap().modified().unwrap();
         let written = written.duration_since(std::time::UNIX_EPOCH).unwrap();
@@ -268,17 +269,17 @@ mod tests {
             let time = written + Duration::from_secs(seconds);
             UnixNanos(u64::try_from(time.as_nanos()).unwrap())
         };
-        prepare(folder.path(), UnixNanos(0)).unwrap();
-        prepare(folder.path(), after(3_600)).unwrap();
+        prepare(directory.path(), UnixNanos(0)).unwrap();
+        prepare(directory.path(), after(3_600)).unwrap();
         assert!(staged.exists());
-        prepare(folder.path(), after(3_601)).unwrap();
+        prepare(directory.path(), after(3_601)).unwrap();
         assert!(!staged.exists());
     }
 
     #[test]
     fn a_file_is_no_bucket() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("file");
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("file");
         fs::write(&file, b"").unwrap();
         let error = DiskBackend::open(&file, &Deps::system(1)).err().unwrap().to_string();
         assert!(error.contains("url") && error.contains("a writable directory"), "{error}");

@@ -8,20 +8,16 @@ use crate::key::BucketKeyError;
 /// An operation on the bucket, also the label of its metrics.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum BucketOperation {
-    /// Writing a new object.
     Put,
-    /// Reading a range.
     Get,
-    /// Asking for the size.
+    /// Reading the size of an object.
     Head,
-    /// Listing keys.
     List,
-    /// Deleting an object.
     Delete,
 }
 
 impl BucketOperation {
-    /// The lower-case name.
+    /// The label in metrics and messages.
     pub const fn as_str(self) -> &'static str {
         match self {
             BucketOperation::Put => "put",
@@ -52,71 +48,59 @@ pub enum BucketError {
     #[error("the object is too short: {key} has {size} bytes, expected {wanted}")]
     TooShort {
         key: String,
-        /// Its size in bytes.
         size: u64,
-        /// The end of the range asked for.
+        /// The end of the requested range.
         wanted: u64,
     },
     /// The store keeps sending fewer bytes than it promises.
     #[error("the transfer was interrupted: {key}, {got} of {wanted} bytes")]
     Truncated {
         key: String,
-        /// How many bytes came.
+        /// The number of bytes received.
         got: u64,
-        /// How many were asked for and exist.
+        /// The number of requested bytes that the object has.
         wanted: u64,
     },
     /// The store refuses the credentials or the permission.
     #[error("the object store denies access: {operation} {key}: {message}")]
     Denied {
-        /// What was tried.
         operation: BucketOperation,
-        /// On which key or prefix.
+        /// The key or prefix.
         key: String,
-        /// The store's words.
+        /// The store's message.
         message: String,
     },
     /// The store failed or did not answer in time, also after retries.
     #[error("the object store is unavailable: {operation} {key}: {message}")]
     Unavailable {
-        /// What was tried.
         operation: BucketOperation,
-        /// On which key or prefix.
+        /// The key or prefix.
         key: String,
-        /// The store's words.
+        /// The store's message.
         message: String,
     },
-    /// The bucket is the wrong one, or its store lacks something that Clew needs. No object is
-    /// damaged, but somebody has to do something.
+    /// The bucket is the wrong one, or its store lacks a feature that Clew needs. No object is
+    /// damaged, but an operator has to act.
     #[error("{reason}")]
     Refused {
         /// What is wrong, and what to do.
         reason: String,
     },
-    /// It cannot be told yet whether the bucket is the right one.
+    /// The ownership of the bucket cannot be verified yet.
     #[error("cannot check the bucket now: {reason}")]
-    Unchecked {
-        /// Why not.
-        reason: String,
-    },
-    /// A text that cannot name an object.
+    Unchecked { reason: String },
+    /// An invalid object key.
     #[error(transparent)]
     Key(#[from] BucketKeyError),
     /// A request that can never succeed.
     #[error("invalid storage request: {reason}")]
-    Invalid {
-        /// What is wrong with it.
-        reason: String,
-    },
+    Invalid { reason: String },
     /// A setting that does not describe a usable bucket.
     #[error(transparent)]
     Config(#[from] BucketConfigError),
     /// The runtime is shutting down, or a storage task panicked.
     #[error("the storage task was interrupted: {message}")]
-    Task {
-        /// Why.
-        message: String,
-    },
+    Task { message: String },
 }
 
 impl BucketError {
@@ -139,7 +123,7 @@ impl BucketError {
         }
     }
 
-    /// Whether the same request may succeed soon, without anyone doing something.
+    /// Whether a retry may succeed without an operator's help.
     pub(crate) fn is_transient(&self) -> bool {
         use BucketError::{Truncated, Unavailable, Unchecked};
         matches!(self, Unavailable { .. } | Truncated { .. } | Unchecked { .. })

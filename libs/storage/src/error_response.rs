@@ -1,40 +1,39 @@
-//! What a store answered, as far as the `object_store` crate shows it. The crate hides the type of
-//! failed responses and classifies them only by status; everything else is in the text of its
-//! errors.
+//! Recovers a store's error response from an `object_store` error. That crate hides the type of
+//! failed responses and classifies them only by status; everything else is in the error text.
 
-/// What the crate writes before the status of an answer and its body.
+/// The text that precedes the status and body in such an error.
 const BEFORE_STATUS: &str = "Server returned non-2xx status code: ";
 
-/// A failed answer of a store.
+/// An error response of a store.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ErrorResponse {
     pub(crate) status: u16,
-    /// The store's name for the failure, if there is one.
+    /// The store's error code, such as `NoSuchKey`.
     code: Option<String>,
     has_body: bool,
 }
 
-/// What an answer of "not found" is about.
+/// What a 404 refers to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MissingResource {
-    /// The object, or nothing says otherwise.
+    /// The object; also assumed if there is no body.
     Object,
     /// The bucket, the container or the account.
     Bucket,
-    /// It does not come from an object store, but from something before it.
+    /// The response comes from a proxy in front of the store.
     Other,
 }
 
 impl ErrorResponse {
-    /// The answer behind an error, if there was one.
+    /// The response that caused an error, if there was one.
     pub(crate) fn from_error(error: &object_store::Error) -> Option<ErrorResponse> {
         ErrorResponse::parse(&error.to_string())
     }
 
     fn parse(text: &str) -> Option<ErrorResponse> {
-        let (_, answer) = text.split_once(BEFORE_STATUS)?;
-        let status = answer.get(..3)?.parse().ok()?;
-        let body = answer.split_once(": ").map_or("", |(_, body)| body.trim());
+        let (_, response) = text.split_once(BEFORE_STATUS)?;
+        let status = response.get(..3)?.parse().ok()?;
+        let body = response.split_once(": ").map_or("", |(_, body)| body.trim());
         let code = body.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>"));
         let code = code.map(|(code, _)| code.trim().to_owned());
         Some(ErrorResponse { status, code, has_body: !body.is_empty() })
@@ -63,7 +62,7 @@ impl ErrorResponse {
 mod tests {
     use super::*;
 
-    fn answer(status: &str, body: &str) -> ErrorResponse {
+    fn parse_response(status: &str, body: &str) -> ErrorResponse {
         let text =
             format!("Generic S3 error: Error performing GET http://a/b in 1ms  - {BEFORE_STATUS}");
         ErrorResponse::parse(&format!("{text}{status}: {body}")).unwrap()
@@ -71,7 +70,7 @@ mod tests {
 
     #[test]
     fn a_404_is_not_always_about_the_object() {
-        let missing = |body| answer("404 Not Found", body).missing();
+        let missing = |body| parse_response("404 Not Found", body).missing();
         assert_eq!(missing("<Error><Code>NoSuchKey</Code></Error>"), MissingResource::Object);
         assert_eq!(missing("<Error><Code>BlobNotFound</Code></Error>"), MissingResource::Object);
         assert_eq!(missing(""), MissingResource::Object, "HEAD has no body");
@@ -84,11 +83,14 @@ mod tests {
     }
 
     #[test]
-    fn features_that_are_missing_are_told_by_status_or_name() {
-        assert!(answer("501 Not Implemented", "").is_not_implemented());
+    fn not_implemented_is_detected_by_status_or_code() {
+        assert!(parse_response("501 Not Implemented", "").is_not_implemented());
         let named = "<Error><Code>NotImplemented</Code><Message>A header …</Message></Error>";
-        assert!(answer("400 Bad Request", named).is_not_implemented());
-        assert!(!answer("503 Service Unavailable", "<Code>SlowDown</Code>").is_not_implemented());
+        assert!(parse_response("400 Bad Request", named).is_not_implemented());
+        assert!(
+            !parse_response("503 Service Unavailable", "<Code>SlowDown</Code>")
+                .is_not_implemented()
+        );
         assert_eq!(ErrorResponse::parse("connection refused"), None);
     }
 }

@@ -1,4 +1,4 @@
-//! Object stores that misbehave on request, for tests of whatever depends on one.
+//! Fault injection for tests of code that uses a bucket.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -13,38 +13,37 @@ use crate::backend::{CreateOutcome, ListingPage, ObjectBytes, ReadRange, Storage
 use crate::bucket::Bucket;
 use crate::error::{BucketError, BucketOperation};
 
-/// What goes wrong in one attempt.
+/// A fault that affects one attempt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StorageFault {
     /// It fails and has no effect.
     FailBefore,
-    /// It takes effect and fails all the same: the caller cannot know.
+    /// It takes effect, but reports a failure.
     FailAfter,
     /// The store denies access.
     Deny,
-    /// A read returns only this many bytes; on other operations nothing is wrong.
+    /// A read returns only this many bytes. Other operations are unaffected.
     Truncate(usize),
-    /// A read returns bytes of which the first is changed; on other operations nothing is wrong.
+    /// A read returns a wrong first byte. Other operations are unaffected.
     Garble,
-    /// It is answered only after this time, by the injected clock.
+    /// The response is delayed by this time, on the injected clock.
     Stall(Duration),
-    /// A write is answered well and keeps nothing; on other operations nothing is wrong.
+    /// A write is acknowledged, but not stored. Other operations are unaffected.
     Forget,
 }
 
-/// Faults to come, by operation. Clones share them.
+/// Queued faults, by operation. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub struct FaultPlan {
     faults: Arc<Mutex<BTreeMap<BucketOperation, VecDeque<StorageFault>>>>,
 }
 
 impl FaultPlan {
-    /// No faults yet.
     pub fn new() -> FaultPlan {
         FaultPlan::default()
     }
 
-    /// Lets the next attempt of `operation` that has no fault yet go wrong.
+    /// Queues a fault for an attempt of `operation`.
     pub fn inject(&self, operation: BucketOperation, fault: StorageFault) {
         self.faults.lock().entry(operation).or_default().push_back(fault);
     }
@@ -54,7 +53,7 @@ impl FaultPlan {
         self.faults.lock().values().map(VecDeque::len).sum()
     }
 
-    fn is_forgotten(&self) -> bool {
+    fn take_lost_write(&self) -> bool {
         let mut faults = self.faults.lock();
         let Some(next) = faults.get_mut(&BucketOperation::Put) else { return false };
         if next.front() != Some(&StorageFault::Forget) {
@@ -70,8 +69,7 @@ impl FaultPlan {
 }
 
 impl Bucket {
-    /// The same bucket with the faults of `plan`, which happen below the retries. `clock` is what
-    /// stalls wait by.
+    /// Injects the faults of `plan` below the retry layer. Stalls sleep on `clock`.
     #[must_use]
     pub fn with_faults(self, plan: &FaultPlan, clock: &Clock) -> Bucket {
         let (plan, clock) = (plan.clone(), clock.clone());
@@ -86,7 +84,7 @@ struct FaultyBackend {
 }
 
 impl FaultyBackend {
-    /// Runs `action` with the next fault of `operation`, and tells which one it was.
+    /// Runs `action` with the next fault of `operation`, and also returns that fault.
     async fn run<T>(
         &self,
         operation: BucketOperation,
@@ -119,7 +117,7 @@ impl FaultyBackend {
 #[async_trait]
 impl StorageBackend for FaultyBackend {
     async fn create(&self, key: &str, body: Bytes) -> Result<CreateOutcome, BucketError> {
-        if self.plan.is_forgotten() {
+        if self.plan.take_lost_write() {
             return Ok(CreateOutcome::Created);
         }
         self.run(BucketOperation::Put, key, self.backend.create(key, body)).await.1

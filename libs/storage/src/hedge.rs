@@ -1,4 +1,4 @@
-//! Asking a second time when a read takes long: the first good answer wins.
+//! Hedged reads: a slow read is sent a second time, and the first good response wins.
 //!
 //! A few requests to an object store take many times as long as most. A second request is nearly
 //! always faster than the rest of the first. This is the hedged request of Dean and Barroso, "The
@@ -15,13 +15,13 @@ use crate::budget::RetryBudget;
 use crate::error::BucketError;
 use crate::metrics::{HedgedReadGuard, StorageMetrics};
 
-/// Second requests that can be saved up for bursts.
+/// The burst size of the hedging budget.
 const HEDGES_SAVED_MAX: u32 = 20;
 
-/// The assumed speed of a transfer, in bytes per second: a long read is not slow.
+/// The assumed transfer speed in bytes per second, so that a large read does not count as slow.
 const BYTES_PER_SECOND: u64 = 16 << 20;
 
-/// Makes second requests. Clones share the budget.
+/// Hedges reads. Clones share the budget.
 #[derive(Debug, Clone)]
 pub(crate) struct Hedger {
     after: Duration,
@@ -31,30 +31,29 @@ pub(crate) struct Hedger {
 }
 
 impl Hedger {
-    /// One that asks again after `after`, and the time that the bytes need.
+    /// Reads are hedged after `after` plus their expected transfer time.
     pub(crate) fn new(after: Duration, clock: Clock, metrics: StorageMetrics) -> Hedger {
         Hedger { after, clock, budget: RetryBudget::new(HEDGES_SAVED_MAX), metrics }
     }
 
-    /// The response of `read`, which is repeated if it takes long. If one request fails for a
-    /// reason that may pass, the other one still counts; any other failure is the answer of the
-    /// store.
+    /// Runs `read`, and a second copy if it is slow. If one fails with a transient error, the other
+    /// is awaited; any other error is final.
     pub(crate) async fn run<T, F>(&self, bytes: u64, read: impl Fn() -> F) -> Result<T, BucketError>
     where
         F: Future<Output = Result<T, BucketError>>,
     {
         self.budget.earn();
         let transfer = Duration::from_millis(bytes.saturating_mul(1_000) / BYTES_PER_SECOND);
-        let patience = self.after.saturating_add(transfer);
+        let hedge_delay = self.after.saturating_add(transfer);
         let mut first = pin!(read());
-        if let Some(result) = self.clock.timeout(patience, first.as_mut()).await {
+        if let Some(result) = self.clock.timeout(hedge_delay, first.as_mut()).await {
             return result;
         }
         if !self.budget.spend() {
             self.metrics.hedge("refused");
             return first.await;
         }
-        // From here on there is one request more than the caller counts.
+        // The caller's metrics count one request; the guard counts the other.
         let mut extra = HedgedReadGuard::new(&self.metrics);
         let second = pin!(read());
         let (result, is_second) = match select(first, second).await {

@@ -1,4 +1,4 @@
-//! Which texts may name an object: a set that every provider and file system takes literally.
+//! Validates object keys: only characters that every provider and file system takes literally.
 
 /// The longest key, in bytes.
 pub const KEY_BYTES_MAX: usize = 512;
@@ -8,10 +8,7 @@ pub const KEY_BYTES_MAX: usize = 512;
 pub enum BucketKeyError {
     /// No characters, or more than [`KEY_BYTES_MAX`].
     #[error("an object key must have 1 to {KEY_BYTES_MAX} bytes: {bytes}")]
-    Length {
-        /// Its length in bytes.
-        bytes: usize,
-    },
+    Length { bytes: usize },
     /// A character outside letters, digits and `- _ . = /`.
     #[error("an object key has an unsupported character: '{}'", character.escape_debug())]
     UnsupportedCharacter {
@@ -32,7 +29,7 @@ pub(crate) fn check(key: &str) -> Result<(), BucketKeyError> {
     if let Some(character) = key.chars().find(|c| !allowed(*c)) {
         return Err(BucketKeyError::UnsupportedCharacter { character });
     }
-    // Names that begin with a dot are ours on local disk, and `..` would leave the bucket.
+    // Names that start with a dot are reserved on local disks, and `..` would escape the bucket.
     if key.split('/').any(|part| part.is_empty() || part.starts_with('.')) {
         return Err(BucketKeyError::Part { key: key.to_owned() });
     }

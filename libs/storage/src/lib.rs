@@ -2,15 +2,15 @@
 //!
 //! A [`Bucket`] stores immutable objects. [`Bucket::put_new`] never overwrites, and can safely be
 //! repeated if its result is unknown. A read returns exactly the requested bytes, or an error. A
-//! successful upload is durable: on a local disk, the file and every folder above it are synced.
+//! successful upload is durable: on a local disk, the file and every directory above it are synced.
 //!
 //! The `object_store` crate does the work, but its types stay inside this crate. Retries, time
 //! limits, metrics and the rules above are here, so that they are the same for every provider. The
 //! URL in a [`BucketConfig`] selects the provider: a path or `file://`, `memory://`, `s3://`,
 //! `gs://`, `az://`. Slow reads from remote buckets are repeated, within a budget.
 //!
-//! For errors, see [`BucketError::kind`]. After a failed [`Bucket::put_new`], the object may or may not
-//! exist: repeat it with the same bytes, or leave an orphan that its key identifies.
+//! For errors, see [`BucketError::kind`]. After a failed [`Bucket::put_new`], the object may or may
+//! not exist: repeat it with the same bytes, or leave an orphan that its key identifies.
 
 mod backend;
 mod bucket;
@@ -24,11 +24,11 @@ mod hedge;
 mod key;
 mod metrics;
 mod owner;
+mod probe;
 mod ranges;
 mod remote;
 mod retry;
 mod server_time;
-mod trial;
 
 #[cfg(any(test, feature = "test-support"))]
 pub mod conformance;

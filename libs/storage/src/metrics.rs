@@ -1,4 +1,4 @@
-//! What is counted about the object store, by operation.
+//! Metrics of requests to the object store.
 
 use std::time::Duration;
 
@@ -14,11 +14,9 @@ pub(crate) const REQUESTS: &str = "clew_storage_requests_total";
 pub(crate) const BYTES: &str = "clew_storage_bytes_total";
 /// How long attempts took, by operation.
 pub(crate) const SECONDS: &str = "clew_storage_request_duration_seconds";
-/// Reads that took long, by what became of the second request: it was `won` or `lost`, or `refused`
-/// by the budget.
+/// Slow reads, by the outcome of the hedge: `won`, `lost`, or `refused` by the budget.
 pub(crate) const HEDGES: &str = "clew_storage_hedges_total";
 
-/// The counters of a bucket.
 #[derive(Debug, Clone)]
 pub(crate) struct StorageMetrics {
     requests: IntCounterVec,
@@ -75,26 +73,24 @@ impl StorageMetrics {
         self.requests.with_label_values(&[operation.as_str(), outcome]).inc();
     }
 
-    /// Counts a read that took long.
+    /// Counts a slow read.
     pub(crate) fn hedge(&self, outcome: &'static str) {
         self.hedges.with_label_values(&[outcome]).inc();
     }
 }
 
-/// The one of two requests for the same bytes whose response is not used. It is counted as
-/// `cancelled` when this is dropped, unless it failed before.
+/// Counts the unused request of a hedged read when dropped: as `cancelled`, unless it failed.
 pub(crate) struct HedgedReadGuard<'a> {
     metrics: &'a StorageMetrics,
     outcome: &'static str,
 }
 
 impl HedgedReadGuard<'_> {
-    /// One that was just begun.
     pub(crate) fn new(metrics: &StorageMetrics) -> HedgedReadGuard<'_> {
         HedgedReadGuard { metrics, outcome: ErrorKind::Cancelled.as_str() }
     }
 
-    /// One of the two failed, and the other goes on.
+    /// Records that one request failed while the other continues.
     pub(crate) fn failed(&mut self, error: &BucketError) {
         self.outcome = error.kind().as_str();
     }

@@ -1,15 +1,15 @@
-//! Which ranges to fetch together: a request costs more than the bytes between two near ranges.
+//! Coalesces ranges: a request costs more than the bytes between two nearby ranges.
 
 use std::ops::Range;
 
 /// Ranges at most this far apart, in bytes, are fetched together.
 pub(crate) const GAP_MAX: u64 = 128 << 10;
 
-/// The same in a local folder, where a read is a single system call.
+/// The same in a local directory, where a read is a single system call.
 pub(crate) const LOCAL_GAP_MAX: u64 = 8 << 10;
 
-/// Ranges are not joined beyond this length, in bytes, so that long reads run side by side. From
-/// 8 MiB on, jemalloc would also return each buffer to the system, which costs more than reading it.
+/// Ranges are not joined beyond this length, in bytes, so that long reads run side by side. From 8
+/// MiB on, jemalloc would also return each buffer to the system, which costs more than reading it.
 const JOINED_MAX: u64 = 4 << 20;
 
 /// The reads that [`Bucket::get_ranges`](crate::Bucket::get_ranges) makes, which together hold all
@@ -21,23 +21,24 @@ pub(crate) fn coalesce_ranges(gap_max: u64, ranges: &[Range<u64>]) -> Vec<Range<
     let mut reads: Vec<Range<u64>> = Vec::with_capacity(sorted.len());
     for range in sorted {
         match reads.last_mut() {
-            Some(last) if belongs(last, &range, gap_max) => last.end = last.end.max(range.end),
+            Some(last) if can_coalesce(last, &range, gap_max) => last.end = last.end.max(range.end),
             _ => reads.push(range),
         }
     }
     reads
 }
 
-fn belongs(last: &Range<u64>, range: &Range<u64>, gap_max: u64) -> bool {
+fn can_coalesce(last: &Range<u64>, range: &Range<u64>, gap_max: u64) -> bool {
     let near = range.start.saturating_sub(last.end) <= gap_max;
     range.start < last.end || (near && range.end - last.start <= JOINED_MAX)
 }
 
-/// The place of the read that holds `range`, among reads from [`joined`]; none for an empty range.
+/// The index of the read that contains `range`, among reads from [`coalesce_ranges`]; `None` for an
+/// empty range.
 pub(crate) fn containing_read(joined: &[Range<u64>], range: &Range<u64>) -> Option<usize> {
     let after = joined.partition_point(|read| read.start <= range.start);
-    let place = after.checked_sub(1)?;
-    (!range.is_empty() && range.end <= joined.get(place)?.end).then_some(place)
+    let index = after.checked_sub(1)?;
+    (!range.is_empty() && range.end <= joined.get(index)?.end).then_some(index)
 }
 
 #[cfg(test)]
@@ -69,8 +70,8 @@ mod tests {
             }
             for range in &ranges {
                 match containing_read(&joined, range) {
-                    Some(place) => {
-                        let read = &joined[place];
+                    Some(index) => {
+                        let read = &joined[index];
                         prop_assert!(read.start <= range.start && range.end <= read.end);
                     }
                     None => prop_assert!(range.is_empty()),

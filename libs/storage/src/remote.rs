@@ -24,22 +24,22 @@ use crate::backend::{
 use crate::error::{BucketError, BucketOperation};
 use crate::error_response::{ErrorResponse, MissingResource};
 
-/// A provider and the prefix inside it that the bucket lives under.
+/// A provider, and the prefix of the bucket in it.
 pub(crate) struct RemoteBackend {
     store: Arc<dyn ObjectStore>,
-    /// The same store, if its listings come in parts that can be asked for one by one.
+    /// The same store, if it supports paginated listings.
     pages: Option<Arc<dyn PaginatedListStore>>,
     /// Without slashes at its ends; may be empty.
     prefix: String,
-    /// The store does not know writes under a condition.
-    lacks_conditions: AtomicBool,
+    /// Set once the store has turned out not to support conditional writes.
+    lacks_conditional_writes: AtomicBool,
 }
 
 impl RemoteBackend {
     /// A store on this machine.
     pub(crate) fn new(store: Arc<dyn ObjectStore>) -> RemoteBackend {
-        let lacks_conditions = AtomicBool::new(false);
-        RemoteBackend { store, pages: None, prefix: String::new(), lacks_conditions }
+        let lacks_conditional_writes = AtomicBool::new(false);
+        RemoteBackend { store, pages: None, prefix: String::new(), lacks_conditional_writes }
     }
 
     /// A store that is reached over the network.
@@ -75,7 +75,7 @@ impl RemoteBackend {
         let options = PutOptions::from(PutMode::Overwrite);
         let put = self.store.put_opts(&self.path(key), PutPayload::from(body), options).await;
         put.map(|_| CreateOutcome::Created)
-            .map_err(|error| translate(BucketOperation::Put, key, error))
+            .map_err(|error| to_bucket_error(BucketOperation::Put, key, error))
     }
 
     /// For stores that ignore the range if it covers the whole object.
@@ -86,7 +86,7 @@ impl RemoteBackend {
         range: Range<u64>,
     ) -> Result<ObjectBytes, BucketError> {
         let result = self.store.get_opts(&self.path(key), GetOptions::default()).await;
-        let result = result.map_err(|error| translate(BucketOperation::Get, key, error))?;
+        let result = result.map_err(|error| to_bucket_error(BucketOperation::Get, key, error))?;
         let size = result.meta.size;
         let range = tail.map_or(range, |length| size.saturating_sub(length)..size);
         // If a store never supports ranges, every read would fetch the whole object.
@@ -95,13 +95,15 @@ impl RemoteBackend {
                           object: Clew needs one that reads ranges";
             return Err(BucketError::Refused { reason: reason.to_owned() });
         }
-        let whole =
-            result.bytes().await.map_err(|error| translate(BucketOperation::Get, key, error))?;
-        let at = |place: u64| usize::try_from(place).unwrap_or(usize::MAX).min(whole.len());
+        let whole = result
+            .bytes()
+            .await
+            .map_err(|error| to_bucket_error(BucketOperation::Get, key, error))?;
+        let at = |offset: u64| usize::try_from(offset).unwrap_or(usize::MAX).min(whole.len());
         Ok(ObjectBytes { bytes: whole.slice(at(range.start)..at(range.end)), size })
     }
 
-    /// For stores that cannot read a tail at once.
+    /// For stores without suffix ranges.
     async fn read_tail(&self, key: &str, length: u64) -> Result<ObjectBytes, BucketError> {
         let size = self.size(key).await?;
         if size == 0 {
@@ -115,7 +117,7 @@ impl RemoteBackend {
 impl StorageBackend for RemoteBackend {
     async fn create(&self, key: &str, body: Bytes) -> Result<CreateOutcome, BucketError> {
         use object_store::Error::{AlreadyExists, NotImplemented, NotSupported, Precondition};
-        if self.lacks_conditions.load(Ordering::Relaxed) {
+        if self.lacks_conditional_writes.load(Ordering::Relaxed) {
             return self.create_unconditionally(key, body).await;
         }
         let options = PutOptions::from(PutMode::Create);
@@ -124,10 +126,10 @@ impl StorageBackend for RemoteBackend {
             Ok(_) => return Ok(CreateOutcome::Created),
             Err(error) => error,
         };
-        let answer = ErrorResponse::from_error(&error);
+        let response = ErrorResponse::from_error(&error);
         match error {
-            // Also said of another write of the same object that is under way.
-            AlreadyExists { .. } | Precondition { .. } if is_conflict(answer.as_ref()) => {
+            // A 409 can also mean that another write of the same object is in progress.
+            AlreadyExists { .. } | Precondition { .. } if is_conflict(response.as_ref()) => {
                 match self.size(key).await {
                     Ok(_) => Ok(CreateOutcome::Existed),
                     Err(BucketError::NotFound { .. }) => {
@@ -139,11 +141,11 @@ impl StorageBackend for RemoteBackend {
             AlreadyExists { .. } | Precondition { .. } => Ok(CreateOutcome::Existed),
             error => {
                 let is_known = !matches!(error, NotImplemented { .. } | NotSupported { .. })
-                    && !answer.is_some_and(|answer| answer.is_not_implemented());
+                    && !response.is_some_and(|response| response.is_not_implemented());
                 if is_known {
-                    return Err(translate(BucketOperation::Put, key, error));
+                    return Err(to_bucket_error(BucketOperation::Put, key, error));
                 }
-                self.lacks_conditions.store(true, Ordering::Relaxed);
+                self.lacks_conditional_writes.store(true, Ordering::Relaxed);
                 self.create_unconditionally(key, body).await
             }
         }
@@ -166,11 +168,13 @@ impl StorageBackend for RemoteBackend {
                 | object_store::Error::NotImplemented { .. },
             ) if let Some(length) = tail => return self.read_tail(key, length).await,
             Err(error) if ignores_range(&error) => return self.read_whole(key, tail, part).await,
-            Err(error) => return Err(translate(BucketOperation::Get, key, error)),
+            Err(error) => return Err(to_bucket_error(BucketOperation::Get, key, error)),
         };
         let size = result.meta.size;
-        let bytes =
-            result.bytes().await.map_err(|error| translate(BucketOperation::Get, key, error))?;
+        let bytes = result
+            .bytes()
+            .await
+            .map_err(|error| to_bucket_error(BucketOperation::Get, key, error))?;
         Ok(ObjectBytes { bytes, size })
     }
 
@@ -179,17 +183,17 @@ impl StorageBackend for RemoteBackend {
             Ok(meta) => return Ok(meta.size),
             Err(error) => error,
         };
-        // The answer to HEAD has no body that could say what is missing.
+        // The response to HEAD has no body that could say what is missing.
         if matches!(error, object_store::Error::NotFound { .. })
             && ErrorResponse::from_error(&error).is_some()
         {
             let options =
                 GetOptions { range: Some(GetRange::Bounded(0..1)), ..GetOptions::default() };
             if let Err(error) = self.store.get_opts(&self.path(key), options).await {
-                return Err(translate(BucketOperation::Head, key, error));
+                return Err(to_bucket_error(BucketOperation::Head, key, error));
             }
         }
-        Err(translate(BucketOperation::Head, key, error))
+        Err(to_bucket_error(BucketOperation::Head, key, error))
     }
 
     async fn list(&self, prefix: &str, next: Option<String>) -> Result<ListingPage, BucketError> {
@@ -200,7 +204,7 @@ impl StorageBackend for RemoteBackend {
             ("", prefix) => Some(prefix.to_owned()),
             (root, prefix) => Some(format!("{root}/{prefix}")),
         };
-        let failed = |error| translate(BucketOperation::List, prefix, error);
+        let failed = |error| to_bucket_error(BucketOperation::List, prefix, error);
         let (found, next) = match &self.pages {
             Some(pages) => {
                 let below = below.map(|below| format!("{below}/"));
@@ -215,7 +219,7 @@ impl StorageBackend for RemoteBackend {
             }
         };
         Ok(ListingPage {
-            objects: found.into_iter().map(|meta| listed(root, &meta)).collect(),
+            objects: found.into_iter().map(|meta| to_listed_object(root, &meta)).collect(),
             next,
         })
     }
@@ -223,7 +227,7 @@ impl StorageBackend for RemoteBackend {
     async fn delete(&self, key: &str) -> Result<(), BucketError> {
         match self.store.delete(&self.path(key)).await {
             Ok(()) => Ok(()),
-            Err(error) => match translate(BucketOperation::Delete, key, error) {
+            Err(error) => match to_bucket_error(BucketOperation::Delete, key, error) {
                 BucketError::NotFound { .. } => Ok(()),
                 error => Err(error),
             },
@@ -231,8 +235,8 @@ impl StorageBackend for RemoteBackend {
     }
 }
 
-/// An object as the crate lists it, below `root`.
-fn listed(root: &str, meta: &ObjectMeta) -> ListedObject {
+/// Converts a listed object, making its key relative to `root`.
+fn to_listed_object(root: &str, meta: &ObjectMeta) -> ListedObject {
     let path = meta.location.as_ref();
     let key = path.strip_prefix(root).unwrap_or(path);
     let nanos = meta.last_modified.timestamp_nanos_opt().unwrap_or(0);
@@ -243,8 +247,8 @@ fn listed(root: &str, meta: &ObjectMeta) -> ListedObject {
     }
 }
 
-fn is_conflict(answer: Option<&ErrorResponse>) -> bool {
-    answer.is_some_and(|answer| answer.status == 409)
+fn is_conflict(response: Option<&ErrorResponse>) -> bool {
+    response.is_some_and(|response| response.status == 409)
 }
 
 /// Whether a store sent the object instead of the range. The crate has no error of its own for it.
@@ -253,8 +257,8 @@ fn ignores_range(error: &object_store::Error) -> bool {
         if source.to_string().contains("non-partial"))
 }
 
-/// The crate's error as ours. What it cannot classify may be a passing failure.
-pub(crate) fn translate(
+/// Converts an `object_store` error. Errors that it cannot classify count as transient.
+pub(crate) fn to_bucket_error(
     operation: BucketOperation,
     key: &str,
     error: object_store::Error,
@@ -262,12 +266,12 @@ pub(crate) fn translate(
     use object_store::Error::{
         InvalidPath, NotFound, NotImplemented, NotSupported, PermissionDenied, Unauthenticated,
     };
-    let answer = ErrorResponse::from_error(&error);
+    let response = ErrorResponse::from_error(&error);
     let (key, message) = (key.to_owned(), error.to_string());
-    match (error, answer.as_ref().map(|answer| answer.status)) {
+    match (error, response.as_ref().map(|response| response.status)) {
         (NotFound { .. }, None) => BucketError::NotFound { key },
         (NotFound { .. }, _) | (_, Some(404)) => {
-            match answer.map_or(MissingResource::Object, |answer| answer.missing()) {
+            match response.map_or(MissingResource::Object, |response| response.missing()) {
                 MissingResource::Object => BucketError::NotFound { key },
                 MissingResource::Bucket => BucketError::Refused {
                     reason: format!("the object store has no such bucket: {message}"),

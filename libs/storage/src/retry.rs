@@ -1,5 +1,5 @@
-//! Repeats what may succeed the next time, within limits on attempts, time, and a budget for all
-//! requests to the bucket, so that a store in trouble does not get much more to do.
+//! Retries transient failures, limited by attempts, by time, and by a budget for the whole bucket,
+//! so that a struggling store does not get much more load.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use crate::budget::RetryBudget;
 use crate::error::{BucketError, BucketOperation};
 use crate::metrics::StorageMetrics;
 
-/// How patient a bucket is.
+/// The retry limits and timeouts of a bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RetryPolicy {
-    /// How often a request is tried in all, at least once.
+    /// The maximum number of attempts, at least one.
     pub attempts_max: u32,
     /// The delay before the second attempt; it doubles from there. Half of each delay is random.
     pub delay_first: Duration,
@@ -20,7 +20,7 @@ pub struct RetryPolicy {
     pub delay_max: Duration,
     /// How long one attempt may take, in addition to the time for its bytes.
     pub attempt_time_max: Duration,
-    /// The slowest transfer that is waited for, in bytes per second.
+    /// The slowest transfer that does not time out, in bytes per second.
     pub bytes_per_second_min: u64,
     /// How long all attempts of a request may take together.
     pub request_time_max: Duration,
@@ -39,7 +39,7 @@ impl Default for RetryPolicy {
     }
 }
 
-/// Bursts of failures of this many retries are ridden out.
+/// The burst size of the retry budget.
 const RETRIES_SAVED_MAX: u32 = 50;
 
 /// Runs attempts under a policy.
@@ -62,8 +62,8 @@ impl Retrier {
         Retrier { policy, clock, rng, budget: RetryBudget::new(RETRIES_SAVED_MAX), metrics }
     }
 
-    /// The first success of `attempt`, or the last failure. `bytes` is what is to be transferred;
-    /// `measure` tells how many bytes a success transferred.
+    /// Returns the first success of `attempt`, or the last failure. `bytes` is the expected
+    /// transfer size, and `measure` gives the actual size of a success.
     pub(crate) async fn run<T, F, A>(
         &self,
         operation: BucketOperation,

@@ -1,4 +1,4 @@
-//! The time according to the bucket: every response of a store has it, even a refusal.
+//! The object store's clock, from the `Date` header of its responses, including errors.
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -12,11 +12,11 @@ use object_store::client::{
 };
 use parking_lot::Mutex;
 
-/// The time by the last answer, counted on from there. Clones are the same.
+/// The time of the latest response, extrapolated with the monotonic clock. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct ServerTime {
     clock: Clock,
-    /// What the last answer said, and when it came by the monotonic clock.
+    /// The `Date` of the latest response, and its arrival on the monotonic clock.
     last: Arc<Mutex<Option<(UnixNanos, Duration)>>>,
 }
 
@@ -25,27 +25,27 @@ impl ServerTime {
         ServerTime { clock: clock.clone(), last: Arc::default() }
     }
 
-    /// The time now; nothing if no answer has told it.
+    /// `None` until a response has had a date.
     pub(crate) fn now(&self) -> Option<UnixNanos> {
-        let (said, at) = (*self.last.lock())?;
+        let (reported, at) = (*self.last.lock())?;
         let since = self.clock.monotonic().saturating_sub(at).as_nanos();
         let since = u64::try_from(since).unwrap_or(u64::MAX);
-        Some(UnixNanos(said.0.saturating_add(since)))
+        Some(UnixNanos(reported.0.saturating_add(since)))
     }
 
     fn observe(&self, response: &HttpResponse) {
         let header = |name| response.headers().get(name)?.to_str().ok();
-        // What a cache answers may be of any day.
+        // A cached response may have any date.
         if header("age").is_some() {
             return;
         }
-        let Some(said) = header("date").and_then(|date| httpdate::parse_http_date(date).ok())
+        let Some(reported) = header("date").and_then(|date| httpdate::parse_http_date(date).ok())
         else {
             return;
         };
-        let since_epoch = said.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let said = UnixNanos::from_seconds(since_epoch.as_secs());
-        *self.last.lock() = Some((said, self.clock.monotonic()));
+        let since_epoch = reported.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+        let reported = UnixNanos::from_seconds(since_epoch.as_secs());
+        *self.last.lock() = Some((reported, self.clock.monotonic()));
     }
 }
 
@@ -80,10 +80,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_answer_tells_the_time() {
+    fn the_latest_date_header_sets_the_time() {
         let manual = ManualTime::at(UnixNanos::from_seconds(5));
         let time = ServerTime::new(&manual.clock());
-        let answer = |headers: &[(&'static str, &'static str)]| {
+        let receive = |headers: &[(&'static str, &'static str)]| {
             let mut response = HttpResponse::new(HttpResponseBody::from(String::new()));
             for (name, value) in headers {
                 response.headers_mut().insert(*name, value.parse().unwrap());
@@ -92,10 +92,10 @@ mod tests {
             manual.advance(Duration::from_secs(3));
             time.now().map(UnixNanos::as_seconds)
         };
-        assert_eq!(answer(&[]), None);
-        assert_eq!(answer(&[("date", "yesterday")]), None);
-        assert_eq!(answer(&[("date", "Sun, 06 Nov 1994 08:49:37 GMT")]), Some(784_111_780));
+        assert_eq!(receive(&[]), None);
+        assert_eq!(receive(&[("date", "yesterday")]), None);
+        assert_eq!(receive(&[("date", "Sun, 06 Nov 1994 08:49:37 GMT")]), Some(784_111_780));
         let cached = [("date", "Sun, 06 Nov 2094 08:49:37 GMT"), ("age", "7")];
-        assert_eq!(answer(&cached), Some(784_111_783));
+        assert_eq!(receive(&cached), Some(784_111_783));
     }
 }

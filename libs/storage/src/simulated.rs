@@ -19,27 +19,25 @@ use crate::backend::{
 use crate::bucket::Bucket;
 use crate::error::{BucketError, BucketOperation};
 
-/// What goes wrong, in thousandths of the requests.
+/// The latencies of a simulated store, and its fault rates per thousand requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct StorageFaultRates {
-    /// The shortest time of a request.
     pub delay_min: Duration,
-    /// The longest.
     pub delay_max: Duration,
     /// Fails and has no effect.
     pub fails_before: u64,
-    /// Takes effect and fails all the same.
+    /// Takes effect, but reports a failure.
     pub fails_after: u64,
-    /// Is not answered within [`StorageFaultRates::stall`].
+    /// Is delayed by [`StorageFaultRates::stall`].
     pub stalls: u64,
-    /// How long that is.
+    /// The length of a stall.
     pub stall: Duration,
-    /// Reads that end before they should.
+    /// Reads that return too few bytes.
     pub truncates: u64,
 }
 
 impl StorageFaultRates {
-    /// Nothing goes wrong.
+    /// No faults.
     pub const FINE: StorageFaultRates = StorageFaultRates {
         delay_min: Duration::from_millis(2),
         delay_max: Duration::from_millis(30),
@@ -57,23 +55,23 @@ pub struct SimulatedStore(Arc<Mutex<SimulatedStoreState>>);
 
 struct SimulatedStoreState {
     objects: BTreeMap<String, (Bytes, UnixNanos)>,
-    /// Keys of objects that were there once.
+    /// The keys of deleted objects.
     deleted: BTreeSet<String>,
-    /// Reads of those.
+    /// Reads of deleted objects: process name and key.
     missed: Vec<(String, String)>,
-    /// Who has stored an object last.
+    /// The process that stored the latest object.
     created: watch::Sender<String>,
-    weather: StorageFaultRates,
-    /// Where processes find the bucket that do not find it here.
-    places: BTreeMap<String, WrongBucket>,
+    fault_rates: StorageFaultRates,
+    /// Processes that reach something else than this store, by name.
+    overrides: BTreeMap<String, BucketOverride>,
 }
 
 /// What a process finds instead of the bucket.
 #[derive(Clone)]
-enum WrongBucket {
-    /// Nothing that answers.
-    Away,
-    /// Another one.
+enum BucketOverride {
+    /// Every request fails.
+    Unreachable,
+    /// Requests go to another store.
     Other(SimulatedStore),
 }
 
@@ -84,40 +82,39 @@ impl Default for SimulatedStore {
             deleted: BTreeSet::new(),
             missed: Vec::new(),
             created: watch::Sender::default(),
-            weather: StorageFaultRates::FINE,
-            places: BTreeMap::new(),
+            fault_rates: StorageFaultRates::FINE,
+            overrides: BTreeMap::new(),
         })))
     }
 }
 
 impl SimulatedStore {
-    /// Changes what goes wrong from now on.
-    pub fn set_weather(&self, weather: StorageFaultRates) {
-        self.0.lock().weather = weather;
+    pub fn set_weather(&self, fault_rates: StorageFaultRates) {
+        self.0.lock().fault_rates = fault_rates;
     }
 
-    /// From now on the process `name` has no answer from the bucket.
+    /// Makes the store unreachable for the process `name`.
     pub fn hide_from(&self, name: &str) {
-        self.0.lock().places.insert(name.to_owned(), WrongBucket::Away);
+        self.0.lock().overrides.insert(name.to_owned(), BucketOverride::Unreachable);
     }
 
-    /// From now on the process `name` finds `other` where the bucket should be. Requests that are
-    /// under way end there, so hide the bucket before.
+    /// Redirects the process `name` to `other`. Requests in flight end up there too, so hide the
+    /// store first.
     pub fn mislead(&self, name: &str, other: &SimulatedStore) {
-        self.0.lock().places.insert(name.to_owned(), WrongBucket::Other(other.clone()));
+        self.0.lock().overrides.insert(name.to_owned(), BucketOverride::Other(other.clone()));
     }
 
-    /// From now on the process `name` finds the bucket.
+    /// Lets the process `name` reach the store again.
     pub fn show_to(&self, name: &str) {
-        self.0.lock().places.remove(name);
+        self.0.lock().overrides.remove(name);
     }
 
-    /// From now on everybody finds the bucket.
+    /// Lets all processes reach the store again.
     pub fn show_to_all(&self) {
-        self.0.lock().places.clear();
+        self.0.lock().overrides.clear();
     }
 
-    /// Puts an object there, whoever's it is.
+    /// Stores an object directly, without faults or ownership checks.
     pub fn insert(&self, key: &str, body: Bytes) {
         self.0.lock().objects.insert(key.to_owned(), (body, UnixNanos(0)));
     }
@@ -133,13 +130,13 @@ impl SimulatedStore {
         self.0.lock().objects.get(key).map(|(body, _)| body.len() as u64)
     }
 
-    /// Tells of every object that is stored by whom, at the moment that it is there: its creator
-    /// may not know yet.
+    /// Reports the name of the writer the moment an object is stored, which may be before the
+    /// writer knows.
     pub fn created(&self) -> watch::Receiver<String> {
         self.0.lock().created.subscribe()
     }
 
-    /// Who read what had been deleted, since this was asked last: name and key.
+    /// The reads of deleted objects since the last call: process name and key.
     pub fn take_missed(&self) -> Vec<(String, String)> {
         std::mem::take(&mut self.0.lock().missed)
     }
@@ -152,7 +149,7 @@ impl std::fmt::Debug for SimulatedStore {
 }
 
 impl Bucket {
-    /// The way of the process `name` to a shared store, with the process's clock and chance.
+    /// Connects the process `name` to a shared store, with the process's clock and RNG.
     pub fn simulated(store: &SimulatedStore, name: &str, deps: &Deps) -> Bucket {
         let (store, name) = (store.clone(), name.to_owned());
         let (clock, rng) = (deps.clock.clone(), deps.rng.clone());
@@ -170,43 +167,45 @@ struct SimulatedBackend {
 }
 
 impl SimulatedBackend {
-    /// Does `work` at some moment of a request, unless the weather is against it.
+    /// Runs `work` in the middle of a simulated request, subject to the fault rates.
     async fn request<T>(
         &self,
         operation: BucketOperation,
         key: &str,
         work: impl FnOnce(&mut SimulatedStoreState) -> Result<T, BucketError> + Send,
     ) -> Result<T, BucketError> {
-        let weather = self.store.0.lock().weather;
+        let fault_rates = self.store.0.lock().fault_rates;
         let failure = || Err(BucketError::unavailable(operation, key, "503 slow down"));
-        self.clock.sleep(self.between(weather.delay_min, weather.delay_max) / 2).await;
-        let lot = self.rng.below(1_000);
-        if lot < weather.fails_before {
+        self.clock.sleep(self.random_delay(fault_rates.delay_min, fault_rates.delay_max) / 2).await;
+        let roll = self.rng.below(1_000);
+        if roll < fault_rates.fails_before {
             return failure();
         }
-        let place = self.store.0.lock().places.get(&self.name).cloned();
-        let done = match place {
+        let target = self.store.0.lock().overrides.get(&self.name).cloned();
+        let done = match target {
             None => work(&mut self.store.0.lock()),
-            Some(WrongBucket::Other(other)) => work(&mut other.0.lock()),
-            Some(WrongBucket::Away) => return failure(),
+            Some(BucketOverride::Other(other)) => work(&mut other.0.lock()),
+            Some(BucketOverride::Unreachable) => return failure(),
         };
-        if (weather.fails_before..weather.fails_before + weather.fails_after).contains(&lot) {
+        if (fault_rates.fails_before..fault_rates.fails_before + fault_rates.fails_after)
+            .contains(&roll)
+        {
             return failure();
         }
-        if self.rng.below(1_000) < weather.stalls {
-            self.clock.sleep(weather.stall).await;
+        if self.rng.below(1_000) < fault_rates.stalls {
+            self.clock.sleep(fault_rates.stall).await;
         }
-        self.clock.sleep(self.between(weather.delay_min, weather.delay_max) / 2).await;
+        self.clock.sleep(self.random_delay(fault_rates.delay_min, fault_rates.delay_max) / 2).await;
         done
     }
 
-    fn between(&self, min: Duration, max: Duration) -> Duration {
+    fn random_delay(&self, min: Duration, max: Duration) -> Duration {
         let more = u64::try_from(max.saturating_sub(min).as_nanos()).unwrap_or(u64::MAX);
         min + Duration::from_nanos(self.rng.below(more.saturating_add(1)))
     }
 }
 
-fn missing(key: &str) -> BucketError {
+fn not_found_error(key: &str) -> BucketError {
     BucketError::NotFound { key: key.to_owned() }
 }
 
@@ -226,21 +225,21 @@ impl StorageBackend for SimulatedBackend {
     }
 
     async fn read(&self, key: &str, extent: ReadRange) -> Result<ObjectBytes, BucketError> {
-        let truncates = self.rng.below(1_000) < self.store.0.lock().weather.truncates;
+        let truncates = self.rng.below(1_000) < self.store.0.lock().fault_rates.truncates;
         let read = self.request(BucketOperation::Get, key, |content| {
             let Some((body, _)) = content.objects.get(key) else {
                 if content.deleted.contains(key) {
                     content.missed.push((self.name.clone(), key.to_owned()));
                 }
-                return Err(missing(key));
+                return Err(not_found_error(key));
             };
             let size = body.len() as u64;
             let (start, end) = match extent {
                 ReadRange::Range(range) => (range.start.min(size), range.end.min(size)),
                 ReadRange::Tail(length) => (size.saturating_sub(length), size),
             };
-            let place = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
-            let bytes = body.slice(place(start)..place(end.max(start)));
+            let target = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
+            let bytes = body.slice(target(start)..target(end.max(start)));
             Ok(ObjectBytes { bytes, size })
         });
         let ObjectBytes { bytes, size } = read.await?;
@@ -250,7 +249,7 @@ impl StorageBackend for SimulatedBackend {
 
     async fn size(&self, key: &str) -> Result<u64, BucketError> {
         self.request(BucketOperation::Head, key, |content| {
-            let (body, _) = content.objects.get(key).ok_or_else(|| missing(key))?;
+            let (body, _) = content.objects.get(key).ok_or_else(|| not_found_error(key))?;
             Ok(body.len() as u64)
         })
         .await
@@ -259,13 +258,13 @@ impl StorageBackend for SimulatedBackend {
     async fn list(&self, prefix: &str, _: Option<String>) -> Result<ListingPage, BucketError> {
         let below = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
         self.request(BucketOperation::List, prefix, |content| {
-            let there = content.objects.iter().filter(|(key, _)| key.starts_with(&below));
+            let matching = content.objects.iter().filter(|(key, _)| key.starts_with(&below));
             let listed = |(key, (body, modified)): (&String, &(Bytes, UnixNanos))| ListedObject {
                 key: key.clone(),
                 size: body.len() as u64,
                 modified: *modified,
             };
-            Ok(ListingPage { objects: there.map(listed).collect(), next: None })
+            Ok(ListingPage { objects: matching.map(listed).collect(), next: None })
         })
         .await
     }

@@ -1,4 +1,4 @@
-//! The conformance suite against the buckets that need nothing beside this machine.
+//! Runs the conformance suite against the backends that need no server.
 #![cfg(feature = "test-support")]
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
@@ -21,8 +21,8 @@ async fn a_simulation() {
 
 #[tokio::test]
 async fn local_disk() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("bucket");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("bucket");
     for url in [path.display().to_string(), format!("file://{}", path.display())] {
         let bucket = Bucket::open(&BucketConfig::from_url(url), &Deps::system(2)).unwrap();
         conformance::check(&bucket).await;

@@ -1,4 +1,4 @@
-//! What an S3 is told about encryption: requests of a bucket as a server receives them.
+//! Checks the encryption headers that an S3 server receives.
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
 use std::collections::BTreeMap;
@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The headers of encryption of a request, and what they all begin with.
+/// The common prefix of the encryption headers.
 const PREFIX: &str = "x-amz-server-side-encryption";
 
 /// 32 bytes of the letter k.
@@ -22,18 +22,18 @@ const KEY_MD5: &str = "mT2HRsMGJ5IX5C+0rreZ8Q==";
 
 type Headers = BTreeMap<String, String>;
 
-/// Requests with the method they began with and their headers of encryption.
+/// The method and encryption headers of each request.
 #[derive(Clone, Default)]
-struct Seen(Arc<Mutex<Vec<(String, Headers)>>>);
+struct RecordedRequests(Arc<Mutex<Vec<(String, Headers)>>>);
 
 /// Answers every PUT with success, every HEAD with a size and every other request with five bytes.
-async fn serve(listener: TcpListener, seen: Seen) {
+async fn serve(listener: TcpListener, seen: RecordedRequests) {
     while let Ok((stream, _)) = listener.accept().await {
-        answer(stream, &seen).await;
+        respond(stream, &seen).await;
     }
 }
 
-async fn answer(mut stream: TcpStream, seen: &Seen) {
+async fn respond(mut stream: TcpStream, seen: &RecordedRequests) {
     let mut request = Vec::new();
     let mut part = [0; 4_096];
     let head = loop {
@@ -59,24 +59,24 @@ async fn answer(mut stream: TcpStream, seen: &Seen) {
     };
     let status = if method == "GET" { "206 Partial Content" } else { "200 OK" };
     let more = "ETag: \"1\"\r\nLast-Modified: Wed, 01 Jan 2025 00:00:00 GMT\r\nConnection: close";
-    let answer = format!("HTTP/1.1 {status}\r\n{more}\r\n{body}");
-    stream.write_all(answer.as_bytes()).await.unwrap();
+    let response = format!("HTTP/1.1 {status}\r\n{more}\r\n{body}");
+    stream.write_all(response.as_bytes()).await.unwrap();
 }
 
 /// The headers of a write and of a read.
-async fn headers_of(change: impl FnOnce(&mut BucketConfig)) -> [Headers; 2] {
+async fn encryption_headers(change: impl FnOnce(&mut BucketConfig)) -> [Headers; 2] {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let mut config = BucketConfig {
         endpoint: format!("http://{}", listener.local_addr().unwrap()),
         region: "eu-central-1".to_owned(),
         access_key_id: "id".to_owned(),
         secret_access_key: "secret".to_owned().into(),
-        // However slow this machine is, one request each.
+        // No hedging, so that there is one request each even on a slow machine.
         hedge_after: HumanDuration::seconds(0),
         ..BucketConfig::from_url("s3://traces")
     };
     change(&mut config);
-    let (deps, seen) = (Deps::system(1), Seen::default());
+    let (deps, seen) = (Deps::system(1), RecordedRequests::default());
     deps.tasks.spawn(serve(listener, seen.clone()));
     let bucket = Bucket::open(&config, &deps).unwrap();
     bucket.put_new("a", "spans".into()).await.unwrap();
@@ -95,16 +95,16 @@ fn headers<const N: usize>(expected: [(&str, &str); N]) -> Headers {
 
 #[tokio::test]
 async fn by_default_the_bucket_decides() {
-    assert_eq!(headers_of(|_| {}).await, [Headers::new(), Headers::new()]);
+    assert_eq!(encryption_headers(|_| {}).await, [Headers::new(), Headers::new()]);
 }
 
 #[tokio::test]
-async fn keys_of_the_store_are_asked_for_when_writing() {
-    let seen = headers_of(|config| config.sse = Encryption::S3).await;
+async fn sse_headers_are_sent_only_with_writes() {
+    let seen = encryption_headers(|config| config.sse = Encryption::S3).await;
     assert_eq!(seen, [headers([("", "AES256")]), Headers::new()]);
-    let seen = headers_of(|config| config.sse = Encryption::Kms).await;
+    let seen = encryption_headers(|config| config.sse = Encryption::Kms).await;
     assert_eq!(seen, [headers([("", "aws:kms")]), Headers::new()]);
-    let seen = headers_of(|config| {
+    let seen = encryption_headers(|config| {
         config.sse = Encryption::Kms;
         config.sse_kms_key_id = "alias/clew".to_owned();
         config.sse_bucket_key = true;
@@ -113,7 +113,7 @@ async fn keys_of_the_store_are_asked_for_when_writing() {
     let expected =
         [("", "aws:kms"), ("-aws-kms-key-id", "alias/clew"), ("-bucket-key-enabled", "true")];
     assert_eq!(seen, [headers(expected), Headers::new()]);
-    let seen = headers_of(|config| {
+    let seen = encryption_headers(|config| {
         config.sse = Encryption::KmsDsse;
         config.sse_kms_key_id = "1234".to_owned();
     })
@@ -124,7 +124,7 @@ async fn keys_of_the_store_are_asked_for_when_writing() {
 
 #[tokio::test]
 async fn a_customers_key_goes_with_every_request() {
-    let seen = headers_of(|config| {
+    let seen = encryption_headers(|config| {
         config.sse = Encryption::Customer;
         config.sse_customer_key = KEY.to_owned().into();
     })

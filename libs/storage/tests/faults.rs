@@ -1,4 +1,4 @@
-//! What a bucket makes of a store that misbehaves.
+//! How a bucket handles the faults of its store.
 #![cfg(feature = "test-support")]
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
@@ -14,22 +14,22 @@ use futures::TryStreamExt;
 
 const KEY: &str = "flush/object.clew";
 
-struct World {
+struct Fixture {
     time: ManualTime,
     deps: Deps,
     plan: FaultPlan,
     bucket: Bucket,
 }
 
-fn world() -> World {
+fn fixture() -> Fixture {
     let time = ManualTime::at(UnixNanos(1));
     let deps = Deps { clock: time.clock(), rng: Rng::seeded(1), ..Deps::system(1) };
     let plan = FaultPlan::new();
     let bucket = Bucket::memory(&deps).with_faults(&plan, &deps.clock);
-    World { time, deps, plan, bucket }
+    Fixture { time, deps, plan, bucket }
 }
 
-impl World {
+impl Fixture {
     /// Runs `future` while time passes quickly; fails when an hour of it was not enough.
     async fn run<T>(&self, future: impl Future<Output = T>) -> T {
         let mut future = std::pin::pin!(future);
@@ -54,146 +54,150 @@ fn body() -> Bytes {
 
 #[tokio::test]
 async fn a_put_of_unknown_outcome_is_repeated_and_found() {
-    let world = world();
-    world.plan.inject(BucketOperation::Put, StorageFault::FailBefore);
-    world.plan.inject(BucketOperation::Put, StorageFault::FailAfter);
-    let put = world.run(world.bucket.put_new(KEY, body())).await.unwrap();
+    let fixture = fixture();
+    fixture.plan.inject(BucketOperation::Put, StorageFault::FailBefore);
+    fixture.plan.inject(BucketOperation::Put, StorageFault::FailAfter);
+    let put = fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
     assert_eq!(put, PutOutcome::AlreadyExists);
-    assert_eq!(world.plan.pending(), 0);
-    assert_eq!(world.run(world.bucket.head(KEY)).await.unwrap(), body().len() as u64);
+    assert_eq!(fixture.plan.pending(), 0);
+    assert_eq!(fixture.run(fixture.bucket.head(KEY)).await.unwrap(), body().len() as u64);
     let requests = "clew_storage_requests_total{operation=\"put\",outcome=";
-    assert!(world.metric(&format!("{requests}\"unavailable\"}} 2")));
-    assert!(world.metric(&format!("{requests}\"ok\"}} 1")));
+    assert!(fixture.metric(&format!("{requests}\"unavailable\"}} 2")));
+    assert!(fixture.metric(&format!("{requests}\"ok\"}} 1")));
 }
 
 #[tokio::test]
-async fn what_a_store_says_to_have_is_looked_for() {
-    let world = world();
-    world.plan.inject(BucketOperation::Put, StorageFault::Forget);
-    let error = world.run(world.bucket.put_new(KEY, body())).await.unwrap_err();
+async fn an_acknowledged_upload_is_verified() {
+    let fixture = fixture();
+    fixture.plan.inject(BucketOperation::Put, StorageFault::Forget);
+    let error = fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
     assert!(error.to_string().ends_with("it accepted the object, but did not store it"), "{error}");
-    // Again, as whoever flushes does.
-    assert_eq!(world.run(world.bucket.put_new(KEY, body())).await.unwrap(), PutOutcome::Created);
-    // Who may only write has to believe it.
-    world.plan.inject(BucketOperation::Head, StorageFault::Deny);
-    let put = world.run(world.bucket.put_new("flush/other.clew", body())).await.unwrap();
-    assert_eq!((put, world.plan.pending()), (PutOutcome::Created, 0));
+    // Retry, as a flush does.
+    assert_eq!(
+        fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap(),
+        PutOutcome::Created
+    );
+    // With only write permission, the acknowledgement is trusted.
+    fixture.plan.inject(BucketOperation::Head, StorageFault::Deny);
+    let put = fixture.run(fixture.bucket.put_new("flush/other.clew", body())).await.unwrap();
+    assert_eq!((put, fixture.plan.pending()), (PutOutcome::Created, 0));
 }
 
 #[tokio::test]
-async fn patience_ends() {
-    let world = world();
+async fn retries_stop_at_the_attempt_limit() {
+    let fixture = fixture();
     for _ in 0..6 {
-        world.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
+        fixture.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
     }
-    let error = world.run(world.bucket.head(KEY)).await.unwrap_err();
+    let error = fixture.run(fixture.bucket.head(KEY)).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
-    assert_eq!(world.plan.pending(), 1, "five attempts were made");
+    assert_eq!(fixture.plan.pending(), 1, "five attempts were made");
 }
 
 #[tokio::test]
-async fn what_cannot_get_better_is_not_repeated() {
-    let world = world();
-    let error = world.bucket.head(KEY).await.unwrap_err();
+async fn permanent_errors_are_not_retried() {
+    let fixture = fixture();
+    let error = fixture.bucket.head(KEY).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::NotFound);
-    world.plan.inject(BucketOperation::Get, StorageFault::Deny);
-    world.plan.inject(BucketOperation::Get, StorageFault::Deny);
-    let error = world.bucket.get_range(KEY, 0..1).await.unwrap_err();
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Deny);
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Deny);
+    let error = fixture.bucket.get_range(KEY, 0..1).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable);
-    assert_eq!(world.plan.pending(), 1);
+    assert_eq!(fixture.plan.pending(), 1);
 }
 
 #[tokio::test]
 async fn a_short_read_is_repeated_and_never_returned() {
-    let world = world();
-    world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    world.plan.inject(BucketOperation::Get, StorageFault::Truncate(3));
-    world.plan.inject(BucketOperation::Get, StorageFault::Truncate(0));
-    assert_eq!(world.run(world.bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
+    let fixture = fixture();
+    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Truncate(3));
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Truncate(0));
+    assert_eq!(fixture.run(fixture.bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
     for _ in 0..5 {
-        world.plan.inject(BucketOperation::Get, StorageFault::Truncate(3));
+        fixture.plan.inject(BucketOperation::Get, StorageFault::Truncate(3));
     }
-    let error = world.run(world.bucket.get_tail(KEY, 5)).await.unwrap_err();
+    let error = fixture.run(fixture.bucket.get_tail(KEY, 5)).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::Unavailable, "nothing is said against the object");
     assert_eq!(error.to_string(), "the transfer was interrupted: flush/object.clew, 3 of 5 bytes");
 }
 
 #[tokio::test]
-async fn a_store_that_does_not_answer_is_asked_again() {
-    let world = world();
-    world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1_000)));
-    assert_eq!(world.run(world.bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
-    world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1)));
-    world.run(world.bucket.get_range(KEY, 0..5)).await.unwrap();
+async fn a_stalled_request_is_retried() {
+    let fixture = fixture();
+    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1_000)));
+    assert_eq!(fixture.run(fixture.bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1)));
+    fixture.run(fixture.bucket.get_range(KEY, 0..5)).await.unwrap();
     assert!(
-        world.metric("clew_storage_requests_total{operation=\"get\",outcome=\"unavailable\"} 1")
+        fixture.metric("clew_storage_requests_total{operation=\"get\",outcome=\"unavailable\"} 1")
     );
 }
 
 #[tokio::test]
 async fn a_request_ends_with_its_deadline() {
-    let world = world();
+    let fixture = fixture();
     let policy = RetryPolicy {
         attempts_max: u32::MAX,
         request_time_max: Duration::from_secs(40),
         ..RetryPolicy::default()
     };
-    let bucket = world.bucket.clone().with_retry_policy(policy);
+    let bucket = fixture.bucket.clone().with_retry_policy(policy);
     for _ in 0..10 {
-        world.plan.inject(BucketOperation::Delete, StorageFault::Stall(Duration::from_secs(1_000)));
+        fixture
+            .plan
+            .inject(BucketOperation::Delete, StorageFault::Stall(Duration::from_secs(1_000)));
     }
-    let started = world.deps.clock.monotonic();
-    let error = world.run(bucket.delete(KEY)).await.unwrap_err();
-    let took = world.deps.clock.monotonic() - started;
+    let started = fixture.deps.clock.monotonic();
+    let error = fixture.run(bucket.delete(KEY)).await.unwrap_err();
+    let took = fixture.deps.clock.monotonic() - started;
     assert_eq!(error.kind(), ErrorKind::Unavailable);
     assert!(took >= Duration::from_secs(39) && took < Duration::from_secs(42), "{took:?}");
 }
 
 #[tokio::test]
 async fn the_retry_budget_runs_out_and_recovers() {
-    let world = world();
+    let fixture = fixture();
     let policy = RetryPolicy { attempts_max: u32::MAX, ..RetryPolicy::default() };
-    let bucket = world.bucket.clone().with_retry_policy(policy);
+    let bucket = fixture.bucket.clone().with_retry_policy(policy);
     let flood = 200;
     for _ in 0..flood {
-        world.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
+        fixture.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
     }
     let mut requests = 0;
-    while world.plan.pending() > 0 {
-        let result = world.run(bucket.head(KEY)).await;
+    while fixture.plan.pending() > 0 {
+        let result = fixture.run(bucket.head(KEY)).await;
         assert!(result.is_err());
         requests += 1;
     }
     assert!(requests >= flood - 50 - 1, "{requests} requests made {flood} attempts");
-    world.run(bucket.put_new(KEY, body())).await.unwrap();
+    fixture.run(bucket.put_new(KEY, body())).await.unwrap();
     for _ in 0..10 {
-        world.run(bucket.head(KEY)).await.unwrap();
+        fixture.run(bucket.head(KEY)).await.unwrap();
     }
-    world.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
-    world.run(bucket.head(KEY)).await.unwrap();
+    fixture.plan.inject(BucketOperation::Head, StorageFault::FailBefore);
+    fixture.run(bucket.head(KEY)).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_listing_that_breaks_is_repeated() {
-    let world = world();
-    world.run(world.bucket.put_new(KEY, body())).await.unwrap();
+    let fixture = fixture();
+    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
     for fault in [StorageFault::FailBefore, StorageFault::FailAfter] {
-        world.plan.inject(BucketOperation::List, fault);
+        fixture.plan.inject(BucketOperation::List, fault);
     }
-    let listed: Vec<_> = world.run(world.bucket.list("flush").try_collect()).await.unwrap();
+    let listed: Vec<_> = fixture.run(fixture.bucket.list("flush").try_collect()).await.unwrap();
     assert_eq!(listed.len(), 1);
     let requests = "clew_storage_requests_total{operation=\"list\",outcome=";
-    assert!(world.metric(&format!("{requests}\"unavailable\"}} 2")));
-    assert!(world.metric(&format!("{requests}\"ok\"}} 1")));
+    assert!(fixture.metric(&format!("{requests}\"unavailable\"}} 2")));
+    assert!(fixture.metric(&format!("{requests}\"ok\"}} 1")));
 }
 
-/// What reads are made a second time after, in the tests below.
 const HEDGE_AFTER: Duration = Duration::from_millis(500);
 
-impl World {
-    /// Reads the first bytes of the object with second requests; gives how long it took.
+impl Fixture {
+    /// Reads the first bytes of the object with hedging, and returns how long that took.
     async fn hedged_read(&self) -> (Result<Bytes, ErrorKind>, Duration) {
         let bucket = self.bucket.clone().with_hedging(HEDGE_AFTER);
         let begun = self.deps.clock.monotonic();
@@ -217,103 +221,105 @@ fn millis(count: u64) -> Duration {
 }
 
 #[tokio::test]
-async fn a_slow_read_is_made_a_second_time() {
-    let world = world();
-    world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
-    let (read, took) = world.hedged_read().await;
+async fn a_slow_read_is_hedged() {
+    let fixture = fixture();
+    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
+    let (read, took) = fixture.hedged_read().await;
     assert_eq!(read, Ok(body().slice(..5)));
     assert!(took >= HEDGE_AFTER && took < millis(600), "{took:?}");
-    assert!(world.hedges("won", 1) && world.reads("ok", 1) && world.reads("cancelled", 1));
+    assert!(fixture.hedges("won", 1) && fixture.reads("ok", 1) && fixture.reads("cancelled", 1));
 }
 
 #[tokio::test]
 async fn the_first_request_may_still_win() {
-    let world = world();
-    world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    world.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(700)));
-    world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
-    let (read, took) = world.hedged_read().await;
+    let fixture = fixture();
+    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(700)));
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
+    let (read, took) = fixture.hedged_read().await;
     assert_eq!(read, Ok(body().slice(..5)));
     assert!(took >= millis(700) && took < millis(800), "{took:?}");
-    assert!(world.hedges("lost", 1) && world.reads("ok", 1) && world.reads("cancelled", 1));
+    assert!(fixture.hedges("lost", 1) && fixture.reads("ok", 1) && fixture.reads("cancelled", 1));
 }
 
 #[tokio::test]
-async fn a_bad_answer_does_not_win() {
+async fn a_failed_hedge_does_not_win() {
     for (fault, outcome) in
         [(StorageFault::FailBefore, "unavailable"), (StorageFault::Truncate(3), "unavailable")]
     {
-        let world = world();
-        world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-        world.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(700)));
-        world.plan.inject(BucketOperation::Get, fault);
-        let (read, took) = world.hedged_read().await;
+        let fixture = fixture();
+        fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
+        fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(700)));
+        fixture.plan.inject(BucketOperation::Get, fault);
+        let (read, took) = fixture.hedged_read().await;
         assert_eq!(read, Ok(body().slice(..5)));
         assert!(took >= millis(700) && took < millis(800), "{took:?}");
-        assert!(world.hedges("lost", 1) && world.reads("ok", 1) && world.reads(outcome, 1));
+        assert!(fixture.hedges("lost", 1) && fixture.reads("ok", 1) && fixture.reads(outcome, 1));
     }
 }
 
 #[tokio::test]
-async fn that_there_is_no_object_is_an_answer() {
-    let world = world();
-    world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
-    let (read, took) = world.hedged_read().await;
+async fn not_found_ends_a_hedged_read() {
+    let fixture = fixture();
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(10)));
+    let (read, took) = fixture.hedged_read().await;
     assert_eq!(read, Err(ErrorKind::NotFound));
     assert!(took >= HEDGE_AFTER && took < millis(600), "{took:?}");
 }
 
 #[tokio::test]
-async fn two_requests_without_an_answer_are_one_failed_attempt() {
-    let world = world();
-    world.run(world.bucket.put_new(KEY, body())).await.unwrap();
+async fn two_stalled_requests_count_as_one_attempt() {
+    let fixture = fixture();
+    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
     for _ in 0..2 {
-        world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1_000)));
+        fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(1_000)));
     }
-    let (read, _) = world.hedged_read().await;
+    let (read, _) = fixture.hedged_read().await;
     assert_eq!(read, Ok(body().slice(..5)));
-    assert!(world.reads("unavailable", 1) && world.reads("cancelled", 1) && world.reads("ok", 1));
+    assert!(
+        fixture.reads("unavailable", 1) && fixture.reads("cancelled", 1) && fixture.reads("ok", 1)
+    );
 }
 
 #[tokio::test]
 async fn a_long_read_is_given_the_time_of_its_bytes() {
-    let world = world();
+    let fixture = fixture();
     let length = 16_u64 << 20;
     let object = Bytes::from(vec![7; 16 << 20]);
-    world.run(world.bucket.put_new(KEY, object.clone())).await.unwrap();
-    let bucket = world.bucket.clone().with_hedging(HEDGE_AFTER);
-    world.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(1_400)));
-    assert_eq!(world.run(bucket.get_range(KEY, 0..length)).await.unwrap(), object);
-    assert!(world.reads("ok", 1) && !world.reads("cancelled", 1));
-    world.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(1_600)));
-    assert_eq!(world.run(bucket.get_tail(KEY, length)).await.unwrap().bytes, object);
-    assert!(world.hedges("won", 1) && world.reads("ok", 2));
+    fixture.run(fixture.bucket.put_new(KEY, object.clone())).await.unwrap();
+    let bucket = fixture.bucket.clone().with_hedging(HEDGE_AFTER);
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(1_400)));
+    assert_eq!(fixture.run(bucket.get_range(KEY, 0..length)).await.unwrap(), object);
+    assert!(fixture.reads("ok", 1) && !fixture.reads("cancelled", 1));
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(millis(1_600)));
+    assert_eq!(fixture.run(bucket.get_tail(KEY, length)).await.unwrap().bytes, object);
+    assert!(fixture.hedges("won", 1) && fixture.reads("ok", 2));
 }
 
 #[tokio::test]
-async fn a_slow_store_is_asked_a_tenth_more_at_most() {
-    let world = world();
-    world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    let bucket = world.bucket.clone().with_hedging(HEDGE_AFTER);
+async fn hedging_adds_at_most_ten_percent() {
+    let fixture = fixture();
+    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
+    let bucket = fixture.bucket.clone().with_hedging(HEDGE_AFTER);
     for _ in 0..200 {
         // Every request is slow, the second ones too.
-        while world.plan.pending() < 2 {
-            world.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(2)));
+        while fixture.plan.pending() < 2 {
+            fixture.plan.inject(BucketOperation::Get, StorageFault::Stall(Duration::from_secs(2)));
         }
-        assert_eq!(world.run(bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
+        assert_eq!(fixture.run(bucket.get_range(KEY, 0..5)).await.unwrap(), body().slice(..5));
     }
     // Twenty that were saved up, and one for every ten reads.
-    assert!(world.hedges("lost", 39) && world.hedges("refused", 161));
-    assert!(world.reads("ok", 200) && world.reads("cancelled", 39));
+    assert!(fixture.hedges("lost", 39) && fixture.hedges("refused", 161));
+    assert!(fixture.reads("ok", 200) && fixture.reads("cancelled", 39));
 }
 
 #[tokio::test]
 async fn garbled_bytes_pass_through_for_checksums_to_find() {
-    let world = world();
-    world.run(world.bucket.put_new(KEY, body())).await.unwrap();
-    world.plan.inject(BucketOperation::Get, StorageFault::Garble);
-    let garbled = world.bucket.get_range(KEY, 0..5).await.unwrap();
+    let fixture = fixture();
+    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
+    fixture.plan.inject(BucketOperation::Get, StorageFault::Garble);
+    let garbled = fixture.bucket.get_range(KEY, 0..5).await.unwrap();
     assert_ne!(garbled, body().slice(..5));
     assert_eq!(garbled.len(), 5);
 }

@@ -1,4 +1,4 @@
-//! Stores that speak S3 in their own ways, as a server plays them.
+//! Tests against a fake S3 server with the quirks of real stores.
 #![allow(clippy::unwrap_used, reason = "a test stops at what it did not expect")]
 
 use std::collections::BTreeMap;
@@ -17,31 +17,31 @@ use tokio::net::{TcpListener, TcpStream};
 
 const KEY: &str = "flush/object.clew";
 
-/// What is odd about a store.
+/// Deviations from S3.
 #[derive(Debug, Clone, Default)]
-struct Manners {
+struct StoreQuirks {
     /// It does not know `If-None-Match`.
-    lacks_conditions: bool,
+    lacks_conditional_writes: bool,
     /// It sends whole objects.
     ignores_ranges: bool,
-    /// So many conditional writes are refused because another one is under way.
+    /// The number of conditional writes that fail with a 409.
     conflicts: usize,
     /// It answers every request with this instead.
     always: Option<(&'static str, &'static str)>,
-    /// So many listings fail.
+    /// The number of listings that fail.
     broken_listings: usize,
     /// A listing gives one object at a time.
     short_pages: bool,
 }
 
 #[derive(Clone, Default)]
-struct Store(Arc<Mutex<Content>>);
+struct FakeS3(Arc<Mutex<StoreState>>);
 
 #[derive(Default)]
-struct Content {
-    manners: Manners,
+struct StoreState {
+    quirks: StoreQuirks,
     objects: BTreeMap<String, Vec<u8>>,
-    /// Methods and places of all requests.
+    /// The method and path of each request.
     requests: Vec<String>,
 }
 
@@ -89,11 +89,11 @@ fn error(status: &'static str, code: &str) -> (&'static str, String, Vec<u8>) {
     (status, String::new(), format!("<Error><Code>{code}</Code></Error>").into_bytes())
 }
 
-impl Store {
+impl FakeS3 {
     async fn serve(self, listener: TcpListener) {
         while let Ok((mut stream, _)) = listener.accept().await {
             let Some(request) = read_request(&mut stream).await else { continue };
-            let (status, headers, body) = self.answer(&request);
+            let (status, headers, body) = self.respond(&request);
             let length = match (request.method.as_str(), headers.contains("Content-Length")) {
                 (_, true) => String::new(),
                 _ => format!("Content-Length: {}\r\n", body.len()),
@@ -108,22 +108,22 @@ impl Store {
         }
     }
 
-    fn answer(&self, request: &Request) -> (&'static str, String, Vec<u8>) {
+    fn respond(&self, request: &Request) -> (&'static str, String, Vec<u8>) {
         let mut content = self.0.lock();
-        let Content { manners, objects, requests } = &mut *content;
+        let StoreState { quirks, objects, requests } = &mut *content;
         requests.push(format!("{} {}", request.method, request.path));
-        if let Some((status, body)) = manners.always {
+        if let Some((status, body)) = quirks.always {
             return (status, String::new(), body.as_bytes().to_vec());
         }
         let key = request.path.trim_start_matches("/traces").trim_start_matches('/').to_owned();
         match request.method.as_str() {
             "PUT" => {
                 if request.headers.contains_key("if-none-match") {
-                    if manners.lacks_conditions {
+                    if quirks.lacks_conditional_writes {
                         return error("501 Not Implemented", "NotImplemented");
                     }
-                    if manners.conflicts > 0 {
-                        manners.conflicts -= 1;
+                    if quirks.conflicts > 0 {
+                        quirks.conflicts -= 1;
                         return error("409 Conflict", "ConditionalRequestConflict");
                     }
                     if objects.contains_key(&key) {
@@ -137,12 +137,12 @@ impl Store {
                 objects.remove(&key);
                 ("204 No Content", String::new(), Vec::new())
             }
-            "GET" if key.is_empty() => self::list(manners, objects, &request.query),
+            "GET" if key.is_empty() => self::list(quirks, objects, &request.query),
             "GET" | "HEAD" => {
                 let Some(body) = objects.get(&key) else {
                     return error("404 Not Found", "NoSuchKey");
                 };
-                let range = request.headers.get("range").filter(|_| !manners.ignores_ranges);
+                let range = request.headers.get("range").filter(|_| !quirks.ignores_ranges);
                 let Some(range) = range.and_then(|range| range.strip_prefix("bytes=")) else {
                     return ("200 OK", String::new(), body.clone());
                 };
@@ -165,7 +165,7 @@ impl Store {
 }
 
 fn list(
-    manners: &mut Manners,
+    quirks: &mut StoreQuirks,
     objects: &BTreeMap<String, Vec<u8>>,
     query: &str,
 ) -> (&'static str, String, Vec<u8>) {
@@ -174,13 +174,13 @@ fn list(
         pairs.find(|(key, _)| *key == name).map(|(_, value)| value.replace("%2F", "/"))
     };
     let from: usize = given("continuation-token").map_or(0, |token| token.parse().unwrap());
-    if manners.broken_listings > 0 && from > 0 {
-        manners.broken_listings -= 1;
+    if quirks.broken_listings > 0 && from > 0 {
+        quirks.broken_listings -= 1;
         return error("503 Slow Down", "SlowDown");
     }
     let prefix = given("prefix").unwrap_or_default();
     let all: Vec<_> = objects.iter().filter(|(key, _)| key.starts_with(&prefix)).collect();
-    let until = if manners.short_pages { all.len().min(from + 1) } else { all.len() };
+    let until = if quirks.short_pages { all.len().min(from + 1) } else { all.len() };
     let mut body = "<ListBucketResult>".to_owned();
     for (key, object) in &all[from..until] {
         body += &format!(
@@ -195,7 +195,7 @@ fn list(
     ("200 OK", String::new(), (body + "</ListBucketResult>").into_bytes())
 }
 
-async fn store_with(manners: Manners) -> (Store, Bucket) {
+async fn store_with(quirks: StoreQuirks) -> (FakeS3, Bucket) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let config = BucketConfig {
         endpoint: format!("http://{}", listener.local_addr().unwrap()),
@@ -205,13 +205,13 @@ async fn store_with(manners: Manners) -> (Store, Bucket) {
         hedge_after: HumanDuration::seconds(0),
         ..BucketConfig::from_url("s3://traces")
     };
-    let (deps, store) = (Deps::system(1), Store::default());
-    store.0.lock().manners = manners;
+    let (deps, store) = (Deps::system(1), FakeS3::default());
+    store.0.lock().quirks = quirks;
     deps.tasks.spawn(store.clone().serve(listener));
     (store, Bucket::open(&config, &deps).unwrap())
 }
 
-impl Store {
+impl FakeS3 {
     fn requests(&self) -> Vec<String> {
         std::mem::take(&mut self.0.lock().requests)
     }
@@ -220,26 +220,26 @@ impl Store {
 #[tokio::test]
 async fn a_store_without_conditional_writes_will_do() {
     let (store, bucket) =
-        store_with(Manners { lacks_conditions: true, ..Manners::default() }).await;
+        store_with(StoreQuirks { lacks_conditional_writes: true, ..StoreQuirks::default() }).await;
     assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), PutOutcome::Created);
     store.requests();
     assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), PutOutcome::AlreadyExists);
     assert!(store.requests().iter().all(|request| !request.starts_with("PUT")), "it is known now");
     let other = bucket.put_new(KEY, "other".into()).await.unwrap_err();
     assert_eq!(other.kind(), ErrorKind::Conflict);
-    bucket.try_out("cluster/trial").await.unwrap();
+    bucket.probe("cluster/trial").await.unwrap();
 }
 
 #[tokio::test]
-async fn a_write_that_meets_another_is_repeated() {
-    let (store, bucket) = store_with(Manners { conflicts: 2, ..Manners::default() }).await;
+async fn a_conflicting_write_is_retried() {
+    let (store, bucket) = store_with(StoreQuirks { conflicts: 2, ..StoreQuirks::default() }).await;
     assert_eq!(bucket.put_new(KEY, "spans".into()).await.unwrap(), PutOutcome::Created);
     assert_eq!(store.0.lock().objects[KEY], b"spans");
 }
 
 #[tokio::test]
 async fn objects_are_deleted_one_by_one() {
-    let (store, bucket) = store_with(Manners::default()).await;
+    let (store, bucket) = store_with(StoreQuirks::default()).await;
     bucket.put_new(KEY, "spans".into()).await.unwrap();
     store.requests();
     bucket.delete(KEY).await.unwrap();
@@ -248,9 +248,9 @@ async fn objects_are_deleted_one_by_one() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_is_told_from_a_bucket_that_is_not() {
+async fn a_missing_bucket_is_not_a_missing_object() {
     let no_bucket = Some(("404 Not Found", "<Error><Code>NoSuchBucket</Code></Error>"));
-    let (_, bucket) = store_with(Manners { always: no_bucket, ..Manners::default() }).await;
+    let (_, bucket) = store_with(StoreQuirks { always: no_bucket, ..StoreQuirks::default() }).await;
     let refused = |error: BucketError| {
         assert!(
             matches!(&error, BucketError::Refused { reason } if reason.contains("no such bucket")),
@@ -262,15 +262,15 @@ async fn what_is_not_there_is_told_from_a_bucket_that_is_not() {
     refused(bucket.delete(KEY).await.unwrap_err());
     refused(bucket.put_new(KEY, "spans".into()).await.unwrap_err());
     let proxy = Some(("404 Not Found", "default backend - 404"));
-    let (_, bucket) = store_with(Manners { always: proxy, ..Manners::default() }).await;
+    let (_, bucket) = store_with(StoreQuirks { always: proxy, ..StoreQuirks::default() }).await;
     let error = bucket.get_range(KEY, 0..1).await.unwrap_err();
     assert!(matches!(error, BucketError::Unavailable { .. }), "{error}");
 }
 
 #[tokio::test]
 async fn a_listing_goes_on_where_it_broke() {
-    let manners = Manners { short_pages: true, broken_listings: 2, ..Manners::default() };
-    let (_, bucket) = store_with(manners).await;
+    let quirks = StoreQuirks { short_pages: true, broken_listings: 2, ..StoreQuirks::default() };
+    let (_, bucket) = store_with(quirks).await;
     for number in 0..4 {
         bucket.put_new(&format!("flush/{number}"), "spans".into()).await.unwrap();
     }
@@ -282,31 +282,32 @@ async fn a_listing_goes_on_where_it_broke() {
 
 #[tokio::test]
 async fn a_store_that_does_not_read_ranges_is_refused() {
-    let (store, bucket) = store_with(Manners { ignores_ranges: true, ..Manners::default() }).await;
-    let error = bucket.try_out("cluster/trial").await.unwrap_err();
+    let (store, bucket) =
+        store_with(StoreQuirks { ignores_ranges: true, ..StoreQuirks::default() }).await;
+    let error = bucket.probe("cluster/trial").await.unwrap_err();
     assert!(matches!(error, BucketError::Refused { .. }), "{error}");
     assert!(error.to_string().contains("Clew needs one that reads ranges"), "{error}");
-    store.0.lock().manners.ignores_ranges = false;
-    bucket.try_out("cluster/trial").await.unwrap();
-    store.0.lock().manners.always =
+    store.0.lock().quirks.ignores_ranges = false;
+    bucket.probe("cluster/trial").await.unwrap();
+    store.0.lock().quirks.always =
         Some(("403 Forbidden", "<Error><Code>AccessDenied</Code></Error>"));
-    let error = bucket.try_out("cluster/trial").await.unwrap_err().to_string();
+    let error = bucket.probe("cluster/trial").await.unwrap_err().to_string();
     assert!(error.starts_with("the object store does not accept objects: "), "{error}");
-    store.0.lock().manners.always = Some(("503 Slow Down", "<Error><Code>SlowDown</Code></Error>"));
-    let error = bucket.try_out("cluster/trial").await.unwrap_err();
+    store.0.lock().quirks.always = Some(("503 Slow Down", "<Error><Code>SlowDown</Code></Error>"));
+    let error = bucket.probe("cluster/trial").await.unwrap_err();
     assert!(matches!(error, BucketError::Unavailable { .. }), "no answer is none: {error}");
 }
 
 #[tokio::test]
 #[ignore = "run by the next test, with another endpoint in its environment"]
 async fn writes_to_the_endpoint_of_the_settings() {
-    let (store, bucket) = store_with(Manners::default()).await;
+    let (store, bucket) = store_with(StoreQuirks::default()).await;
     bucket.put_new(KEY, Bytes::from_static(b"spans")).await.unwrap();
     assert!(store.0.lock().objects.contains_key(KEY));
 }
 
 #[test]
-fn settings_count_more_than_the_environment() {
+fn settings_override_the_environment() {
     let run = Command::new(std::env::current_exe().unwrap())
         .args(["--ignored", "--exact", "writes_to_the_endpoint_of_the_settings"])
         .env("AWS_ENDPOINT_URL_S3", "http://127.0.0.1:9")

@@ -45,7 +45,7 @@ pub struct Config {
     /// Roles that this process runs.
     #[serde(deserialize_with = "clew_config::deserialize_keywords")]
     pub roles: Vec<Role>,
-    /// Folder for the data of this node.
+    /// Directory for the data of this node.
     pub data_dir: String,
     /// Address of the query API.
     pub http_addr: String,
@@ -247,7 +247,7 @@ impl Config {
         if given.is_empty() { self.advertised() } else { given }
     }
 
-    /// The bucket. By default, it is a folder in `data_dir`.
+    /// The bucket. By default, it is a directory in `data_dir`.
     pub fn bucket(&self) -> clew_storage::BucketConfig {
         let mut bucket = self.bucket.clone();
         if bucket.url.is_empty() {
@@ -277,8 +277,8 @@ impl Config {
         self.rpc.tls.is_on()?;
         self.server.tls.is_on()?;
         self.access.issuer(self.multitenancy_enabled)?;
-        if let Some(problem) = self.validation_error() {
-            let (key, message) = problem.split_once(": ").unwrap_or(("config", &problem));
+        if let Some(error) = self.validation_error() {
+            let (key, message) = error.split_once(": ").unwrap_or(("config", &error));
             return Err(config_error(key.trim_start_matches("config key "), message));
         }
         // Queries read the blocks in their view of the catalog, which may be as old as this.
@@ -329,7 +329,8 @@ impl Config {
         Ok(())
     }
 
-    /// A trace is judged as a whole, so all its parts have to be in blocks by then.
+    /// A trace is sampled as a whole, so all its fragments have to be in blocks before a rule
+    /// applies.
     pub(crate) fn check_sampling(&self) -> Result<(), ConfigError> {
         let rules = self.compactor.rules().unwrap_or_default();
         let has_budget = self.compactor.sampling.bytes_per_day.0 > 0;
@@ -337,16 +338,17 @@ impl Config {
         checked.map_err(|error| config_error("compactor.sampling.rules", &error.to_string()))
     }
 
-    /// The first problem within one section, as `key: message`.
+    /// The first invalid setting of any section, as `key: message`.
     fn validation_error(&self) -> Option<String> {
         let text = |error: &dyn std::error::Error| error.to_string();
         let distributor =
             self.runs(Role::Distributor).then(|| self.distributor.validate().err()).flatten();
         let querier = self.runs(Role::Querier).then(|| self.querier.validate().err()).flatten();
-        // Without a URL, these may be part of the settings only: the URL can come from a variable.
+        // Without a URL, the bucket's settings may be incomplete: the URL can come from an
+        // environment variable.
         let has_url = !self.bucket.url.is_empty();
         let bucket = has_url.then(|| self.bucket.validate().err()).flatten();
-        let problems = [
+        let errors = [
             self.telemetry.validation_error(),
             bucket.map(|error| text(&error)),
             distributor.map(|error| text(&error)),
@@ -355,7 +357,7 @@ impl Config {
             self.compactor.validation_error(),
             querier.map(|error| text(&error)),
         ];
-        problems.into_iter().flatten().next()
+        errors.into_iter().flatten().next()
     }
 
     /// The settings as YAML, secrets hidden.
@@ -394,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_printed_can_be_read_back() {
+    fn printed_config_round_trips() {
         let config = Config::default();
         assert_eq!(load(&config.to_yaml().unwrap()).unwrap(), config);
     }
@@ -430,7 +432,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_for_reads_is_a_size_or_worked_out() {
+    fn read_memory_is_a_size_or_auto() {
         for (given, expected) in [
             ("auto", AutoBytes::Auto),
             ("1GiB", AutoBytes::Bytes(1 << 30)),
@@ -446,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn half_of_a_certificate_is_named() {
+    fn incomplete_tls_settings_are_rejected() {
         for (yaml, key) in [
             ("rpc: {tls: {ca_file: a, cert_file: b}}\n", "rpc.tls.key_file"),
             ("rpc: {tls: {cert_file: b, key_file: c}}\n", "rpc.tls.ca_file"),

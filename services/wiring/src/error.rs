@@ -22,7 +22,7 @@ pub enum StartupError {
     #[error(transparent)]
     Compactor(#[from] clew_compactor::CompactorError),
     #[error(transparent)]
-    Problem(#[from] ServiceError),
+    Service(#[from] ServiceError),
     #[error("cannot write the log, so the process exits: {0}")]
     LogFailed(String),
     #[error("the metastore was recovered: restart the process")]
@@ -42,12 +42,12 @@ impl StartupError {
     }
 
     /// Whether the metastore is unavailable. This includes a cluster that does not exist yet.
-    pub(crate) fn is_metastore_away(&self) -> bool {
+    pub(crate) fn is_metastore_unavailable(&self) -> bool {
         let kind = match self {
             StartupError::Ingester(
                 error @ (IngesterError::Metastore(_) | IngesterError::Refused(_)),
             ) => error.kind(),
-            StartupError::Problem(problem) => problem.kind,
+            StartupError::Service(error) => error.kind,
             _ => return false,
         };
         kind == ErrorKind::Unavailable

@@ -14,20 +14,19 @@ use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_runtime::disk::DiskSpace;
 use clew_runtime::{Clock, ServiceError, StopToken};
 
-const LOG: &str = "clew::beat";
+const LOG_TARGET: &str = "clew::beat";
 
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// How long to wait for the response to a heartbeat.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What this process says of itself.
+/// Sends the heartbeats of this process.
 pub(crate) struct HeartbeatSender {
     pub(crate) node: RegisterNode,
     pub(crate) ingester: Option<IngesterHandle>,
     pub(crate) disk: Option<PathBuf>,
     pub(crate) clock: Clock,
-    /// Given when the process begins to shut down.
+    /// Triggered when the process begins to shut down.
     pub(crate) leaving: StopToken,
 }
 
@@ -49,37 +48,42 @@ impl HeartbeatSender {
         }
     }
 
-    /// Sends them until `stop`.
+    /// Sends heartbeats until `stop`.
     pub(crate) async fn run(self, metastore: Channel, stop: StopToken) {
         let clock = &self.clock;
         let catalog = MetastoreClient::new(metastore.clone(), clock.clone());
         let mut client = ClusterServiceClient::new(metastore);
         loop {
             match stop
-                .run_until_stopped(clock.timeout(ANSWER_MAX, client.heartbeat(self.next())))
+                .run_until_stopped(clock.timeout(RESPONSE_TIMEOUT, client.heartbeat(self.next())))
                 .await
             {
                 None => return,
                 Some(Some(Ok(_))) => {}
                 Some(Some(Err(status))) => match ServiceError::from(status) {
-                    problem if problem.kind == ErrorKind::Conflict => {
+                    error if error.kind == ErrorKind::Conflict => {
                         tracing::error!(
-                            target: LOG, %problem, "another node uses the same name: set node.name"
+                            target: LOG_TARGET,
+                            problem = %error,
+                            "another node uses the same name: set node.name"
                         );
                     }
-                    problem if problem.kind == ErrorKind::NotFound => {
+                    error if error.kind == ErrorKind::NotFound => {
                         // The catalog was restored from a backup that is older than this node.
                         let registered =
                             stop.run_until_stopped(catalog.apply(self.node.clone())).await;
                         tracing::warn!(
-                            target: LOG,
+                            target: LOG_TARGET,
                             ok = matches!(registered, Some(Ok(()))),
-                            "the metastore did not know this node, registered again"
+                            "this node is missing from the catalog, probably after a restore: \
+                             registering it again"
                         );
                     }
-                    problem => tracing::debug!(target: LOG, %problem, "heartbeat failed"),
+                    error => {
+                        tracing::debug!(target: LOG_TARGET, problem = %error, "heartbeat failed")
+                    }
                 },
-                Some(None) => tracing::debug!(target: LOG, "heartbeat timed out"),
+                Some(None) => tracing::debug!(target: LOG_TARGET, "heartbeat timed out"),
             }
             if stop.run_until_stopped(clock.sleep(INTERVAL)).await.is_none() {
                 return;

@@ -3,8 +3,8 @@
 use crate::Config;
 
 impl Config {
-    /// Decides on one trace horizon and gives it to all roles. Returns a warning for each deprecated
-    /// key whose value is not used.
+    /// Decides on one trace horizon and gives it to all roles. Returns a warning for each
+    /// deprecated key whose value is not used.
     ///
     /// `trace_horizon` comes first. Without it, the key of the ingester comes before that of the
     /// querier, because it decided which traces were marked as split.
@@ -18,9 +18,9 @@ impl Config {
         // Sampling rules that allow for the horizon of the ingester must not be refused because of
         // the querier's.
         let inherited = deprecated.first().map(|(_, value)| *value).filter(|value| {
-            let mut trial = self.clone();
-            trial.ingester.trace_horizon = *value;
-            trial.check_sampling().is_ok()
+            let mut candidate = self.clone();
+            candidate.ingester.trace_horizon = *value;
+            candidate.check_sampling().is_ok()
         });
         let horizon = self.trace_horizon.or(inherited).unwrap_or(self.ingester.trace_horizon);
         self.trace_horizon = Some(horizon);

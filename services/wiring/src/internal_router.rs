@@ -16,7 +16,7 @@ use parking_lot::RwLock;
 use tonic::service::Routes;
 use tower::ServiceExt;
 
-/// What people and programs that came to the wrong port are told.
+/// The response to requests other than gRPC.
 const WRONG_PORT: &str = "this port is for nodes of the cluster: by default, send OTLP to 4317 or \
                           4318, and queries to 3200\n";
 
@@ -41,17 +41,20 @@ impl InternalRouter {
     }
 }
 
-/// Whether these are the headers of a gRPC request or answer.
+/// Whether these are the headers of a gRPC request or response.
 pub fn is_grpc(headers: &HeaderMap) -> bool {
     let content_type = headers.get(CONTENT_TYPE).map(|value| value.as_bytes().to_ascii_lowercase());
     content_type.is_some_and(|content_type| content_type.starts_with(b"application/grpc"))
 }
 
-async fn forward(State(inside): State<InternalRouter>, request: Request) -> Response<Body> {
+async fn forward(
+    State(internal_router): State<InternalRouter>,
+    request: Request,
+) -> Response<Body> {
     if !is_grpc(request.headers()) {
         return (StatusCode::NOT_FOUND, WRONG_PORT).into_response();
     }
-    let router = inside.0.read().clone();
+    let router = internal_router.0.read().clone();
     match router.oneshot(request).await {
         Ok(response) => response,
         Err(never) => match never {},
@@ -59,9 +62,9 @@ async fn forward(State(inside): State<InternalRouter>, request: Request) -> Resp
 }
 
 async fn not_ready_response() -> impl IntoResponse {
-    let problem =
+    let error =
         ServiceError::new(ErrorKind::Unavailable, "not_here", "this service has not started yet");
-    tonic::Status::from(problem).into_http::<Body>()
+    tonic::Status::from(error).into_http::<Body>()
 }
 
 #[cfg(test)]
@@ -69,22 +72,22 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn what_is_not_there_yet_can_be_tried_again() {
+    async fn a_service_that_has_not_started_is_unavailable() {
         let request = Request::post("/clew.raft.v1.RaftService/Call")
             .header("content-type", "application/grpc")
             .body(Body::empty())
             .unwrap();
-        let answer = InternalRouter::new().router().oneshot(request).await.unwrap();
-        assert_eq!(answer.headers()["grpc-status"], "14");
+        let response = InternalRouter::new().router().oneshot(request).await.unwrap();
+        assert_eq!(response.headers()["grpc-status"], "14");
     }
 
     #[tokio::test]
-    async fn what_is_no_call_of_the_cluster_is_refused() {
+    async fn requests_other_than_grpc_are_refused() {
         for path in ["/", "/v1/traces", "/clew.raft.v1.RaftService/Call"] {
             let request = Request::post(path).header("content-type", "application/json");
             let request = request.body(Body::empty()).unwrap();
-            let answer = InternalRouter::new().router().oneshot(request).await.unwrap();
-            assert_eq!(answer.status(), StatusCode::NOT_FOUND, "{path}");
+            let response = InternalRouter::new().router().oneshot(request).await.unwrap();
+            assert_eq!(response.status(), StatusCode::NOT_FOUND, "{path}");
         }
     }
 }

@@ -1,14 +1,14 @@
 //! Whether the bucket belongs to this cluster. Checked when a process starts, and before it changes
 //! anything in the bucket.
 //!
-//! After a flush, the log drops the spans. So if the object goes to the folder below a missing
+//! After a flush, the log drops the spans. So if the object goes to the directory below a missing
 //! mount, or to the bucket of another cluster, the spans are lost. For this reason, a bucket
-//! contains a mark with the ID of its cluster, which the first member of the metastore writes when
-//! the cluster is new. An older bucket without a mark is recognised by the objects in the catalog
-//! or by the backups of the catalog, and then gets one.
+//! contains a marker with the ID of its cluster, which the first member of the metastore writes
+//! when the cluster is new. An older bucket without a marker is recognised by the objects in the
+//! catalog or by the backups of the catalog, and then gets one.
 //!
 //! Before the first flush, the catalog does not show that the cluster already has a bucket. So
-//! nodes keep a copy of the mark in their data folder, and then refuse an empty bucket.
+//! nodes keep a copy of the marker in their data directory, and then refuse an empty bucket.
 //!
 //! Only a response counts. As long as the store does not respond, nothing is known and nothing is
 //! changed.
@@ -34,75 +34,75 @@ use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-const LOG: &str = "clew::ownership";
+const LOG_TARGET: &str = "clew::ownership";
 
-/// The file in the data folder with a copy of the mark.
+/// The file in the data directory with a copy of the marker.
 const COPY_FILE: &str = "bucket-owner";
 
-/// Objects of the catalog that are looked for.
-const SAMPLE: usize = 16;
+/// The number of the catalog's objects that are looked up in an unmarked bucket.
+const SAMPLE_SIZE: usize = 16;
 
-/// Before the bucket is looked at again when a process starts.
-const LOOK_DELAY: Duration = Duration::from_millis(200);
+/// The delay between checks at startup.
+const STARTUP_CHECK_DELAY: Duration = Duration::from_millis(200);
 
-/// The same once it has started.
-const LOOK_DELAY_MAX: Duration = Duration::from_secs(5);
+/// The delay between checks after startup.
+const CHECK_DELAY: Duration = Duration::from_secs(5);
 
-/// How long the metastore may take to answer.
-const ANSWER_MAX: Duration = Duration::from_secs(15);
+/// The timeout of requests to the metastore.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How often a refusal is logged.
-const SAID_EVERY: Duration = Duration::from_secs(60);
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// What to do about a wrong bucket.
 const ADVICE: &str = "check bucket.url, and whether the volume is mounted. To use this bucket from \
                       now on, run `clew fsck --adopt`";
 
 /// How a process uses the bucket.
-pub(crate) struct BucketUsage {
+pub(crate) struct BucketAccess {
     pub(crate) writes: bool,
     /// Whether this is the first member of the metastore, which chooses the bucket of a new
     /// cluster. The leader cannot do that: the next leader may have another bucket.
-    pub(crate) chooses: bool,
+    pub(crate) claims_new_bucket: bool,
     /// `None` if the process keeps nothing on disk.
     pub(crate) data_dir: Option<PathBuf>,
 }
 
-/// See the [module](self). Cheap to clone.
+/// Verifies that the bucket belongs to this cluster. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct BucketOwnership(Arc<BucketOwnershipInner>);
 
 struct BucketOwnershipInner {
-    /// Asks nobody.
+    /// Has no ownership check of its own.
     bucket: Bucket,
     clock: Clock,
     tasks: TaskSpawner,
-    usage: BucketUsage,
+    usage: BucketAccess,
     topology: watch::Receiver<SharedTopology>,
     metastore: OnceLock<Channel>,
-    /// Held by whoever looks.
-    looking: tokio::sync::Mutex<OneTimeSteps>,
-    known: Mutex<OwnershipState>,
+    /// Held during a check, so that only one runs at a time.
+    check_lock: tokio::sync::Mutex<OneTimeSteps>,
+    state: Mutex<OwnershipState>,
 }
 
-/// What was found last.
+/// The result of the latest check.
 #[derive(Default)]
 struct OwnershipState {
-    /// With when it was looked for.
+    /// The start time of the check, and its verdict.
     found: Option<(Duration, OwnershipVerdict)>,
-    refusal_said: Option<Duration>,
+    refusal_logged_at: Option<Duration>,
 }
 
 /// Steps that run only once, after the bucket has passed its first check.
 #[derive(Default)]
 struct OneTimeSteps {
-    has_copied_mark: bool,
-    has_tried_store: bool,
+    has_copied_marker: bool,
+    has_probed_store: bool,
 }
 
 #[derive(Clone)]
 enum OwnershipVerdict {
-    Right,
+    Owned,
     Refused(String),
     Unknown(String),
 }
@@ -111,10 +111,10 @@ impl BucketOwnership {
     pub(crate) fn new(
         bucket: &Bucket,
         deps: &Deps,
-        usage: BucketUsage,
+        usage: BucketAccess,
         topology: watch::Receiver<SharedTopology>,
     ) -> BucketOwnership {
-        // Whoever asks tries again.
+        // Callers retry, so keep the number of attempts low.
         let policy = RetryPolicy { attempts_max: 2, ..RetryPolicy::default() };
         BucketOwnership(Arc::new(BucketOwnershipInner {
             bucket: bucket.clone().with_retry_policy(policy),
@@ -123,12 +123,12 @@ impl BucketOwnership {
             usage,
             topology,
             metastore: OnceLock::new(),
-            looking: tokio::sync::Mutex::default(),
-            known: Mutex::default(),
+            check_lock: tokio::sync::Mutex::default(),
+            state: Mutex::default(),
         }))
     }
 
-    /// Says where the metastore is. Nothing can be told of the bucket before.
+    /// Connects the metastore. Until then, an unmarked bucket cannot be identified.
     pub(crate) fn set_metastore(&self, metastore: Channel) {
         // Set once, when the process is wired.
         let _ = self.0.metastore.set(metastore);
@@ -138,24 +138,24 @@ impl BucketOwnership {
     /// created or mounted at the same time.
     ///
     /// # Errors
-    /// [`BucketError::Refused`] if the bucket is the wrong one, or its store lacks a feature. No response
-    /// is not an error.
-    pub(crate) async fn begin(&self, patience: Duration) -> Result<(), BucketError> {
+    /// [`BucketError::Refused`] if the bucket is the wrong one, or its store lacks a feature. No
+    /// response is not an error.
+    pub(crate) async fn check_at_startup(&self, timeout: Duration) -> Result<(), BucketError> {
         let clock = &self.0.clock;
         let mut last = undecided_error("no answer");
-        let looks = async {
+        let checks = async {
             while let Err(error) = self.check().await {
                 last = error;
-                clock.sleep(LOOK_DELAY).await;
+                clock.sleep(STARTUP_CHECK_DELAY).await;
             }
         };
-        if clock.timeout(patience, looks).await.is_some() {
+        if clock.timeout(timeout, checks).await.is_some() {
             return Ok(());
         }
         if let BucketError::Refused { .. } = last {
             return Err(last);
         }
-        tracing::warn!(target: LOG, error = %last, "the bucket has not been checked yet");
+        tracing::warn!(target: LOG_TARGET, error = %last, "the bucket has not been checked yet");
         Ok(())
     }
 
@@ -163,7 +163,7 @@ impl BucketOwnership {
     /// if nothing is written.
     pub(crate) async fn run(self, stop: StopToken) {
         while stop.run_until_stopped(self.check()).await.is_some_and(|found| found.is_err()) {
-            if stop.run_until_stopped(self.0.clock.sleep(LOOK_DELAY_MAX)).await.is_none() {
+            if stop.run_until_stopped(self.0.clock.sleep(CHECK_DELAY)).await.is_none() {
                 return;
             }
         }
@@ -174,10 +174,10 @@ impl BucketOwnership {
 impl OwnershipCheck for BucketOwnership {
     async fn check(&self) -> Result<(), BucketError> {
         let inner = &self.0;
-        let asked = inner.clock.monotonic();
-        let mut done = inner.looking.lock().await;
-        // Somebody else may have looked meanwhile.
-        if let Some(found) = inner.cached_verdict(asked) {
+        let requested_at = inner.clock.monotonic();
+        let mut done = inner.check_lock.lock().await;
+        // Another caller may have run a check while this one waited.
+        if let Some(found) = inner.cached_verdict(requested_at) {
             return found;
         }
         let began = inner.clock.monotonic();
@@ -185,13 +185,13 @@ impl OwnershipCheck for BucketOwnership {
             let cluster = inner.topology.borrow().cluster;
             let cluster = cluster.ok_or_else(|| undecided_error("the cluster is not known yet"))?;
             Box::pin(inner.check_marker(cluster)).await?;
-            if !done.has_copied_mark {
-                inner.copy_mark(cluster).await;
-                done.has_copied_mark = true;
+            if !done.has_copied_marker {
+                inner.copy_marker(cluster).await;
+                done.has_copied_marker = true;
             }
-            if inner.usage.writes && !done.has_tried_store {
-                Box::pin(inner.bucket.try_out(BucketMarker::TRIALS)).await?;
-                done.has_tried_store = true;
+            if inner.usage.writes && !done.has_probed_store {
+                Box::pin(inner.bucket.probe(BucketMarker::TRIALS)).await?;
+                done.has_probed_store = true;
             }
             Ok(())
         };
@@ -202,39 +202,42 @@ impl OwnershipCheck for BucketOwnership {
 }
 
 impl BucketOwnershipInner {
-    /// The result of a check for another caller, if it began after this question.
-    fn cached_verdict(&self, asked: Duration) -> Option<Result<(), BucketError>> {
-        let (began, found) = self.known.lock().found.clone()?;
-        // An older answer is none: volumes come and go at any time.
-        if began < asked {
+    /// The result of another caller's check, if that began at or after `requested_at`.
+    fn cached_verdict(&self, requested_at: Duration) -> Option<Result<(), BucketError>> {
+        let (began, found) = self.state.lock().found.clone()?;
+        // An older result is worthless, since a volume can be unmounted at any time.
+        if began < requested_at {
             return None;
         }
         Some(match found {
-            OwnershipVerdict::Right => Ok(()),
+            OwnershipVerdict::Owned => Ok(()),
             OwnershipVerdict::Refused(reason) => Err(BucketError::Refused { reason }),
             OwnershipVerdict::Unknown(reason) => Err(BucketError::Unchecked { reason }),
         })
     }
 
-    /// Remembers what a look that began then has found.
+    /// Stores the result of a check that started at `began`.
     fn store_verdict(&self, began: Duration, found: &Result<(), BucketError>) {
-        let mut known = self.known.lock();
+        let mut state = self.state.lock();
         match found {
             Ok(()) => {
-                *known = OwnershipState {
-                    found: Some((began, OwnershipVerdict::Right)),
-                    refusal_said: None,
+                *state = OwnershipState {
+                    found: Some((began, OwnershipVerdict::Owned)),
+                    refusal_logged_at: None,
                 }
             }
             Err(BucketError::Refused { reason }) => {
-                known.found = Some((began, OwnershipVerdict::Refused(reason.clone())));
+                state.found = Some((began, OwnershipVerdict::Refused(reason.clone())));
                 let now = self.clock.monotonic();
-                if known.refusal_said.is_none_or(|at| now.saturating_sub(at) >= SAID_EVERY) {
-                    known.refusal_said = Some(now);
-                    tracing::error!(target: LOG, reason, "not writing to this bucket");
+                if state
+                    .refusal_logged_at
+                    .is_none_or(|at| now.saturating_sub(at) >= REFUSAL_LOG_INTERVAL)
+                {
+                    state.refusal_logged_at = Some(now);
+                    tracing::error!(target: LOG_TARGET, reason, "not writing to this bucket");
                 }
             }
-            Err(error) => known.found = Some((began, OwnershipVerdict::Unknown(error.to_string()))),
+            Err(error) => state.found = Some((began, OwnershipVerdict::Unknown(error.to_string()))),
         }
     }
 
@@ -246,19 +249,19 @@ impl BucketOwnershipInner {
                 None => Err(unreadable_marker_error()),
             },
             Err(BucketError::TooShort { .. }) => Err(unreadable_marker_error()),
-            Err(BucketError::NotFound { .. }) => self.recognise(cluster).await,
+            Err(BucketError::NotFound { .. }) => self.identify_unmarked_bucket(cluster).await,
             Err(error) => Err(error),
         }
     }
 
-    /// Checks what else shows whose bucket it is, and marks it.
-    async fn recognise(&self, cluster: ClusterId) -> Result<(), BucketError> {
+    /// Identifies a bucket without a marker by its contents, and marks it if it is this cluster's.
+    async fn identify_unmarked_bucket(&self, cluster: ClusterId) -> Result<(), BucketError> {
         let view = self.view().await?;
-        let (looked_for, there) = self.count_objects(&view).await?;
-        if looked_for > 0 {
-            // Some objects may be lost, and some may be in the folder below a missing mount.
-            if 2 * there <= looked_for {
-                let found = format!("it has only {there} of {looked_for} objects of this cluster");
+        let (sampled, present) = self.count_objects(&view).await?;
+        if sampled > 0 {
+            // Some objects may be lost, and some may be in the directory below a missing mount.
+            if 2 * present <= sampled {
+                let found = format!("it has only {present} of {sampled} objects of this cluster");
                 return Err(refusal_error(&found));
             }
             return self.mark(cluster).await;
@@ -276,7 +279,7 @@ impl BucketOwnershipInner {
                 "it is empty, but this cluster has written to its bucket before",
             ));
         }
-        if self.usage.chooses {
+        if self.usage.claims_new_bucket {
             return self.mark(cluster).await;
         }
         Err(undecided_error(
@@ -286,41 +289,46 @@ impl BucketOwnershipInner {
     }
 
     fn copy_path(&self) -> Option<PathBuf> {
-        self.usage.data_dir.as_ref().map(|folder| folder.join(COPY_FILE))
+        self.usage.data_dir.as_ref().map(|directory| directory.join(COPY_FILE))
     }
 
-    /// Whether this node has seen a bucket with the mark of the cluster.
+    /// Whether this node has seen a bucket with the marker of the cluster.
     fn has_copy(&self, cluster: ClusterId) -> bool {
         let copy = self.copy_path().and_then(|path| std::fs::read(path).ok());
         copy.and_then(|copy| BucketMarker::decode(&copy)) == Some(BucketMarker { cluster })
     }
 
     /// A failure does not stop flushes, because they are what frees a full disk.
-    async fn copy_mark(&self, cluster: ClusterId) {
+    async fn copy_marker(&self, cluster: ClusterId) {
         let Some(path) = self.copy_path().filter(|_| !self.has_copy(cluster)) else { return };
         let write = move || write_synced(&path, &BucketMarker { cluster }.encode());
         if let Ok(Err(error)) = self.tasks.compute(write).await {
-            tracing::warn!(target: LOG, %error, "cannot write {COPY_FILE} in the data folder");
+            tracing::warn!(
+                target: LOG_TARGET,
+                %error,
+                "cannot write {COPY_FILE} in the data directory"
+            );
         }
     }
 
-    /// How many of the catalog's objects were looked for, and how many are in the bucket.
+    /// Looks up a sample of the catalog's objects. Returns the size of the sample, and how many of
+    /// them exist.
     async fn count_objects(&self, view: &CatalogView) -> Result<(usize, usize), BucketError> {
         let blocks = view.tenants().flat_map(|tenant| view.blocks(tenant));
         let objects: BTreeSet<ObjectKey> = blocks.map(|(object, _)| object.key).collect();
-        let step = objects.len().div_ceil(SAMPLE).max(1);
+        let step = objects.len().div_ceil(SAMPLE_SIZE).max(1);
         let names = objects.iter().step_by(step).map(ToString::to_string);
         let heads = join_all(names.map(|name| async move { self.bucket.head(&name).await })).await;
-        let looked_for = heads.len();
-        let mut there = 0;
+        let sampled = heads.len();
+        let mut present = 0;
         for head in heads {
             match head {
-                Ok(_) => there += 1,
+                Ok(_) => present += 1,
                 Err(BucketError::NotFound { .. }) => {}
                 Err(error) => return Err(error),
             }
         }
-        Ok((looked_for, there))
+        Ok((sampled, present))
     }
 
     /// The cluster of the newest backup of a catalog in the bucket.
@@ -352,7 +360,11 @@ impl BucketOwnershipInner {
         let mark = Bytes::from(BucketMarker { cluster }.encode());
         match self.bucket.put_new(BucketMarker::KEY, mark).await {
             Ok(_) => {
-                tracing::info!(target: LOG, %cluster, "the bucket now belongs to this cluster");
+                tracing::info!(
+                    target: LOG_TARGET,
+                    %cluster,
+                    "the bucket now belongs to this cluster"
+                );
                 Ok(())
             }
             Err(BucketError::Conflict { .. }) => {
@@ -368,17 +380,18 @@ impl BucketOwnershipInner {
             metastore.ok_or_else(|| undecided_error("the metastore has not started yet"))?;
         let mut client =
             MetastoreServiceClient::new(metastore).max_decoding_message_size(MESSAGE_BYTES_MAX);
-        let answer = self.clock.timeout(ANSWER_MAX, client.view(ViewRequest::default())).await;
-        let answer = answer.ok_or_else(|| undecided_error("the metastore does not answer"))?;
-        let answer = answer.map_err(|status| {
+        let response =
+            self.clock.timeout(RESPONSE_TIMEOUT, client.view(ViewRequest::default())).await;
+        let response = response.ok_or_else(|| undecided_error("the metastore does not answer"))?;
+        let response = response.map_err(|status| {
             undecided_error(&format!("the metastore: {}", ServiceError::from(status)))
         })?;
-        CatalogView::decode(&answer.into_inner().view)
+        CatalogView::decode(&response.into_inner().view)
             .map_err(|error| undecided_error(&format!("the metastore: {error}")))
     }
 }
 
-/// It is not possible now to tell whose bucket it is.
+/// The owner of the bucket cannot be determined now.
 fn undecided_error(why: &str) -> BucketError {
     BucketError::Unchecked { reason: why.to_owned() }
 }

@@ -24,7 +24,7 @@ use crate::router::ClusterRouter;
 use crate::server::Server;
 use crate::topology;
 
-const LOG: &str = "clew::roles";
+const LOG_TARGET: &str = "clew::roles";
 
 /// Delay between attempts to join the cluster.
 const JOIN_DELAY: Duration = Duration::from_millis(500);
@@ -55,7 +55,7 @@ impl Server {
             routes.add_service(PeerServer::server(host.clone()));
         }
         self.start_metastore(&mut routes).await?;
-        self.inside.set_services(routes.clone().routes());
+        self.internal_router.set_services(routes.clone().routes());
         let metastore = self.follow_metastore()?;
         let ingester = self.join(&metastore).await?;
         if let Some(ingester) = &ingester {
@@ -75,7 +75,7 @@ impl Server {
         if let Some(querier) = &querier {
             routes.add_service(querier.server()).add_service(querier.block_server());
         }
-        self.inside.set_services(routes.routes());
+        self.internal_router.set_services(routes.routes());
         self.start_compactor(&metastore)?;
         if let Some(ingester) = ingester {
             self.ingester.get_or_init(|| ingester.handle());
@@ -103,9 +103,9 @@ impl Server {
             data_dir: config.data_dir.clone().into(),
             restart: self.restart.clone(),
         };
-        if let Some(vacant) = config.metastore.check_needs_restore(deps, &parts).await? {
-            self.inside.set_services(Routes::new(vacant.server()));
-            vacant.wait().await;
+        if let Some(awaiting_restore) = config.metastore.check_needs_restore(deps, &parts).await? {
+            self.internal_router.set_services(Routes::new(awaiting_restore.server()));
+            awaiting_restore.wait().await;
         }
         let metastore = config.metastore.clone().build(deps.clone(), parts).await?;
         self.metastore.get_or_init(|| metastore.clone());
@@ -115,7 +115,7 @@ impl Server {
             .add_service(metastore.member_server())
             .add_service(metastore.compaction_server())
             .add_service(metastore.catalog_server());
-        self.inside.set_services(routes.clone().routes());
+        self.internal_router.set_services(routes.clone().routes());
         metastore.bootstrap().await?;
         platform.stages.background.spawn(|stop| async move { metastore.run(stop).await });
         Ok(())
@@ -149,9 +149,14 @@ impl Server {
     async fn join(&self, metastore: &Channel) -> Result<Option<Ingester>, StartupError> {
         loop {
             match self.try_to_join(metastore.clone()).await {
-                Err(error) if error.is_metastore_away() => {
+                Err(error) if error.is_metastore_unavailable() => {
                     let members = self.members.join(", ");
-                    tracing::warn!(target: LOG, %error, members, "waiting for the metastore");
+                    tracing::warn!(
+                        target: LOG_TARGET,
+                        %error,
+                        members,
+                        "waiting for the metastore"
+                    );
                     self.deps.clock.sleep(JOIN_DELAY).await;
                 }
                 done => return done,
@@ -283,7 +288,7 @@ fn node_id(config: &Config) -> Result<NodeId, StartupError> {
     })
 }
 
-/// The roles in the form of the catalog.
+/// Converts the roles to the catalog's representation.
 fn role_set(config: &Config) -> RoleSet {
     config.roles.iter().fold(RoleSet::default(), |roles, role| {
         roles.with(match role {

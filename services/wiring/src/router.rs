@@ -72,8 +72,8 @@ impl ClusterRouter {
         }
         let (mut leaders, mut led_here) = (BTreeMap::new(), BTreeSet::new());
         let mut nodes = BTreeMap::new();
-        for (shard, place) in &topology.shards {
-            let Some(lead) = &place.lead else { continue };
+        for (shard, placement) in &topology.shards {
+            let Some(lead) = &placement.lead else { continue };
             let Some(leader) = topology.node_for_replica(lead.leader) else { continue };
             if let Ok(channel) = self.pool.get(&leader.addr) {
                 nodes.insert(leader.node.clone(), channel.clone());
@@ -87,7 +87,7 @@ impl ClusterRouter {
         let writable = topology.writable_generation().map(|generation| generation.map.generation());
         let generations = topology.shard_map().generations().to_vec();
         let used = generations.into_iter().filter(|g| Some(g.generation()) <= writable);
-        // A part of an ascending list ascends, so that it is a map, too.
+        // A subset of an ascending list is ascending, so this cannot fail.
         let map = Arc::new(ShardMap::new(used.collect()).unwrap_or_default());
         let queriers = self.peer_queriers(&topology);
         let now = Arc::new(RoutingTable { map, leaders, led_here, nodes, queriers });

@@ -16,34 +16,34 @@ use tokio::sync::watch;
 use crate::config::{Config, Role};
 use crate::error::StartupError;
 use crate::internal_router::InternalRouter;
-use crate::ownership::{BucketOwnership, BucketUsage};
+use crate::ownership::{BucketAccess, BucketOwnership};
 use crate::stage::ShutdownStages;
 use crate::topology;
 
-const LOG: &str = "clew::serve";
+const LOG_TARGET: &str = "clew::serve";
 
-/// How long a process waits for the bucket's answer before it serves without one.
-const BUCKET_ANSWERS: Duration = Duration::from_secs(5);
+/// How long startup waits for the ownership check before the process serves without it.
+const BUCKET_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long the members of the metastore may take to agree on another leader.
-const HAND_OVER_MAX: Duration = Duration::from_secs(4);
+/// The timeout of the metastore's leader transfer.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long the shutdown may take before the process exits anyway.
-const DRAIN_MAX: Duration = Duration::from_secs(30);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a process runs on: a real machine, or a simulated one.
 pub struct Platform {
     pub cores: usize,
     /// Connections to other nodes.
     pub pool: ChannelPool,
-    /// Creates what carries the messages of raft groups.
+    /// Creates the transport for raft messages.
     pub transport: Box<dyn Fn(AddressResolver) -> Arc<dyn Transport> + Send + Sync>,
     /// Needed if [`Config::has_log`].
     pub log: Option<Arc<LogStore>>,
-    /// A folder on the disk whose free space is reported to the metastore.
+    /// A directory on the disk whose free space is reported to the metastore.
     pub disk: Option<PathBuf>,
     pub bucket: Bucket,
-    /// Servers outside of the cluster.
+    /// The client for servers outside of the cluster.
     pub http_client: Option<Arc<dyn clew_querier::HttpClient>>,
     /// Shared with the caller, whose ports close in step with the roles.
     pub stages: ShutdownStages,
@@ -56,15 +56,15 @@ pub struct Server {
     pub(crate) platform: Platform,
     pub(crate) host: Option<RaftHost>,
     pub(crate) ownership: Option<BucketOwnership>,
-    pub(crate) inside: InternalRouter,
+    pub(crate) internal_router: InternalRouter,
     pub(crate) topology: watch::Sender<SharedTopology>,
     /// The addresses of the metastore's members.
     pub(crate) members: Vec<String>,
     pub(crate) metastore: OnceLock<Metastore>,
     pub(crate) ingester: OnceLock<clew_ingester::IngesterHandle>,
-    /// Given when the process has to restart.
+    /// Triggered when the process has to restart.
     pub(crate) restart: StopToken,
-    /// Given when the shutdown begins.
+    /// Triggered when the shutdown begins.
     pub(crate) leaving: StopToken,
 }
 
@@ -81,7 +81,8 @@ pub async fn build(
     config.resolve_trace_horizon();
     let topology = watch::Sender::new(SharedTopology::default());
     let members = config.metastore_members().await?;
-    let ownership = ownership(&config, &members, &deps, &platform.bucket, topology.subscribe());
+    let ownership =
+        ownership_check(&config, &members, &deps, &platform.bucket, topology.subscribe());
     if let Some(ownership) = &ownership {
         platform.bucket = platform.bucket.owned_by(Arc::new(ownership.clone()));
     }
@@ -94,7 +95,7 @@ pub async fn build(
         platform,
         ownership,
         topology,
-        inside: InternalRouter::new(),
+        internal_router: InternalRouter::new(),
         metastore: OnceLock::new(),
         ingester: OnceLock::new(),
         restart: StopToken::new(),
@@ -102,8 +103,8 @@ pub async fn build(
     })
 }
 
-/// The guard of the bucket, if this process uses a lasting one.
-fn ownership(
+/// The ownership check, unless the bucket is in memory or unused.
+fn ownership_check(
     config: &Config,
     members: &[String],
     deps: &Deps,
@@ -113,12 +114,12 @@ fn ownership(
     let writes = config.has_log() || config.runs(Role::Compactor);
     let is_used = writes || config.runs(Role::Querier);
     let is_first = members.first().is_some_and(|first| first == config.advertised());
-    let usage = BucketUsage {
+    let usage = BucketAccess {
         writes,
-        chooses: config.runs(Role::Metastore) && is_first,
+        claims_new_bucket: config.runs(Role::Metastore) && is_first,
         data_dir: config.has_log().then(|| config.data_dir.clone().into()),
     };
-    // One in memory is always as new as its process.
+    // A bucket in memory cannot belong to anyone else.
     (is_used && !config.bucket().is_in_memory())
         .then(|| BucketOwnership::new(bucket, deps, usage, topology))
 }
@@ -126,7 +127,7 @@ fn ownership(
 impl Server {
     /// The routes of the internal port. Each service answers as soon as it exists.
     pub fn internal_router(&self) -> Router {
-        self.inside.router()
+        self.internal_router.router()
     }
 
     /// The raft groups of this process.
@@ -164,7 +165,7 @@ impl Server {
 
     async fn check_bucket(&self) -> Result<(), StartupError> {
         let Some(ownership) = &self.ownership else { return Ok(()) };
-        ownership.begin(BUCKET_ANSWERS).await?;
+        ownership.check_at_startup(BUCKET_CHECK_TIMEOUT).await?;
         self.platform.stages.background.spawn(|stop| ownership.clone().run(stop));
         Ok(())
     }
@@ -179,15 +180,15 @@ impl Server {
         let mut failed = log.failed();
         let reason = failed.wait_for(Option::is_some).await;
         let reason = reason.ok().and_then(|reason| reason.clone()).unwrap_or_default();
-        tracing::error!(target: LOG, reason, "cannot write the log");
+        tracing::error!(target: LOG_TARGET, reason, "cannot write the log");
         StartupError::LogFailed(reason)
     }
 
     /// Stops whatever has started, and closes the log.
     pub async fn shut_down(&self) {
         self.leaving.stop();
-        if self.deps.clock.timeout(DRAIN_MAX, self.drain()).await.is_none() {
-            tracing::warn!(target: LOG, "shutdown took too long, exiting anyway");
+        if self.deps.clock.timeout(DRAIN_TIMEOUT, self.drain()).await.is_none() {
+            tracing::warn!(target: LOG_TARGET, "shutdown took too long, exiting anyway");
         }
         if let Some(log) = self.log() {
             log.close();
@@ -197,12 +198,12 @@ impl Server {
     async fn drain(&self) {
         let ShutdownStages { otlp, logs, background, api } = &self.platform.stages;
         otlp.end().await;
-        // The shards are handed over first, since that needs the metastore.
+        // The shards' leaders are transferred first, since that needs the metastore.
         if let Some(ingester) = self.ingester() {
             ingester.step_down().await;
         }
         if let Some(metastore) = self.metastore() {
-            metastore.step_down(HAND_OVER_MAX).await;
+            metastore.step_down(TRANSFER_TIMEOUT).await;
         }
         logs.end().await;
         background.end().await;

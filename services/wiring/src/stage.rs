@@ -29,7 +29,7 @@ impl Default for ShutdownStage {
 }
 
 impl ShutdownStage {
-    /// Starts a task, which has to finish when its signal is given.
+    /// Spawns a task, which has to finish when its stop token is triggered.
     pub fn spawn<F>(&self, task: impl FnOnce(StopToken) -> F)
     where
         F: Future<Output = ()> + Send + 'static,

@@ -20,7 +20,7 @@ use tracing_subscriber::{EnvFilter, Layer};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum LogFormat {
-    /// Lines for people.
+    /// Human-readable lines.
     Text,
     /// One JSON object a line.
     Json,
@@ -55,7 +55,7 @@ impl Default for TelemetryConfig {
 }
 
 impl TelemetryConfig {
-    /// What is wrong with the settings, naming the key.
+    /// The first invalid setting, with its key.
     pub fn validation_error(&self) -> Option<String> {
         let error = match log_filter(&self.log_level) {
             Ok(_) if (0.0..=1.0).contains(&self.trace_ratio) => return None,
@@ -65,7 +65,7 @@ impl TelemetryConfig {
         Some(error.to_string())
     }
 
-    /// What works but is probably not what was meant.
+    /// A warning about a valid but suspicious setting.
     pub fn warning(&self) -> Option<String> {
         let level = self.log_level.trim();
         is_unknown_level(level).then(|| {
@@ -94,7 +94,7 @@ pub enum TelemetryError {
     Installed(#[from] tracing_subscriber::util::TryInitError),
 }
 
-/// What must be shut down at the end so that the last own traces leave the process.
+/// Must be shut down on exit, to flush the process's own traces.
 #[derive(Debug, Default)]
 pub struct Telemetry {
     traces: Option<SdkTracerProvider>,
@@ -147,7 +147,7 @@ pub fn init(config: &TelemetryConfig, service: &'static str) -> Result<Telemetry
     Ok(Telemetry { traces: Some(provider) })
 }
 
-/// The level that a word stands for in other programs.
+/// Maps the level names of other programs to those of `tracing`.
 fn parse_level(word: &str) -> Option<&'static str> {
     Some(match word.trim().to_ascii_lowercase().as_str() {
         "trace" => "trace",

@@ -12,13 +12,13 @@ use clew_raft::{AddressResolver, GroupId, NodeAddr};
 use clew_runtime::{Clock, ServiceError, StopToken};
 use tokio::sync::watch;
 
-const LOG: &str = "clew::topology";
+const LOG_TARGET: &str = "clew::topology";
 
 /// Delay before asking the metastore again after a failure.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// How long a member of the metastore may take to respond.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Keeps the topology up to date until `stop`, from any member of the metastore that responds.
 pub(crate) async fn follow(
@@ -28,10 +28,11 @@ pub(crate) async fn follow(
     stop: StopToken,
 ) {
     for member in members.iter().cycle() {
-        if let Some(Err(problem)) =
+        if let Some(Err(error)) =
             stop.run_until_stopped(follow_one(member, &clock, &topology)).await
         {
-            tracing::debug!(target: LOG, %problem, "cannot follow the state of the cluster");
+            tracing::debug!(target: LOG_TARGET, problem = %error, "cannot follow the state of the \
+                                                                   cluster");
         }
         if stop.run_until_stopped(clock.sleep(RETRY_DELAY)).await.is_none() {
             return;
@@ -49,19 +50,19 @@ async fn follow_one(
     let known_revision = topology.borrow().revision;
     let watching = client.watch(WatchRequest { known_revision });
     let silent = || ServiceError::new(clew_model::ErrorKind::Unavailable, "silent", "no answer");
-    let answer = clock.timeout(ANSWER_MAX, watching).await.ok_or_else(silent)?;
-    let mut news = answer?.into_inner();
-    while let Some(message) = news.message().await? {
+    let response = clock.timeout(RESPONSE_TIMEOUT, watching).await.ok_or_else(silent)?;
+    let mut updates = response?.into_inner();
+    while let Some(message) = updates.message().await? {
         let next = Topology::decode(&message.topology).map_err(|error| {
             let text = format!("invalid topology: {error}");
             ServiceError::new(clew_model::ErrorKind::Internal, "topology", text)
         })?;
         topology.send_if_modified(|known| {
-            let is_news = next.revision > known.revision;
-            if is_news {
+            let is_newer = next.revision > known.revision;
+            if is_newer {
                 *known = Arc::new(next);
             }
-            is_news
+            is_newer
         });
     }
     Ok(())

@@ -16,8 +16,8 @@ use super::*;
 
 const OWN: ClusterId = ClusterId([1; 16]);
 
-const FIRST: BucketUsage = BucketUsage { writes: true, chooses: true, data_dir: None };
-const OTHER: BucketUsage = BucketUsage { writes: true, chooses: false, data_dir: None };
+const FIRST: BucketAccess = BucketAccess { writes: true, claims_new_bucket: true, data_dir: None };
+const OTHER: BucketAccess = BucketAccess { writes: true, claims_new_bucket: false, data_dir: None };
 
 #[derive(Clone)]
 struct Metastore(MemoryCatalog);
@@ -37,15 +37,15 @@ impl MetastoreService for Metastore {
     }
 }
 
-struct World {
+struct Fixture {
     deps: Deps,
     catalog: MemoryCatalog,
     bucket: Bucket,
     flushes: u64,
 }
 
-impl World {
-    fn new() -> World {
+impl Fixture {
+    fn new() -> Fixture {
         let (deps, catalog) = (Deps::system(1), MemoryCatalog::new());
         let at = UnixNanos(1);
         catalog.propose(CreateCluster { cluster: OWN, shard_count: 1 }, at).unwrap();
@@ -69,10 +69,10 @@ impl World {
         };
         catalog.propose(open, at).unwrap();
         let bucket = Bucket::memory(&deps);
-        World { deps, catalog, bucket, flushes: 0 }
+        Fixture { deps, catalog, bucket, flushes: 0 }
     }
 
-    /// As a release without marks does it.
+    /// Flushes like a release without bucket markers.
     async fn flush(&mut self) -> String {
         self.flushes += 1;
         let index = self.flushes;
@@ -105,7 +105,7 @@ impl World {
         key.to_string()
     }
 
-    fn owner(&self, usage: BucketUsage, bucket: &Bucket) -> BucketOwnership {
+    fn owner(&self, usage: BucketAccess, bucket: &Bucket) -> BucketOwnership {
         let topology = Topology { cluster: Some(OWN), ..Topology::default() };
         let (_, topology) = watch::channel(Arc::new(topology));
         let owner = BucketOwnership::new(bucket, &self.deps, usage, topology);
@@ -114,7 +114,7 @@ impl World {
         owner
     }
 
-    async fn check(&self, usage: BucketUsage, bucket: &Bucket) -> Result<(), BucketError> {
+    async fn check(&self, usage: BucketAccess, bucket: &Bucket) -> Result<(), BucketError> {
         self.owner(usage, bucket).check().await
     }
 }
@@ -132,96 +132,96 @@ fn reason(found: Result<(), BucketError>) -> String {
 
 #[tokio::test]
 async fn only_the_first_member_decides_which_bucket_a_new_cluster_has() {
-    let world = World::new();
-    let found = world.check(OTHER, &world.bucket).await;
+    let fixture = Fixture::new();
+    let found = fixture.check(OTHER, &fixture.bucket).await;
     assert!(matches!(found, Err(BucketError::Unchecked { .. })), "{found:?}");
-    assert!(!is_marked(&world.bucket).await);
-    world.check(FIRST, &world.bucket).await.unwrap();
-    world.check(OTHER, &world.bucket).await.unwrap();
-    // A folder of its own, or one below a mount that is missing.
-    let elsewhere = Bucket::memory(&world.deps);
-    let found = world.check(OTHER, &elsewhere).await;
+    assert!(!is_marked(&fixture.bucket).await);
+    fixture.check(FIRST, &fixture.bucket).await.unwrap();
+    fixture.check(OTHER, &fixture.bucket).await.unwrap();
+    // A directory of its own, or one below a mount that is missing.
+    let elsewhere = Bucket::memory(&fixture.deps);
+    let found = fixture.check(OTHER, &elsewhere).await;
     assert!(matches!(found, Err(BucketError::Unchecked { .. })), "{found:?}");
 }
 
 #[tokio::test]
 async fn an_empty_bucket_is_refused_after_a_restart_before_the_first_flush() {
-    let (world, folder) = (World::new(), tempfile::tempdir().unwrap());
-    let first = || BucketUsage { data_dir: Some(folder.path().into()), ..FIRST };
-    // Left by a cluster that used this folder before.
+    let (fixture, directory) = (Fixture::new(), tempfile::tempdir().unwrap());
+    let first = || BucketAccess { data_dir: Some(directory.path().into()), ..FIRST };
+    // Left by a cluster that used this directory before.
     let earlier = BucketMarker { cluster: ClusterId([2; 16]) };
-    std::fs::write(folder.path().join(COPY_FILE), earlier.encode()).unwrap();
-    world.check(first(), &world.bucket).await.unwrap();
-    let empty = Bucket::memory(&world.deps);
-    assert!(reason(world.check(first(), &empty).await).contains("it is empty"));
+    std::fs::write(directory.path().join(COPY_FILE), earlier.encode()).unwrap();
+    fixture.check(first(), &fixture.bucket).await.unwrap();
+    let empty = Bucket::memory(&fixture.deps);
+    assert!(reason(fixture.check(first(), &empty).await).contains("it is empty"));
     assert!(!is_marked(&empty).await);
-    world.check(first(), &world.bucket).await.unwrap();
+    fixture.check(first(), &fixture.bucket).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_copy_of_the_mark_that_cannot_be_written_does_not_stop_flushes() {
-    let (world, folder) = (World::new(), tempfile::tempdir().unwrap());
-    let usage = BucketUsage { data_dir: Some(folder.path().join("missing")), ..FIRST };
-    world.check(usage, &world.bucket).await.unwrap();
+    let (fixture, directory) = (Fixture::new(), tempfile::tempdir().unwrap());
+    let usage = BucketAccess { data_dir: Some(directory.path().join("missing")), ..FIRST };
+    fixture.check(usage, &fixture.bucket).await.unwrap();
 }
 
 #[tokio::test]
 async fn a_bucket_without_a_mark_is_known_by_the_catalogs_objects() {
-    let mut world = World::new();
+    let mut fixture = Fixture::new();
     let mut keys = Vec::new();
     for _ in 0..40 {
-        keys.push(world.flush().await);
+        keys.push(fixture.flush().await);
     }
-    world.check(OTHER, &world.bucket).await.unwrap();
-    assert!(is_marked(&world.bucket).await);
-    let empty = Bucket::memory(&world.deps);
-    assert!(reason(world.check(FIRST, &empty).await).contains("it has only 0"));
-    // What was flushed while the mount was missing once before.
+    fixture.check(OTHER, &fixture.bucket).await.unwrap();
+    assert!(is_marked(&fixture.bucket).await);
+    let empty = Bucket::memory(&fixture.deps);
+    assert!(reason(fixture.check(FIRST, &empty).await).contains("it has only 0"));
+    // An object that was flushed during an earlier missing mount.
     let key = keys.last().unwrap();
     empty.put_new(key, Bytes::from_static(b"0123456789")).await.unwrap();
-    reason(world.check(FIRST, &empty).await);
+    reason(fixture.check(FIRST, &empty).await);
     assert!(!is_marked(&empty).await);
 }
 
 #[tokio::test]
 async fn the_bucket_of_another_cluster_is_refused() {
-    let world = World::new();
+    let fixture = Fixture::new();
     let other = BucketMarker { cluster: ClusterId([2; 16]) };
-    world.bucket.put_new(BucketMarker::KEY, other.encode().into()).await.unwrap();
-    let why = reason(world.check(FIRST, &world.bucket).await);
+    fixture.bucket.put_new(BucketMarker::KEY, other.encode().into()).await.unwrap();
+    let why = reason(fixture.check(FIRST, &fixture.bucket).await);
     assert!(why.contains("belongs to cluster 0202") && why.contains("bucket.url"), "{why}");
-    // One that has no mark yet.
-    let mut neighbour = World::new();
+    // One that has no marker yet.
+    let mut neighbour = Fixture::new();
     neighbour.flush().await;
-    reason(world.check(FIRST, &neighbour.bucket).await);
+    reason(fixture.check(FIRST, &neighbour.bucket).await);
 }
 
 #[tokio::test]
 async fn a_cluster_whose_spans_have_expired_does_not_take_an_empty_bucket() {
-    let mut world = World::new();
-    let key = ObjectKey::parse(&world.flush().await).unwrap();
+    let mut fixture = Fixture::new();
+    let key = ObjectKey::parse(&fixture.flush().await).unwrap();
     let expired = DropBlocks { objects: vec![key], blocks: vec![] };
-    world.catalog.propose(expired, UnixNanos(2)).unwrap();
-    assert_eq!(world.catalog.read(|state| state.objects().len()), 0);
-    let empty = Bucket::memory(&world.deps);
-    assert!(reason(world.check(FIRST, &empty).await).contains("it is empty"));
+    fixture.catalog.propose(expired, UnixNanos(2)).unwrap();
+    assert_eq!(fixture.catalog.read(|state| state.objects().len()), 0);
+    let empty = Bucket::memory(&fixture.deps);
+    assert!(reason(fixture.check(FIRST, &empty).await).contains("it is empty"));
 }
 
 #[tokio::test]
 async fn nothing_is_changed_in_a_bucket_that_is_refused() {
-    let mut world = World::new();
-    world.flush().await;
-    let empty = Bucket::memory(&world.deps);
-    let owner = world.owner(FIRST, &empty);
+    let mut fixture = Fixture::new();
+    fixture.flush().await;
+    let empty = Bucket::memory(&fixture.deps);
+    let owner = fixture.owner(FIRST, &empty);
     let guarded = empty.clone().owned_by(Arc::new(owner.clone()));
     reason(guarded.put_new("flush/1", Bytes::from_static(b"spans")).await.map(drop));
     reason(guarded.delete("flush/1").await);
     let listed: Vec<_> = empty.list("").try_collect().await.unwrap();
     assert_eq!(listed, []);
-    reason(owner.begin(Duration::from_millis(300)).await);
+    reason(owner.check_at_startup(Duration::from_millis(300)).await);
     // While nothing is known, a process starts and writes nothing.
     let (_, topology) = watch::channel(SharedTopology::default());
-    let owner = BucketOwnership::new(&empty, &world.deps, FIRST, topology);
-    owner.begin(Duration::from_millis(300)).await.unwrap();
+    let owner = BucketOwnership::new(&empty, &fixture.deps, FIRST, topology);
+    owner.check_at_startup(Duration::from_millis(300)).await.unwrap();
     assert!(owner.check().await.is_err());
 }

@@ -1,4 +1,4 @@
-//! Trying what a store can do, before anything depends on it.
+//! Probes the features of a store before anything depends on them.
 
 use std::time::Duration;
 
@@ -13,26 +13,26 @@ use crate::error::BucketError;
 /// fails the test.
 const OBJECT_BYTES: usize = 4_096;
 
-/// The part of it that is read.
+/// The range that is read.
 const PART: std::ops::Range<usize> = 1_000..1_100;
 
-/// How often a listing is asked for the object: some stores list late.
+/// The number of listings to try, because some stores list new objects late.
 const LISTINGS_MAX: usize = 5;
 
-/// Between two listings.
+/// The delay between two listings.
 const LISTING_DELAY: Duration = Duration::from_secs(1);
 
-/// Objects of trials that are older were left by processes that died.
-const LEFT_NANOS: u64 = 3_600_000_000_000;
+/// Older probe objects were left by processes that died.
+const STALE_PROBE_NANOS: u64 = 3_600_000_000_000;
 
 impl Bucket {
     /// Writes an object below `prefix`, reads a part of it, lists it and deletes it.
     ///
     /// # Errors
-    /// [`BucketError::Refused`] if the store answers and does not do what it should; any other error if
-    /// it does not answer.
-    pub async fn try_out(&self, prefix: &str) -> Result<(), BucketError> {
-        let key = format!("{prefix}/{:016x}", self.random());
+    /// [`BucketError::Refused`] if the store responds, but misbehaves; any other error if it does
+    /// not respond.
+    pub async fn probe(&self, prefix: &str) -> Result<(), BucketError> {
+        let key = format!("{prefix}/{:016x}", self.random_u64());
         let body: Bytes = (0..OBJECT_BYTES).map(|at| (at * 7 % 251).to_le_bytes()[0]).collect();
         let put = self.put_new(&key, body.clone()).await;
         put.map_err(|error| unsupported_store_error("does not accept objects", error))?;
@@ -48,10 +48,10 @@ impl Bucket {
         deleted.map_err(|error| unsupported_store_error("does not delete objects", error))
     }
 
-    /// Looks for the object in a listing, and deletes what earlier trials left.
+    /// Looks for the object in a listing, and deletes stale objects of earlier probes.
     async fn find(&self, prefix: &str, key: &str) -> Result<(), BucketError> {
-        for look in 0..LISTINGS_MAX {
-            if look > 0 {
+        for attempt in 0..LISTINGS_MAX {
+            if attempt > 0 {
                 self.pause(LISTING_DELAY).await;
             }
             let listed: Result<Vec<ListedObject>, BucketError> =
@@ -60,9 +60,9 @@ impl Bucket {
                 listed.map_err(|error| unsupported_store_error("does not list objects", error))?;
             let Some(own) = listed.iter().find(|object| object.key == key) else { continue };
             // Both times are the store's.
-            let is_left =
-                |o: &&ListedObject| o.modified.0.saturating_add(LEFT_NANOS) < own.modified.0;
-            for object in listed.iter().filter(is_left) {
+            let is_stale =
+                |o: &&ListedObject| o.modified.0.saturating_add(STALE_PROBE_NANOS) < own.modified.0;
+            for object in listed.iter().filter(is_stale) {
                 let deleted = self.delete(&object.key).await;
                 deleted
                     .map_err(|error| unsupported_store_error("does not delete objects", error))?;
@@ -77,7 +77,7 @@ fn refused(what: &str) -> BucketError {
     BucketError::Refused { reason: format!("the object store {what}") }
 }
 
-/// What a failure says of the store, if it is an answer.
+/// Turns a permanent error into a refusal of the store.
 fn unsupported_store_error(what: &str, error: BucketError) -> BucketError {
     match error {
         error @ (BucketError::Refused { .. } | BucketError::Task { .. }) => error,
