@@ -7,7 +7,8 @@
 //! bytes in progress divided by the bytes finished per second. So the limit for bytes in progress
 //! is the rate of the last seconds times the longest acceptable wait. Bodies that are still
 //! arriving are not part of this queue, because their senders decide how long they take. They only
-//! share the memory, and make room for each other and for the requests in the queue ([`UploadTracker`]).
+//! share the memory, and make room for each other and for the requests in the queue
+//! ([`UploadTracker`]).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,21 +29,21 @@ const QUEUE_BYTES_MIN: u64 = 32 << 20;
 /// the disk does not cause refusals.
 const SECONDS: usize = 8;
 
-/// What may be in flight.
+/// The limits on requests in flight.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AdmissionLimits {
-    /// Requests in the queue, and as many bodies on their way.
+    /// The maximum number of queued requests, and separately of uploads.
     pub(crate) requests_max: usize,
     pub(crate) bytes_max: u64,
-    /// How long requests should at most wait for those before them.
+    /// The longest acceptable wait in the queue.
     pub(crate) wait_max: Duration,
-    /// The hint for those that are refused.
+    /// The retry hint for refused requests.
     pub(crate) retry_after: Duration,
 }
 
 /// The requests and bytes in flight of one process.
 pub(crate) struct AdmissionController {
-    bounds: AdmissionLimits,
+    limits: AdmissionLimits,
     clock: Clock,
     used: Mutex<InFlightUsage>,
     gauge: IntGauge,
@@ -54,7 +55,7 @@ struct InFlightUsage {
     requests: u64,
     queued: u64,
     uploads: UploadTracker,
-    pace: ThroughputWindow,
+    throughput: ThroughputWindow,
 }
 
 impl InFlightUsage {
@@ -71,7 +72,7 @@ struct ThroughputWindow {
 }
 
 impl ThroughputWindow {
-    /// Forgets seconds that are too long ago.
+    /// Drops the seconds that have left the window.
     fn advance(&mut self, now: Duration) {
         let second = now.as_secs();
         let passed = usize::try_from(second.saturating_sub(self.second)).unwrap_or(SECONDS);
@@ -88,41 +89,45 @@ impl ThroughputWindow {
 }
 
 impl AdmissionController {
-    /// Limits on both counts. `gauge` shows the bytes.
+    /// `gauge` reports the bytes in flight.
     pub(crate) fn new(
-        bounds: AdmissionLimits,
+        limits: AdmissionLimits,
         clock: Clock,
         gauge: IntGauge,
     ) -> Arc<AdmissionController> {
-        Arc::new(AdmissionController { bounds, clock, used: Mutex::default(), gauge })
+        Arc::new(AdmissionController { limits, clock, used: Mutex::default(), gauge })
     }
 
     /// Admits a request whose body is still arriving.
     ///
     /// # Errors
     /// [`PushError::Busy`] when it would have to wait too long, or there are too many of them.
-    pub(crate) fn enter(
+    pub(crate) fn admit_upload(
         self: &Arc<Self>,
         sender: UploadSender,
     ) -> Result<(AdmissionPermit, UploadEviction), PushError> {
         let mut used = self.used.lock();
         self.check_queue(&mut used)?;
         let now = self.clock.monotonic();
-        let requests_max = self.bounds.requests_max;
+        let requests_max = self.limits.requests_max;
         if used.uploads.len() >= requests_max && !used.uploads.evict_stalled(now) {
             return Err(self.busy("requests", requests_max as u64));
         }
-        let (upload, given_up) = used.uploads.begin(sender, now);
-        let hold =
-            AdmissionPermit { admission: self.clone(), upload: Some(upload), bytes: 0, most: 0 };
-        Ok((hold, given_up))
+        let (upload, eviction) = used.uploads.begin(sender, now);
+        let permit = AdmissionPermit {
+            admission: self.clone(),
+            upload: Some(upload),
+            bytes: 0,
+            peak_bytes: 0,
+        };
+        Ok((permit, eviction))
     }
 
     /// Admits a request with a complete body of this size.
     ///
     /// # Errors
     /// [`PushError::Busy`] when it would have to wait too long, or does not fit into memory now.
-    pub(crate) fn enter_whole(
+    pub(crate) fn admit_complete(
         self: &Arc<Self>,
         bytes: usize,
     ) -> Result<AdmissionPermit, PushError> {
@@ -130,22 +135,23 @@ impl AdmissionController {
         self.check_queue(&mut used)?;
         used.requests += 1;
         drop(used);
-        let mut hold = AdmissionPermit { admission: self.clone(), upload: None, bytes: 0, most: 0 };
-        hold.grow(bytes)?;
-        Ok(hold)
+        let mut permit =
+            AdmissionPermit { admission: self.clone(), upload: None, bytes: 0, peak_bytes: 0 };
+        permit.grow(bytes)?;
+        Ok(permit)
     }
 
-    /// Whether one more may wait behind those with complete bodies.
+    /// Checks that the queue has room for one more request.
     fn check_queue(&self, used: &mut InFlightUsage) -> Result<(), PushError> {
-        let requests_max = self.bounds.requests_max as u64;
+        let requests_max = self.limits.requests_max as u64;
         if used.requests >= requests_max {
             return Err(self.busy("requests", requests_max));
         }
         let queued = used.queued;
         inject_bug!("bug::uploads_in_queue", let queued = queued + used.uploads.bytes());
         if queued > QUEUE_BYTES_MIN {
-            used.pace.advance(self.clock.monotonic());
-            let queue = self.queue_bytes_max(&used.pace);
+            used.throughput.advance(self.clock.monotonic());
+            let queue = self.queue_bytes_max(&used.throughput);
             if queued > queue {
                 return Err(self.busy("bytes", queue));
             }
@@ -153,23 +159,23 @@ impl AdmissionController {
         Ok(())
     }
 
-    fn queue_bytes_max(&self, pace: &ThroughputWindow) -> u64 {
-        let millis = u64::try_from(self.bounds.wait_max.as_millis()).unwrap_or(u64::MAX);
-        (pace.best().saturating_mul(millis) / 1_000).max(QUEUE_BYTES_MIN)
+    fn queue_bytes_max(&self, throughput: &ThroughputWindow) -> u64 {
+        let millis = u64::try_from(self.limits.wait_max.as_millis()).unwrap_or(u64::MAX);
+        (throughput.best().saturating_mul(millis) / 1_000).max(QUEUE_BYTES_MIN)
     }
 
     fn busy(&self, what: &'static str, max: u64) -> PushError {
-        PushError::Busy { what, max, retry_after: self.bounds.retry_after }
+        PushError::Busy { what, max, retry_after: self.limits.retry_after }
     }
 
-    /// Makes room for `bytes` more of the body `upload`, or of a request in the queue.
+    /// Evicts uploads until `bytes` more fit, for `upload` or for a queued request.
     fn make_room(
         &self,
         used: &mut InFlightUsage,
         bytes: u64,
         upload: Option<UploadId>,
     ) -> Result<(), PushError> {
-        let bytes_max = self.bounds.bytes_max;
+        let bytes_max = self.limits.bytes_max;
         while used.bytes().saturating_add(bytes) > bytes_max {
             let uploads = &mut used.uploads;
             let made = uploads.evict_stalled(self.clock.monotonic())
@@ -186,21 +192,20 @@ impl AdmissionController {
     }
 }
 
-/// What one request holds; given back when dropped.
+/// A request's share of the limits; released when dropped.
 pub(crate) struct AdmissionPermit {
     admission: Arc<AdmissionController>,
-    /// Its body, until all of that is there.
+    /// `Some` while the body is still arriving.
     upload: Option<UploadId>,
     bytes: u64,
-    /// The most it ever held.
-    most: u64,
+    peak_bytes: u64,
 }
 
 impl AdmissionPermit {
-    /// Counts `bytes` more.
+    /// Reserves `bytes` more.
     ///
     /// # Errors
-    /// [`PushError::Busy`] when they do not fit; what was counted before stays counted.
+    /// [`PushError::Busy`] if they do not fit; the earlier reservation remains.
     pub(crate) fn grow(&mut self, bytes: usize) -> Result<(), PushError> {
         let (bytes, admission) = (bytes as u64, &self.admission);
         let mut used = admission.used.lock();
@@ -208,15 +213,15 @@ impl AdmissionPermit {
         match self.upload {
             None => used.queued += bytes,
             Some(upload) if used.uploads.grow(upload, bytes, admission.clock.monotonic()) => {}
-            Some(_) => return Err(admission.busy("bytes", admission.bounds.bytes_max)),
+            Some(_) => return Err(admission.busy("bytes", admission.limits.bytes_max)),
         }
         self.bytes += bytes;
-        self.most = self.most.max(self.bytes);
+        self.peak_bytes = self.peak_bytes.max(self.bytes);
         admission.update_gauges(&used);
         Ok(())
     }
 
-    /// Releases up to `bytes` of what was counted, once the body is complete.
+    /// Releases up to `bytes`. The body must be complete.
     pub(crate) fn shrink(&mut self, bytes: usize) {
         debug_assert!(self.upload.is_none(), "a body on its way only grows");
         let bytes = (bytes as u64).min(self.bytes);
@@ -226,17 +231,17 @@ impl AdmissionPermit {
         self.admission.update_gauges(&used);
     }
 
-    /// Puts the request in the queue: its whole body is there.
+    /// Moves the request to the queue, once its body is complete.
     ///
     /// # Errors
-    /// [`PushError::Busy`] when it would have to wait too long, or its body was given up for others.
+    /// [`PushError::Busy`] if it would have to wait too long, or its upload was evicted.
     pub(crate) fn queue(&mut self) -> Result<(), PushError> {
         let admission = &self.admission;
         let Some(upload) = self.upload else { return Ok(()) };
         let mut used = admission.used.lock();
         admission.check_queue(&mut used)?;
         let Some(bytes) = used.uploads.end(upload) else {
-            return Err(admission.busy("bytes", admission.bounds.bytes_max));
+            return Err(admission.busy("bytes", admission.limits.bytes_max));
         };
         self.upload = None;
         used.requests += 1;
@@ -244,7 +249,6 @@ impl AdmissionPermit {
         Ok(())
     }
 
-    /// What it holds now.
     #[cfg(test)]
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
@@ -259,8 +263,9 @@ impl Drop for AdmissionPermit {
                 used.uploads.end(upload);
             }
             None => {
-                used.pace.advance(self.admission.clock.monotonic());
-                used.pace.finished[0] = used.pace.finished[0].saturating_add(self.most);
+                used.throughput.advance(self.admission.clock.monotonic());
+                used.throughput.finished[0] =
+                    used.throughput.finished[0].saturating_add(self.peak_bytes);
                 used.requests -= 1;
                 used.queued -= self.bytes;
             }
@@ -269,16 +274,16 @@ impl Drop for AdmissionPermit {
     }
 }
 
-/// What one request of a test may hold.
+/// A permit for a queued request, with a controller of its own.
 #[cfg(test)]
-pub(crate) fn alone(bytes_max: u64) -> AdmissionPermit {
-    tests::admission(1, bytes_max).0.enter_whole(0).unwrap()
+pub(crate) fn test_permit(bytes_max: u64) -> AdmissionPermit {
+    tests::admission(1, bytes_max).0.admit_complete(0).unwrap()
 }
 
-/// The same for a body on its way.
+/// A permit for an upload, with a controller of its own.
 #[cfg(test)]
-pub(crate) fn on_the_way(bytes_max: u64) -> (AdmissionPermit, UploadEviction) {
-    tests::admission(1, bytes_max).0.enter(tests::sender(1)).unwrap()
+pub(crate) fn test_upload(bytes_max: u64) -> (AdmissionPermit, UploadEviction) {
+    tests::admission(1, bytes_max).0.admit_upload(tests::sender(1)).unwrap()
 }
 
 #[cfg(test)]

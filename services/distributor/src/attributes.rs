@@ -16,7 +16,7 @@ const SHOWN_MAX: usize = 20;
 /// Maximum number of attributes that compete for them.
 const TRACKED_MAX: usize = 128;
 
-/// Longer names are cut.
+/// Longer names are truncated.
 const NAME_CHARS_MAX: usize = 100;
 
 /// Attributes are ranked again after this many requests.
@@ -43,7 +43,7 @@ pub(crate) struct HeavyAttributes {
 }
 
 struct TrackedAttribute {
-    /// Bytes that fade with every ranking, so that a new offender overtakes an old one.
+    /// Bytes, decayed at every ranking, so that a new offender overtakes an old one.
     recent: u64,
     counter: Option<IntCounter>,
 }
@@ -116,12 +116,11 @@ impl HeavyAttributes {
         ranked.sort_by_key(|(_, TrackedAttribute { recent, counter })| {
             std::cmp::Reverse(recent.saturating_mul(1 + u64::from(counter.is_some())))
         });
-        for (place, (name, TrackedAttribute { recent, counter })) in ranked.into_iter().enumerate()
-        {
+        for (rank, (name, TrackedAttribute { recent, counter })) in ranked.into_iter().enumerate() {
             let labels = [&self.tenant, name];
-            if place < SHOWN_MAX && counter.is_none() {
+            if rank < SHOWN_MAX && counter.is_none() {
                 counter.insert(self.series.with_label_values(&labels)).inc_by(*recent);
-            } else if place >= SHOWN_MAX && counter.take().is_some() {
+            } else if rank >= SHOWN_MAX && counter.take().is_some() {
                 // This only fails if the series is gone already.
                 let _ = self.series.remove_label_values(&labels);
             }

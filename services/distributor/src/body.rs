@@ -1,5 +1,6 @@
 //! Receives the body of a request: limited in size and time, and counted as it arrives.
 
+mod limits;
 mod stall_timeout;
 
 use std::time::Duration;
@@ -14,43 +15,31 @@ use http::request::Parts;
 use http_body_util::BodyExt;
 use hyper::body::Body as _;
 
+pub(crate) use self::limits::BodyLimits;
 use self::stall_timeout::StallTimeout;
 use crate::admission::AdmissionPermit;
 use crate::error::PushError;
 use crate::uploads::UploadEviction;
 
-/// Memory set aside on the word of a `Content-Length` alone, in bytes.
+/// The most bytes that are allocated up front based on `Content-Length`.
 const TRUSTED_BYTES_MAX: usize = 1 << 20;
 
-/// What a body may be.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct BodyLimits {
-    /// Bytes as sent.
-    pub(crate) bytes_max: usize,
-    /// How long it may take.
-    pub(crate) timeout: Duration,
-    /// How long it may come too slowly for that.
-    pub(crate) stall_max: Duration,
-    /// When the sender of one that took too long should try again.
-    pub(crate) retry_after: Duration,
-}
-
-/// The most of an unwanted body that is read for the sake of its sender, in bytes.
+/// The most bytes that are drained from a refused body.
 const DRAINED_BYTES_MAX: u64 = 64 << 20;
 
-/// How long an unwanted body is read.
+/// The timeout for draining a refused body.
 const DRAIN_TIME: Duration = Duration::from_secs(10);
 
-/// A request's body on its way in.
+/// A request body that is being received.
 pub(crate) struct IncomingBody {
     body: Body,
-    /// The client keeps sending although nobody reads, and may look for a response only afterwards.
+    /// Whether the client sends the whole body even if it is refused, and may read the response
+    /// only afterwards.
     pushed: bool,
     ended: bool,
 }
 
 impl IncomingBody {
-    /// The body of a request with this head.
     pub(crate) fn new(head: &Parts, body: Body) -> IncomingBody {
         // HTTP/2 can refuse a single stream, and a client that expects a 100 response waits for it.
         let pushed = head.version < Version::HTTP_2 && !head.headers.contains_key(EXPECT);
@@ -61,32 +50,32 @@ impl IncomingBody {
     ///
     /// # Errors
     /// [`PushError::TooLarge`] as soon as that is known, [`PushError::SlowBody`],
-    /// [`PushError::BrokenBody`] when the connection fails, [`PushError::Busy`] when it does not fit
-    /// into memory now, [`PushError::GivenUp`] when it made room for others.
+    /// [`PushError::BrokenBody`] if the connection fails, [`PushError::Busy`] if it does not fit
+    /// into memory now, [`PushError::Evicted`] if it had to make room for others.
     pub(crate) async fn read(
         &mut self,
         limits: BodyLimits,
         clock: &Clock,
-        hold: &mut AdmissionPermit,
-        given_up: UploadEviction,
+        permit: &mut AdmissionPermit,
+        eviction: UploadEviction,
     ) -> Result<Bytes, PushError> {
         let announced = usize::try_from(self.body.size_hint().lower()).unwrap_or(usize::MAX);
         if announced > limits.bytes_max {
             return Err(too_large(limits));
         }
         let whole = {
-            let collecting = std::pin::pin!(self.collect(announced, limits, clock, hold));
-            match select(collecting, given_up).await {
+            let collecting = std::pin::pin!(self.collect(announced, limits, clock, permit));
+            match select(collecting, eviction).await {
                 Either::Left((whole, _)) => whole,
-                Either::Right(_) => Err(PushError::GivenUp { retry_after: limits.retry_after }),
+                Either::Right(_) => Err(PushError::Evicted { retry_after: limits.retry_after }),
             }
         };
-        if let Err(PushError::SlowBody { .. } | PushError::GivenUp { .. }) = whole {
-            // Nobody waits for the rest, so that the answer goes out at once.
+        if let Err(PushError::SlowBody { .. } | PushError::Evicted { .. }) = whole {
+            // Skip draining, so that the response goes out at once.
             self.ended = true;
         }
         let whole = whole?;
-        hold.queue()?;
+        permit.queue()?;
         Ok(whole)
     }
 
@@ -105,11 +94,11 @@ impl IncomingBody {
                 }
             }
         };
-        // Whoever is slower than this loses the answer.
+        // A slower client may miss the response.
         let _ = clock.timeout(DRAIN_TIME, reading).await;
     }
 
-    /// The next piece, or nothing after the last.
+    /// The next chunk, or `None` at the end.
     async fn next(&mut self) -> Result<Option<Bytes>, PushError> {
         while !self.ended {
             match self.body.frame().await {
@@ -133,22 +122,22 @@ impl IncomingBody {
         announced: usize,
         limits: BodyLimits,
         clock: &Clock,
-        hold: &mut AdmissionPermit,
+        permit: &mut AdmissionPermit,
     ) -> Result<Bytes, PushError> {
         let mut first = Bytes::new();
         let mut whole = BytesMut::new();
-        let mut patience = StallTimeout::new(limits, clock.monotonic());
+        let mut stall_timeout = StallTimeout::new(limits, clock.monotonic());
         loop {
-            let next = clock.timeout(patience.remaining(clock.monotonic()), self.next()).await;
+            let next = clock.timeout(stall_timeout.remaining(clock.monotonic()), self.next()).await;
             let slow = PushError::SlowBody { retry_after: limits.retry_after };
             let Some(data) = next.ok_or(slow)?? else { break };
-            patience.extend(data.len(), clock.monotonic());
+            stall_timeout.extend(data.len(), clock.monotonic());
             if data.len() > limits.bytes_max - first.len() - whole.len() {
                 return Err(too_large(limits));
             }
-            hold.grow(data.len())?;
+            permit.grow(data.len())?;
             if first.is_empty() && whole.is_empty() {
-                // A body of one piece is not copied.
+                // A body of one chunk is not copied.
                 first = data;
                 continue;
             }
@@ -184,14 +173,14 @@ mod tests {
         retry_after: Duration::from_secs(1),
     };
 
-    fn hold() -> (AdmissionPermit, UploadEviction) {
-        crate::admission::on_the_way(1 << 20)
+    fn permit() -> (AdmissionPermit, UploadEviction) {
+        crate::admission::test_upload(1 << 20)
     }
 
-    fn pieces(pieces: impl IntoIterator<Item = &'static [u8], IntoIter: Send + 'static>) -> Body {
-        let frames = pieces
+    fn chunks(chunks: impl IntoIterator<Item = &'static [u8], IntoIter: Send + 'static>) -> Body {
+        let frames = chunks
             .into_iter()
-            .map(|piece| Ok::<_, Infallible>(Frame::data(Bytes::from_static(piece))));
+            .map(|chunk| Ok::<_, Infallible>(Frame::data(Bytes::from_static(chunk))));
         Body::new(http_body_util::StreamBody::new(futures::stream::iter(frames)))
     }
 
@@ -201,14 +190,14 @@ mod tests {
     }
 
     async fn read_now(body: Body) -> Result<Bytes, PushError> {
-        let (mut hold, given_up) = hold();
-        upload(body).read(LIMITS, &ManualTime::default().clock(), &mut hold, given_up).await
+        let (mut permit, eviction) = permit();
+        upload(body).read(LIMITS, &ManualTime::default().clock(), &mut permit, eviction).await
     }
 
     #[tokio::test]
-    async fn pieces_are_joined_and_a_single_one_is_not_copied() {
+    async fn chunks_are_joined_and_a_single_one_is_not_copied() {
         assert_eq!(read_now(Body::empty()).await.unwrap(), "");
-        assert_eq!(read_now(pieces([&b"ab"[..], b"", b"cd", b"ef"])).await.unwrap(), "abcdef");
+        assert_eq!(read_now(chunks([&b"ab"[..], b"", b"cd", b"ef"])).await.unwrap(), "abcdef");
         let single = Bytes::from(vec![1, 2, 3]);
         let read = read_now(Body::from(single.clone())).await.unwrap();
         assert_eq!(read.as_ptr(), single.as_ptr());
@@ -216,21 +205,21 @@ mod tests {
 
     #[tokio::test]
     async fn a_body_without_end_is_cut_at_the_limit() {
-        let endless = pieces(std::iter::repeat(&b"abc"[..]));
+        let endless = chunks(std::iter::repeat(&b"abc"[..]));
         assert_eq!(read_now(endless).await, Err(too_large(LIMITS)));
-        assert_eq!(read_now(pieces([&b"12345"[..], b"67890"])).await.unwrap(), "1234567890");
+        assert_eq!(read_now(chunks([&b"12345"[..], b"67890"])).await.unwrap(), "1234567890");
         assert_eq!(read_now(Body::from(vec![0; 11])).await, Err(too_large(LIMITS)));
     }
 
     #[tokio::test]
-    async fn a_body_that_never_comes_is_given_up() {
+    async fn a_stalled_body_times_out() {
         let time = ManualTime::default();
         let stuck = futures::stream::iter([Ok::<_, Infallible>(Frame::data(Bytes::from("a")))])
             .chain(futures::stream::pending());
         let body = Body::new(http_body_util::StreamBody::new(stuck));
-        let (clock, (mut hold, given_up)) = (time.clock(), hold());
+        let (clock, (mut permit, eviction)) = (time.clock(), permit());
         let mut upload = upload(body);
-        let reading = upload.read(LIMITS, &clock, &mut hold, given_up);
+        let reading = upload.read(LIMITS, &clock, &mut permit, eviction);
         tokio::pin!(reading);
         assert!(futures::poll!(&mut reading).is_pending());
         time.advance(Duration::from_secs(5));
@@ -238,7 +227,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_unwanted_body_is_not_waited_for_without_end() {
+    async fn draining_times_out() {
         let time = ManualTime::default();
         let stuck = futures::stream::iter([Ok::<_, Infallible>(Frame::data(Bytes::from("a")))])
             .chain(futures::stream::pending());

@@ -1,5 +1,6 @@
 //! Decompresses without trusting the input: the output is limited, and counted while it grows.
 
+mod errors;
 mod inflate;
 mod lz4;
 mod snappy;
@@ -9,8 +10,10 @@ use std::io::{ErrorKind, Read};
 
 use bytes::Bytes;
 
+use self::errors::too_large;
 use self::inflate::InflateReader;
 use crate::admission::AdmissionPermit;
+use crate::content_encoding::ContentEncoding;
 use crate::error::{PushError, shorten};
 
 /// Output is counted against the bytes in flight in steps of this size.
@@ -18,20 +21,6 @@ const STEP_BYTES: usize = 256 << 10;
 
 /// The longest name of an unknown coding shown to the client, in bytes.
 const NAME_BYTES_MAX: usize = 64;
-
-/// How a body is compressed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ContentEncoding {
-    Identity,
-    Gzip,
-    Zstd,
-    /// With or without the header and checksum of zlib, because senders mean either by `deflate`.
-    Deflate,
-    /// As a single block or as a framed stream, because collectors have sent both as `snappy`.
-    Snappy,
-    /// The frame format.
-    Lz4,
-}
 
 /// The names of codings in `Content-Encoding` and `grpc-encoding`.
 const NAMES: [(&str, ContentEncoding); 9] = [
@@ -47,17 +36,11 @@ const NAMES: [(&str, ContentEncoding); 9] = [
 ];
 
 impl ContentEncoding {
-    /// What a client may send, for `Accept-Encoding`.
-    pub(crate) const OFFERED: &str =
-        "gzip, zstd, deflate, zlib, snappy, x-snappy-framed, lz4, identity";
-
-    /// The same for `grpc-accept-encoding`.
-    pub(crate) const OFFERED_GRPC: &str = "gzip,zstd,deflate,snappy,lz4,identity";
-
     /// The coding called `name` in `Content-Encoding` or `grpc-encoding`.
     ///
     /// # Errors
-    /// [`PushError::UnknownCoding`] for names that are not offered, and for several codings at once.
+    /// [`PushError::UnknownCoding`] for names that are not offered, and for several codings at
+    /// once.
     pub(crate) fn from_name(name: &[u8]) -> Result<ContentEncoding, PushError> {
         let name = name.trim_ascii();
         if name.is_empty() {
@@ -70,63 +53,44 @@ impl ContentEncoding {
         })
     }
 
-    const fn as_str(self) -> &'static str {
-        match self {
-            ContentEncoding::Identity => "identity",
-            ContentEncoding::Gzip => "gzip",
-            ContentEncoding::Zstd => "zstd",
-            ContentEncoding::Deflate => "deflate",
-            ContentEncoding::Snappy => "snappy",
-            ContentEncoding::Lz4 => "lz4",
-        }
-    }
-
-    /// The body without compression. Its memory is counted in `hold`, that of `raw` no longer.
+    /// Decompresses the body. `permit` then covers the output instead of `raw`.
     ///
     /// # Errors
-    /// [`PushError::TooLarge`] as soon as there are more than `bytes_max` bytes, [`PushError::Coding`]
-    /// when they are damaged, [`PushError::ZstdWindow`] when undoing it takes too much memory,
-    /// [`PushError::Busy`] when they do not fit into memory now.
+    /// [`PushError::TooLarge`] as soon as the output exceeds `bytes_max`, [`PushError::Coding`] for
+    /// damaged input, [`PushError::ZstdWindow`] if the window is too large, [`PushError::Busy`] if
+    /// the output does not fit into memory now.
     pub(crate) fn decode(
         self,
         raw: Bytes,
         bytes_max: usize,
-        hold: &mut AdmissionPermit,
+        permit: &mut AdmissionPermit,
     ) -> Result<Bytes, PushError> {
         let output = |window| BoundedOutput { coding: self, bytes_max, window };
         let decoded = match self {
             ContentEncoding::Identity if raw.len() > bytes_max => return Err(too_large(bytes_max)),
             ContentEncoding::Identity => return Ok(raw),
             ContentEncoding::Gzip => {
-                output(0).read(flate2::bufread::MultiGzDecoder::new(&raw[..]), hold)?
+                output(0).read(flate2::bufread::MultiGzDecoder::new(&raw[..]), permit)?
             }
-            ContentEncoding::Deflate => output(0).read(InflateReader::new(&raw), hold)?,
+            ContentEncoding::Deflate => output(0).read(InflateReader::new(&raw), permit)?,
             ContentEncoding::Zstd => {
                 let window = zstd_window::check(&raw)?;
                 let reader = zstd_reader(&raw).map_err(|error| damaged(self, &error))?;
-                output(window).read(reader, hold)?
+                output(window).read(reader, permit)?
             }
             ContentEncoding::Snappy if snappy::is_framed(&raw) => {
-                output(0).read(snap::read::FrameDecoder::new(&raw[..]), hold)?
+                output(0).read(snap::read::FrameDecoder::new(&raw[..]), permit)?
             }
-            ContentEncoding::Snappy => snappy::decode_block(&raw, bytes_max, hold)?,
+            ContentEncoding::Snappy => snappy::decode_block(&raw, bytes_max, permit)?,
             ContentEncoding::Lz4 => {
                 lz4::check_end(&raw).map_err(|error| damaged(self, &error))?;
                 let reader = lz4_flex::frame::FrameDecoder::new(&raw[..]);
-                output(lz4::BUFFERS_BYTES).read(reader, hold)?
+                output(lz4::BUFFERS_BYTES).read(reader, permit)?
             }
         };
-        hold.shrink(raw.len());
+        permit.shrink(raw.len());
         Ok(decoded.into())
     }
-}
-
-/// Refuses what follows the end of a compressed stream, since the decompressor would drop it.
-fn check_trailing(rest: &[u8]) -> std::io::Result<()> {
-    if rest.iter().all(|byte| *byte == 0 || byte.is_ascii_whitespace()) {
-        return Ok(());
-    }
-    Err(std::io::Error::other("more data follows its end: send one stream per request"))
 }
 
 fn zstd_reader(raw: &[u8]) -> std::io::Result<impl Read> {
@@ -135,26 +99,30 @@ fn zstd_reader(raw: &[u8]) -> std::io::Result<impl Read> {
     Ok(reader)
 }
 
-/// What may come out of a decompressor.
+/// Reads from a decompressor, within a size limit and the memory limit.
 struct BoundedOutput {
     coding: ContentEncoding,
     bytes_max: usize,
-    /// Bytes of output that the decompressor keeps a second time, to refer back to them.
+    /// The size of the decompressor's window, which holds a second copy of recent output.
     window: usize,
 }
 
 impl BoundedOutput {
-    fn read(self, mut reader: impl Read, hold: &mut AdmissionPermit) -> Result<Vec<u8>, PushError> {
+    fn read(
+        self,
+        mut reader: impl Read,
+        permit: &mut AdmissionPermit,
+    ) -> Result<Vec<u8>, PushError> {
         let BoundedOutput { coding, bytes_max, window } = self;
         let mut out = Vec::new();
         // A window takes memory as it is filled.
         let mut filled = 0;
         loop {
-            // One byte more than allowed tells "full" from "too much".
+            // Reading one byte more than allowed distinguishes a full body from an oversized one.
             let step = STEP_BYTES.min(bytes_max + 1 - out.len());
             let more = step.min(window - filled);
             filled += more;
-            hold.grow(step + more)?;
+            permit.grow(step + more)?;
             let before = out.len();
             match reader.by_ref().take(step as u64).read_to_end(&mut out) {
                 Ok(read) if out.len() > bytes_max => {
@@ -163,17 +131,13 @@ impl BoundedOutput {
                 }
                 Ok(read) if read == step => {}
                 Ok(_) => {
-                    hold.shrink(step - (out.len() - before) + filled);
+                    permit.shrink(step - (out.len() - before) + filled);
                     return Ok(out);
                 }
                 Err(error) => return Err(damaged(coding, &error)),
             }
         }
     }
-}
-
-fn too_large(bytes_max: usize) -> PushError {
-    PushError::TooLarge { form: "after decompression", bytes_max }
 }
 
 fn damaged(coding: ContentEncoding, error: &std::io::Error) -> PushError {

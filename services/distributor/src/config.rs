@@ -1,4 +1,4 @@
-//! What an operator can set about ingest, with its defaults and what is allowed.
+//! Settings of the distributor, with their defaults and validation.
 
 use clew_config::Secret;
 use clew_model::otlp::ScanLimits;
@@ -85,7 +85,7 @@ pub struct RedactionConfig {
 }
 
 impl RedactionConfig {
-    /// The rules as they are applied.
+    /// Parses the rules.
     pub(crate) fn rules(&self) -> Result<RedactionRuleSet, DistributorBuildError> {
         Ok(RedactionRuleSet::parse(&self.rules, self.hash_key.reveal())?)
     }
@@ -128,9 +128,7 @@ pub enum DistributorBuildError {
     Setting {
         /// The key below `distributor`.
         key: &'static str,
-        /// What is allowed.
         allowed: String,
-        /// What was given.
         given: String,
     },
     /// The rules for redaction are wrong.

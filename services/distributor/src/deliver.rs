@@ -1,5 +1,5 @@
-//! Sends packed batches to the leaders of the shards, and to the other places of the traces if one
-//! does not respond.
+//! Sends packed batches to the leaders of the shards, and to fallback shards if a leader does not
+//! respond.
 //!
 //! A batch that was not acknowledged may still have been stored. Sending its spans again, to the
 //! same or another shard, is safe, because readers keep one span per identity.
@@ -18,19 +18,20 @@ use clew_runtime::ServiceError;
 use futures::future::join_all;
 
 use crate::admission::AdmissionPermit;
+use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::plan::{NoWritableShard, PackedBatch};
-use crate::push::IngestContext;
 use crate::ring_cache::TenantShardLookup;
 
-/// The pause between two attempts if no place of a trace has a leader that responds.
+/// The delay between attempts if no candidate shard of a trace has a leader that responds.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Attempts that fit into the time for a request, so that a leader that hangs is left for another.
+/// The append timeout is divided into this many attempts, so that there is time to try another
+/// shard if a leader hangs.
 const ATTEMPTS: u32 = 3;
 
-/// The time that a node may take in addition to the time limit of a call, to return its response.
-const ANSWER_TIME: Duration = Duration::from_millis(500);
+/// Added to the timeout of a call, so that the response can still arrive.
+const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
 
 /// Compressed bytes in one call, unless a single batch has more.
 const CALL_BYTES_MAX: usize = 16 << 20;
@@ -38,30 +39,27 @@ const CALL_BYTES_MAX: usize = 16 << 20;
 /// A request whose spans are being sent. It counts towards the limits until it ends, even if the
 /// client no longer waits.
 pub(crate) struct Delivery {
-    /// Who the spans belong to.
     pub(crate) tenant: TenantId,
-    /// When they were received.
     pub(crate) received: UnixNanos,
     /// The request, for packing spans again.
     pub(crate) scan: ScannedRequest,
-    /// Where its traces belong.
-    pub(crate) places: Arc<TenantShardLookup>,
-    /// Whether they may have belonged elsewhere lately.
+    /// Maps its traces to their candidate shards.
+    pub(crate) candidates: Arc<TenantShardLookup>,
+    /// Whether the shard map changed recently, so that its traces may have spans in other shards.
     pub(crate) is_settling: bool,
-    /// What is to be sent.
+    /// The batches that are yet to be sent.
     pub(crate) batches: Vec<PackedBatch>,
-    /// What it holds of the limits.
-    pub(crate) hold: AdmissionPermit,
+    pub(crate) permit: AdmissionPermit,
 }
 
 /// A batch that was not acknowledged, and why.
 struct DeliveryFailure {
     packed: PackedBatch,
-    problem: ServiceError,
+    error: ServiceError,
 }
 
 impl Delivery {
-    /// Sends every batch, and again elsewhere what could not be stored.
+    /// Sends every batch, and sends failed ones again to fallback shards.
     ///
     /// # Errors
     /// [`PushError::Overloaded`] or [`PushError::Unavailable`] when a part was not acknowledged.
@@ -72,21 +70,21 @@ impl Delivery {
         loop {
             let failures = self.send(&ingest).await;
             let Some(first) = failures.first() else { return Ok(()) };
-            let message = first.problem.message.clone();
+            let message = first.error.message.clone();
             for failure in &failures {
-                count(&ingest, failure);
+                record_failure(&ingest, failure);
                 avoid.insert(failure.packed.part.shard);
             }
-            if let Some(refusal) = final_refusal(&failures, ingest.retry_after()) {
+            if let Some(refusal) = terminal_error(&failures, ingest.retry_after()) {
                 return Err(refusal);
             }
             let mut spans: Vec<_> =
                 failures.into_iter().flat_map(|failure| failure.packed.part.spans).collect();
             loop {
                 let home;
-                (self, spans, home) = self.pack_again(&ingest, spans, &avoid).await?;
+                (self, spans, home) = self.repack(&ingest, spans, &avoid).await?;
                 let Some(NoWritableShard { home }) = home else { break };
-                // None of the places has a leader that responds, perhaps because of an election.
+                // No candidate shard has a leader that responds, perhaps because of an election.
                 if clock.monotonic().saturating_add(RETRY_DELAY) >= give_up_at {
                     let message = format!("shard {home} and its alternatives: {message}");
                     return Err(unavailable("append_failed", message, ingest.retry_after()));
@@ -100,9 +98,9 @@ impl Delivery {
     async fn send(&mut self, ingest: &IngestContext) -> Vec<DeliveryFailure> {
         let batches = std::mem::take(&mut self.batches);
         let bytes = batches.iter().map(|packed| packed.traces.len()).sum();
-        let sent = by_node(batches).into_iter().map(|batches| self.append(ingest, batches));
+        let sent = group_by_node(batches).into_iter().map(|batches| self.append(ingest, batches));
         let failures = join_all(sent).await.into_iter().flatten().collect();
-        self.hold.shrink(bytes);
+        self.permit.shrink(bytes);
         failures
     }
 
@@ -115,16 +113,17 @@ impl Delivery {
         let Some(leader) = batches.first().map(|packed| packed.part.leader.clone()) else {
             return Vec::new();
         };
-        let patience = ingest.append_timeout() / ATTEMPTS;
+        let timeout = ingest.append_timeout() / ATTEMPTS;
         let request = AppendRequest {
             batches: batches.iter().map(|packed| self.message(ingest, packed)).collect(),
-            patience_millis: u64::try_from(patience.as_millis()).unwrap_or(u64::MAX),
+            patience_millis: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
         };
         let mut client = ShardServiceClient::new(leader.channel);
-        let answer = client.append(request);
-        let answer = ingest.deps.clock.timeout(patience.saturating_add(ANSWER_TIME), answer).await;
-        let mut outcomes = match answer {
-            Some(Ok(answer)) => answer.into_inner().outcomes.into_iter(),
+        let response = client.append(request);
+        let response =
+            ingest.deps.clock.timeout(timeout.saturating_add(RESPONSE_MARGIN), response).await;
+        let mut outcomes = match response {
+            Some(Ok(response)) => response.into_inner().outcomes.into_iter(),
             Some(Err(status)) => return all_failed(batches, &ServiceError::from(status)),
             None => {
                 return all_failed(
@@ -135,14 +134,14 @@ impl Delivery {
         };
         let mut failures = Vec::new();
         for packed in batches {
-            let problem = match outcomes.next().and_then(|outcome| outcome.outcome) {
+            let error = match outcomes.next().and_then(|outcome| outcome.outcome) {
                 Some(append_outcome::Outcome::Index(_)) => continue,
                 Some(append_outcome::Outcome::Failure(failure)) => to_service_error(failure),
                 None => {
                     timeout_error("the leader of the shard did not report the result for a batch")
                 }
             };
-            failures.push(DeliveryFailure { packed, problem });
+            failures.push(DeliveryFailure { packed, error });
         }
         failures
     }
@@ -159,14 +158,15 @@ impl Delivery {
             spans: u32::try_from(part.spans.len()).unwrap_or(u32::MAX),
             raw_bytes: part.raw_bytes as u64,
             traces: packed.traces.clone(),
-            generation: self.places.generation(),
+            generation: self.candidates.generation(),
             fallback: part.fallback || self.is_settling,
         };
         ShardBatch { shard: part.shard.0, batch: Some(batch) }
     }
 
-    /// Packs spans for places that are not to be avoided; gives them back if there is none.
-    async fn pack_again(
+    /// Packs spans again for shards that are not in `avoid`; returns the spans if there is no such
+    /// shard.
+    async fn repack(
         self,
         ingest: &Arc<IngestContext>,
         spans: Vec<ScannedSpan>,
@@ -175,12 +175,16 @@ impl Delivery {
         let (avoid, packer) = (avoid.clone(), ingest.clone());
         let pack = move || {
             let mut delivery = self;
-            let parts =
-                match packer.partition_by_shard(&delivery.scan, &spans, &delivery.places, &avoid) {
-                    Ok(parts) => parts,
-                    Err(no_place) => return Ok((delivery, spans, Some(no_place))),
-                };
-            delivery.batches = packer.pack(&mut delivery.scan, parts, &mut delivery.hold)?;
+            let parts = match packer.partition_by_shard(
+                &delivery.scan,
+                &spans,
+                &delivery.candidates,
+                &avoid,
+            ) {
+                Ok(parts) => parts,
+                Err(unwritable) => return Ok((delivery, spans, Some(unwritable))),
+            };
+            delivery.batches = packer.pack(&mut delivery.scan, parts, &mut delivery.permit)?;
             Ok((delivery, Vec::new(), None))
         };
         let packed = ingest.deps.tasks.compute(pack).await;
@@ -189,9 +193,9 @@ impl Delivery {
 }
 
 /// The batches by the node that leads their shards, in calls of a bounded size.
-fn by_node(batches: Vec<PackedBatch>) -> Vec<Vec<PackedBatch>> {
+fn group_by_node(batches: Vec<PackedBatch>) -> Vec<Vec<PackedBatch>> {
     let mut calls: Vec<Vec<PackedBatch>> = Vec::new();
-    // Which call of a node is being filled, and the bytes in it.
+    // For each node, the index and size of the call that is being filled.
     let mut open: BTreeMap<u64, (usize, usize)> = BTreeMap::new();
     for packed in batches {
         let bytes = packed.traces.len();
@@ -209,8 +213,8 @@ fn by_node(batches: Vec<PackedBatch>) -> Vec<Vec<PackedBatch>> {
     calls
 }
 
-fn all_failed(batches: Vec<PackedBatch>, problem: &ServiceError) -> Vec<DeliveryFailure> {
-    let failure = |packed| DeliveryFailure { packed, problem: problem.clone() };
+fn all_failed(batches: Vec<PackedBatch>, error: &ServiceError) -> Vec<DeliveryFailure> {
+    let failure = |packed| DeliveryFailure { packed, error: error.clone() };
     batches.into_iter().map(failure).collect()
 }
 
@@ -226,33 +230,33 @@ fn to_service_error(failure: AppendFailure) -> ServiceError {
     ServiceError { kind, reason, message, retry_after }
 }
 
-/// The refusal of the whole request, if trying other places would not help.
-fn final_refusal(failures: &[DeliveryFailure], retry_after: Duration) -> Option<PushError> {
-    let of_kind = |kind| failures.iter().map(|f| &f.problem).find(|problem| problem.kind == kind);
-    if let Some(problem) = of_kind(ErrorKind::Overloaded) {
+/// The error for the whole request, if trying other shards would not help.
+fn terminal_error(failures: &[DeliveryFailure], retry_after: Duration) -> Option<PushError> {
+    let find_kind = |kind| failures.iter().map(|f| &f.error).find(|error| error.kind == kind);
+    if let Some(error) = find_kind(ErrorKind::Overloaded) {
         // Moving the load to other shards would only spread the overload.
-        let retry_after = problem.retry_after.unwrap_or(retry_after);
-        return Some(PushError::Overloaded { message: problem.message.clone(), retry_after });
+        let retry_after = error.retry_after.unwrap_or(retry_after);
+        return Some(PushError::Overloaded { message: error.message.clone(), retry_after });
     }
     // The spans were checked, so a shard that calls them invalid runs another release, or has a
     // bug. In both cases, the operator has to act, and the client should keep the spans and retry.
-    let problem = of_kind(ErrorKind::Invalid)?;
-    Some(unavailable("append_invalid", problem.message.clone(), retry_after))
+    let error = find_kind(ErrorKind::Invalid)?;
+    Some(unavailable("append_invalid", error.message.clone(), retry_after))
 }
 
 fn unavailable(reason: &'static str, message: String, retry_after: Duration) -> PushError {
     PushError::Unavailable { reason, message, retry_after }
 }
 
-fn count(ingest: &IngestContext, failure: &DeliveryFailure) {
-    let DeliveryFailure { packed, problem } = failure;
-    ingest.metrics.append_failures.with_label_values(&[problem.kind.as_str()]).inc();
+fn record_failure(ingest: &IngestContext, failure: &DeliveryFailure) {
+    let DeliveryFailure { packed, error } = failure;
+    ingest.metrics.append_failures.with_label_values(&[error.kind.as_str()]).inc();
     tracing::debug!(
         shard = packed.part.shard.0,
         spans = packed.part.spans.len(),
-        kind = %problem.kind,
-        reason = problem.reason,
-        %problem,
+        kind = %error.kind,
+        reason = error.reason,
+        problem = %error,
         "a shard did not acknowledge a batch"
     );
 }

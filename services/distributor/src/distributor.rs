@@ -1,23 +1,27 @@
-//! The role as other parts of the process see it: built from its settings, used by a handle,
-//! served by a router.
+//! The distributor role: its construction, its in-process handle and its routes.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router as AxumRouter;
+use axum::extract::{Request, State};
+use axum::http::header::CONTENT_TYPE;
+use axum::response::Response;
 use axum::routing::post;
 use bytes::Bytes;
 use clew_model::TenantId;
 use clew_runtime::{Deps, ServiceError, StopToken};
 
 use crate::admission::{AdmissionController, AdmissionLimits};
-use crate::compression::ContentEncoding;
 use crate::config::{DistributorBuildError, DistributorConfig};
+use crate::content_encoding::ContentEncoding;
+use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::http::{self, cors};
 use crate::metrics::IngestMetrics;
-use crate::push::{BodyFormat, IngestContext, PushOutcome, PushRequest};
-use crate::rate::{RateLimiter, RateUnit};
+use crate::push::{BodyFormat, PushOutcome, PushRequest};
+use crate::rate::RateLimiter;
+use crate::rate_unit::RateUnit;
 use crate::redaction::RedactionSource;
 use crate::ring_cache::RingCache;
 use crate::router::WriteRouter;
@@ -36,7 +40,7 @@ pub struct Distributor {
     ingest: Arc<IngestContext>,
 }
 
-/// A cheap handle for taking in spans.
+/// A cheap handle for pushing spans.
 #[derive(Clone)]
 pub struct DistributorHandle {
     ingest: Arc<IngestContext>,
@@ -55,14 +59,14 @@ impl DistributorConfig {
     ) -> Result<Distributor, DistributorBuildError> {
         self.validate()?;
         let metrics = IngestMetrics::new(&deps.metrics);
-        let bounds = AdmissionLimits {
+        let limits = AdmissionLimits {
             requests_max: self.requests_in_flight_max,
             bytes_max: self.bytes_in_flight_max.0,
             wait_max: self.queue_wait_max.0,
             retry_after: self.retry_after.0,
         };
         let admission =
-            AdmissionController::new(bounds, deps.clock.clone(), metrics.inflight_bytes.clone());
+            AdmissionController::new(limits, deps.clock.clone(), metrics.inflight_bytes.clone());
         let ingest = IngestContext {
             redaction: RedactionSource::new(&self.redaction, &deps.metrics)?,
             scan_limits: self.scan_limits(),
@@ -73,7 +77,7 @@ impl DistributorConfig {
             metrics,
             byte_rates: RateLimiter::new(RateUnit::Bytes),
             span_rates: RateLimiter::new(RateUnit::Spans),
-            tables: RingCache::default(),
+            rings: RingCache::default(),
             config: self,
         };
         Ok(Distributor { ingest: Arc::new(ingest) })
@@ -81,7 +85,7 @@ impl DistributorConfig {
 }
 
 impl Distributor {
-    /// Uses changed rules for redaction, until `stop`.
+    /// Reloads the redaction rules when their file changes, until `stop`.
     pub fn watch_redaction_rules(
         &self,
         stop: StopToken,
@@ -90,32 +94,41 @@ impl Distributor {
         async move { ingest.redaction.watch(&ingest.deps.clock, &stop).await }
     }
 
-    /// A handle for taking in spans from this process.
+    /// A handle for pushing spans from this process.
     pub fn handle(&self) -> DistributorHandle {
         DistributorHandle { ingest: self.ingest.clone() }
     }
 
-    /// OTLP over gRPC and HTTP. Both ports serve both, told apart by path and content type: senders
-    /// take one port for the other.
+    /// OTLP over gRPC and HTTP. Both ports serve both protocols, distinguished by path and content
+    /// type, because senders often confuse the ports.
     pub fn router(&self) -> AxumRouter {
         let cors = cors::layer(&self.ingest.config.cors_origins);
         AxumRouter::new()
             .route(http::PATH, post(http::export).fallback(misdirected::refuse_method).layer(cors))
-            .route(grpc::PATH, post(grpc::export))
+            .route(grpc::PATH, post(export_if_grpc))
             .fallback(misdirected::refuse)
             .with_state(self.ingest.clone())
     }
 }
 
+/// Handles the path of the gRPC call, where any other content type is misdirected.
+async fn export_if_grpc(ingest: State<Arc<IngestContext>>, request: Request) -> Response {
+    if request.headers().get(CONTENT_TYPE).is_some_and(grpc::is_grpc) {
+        grpc::export(ingest, request).await
+    } else {
+        misdirected::refuse(ingest, request).await
+    }
+}
+
 impl DistributorHandle {
-    /// Takes in an encoded `ExportTraceServiceRequest` (or `TracesData`). When this returns, every
-    /// accepted span is durable and will be found. `deadline` is on the monotonic clock of `Deps`;
-    /// past it the append goes on, but its outcome is unknown.
+    /// Ingests an encoded `ExportTraceServiceRequest` (or `TracesData`). When this returns, every
+    /// accepted span is durable and visible to queries. `deadline` is on the monotonic clock of
+    /// `Deps`; after it, the append continues, but its outcome is unknown.
     ///
     /// # Errors
-    /// A [`ServiceError`] of kind `Invalid` for what can never be taken, `Overloaded` or `Unavailable`
-    /// with a retry hint for what can be sent again, `Cancelled` when the deadline passes. After an
-    /// error some spans may be stored; sending all of them again is safe.
+    /// A [`ServiceError`] of kind `Invalid` for a permanent failure, `Overloaded` or `Unavailable`
+    /// with a retry hint for a transient one, `Cancelled` when the deadline passes. After an error,
+    /// some spans may be stored; sending all of them again is safe.
     pub async fn push(
         &self,
         tenant: &TenantId,
@@ -135,9 +148,9 @@ impl DistributorHandle {
         raw: Bytes,
         deadline: Option<Duration>,
     ) -> Result<PushOutcome, PushError> {
-        let hold = self.ingest.admission.enter_whole(raw.len())?;
+        let permit = self.ingest.admission.admit_complete(raw.len())?;
         let (tenant, coding, format) =
             (tenant.clone(), ContentEncoding::Identity, BodyFormat::Protobuf);
-        self.ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, hold }).await
+        self.ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, permit }).await
     }
 }

@@ -1,5 +1,4 @@
-//! Why a request was refused, and what each protocol answers. This is the only such table of the
-//! crate.
+//! Why a request was refused, and the only mapping from these errors to HTTP and gRPC codes.
 //!
 //! OTLP clients drop data if an error is not retryable, and send it again if it is, so the code
 //! decides whether data is lost. Retryable over HTTP are 429, 502, 503 and 504; over gRPC
@@ -15,16 +14,16 @@ use clew_runtime::error::{grpc_code, http_status};
 use http::StatusCode;
 use tonic::Code;
 
-use crate::compression::ContentEncoding;
-use crate::rate::RateUnit;
+use crate::content_encoding::ContentEncoding;
+use crate::rate_unit::RateUnit;
 
 /// The longest message sent to a client, in bytes; parts of it may come from the client.
 const MESSAGE_BYTES_MAX: usize = 1_024;
 
-/// Why a request was not taken.
+/// Why a request was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum PushError {
-    /// No tenant, or none that can be written to.
+    /// The tenant is missing or invalid.
     #[error(transparent)]
     Tenant(#[from] TenantError),
     /// The body is not an OTLP request.
@@ -43,43 +42,27 @@ pub(crate) enum PushError {
     Coding {
         /// Name of the content coding.
         coding: &'static str,
-        /// What the decompressor says.
+        /// The decompressor's message.
         message: String,
     },
     /// The request has more spans than allowed.
     #[error("the request has too many spans: {spans}, the limit is {spans_max}")]
-    TooManySpans {
-        /// How many it has.
-        spans: u64,
-        /// The limit.
-        spans_max: usize,
-    },
+    TooManySpans { spans: u64, spans_max: usize },
     /// The connection failed within the body.
     #[error("the request body is incomplete: {0}")]
     BrokenBody(String),
-    /// Undoing the compression takes too much memory.
+    /// Decompression would take too much memory.
     #[error(
         "the zstd window of the request body is too large: {bytes} bytes, the limit is \
          {bytes_max}. Use a lower compression level, without long mode"
     )]
-    ZstdWindow {
-        /// Its size.
-        bytes: u64,
-        /// The limit.
-        bytes_max: u64,
-    },
+    ZstdWindow { bytes: u64, bytes_max: u64 },
     /// The body took too long.
     #[error("the request body arrives too slowly, try again later")]
-    SlowBody {
-        /// When to try again.
-        retry_after: Duration,
-    },
-    /// The body had to make room while it was on its way.
+    SlowBody { retry_after: Duration },
+    /// The upload was evicted to free memory.
     #[error("the request was dropped to make room for others, try again later")]
-    GivenUp {
-        /// When to try again.
-        retry_after: Duration,
-    },
+    Evicted { retry_after: Duration },
     /// The gRPC framing of the body is wrong.
     #[error("the gRPC message is malformed: {0}")]
     Framing(&'static str),
@@ -92,64 +75,53 @@ pub(crate) enum PushError {
     /// Not traces but another signal of OTLP.
     #[error("this server only stores traces: send {0} elsewhere")]
     OtherSignal(&'static str),
-    /// No request that an OTLP port answers.
+    /// The request is not for an OTLP route.
     #[error(
         "this port only accepts OTLP traces, over gRPC or HTTP (POST /v1/traces): send queries to \
          the API port, 3200 by default"
     )]
     NotOtlp,
-    /// Spans are sent with another method.
+    /// The method is not POST.
     #[error("send spans with POST /v1/traces")]
     NotPost,
-    /// This process has its hands full.
+    /// A limit on requests or bytes in flight is reached.
     #[error("too many {what} in progress, try again later: the limit is {max}")]
     Busy {
         /// `requests` or `bytes`.
         what: &'static str,
-        /// The limit.
         max: u64,
-        /// When to try again.
         retry_after: Duration,
     },
-    /// The tenant sends more than it may.
+    /// The tenant exceeds its rate limit.
     #[error(
         "RATE_LIMITED: ingestion rate limit exceeded, limit {rate} {unit}/s, burst {burst} {unit}, \
-         request {asked} {unit}"
+         request {requested} {unit}"
     )]
     RateLimited {
-        /// What there is too much of.
         unit: RateUnit,
         /// The limit per second.
         rate: u64,
-        /// The limit at once.
         burst: u64,
-        /// What this request has.
-        asked: u64,
+        /// The size of this request.
+        requested: u64,
         /// When the request will fit.
         retry_after: Duration,
     },
-    /// A shard refuses more for now.
+    /// A shard applies backpressure.
     #[error("a shard is overloaded, try again later: {message}")]
-    Overloaded {
-        /// What the shard says.
-        message: String,
-        /// When to try again.
-        retry_after: Duration,
-    },
+    Overloaded { message: String, retry_after: Duration },
     /// Some spans could not be stored now. Others may have been; sending all again is safe.
     #[error("the spans could not be stored, try again later: {message}")]
     Unavailable {
-        /// Stable word for metrics.
+        /// A stable label for metrics.
         reason: &'static str,
-        /// What went wrong.
         message: String,
-        /// When to try again.
         retry_after: Duration,
     },
     /// The client's own deadline passed; whether the spans were stored is unknown.
     #[error("the deadline passed before the spans were acknowledged")]
     Deadline,
-    /// A defect of this program.
+    /// A bug in Clew.
     #[error("internal error: {0}")]
     Internal(String),
 }
@@ -172,7 +144,7 @@ impl PushError {
             | PushError::UnknownCoding(_)
             | PushError::UnknownType(_) => ErrorKind::Invalid,
             PushError::Busy { .. }
-            | PushError::GivenUp { .. }
+            | PushError::Evicted { .. }
             | PushError::RateLimited { .. }
             | PushError::Overloaded { .. } => ErrorKind::Overloaded,
             PushError::Unavailable { .. } | PushError::SlowBody { .. } => ErrorKind::Unavailable,
@@ -181,7 +153,7 @@ impl PushError {
         }
     }
 
-    /// A stable word for metrics and for programs.
+    /// A stable identifier for metrics and clients.
     pub(crate) const fn reason(&self) -> &'static str {
         match self {
             PushError::Tenant(TenantError::Missing) => "no_tenant",
@@ -195,7 +167,7 @@ impl PushError {
             PushError::BrokenBody(_) => "broken_body",
             PushError::ZstdWindow { .. } => "zstd_window",
             PushError::SlowBody { .. } => "slow_body",
-            PushError::GivenUp { .. } => "body_given_up",
+            PushError::Evicted { .. } => "body_given_up",
             PushError::OtherSignal(_) => "other_signal",
             PushError::NotOtlp | PushError::NotPost => "not_otlp",
             PushError::Framing(_) => "malformed_frame",
@@ -211,12 +183,12 @@ impl PushError {
         }
     }
 
-    /// When to try again, for what can succeed later unchanged.
+    /// The retry hint of a transient error.
     pub(crate) const fn retry_after(&self) -> Option<Duration> {
         match self {
             PushError::Busy { retry_after, .. }
             | PushError::SlowBody { retry_after }
-            | PushError::GivenUp { retry_after }
+            | PushError::Evicted { retry_after }
             | PushError::RateLimited { retry_after, .. }
             | PushError::Overloaded { retry_after, .. }
             | PushError::Unavailable { retry_after, .. } => Some(*retry_after),
@@ -224,7 +196,6 @@ impl PushError {
         }
     }
 
-    /// The status of an HTTP answer.
     pub(crate) fn http_status(&self) -> StatusCode {
         match self {
             PushError::Tenant(TenantError::Missing) => StatusCode::UNAUTHORIZED,
@@ -241,7 +212,7 @@ impl PushError {
         }
     }
 
-    /// The code of a gRPC answer, also the one inside an HTTP answer's `Status`.
+    /// The gRPC code, which is also used in the `Status` body of an HTTP response.
     pub(crate) fn grpc_code(&self) -> Code {
         match self {
             PushError::Tenant(TenantError::Missing) => Code::Unauthenticated,
@@ -253,7 +224,7 @@ impl PushError {
         }
     }
 
-    /// The text for the client, cut to a length that fits a header.
+    /// The message for the client, truncated to fit into a header.
     pub(crate) fn message(&self) -> String {
         shorten(self.to_string(), MESSAGE_BYTES_MAX)
     }
@@ -261,15 +232,15 @@ impl PushError {
 
 impl From<PushError> for ServiceError {
     fn from(refusal: PushError) -> ServiceError {
-        let problem = ServiceError::new(refusal.kind(), refusal.reason(), refusal.message());
+        let error = ServiceError::new(refusal.kind(), refusal.reason(), refusal.message());
         match refusal.retry_after() {
-            Some(delay) => problem.retry_after(delay),
-            None => problem,
+            Some(delay) => error.retry_after(delay),
+            None => error,
         }
     }
 }
 
-/// `text` cut to at most `bytes_max` bytes, with a mark that it was cut.
+/// Truncates `text` to at most `bytes_max` bytes, including an ellipsis.
 pub(crate) fn shorten(mut text: String, bytes_max: usize) -> String {
     const MARK: &str = "…";
     if text.len() > bytes_max {
@@ -298,7 +269,7 @@ mod tests {
             PushError::BrokenBody("x".to_owned()),
             PushError::ZstdWindow { bytes: 2, bytes_max: 1 },
             PushError::SlowBody { retry_after },
-            PushError::GivenUp { retry_after },
+            PushError::Evicted { retry_after },
             PushError::OtherSignal("metrics"),
             PushError::NotOtlp,
             PushError::NotPost,
@@ -310,7 +281,7 @@ mod tests {
                 unit: RateUnit::Bytes,
                 rate: 1,
                 burst: 1,
-                asked: 1,
+                requested: 1,
                 retry_after,
             },
             PushError::Overloaded { message: "x".to_owned(), retry_after },
@@ -320,7 +291,7 @@ mod tests {
         ]
     }
 
-    /// The retryable codes of the OTLP specification.
+    /// Whether clients retry over HTTP and over gRPC, according to the OTLP specification.
     fn is_retried(refusal: &PushError) -> (bool, bool) {
         let http = matches!(refusal.http_status().as_u16(), 429 | 502 | 503 | 504);
         let grpc = match refusal.grpc_code() {
@@ -339,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn what_can_never_succeed_is_never_retried_and_the_rest_always() {
+    fn only_transient_errors_get_retryable_codes() {
         for refusal in samples() {
             let expected = match refusal {
                 PushError::Deadline => (true, true),

@@ -19,11 +19,12 @@ use hyper::body::Frame;
 use tonic::{Code, Status};
 
 use crate::body::IncomingBody;
-use crate::compression::ContentEncoding;
+use crate::content_encoding::ContentEncoding;
+use crate::context::IngestContext;
 use crate::error::PushError;
-use crate::push::{BodyFormat, IngestContext, PushOutcome, PushRequest};
+use crate::push::{BodyFormat, PushOutcome, PushRequest};
 use crate::uploads::UploadSender;
-use crate::{misdirected, response, tenant};
+use crate::{response, tenant};
 
 /// The path of the call.
 pub(crate) const PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
@@ -34,14 +35,11 @@ const FRAMING: usize = 5;
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 const ACCEPTED: HeaderValue = HeaderValue::from_static(ContentEncoding::OFFERED_GRPC);
 
-/// Answers the call.
+/// Handles `TraceService/Export`. The content type must be gRPC.
 pub(crate) async fn export(
     State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
 ) -> Response<Body> {
-    if !request.headers().get(CONTENT_TYPE).is_some_and(is_grpc) {
-        return misdirected::refuse(State(ingest), request).await;
-    }
     let started = ingest.deps.clock.monotonic();
     let taken = accept_request(&ingest, started, request).await;
     let code = taken.as_ref().map_or_else(PushError::grpc_code, |_| Code::Ok);
@@ -54,7 +52,6 @@ pub(crate) async fn export(
     }
 }
 
-/// A refusal as gRPC has it.
 pub(crate) fn error_response(refusal: &PushError) -> Response<Body> {
     status(refusal).into_http()
 }
@@ -76,7 +73,7 @@ async fn accept_request(
     let known = tenant.clone().ok();
     let deadline = parse_timeout(request.headers()).map(|timeout| started.saturating_add(timeout));
     let taken = match tenant {
-        Ok(tenant) => take_for(ingest, tenant, deadline, request).await,
+        Ok(tenant) => push_for_tenant(ingest, tenant, deadline, request).await,
         Err(error) => Err(PushError::Tenant(error)),
     };
     if let Err(refusal) = &taken {
@@ -85,7 +82,7 @@ async fn accept_request(
     taken
 }
 
-async fn take_for(
+async fn push_for_tenant(
     ingest: &Arc<IngestContext>,
     tenant: TenantId,
     deadline: Option<Duration>,
@@ -96,11 +93,11 @@ async fn take_for(
         None => ContentEncoding::Identity,
     };
     let (head, body) = request.into_parts();
-    let (mut hold, given_up) =
-        ingest.admission.enter(UploadSender::from_extensions(&tenant, &head.extensions))?;
+    let (mut permit, eviction) =
+        ingest.admission.admit_upload(UploadSender::from_extensions(&tenant, &head.extensions))?;
     let (clock, limits) = (&ingest.deps.clock, ingest.body_limits(FRAMING));
     let mut upload = IncomingBody::new(&head, body);
-    let reading = upload.read(limits, clock, &mut hold, given_up);
+    let reading = upload.read(limits, clock, &mut permit, eviction);
     let framed = match deadline {
         None => reading.await,
         Some(deadline) => {
@@ -110,10 +107,10 @@ async fn take_for(
     }?;
     let (coding, raw) = unframe(framed, coding)?;
     let format = BodyFormat::Protobuf;
-    ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, hold }).await
+    ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, permit }).await
 }
 
-/// The one message of a unary call, with the compression it really has.
+/// Extracts the only message of a unary call, and its actual encoding.
 fn unframe(framed: Bytes, coding: ContentEncoding) -> Result<(ContentEncoding, Bytes), PushError> {
     let Some((&[compressed, a, b, c, d], message)) = framed.split_first_chunk::<FRAMING>() else {
         return Err(PushError::Framing("the request message is missing"));
@@ -138,8 +135,8 @@ fn unframe(framed: Bytes, coding: ContentEncoding) -> Result<(ContentEncoding, B
     Ok((coding, framed.slice(FRAMING..)))
 }
 
-/// The client's timeout: up to eight digits and a unit. One that cannot be read is none, as in
-/// other servers.
+/// The client's timeout: up to eight digits and a unit. An invalid one is ignored, as in other
+/// servers.
 fn parse_timeout(headers: &HeaderMap) -> Option<Duration> {
     let text = headers.get("grpc-timeout")?.to_str().ok()?;
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
@@ -162,7 +159,7 @@ fn success(outcome: &PushOutcome) -> Response<Body> {
     let message = response::success_protobuf(outcome);
     let mut framed = BytesMut::with_capacity(FRAMING + message.len());
     framed.put_u8(0);
-    // The message is held to a few kilobytes.
+    // The message is limited to a few kilobytes.
     framed.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
     framed.put_slice(&message);
     let mut trailers = HeaderMap::new();

@@ -1,5 +1,5 @@
-//! OTLP/HTTP as the OpenTelemetry protocol specification has it: `POST /v1/traces` in protobuf or
-//! JSON, answered in the encoding of the request.
+//! OTLP/HTTP: `POST /v1/traces` in protobuf or JSON, with the response in the encoding of the
+//! request.
 
 pub(crate) mod cors;
 
@@ -14,9 +14,10 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
 
 use crate::body::IncomingBody;
-use crate::compression::ContentEncoding;
+use crate::content_encoding::ContentEncoding;
+use crate::context::IngestContext;
 use crate::error::{PushError, shorten};
-use crate::push::{BodyFormat, IngestContext, PushOutcome, PushRequest};
+use crate::push::{BodyFormat, PushOutcome, PushRequest};
 use crate::uploads::UploadSender;
 use crate::{response, tenant};
 
@@ -26,7 +27,7 @@ pub(crate) const PATH: &str = "/v1/traces";
 /// The longest content type shown to the client, in bytes.
 const TYPE_BYTES_MAX: usize = 128;
 
-/// Answers `POST /v1/traces`.
+/// Handles `POST /v1/traces`.
 pub(crate) async fn export(
     State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
@@ -67,7 +68,7 @@ async fn accept_request(
     let tenant = tenant::from_headers(&head.headers, ingest.multitenancy_enabled);
     let known = tenant.clone().ok();
     let taken = match tenant {
-        Ok(tenant) => take_for(ingest, tenant, format, head, upload).await,
+        Ok(tenant) => push_for_tenant(ingest, tenant, format, head, upload).await,
         Err(error) => Err(PushError::Tenant(error)),
     };
     if let Err(refusal) = &taken {
@@ -76,7 +77,7 @@ async fn accept_request(
     taken
 }
 
-async fn take_for(
+async fn push_for_tenant(
     ingest: &Arc<IngestContext>,
     tenant: TenantId,
     format: BodyFormat,
@@ -84,11 +85,11 @@ async fn take_for(
     upload: &mut IncomingBody,
 ) -> Result<PushOutcome, PushError> {
     let coding = parse_content_encoding(&head.headers)?;
-    let (mut hold, given_up) =
-        ingest.admission.enter(UploadSender::from_extensions(&tenant, &head.extensions))?;
+    let (mut permit, eviction) =
+        ingest.admission.admit_upload(UploadSender::from_extensions(&tenant, &head.extensions))?;
     let (clock, limits) = (&ingest.deps.clock, ingest.body_limits(0));
-    let raw = upload.read(limits, clock, &mut hold, given_up).await?;
-    ingest.ingest(PushRequest { tenant, raw, coding, format, deadline: None, hold }).await
+    let raw = upload.read(limits, clock, &mut permit, eviction).await?;
+    ingest.ingest(PushRequest { tenant, raw, coding, format, deadline: None, permit }).await
 }
 
 /// The format that the content type names; parameters such as a charset do not matter.
@@ -147,7 +148,7 @@ fn respond(status: StatusCode, content_type: HeaderValue, body: Vec<u8>) -> Resp
 fn with_hints(mut response: Response<Body>, refusal: &PushError) -> Response<Body> {
     let headers = response.headers_mut();
     if let Some(delay) = refusal.retry_after() {
-        headers.insert(RETRY_AFTER, HeaderValue::from(whole_seconds(delay)));
+        headers.insert(RETRY_AFTER, HeaderValue::from(ceil_seconds(delay)));
     }
     if matches!(refusal, PushError::UnknownCoding(_)) {
         // RFC 9110 section 12.5.3: what the client may send instead.
@@ -156,8 +157,8 @@ fn with_hints(mut response: Response<Body>, refusal: &PushError) -> Response<Bod
     response
 }
 
-/// `Retry-After` counts whole seconds; coming too early would only be refused again.
-fn whole_seconds(delay: Duration) -> u64 {
+/// `Retry-After` counts whole seconds. Rounds up, because an early retry would be refused again.
+fn ceil_seconds(delay: Duration) -> u64 {
     delay.as_secs().saturating_add(u64::from(delay.subsec_nanos() > 0)).max(1)
 }
 
@@ -168,7 +169,7 @@ mod tests {
     #[test]
     fn retry_after_is_rounded_up() {
         for (millis, seconds) in [(0, 1), (1, 1), (1_000, 1), (1_001, 2), (59_999, 60)] {
-            assert_eq!(whole_seconds(Duration::from_millis(millis)), seconds);
+            assert_eq!(ceil_seconds(Duration::from_millis(millis)), seconds);
         }
     }
 

@@ -1,4 +1,5 @@
-//! The numbers of ingest. Tenants come from outside, so only so many get a label of their own.
+//! The distributor's metrics. Tenant IDs come from clients, so the number of tenant labels is
+//! capped.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,7 +18,6 @@ const TENANTS_MAX: usize = 1_000;
 /// no tenant id, since those have no spaces.
 const OTHER_TENANTS: &str = "other tenants";
 
-/// All metrics of the distributor.
 pub(crate) struct IngestMetrics {
     spans_received: IntCounterVec,
     bytes_received: IntCounterVec,
@@ -29,7 +29,7 @@ pub(crate) struct IngestMetrics {
     others: Arc<TenantMetrics>,
     /// Requests answered, by protocol and by HTTP status or gRPC code.
     pub(crate) requests: IntCounterVec,
-    /// Seconds from a request's head to its answer, by protocol.
+    /// Seconds from a request's headers to its response, by protocol.
     pub(crate) request_seconds: HistogramVec,
     /// Bytes of memory held by requests.
     pub(crate) inflight_bytes: IntGauge,
@@ -51,7 +51,6 @@ pub(crate) struct TenantMetrics {
 }
 
 impl IngestMetrics {
-    /// Registers all of them.
     pub(crate) fn new(metrics: &clew_runtime::MetricsRegistry) -> IngestMetrics {
         let spans_received = metrics.counters(
             "clew_distributor_spans_received_total",
@@ -146,12 +145,10 @@ impl IngestMetrics {
         known.entry(tenant.clone()).or_insert_with(|| Arc::new(new())).clone()
     }
 
-    /// Counts spans that were rejected.
     pub(crate) fn record_rejected(&self, tenant: &TenantMetrics, reason: &str, spans: u64) {
         self.spans_rejected.with_label_values(&[&tenant.label, reason]).inc_by(spans);
     }
 
-    /// Counts what was removed from a request.
     pub(crate) fn record_redacted(&self, tenant: &TenantId, counts: &RedactionCounts) {
         let tenant = self.tenant(tenant);
         for (action, count) in counts.by_action().into_iter().filter(|(_, count)| *count > 0) {
@@ -159,7 +156,7 @@ impl IngestMetrics {
         }
     }
 
-    /// Counts a request that was refused; `tenant` if it is known.
+    /// Counts a refused request, with its tenant if that is known.
     pub(crate) fn record_refused(&self, tenant: Option<&TenantId>, reason: &str) {
         let tenant = tenant.map_or_else(|| self.others.clone(), |tenant| self.tenant(tenant));
         self.requests_refused.with_label_values(&[&tenant.label, reason]).inc();

@@ -10,15 +10,15 @@ use http::header::CONTENT_TYPE;
 use http::{Request, Response};
 
 use crate::body::IncomingBody;
+use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::grpc;
 use crate::http::{error_response, parse_content_type};
-use crate::push::IngestContext;
 
 /// The signals of OTLP that are not stored, as paths name them.
 const OTHER_SIGNALS: [&str; 3] = ["metrics", "logs", "profiles"];
 
-/// Refuses a request that no route of an OTLP port is for.
+/// Refuses a request that matches no route of an OTLP port.
 pub(crate) async fn refuse(
     State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,

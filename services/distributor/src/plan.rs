@@ -1,4 +1,4 @@
-//! Dividing the spans of a request among shards, and packing each part as one batch.
+//! Partitions the spans of a request by shard, and packs each partition as one batch.
 //!
 //! No allocation per span: spans are positions in the request's body, and each batch is encoded
 //! straight from there.
@@ -15,7 +15,7 @@ use crate::admission::AdmissionPermit;
 use crate::error::PushError;
 use crate::router::LeaderNode;
 
-/// Compression is bound by the distributor's processors, and most of the gain comes early.
+/// A low level: the distributor is CPU-bound, and higher levels gain little.
 const ZSTD_LEVEL: i32 = 1;
 
 /// A part of a request's spans that goes to one shard.
@@ -31,48 +31,50 @@ pub(crate) struct ShardBatch {
     pub(crate) raw_bytes: usize,
 }
 
-/// A part that is packed and can be sent.
+/// A batch that is encoded, compressed and ready to send.
 pub(crate) struct PackedBatch {
-    /// What was packed.
     pub(crate) part: ShardBatch,
     /// A zstd frame of an encoded `TracesData`.
     pub(crate) traces: Bytes,
 }
 
-/// None of the places of a trace can be written to.
+/// None of the candidate shards of a trace is writable.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct NoWritableShard {
     /// The home of the trace.
     pub(crate) home: ShardId,
 }
 
-/// Divides `spans` by shard: each trace goes to the first of its places that has a leader and is
-/// not among those to `avoid`. Parts are cut at about `bytes_max` bytes.
+/// Partitions `spans` by shard: each trace goes to its first candidate shard that has a leader and
+/// is not in `avoid`. Batches are cut at about `bytes_max` bytes.
 ///
 /// # Errors
-/// [`NoWritableShard`] when a trace has no such place; then nothing of the request should be sent.
+/// [`NoWritableShard`] if a trace has no such shard; then nothing of the request should be sent.
 pub(crate) fn partition_by_shard(
     scan: &ScannedRequest,
     spans: &[ScannedSpan],
-    places: impl Fn(TraceId) -> CandidateShards,
+    candidates: impl Fn(TraceId) -> CandidateShards,
     leader: impl Fn(ShardId) -> Option<LeaderNode>,
     avoid: &BTreeSet<ShardId>,
     bytes_max: usize,
 ) -> Result<Vec<ShardBatch>, NoWritableShard> {
-    let mut leaders = LeaderCache { ask: leader, known: HashMap::new(), avoid };
+    let mut leaders = LeaderCache { find_leader: leader, leaders: HashMap::new(), avoid };
     let mut open: Vec<OpenBatch> = Vec::new();
     let mut open_at: HashMap<(ShardId, bool), usize> = HashMap::new();
     let mut parts = Vec::new();
     let mut last: Option<(TraceId, usize)> = None;
     for span in spans {
         let at = match last {
-            // Spans of a trace are mostly neighbours.
+            // The spans of a trace are usually adjacent.
             Some((trace_id, at)) if trace_id == span.trace_id => at,
             _ => {
-                let (shard, fallback, leader) = leaders.choose(&places(span.trace_id))?;
+                let (shard, fallback, leader) = leaders.choose(&candidates(span.trace_id))?;
                 *open_at.entry((shard, fallback)).or_insert_with(|| {
                     let spans = Vec::with_capacity(spans.len() / 8 + 1);
-                    open.push(OpenBatch { part: part(shard, leader, fallback, spans), last: None });
+                    open.push(OpenBatch {
+                        part: empty_batch(shard, leader, fallback, spans),
+                        last: None,
+                    });
                     open.len() - 1
                 })
             }
@@ -84,7 +86,7 @@ pub(crate) fn partition_by_shard(
         open.last = Some((span.resource, span.scope));
         if open.part.raw_bytes >= bytes_max {
             let ShardBatch { shard, ref leader, fallback, .. } = open.part;
-            let next = part(shard, leader.clone(), fallback, Vec::new());
+            let next = empty_batch(shard, leader.clone(), fallback, Vec::new());
             parts.push(std::mem::replace(&mut open.part, next));
             open.last = None;
         }
@@ -93,7 +95,12 @@ pub(crate) fn partition_by_shard(
     Ok(parts)
 }
 
-fn part(shard: ShardId, leader: LeaderNode, fallback: bool, spans: Vec<ScannedSpan>) -> ShardBatch {
+fn empty_batch(
+    shard: ShardId,
+    leader: LeaderNode,
+    fallback: bool,
+    spans: Vec<ScannedSpan>,
+) -> ShardBatch {
     ShardBatch { shard, leader, fallback, spans, raw_bytes: 0 }
 }
 
@@ -122,22 +129,22 @@ impl OpenBatch {
     }
 }
 
-/// The leaders of shards, asked for once per request.
+/// Looks up the leader of each shard once per request.
 struct LeaderCache<'a, F> {
-    ask: F,
-    known: HashMap<ShardId, Option<LeaderNode>>,
+    find_leader: F,
+    leaders: HashMap<ShardId, Option<LeaderNode>>,
     avoid: &'a BTreeSet<ShardId>,
 }
 
 impl<F: Fn(ShardId) -> Option<LeaderNode>> LeaderCache<'_, F> {
     fn choose(
         &mut self,
-        places: &CandidateShards,
+        candidates: &CandidateShards,
     ) -> Result<(ShardId, bool, LeaderNode), NoWritableShard> {
-        let home = places.home;
-        for &shard in places.all() {
-            let leader = self.known.entry(shard).or_insert_with(|| {
-                if self.avoid.contains(&shard) { None } else { (self.ask)(shard) }
+        let home = candidates.home;
+        for &shard in candidates.all() {
+            let leader = self.leaders.entry(shard).or_insert_with(|| {
+                if self.avoid.contains(&shard) { None } else { (self.find_leader)(shard) }
             });
             if let Some(leader) = leader {
                 return Ok((shard, shard != home, leader.clone()));
@@ -147,7 +154,7 @@ impl<F: Fn(ShardId) -> Option<LeaderNode>> LeaderCache<'_, F> {
     }
 }
 
-/// Encodes and compresses each part. Their compressed bytes are counted in `hold`.
+/// Encodes and compresses each part. Their compressed bytes are counted in `permit`.
 ///
 /// # Errors
 /// [`PushError::TooLarge`] when the parts together would have more than `bytes_max` bytes,
@@ -156,7 +163,7 @@ pub(crate) fn pack(
     scan: &mut ScannedRequest,
     parts: Vec<ShardBatch>,
     bytes_max: usize,
-    hold: &mut AdmissionPermit,
+    permit: &mut AdmissionPermit,
 ) -> Result<Vec<PackedBatch>, PushError> {
     let sum: usize = parts.iter().map(|part| part.raw_bytes).sum();
     if sum > bytes_max {
@@ -165,9 +172,9 @@ pub(crate) fn pack(
     let mut compressor = compressor().map_err(|error| PushError::Internal(error.to_string()))?;
     let mut packed = Vec::with_capacity(parts.len());
     for mut part in parts {
-        hold.grow(part.raw_bytes)?;
+        permit.grow(part.raw_bytes)?;
         let counted = part.raw_bytes;
-        // The scan lends its place for spans, so that the encoder sees those of this part only.
+        // Swap this batch's spans into the scan, so that the encoder sees only those.
         let others = std::mem::replace(&mut scan.spans, std::mem::take(&mut part.spans));
         let encoded = regroup(scan, |_| 0, 1).pop().unwrap_or_default();
         part.spans = std::mem::replace(&mut scan.spans, others);
@@ -176,8 +183,8 @@ pub(crate) fn pack(
             .compress(&encoded)
             .map_err(|error| PushError::Internal(format!("zstd: {error}")))?;
         drop(encoded);
-        hold.shrink(counted);
-        hold.grow(traces.len())?;
+        permit.shrink(counted);
+        permit.grow(traces.len())?;
         packed.push(PackedBatch { part, traces: traces.into() });
     }
     Ok(packed)

@@ -15,14 +15,15 @@ use parking_lot::Mutex;
 
 use crate::config::DistributorConfig;
 use crate::error::PushError;
+use crate::rate_unit::RateUnit;
 
-/// Buckets kept before full ones, which are as good as new ones, are thrown out.
+/// Above this number of buckets, full ones are evicted, since they equal new ones.
 const BUCKETS_KEPT: usize = 10_000;
 
 /// Tokens for one byte or span.
 const ONE: i128 = 1_000_000_000;
 
-/// What a tenant may send, where that differs from the settings. A rate of zero is no limit.
+/// A tenant's overrides of the rate limits. A rate of zero is no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct TenantRates {
     /// Decompressed OTLP bytes per second.
@@ -36,7 +37,7 @@ pub struct TenantRates {
 }
 
 impl TenantRates {
-    /// The bytes that the tenant may send.
+    /// The tenant's limit on bytes.
     pub(crate) fn bytes(&self, config: &DistributorConfig) -> RateAllowance {
         RateAllowance {
             rate: self.rate_bytes.unwrap_or(config.tenant_rate_bytes.0),
@@ -44,7 +45,7 @@ impl TenantRates {
         }
     }
 
-    /// The spans that the tenant may send.
+    /// The tenant's limit on spans.
     pub(crate) fn spans(&self, config: &DistributorConfig) -> RateAllowance {
         RateAllowance {
             rate: self.rate_spans.unwrap_or(config.tenant_rate_spans),
@@ -53,28 +54,12 @@ impl TenantRates {
     }
 }
 
-/// What is counted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum RateUnit {
-    Bytes,
-    Spans,
-}
-
-impl std::fmt::Display for RateUnit {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(match self {
-            RateUnit::Bytes => "bytes",
-            RateUnit::Spans => "spans",
-        })
-    }
-}
-
-/// How much a tenant may send now. It can change between two requests.
+/// A tenant's current rate limit. It can change between two requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RateAllowance {
     /// Per second; 0 for no limit.
     pub(crate) rate: u64,
-    /// In a full bucket.
+    /// The capacity of the bucket.
     pub(crate) burst: u64,
 }
 
@@ -86,7 +71,7 @@ pub(crate) struct RateLimiter {
 
 struct TokenBuckets {
     by_tenant: HashMap<TenantId, TokenBucket>,
-    /// The size at which full ones are thrown out next.
+    /// The number of buckets at which full ones are evicted next.
     sweep_at: usize,
 }
 
@@ -94,7 +79,7 @@ struct TokenBuckets {
 struct TokenBucket {
     tokens: i128,
     at: Duration,
-    /// What it was filled by last.
+    /// The limit at the last refill.
     allowance: RateAllowance,
 }
 
@@ -104,19 +89,20 @@ impl RateLimiter {
         RateLimiter { unit, buckets: Mutex::new(buckets) }
     }
 
-    /// Takes `asked` bytes or spans out of the tenant's bucket at the monotonic time `now`.
+    /// Takes `requested` bytes or spans out of the tenant's bucket at the monotonic time `now`.
     ///
     /// # Errors
-    /// [`PushError::RateLimited`] with the time until this request fits, if nobody else takes any.
+    /// [`PushError::RateLimited`] with the time until this request fits, if no other request takes
+    /// tokens.
     pub(crate) fn take(
         &self,
         tenant: &TenantId,
         allowance: RateAllowance,
-        asked: u64,
+        requested: u64,
         now: Duration,
     ) -> Result<(), PushError> {
         let RateAllowance { rate, burst } = allowance;
-        if rate == 0 || asked == 0 {
+        if rate == 0 || requested == 0 {
             return Ok(());
         }
         let mut buckets = self.buckets.lock();
@@ -130,17 +116,17 @@ impl RateLimiter {
         let full = TokenBucket { tokens: allowance.full(), at: now, allowance };
         let bucket = buckets.by_tenant.entry(tenant.clone()).or_insert(full);
         bucket.refill(allowance, now);
-        let missing = tokens(asked).min(allowance.full()) - bucket.tokens;
+        let missing = tokens(requested).min(allowance.full()) - bucket.tokens;
         if missing > 0 {
             let nanos = missing.unsigned_abs().div_ceil(u128::from(rate));
             let (unit, retry_after) = (self.unit, duration_from_nanos(nanos));
-            return Err(PushError::RateLimited { unit, rate, burst, asked, retry_after });
+            return Err(PushError::RateLimited { unit, rate, burst, requested, retry_after });
         }
-        bucket.tokens -= tokens(asked);
+        bucket.tokens -= tokens(requested);
         Ok(())
     }
 
-    /// Gives back what a request took that was then refused for another reason.
+    /// Returns the tokens of a request that was then refused for another reason.
     pub(crate) fn refund(&self, tenant: &TenantId, taken: u64) {
         if let Some(bucket) = self.buckets.lock().by_tenant.get_mut(tenant) {
             bucket.tokens = (bucket.tokens + tokens(taken)).min(bucket.allowance.full());
@@ -214,8 +200,8 @@ mod tests {
         let a = tenant("a");
         limit.take(&a, SOME, 100, START).unwrap();
         let refused = limit.take(&a, SOME, 10, START).unwrap_err().to_string();
-        let told = "limit 10 spans/s, burst 100 spans, request 10 spans";
-        assert!(refused.contains(told), "{refused}");
+        let expected = "limit 10 spans/s, burst 100 spans, request 10 spans";
+        assert!(refused.contains(expected), "{refused}");
         let second = START + Duration::from_secs(1);
         limit.take(&a, RateAllowance { rate: 50, burst: 100 }, 50, second).unwrap();
         let lower = RateAllowance { rate: 1, burst: 2 };
@@ -225,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_given_back_can_be_taken_again() {
+    fn refunded_tokens_are_available_again() {
         let limit = RateLimiter::new(RateUnit::Bytes);
         limit.take(&tenant("a"), SOME, 70, START).unwrap();
         limit.refund(&tenant("a"), 70);

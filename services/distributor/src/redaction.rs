@@ -19,7 +19,8 @@ pub(crate) enum RedactionSource {
 
 impl RedactionSource {
     /// # Errors
-    /// [`DistributorBuildError`] naming the first rule that is wrong, or why the file cannot be read.
+    /// [`DistributorBuildError`] naming the first rule that is wrong, or why the file cannot be
+    /// read.
     pub(crate) fn new(
         config: &RedactionConfig,
         metrics: &MetricsRegistry,
@@ -48,7 +49,7 @@ impl RedactionSource {
         }
     }
 
-    /// Uses changed rules until `stop`.
+    /// Reloads the file when it changes, until `stop`.
     pub(crate) async fn watch(&self, clock: &Clock, stop: &StopToken) {
         if let RedactionSource::File(file) = self {
             file.watch(clock, stop).await;
@@ -56,8 +57,8 @@ impl RedactionSource {
     }
 }
 
-/// All rules, if the file has this text. `in_effect` has the rules of the file so far, and is
-/// updated.
+/// Parses the rules of the settings and of the file's new `text`. `in_effect` holds the file's
+/// previous rules, and is updated.
 fn reload(
     settings: &RedactionConfig,
     text: &str,

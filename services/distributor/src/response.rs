@@ -1,4 +1,4 @@
-//! The bodies of answers: `ExportTraceServiceResponse` (opentelemetry-proto,
+//! The bodies of responses: `ExportTraceServiceResponse` (opentelemetry-proto,
 //! `collector/trace/v1/trace_service.proto`) and `google.rpc.Status`, in both encodings.
 
 use clew_model::wire::{put_bytes_field, put_varint_field};
@@ -12,7 +12,7 @@ use crate::push::PushOutcome;
 /// The longest message about rejected spans, in bytes: it quotes from the request.
 const MESSAGE_BYTES_MAX: usize = 4_096;
 
-/// The protobuf answer to a request that was taken. A `partial_success` without rejected spans is a
+/// The protobuf response to an accepted request. A `partial_success` without rejected spans is a
 /// warning, so it is left out if there is nothing to say.
 pub(crate) fn success_protobuf(outcome: &PushOutcome) -> Vec<u8> {
     let mut out = Vec::new();
@@ -25,7 +25,7 @@ pub(crate) fn success_protobuf(outcome: &PushOutcome) -> Vec<u8> {
     out
 }
 
-/// The JSON answer to a request that was taken.
+/// The JSON response to an accepted request.
 pub(crate) fn success_json(outcome: &PushOutcome) -> Value {
     let Some(message) = message(outcome) else { return json!({}) };
     let rejected = outcome.rejected.total().to_string();

@@ -1,4 +1,4 @@
-//! The places of traces, prepared once for each map generation and tenant.
+//! Caches the hash ring of each tenant for the newest generation of the shard map.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -7,10 +7,10 @@ use clew_model::{TenantId, TraceId};
 use clew_ring::{CandidateShards, MapGeneration, Ring, TenantRing};
 use parking_lot::Mutex;
 
-/// Tenants whose places are kept ready; past it all are prepared again when next needed.
+/// The number of cached tenants at which the cache is cleared.
 const TENANTS_MAX: usize = 1_000;
 
-/// The places of the newest generation's traces.
+/// The hash rings of the newest generation.
 #[derive(Default)]
 pub(crate) struct RingCache {
     current: Mutex<Option<CurrentRing>>,
@@ -23,14 +23,13 @@ struct CurrentRing {
     tenants: HashMap<(TenantId, usize), Arc<TenantShardLookup>>,
 }
 
-/// Where the traces of one tenant belong, in one generation.
+/// Maps the traces of one tenant to shards, in one generation.
 pub(crate) struct TenantShardLookup {
     generation: u64,
     ring: TenantRing,
 }
 
 impl TenantShardLookup {
-    /// The map generation this is of.
     pub(crate) fn generation(&self) -> u64 {
         self.generation
     }
@@ -41,13 +40,13 @@ impl TenantShardLookup {
 }
 
 impl RingCache {
-    /// Whether the table of this generation is ready. Preparing it takes up to a quarter of a
+    /// Whether the ring of this generation is cached. Building it takes up to a quarter of a
     /// millisecond per shard.
     pub(crate) fn is_ready(&self, generation: u64) -> bool {
         self.current.lock().as_ref().is_some_and(|current| current.generation == generation)
     }
 
-    /// The places of a tenant that uses `shard_count` shards, 0 for all.
+    /// The ring of a tenant that uses `shard_count` shards, 0 for all.
     pub(crate) fn tenant(
         &self,
         map: &MapGeneration,
@@ -56,8 +55,8 @@ impl RingCache {
     ) -> Arc<TenantShardLookup> {
         let generation = map.generation();
         let mut current = self.current.lock();
-        // A request may still have the map from before a change. It must not remove the newer
-        // table, and does without one.
+        // A request may still have the map from before a change. It bypasses the cache, so that it
+        // does not evict the newer ring.
         if current.as_ref().is_some_and(|current| current.generation > generation) {
             let ring = Ring::new(Arc::new(map.clone())).tenant(tenant, shard_count);
             return Arc::new(TenantShardLookup { generation, ring });
@@ -78,9 +77,9 @@ impl RingCache {
             current.tenants.clear();
         }
         let ring = current.ring.tenant(tenant, shard_count);
-        let places = Arc::new(TenantShardLookup { generation, ring });
-        current.tenants.insert(key, places.clone());
-        places
+        let candidates = Arc::new(TenantShardLookup { generation, ring });
+        current.tenants.insert(key, candidates.clone());
+        candidates
     }
 }
 
@@ -90,24 +89,24 @@ mod tests {
 
     #[test]
     fn a_newer_generation_replaces_the_table_and_an_older_one_does_not() {
-        let tables = RingCache::default();
+        let rings = RingCache::default();
         let tenant = TenantId::single();
         let generation = |n| MapGeneration::uniform(n, 4).unwrap();
-        assert!(!tables.is_ready(1));
-        assert_eq!(tables.tenant(&generation(1), &tenant, 0).generation(), 1);
-        let newer = tables.tenant(&generation(2), &tenant, 0);
-        assert_eq!(tables.tenant(&generation(1), &tenant, 0).generation(), 1);
-        assert!(tables.is_ready(2) && !tables.is_ready(1));
-        assert!(Arc::ptr_eq(&newer, &tables.tenant(&generation(2), &tenant, 0)));
+        assert!(!rings.is_ready(1));
+        assert_eq!(rings.tenant(&generation(1), &tenant, 0).generation(), 1);
+        let newer = rings.tenant(&generation(2), &tenant, 0);
+        assert_eq!(rings.tenant(&generation(1), &tenant, 0).generation(), 1);
+        assert!(rings.is_ready(2) && !rings.is_ready(1));
+        assert!(Arc::ptr_eq(&newer, &rings.tenant(&generation(2), &tenant, 0)));
     }
 
     #[test]
     fn tables_of_many_tenants_are_bounded() {
-        let tables = RingCache::default();
+        let rings = RingCache::default();
         let map = MapGeneration::uniform(1, 1).unwrap();
         for n in 0..TENANTS_MAX + 10 {
-            tables.tenant(&map, &TenantId::parse(&format!("t{n}")).unwrap(), 0);
+            rings.tenant(&map, &TenantId::parse(&format!("t{n}")).unwrap(), 0);
         }
-        assert_eq!(tables.current.lock().as_ref().unwrap().tenants.len(), 10);
+        assert_eq!(rings.current.lock().as_ref().unwrap().tenants.len(), 10);
     }
 }

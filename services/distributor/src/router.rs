@@ -12,13 +12,12 @@ use crate::rate::TenantRates;
 /// A node that leads shards.
 #[derive(Debug, Clone)]
 pub struct LeaderNode {
-    /// The same for all shards that it leads, and for no other node.
+    /// Identifies the node, so that batches for its shards can share a call.
     pub node: u64,
-    /// The way to it.
     pub channel: Channel,
 }
 
-/// What the distributor asks about the cluster, for every request. Answers come from memory.
+/// The distributor's view of the cluster. It is consulted for every request, so it must not do I/O.
 pub trait WriteRouter: Send + Sync + 'static {
     /// The live generations of the shard map. The same generation number means the same shards.
     fn map(&self) -> Arc<ShardMap>;
@@ -26,8 +25,8 @@ pub trait WriteRouter: Send + Sync + 'static {
     /// The leader of `shard`, or `None` while it has none.
     fn leader(&self, shard: ShardId) -> Option<LeaderNode>;
 
-    /// Whether a trace whose spans now go where `generation` says may have older spans where an
-    /// earlier generation put them.
+    /// Whether `generation` is so new that a trace may have older spans in the shard that an
+    /// earlier generation chose.
     fn is_settling(&self, generation: u64) -> bool {
         let _ = generation;
         false
@@ -39,7 +38,7 @@ pub trait WriteRouter: Send + Sync + 'static {
         None
     }
 
-    /// What `tenant` may send, where that differs from the settings.
+    /// The tenant's overrides of the rate limits.
     fn rates(&self, tenant: &TenantId) -> TenantRates {
         let _ = tenant;
         TenantRates::default()

@@ -1,9 +1,9 @@
-//! Request bodies that are still arriving: how much of each is there, whose they are, and which one
-//! is dropped when memory runs short.
+//! Tracks request bodies that are still arriving, and chooses which to evict when memory runs
+//! short.
 //!
-//! A slow or dead sender only harms itself. The first body to go is the one that has not grown for
-//! the longest time, if that is longer than senders usually pause. After that, it is one from the
-//! tenant, and within it the connection, with the most bytes.
+//! A slow or dead sender only harms itself. The first upload to be evicted is the one that has not
+//! grown for the longest time, if that is longer than senders usually pause. After that, it is one
+//! from the tenant, and within it the connection, with the most bytes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,14 +13,14 @@ use clew_net::http_server::ConnectionId;
 use futures::channel::oneshot;
 use http::Extensions;
 
-/// A body that has not grown for so long stalls.
+/// An upload that has not grown for this long counts as stalled.
 const STALL: Duration = Duration::from_secs(1);
 
-/// Who sends a body.
+/// The sender of an upload.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct UploadSender {
     pub(crate) tenant: TenantId,
-    /// The connection it comes over, if it comes over one.
+    /// `None` for requests that do not come over a socket.
     pub(crate) connection: Option<ConnectionId>,
 }
 
@@ -31,55 +31,53 @@ impl UploadSender {
     }
 }
 
-/// Names a body on its way.
+/// Identifies an upload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct UploadId(u64);
 
-/// Completes when a body was given up for others.
+/// Completes when the upload is evicted.
 pub(crate) type UploadEviction = oneshot::Receiver<()>;
 
 struct UploadState {
     sender: UploadSender,
     bytes: u64,
-    /// When it grew last.
     grew_at: Duration,
-    give_up: oneshot::Sender<()>,
+    evict: oneshot::Sender<()>,
 }
 
-/// All bodies on their way.
+/// All uploads in progress.
 #[derive(Default)]
 pub(crate) struct UploadTracker {
     next: u64,
-    /// By age.
+    /// Oldest first.
     open: BTreeMap<UploadId, UploadState>,
     bytes: u64,
 }
 
 impl UploadTracker {
-    /// How many there are.
     pub(crate) fn len(&self) -> usize {
         self.open.len()
     }
 
-    /// The bytes that are there of all of them.
+    /// The bytes received so far, of all uploads.
     pub(crate) fn bytes(&self) -> u64 {
         self.bytes
     }
 
-    /// Takes in a body of which nothing is there yet.
+    /// Registers a new, empty upload.
     pub(crate) fn begin(
         &mut self,
         sender: UploadSender,
         now: Duration,
     ) -> (UploadId, UploadEviction) {
-        let (give_up, given_up) = oneshot::channel();
+        let (evict, eviction) = oneshot::channel();
         let id = UploadId(self.next);
         self.next += 1;
-        self.open.insert(id, UploadState { sender, bytes: 0, grew_at: now, give_up });
-        (id, given_up)
+        self.open.insert(id, UploadState { sender, bytes: 0, grew_at: now, evict });
+        (id, eviction)
     }
 
-    /// Counts more of a body. Returns false if it was dropped.
+    /// Counts more bytes of an upload. Returns false if it was evicted.
     pub(crate) fn grow(&mut self, id: UploadId, bytes: u64, now: Duration) -> bool {
         let Some(upload) = self.open.get_mut(&id) else { return false };
         upload.bytes += bytes;
@@ -88,14 +86,14 @@ impl UploadTracker {
         true
     }
 
-    /// Forgets a body and gives the bytes that were there, unless it was given up.
+    /// Removes an upload and returns its size; `None` if it was evicted.
     pub(crate) fn end(&mut self, id: UploadId) -> Option<u64> {
         let upload = self.open.remove(&id)?;
         self.bytes -= upload.bytes;
         Some(upload.bytes)
     }
 
-    /// Drops the body that has stalled for the longest time, if there is one.
+    /// Evicts the upload that has stalled for the longest time, if there is one.
     pub(crate) fn evict_stalled(&mut self, now: Duration) -> bool {
         let longest = self.open.iter().min_by_key(|(_, upload)| upload.grew_at);
         let stalled = longest.filter(|(_, upload)| now.saturating_sub(upload.grew_at) >= STALL);
@@ -103,8 +101,8 @@ impl UploadTracker {
         self.evict(id)
     }
 
-    /// Drops a body of the sender with the most bytes, counting `more` bytes for the body `id`.
-    /// Returns false if that is the sender of `id` itself.
+    /// Evicts an upload of the sender with the most bytes, counting `more` bytes for the upload
+    /// `id`. Returns false if that is the sender of `id` itself.
     pub(crate) fn evict_largest(&mut self, id: UploadId, more: u64) -> bool {
         let Some(own) = self.open.get(&id).map(|upload| upload.sender.clone()) else {
             return false;
@@ -115,7 +113,7 @@ impl UploadTracker {
             *tenants.entry(&sender.tenant).or_default() += bytes;
             *connections.entry(sender).or_default() += bytes;
         }
-        // Among equals it is the one that wants more.
+        // In a tie, the sender that asks for more loses.
         let heaviest = connections
             .into_iter()
             .max_by_key(|(sender, bytes)| (tenants[&sender.tenant], *bytes, **sender == own));
@@ -132,7 +130,7 @@ impl UploadTracker {
         let Some(upload) = self.open.remove(&id) else { return false };
         self.bytes -= upload.bytes;
         // Its request may have ended just now.
-        let _ = upload.give_up.send(());
+        let _ = upload.evict.send(());
         true
     }
 }
@@ -154,17 +152,17 @@ mod tests {
     ) -> (UploadTracker, [UploadId; N], [UploadEviction; N]) {
         let mut uploads = UploadTracker::default();
         let begun = of.map(|(tenant, port, bytes)| {
-            let (id, given_up) = uploads.begin(sender(tenant, port), NOW);
+            let (id, eviction) = uploads.begin(sender(tenant, port), NOW);
             assert!(uploads.grow(id, bytes, NOW));
-            (id, given_up)
+            (id, eviction)
         });
         let ids = begun.each_ref().map(|(id, _)| *id);
-        (uploads, ids, begun.map(|(_, given_up)| given_up))
+        (uploads, ids, begun.map(|(_, eviction)| eviction))
     }
 
     #[test]
     fn the_body_that_stalls_for_longest_goes_first() {
-        let (mut uploads, [a, b, c], mut given_up) =
+        let (mut uploads, [a, b, c], mut eviction) =
             uploads([("a", 1, 5), ("a", 2, 50), ("a", 3, 500)]);
         assert!(!uploads.evict_stalled(NOW), "all of them grew just now");
         let later = NOW + STALL;
@@ -172,23 +170,23 @@ mod tests {
         assert!(uploads.grow(c, 1, NOW + STALL / 2));
         assert!(uploads.evict_stalled(later));
         assert!(!uploads.evict_stalled(later), "the others pause");
-        assert_eq!(given_up[1].try_recv(), Ok(Some(())));
-        assert_eq!(given_up[0].try_recv(), Ok(None));
+        assert_eq!(eviction[1].try_recv(), Ok(Some(())));
+        assert_eq!(eviction[0].try_recv(), Ok(None));
         assert_eq!((uploads.len(), uploads.bytes()), (2, 507));
         assert!(!uploads.grow(b, 1, later));
         assert_eq!((uploads.end(b), uploads.end(a)), (None, Some(6)));
     }
 
     #[test]
-    fn then_who_has_most_makes_room() {
-        let (mut uploads, [small, ..], mut given_up) =
+    fn the_heaviest_sender_is_evicted_next() {
+        let (mut uploads, [small, ..], mut eviction) =
             uploads([("small", 1, 10), ("big", 2, 60), ("big", 3, 30), ("big", 3, 40)]);
-        // The tenant with most, its connection with most, of that the last one.
+        // The heaviest tenant, its heaviest connection, and of that the newest upload.
         assert!(uploads.evict_largest(small, 10));
-        assert_eq!(given_up[3].try_recv(), Ok(Some(())));
+        assert_eq!(eviction[3].try_recv(), Ok(Some(())));
         assert!(uploads.evict_largest(small, 10));
-        assert_eq!(given_up[1].try_recv(), Ok(Some(())));
-        // With what it asks for, the small one is no smaller.
+        assert_eq!(eviction[1].try_recv(), Ok(Some(())));
+        // Including the requested bytes, the small tenant is as large as the other.
         assert!(!uploads.evict_largest(small, 20));
         assert_eq!((uploads.len(), uploads.bytes()), (2, 40));
     }

@@ -23,16 +23,16 @@ use crate::head::HeadMemory;
 use crate::metrics::ShardMetrics;
 
 /// Log bytes that may be committed and not yet in the head. A read waits for them.
-const AHEAD_BYTES_MAX: usize = 2 << 20;
+const APPLY_LAG_BYTES_MAX: usize = 2 << 20;
 
-/// Bytes after decompression in one entry, unless a single batch has more: the head takes an entry
-/// as a whole.
+/// The maximum decompressed size of an entry, unless a single batch is larger, because the head
+/// applies an entry as a whole.
 const ENTRY_RAW_BYTES_MAX: u64 = 64 << 20;
 
 /// The size of a batch in an entry, in addition to its spans and the name of its tenant.
 const BATCH_OVERHEAD_BYTES: usize = 32;
 
-/// Batches on their way into one shard's log.
+/// The batches that wait to be appended to one shard's log.
 pub(crate) struct AppendQueue {
     waiting: Mutex<PendingBatches>,
     arrived: Notify,
@@ -68,7 +68,7 @@ pub(crate) struct ApplyLag {
 }
 
 impl ApplyLag {
-    /// The log is where the head is, whose progress is `consumed` and whose memory is `budget`.
+    /// `consumed` is the head's progress, and `budget` the memory of all heads.
     pub(crate) fn new(
         consumed: watch::Receiver<u64>,
         budget: Arc<HeadMemory>,
@@ -77,7 +77,7 @@ impl ApplyLag {
         ApplyLag { consumed, budget, leadership, entries: VecDeque::new(), bytes: 0 }
     }
 
-    /// Without the leadership, there is no head here to wait for.
+    /// Resets the lag on a follower, which has no head to wait for.
     fn follow_leadership(&mut self) {
         if !self.leadership.borrow_and_update().is_leader {
             self.entries.clear();
@@ -90,8 +90,9 @@ impl ApplyLag {
         self.bytes += bytes;
     }
 
-    /// Forgets what the head has taken; gives whether the log is too far ahead.
-    fn is_too_far(&mut self) -> bool {
+    /// Drops the entries that the head has consumed, and returns whether the lag is still too
+    /// large.
+    fn exceeds_limit(&mut self) -> bool {
         let consumed = *self.consumed.borrow_and_update();
         while let Some(&(index, bytes)) = self.entries.front()
             && index <= consumed
@@ -99,7 +100,7 @@ impl ApplyLag {
             self.entries.pop_front();
             self.bytes -= bytes;
         }
-        self.bytes >= AHEAD_BYTES_MAX
+        self.bytes >= APPLY_LAG_BYTES_MAX
     }
 }
 
@@ -120,14 +121,14 @@ impl AppendQueue {
 
     /// Appends one batch; completes when it is committed.
     ///
-    /// Dropping the future does not take the batch back.
+    /// Dropping the future does not cancel the append.
     pub(crate) async fn append(&self, batch: Batch) -> Result<u64, IngesterError> {
         let committed = {
             let mut waiting = self.waiting.lock();
             if waiting.closed {
                 return Err(IngesterError::Stopping);
             }
-            let bytes = waiting.bytes + size_of_batch(&batch);
+            let bytes = waiting.bytes + batch_bytes(&batch);
             // A single batch above the bound still gets through an empty queue.
             if bytes > self.bytes_max && !waiting.batches.is_empty() {
                 let (bytes, retry_after) = (waiting.bytes, self.retry_after);
@@ -150,7 +151,7 @@ impl AppendQueue {
         }
     }
 
-    /// Refuses everything from now on; what waits is still appended.
+    /// Refuses new batches; queued ones are still appended.
     pub(crate) fn close(&self) {
         self.waiting.lock().closed = true;
         self.arrived.notify_one();
@@ -180,7 +181,7 @@ impl AppendQueue {
                 for caller in callers.drain(..) {
                     let _ = caller.send(Ok(0));
                 }
-                // The answers go out before the test ends the process.
+                // The responses go out before the test ends the process.
                 deps.clock.sleep(Duration::from_millis(500)).await;
             });
             let outcome = match head.budget.exceeded() {
@@ -213,11 +214,11 @@ impl AppendQueue {
         }
     }
 
-    /// Completes when the log is close enough to the head, or the queue is closed: what waits then
-    /// still goes into the log, to be read back at the next start.
+    /// Completes when the apply lag is small enough, or the queue is closed. In that case, queued
+    /// batches still go into the log, and are replayed at the next start.
     async fn wait_for_head(&self, head: &mut ApplyLag) {
         head.follow_leadership();
-        while head.is_too_far() && !self.waiting.lock().closed {
+        while head.exceeds_limit() && !self.waiting.lock().closed {
             tokio::select! {
                 lost = head.leadership.wait_for(|now| !now.is_leader) => {
                     if lost.is_err() {
@@ -237,13 +238,13 @@ impl AppendQueue {
         }
     }
 
-    /// What goes into the next entry: at least one batch, at most the size of an entry.
+    /// Dequeues the batches of the next entry: at least one, and up to the size limits of an entry.
     fn take(&self) -> Vec<(Batch, oneshot::Sender<AppendResult>)> {
         let mut waiting = self.waiting.lock();
         let mut taken = Vec::new();
         let (mut bytes, mut raw_bytes) = (0, 0u64);
         while let Some((batch, _)) = waiting.batches.front() {
-            let size = size_of_batch(batch);
+            let size = batch_bytes(batch);
             bytes += size;
             raw_bytes = raw_bytes.saturating_add(batch.raw_bytes);
             let is_full = bytes > self.entry_bytes_max || raw_bytes > ENTRY_RAW_BYTES_MAX;
@@ -257,12 +258,13 @@ impl AppendQueue {
     }
 }
 
-/// What a batch counts for, in the queue and in an entry.
-fn size_of_batch(batch: &Batch) -> usize {
+/// The size of a batch in the queue and in an entry.
+fn batch_bytes(batch: &Batch) -> usize {
     batch.traces.len() + batch.tenant.len() + BATCH_OVERHEAD_BYTES
 }
 
-/// A place where a test ends the process as a crash would. Nothing unless built for it.
+/// A failpoint at which tests can abort the process. It does nothing unless failpoints are compiled
+/// in.
 pub(crate) fn crash_point(name: &str) {
     fail::fail_point!(name, |_| std::process::abort());
     let _ = name;
@@ -284,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_takes_what_waits_up_to_its_size() {
+    fn an_entry_is_filled_up_to_its_size_limit() {
         let queue = AppendQueue::new(1000, 100, Duration::from_secs(1));
         for bytes in [40, 50, 60, 500] {
             push(&queue, bytes);
@@ -307,28 +309,28 @@ mod tests {
     }
 
     #[test]
-    fn the_log_is_ahead_by_what_the_head_has_not_taken() {
+    fn apply_lag_counts_unconsumed_entries() {
         let consumed = watch::Sender::new(4);
         let leads = watch::Sender::new(Leadership { is_leader: true, ..Leadership::default() });
         let budget = Arc::new(HeadMemory::new(1));
         let mut head = ApplyLag::new(consumed.subscribe(), budget, leads.subscribe());
-        head.push(5, AHEAD_BYTES_MAX - 1);
-        assert!(!head.is_too_far());
+        head.push(5, APPLY_LAG_BYTES_MAX - 1);
+        assert!(!head.exceeds_limit());
         head.push(7, 1);
-        assert!(head.is_too_far());
+        assert!(head.exceeds_limit());
         consumed.send_replace(6);
-        assert!(!head.is_too_far());
-        // A head that is rebuilt goes back.
+        assert!(!head.exceeds_limit());
+        // Rebuilding a head moves its index back.
         consumed.send_replace(4);
-        assert!(!head.is_too_far());
+        assert!(!head.exceeds_limit());
         consumed.send_replace(7);
-        assert!(!head.is_too_far());
+        assert!(!head.exceeds_limit());
         assert_eq!(head.bytes, 0);
-        head.push(9, AHEAD_BYTES_MAX);
-        assert!(head.is_too_far());
+        head.push(9, APPLY_LAG_BYTES_MAX);
+        assert!(head.exceeds_limit());
         leads.send_replace(Leadership::default());
         head.follow_leadership();
-        assert!(!head.is_too_far(), "a follower has no head to wait for");
+        assert!(!head.exceeds_limit(), "a follower has no head to wait for");
     }
 
     #[tokio::test]

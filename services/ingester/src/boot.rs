@@ -4,8 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use clew_catalog::{
-    DiskId, FeatureRange, IssueReplicaId, RegisterNode, ReplicaId, RoleSet, SharedTopology,
-    Topology,
+    DiskId, FeatureRange, RegisterNode, ReplicaId, RoleSet, SharedTopology, Topology,
 };
 use clew_metastore_client::MetastoreClient;
 use clew_model::id::{from_hex, to_hex};
@@ -24,6 +23,7 @@ use tokio::sync::watch;
 use crate::head::HeadMemory;
 use crate::hosting::{HostedShards, ShardHost};
 use crate::metrics::IngesterMetrics;
+use crate::registration::NodeRegistration;
 use crate::service::ShardServer;
 use crate::{IngesterConfig, IngesterError};
 
@@ -38,19 +38,18 @@ pub struct IngesterDeps {
     /// Where flushed objects go.
     pub bucket: Bucket,
     pub metastore: Channel,
-    /// This node's name.
     pub node: NodeId,
     /// Where this node's internal RPC listens, as `host:port`.
     pub addr: String,
     /// This node's failure zone; empty when unknown.
     pub zone: String,
-    /// The folder that holds this node's state.
+    /// The directory that holds this node's state.
     pub data_dir: PathBuf,
     /// The roles this process runs.
     pub roles: RoleSet,
     /// Cores, announced as capacity.
     pub cores: usize,
-    /// Nodes, shards and their places, as far as they are known here.
+    /// This node's view of the cluster.
     pub topology: watch::Receiver<SharedTopology>,
 }
 
@@ -60,11 +59,11 @@ pub struct Ingester {
     server: ShardServer,
 }
 
-/// What other parts of the process know of an ingester at work. Cheap to clone.
+/// A handle to a running ingester. Cheap to clone.
 #[derive(Clone)]
 pub struct IngesterHandle {
     hosted: HostedShards,
-    followed: watch::Receiver<Option<u64>>,
+    applied_revision: watch::Receiver<Option<u64>>,
     topology: watch::Receiver<SharedTopology>,
 }
 
@@ -74,20 +73,20 @@ impl IngesterConfig {
     /// # Errors
     /// [`IngesterError`] when the metastore refuses.
     pub async fn build(self, deps: Deps, parts: IngesterDeps) -> Result<Ingester, IngesterError> {
-        if let Some(problem) = self.validation_error() {
-            return Err(IngesterError::Config(problem));
+        if let Some(error) = self.validation_error() {
+            return Err(IngesterError::Config(error));
         }
         let metastore = MetastoreClient::new(parts.metastore.clone(), deps.clock.clone());
-        let mut member = NodeRegistration::new(&deps, &parts)?;
-        member.join(&metastore).await?;
+        let mut registration = node_registration(&deps, &parts)?;
+        registration.join(&metastore).await?;
         let config = Arc::new(self);
         let metrics = IngesterMetrics::new(&deps.metrics);
         let hosted = HostedShards::default();
         let engine = QueryEngine::new(deps.tasks.clone(), QueryLimits::default());
         let server = ShardServer::new(hosted.clone(), &deps, engine, metrics.clone());
         let hosting = ShardHost {
-            replica: member.replica()?,
-            member,
+            replica: registration.replica()?,
+            registration,
             host: parts.host,
             budget: Arc::new(HeadMemory::new(config.head_bytes_max.as_usize())),
             config,
@@ -97,7 +96,7 @@ impl IngesterConfig {
             metrics,
             topology: parts.topology,
             hosted,
-            followed: watch::Sender::new(None),
+            applied_revision: watch::Sender::new(None),
             running: std::collections::BTreeMap::new(),
             reopen: Arc::default(),
         };
@@ -116,11 +115,10 @@ impl Ingester {
         Arc::new(self.server.clone())
     }
 
-    /// What the rest of the process needs while it runs.
     pub fn handle(&self) -> IngesterHandle {
         IngesterHandle {
             hosted: self.hosting.hosted.clone(),
-            followed: self.hosting.followed.subscribe(),
+            applied_revision: self.hosting.applied_revision.subscribe(),
             topology: self.hosting.topology.clone(),
         }
     }
@@ -139,8 +137,8 @@ impl IngesterHandle {
     /// # Errors
     /// [`IngesterError::Stopping`] when the ingester stops before.
     pub async fn ready(&self) -> Result<(), IngesterError> {
-        let mut followed = self.followed.clone();
-        followed.wait_for(Option::is_some).await.map_err(|_| IngesterError::Stopping)?;
+        let mut applied_revision = self.applied_revision.clone();
+        applied_revision.wait_for(Option::is_some).await.map_err(|_| IngesterError::Stopping)?;
         loop {
             let shards = self.hosted.all();
             let serve = join_all(shards.iter().map(|(_, shard)| shard.wait_until_serving())).await;
@@ -149,17 +147,17 @@ impl IngesterHandle {
             }
             // A replica was closed in the meantime, because it moved away, its log was given up, or
             // the process is stopping.
-            followed.changed().await.map_err(|_| IngesterError::Stopping)?;
+            applied_revision.changed().await.map_err(|_| IngesterError::Stopping)?;
         }
     }
 
-    /// How the replicas here stand.
+    /// The status of the local replicas, for heartbeats.
     pub fn reports(&self) -> Vec<ReplicaReport> {
         self.hosted.reports()
     }
 
-    /// Hands the leadership of every shard here to another node, as far as there is one that takes
-    /// it, and runs for none any more.
+    /// Transfers the leadership of every local shard to another node, if one accepts it, and stops
+    /// taking part in elections as a candidate.
     pub async fn step_down(&self) {
         let shards = self.hosted.all();
         join_all(shards.iter().map(|(_, shard)| shard.step_down())).await;
@@ -168,55 +166,29 @@ impl IngesterHandle {
 
 /// Whether the catalog was restored and no shard has been led since.
 fn is_leaderless(topology: &Topology) -> bool {
-    !topology.shards.is_empty() && topology.shards.values().all(|place| place.awaits)
+    !topology.shards.is_empty() && topology.shards.values().all(|placement| placement.awaits)
 }
 
-/// What this node is in the eyes of the catalog.
-pub(crate) struct NodeRegistration {
-    register: RegisterNode,
-    pub(crate) disk: DiskId,
-    /// The replica that the logs on this disk belong to, once there is one.
-    holds: Option<ReplicaId>,
-    /// The revision at which the catalog knew of it.
-    pub(crate) since: u64,
-}
-
-impl NodeRegistration {
-    fn new(deps: &Deps, parts: &IngesterDeps) -> Result<NodeRegistration, IngesterError> {
-        let register = RegisterNode {
-            node: parts.node.clone(),
-            addr: parts.addr.clone(),
-            zone: parts.zone.clone(),
-            capacity: u32::try_from(parts.cores).unwrap_or(1).max(1),
-            roles: parts.roles,
-            features: FeatureRange::OURS,
-        };
-        let disk = disk_id(deps, &parts.data_dir)?;
-        let groups = parts.host.store().groups_on_disk()?;
-        let mut shards = groups.iter().filter(|(group, _)| *group != GroupId::Metastore);
-        let holds = shards.next().map(|(_, replica)| ReplicaId(replica.0));
-        Ok(NodeRegistration { register, disk, holds, since: 0 })
-    }
-
-    /// Registers the node and its disk. A restored catalog may know neither; then the disk keeps
-    /// the ID of its logs.
-    pub(crate) async fn join(&mut self, metastore: &MetastoreClient) -> Result<(), IngesterError> {
-        metastore.apply(self.register.clone()).await?;
-        let (disk, node, holds) = (self.disk, self.register.node.clone(), self.holds);
-        let (since, replica) = metastore.apply_at(IssueReplicaId { disk, node, holds }).await?;
-        (self.since, self.holds) = (since, Some(replica));
-        Ok(())
-    }
-
-    fn replica(&self) -> Result<ReplicaId, IngesterError> {
-        self.holds.ok_or(IngesterError::Stopping)
-    }
+fn node_registration(deps: &Deps, parts: &IngesterDeps) -> Result<NodeRegistration, IngesterError> {
+    let register = RegisterNode {
+        node: parts.node.clone(),
+        addr: parts.addr.clone(),
+        zone: parts.zone.clone(),
+        capacity: u32::try_from(parts.cores).unwrap_or(1).max(1),
+        roles: parts.roles,
+        features: FeatureRange::OURS,
+    };
+    let disk = disk_id(deps, &parts.data_dir)?;
+    let groups = parts.host.store().groups_on_disk()?;
+    let mut shards = groups.iter().filter(|(group, _)| *group != GroupId::Metastore);
+    let holds = shards.next().map(|(_, replica)| ReplicaId(replica.0));
+    Ok(NodeRegistration::new(register, disk, holds))
 }
 
 /// The id of the disk the data directory is on, made at the first start.
 ///
-/// A replica ID belongs to one disk. A node whose disk was emptied must not pass for the replica
-/// whose promises it no longer knows.
+/// A replica ID belongs to one disk. A node whose disk was wiped must not pass for the replica
+/// whose votes and log it has lost.
 fn disk_id(deps: &Deps, data_dir: &Path) -> Result<DiskId, IngesterError> {
     let path = data_dir.join(DISK_ID_FILE);
     match std::fs::read_to_string(&path) {

@@ -88,7 +88,7 @@ impl Default for FlushConfig {
 }
 
 impl IngesterConfig {
-    /// What is wrong with the settings, naming the key.
+    /// The first invalid setting, with its key.
     pub fn validation_error(&self) -> Option<String> {
         let entry_max = ByteSize::mebi(4);
         if self.flush.spans_max == 0 {
@@ -111,7 +111,7 @@ impl IngesterConfig {
             return Some(format!("ingester.flush.zstd_level: invalid value {given}: use 1 to 19"));
         }
         GroupOptions::heartbeat_error(self.raft_heartbeat.0)
-            .map(|problem| format!("ingester.raft_heartbeat: {problem}"))
+            .map(|error| format!("ingester.raft_heartbeat: {error}"))
     }
 }
 

@@ -18,59 +18,37 @@ pub enum IngesterError {
     OtherIncarnation(Incarnation),
     /// Memory for heads is used up until a flush frees some.
     #[error("the memory for recent spans is full: {bytes} of {bytes_max} bytes")]
-    HeadFull {
-        /// In use.
-        bytes: usize,
-        /// The bound.
-        bytes_max: usize,
-        /// When to try again.
-        retry_after: Duration,
-    },
+    HeadFull { bytes: usize, bytes_max: usize, retry_after: Duration },
     /// Too many batches wait for the log.
     #[error("too many batches wait for the log: {bytes} bytes")]
-    QueueFull {
-        /// Waiting.
-        bytes: usize,
-        /// When to try again.
-        retry_after: Duration,
-    },
+    QueueFull { bytes: usize, retry_after: Duration },
     /// The log or a read did not get through in time; the outcome of an append is unknown.
     #[error("timed out waiting for {0}")]
     TimedOut(&'static str),
-    /// The shard's log.
     #[error("the log of the shard: {0}")]
     Raft(#[from] clew_raft::RaftGroupError),
-    /// The bucket.
     #[error("the bucket: {0}")]
     Storage(#[from] clew_storage::BucketError),
-    /// A table or block.
     #[error("a block: {0}")]
     Block(#[from] clew_block::BlockError),
-    /// The engine.
     #[error(transparent)]
     Query(#[from] clew_query::QueryError),
     #[error("the metastore: {0}")]
     Metastore(#[from] ServiceError),
     #[error("the catalog refused: {0}")]
     Refused(#[from] clew_catalog::CommandError),
-    /// A request, entry or answer that cannot be read.
+    /// A request, entry or response that cannot be read.
     #[error("cannot decode {what}: {reason}")]
-    Decode {
-        /// What was read.
-        what: &'static str,
-        /// Why not.
-        reason: String,
-    },
+    Decode { what: &'static str, reason: String },
     /// Heavy work panicked or the process is ending.
     #[error(transparent)]
     Task(#[from] clew_runtime::tasks::TaskError),
-    /// The process is stopping.
     #[error("the ingester is stopping")]
     Stopping,
-    /// A file of the data directory.
+    /// An I/O error in the data directory.
     #[error("cannot use data_dir: {0}")]
     Disk(#[from] std::io::Error),
-    /// A setting.
+    /// An invalid setting.
     #[error("config key {0}")]
     Config(String),
 }
@@ -89,7 +67,7 @@ impl IngesterError {
             IngesterError::Storage(error) => error.kind(),
             IngesterError::Block(error) => error.kind(),
             IngesterError::Query(error) => error.kind(),
-            IngesterError::Metastore(problem) => problem.kind,
+            IngesterError::Metastore(error) => error.kind,
             IngesterError::Refused(refusal) => refusal.kind(),
             IngesterError::Decode { .. } | IngesterError::Config(_) => ErrorKind::Invalid,
             IngesterError::Task(_) | IngesterError::Disk(_) => ErrorKind::Internal,
@@ -121,7 +99,7 @@ impl IngesterError {
 impl From<ApplyError> for IngesterError {
     fn from(error: ApplyError) -> IngesterError {
         match error {
-            ApplyError::Metastore(problem) => IngesterError::Metastore(problem),
+            ApplyError::Metastore(error) => IngesterError::Metastore(error),
             ApplyError::Refused(refusal) => IngesterError::Refused(refusal),
         }
     }
@@ -129,11 +107,11 @@ impl From<ApplyError> for IngesterError {
 
 impl From<IngesterError> for ServiceError {
     fn from(error: IngesterError) -> ServiceError {
-        let problem = ServiceError::new(error.kind(), error.reason(), error.to_string());
+        let converted = ServiceError::new(error.kind(), error.reason(), error.to_string());
         match error {
             IngesterError::HeadFull { retry_after, .. }
-            | IngesterError::QueueFull { retry_after, .. } => problem.retry_after(retry_after),
-            _ => problem,
+            | IngesterError::QueueFull { retry_after, .. } => converted.retry_after(retry_after),
+            _ => converted,
         }
     }
 }

@@ -1,11 +1,11 @@
 //! The flush protocol: a prefix of the log becomes one registered object, and then the log drops
 //! it.
 //!
-//! Sealed at N → built → uploaded under a new key → registered, by compare-and-set from the
-//! watermark of the shard to N → the log is told → the head drops it. A crash between any two steps
-//! neither loses nor repeats anything. An object that was not registered is never read, and the
-//! next leader skips a registered one, because it starts at the watermark of the catalog. If the
-//! result of a step is unknown, it is repeated with the same object.
+//! The steps: seal at index N, build, upload under a new key, register by compare-and-set of the
+//! shard's watermark to N, advance the log's watermark, drop the segment from the head. A crash
+//! between any two steps neither loses nor repeats anything. An object that was not registered is
+//! never read, and the next leader skips a registered one, because it starts at the watermark of
+//! the catalog. If the result of a step is unknown, it is repeated with the same object.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,21 +41,21 @@ struct BuiltObject {
     spans: u64,
 }
 
-/// What registering came to.
+/// The result of registering a flushed object.
 enum RegistrationOutcome {
     /// The object is in the catalog.
-    Yes,
-    /// The catalog went on without us.
+    Registered,
+    /// Another leader has advanced the watermark.
     Superseded,
     /// The catalog is older than the log.
     Behind,
-    /// The catalog will never take it.
+    /// The catalog will never accept the object.
     Refused(&'static str),
 }
 
 impl Shard {
     /// Loads the filters of earlier flushes, then flushes what is sealed, oldest first.
-    pub(crate) async fn flush_forever(
+    pub(crate) async fn run_flush_loop(
         &self,
         watermark: u64,
     ) -> Result<LeadershipEnd, IngesterError> {
@@ -66,7 +66,7 @@ impl Shard {
                     if let Some(ended) = self.flush(&segment).await? {
                         return Ok(ended);
                     }
-                    // The bucket is there again.
+                    // The flush shows that the bucket is reachable again.
                     loaded = loaded || self.try_load_recent(watermark).await;
                 }
                 None => self.sealed.notified().await,
@@ -108,11 +108,11 @@ impl Shard {
             tenants: built.blocks,
         };
         match self.timed("register", self.register(&object)).await {
-            RegistrationOutcome::Yes => {}
-            RegistrationOutcome::Superseded => return Ok(Some(LeadershipEnd::Again)),
-            RegistrationOutcome::Behind => return Ok(Some(LeadershipEnd::Again)),
+            RegistrationOutcome::Registered => {}
+            RegistrationOutcome::Superseded => return Ok(Some(LeadershipEnd::Restart)),
+            RegistrationOutcome::Behind => return Ok(Some(LeadershipEnd::Restart)),
             RegistrationOutcome::Refused(reason) => {
-                self.alarm(reason);
+                self.report_stopped(reason);
                 return Ok(Some(LeadershipEnd::Stopped));
             }
         }
@@ -143,7 +143,7 @@ impl Shard {
         crash_point("flush::log_told");
         self.head.drop_through(through.index);
         self.update_watermark(through.index);
-        self.smaller.grow();
+        self.segment_size.grow();
         crash_point("flush::dropped");
         Ok(None)
     }
@@ -170,7 +170,7 @@ impl Shard {
         self.deps.tasks.compute(work).await?
     }
 
-    /// Stores the object, however long the bucket is away: nothing is registered before.
+    /// Uploads the object, retrying for as long as the bucket is down.
     async fn upload(&self, key: &ObjectKey, bytes: &Bytes) {
         let mut failures = 0;
         let name = key.to_string();
@@ -185,7 +185,7 @@ impl Shard {
             let request = CommitFlush { object: object.clone() };
             match self.metastore.apply(request).await {
                 Ok(FlushOutcome::Applied | FlushOutcome::AlreadyApplied) => {
-                    return RegistrationOutcome::Yes;
+                    return RegistrationOutcome::Registered;
                 }
                 Ok(FlushOutcome::Superseded { .. }) => return RegistrationOutcome::Superseded,
                 Ok(FlushOutcome::IncarnationClosed { .. }) => {
@@ -224,8 +224,8 @@ impl Shard {
         output
     }
 
-    /// Whether the filters of earlier flushes are loaded. Until then, every trace is marked as
-    /// split, which is right but more expensive.
+    /// Returns whether the filters of earlier flushes could be loaded. Until they are, every trace
+    /// is marked as split, which is correct but more expensive.
     async fn try_load_recent(&self, watermark: u64) -> bool {
         let loaded = self.load_recent(watermark).await;
         if let Err(error) = &loaded {

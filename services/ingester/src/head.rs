@@ -33,7 +33,7 @@ use crate::split::RecentFlushes;
 /// The largest batch after decompression; the distributor sends far smaller ones.
 const BATCH_BYTES_MAX: u64 = 256 << 20;
 
-/// Memory of all heads of a process.
+/// The memory budget of all heads of a process.
 #[derive(Debug)]
 pub(crate) struct HeadMemory {
     used: AtomicUsize,
@@ -62,21 +62,21 @@ impl HeadMemory {
     }
 }
 
-/// See the [module](self).
+/// The unflushed spans of a shard, in segments.
 #[derive(Debug)]
 pub(crate) struct Head {
     segments: RwLock<HeadSegments>,
-    /// Held while an entry is taken, so that a segment ends between two entries. Locked before
+    /// Held while an entry is applied, so that a segment ends between two entries. Locked before
     /// `segments`.
-    turn: Mutex<HeadEpoch>,
-    /// Locked before `turn`.
-    unpack: Mutex<BatchDecompressor>,
+    current_epoch: Mutex<HeadEpoch>,
+    /// Locked before `current_epoch`.
+    decompressor: Mutex<BatchDecompressor>,
     consumed: watch::Sender<u64>,
     flushed: watch::Sender<u64>,
     budget: Arc<HeadMemory>,
-    /// What this head has taken from the budget.
+    /// This head's part of the budget's usage.
     charged: AtomicUsize,
-    /// Goes into hash tables, so that senders cannot aim at their buckets.
+    /// Seeds the hash tables, so that senders cannot provoke collisions.
     hash_seed: u64,
 }
 
@@ -93,7 +93,7 @@ struct HeadSegments {
     active: Arc<HeadSegment>,
 }
 
-/// What entries are taken with.
+/// What the head needs to apply entries.
 #[derive(Debug, Clone)]
 pub(crate) struct IntakeContext {
     /// Tells which traces may have spans in earlier flushes.
@@ -104,16 +104,15 @@ pub(crate) struct IntakeContext {
     pub(crate) now_unix: UnixNanos,
     /// Until when spans may have gone to other shards than they do now.
     pub(crate) resharded_until: Option<UnixNanos>,
-    /// Where spans are counted.
     pub(crate) metrics: ShardMetrics,
 }
 
-/// The head's answer to "what of the log do you hold beyond W".
+/// The result of reading the log range (W, U] from the head.
 #[derive(Debug)]
 pub(crate) enum HeadSlice {
-    /// One tenant's tables with the rows that count.
+    /// One tenant's tables, each with the number of visible rows.
     Tables(Vec<(Arc<TenantTable>, u32)>),
-    /// W is before what the head holds: it has been flushed up to here.
+    /// W is older than the head, which has been flushed up to this index.
     FlushedThrough(u64),
     /// W is in the middle of a segment, because the catalog continued without this head, which has
     /// to be rebuilt.
@@ -132,27 +131,28 @@ impl Head {
             }),
             consumed: watch::Sender::new(0),
             flushed: watch::Sender::new(0),
-            turn: Mutex::default(),
-            unpack: Mutex::default(),
+            current_epoch: Mutex::default(),
+            decompressor: Mutex::default(),
             budget,
             charged: AtomicUsize::new(0),
             hash_seed,
         }
     }
 
-    /// Drops everything and starts again behind `watermark`. May wait until an entry is taken.
+    /// Drops everything and restarts after `watermark`. May block while an entry is applied.
     pub(crate) fn reset(&self, watermark: u64) -> HeadEpoch {
-        let mut turn = self.turn.lock();
-        turn.0 += 1;
+        let mut current_epoch = self.current_epoch.lock();
+        current_epoch.0 += 1;
         let mut segments = self.segments.write();
         segments.from = watermark;
         segments.sealed.clear();
         segments.active = Arc::new(HeadSegment::new(watermark));
         self.charge(&segments);
-        // Told under the lock: a reader that finds the new segments must not find the old index.
+        // Published under the lock: a reader that finds the new segments must not find the old
+        // index.
         self.consumed.send_replace(watermark);
         self.flushed.send_replace(watermark);
-        *turn
+        *current_epoch
     }
 
     /// The log index up to which everything is in blocks or here.
@@ -165,24 +165,24 @@ impl Head {
         self.flushed.subscribe()
     }
 
-    /// Takes committed entries in order, until `is_full` says so of the active segment or the head
-    /// was reset since `stretch` began. Entries that hold no data only move the index.
+    /// Applies committed entries in order, until the active segment `is_full` or the head has left
+    /// `epoch`. Entries without data only advance the index.
     pub(crate) fn consume(
         &self,
-        stretch: HeadEpoch,
+        epoch: HeadEpoch,
         entries: Vec<CommittedEntry>,
         intake: &IntakeContext,
         is_full: impl Fn(&HeadSegment) -> bool,
     ) {
-        // Who consumes an earlier stretch ends at its next entry.
-        let mut unpack = self.unpack.lock();
+        // A consumer of an earlier epoch releases this lock at its next entry.
+        let mut decompressor = self.decompressor.lock();
         for entry in entries {
-            let turn = self.turn.lock();
-            if *turn != stretch {
+            let current_epoch = self.current_epoch.lock();
+            if *current_epoch != epoch {
                 return;
             }
-            let active = self.take_entry(entry, intake, &mut unpack);
-            drop(turn);
+            let active = self.apply_entry(entry, intake, &mut decompressor);
+            drop(current_epoch);
             if is_full(&active) {
                 break;
             }
@@ -190,11 +190,11 @@ impl Head {
         self.charge(&self.segments.read());
     }
 
-    fn take_entry(
+    fn apply_entry(
         &self,
         entry: CommittedEntry,
         intake: &IntakeContext,
-        unpack: &mut BatchDecompressor,
+        decompressor: &mut BatchDecompressor,
     ) -> Arc<HeadSegment> {
         let (active, older) = {
             let segments = self.segments.read();
@@ -205,17 +205,17 @@ impl Head {
             match LogEntry::decode(data) {
                 Ok(decoded) => {
                     for batch in decoded.batches {
-                        let into = BatchDestination {
+                        let destination = BatchDestination {
                             hash_seed: self.hash_seed,
                             active: &active,
                             older: &older,
                             intake,
                         };
-                        let taken = take_batch(&into, &batch, unpack);
+                        let taken = apply_batch(&destination, &batch, decompressor);
                         record_outcome(taken, log_id, &intake.metrics);
                     }
                 }
-                Err(error) => damaged(log_id, &error.to_string(), &intake.metrics),
+                Err(error) => record_damaged_batch(log_id, &error.to_string(), &intake.metrics),
             }
             active.close_entry(log_id, intake.now);
         }
@@ -223,10 +223,10 @@ impl Head {
         active
     }
 
-    /// Ends the active segment at its last entry and begins a new one; nothing if it is empty. May
-    /// wait until an entry is taken.
+    /// Seals the active segment at its last entry and starts a new one; `None` if it is empty. May
+    /// block while an entry is applied.
     pub(crate) fn seal(&self) -> Option<LogId> {
-        let _turn = self.turn.lock();
+        let _epoch = self.current_epoch.lock();
         let mut segments = self.segments.write();
         let through = segments.active.last_entry()?;
         let sealed =
@@ -240,7 +240,7 @@ impl Head {
         self.segments.read().sealed.front().cloned()
     }
 
-    /// Where the oldest segment begins in the log, and when it took its first entry.
+    /// The log index before the oldest segment, and the time of its first entry.
     pub(crate) fn oldest(&self) -> (u64, Option<Duration>) {
         let segments = self.segments.read();
         let oldest = segments.sealed.front().unwrap_or(&segments.active);
@@ -300,7 +300,7 @@ impl Head {
         HeadSlice::Tables(tables)
     }
 
-    /// Settles the account with the budget.
+    /// Updates the budget with the current size of the segments.
     fn charge(&self, segments: &HeadSegments) {
         let all = segments.sealed.iter().chain([&segments.active]);
         let bytes: usize = all.map(|segment| segment.memory_bytes()).sum();
@@ -335,18 +335,18 @@ pub fn read_entry(data: &Bytes) -> (u64, u64) {
     (metrics.consumed_spans.get(), metrics.damaged_batches.get())
 }
 
-/// What decompresses batches, once it was needed. One context for all: in a cluster batches are
-/// small, and making it costs as much as using it.
+/// A zstd context, created lazily and reused: in a cluster, batches are small, and creating a
+/// context costs as much as using it.
 #[derive(Default)]
 struct BatchDecompressor(Option<Decompressor<'static>>);
 
 impl std::fmt::Debug for BatchDecompressor {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Unpack").field(&self.0.is_some()).finish()
+        f.debug_tuple("BatchDecompressor").field(&self.0.is_some()).finish()
     }
 }
 
-/// Where a batch goes, and what else its traces may be in.
+/// The segment that receives a batch, and the older data that may hold its traces.
 struct BatchDestination<'a> {
     hash_seed: u64,
     active: &'a HeadSegment,
@@ -354,7 +354,7 @@ struct BatchDestination<'a> {
     intake: &'a IntakeContext,
 }
 
-/// What became of one batch.
+/// The counts of one applied batch.
 struct BatchOutcome {
     spans: u64,
     split: u64,
@@ -362,10 +362,10 @@ struct BatchOutcome {
     rejected: u32,
 }
 
-fn take_batch(
-    into: &BatchDestination<'_>,
+fn apply_batch(
+    destination: &BatchDestination<'_>,
     batch: &Batch,
-    unpack: &mut BatchDecompressor,
+    decompressor: &mut BatchDecompressor,
 ) -> Result<BatchOutcome, IngesterError> {
     let decode = |reason: String| IngesterError::Decode { what: "a batch of the log", reason };
     let tenant = TenantId::parse(&batch.tenant).map_err(|error| decode(error.to_string()))?;
@@ -373,20 +373,21 @@ fn take_batch(
         return Err(decode(format!("{} bytes decompressed", batch.raw_bytes)));
     }
     let capacity = usize::try_from(batch.raw_bytes).unwrap_or(usize::MAX);
-    let unpack = match &mut unpack.0 {
-        Some(unpack) => unpack,
+    let decompressor = match &mut decompressor.0 {
+        Some(decompressor) => decompressor,
         unmade => unmade.insert(Decompressor::new().map_err(|error| decode(error.to_string()))?),
     };
-    let raw =
-        unpack.decompress(&batch.traces, capacity).map_err(|error| decode(error.to_string()))?;
-    let table = into.active.tenant_or_new(&tenant, into.hash_seed);
+    let raw = decompressor
+        .decompress(&batch.traces, capacity)
+        .map_err(|error| decode(error.to_string()))?;
+    let table = destination.active.tenant_or_new(&tenant, destination.hash_seed);
     let mut spans = table.table.write();
     let pushed = spans.push(&Bytes::from(raw))?;
-    let IntakeContext { recent, now_unix, resharded_until, .. } = into.intake;
+    let IntakeContext { recent, now_unix, resharded_until, .. } = destination.intake;
     let mut split = 0;
     for trace in pushed.new_traces {
         let Some(id) = spans.trace_id(trace) else { continue };
-        if batch.fallback || may_be_split(&tenant, &id, into.older, recent) {
+        if batch.fallback || may_be_split(&tenant, &id, destination.older, recent) {
             spans.mark_split(trace);
             split += 1;
         }
@@ -444,15 +445,15 @@ fn record_outcome(
             metrics.split_traces.inc_by(taken.split);
             metrics.late_traces.inc_by(taken.late);
             if taken.rejected > 0 {
-                damaged(log_id, &format!("{} damaged spans", taken.rejected), metrics);
+                record_damaged_batch(log_id, &format!("{} damaged spans", taken.rejected), metrics);
             }
         }
-        Err(error) => damaged(log_id, &error.to_string(), metrics),
+        Err(error) => record_damaged_batch(log_id, &error.to_string(), metrics),
     }
 }
 
 /// Committed entries were checked before they were proposed, so this is a bug or a bad disk.
-fn damaged(log_id: LogId, reason: &str, metrics: &ShardMetrics) {
+fn record_damaged_batch(log_id: LogId, reason: &str, metrics: &ShardMetrics) {
     metrics.damaged_batches.inc();
     tracing::error!(index = log_id.index, reason, "cannot read a committed batch");
 }

@@ -1,9 +1,9 @@
 //! The replicas on this disk follow the topology: those that belong here are opened, and the others
 //! are closed and deleted.
 //!
-//! A replica takes part in creating its group only if nobody has ever led that group. Otherwise it
-//! starts empty and waits for a leader to fill it, because it may be an old member that has lost
-//! its disk, and with it its promises.
+//! A replica bootstraps its group only if that group has never had a leader. Otherwise it starts
+//! empty and waits for a leader to fill it, because it may be an old member that has lost its disk,
+//! and with it its votes and log.
 //!
 //! A restored catalog does not know where replicas are. Until a leader reports it, every log on
 //! this disk is opened, and none is created or deleted. If a log is newer than the one that the
@@ -29,9 +29,9 @@ use clew_storage::Bucket;
 use parking_lot::RwLock;
 use tokio::sync::{Notify, oneshot, watch};
 
-use crate::boot::NodeRegistration;
 use crate::head::HeadMemory;
 use crate::metrics::IngesterMetrics;
+use crate::registration::NodeRegistration;
 use crate::shard::{Shard, ShardParts};
 use crate::{IngesterConfig, IngesterError};
 
@@ -43,13 +43,13 @@ const PAYLOAD_BYTES_MAX: usize = 40 << 20;
 /// first.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 
-/// How long a replica that stopped because of an error is left alone. Meanwhile, the others elect a
+/// How long a replica that stopped because of an error stays closed. Meanwhile, the others elect a
 /// leader. If it came back sooner, led and stopped again, the others would wait for ever.
-const REST: Duration = Duration::from_secs(10);
+const REOPEN_DELAY: Duration = Duration::from_secs(10);
 
 /// The same for a replica whose vote is known to be outdated. It comes back as the leader that it
 /// was, and steps down as soon as it hears of the newer vote.
-const REST_SUPERSEDED: Duration = Duration::from_secs(1);
+const REOPEN_DELAY_SUPERSEDED: Duration = Duration::from_secs(1);
 
 /// The shards that have a replica here. Cheap to clone.
 #[derive(Clone, Default)]
@@ -64,7 +64,7 @@ impl HostedShards {
         self.0.read().iter().map(|(id, shard)| (*id, shard.clone())).collect()
     }
 
-    /// How the replicas here stand.
+    /// The status of the local replicas, for heartbeats.
     pub(crate) fn reports(&self) -> Vec<ReplicaReport> {
         let report = |(id, shard): (ShardId, Arc<Shard>)| {
             let status = shard.group.status();
@@ -87,10 +87,10 @@ impl HostedShards {
     }
 }
 
-/// What all shards of an ingester are made with.
+/// Opens, closes and deletes the local replicas according to the topology.
 pub(crate) struct ShardHost {
     pub(crate) replica: ReplicaId,
-    pub(crate) member: NodeRegistration,
+    pub(crate) registration: NodeRegistration,
     pub(crate) host: RaftHost,
     pub(crate) config: Arc<IngesterConfig>,
     pub(crate) deps: Deps,
@@ -100,24 +100,23 @@ pub(crate) struct ShardHost {
     pub(crate) metrics: IngesterMetrics,
     pub(crate) topology: watch::Receiver<SharedTopology>,
     pub(crate) hosted: HostedShards,
-    /// The revision that was followed last; the replicas of it are open.
-    pub(crate) followed: watch::Sender<Option<u64>>,
-    /// What runs, by shard.
+    /// The latest topology revision whose replicas have been opened.
+    pub(crate) applied_revision: watch::Sender<Option<u64>>,
     pub(crate) running: BTreeMap<ShardId, RunningShard>,
-    /// Told when a replica that stopped by itself may be opened again.
+    /// Notified when a replica that stopped by itself may be opened again.
     pub(crate) reopen: Arc<Notify>,
 }
 
-/// A shard at work.
+/// An open replica and the handles of its tasks.
 pub(crate) struct RunningShard {
     incarnation: Incarnation,
     shard: Arc<Shard>,
-    /// Ends following and leading.
+    /// Stops the head and the leader's tasks.
     stop: StopToken,
-    /// Done when the last append is answered.
+    /// Completes when the last append has its response.
     appended: oneshot::Receiver<()>,
     /// Set a while after the replica stopped by itself.
-    rested: Arc<AtomicBool>,
+    may_reopen: Arc<AtomicBool>,
 }
 
 impl RunningShard {
@@ -127,9 +126,9 @@ impl RunningShard {
         self.shard.group.exit_reason().is_some()
     }
 
-    /// Whether that was long enough ago.
-    fn has_rested(&self) -> bool {
-        self.rested.load(Ordering::Relaxed)
+    /// Whether the delay before reopening is over.
+    fn may_reopen(&self) -> bool {
+        self.may_reopen.load(Ordering::Relaxed)
     }
 }
 
@@ -140,7 +139,7 @@ impl ShardHost {
         let mut failures = 0u32;
         loop {
             let now = topology.borrow_and_update().clone();
-            let is_done = now.cluster.is_none() || self.follow(&now).await;
+            let is_done = now.cluster.is_none() || self.apply_topology(&now).await;
             let changed = async {
                 tokio::select! {
                     biased;
@@ -170,28 +169,28 @@ impl ShardHost {
         }
     }
 
-    /// Whether everything that the topology asks for is done. If not, it has to be tried again.
-    async fn follow(&mut self, topology: &Topology) -> bool {
+    /// Opens and closes replicas to match the topology. Returns false if it has to be retried.
+    async fn apply_topology(&mut self, topology: &Topology) -> bool {
         if self.host.store().failed().borrow().is_some() {
             // Every replica has stopped, and the process is about to.
             return false;
         }
         let mut is_done = self.reregister(topology).await;
         let Some(on_disk) = self.logs_on_disk() else { return false };
-        is_done &= self.claim(topology, &on_disk).await;
+        is_done &= self.claim_newer_logs(topology, &on_disk).await;
         self.close_ended(topology).await;
-        let unread = self.open_strays(topology, &on_disk).await;
-        is_done &= unread.is_empty();
-        let belongs = |place: &&ShardPlacement| match place.awaits {
-            true => on_disk.contains(&(place.shard, place.incarnation)),
-            false => place.involves_replica(self.replica),
+        let unopened = self.open_strays(topology, &on_disk).await;
+        is_done &= unopened.is_empty();
+        let belongs = |placement: &&ShardPlacement| match placement.awaits {
+            true => on_disk.contains(&(placement.shard, placement.incarnation)),
+            false => placement.involves_replica(self.replica),
         };
-        let mut wanted: BTreeMap<ShardId, ShardPlacement> =
+        let mut desired: BTreeMap<ShardId, ShardPlacement> =
             topology.shards.values().filter(belongs).map(|p| (p.shard, p.clone())).collect();
         for (shard, running) in &self.running {
-            let Some(place) = topology.shards.get(shard) else { continue };
-            if !wanted.contains_key(shard) && self.is_back(place, running) {
-                wanted.insert(*shard, place.clone());
+            let Some(placement) = topology.shards.get(shard) else { continue };
+            if !desired.contains_key(shard) && self.was_readded(placement, running) {
+                desired.insert(*shard, placement.clone());
                 is_done = false;
             }
         }
@@ -199,44 +198,47 @@ impl ShardHost {
             .running
             .iter()
             .filter(|(id, running)| {
-                wanted.get(*id).is_none_or(|place| place.incarnation != running.incarnation)
+                desired
+                    .get(*id)
+                    .is_none_or(|placement| placement.incarnation != running.incarnation)
             })
             .map(|(id, _)| *id)
             .collect();
         for shard in gone {
             let Some(closed) = self.close(shard).await else { continue };
-            // It went on following its log until it was closed.
-            if let Some(place) = topology.shards.get(&shard)
-                && self.is_back(place, &closed)
+            // The replica may have been added again while it was closing.
+            if let Some(placement) = topology.shards.get(&shard)
+                && self.was_readded(placement, &closed)
             {
-                wanted.insert(shard, place.clone());
+                desired.insert(shard, placement.clone());
                 is_done = false;
             }
         }
-        is_done &= self.remove_foreign(topology, &wanted, &on_disk, &unread).await;
-        for place in wanted.into_values() {
-            if self.running.contains_key(&place.shard) {
+        is_done &= self.remove_foreign(topology, &desired, &on_disk, &unopened).await;
+        for placement in desired.into_values() {
+            if self.running.contains_key(&placement.shard) {
                 continue;
             }
-            if let Err(error) = self.open(topology, &place).await {
-                tracing::error!(shard = place.shard.0, %error, "cannot open a replica");
+            if let Err(error) = self.open(topology, &placement).await {
+                tracing::error!(shard = placement.shard.0, %error, "cannot open a replica");
                 is_done = false;
             }
         }
         let shards = topology.generations.iter().flat_map(|g| g.map.shards());
         if shards.map(|s| s.shard).all(|shard| topology.shards.contains_key(&shard)) {
-            self.followed.send_replace(Some(topology.revision));
+            self.applied_revision.send_replace(Some(topology.revision));
         }
         is_done
     }
 
-    /// Closes replicas that stopped by themselves, to open them again, or to ask their logs whether
-    /// they belong here.
+    /// Closes replicas that stopped by themselves, so that they are reopened, either to serve or to
+    /// check their membership.
     async fn close_ended(&mut self, topology: &Topology) {
         let is_due = |(shard, running): &(&ShardId, &RunningShard)| {
-            let place = topology.shards.get(shard);
-            let is_here = place.is_none_or(|place| place.involves_replica(self.replica));
-            running.has_ended() && (running.has_rested() || !is_here)
+            let placement = topology.shards.get(shard);
+            let is_here =
+                placement.is_none_or(|placement| placement.involves_replica(self.replica));
+            running.has_ended() && (running.may_reopen() || !is_here)
         };
         let due: Vec<ShardId> = self.running.iter().filter(is_due).map(|(id, _)| *id).collect();
         for shard in due {
@@ -251,43 +253,44 @@ impl ShardHost {
         topology: &Topology,
         on_disk: &BTreeSet<(ShardId, Incarnation)>,
     ) -> BTreeSet<ShardId> {
-        let mut unread = BTreeSet::new();
+        let mut unopened = BTreeSet::new();
         for (shard, incarnation) in on_disk {
-            let Some(place) = topology.shards.get(shard) else { continue };
-            let is_stray = place.incarnation == *incarnation
-                && !place.awaits
-                && !place.involves_replica(self.replica);
+            let Some(placement) = topology.shards.get(shard) else { continue };
+            let is_stray = placement.incarnation == *incarnation
+                && !placement.awaits
+                && !placement.involves_replica(self.replica);
             if !is_stray || self.running.contains_key(shard) {
                 continue;
             }
-            if let Err(error) = self.open(topology, place).await {
+            if let Err(error) = self.open(topology, placement).await {
                 tracing::error!(%shard, %error, "cannot open a replica that has moved to another \
                                                  node");
-                unread.insert(*shard);
+                unopened.insert(*shard);
             }
         }
-        unread
+        unopened
     }
 
-    /// Whether the log makes this replica a member later than the last report to the catalog. The
-    /// leader may follow a later topology, which wants the replica again, and rely on what it has.
-    fn is_back(&self, place: &ShardPlacement, running: &RunningShard) -> bool {
-        place.incarnation == running.incarnation
-            && place.lead.as_ref().is_some_and(|told| {
-                decided_later(&running.shard.group.members(), self.replica, told)
+    /// Whether the log has made this replica a member since the last report to the catalog. The
+    /// leader may follow a later topology, which wants the replica again, and rely on its entries.
+    fn was_readded(&self, placement: &ShardPlacement, running: &RunningShard) -> bool {
+        placement.incarnation == running.incarnation
+            && placement.lead.as_ref().is_some_and(|reported| {
+                is_member_since_report(&running.shard.group.members(), self.replica, reported)
             })
     }
 
     async fn open(
         &mut self,
         topology: &Topology,
-        place: &ShardPlacement,
+        placement: &ShardPlacement,
     ) -> Result<(), IngesterError> {
-        let is_new = place.lead.is_none() && !place.awaits;
-        let begins = is_new && place.first.contains(&self.replica);
-        let voters = place.first.iter().map(|replica| (raft_replica(*replica), addr(*replica)));
+        let is_new = placement.lead.is_none() && !placement.awaits;
+        let begins = is_new && placement.first.contains(&self.replica);
+        let voters =
+            placement.first.iter().map(|replica| (raft_replica(*replica), replica_addr(*replica)));
         let spec = GroupSpec {
-            group: GroupId::shard(place.shard.0, place.incarnation.0),
+            group: GroupId::shard(placement.shard.0, placement.incarnation.0),
             replica: raft_replica(self.replica),
             bootstrap: begins.then(|| voters.collect()),
             options: GroupOptions {
@@ -297,15 +300,15 @@ impl ShardHost {
         };
         let group: ShardGroup = self.host.open_shard(spec).await?;
         tracing::info!(
-            shard = place.shard.0,
-            incarnation = place.incarnation.0,
+            shard = placement.shard.0,
+            incarnation = placement.incarnation.0,
             begins,
             revision = topology.revision,
             "replica opened"
         );
         let shard = Shard::new(ShardParts {
-            shard: place.shard,
-            incarnation: place.incarnation,
+            shard: placement.shard,
+            incarnation: placement.incarnation,
             group,
             config: self.config.clone(),
             deps: self.deps.clone(),
@@ -323,29 +326,33 @@ impl ShardHost {
             drop(done);
         });
         self.deps.tasks.spawn(shard.clone().run_head(stop.clone()));
-        let rested = Arc::<AtomicBool>::default();
-        self.deps.tasks.spawn(self.run_duties(shard.clone(), stop.clone(), rested.clone()));
-        self.hosted.0.write().insert(place.shard, shard.clone());
-        let incarnation = place.incarnation;
-        let running = RunningShard { incarnation, shard, stop, appended, rested };
-        self.running.insert(place.shard, running);
+        let may_reopen = Arc::<AtomicBool>::default();
+        self.deps.tasks.spawn(self.run_leader_loop(
+            shard.clone(),
+            stop.clone(),
+            may_reopen.clone(),
+        ));
+        self.hosted.0.write().insert(placement.shard, shard.clone());
+        let incarnation = placement.incarnation;
+        let running = RunningShard { incarnation, shard, stop, appended, may_reopen };
+        self.running.insert(placement.shard, running);
         Ok(())
     }
 
-    /// Follows and leads until the replica stops. If it stopped by itself, it is opened again after
-    /// a pause.
-    fn run_duties(
+    /// Runs the leader's tasks until the replica stops. If it stopped by itself, it is reopened
+    /// after a delay.
+    fn run_leader_loop(
         &self,
         shard: Arc<Shard>,
         stop: StopToken,
-        rested: Arc<AtomicBool>,
+        may_reopen: Arc<AtomicBool>,
     ) -> impl Future<Output = ()> + use<> {
-        let duties = shard.clone().run_duties(self.topology.clone(), stop.clone());
+        let progress = shard.clone().run_leader_loop(self.topology.clone(), stop.clone());
         let (clock, reopen) = (self.deps.clock.clone(), self.reopen.clone());
         let disk_failed = self.host.store().failed();
         let stopped = self.metrics.replicas_stopped.clone();
         async move {
-            duties.await;
+            progress.await;
             let ending = shard.group.exit_reason();
             let is_superseded = ending == Some(ReplicaExit::Superseded);
             let is_closed = stop.is_stopped() || ending == Some(ReplicaExit::Closed);
@@ -353,9 +360,9 @@ impl ShardHost {
                 let cause = if is_superseded { "superseded" } else { "error" };
                 stopped.with_label_values(&[cause]).inc();
             }
-            let rest = if is_superseded { REST_SUPERSEDED } else { REST };
-            if stop.run_until_stopped(clock.sleep(rest)).await.is_some() {
-                rested.store(true, Ordering::Relaxed);
+            let delay = if is_superseded { REOPEN_DELAY_SUPERSEDED } else { REOPEN_DELAY };
+            if stop.run_until_stopped(clock.sleep(delay)).await.is_some() {
+                may_reopen.store(true, Ordering::Relaxed);
                 reopen.notify_one();
             }
         }
@@ -376,14 +383,14 @@ impl ShardHost {
 
     /// Reports the node and its disk to a restored catalog that does not know them yet.
     async fn reregister(&mut self, topology: &Topology) -> bool {
-        let disk = self.member.disk;
+        let disk = self.registration.disk;
         let is_known = topology.replicas.iter().any(|info| info.disk == disk);
-        if is_known || topology.revision < self.member.since {
+        if is_known || topology.revision < self.registration.since {
             return true;
         }
         tracing::warn!(replica = %self.replica, "the catalog does not know this disk: registering \
                                                  it again");
-        let joined = self.member.join(&self.metastore).await;
+        let joined = self.registration.join(&self.metastore).await;
         if let Err(error) = &joined {
             tracing::warn!(%error, "cannot register the disk yet");
         }
@@ -407,12 +414,16 @@ impl ShardHost {
     }
 
     /// Tells a restored catalog of logs that were opened after its backup.
-    async fn claim(&self, topology: &Topology, on_disk: &BTreeSet<(ShardId, Incarnation)>) -> bool {
+    async fn claim_newer_logs(
+        &self,
+        topology: &Topology,
+        on_disk: &BTreeSet<(ShardId, Incarnation)>,
+    ) -> bool {
         let mut is_done = true;
         for (shard, incarnation) in on_disk {
             let (shard, incarnation) = (*shard, *incarnation);
-            let place = topology.shards.get(&shard).filter(|place| place.awaits);
-            if place.is_none_or(|place| place.incarnation >= incarnation) {
+            let placement = topology.shards.get(&shard).filter(|placement| placement.awaits);
+            if placement.is_none_or(|placement| placement.incarnation >= incarnation) {
                 continue;
             }
             let claim = ClaimLog { shard, incarnation, replica: self.replica };
@@ -444,20 +455,20 @@ impl ShardHost {
     /// Deletes the groups on disk to which this replica no longer belongs. Some are kept: a log
     /// that the catalog does not know, because the catalog may be an old backup; a log that lost
     /// its majority and was replaced by a new one, because nobody else may have its last entries;
-    /// and everything that could not be opened (`unread`).
+    /// and everything that could not be opened (`unopened`).
     async fn remove_foreign(
         &self,
         topology: &Topology,
-        wanted: &BTreeMap<ShardId, ShardPlacement>,
+        desired: &BTreeMap<ShardId, ShardPlacement>,
         on_disk: &BTreeSet<(ShardId, Incarnation)>,
-        unread: &BTreeSet<ShardId>,
+        unopened: &BTreeSet<ShardId>,
     ) -> bool {
         let mut is_done = true;
         for (shard, incarnation) in on_disk {
-            let is_wanted = wanted.get(shard).is_some_and(|p| p.incarnation == *incarnation);
-            let place = topology.shards.get(shard);
-            let known = place.is_some_and(|p| p.incarnation == *incarnation && !p.awaits);
-            if is_wanted || !known || unread.contains(shard) {
+            let is_wanted = desired.get(shard).is_some_and(|p| p.incarnation == *incarnation);
+            let placement = topology.shards.get(shard);
+            let known = placement.is_some_and(|p| p.incarnation == *incarnation && !p.awaits);
+            if is_wanted || !known || unopened.contains(shard) {
                 continue;
             }
             let group = GroupId::shard(shard.0, incarnation.0);
@@ -477,21 +488,25 @@ impl ShardHost {
 
 /// Whether `members` include the replica and were decided after the last report. A leader of a
 /// later term has every committed change, so a change that it does not report was not committed.
-fn decided_later(members: &GroupMembers, replica: ReplicaId, told: &ShardLeadership) -> bool {
+fn is_member_since_report(
+    members: &GroupMembers,
+    replica: ReplicaId,
+    reported: &ShardLeadership,
+) -> bool {
     let replica = raft_replica(replica);
     let is_member =
         members.voters.contains_key(&replica) || members.learners.contains_key(&replica);
-    is_member && members.index > told.members_index && members.term >= told.term
+    is_member && members.index > reported.members_index && members.term >= reported.term
 }
 
-/// The replica as the raft groups call it.
+/// Converts the catalog's replica ID to raft's.
 pub(crate) fn raft_replica(replica: ReplicaId) -> clew_raft::ReplicaId {
     clew_raft::ReplicaId(replica.0)
 }
 
 /// The address of a replica in the membership of its group: its own number, so that it is found
 /// wherever its node is now.
-pub(crate) fn addr(replica: ReplicaId) -> NodeAddr {
+pub(crate) fn replica_addr(replica: ReplicaId) -> NodeAddr {
     NodeAddr(replica.0.to_string())
 }
 
@@ -501,7 +516,7 @@ mod tests {
 
     #[test]
     fn a_replica_that_was_taken_back_is_kept() {
-        let told = ShardLeadership {
+        let reported = ShardLeadership {
             term: 6,
             leader: ReplicaId(2),
             members_index: 41,
@@ -513,15 +528,24 @@ mod tests {
             term,
             voters: voters
                 .iter()
-                .map(|at| (raft_replica(ReplicaId(*at)), addr(ReplicaId(*at))))
+                .map(|at| (raft_replica(ReplicaId(*at)), replica_addr(ReplicaId(*at))))
                 .collect(),
             ..GroupMembers::default()
         };
         let mine = ReplicaId(1);
-        assert!(decided_later(&members(6, 42, [1, 2, 3]), mine, &told));
-        assert!(decided_later(&members(7, 42, [1, 2, 3]), mine, &told));
-        assert!(!decided_later(&members(6, 40, [1, 2, 3]), mine, &told), "before it was taken out");
-        assert!(!decided_later(&members(5, 42, [1, 2, 3]), mine, &told), "never committed");
-        assert!(!decided_later(&members(6, 42, [2, 3, 5]), mine, &told), "not a member");
+        assert!(is_member_since_report(&members(6, 42, [1, 2, 3]), mine, &reported));
+        assert!(is_member_since_report(&members(7, 42, [1, 2, 3]), mine, &reported));
+        assert!(
+            !is_member_since_report(&members(6, 40, [1, 2, 3]), mine, &reported),
+            "before it was taken out"
+        );
+        assert!(
+            !is_member_since_report(&members(5, 42, [1, 2, 3]), mine, &reported),
+            "never committed"
+        );
+        assert!(
+            !is_member_since_report(&members(6, 42, [2, 3, 5]), mine, &reported),
+            "not a member"
+        );
     }
 }

@@ -1,6 +1,6 @@
-//! What the leader of a shard does besides serving. It reports to the catalog that it leads,
-//! changes the members of its group to those that the catalog wants, one change at a time, and
-//! hands the leadership to the replica that should have it.
+//! The tasks of a shard's leader besides serving. It reports its leadership to the catalog, changes
+//! the group's membership to the catalog's placement, one change at a time, and transfers the
+//! leadership to the preferred replica.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,28 +14,28 @@ use clew_runtime::StopToken;
 use tokio::sync::watch;
 
 use crate::IngesterError;
-use crate::hosting::{addr, raft_replica};
+use crate::hosting::{raft_replica, replica_addr};
 use crate::shard::{Shard, log_position};
 
-/// How often the leader checks whether everything is as wanted; it also checks after every change.
-const LOOK: Duration = Duration::from_secs(5);
+/// How often the leader compares its group with the placement; it also does after every topology
+/// change.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The pause after a step that failed.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// How long a new replica may take to catch up in one attempt. It continues to catch up afterwards.
-const CATCH_UP_MAX: Duration = Duration::from_secs(30);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a change of members may take in one attempt.
-const CHANGE_MAX: Duration = Duration::from_secs(10);
+/// The timeout of one attempt at a membership change.
+const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a leader leads before it hands over to the replica that should lead. A replica that has
-/// just come back should not lead before it has settled, and the leaders should not all move at
-/// once.
-const SETTLE: Duration = Duration::from_secs(10);
+/// How long a leader waits before a transfer to the preferred replica. A replica that has just come
+/// back should not lead before it has settled, and the leaders should not all move at once.
+const TRANSFER_DELAY: Duration = Duration::from_secs(10);
 
-/// How long handing over may take.
-const HAND_OVER_MAX: Duration = Duration::from_secs(4);
+/// The timeout of a leader transfer.
+const TRANSFER_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long a leader waits before it repeats a report that the catalog refused. The time doubles
 /// each time.
@@ -44,31 +44,35 @@ const REFUSED_MAX: Duration = Duration::from_secs(60);
 
 /// What a leader has done so far.
 struct LeaderProgress {
-    noted: Option<ShardLeadership>,
-    refused: Option<StaleLeader>,
+    reported: Option<ShardLeadership>,
+    refused: Option<RejectedReport>,
     leads_since: Duration,
 }
 
-/// What the catalog did not take, as it knows of a later leader.
-struct StaleLeader {
+/// A leadership report that the catalog rejected because it knows a later leader, with its backoff.
+struct RejectedReport {
     lead: ShardLeadership,
     pause: Duration,
     again_at: Duration,
 }
 
-impl StaleLeader {
-    fn after(before: Option<StaleLeader>, lead: ShardLeadership, now: Duration) -> StaleLeader {
+impl RejectedReport {
+    fn after(
+        before: Option<RejectedReport>,
+        lead: ShardLeadership,
+        now: Duration,
+    ) -> RejectedReport {
         let pause = match before {
             Some(before) if before.lead == lead => (2 * before.pause).min(REFUSED_MAX),
             _ => REFUSED_FIRST,
         };
-        StaleLeader { lead, pause, again_at: now.saturating_add(pause) }
+        RejectedReport { lead, pause, again_at: now.saturating_add(pause) }
     }
 }
 
 impl Shard {
-    /// Does a leader's duties whenever this replica leads, until `stop`.
-    pub(crate) async fn run_duties(
+    /// Runs the leader's tasks whenever this replica leads, until `stop`.
+    pub(crate) async fn run_leader_loop(
         self: Arc<Shard>,
         mut topology: watch::Receiver<SharedTopology>,
         stop: StopToken,
@@ -91,18 +95,19 @@ impl Shard {
 
     async fn run_leader_tasks(&self, topology: &mut watch::Receiver<SharedTopology>) {
         let leads_since = self.deps.clock.monotonic();
-        let mut duties = LeaderProgress { noted: None, refused: None, leads_since };
+        let mut progress = LeaderProgress { reported: None, refused: None, leads_since };
         loop {
             let now = topology.borrow_and_update().clone();
-            let place = now.shards.get(&self.shard);
-            let place = place.filter(|place| place.incarnation == self.incarnation);
-            if let Err(error) = self.run_leader_round(place, &mut duties).await {
+            let placement = now.shards.get(&self.shard);
+            let placement = placement.filter(|placement| placement.incarnation == self.incarnation);
+            if let Err(error) = self.run_leader_round(placement, &mut progress).await {
                 tracing::debug!(shard = self.shard.0, %error, "the leader cannot finish a task \
                                                                yet, trying again");
                 self.deps.clock.sleep(RETRY_DELAY).await;
                 continue;
             }
-            if let Some(Err(_)) = self.deps.clock.timeout(LOOK, topology.changed()).await {
+            if let Some(Err(_)) = self.deps.clock.timeout(CHECK_INTERVAL, topology.changed()).await
+            {
                 return;
             }
         }
@@ -111,51 +116,59 @@ impl Shard {
     /// One round of tasks. Each step begins only when the previous one is done.
     async fn run_leader_round(
         &self,
-        place: Option<&ShardPlacement>,
-        duties: &mut LeaderProgress,
+        placement: Option<&ShardPlacement>,
+        progress: &mut LeaderProgress,
     ) -> Result<(), IngesterError> {
-        if place.is_some_and(|place| place.awaits) {
-            // The catalog was restored: it has to be told again.
-            duties.noted = None;
+        if placement.is_some_and(|placement| placement.awaits) {
+            // The catalog was restored, so report again.
+            progress.reported = None;
         }
-        self.report_leadership(duties).await?;
-        // A restored catalog does not know what it wants before it knows what there is.
-        let Some(place) = place.filter(|place| !place.awaits) else { return Ok(()) };
-        let wanted: BTreeSet<_> = place.placed.iter().copied().map(raft_replica).collect();
+        self.report_leadership(progress).await?;
+        // A restored catalog has no placement until it has learned the current members.
+        let Some(placement) = placement.filter(|placement| !placement.awaits) else {
+            return Ok(());
+        };
+        let desired: BTreeSet<_> = placement.placed.iter().copied().map(raft_replica).collect();
         let own = self.group.replica();
         let members = self.group.members();
         let voters: BTreeSet<_> = members.voters.keys().copied().collect();
-        if voters != wanted || !members.learners.is_empty() {
-            for replica in place.placed.iter().filter(|r| !voters.contains(&raft_replica(**r))) {
+        if voters != desired || !members.learners.is_empty() {
+            for replica in placement.placed.iter().filter(|r| !voters.contains(&raft_replica(**r)))
+            {
                 tracing::info!(shard = self.shard.0, %replica, "adding a replica");
-                let added = self.group.add_learner(raft_replica(*replica), addr(*replica));
-                self.with_timeout(CATCH_UP_MAX, added).await?;
+                let added = self.group.add_learner(raft_replica(*replica), replica_addr(*replica));
+                self.with_timeout(CATCH_UP_TIMEOUT, added).await?;
             }
-            // A leader that has to go stays until another can lead.
-            let mut next = wanted.clone();
+            // A leader that is to be removed stays a voter until it has transferred the leadership.
+            let mut next = desired.clone();
             next.insert(own);
             if next != voters {
-                self.with_timeout(CHANGE_MAX, self.group.set_voters(&next)).await?;
+                self.with_timeout(MEMBERSHIP_CHANGE_TIMEOUT, self.group.set_voters(&next)).await?;
                 tracing::info!(
                     shard = self.shard.0,
-                    voters = names(&next),
+                    voters = format_replicas(&next),
                     "changed the members of a shard"
                 );
             }
             for learner in self.group.members().learners.into_keys() {
-                if !wanted.contains(&learner) {
-                    self.with_timeout(CHANGE_MAX, self.group.remove_learner(learner)).await?;
+                if !desired.contains(&learner) {
+                    self.with_timeout(
+                        MEMBERSHIP_CHANGE_TIMEOUT,
+                        self.group.remove_learner(learner),
+                    )
+                    .await?;
                 }
             }
-            self.report_leadership(duties).await?;
+            self.report_leadership(progress).await?;
         }
-        let has_settled = self.deps.clock.monotonic().saturating_sub(duties.leads_since) >= SETTLE;
-        match place.placed.first().copied().map(raft_replica) {
-            Some(first) if first != own && (has_settled || !wanted.contains(&own)) => {
-                let handed = self.group.transfer_leadership(first, HAND_OVER_MAX).await;
-                // Once in a while is enough if the other one does not want to.
-                duties.leads_since = self.deps.clock.monotonic();
-                match handed {
+        let has_settled =
+            self.deps.clock.monotonic().saturating_sub(progress.leads_since) >= TRANSFER_DELAY;
+        match placement.placed.first().copied().map(raft_replica) {
+            Some(first) if first != own && (has_settled || !desired.contains(&own)) => {
+                let transferred = self.group.transfer_leadership(first, TRANSFER_TIMEOUT).await;
+                // If the transfer failed, wait for another delay before the next attempt.
+                progress.leads_since = self.deps.clock.monotonic();
+                match transferred {
                     Ok(()) => {
                         tracing::info!(shard = self.shard.0, to = %first, "handed the leadership \
                                                                            over");
@@ -174,17 +187,17 @@ impl Shard {
 
     /// Reports to the catalog who leads and who the members are. Only committed members are
     /// reported, because replicas that are no longer members are deleted.
-    async fn report_leadership(&self, duties: &mut LeaderProgress) -> Result<(), IngesterError> {
+    async fn report_leadership(&self, progress: &mut LeaderProgress) -> Result<(), IngesterError> {
         let leadership = *self.group.leadership().borrow();
         let members = self.group.members();
         let (members_index, own) = (members.index, self.group.replica());
         let lead = shard_leadership(leadership.term, own, members);
-        if !leadership.is_leader || duties.noted.as_ref() == Some(&lead) {
+        if !leadership.is_leader || progress.reported.as_ref() == Some(&lead) {
             return Ok(());
         }
         let now = self.deps.clock.monotonic();
-        let waits = |refused: &StaleLeader| refused.lead == lead && now < refused.again_at;
-        if duties.refused.as_ref().is_some_and(waits) {
+        let waits = |refused: &RejectedReport| refused.lead == lead && now < refused.again_at;
+        if progress.refused.as_ref().is_some_and(waits) {
             return Ok(());
         }
         self.group.read_index().await?;
@@ -193,10 +206,10 @@ impl Shard {
         let flushed = self.group.watermark().map(log_position).unwrap_or_default();
         let note = NoteLead { shard, incarnation, lead: lead.clone(), flushed };
         match self.metastore.apply(note).await? {
-            LeadOutcome::Noted => duties.noted = Some(lead),
+            LeadOutcome::Noted => progress.reported = Some(lead),
             LeadOutcome::Stale | LeadOutcome::Closed => {
                 tracing::debug!(shard = shard.0, "the catalog no longer accepts this leader");
-                duties.refused = Some(StaleLeader::after(duties.refused.take(), lead, now));
+                progress.refused = Some(RejectedReport::after(progress.refused.take(), lead, now));
             }
         }
         Ok(())
@@ -213,7 +226,7 @@ impl Shard {
         }
     }
 
-    /// Hands the leadership over, if this replica has it and another one accepts it.
+    /// Transfers the leadership, if this replica has it and another one accepts it.
     pub(crate) async fn step_down(&self) {
         self.group.set_elections(false);
         let own = self.group.replica();
@@ -223,7 +236,7 @@ impl Shard {
             if !self.group.leadership().borrow().is_leader {
                 return;
             }
-            match self.group.transfer_leadership(other, HAND_OVER_MAX).await {
+            match self.group.transfer_leadership(other, TRANSFER_TIMEOUT).await {
                 Ok(()) => {
                     tracing::info!(shard = self.shard.0, to = %other, "handed the leadership over");
                 }
@@ -253,7 +266,7 @@ fn shard_leadership(
     }
 }
 
-fn names(replicas: &BTreeSet<clew_raft::ReplicaId>) -> String {
+fn format_replicas(replicas: &BTreeSet<clew_raft::ReplicaId>) -> String {
     replicas.iter().map(ToString::to_string).collect::<Vec<_>>().join(",")
 }
 
@@ -262,7 +275,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_the_catalog_refuses_is_told_less_and_less_often() {
+    fn rejected_reports_back_off() {
         let lead = |term| ShardLeadership {
             term,
             leader: ReplicaId(1),
@@ -272,15 +285,15 @@ mod tests {
         };
         let mut refused = None;
         let mut now = Duration::ZERO;
-        let mut told = 0;
+        let mut reported = 0;
         while now < Duration::from_secs(3_600) {
-            let next = StaleLeader::after(refused, lead(4), now);
+            let next = RejectedReport::after(refused, lead(4), now);
             now = next.again_at;
             refused = Some(next);
-            told += 1;
+            reported += 1;
         }
-        assert!(told < 70, "{told} times within an hour");
-        let news = StaleLeader::after(refused, lead(5), now);
+        assert!(reported < 70, "{reported} times within an hour");
+        let news = RejectedReport::after(refused, lead(5), now);
         assert_eq!(news.pause, REFUSED_FIRST);
     }
 }

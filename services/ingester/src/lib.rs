@@ -11,7 +11,7 @@
 //!    the catalog, by compare-and-set on the watermark. Only after that, the log drops it.
 //!
 //! Invariants:
-//! - An entry is in exactly one place for a reader that knows the watermark W and the consumed
+//! - An entry is in exactly one source for a reader that knows the watermark W and the consumed
 //!   index U: in blocks if its index is at or below W, in the head if it lies in (W, U].
 //! - The log is purged only up to a watermark the catalog has confirmed.
 //! - Segments of the head cover the log without gap or overlap and are dropped oldest first.
@@ -25,11 +25,15 @@ mod flush;
 mod head;
 mod hosting;
 mod late;
+mod late_check;
 mod leader;
+mod load_filters;
 mod metrics;
 mod read;
 mod reconcile;
+mod registration;
 mod sections;
+mod segment_size;
 mod service;
 mod shard;
 mod split;

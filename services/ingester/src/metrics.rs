@@ -22,7 +22,7 @@ pub(crate) struct IngesterMetrics {
     pub(crate) replicas_stopped: IntCounterVec,
 }
 
-/// Metrics that shards add up in.
+/// Metrics that are summed over all shards.
 #[derive(Debug, Clone)]
 pub(crate) struct ShardMetrics {
     pub(crate) append_seconds: Histogram,
@@ -93,7 +93,7 @@ impl IngesterMetrics {
 /// Tenants with a label of their own; later ones are counted together.
 const TENANTS_MAX: usize = 1_000;
 
-/// A counter with a label for each tenant, as far as there is room.
+/// A counter with a tenant label, for up to [`TENANTS_MAX`] tenants.
 #[derive(Debug, Clone)]
 pub(crate) struct TenantCounter {
     counters: IntCounterVec,

@@ -13,9 +13,9 @@ use crate::IngesterError;
 use crate::head::{HeadSlice, TenantTable};
 use crate::shard::Shard;
 
-/// What a leaf call finds where it looks.
+/// What the head has for the log range of a leaf request.
 pub(crate) enum HeadSources {
-    /// The tenant's tables, each with the number of rows that count.
+    /// The tenant's tables, each with the number of visible rows.
     Tables(Vec<(Arc<TenantTable>, u32)>),
     /// The entries have been flushed: these objects hold them.
     Behind(Behind),
@@ -45,7 +45,7 @@ impl Shard {
         if cut.stretch != 0 && cut.stretch != self.head_epoch() {
             return Ok(HeadSources::TooOld(TooOld { watermark: cut.watermark }));
         }
-        // Also right at a later leader: it first catches up to the same index.
+        // This also works on a later leader, which first catches up to the same index.
         self.consumed(cut.upto).await?;
         match self.head.slice(tenant, cut.watermark, cut.upto) {
             // It was rebuilt in between.

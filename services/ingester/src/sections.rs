@@ -16,7 +16,6 @@ impl SectionBytes {
     pub(crate) fn add(&mut self, footer: &BlockFooter) {
         let mut rest = footer.block_length();
         for kind in SectionKind::ALL {
-            // A block without a section spends nothing on it.
             let Ok(range) = footer.section_range(kind) else { continue };
             let bytes = range.end - range.start;
             *self.0.entry(kind.as_str()).or_default() += bytes;
@@ -56,7 +55,7 @@ mod tests {
         let sum: u64 = sections.iter().map(|(_, bytes)| bytes).sum();
         assert_eq!(sum, 2 * block.len() as u64);
         let known = footer.sections.iter().filter(|section| !section.bytes.is_empty()).count();
-        let told = sections.iter().filter(|(_, bytes)| *bytes > 0).count();
-        assert_eq!(told, known + 1, "a section is not told apart: {sections:?}");
+        let reported = sections.iter().filter(|(_, bytes)| *bytes > 0).count();
+        assert_eq!(reported, known + 1, "a section is not told apart: {sections:?}");
     }
 }

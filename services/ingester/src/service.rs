@@ -29,7 +29,7 @@ use crate::metrics::IngesterMetrics;
 use crate::read::HeadSources;
 use crate::shard::Shard;
 
-/// The gRPC face of an ingester.
+/// The gRPC service of an ingester.
 #[derive(Clone)]
 pub struct ShardServer(Arc<ShardServerInner>);
 
@@ -52,7 +52,7 @@ impl ShardServer {
         ShardServer(Arc::new(ShardServerInner { shards, clock, engine, reads, metrics }))
     }
 
-    /// Runs a part of a query of `tenant` within the budget for reads.
+    /// Runs a leaf query of `tenant` within the memory budget for reads.
     async fn read<T>(
         &self,
         tenant: &str,
@@ -73,15 +73,15 @@ impl ShardServer {
         self.0.shards.get(shard).ok_or(IngesterError::UnknownShard(shard))
     }
 
-    async fn observed<T, F>(&self, method: &'static str, work: F) -> Result<Response<T>, Status>
+    async fn handle_call<T, F>(&self, method: &'static str, work: F) -> Result<Response<T>, Status>
     where
         F: Future<Output = Result<T, IngesterError>>,
     {
-        let result = self.measured(method, work).await;
+        let result = self.with_metrics(method, work).await;
         result.map(Response::new).map_err(|error| Status::from(ServiceError::from(error)))
     }
 
-    async fn measured<T, F>(&self, method: &'static str, work: F) -> Result<T, IngesterError>
+    async fn with_metrics<T, F>(&self, method: &'static str, work: F) -> Result<T, IngesterError>
     where
         F: Future<Output = Result<T, IngesterError>>,
     {
@@ -97,7 +97,7 @@ impl ShardServer {
         result
     }
 
-    /// Answers a question about the head of a shard.
+    /// Executes a leaf query on the head of a shard.
     async fn execute(
         &self,
         tenant: &str,
@@ -105,7 +105,7 @@ impl ShardServer {
         question: Option<Question>,
     ) -> Result<Answer, Status> {
         let method = question.as_ref().map_or("ask", query_label);
-        let answered = self.observed(method, async {
+        let answered = self.handle_call(method, async {
             let question = question.ok_or_else(|| missing("question"))?;
             let cut = cut.ok_or_else(|| missing("cut"))?;
             let shard = self.shard(cut.shard)?;
@@ -124,13 +124,13 @@ impl ShardServer {
     }
 
     /// Appends one of the batches of a request.
-    async fn append_one(&self, batch: ShardBatch, patience: Duration) -> AppendOutcome {
+    async fn append_one(&self, batch: ShardBatch, timeout: Duration) -> AppendOutcome {
         let ShardBatch { shard, batch } = batch;
-        let appended = self.measured("append", async {
+        let appended = self.with_metrics("append", async {
             let batch = batch.ok_or_else(|| missing("batch"))?;
             parse_tenant(&batch.tenant)?;
             let shard = self.shard(shard)?;
-            let appended = self.0.clock.timeout(patience, shard.append(batch)).await;
+            let appended = self.0.clock.timeout(timeout, shard.append(batch)).await;
             appended.unwrap_or(Err(IngesterError::TimedOut("the log of the shard")))
         });
         AppendOutcome {
@@ -166,7 +166,7 @@ fn require_complete<T>(outcome: LeafOutcome<T>) -> Result<T, IngesterError> {
     }
 }
 
-/// What to call a question in metrics.
+/// The `method` label of a leaf query.
 fn query_label(question: &Question) -> &'static str {
     match question {
         Question::Search(_) => "search",
@@ -179,8 +179,9 @@ fn query_label(question: &Question) -> &'static str {
     }
 }
 
-/// The answer to a call of the release before `Ask`: this one's wrapped as that one's.
-macro_rules! older {
+/// Serves a call from the release before `Ask`: executes it as a leaf query, and converts the
+/// response.
+macro_rules! legacy_response {
     ($self:ident, $message:ident, $kind:ident, $module:ident) => {{
         let question = $message.request.map(Question::$kind);
         let tenant = match &question {
@@ -189,7 +190,7 @@ macro_rules! older {
         };
         match $self.execute(&tenant, $message.cut, question).await? {
             Answer::$kind(response) => Ok($module::Answer::Result(response)),
-            // Whoever asked takes a new view, and begins again.
+            // The caller fetches a new view and starts again.
             Answer::Moved(_) => Ok($module::Answer::TooOld(TooOld { watermark: 0 })),
             _ => Err(Status::internal("the response belongs to another request")),
         }
@@ -203,14 +204,14 @@ impl ShardService for ShardServer {
         request: Request<AppendRequest>,
     ) -> Result<Response<AppendResponse>, Status> {
         let AppendRequest { batches, patience_millis } = request.into_inner();
-        let patience = Duration::from_millis(patience_millis);
-        let appends = batches.into_iter().map(|batch| self.append_one(batch, patience));
+        let timeout = Duration::from_millis(patience_millis);
+        let appends = batches.into_iter().map(|batch| self.append_one(batch, timeout));
         Ok(Response::new(AppendResponse { outcomes: join_all(appends).await }))
     }
 
     async fn cut(&self, request: Request<CutRequest>) -> Result<Response<CutResponse>, Status> {
         let message = request.into_inner();
-        self.observed("cut", async {
+        self.handle_call("cut", async {
             let tenant = parse_tenant(&message.tenant)?;
             let shard = self.shard(message.shard)?;
             let upto = shard.cut(message.incarnation).await?;
@@ -256,7 +257,7 @@ impl ShardService for ShardServer {
         request: Request<ShardSearchRequest>,
     ) -> Result<Response<ShardSearchResponse>, Status> {
         let message = request.into_inner();
-        let answer = older!(self, message, Search, shard_search_response)?;
+        let answer = legacy_response!(self, message, Search, shard_search_response)?;
         Ok(Response::new(ShardSearchResponse { answer: Some(answer) }))
     }
 
@@ -265,7 +266,7 @@ impl ShardService for ShardServer {
         request: Request<ShardFetchRequest>,
     ) -> Result<Response<ShardFetchResponse>, Status> {
         let message = request.into_inner();
-        let answer = older!(self, message, Fetch, shard_fetch_response)?;
+        let answer = legacy_response!(self, message, Fetch, shard_fetch_response)?;
         Ok(Response::new(ShardFetchResponse { answer: Some(answer) }))
     }
 
@@ -274,7 +275,7 @@ impl ShardService for ShardServer {
         request: Request<ShardTagNamesRequest>,
     ) -> Result<Response<ShardTagNamesResponse>, Status> {
         let message = request.into_inner();
-        let answer = older!(self, message, TagNames, shard_tag_names_response)?;
+        let answer = legacy_response!(self, message, TagNames, shard_tag_names_response)?;
         Ok(Response::new(ShardTagNamesResponse { answer: Some(answer) }))
     }
 
@@ -283,7 +284,7 @@ impl ShardService for ShardServer {
         request: Request<ShardTagValuesRequest>,
     ) -> Result<Response<ShardTagValuesResponse>, Status> {
         let message = request.into_inner();
-        let answer = older!(self, message, TagValues, shard_tag_values_response)?;
+        let answer = legacy_response!(self, message, TagValues, shard_tag_values_response)?;
         Ok(Response::new(ShardTagValuesResponse { answer: Some(answer) }))
     }
 
@@ -292,7 +293,7 @@ impl ShardService for ShardServer {
         request: Request<FlushRequest>,
     ) -> Result<Response<FlushResponse>, Status> {
         let wanted = request.into_inner().shards;
-        self.observed("flush", async {
+        self.handle_call("flush", async {
             let mut shards = Vec::new();
             for (id, shard) in self.0.shards.all() {
                 let is_chosen =

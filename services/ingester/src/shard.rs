@@ -17,17 +17,17 @@ use prometheus::IntGauge;
 use tokio::sync::{Notify, watch};
 
 use crate::append::{AppendQueue, ApplyLag, crash_point};
-use crate::build_failure::SegmentSizeBackoff;
 use crate::head::{Head, HeadEpoch, HeadMemory, HeadSegment, IntakeContext};
 use crate::metrics::IngesterMetrics;
+use crate::segment_size::SegmentSizeBackoff;
 use crate::split::RecentFlushes;
 use crate::{FlushConfig, IngesterConfig, IngesterError};
 
 /// Log bytes read at once on the way into the head.
 const CONSUME_BYTES_MAX: usize = 8 << 20;
 
-/// How often a quiet head looks at its age.
-const AGE_CHECK: Duration = Duration::from_secs(1);
+/// How often an idle head checks its age.
+const AGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The pause before leading again, so that a failing step is not repeated in a tight loop.
 const LEAD_PAUSE: Duration = Duration::from_millis(100);
@@ -39,11 +39,11 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(60);
 /// While the bucket is down, segments grow rather than pile up.
 const SEALED_MAX: usize = 4;
 
-/// A segment with less than this part of `flush.bytes_max` may be a small one.
+/// A segment counts as small only below `flush.bytes_max` divided by this.
 const SMALL_PART: usize = 5;
 
-/// Tenants in a segment that end it, so that the list of an object's blocks stays well below what a
-/// command of the catalog can hold.
+/// A segment is sealed at this number of tenants, so that an object's list of blocks stays well
+/// below the size limit of a catalog command.
 const TENANTS_MAX: usize = 8_192;
 
 /// What a shard is built from.
@@ -60,7 +60,7 @@ pub(crate) struct ShardParts {
     pub(crate) topology: watch::Receiver<SharedTopology>,
 }
 
-/// One shard hosted here.
+/// The local replica of a shard.
 pub(crate) struct Shard {
     pub(crate) shard: ShardId,
     pub(crate) incarnation: Incarnation,
@@ -75,15 +75,15 @@ pub(crate) struct Shard {
     pub(crate) topology: watch::Receiver<SharedTopology>,
     budget: Arc<HeadMemory>,
     queue: AppendQueue,
-    /// Whether this node leads and the head stands at the catalog's watermark or beyond.
+    /// Whether this node leads and its head has caught up with the log.
     leading: watch::Sender<bool>,
-    /// Names the time since the head was last rebuilt; never 0 while it can be read.
-    stretch: AtomicU64,
+    /// A random ID that changes whenever the head is rebuilt; never 0 while the head is readable.
+    epoch: AtomicU64,
     pub(crate) sealed: Notify,
     rebuild: Notify,
     gauges: ShardGauges,
     waiting: Mutex<UnflushedSince>,
-    pub(crate) smaller: SegmentSizeBackoff,
+    pub(crate) segment_size: SegmentSizeBackoff,
 }
 
 struct ShardGauges {
@@ -93,10 +93,10 @@ struct ShardGauges {
     unflushed_age: IntGauge,
 }
 
-/// Why a stretch of leading ended.
+/// Why a period of leadership ended.
 pub(crate) enum LeadershipEnd {
-    /// Another replica leads, or the catalog went on without us: begin again.
-    Again,
+    /// The leadership was lost, or the catalog's watermark moved: start over.
+    Restart,
     /// The replica or the process stops.
     Stopped,
 }
@@ -121,7 +121,7 @@ impl Shard {
             head: Arc::new(Head::new(budget.clone(), deps.rng.next_u64())),
             recent: Arc::new(RecentFlushes::new(config.trace_horizon.0)),
             leading: watch::Sender::new(false),
-            stretch: AtomicU64::new(0),
+            epoch: AtomicU64::new(0),
             sealed: Notify::new(),
             rebuild: Notify::new(),
             shard,
@@ -137,7 +137,7 @@ impl Shard {
             queue,
             gauges,
             waiting: Mutex::default(),
-            smaller: SegmentSizeBackoff::default(),
+            segment_size: SegmentSizeBackoff::default(),
         })
     }
 
@@ -169,7 +169,8 @@ impl Shard {
         }
     }
 
-    /// As [`Shard::wait_until_leading`], for as long as a read may wait; at once if another node leads.
+    /// As [`Shard::wait_until_leading`], for as long as a read may wait; at once if another node
+    /// leads.
     pub(crate) async fn ready(&self) -> Result<(), IngesterError> {
         if self.is_leading() {
             return Ok(());
@@ -187,7 +188,7 @@ impl Shard {
         led.unwrap_or(Err(IngesterError::TimedOut("the leader of the shard")))
     }
 
-    /// Refuses what only a leader can do, if another node is known to lead.
+    /// Fails if another node is known to lead.
     fn check_leads(&self) -> Result<(), IngesterError> {
         let leadership = *self.group.leadership().borrow();
         match leadership.leader {
@@ -203,9 +204,9 @@ impl Shard {
         clew_raft::RaftGroupError::NotLeader { group: self.group.id(), leader }.into()
     }
 
-    /// Names the head that answers now; another one may have its borders elsewhere.
+    /// Identifies the current build of the head; another one may have other segment boundaries.
     pub(crate) fn head_epoch(&self) -> u64 {
-        self.stretch.load(Ordering::Acquire)
+        self.epoch.load(Ordering::Acquire)
     }
 
     /// Whether this node leads the shard with its head ready.
@@ -224,25 +225,25 @@ impl Shard {
         }
     }
 
-    /// Seals what the head holds and waits until it is registered, within reason.
+    /// Seals the head and waits until it is registered, for at most [`FLUSH_TIMEOUT`].
     pub(crate) async fn flush_now(&self) -> Result<u64, IngesterError> {
-        let flushed = self.deps.clock.timeout(FLUSH_TIMEOUT, self.flush_whole()).await;
+        let flushed = self.deps.clock.timeout(FLUSH_TIMEOUT, self.seal_and_wait()).await;
         flushed.unwrap_or(Err(IngesterError::TimedOut("the bucket")))
     }
 
-    async fn flush_whole(&self) -> Result<u64, IngesterError> {
-        // Waiting would not help.
+    async fn seal_and_wait(&self) -> Result<u64, IngesterError> {
+        // A flush to the wrong bucket can never succeed, so fail at once.
         if let Err(error @ BucketError::Refused { .. }) = self.bucket.check_owner().await {
             return Err(error.into());
         }
         loop {
             self.ready().await?;
-            let stretch = self.stretch.load(Ordering::Acquire);
+            let epoch = self.epoch.load(Ordering::Acquire);
             self.consumed(self.group.read_index().await?).await?;
             let head = self.head.clone();
             let through = match self.deps.tasks.compute(move || head.seal()).await? {
                 Some(through) => through.index,
-                // Nothing new: wait for what is on its way.
+                // Nothing to seal: wait for the flushes in progress.
                 None => self.head.active().from,
             };
             self.sealed.notify_one();
@@ -251,8 +252,8 @@ impl Shard {
                 if *flushed.borrow_and_update() >= through {
                     return Ok(through);
                 }
-                // A rebuilt head has not sealed what this one had.
-                if self.stretch.load(Ordering::Acquire) != stretch {
+                // The head was rebuilt, so it has to be sealed again.
+                if self.epoch.load(Ordering::Acquire) != epoch {
                     break;
                 }
                 flushed.changed().await.map_err(|_| IngesterError::Stopping)?;
@@ -260,7 +261,7 @@ impl Shard {
         }
     }
 
-    /// Refuses new batches; what waits is still appended.
+    /// Refuses new batches; queued ones are still appended.
     pub(crate) fn close(&self) {
         self.queue.close();
     }
@@ -291,9 +292,9 @@ impl Shard {
                 self.gauges.unflushed_age.set(0);
             }
             match ended {
-                Some(Ok(LeadershipEnd::Again)) => {}
+                Some(Ok(LeadershipEnd::Restart)) => {}
                 Some(Ok(LeadershipEnd::Stopped)) => {
-                    // What nobody will read must not be acknowledged, nor fill the disk.
+                    // Stop accepting writes, because nothing reads or purges the log any more.
                     self.close();
                     return;
                 }
@@ -322,15 +323,15 @@ impl Shard {
     /// One period of leading the shard: catches up with the catalog, then feeds and flushes the
     /// head.
     async fn lead(&self) -> Result<LeadershipEnd, IngesterError> {
-        // What was committed before is applied here then: the entry at the watermark among it.
+        // After this, all earlier commits are applied here, including the entry at the watermark.
         self.group.read_index().await?;
         let watermark = match self.reconcile().await? {
             Ok(watermark) => watermark,
             Err(ended) => return Ok(ended),
         };
         self.recent.reset();
-        self.stretch.store(self.deps.rng.next_u64().max(1), Ordering::Release);
-        let stretch = self.head.reset(watermark);
+        self.epoch.store(self.deps.rng.next_u64().max(1), Ordering::Release);
+        let epoch = self.head.reset(watermark);
         self.gauges.watermark.set(as_gauge(watermark));
         let end = self.group.read_index().await?;
         tracing::info!(
@@ -344,23 +345,23 @@ impl Shard {
         tokio::select! {
             biased;
             lost = leadership.wait_for(|state| !state.is_leader) => {
-                Ok(if lost.is_ok() { LeadershipEnd::Again } else { LeadershipEnd::Stopped })
+                Ok(if lost.is_ok() { LeadershipEnd::Restart } else { LeadershipEnd::Stopped })
             }
-            () = self.rebuild.notified() => Ok(LeadershipEnd::Again),
-            ended = self.feed_forever(stretch, end) => ended,
-            ended = self.flush_forever(watermark) => ended,
+            () = self.rebuild.notified() => Ok(LeadershipEnd::Restart),
+            ended = self.run_feed_loop(epoch, end) => ended,
+            ended = self.run_flush_loop(watermark) => ended,
         }
     }
 
     /// Feeds the head; announces it as ready once it has everything up to `end`.
-    async fn feed_forever(
+    async fn run_feed_loop(
         &self,
-        stretch: HeadEpoch,
+        epoch: HeadEpoch,
         end: u64,
     ) -> Result<LeadershipEnd, IngesterError> {
         let mut committed = self.group.committed();
         loop {
-            if let Some(ended) = self.feed(stretch).await? {
+            if let Some(ended) = self.feed(epoch).await? {
                 return Ok(ended);
             }
             if *self.head.consumed().borrow() >= end && !self.is_leading() {
@@ -368,14 +369,16 @@ impl Shard {
                 self.gauges.leading.set(1);
             }
             self.seal_if_due();
-            if let Some(Err(_)) = self.deps.clock.timeout(AGE_CHECK, committed.changed()).await {
+            if let Some(Err(_)) =
+                self.deps.clock.timeout(AGE_CHECK_INTERVAL, committed.changed()).await
+            {
                 return Ok(LeadershipEnd::Stopped);
             }
         }
     }
 
-    /// Takes what is committed and not yet consumed into the head.
-    async fn feed(&self, stretch: HeadEpoch) -> Result<Option<LeadershipEnd>, IngesterError> {
+    /// Applies the committed entries that the head does not have yet.
+    async fn feed(&self, epoch: HeadEpoch) -> Result<Option<LeadershipEnd>, IngesterError> {
         loop {
             let from = *self.head.consumed().borrow();
             if *self.group.committed().borrow() <= from {
@@ -386,7 +389,7 @@ impl Shard {
                 Ok(entries) => entries,
                 // The log is purged only after a registered flush, so start again from there.
                 Err(clew_raft::RaftGroupError::Purged { .. }) => {
-                    return Ok(Some(LeadershipEnd::Again));
+                    return Ok(Some(LeadershipEnd::Restart));
                 }
                 Err(clew_raft::RaftGroupError::Stopped { .. }) => {
                     return Ok(Some(LeadershipEnd::Stopped));
@@ -396,7 +399,7 @@ impl Shard {
             if entries.is_empty() {
                 return Ok(None);
             }
-            let (head, limits) = (self.head.clone(), self.smaller.limits(&self.config.flush));
+            let (head, limits) = (self.head.clone(), self.segment_size.limits(&self.config.flush));
             let intake = IntakeContext {
                 recent: self.recent.clone(),
                 now: self.deps.clock.monotonic(),
@@ -405,12 +408,12 @@ impl Shard {
                 metrics: self.metrics.shard.clone(),
             };
             let is_full = move |active: &HeadSegment| is_full(active, &limits);
-            // It may run on when this future is dropped: the stretch keeps it from a later head.
+            // The task may outlive this future; the epoch keeps it from touching a rebuilt head.
             let cpu = self.deps.cpu.clone();
             let work = move || {
                 crash_point("head::consume");
                 let _cpu = cpu.measure(CpuPhase::Index);
-                head.consume(stretch, entries, &intake, is_full);
+                head.consume(epoch, entries, &intake, is_full);
             };
             self.deps.tasks.urgent().compute(work).await?;
             self.gauges.consumed.set(as_gauge(*self.head.consumed().borrow()));
@@ -419,19 +422,22 @@ impl Shard {
         }
     }
 
-    /// A log that is longer than memory is consumed as fast as it can be flushed.
+    /// Waits for a flush if memory is exhausted, so that a log larger than memory is replayed only
+    /// as fast as it can be flushed.
     async fn wait_for_room(&self) {
         let mut flushed = self.head.flushed();
         while self.head.sealed_count() > 0 && self.budget.exhausted() {
             self.update_unflushed_age();
             // The sender lives as long as the head.
-            if let Some(Err(_)) = self.deps.clock.timeout(AGE_CHECK, flushed.changed()).await {
+            if let Some(Err(_)) =
+                self.deps.clock.timeout(AGE_CHECK_INTERVAL, flushed.changed()).await
+            {
                 return;
             }
         }
     }
 
-    /// Says how long spans have waited to be flushed.
+    /// Updates the gauge of how long the oldest spans have waited for a flush.
     fn update_unflushed_age(&self) {
         let (from, first_at) = self.head.oldest();
         let now = self.deps.clock.monotonic();
@@ -445,19 +451,19 @@ impl Shard {
         let active = self.head.active();
         let Some(first_at) = active.first_at() else { return };
         let age = self.deps.clock.monotonic().saturating_sub(first_at);
-        let flush = &self.smaller.limits(&self.config.flush);
+        let flush = &self.segment_size.limits(&self.config.flush);
         let sealed = self.head.sealed_count();
         let size = || (active.spans(), active.memory_bytes());
-        let aged = is_aged(age, size, flush) && sealed < SEALED_MAX;
+        let aged = is_due_by_age(age, size, flush) && sealed < SEALED_MAX;
         // Other shards may use most of the memory, so each frees what it can.
-        let crowded = sealed == 0 && self.budget.exceeded().is_some();
-        if (aged || crowded || is_full(&active, flush)) && self.head.seal().is_some() {
+        let is_memory_full = sealed == 0 && self.budget.exceeded().is_some();
+        if (aged || is_memory_full || is_full(&active, flush)) && self.head.seal().is_some() {
             self.sealed.notify_one();
         }
     }
 
-    /// Nothing is registered any more: an operator has to decide.
-    pub(crate) fn alarm(&self, reason: &str) {
+    /// Reports that the shard registers no more flushes until an operator steps in.
+    pub(crate) fn report_stopped(&self, reason: &str) {
         self.metrics.shard.registering_stopped.inc();
         tracing::error!(
             shard = self.shard.0,
@@ -483,20 +489,20 @@ fn is_full(segment: &HeadSegment, flush: &FlushConfig) -> bool {
 /// Whether a segment of this age should be flushed; `size` gives its spans and bytes. A small one
 /// waits for more spans, because a small flush would be merged twice, and until then be one more
 /// block for every search.
-fn is_aged(age: Duration, size: impl FnOnce() -> (u64, usize), flush: &FlushConfig) -> bool {
+fn is_due_by_age(age: Duration, size: impl FnOnce() -> (u64, usize), flush: &FlushConfig) -> bool {
     let is_large = |(spans, bytes): (u64, usize)| {
         spans >= u64::from(flush.spans_min) || bytes >= flush.bytes_max.as_usize() / SMALL_PART
     };
     age >= flush.age_max.0 || (age >= flush.age_target.0 && is_large(size()))
 }
 
-/// Since when spans wait to be flushed. A head that is built anew, because no block could be made
-/// of it, say, makes them no younger.
+/// Since when the oldest spans have waited for a flush. It survives rebuilds of the head, such as
+/// after a failed build.
 #[derive(Debug, Default)]
 struct UnflushedSince(Option<(u64, Duration)>);
 
 impl UnflushedSince {
-    /// The oldest segment begins behind log index `from` and took its first spans at `first_at`.
+    /// The oldest segment starts after log index `from`, and got its first spans at `first_at`.
     fn since(&mut self, from: u64, first_at: Option<Duration>) -> Option<Duration> {
         if self.0.is_none_or(|(known, _)| known != from) {
             self.0 = first_at.map(|at| (from, at));
@@ -509,12 +515,12 @@ fn as_gauge(index: u64) -> i64 {
     i64::try_from(index).unwrap_or(i64::MAX)
 }
 
-/// A position of the catalog as one of the log.
+/// Converts the catalog's log position to raft's.
 pub(crate) fn log_id(point: LogPosition) -> LogId {
     LogId { term: point.term, replica: ReplicaId(point.leader), index: point.index }
 }
 
-/// A position of the log as one of the catalog.
+/// Converts raft's log position to the catalog's.
 pub(crate) fn log_position(id: LogId) -> LogPosition {
     LogPosition { term: id.term, leader: id.replica.0, index: id.index }
 }
@@ -529,13 +535,13 @@ mod tests {
         let (target, max) = (flush.age_target.0, flush.age_max.0);
         let (spans, bytes) = (u64::from(flush.spans_min), flush.bytes_max.as_usize() / SMALL_PART);
         let second = Duration::from_secs(1);
-        assert!(!is_aged(target - second, || (spans, bytes), &flush), "large and young");
-        assert!(is_aged(target, || (spans, 0), &flush), "many spans");
-        assert!(is_aged(target, || (1, bytes), &flush), "large spans");
-        assert!(!is_aged(max - second, || (spans - 1, bytes - 1), &flush), "small");
-        assert!(is_aged(max, || (1, 1), &flush), "small and old");
+        assert!(!is_due_by_age(target - second, || (spans, bytes), &flush), "large and young");
+        assert!(is_due_by_age(target, || (spans, 0), &flush), "many spans");
+        assert!(is_due_by_age(target, || (1, bytes), &flush), "large spans");
+        assert!(!is_due_by_age(max - second, || (spans - 1, bytes - 1), &flush), "small");
+        assert!(is_due_by_age(max, || (1, 1), &flush), "small and old");
         flush.age_max = flush.age_target;
-        assert!(is_aged(target, || (1, 1), &flush), "the limit holds for all");
+        assert!(is_due_by_age(target, || (1, 1), &flush), "the limit holds for all");
     }
 
     #[test]
@@ -544,7 +550,7 @@ mod tests {
         let mut waiting = UnflushedSince::default();
         assert_eq!(waiting.since(5, None), None, "a quiet log, whatever elections write to it");
         assert_eq!(waiting.since(5, at(10)), at(10));
-        // The head was built anew from the same place.
+        // The head was rebuilt from the same watermark.
         assert_eq!(waiting.since(5, None), at(10));
         assert_eq!(waiting.since(5, at(70)), at(10));
         // The oldest segment is flushed; the next took its first entry later.

@@ -5,17 +5,14 @@
 //! while a missing one is a bug, so unknown counts as a hit. Of older blocks, only the times of
 //! their spans are kept, which tell [late traces](crate::late).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_block::{Block, TraceFilter};
-use clew_catalog::{Incarnation, ObjectKey, ObjectMeta, TenantBlock};
+use clew_block::TraceFilter;
+use clew_catalog::{Incarnation, ObjectKey, ObjectMeta};
 use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos, inject_bug};
 use parking_lot::RwLock;
-
-use crate::IngesterError;
-use crate::shard::Shard;
 
 /// The most objects of a shard that the metastore lists, in every release.
 const LISTED_MAX: usize = 4_096;
@@ -25,7 +22,7 @@ const LISTED_MAX: usize = 4_096;
 pub(crate) struct RecentFlush {
     pub(crate) object: Arc<ObjectMeta>,
     pub(crate) filters: BTreeMap<TenantId, TraceFilter>,
-    /// When this process made or found it, on the monotonic clock: wall clocks are set.
+    /// When this process wrote or loaded it. On the monotonic clock, because wall clocks can jump.
     pub(crate) seen: Duration,
 }
 
@@ -43,14 +40,14 @@ struct RecentFlushesState {
     tenants: BTreeMap<TenantId, TenantFilters>,
     /// Spans up to this time may be in blocks that the metastore did not list.
     unlisted_until: Option<UnixNanos>,
-    /// Whether the filters of the flushes before this leader's own are here.
+    /// Whether the filters of earlier leaders' flushes are loaded.
     complete: bool,
 }
 
 #[derive(Debug, Default)]
 struct TenantFilters {
     filters: Vec<(ObjectKey, TraceFilter)>,
-    /// Covers the spans of the blocks whose filters are not here.
+    /// Covers the spans of the blocks whose filters are not in memory.
     older_spans: Option<TimeInterval>,
 }
 
@@ -65,7 +62,7 @@ impl RecentFlushesState {
         }
     }
 
-    /// Keeps only the times of an object's spans.
+    /// Drops the filters of an object, and keeps only the time range of its spans.
     fn retire(&mut self, object: &ObjectMeta) {
         for block in &object.tenants {
             let tenant = self.tenants.entry(block.tenant.clone()).or_default();
@@ -88,7 +85,7 @@ impl RecentFlushes {
         *self.state.write() = RecentFlushesState::default();
     }
 
-    /// Adds the objects found in the catalog; from now on a miss is a miss.
+    /// Adds the objects found in the catalog; from now on, a filter miss is conclusive.
     pub(crate) fn load(
         &self,
         recent: Vec<RecentFlush>,
@@ -131,11 +128,11 @@ impl RecentFlushes {
     }
 
     /// How long filters are kept.
-    fn retention(&self) -> Duration {
+    pub(crate) fn retention(&self) -> Duration {
         self.horizon.saturating_add(self.tolerance())
     }
 
-    /// Whether the filters of the object are here.
+    /// Whether the filters of the object are in memory.
     pub(crate) fn contains(&self, key: ObjectKey) -> bool {
         self.state.read().contains(key)
     }
@@ -149,7 +146,7 @@ impl RecentFlushes {
         !is_complete || filters.any(|(_, filter)| filter.contains(trace))
     }
 
-    /// A period that covers the tenant's spans in all blocks whose filters are not here.
+    /// A period that covers the tenant's spans in all blocks whose filters are not in memory.
     pub(crate) fn older_spans(&self, tenant: &TenantId) -> Option<TimeInterval> {
         let state = self.state.read();
         let listed = state.tenants.get(tenant).and_then(|known| known.older_spans);
@@ -184,72 +181,21 @@ impl RecentFlushes {
     }
 }
 
-impl Shard {
-    /// Reads the filters of recent flushes from the bucket.
-    ///
-    /// Recent is counted back from the latest flush, which is where the replay of the log begins.
-    /// The entries after it may be older than the horizon, if no node was running.
-    pub(crate) async fn load_recent(&self, watermark: u64) -> Result<(), IngesterError> {
-        let (retention, seen) = (self.recent.retention(), self.deps.clock.monotonic());
-        // The timestamps of the catalog can jump, so the metastore is asked for real ages as well.
-        let young = self.metastore.flushes(self.shard, self.incarnation, retention).await?;
-        let mut objects = self.list_objects().await?;
-        inject_bug!(
-            "bug::horizon_from_now",
-            objects.retain(|object| self.deps.clock.now_unix().since(object.data_at) <= retention)
-        );
-        let young: BTreeSet<ObjectKey> = young.iter().map(|object| object.key).collect();
-        let latest = objects.iter().map(|object| object.data_at).max().unwrap_or_default();
-        let unlisted_until = unlisted_until(&objects);
-        let is_own = |object: &ObjectMeta| {
-            object.incarnation() == Some(self.incarnation) && object.through.index > watermark
-        };
-        objects.retain(|object| !is_own(object) && !object.keeps_rollups());
-        let (recent, older): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| {
-            young.contains(&object.key) || latest.since(object.data_at) <= retention
-        });
-        let mut flushes = Vec::new();
-        for object in recent {
-            let mut filters = BTreeMap::new();
-            for block in &object.tenants {
-                filters.insert(block.tenant.clone(), self.read_filter(object.key, block).await?);
-            }
-            flushes.push(RecentFlush { object: Arc::new(object), filters, seen });
-        }
-        self.recent.load(flushes, &older, unlisted_until);
-        Ok(())
-    }
-
-    /// The objects of the shard, flushed or merged, oldest first. See [`unlisted_until`].
-    pub(crate) async fn list_objects(&self) -> Result<Vec<ObjectMeta>, IngesterError> {
-        Ok(self.metastore.flushes(self.shard, self.incarnation, Duration::MAX).await?)
-    }
-
-    pub(crate) async fn read_filter(
-        &self,
-        key: ObjectKey,
-        block: &TenantBlock,
-    ) -> Result<TraceFilter, IngesterError> {
-        let end = block.offset + block.length;
-        let tail = end - u64::from(block.tail_length)..end;
-        let opened = Block::open(&self.bucket.get_range(&key.to_string(), tail).await?)?;
-        Ok(TraceFilter::clone(opened.filter()))
-    }
-}
-
-/// If the list of a shard's objects may lack the oldest ones: until when those were flushed.
+/// If the listing of a shard's objects may be truncated, the time up to which objects may be
+/// missing.
 pub(crate) fn unlisted_until(objects: &[ObjectMeta]) -> Option<UnixNanos> {
     objects.first().filter(|_| objects.len() >= LISTED_MAX).map(|oldest| oldest.data_at)
 }
 
-/// The shortest period that contains both. Unlike in [`TimeInterval::covering`], a start of zero counts.
+/// The shortest period that contains both. Unlike in [`TimeInterval::covering`], a start of zero
+/// counts.
 pub(crate) fn covering(one: TimeInterval, other: TimeInterval) -> TimeInterval {
     TimeInterval { start: one.start.min(other.start), end: one.end.max(other.end) }
 }
 
 #[cfg(test)]
 pub(crate) mod tests {
-    use clew_catalog::LogPosition;
+    use clew_catalog::{LogPosition, TenantBlock};
     use clew_ring::ShardId;
 
     use super::*;
@@ -293,7 +239,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn not_knowing_counts_as_a_hit() {
+    fn unloaded_filters_count_as_a_hit() {
         let recent = RecentFlushes::new(Duration::from_secs(60));
         let (seen, unseen) = (TraceId([1; 16]), TraceId([2; 16]));
         assert!(recent.may_hold(&TenantId::single(), &unseen));
@@ -351,7 +297,7 @@ pub(crate) mod tests {
     }
 
     #[test]
-    fn a_difference_is_covered_whole_or_not_at_all() {
+    fn a_log_range_is_covered_whole_or_not_at_all() {
         let recent = RecentFlushes::new(Duration::from_secs(3600));
         recent.load(vec![flush(4, 9, 1, &[])], &[], None);
         recent.push(flush(9, 12, 2, &[]));

@@ -1,4 +1,4 @@
-//! Bytes of the log that are not what was written: counted and passed over, never a panic.
+//! Corrupt log entries are counted and skipped, and never cause a panic.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 

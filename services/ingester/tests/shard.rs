@@ -1,5 +1,5 @@
-//! An ingester against a real log, a real bucket and the real catalog (without raft), through the
-//! service its clients see: what is acknowledged is read back, once, whatever is flushed meanwhile.
+//! Tests an ingester through its gRPC service, with a real log, bucket and catalog (without raft):
+//! acknowledged spans are read back exactly once, whatever is flushed meanwhile.
 
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
@@ -93,7 +93,7 @@ impl MetastoreService for FakeMetastore {
 
 type Client = ShardServiceClient<Channel>;
 
-struct Running {
+struct RunningIngester {
     client: Client,
     bucket: Bucket,
     metastore: FakeMetastore,
@@ -103,7 +103,7 @@ struct Running {
     stop: StopToken,
 }
 
-async fn start(dir: &Path, metastore: FakeMetastore, config: IngesterConfig) -> Running {
+async fn start(dir: &Path, metastore: FakeMetastore, config: IngesterConfig) -> RunningIngester {
     let deps = Deps::system(2);
     let store = LogStore::open(&dir.join("raft"), &LogOptions::default(), &deps).unwrap();
     let host = RaftHost::new(store.clone(), Arc::new(NoPeers), deps.clone());
@@ -126,7 +126,7 @@ async fn start(dir: &Path, metastore: FakeMetastore, config: IngesterConfig) -> 
     let (handle, stop) = (ingester.handle(), StopToken::new());
     deps.tasks.spawn(ingester.run(stop.clone()));
     handle.ready().await.unwrap();
-    Running { client, bucket, metastore, deps, host, store, stop }
+    RunningIngester { client, bucket, metastore, deps, host, store, stop }
 }
 
 fn new_catalog() -> FakeMetastore {
@@ -137,7 +137,7 @@ fn new_catalog() -> FakeMetastore {
     metastore
 }
 
-impl Running {
+impl RunningIngester {
     async fn end(self) {
         self.stop.stop();
         self.deps.tasks.finish().await;
@@ -203,7 +203,7 @@ impl Running {
         };
         let request = ShardFetchRequest { cut: Some(cut), request: Some(request) };
         match self.client.fetch(request).await.unwrap().into_inner().answer.unwrap() {
-            shard_fetch_response::Answer::Result(found) => spans_of(&found.traces),
+            shard_fetch_response::Answer::Result(found) => decode_span_ids(&found.traces),
             other => panic!("{other:?}"),
         }
     }
@@ -214,19 +214,20 @@ impl Running {
         let objects: Vec<Arc<ObjectMeta>> = self.metastore.0.lock().objects().cloned().collect();
         let mut spans = Vec::new();
         for object in objects {
-            let Some(place) = object.block(&tenant) else { continue };
+            let Some(location) = object.block(&tenant) else { continue };
             let key = object.key.to_string();
-            let range = place.offset..place.offset + place.length;
+            let range = location.offset..location.offset + location.length;
             let bytes = self.bucket.get_range(&key, range).await.unwrap();
             let block = Block::open(&bytes).unwrap();
             for (at, entry) in block.pages().entries().iter().enumerate() {
-                let place = |position| usize::try_from(position).unwrap();
-                let slice = |range: &Range<u64>| bytes.slice(place(range.start)..place(range.end));
+                let offset = |position| usize::try_from(position).unwrap();
+                let slice =
+                    |range: &Range<u64>| bytes.slice(offset(range.start)..offset(range.end));
                 let (packed, columns) = (slice(&entry.bytes), slice(&entry.columns));
                 let page = block.page(at, &packed, &columns).unwrap();
                 for (id, _) in page.traces() {
                     let trace = page.trace(&id, block.records()).unwrap();
-                    spans.extend(spans_of(&Bytes::from(trace.encode())));
+                    spans.extend(decode_span_ids(&Bytes::from(trace.encode())));
                 }
             }
         }
@@ -260,7 +261,7 @@ fn batch(tenant: &str, spans: &[(u8, u8)]) -> Batch {
     }
 }
 
-fn spans_of(traces: &Bytes) -> Vec<(u8, u8)> {
+fn decode_span_ids(traces: &Bytes) -> Vec<(u8, u8)> {
     let mut spans: Vec<(u8, u8)> = Trace::decode(traces)
         .unwrap()
         .iter()
@@ -276,7 +277,7 @@ fn spans_of(traces: &Bytes) -> Vec<(u8, u8)> {
 }
 
 #[tokio::test]
-async fn what_is_acknowledged_is_in_the_head_or_in_blocks_once() {
+async fn acknowledged_spans_are_in_the_head_or_in_blocks_once() {
     let dir = tempfile::tempdir().unwrap();
     let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
     running.append("a", &[(1, 1), (2, 1)]).await;
@@ -424,7 +425,7 @@ async fn after_a_long_outage_the_horizon_counts_from_the_last_flush() {
 }
 
 /// An ingester that has flushed the traces 1 and 2, and only has the filter of the second.
-async fn beyond_the_horizon(dir: &Path) -> Running {
+async fn start_with_expired_filter(dir: &Path) -> RunningIngester {
     let config = IngesterConfig {
         trace_horizon: HumanDuration(Duration::ZERO),
         ..IngesterConfig::default()
@@ -440,7 +441,7 @@ async fn beyond_the_horizon(dir: &Path) -> Running {
 #[tokio::test]
 async fn late_traces_count_as_split_until_their_flush_has_checked_them() {
     let dir = tempfile::tempdir().unwrap();
-    let mut running = beyond_the_horizon(dir.path()).await;
+    let mut running = start_with_expired_filter(dir.path()).await;
     running.append("a", &[(1, 1), (7, 1)]).await;
     running.append("b", &[(1, 1)]).await;
     assert_eq!(running.split_in_head("a").await, [1, 7]);
@@ -453,7 +454,7 @@ async fn late_traces_count_as_split_until_their_flush_has_checked_them() {
 #[tokio::test]
 async fn late_traces_that_cannot_be_checked_are_marked() {
     let dir = tempfile::tempdir().unwrap();
-    let mut running = beyond_the_horizon(dir.path()).await;
+    let mut running = start_with_expired_filter(dir.path()).await;
     let oldest = running.metastore.0.lock().objects().next().unwrap().key.to_string();
     std::fs::remove_file(dir.path().join("bucket").join(oldest)).unwrap();
     running.append("a", &[(1, 1), (7, 1)]).await;
@@ -477,7 +478,8 @@ async fn filters_that_could_not_be_read_are_read_later() {
     again.append("a", &[(2, 1)]).await;
     again.flush().await;
     std::fs::rename(&away, &object).unwrap();
-    // The filters are read after this flush at the latest; the one behind it waits for that.
+    // The filters are loaded after the first of these flushes at the latest, and the second waits
+    // for that.
     for trace in [3, 4] {
         again.append("a", &[(trace, 1)]).await;
         again.flush().await;
@@ -507,7 +509,7 @@ async fn a_small_head_is_flushed_by_itself() {
 }
 
 #[tokio::test]
-async fn what_is_acknowledged_is_read_while_the_bucket_is_away() {
+async fn acknowledged_spans_are_readable_during_a_bucket_outage() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = IngesterConfig::default();
     config.flush.spans_max = 2;
@@ -528,7 +530,7 @@ async fn what_is_acknowledged_is_read_while_the_bucket_is_away() {
 }
 
 #[tokio::test]
-async fn flushes_asked_for_during_ingest_lose_and_double_nothing() {
+async fn requested_flushes_neither_lose_nor_duplicate_spans() {
     let dir = tempfile::tempdir().unwrap();
     let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
     let mut sent = Vec::new();
@@ -553,7 +555,7 @@ async fn a_full_head_asks_the_sender_to_retry() {
     let mut config = IngesterConfig::default();
     config.flush.bytes_max = clew_runtime::units::ByteSize(1);
     config.head_bytes_max = clew_runtime::units::ByteSize(2);
-    // Nothing can be flushed: a file is where the bucket's folder should be.
+    // Nothing can be flushed: a file is where the bucket's directory should be.
     let mut running = start(dir.path(), new_catalog(), config).await;
     std::fs::remove_dir_all(dir.path().join("bucket")).unwrap();
     std::fs::write(dir.path().join("bucket"), "in the way").unwrap();

@@ -1,17 +1,16 @@
-//! The slowest pace of a body: one that would deliver what has arrived within the time for a whole
-//! body. A body may be slower only for a while, so that a stalled sender is noticed long before
-//! that time is over.
+//! Detects stalled senders long before the body timeout. The minimum rate is one that would deliver
+//! the bytes received so far within that timeout, and a body may fall below it only for a while.
 
 use std::time::Duration;
 
-use super::BodyLimits;
+use super::limits::BodyLimits;
 
 /// How long to wait for more of a body.
 pub(super) struct StallTimeout {
     limits: BodyLimits,
-    /// When the whole body has to be there.
+    /// The deadline for the whole body.
     end: Duration,
-    /// When the next piece has to be there.
+    /// The deadline for the next chunk.
     due: Duration,
     bytes: usize,
 }
@@ -23,12 +22,13 @@ impl StallTimeout {
         StallTimeout { limits, end, due, bytes: 0 }
     }
 
-    /// The time until the next piece has to be there.
+    /// The time left for the next chunk.
     pub(super) fn remaining(&self, now: Duration) -> Duration {
         self.due.min(self.end).saturating_sub(now)
     }
 
-    /// Waits longer for a body that grew: by the share of the time that the piece has of the body.
+    /// Extends the deadline for a new chunk, by the chunk's fraction of the body so far times the
+    /// body timeout.
     pub(super) fn extend(&mut self, bytes: usize, now: Duration) {
         if bytes == 0 {
             return;
@@ -52,15 +52,15 @@ mod tests {
         retry_after: Duration::from_secs(1),
     };
 
-    /// When patience ends with a body that grows by these bytes each second.
+    /// The second at which a body times out that grows by these bytes each second.
     fn ends_after(bytes: impl Fn(u64) -> usize) -> u64 {
-        let mut patience = StallTimeout::new(LIMITS, Duration::ZERO);
+        let mut stall_timeout = StallTimeout::new(LIMITS, Duration::ZERO);
         for second in 0.. {
             let now = Duration::from_secs(second);
-            if patience.remaining(now).is_zero() {
+            if stall_timeout.remaining(now).is_zero() {
                 return second;
             }
-            patience.extend(bytes(second), now);
+            stall_timeout.extend(bytes(second), now);
         }
         unreachable!("there is an end to all bodies")
     }

@@ -2,22 +2,22 @@
 
 use std::io::{Error, ErrorKind, Result};
 
-/// What the decompressor holds beside its output: a compressed block and the same without
-/// compression, 4 MiB each at most, and as much again where blocks refer to those before.
+/// The decompressor's own memory: one block before and after decompression, at most 4 MiB each, and
+/// another 4 MiB for linked blocks.
 pub(super) const BUFFERS_BYTES: usize = 12 << 20;
 
 /// The first bytes of a frame.
 const MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 
-/// Checks that a frame has its end: the decompressor takes a body that was cut between two blocks
-/// for a whole one. What is no frame at all is left to it.
+/// Checks that a frame has its end mark, because the decompressor accepts a body that was truncated
+/// between two blocks. Input that is not a frame is left to the decompressor.
 pub(super) fn check_end(raw: &[u8]) -> Result<()> {
     let truncated = || Error::from(ErrorKind::UnexpectedEof);
     let Some(frame) = raw.strip_prefix(&MAGIC) else { return Ok(()) };
     let flags = frame.first().ok_or_else(truncated)?;
     let has = |bit: u8| flags & bit != 0;
     let (block_checksums, content_size, dictionary) = (has(0x10), has(0x08), has(0x01));
-    // Flags, block size and a checksum, with what is optional.
+    // Skip the header: flags, block size, checksum, and the optional fields.
     let mut at = 3 + if content_size { 8 } else { 0 } + if dictionary { 4 } else { 0 };
     loop {
         let size = frame.get(at..).and_then(|rest| rest.first_chunk()).ok_or_else(truncated)?;
@@ -26,7 +26,7 @@ pub(super) fn check_end(raw: &[u8]) -> Result<()> {
         let size = u32::from_le_bytes(*size) & 0x7fff_ffff;
         if size == 0 {
             let content_checksum = if has(0x04) { 4 } else { 0 };
-            return super::check_trailing(
+            return super::errors::check_trailing(
                 frame.get(at + content_checksum..).ok_or_else(truncated)?,
             );
         }

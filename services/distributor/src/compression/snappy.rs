@@ -1,18 +1,18 @@
-//! Snappy in its two forms. In one the whole body is a block that says how long it will be; the
-//! other is a stream of such blocks. Older collectors send the second under the name of the first,
-//! so the body itself decides.
+//! Snappy's two formats: a single block with a length prefix, or a framed stream of such blocks.
+//! Older collectors send the stream under the name of the block format, so the body itself decides.
 
-use super::{ContentEncoding, too_large};
+use super::errors::too_large;
 use crate::admission::AdmissionPermit;
+use crate::content_encoding::ContentEncoding;
 use crate::error::PushError;
 
 /// What every framed stream begins with (google/snappy, `framing_format.txt`).
 const STREAM_BEGIN: &[u8] = b"\xff\x06\x00\x00sNaPpY";
 
-/// More output for a byte of input than any block has: three bytes give 64 at most.
+/// An upper bound on the compression ratio: three bytes expand to at most 64.
 const RATIO_MAX: usize = 22;
 
-/// Whether a body is a stream of blocks. Without any, encoders leave out its beginning, too.
+/// Whether a body is a framed stream. Encoders omit the header of an empty stream.
 pub(super) fn is_framed(raw: &[u8]) -> bool {
     raw.is_empty() || raw.starts_with(STREAM_BEGIN)
 }
@@ -21,7 +21,7 @@ pub(super) fn is_framed(raw: &[u8]) -> bool {
 pub(super) fn decode_block(
     raw: &[u8],
     bytes_max: usize,
-    hold: &mut AdmissionPermit,
+    permit: &mut AdmissionPermit,
 ) -> Result<Vec<u8>, PushError> {
     let damaged = |error: snap::Error| PushError::Coding {
         coding: ContentEncoding::Snappy.as_str(),
@@ -35,6 +35,6 @@ pub(super) fn decode_block(
     if length > bytes_max {
         return Err(too_large(bytes_max));
     }
-    hold.grow(length)?;
+    permit.grow(length)?;
     snap::raw::Decoder::new().decompress_vec(raw).map_err(damaged)
 }

@@ -6,8 +6,8 @@ use proptest::prelude::*;
 
 use super::*;
 
-fn hold(bytes_max: u64) -> AdmissionPermit {
-    crate::admission::alone(bytes_max)
+fn permit(bytes_max: u64) -> AdmissionPermit {
+    crate::admission::test_permit(bytes_max)
 }
 
 fn gzip(plain: &[u8]) -> Bytes {
@@ -79,13 +79,13 @@ fn exactly_the_limit_passes_and_one_byte_more_does_not() {
     for size in [0, 1, STEP_BYTES - 1, STEP_BYTES, STEP_BYTES + 1, 3 * STEP_BYTES] {
         let plain = vec![7; size];
         for (coding, encode) in FORMS {
-            let mut hold = hold(1 << 30);
+            let mut permit = permit(1 << 30);
             let raw = encode(&plain);
-            hold.grow(raw.len()).unwrap();
-            assert_eq!(coding.decode(raw.clone(), size, &mut hold).unwrap(), plain);
-            assert_eq!(hold.bytes(), size as u64, "{coding:?}: the output alone is held");
+            permit.grow(raw.len()).unwrap();
+            assert_eq!(coding.decode(raw.clone(), size, &mut permit).unwrap(), plain);
+            assert_eq!(permit.bytes(), size as u64, "{coding:?}: the output alone is held");
             if size > 0 {
-                let refused = coding.decode(raw, size - 1, &mut hold).unwrap_err();
+                let refused = coding.decode(raw, size - 1, &mut permit).unwrap_err();
                 assert_eq!(refused, too_large(size - 1), "{coding:?}");
             }
         }
@@ -97,11 +97,11 @@ fn a_bomb_is_refused_within_the_memory_allowed() {
     let plain = vec![0; 64 << 20];
     for (coding, encode) in FORMS {
         let raw = encode(&plain);
-        // Twice: a decompressor may keep what it refers back to.
+        // Twice the limit, because a decompressor may keep a window.
         let limit = 1 << 20;
-        let refused = coding.decode(raw.clone(), limit, &mut hold(2 * (limit + 1) as u64));
+        let refused = coding.decode(raw.clone(), limit, &mut permit(2 * (limit + 1) as u64));
         assert_eq!(refused.unwrap_err(), too_large(limit), "{coding:?}");
-        let refused = coding.decode(raw, 1 << 27, &mut hold(1 << 19));
+        let refused = coding.decode(raw, 1 << 27, &mut permit(1 << 19));
         assert!(matches!(refused, Err(PushError::Busy { .. })), "{coding:?}");
     }
 }
@@ -115,13 +115,13 @@ fn zstd_frame(window_log: u8) -> Bytes {
 fn zstd_windows_are_accepted_up_to_what_collectors_use() {
     for window_log in [10, 23, 24, 25] {
         let decoded =
-            ContentEncoding::Zstd.decode(zstd_frame(window_log), 1_000, &mut hold(1_000_000));
+            ContentEncoding::Zstd.decode(zstd_frame(window_log), 1_000, &mut permit(1_000_000));
         assert_eq!(decoded.unwrap(), "", "{window_log}");
     }
     // Also behind another frame.
     let behind = [zstd(b"abc"), zstd_frame(26)].concat().into();
     for raw in [zstd_frame(26), zstd_frame(31), behind] {
-        let refused = ContentEncoding::Zstd.decode(raw, 1_000, &mut hold(1_000_000)).unwrap_err();
+        let refused = ContentEncoding::Zstd.decode(raw, 1_000, &mut permit(1_000_000)).unwrap_err();
         assert!(matches!(refused, PushError::ZstdWindow { .. }), "{refused:?}");
         assert!(refused.message().contains("lower compression level"), "{refused}");
     }
@@ -135,10 +135,10 @@ fn the_memory_of_a_zstd_window_is_counted() {
     writer.write_all(&plain).unwrap();
     let raw = Bytes::from(writer.finish().unwrap());
     let decode = |room: usize| {
-        let mut hold = hold((raw.len() + room) as u64);
-        hold.grow(raw.len()).unwrap();
-        let decoded = ContentEncoding::Zstd.decode(raw.clone(), plain.len(), &mut hold)?;
-        assert_eq!((&decoded[..], hold.bytes()), (&plain[..], plain.len() as u64));
+        let mut permit = permit((raw.len() + room) as u64);
+        permit.grow(raw.len()).unwrap();
+        let decoded = ContentEncoding::Zstd.decode(raw.clone(), plain.len(), &mut permit)?;
+        assert_eq!((&decoded[..], permit.bytes()), (&plain[..], plain.len() as u64));
         Ok(())
     };
     assert!(matches!(decode(2 * plain.len() - 1), Err(PushError::Busy { .. })));
@@ -149,7 +149,7 @@ fn the_memory_of_a_zstd_window_is_counted() {
 fn a_snappy_block_that_lies_about_its_length_takes_no_memory() {
     // The length is 2^30, and nothing follows.
     let raw = Bytes::from_static(&[0x80, 0x80, 0x80, 0x80, 0x04, 0x00]);
-    let refused = ContentEncoding::Snappy.decode(raw, 1 << 31, &mut hold(1_000));
+    let refused = ContentEncoding::Snappy.decode(raw, 1 << 31, &mut permit(1_000));
     assert!(matches!(refused, Err(PushError::Coding { .. })), "{refused:?}");
 }
 
@@ -159,10 +159,11 @@ fn a_truncated_body_is_damaged_at_every_length() {
     for (coding, encode) in FORMS {
         let raw = encode(&plain);
         for cut in 1..raw.len() {
-            let decoded = coding.decode(raw.slice(..cut), 1 << 20, &mut hold(1 << 30));
+            let decoded = coding.decode(raw.slice(..cut), 1 << 20, &mut permit(1 << 30));
             match decoded {
                 Err(PushError::Coding { .. }) => {}
-                // A stream of snappy blocks has no end: cut behind its beginning it is empty.
+                // A snappy stream has no end mark, so truncating it after its header leaves a valid
+                // empty stream.
                 Ok(decoded) if snappy::is_framed(&raw) => assert_eq!((cut, decoded.len()), (10, 0)),
                 other => panic!("{coding:?} cut at {cut}: {other:?}"),
             }
@@ -174,11 +175,11 @@ proptest! {
     #[test]
     fn random_bytes_never_panic(raw in prop::collection::vec(any::<u8>(), 0..200)) {
         for (coding, encode) in FORMS {
-            let _ = coding.decode(raw.clone().into(), 1_000, &mut hold(1 << 30));
-            // With a good beginning.
+            let _ = coding.decode(raw.clone().into(), 1_000, &mut permit(1 << 30));
+            // With a valid header.
             let mut begun = encode(b"abc")[..4].to_vec();
             begun.extend_from_slice(&raw);
-            let _ = coding.decode(begun.into(), 1_000, &mut hold(1 << 30));
+            let _ = coding.decode(begun.into(), 1_000, &mut permit(1 << 30));
         }
     }
 }

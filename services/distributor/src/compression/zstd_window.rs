@@ -1,5 +1,5 @@
-//! How much of its output a zstd frame refers back to. A decompressor keeps that much, and a frame
-//! may ask for terabytes (RFC 8878 section 3.1.1.1.2).
+//! Limits the window size of zstd frames. A decompressor keeps that much output in memory, and a
+//! frame may ask for terabytes (RFC 8878 section 3.1.1.1.2).
 
 use zstd::zstd_safe::{find_frame_compressed_size, get_frame_content_size};
 
@@ -12,8 +12,8 @@ pub(super) const LOG_MAX: u32 = 25;
 /// The first bytes of a frame.
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
-/// The largest window of the frames in `raw`, in bytes. What is no frame is left to the
-/// decompressor.
+/// Returns the largest window of the frames in `raw`, in bytes. Input that is not a frame is left
+/// to the decompressor.
 ///
 /// # Errors
 /// [`PushError::ZstdWindow`] when it is larger than accepted.

@@ -11,7 +11,7 @@ use tower_http::cors::{AllowCredentials, AllowHeaders, AllowOrigin, CorsLayer};
 /// How long a browser may remember a preflight; Chrome caps it here.
 const MAX_AGE: std::time::Duration = std::time::Duration::from_secs(7_200);
 
-/// A layer that answers preflights and marks answers for the allowed origins.
+/// A layer that handles preflights and adds CORS headers for the allowed origins.
 pub(crate) fn layer(origins: &[String]) -> CorsLayer {
     let (patterns, trusted) = (origins.to_vec(), origins.to_vec());
     CorsLayer::new()

@@ -40,7 +40,7 @@ pub(crate) const EPOCH: UnixNanos = UnixNanos::from_seconds(1_700_000_000);
 
 /// A batch as a shard stored it.
 #[derive(Debug, Clone)]
-pub(crate) struct Stored {
+pub(crate) struct StoredBatch {
     pub(crate) shard: u32,
     pub(crate) tenant: String,
     pub(crate) fallback: bool,
@@ -51,18 +51,18 @@ pub(crate) struct Stored {
 
 /// What a shard does with an append.
 #[derive(Debug, Clone, Default)]
-pub(crate) enum Behaviour {
+pub(crate) enum ShardBehaviour {
     #[default]
     Store,
     Refuse(ServiceError),
-    /// Stores it, but the answer is lost.
+    /// Stores it, but the response is lost.
     StoreAndRefuse(ServiceError),
     /// Waits until [`Shards::release`], then stores it.
     Hang,
 }
 
 /// All fake shards.
-pub(crate) struct Shards {
+pub(crate) struct FakeShards {
     state: Mutex<State>,
     arrived: Semaphore,
     released: Semaphore,
@@ -71,14 +71,14 @@ pub(crate) struct Shards {
 
 #[derive(Default)]
 struct State {
-    stored: Vec<Stored>,
-    behaviours: BTreeMap<u32, Behaviour>,
+    stored: Vec<StoredBatch>,
+    behaviours: BTreeMap<u32, ShardBehaviour>,
     leaderless: BTreeSet<ShardId>,
 }
 
-impl Shards {
-    fn new() -> Shards {
-        Shards {
+impl FakeShards {
+    fn new() -> FakeShards {
+        FakeShards {
             state: Mutex::default(),
             arrived: Semaphore::new(0),
             released: Semaphore::new(0),
@@ -87,7 +87,7 @@ impl Shards {
     }
 
     /// Sets what a shard does from now on.
-    pub(crate) fn behave(&self, shard: u32, behaviour: Behaviour) {
+    pub(crate) fn set_behaviour(&self, shard: u32, behaviour: ShardBehaviour) {
         self.state.lock().behaviours.insert(shard, behaviour);
     }
 
@@ -118,7 +118,7 @@ impl Shards {
     }
 
     /// Everything stored so far.
-    pub(crate) fn stored(&self) -> Vec<Stored> {
+    pub(crate) fn stored(&self) -> Vec<StoredBatch> {
         self.state.lock().stored.clone()
     }
 
@@ -146,7 +146,7 @@ impl Shards {
         }
         let bytes = |span| Bytes::copy_from_slice(scan.span_bytes(span));
         let spans = scan.spans.iter().map(|span| (span.trace_id, bytes(span))).collect();
-        self.state.lock().stored.push(Stored {
+        self.state.lock().stored.push(StoredBatch {
             shard: request.shard,
             tenant: batch.tenant,
             fallback: batch.fallback,
@@ -159,11 +159,11 @@ impl Shards {
 }
 
 /// One service for all shards; the request names the shard.
-struct Service(Arc<Shards>);
+struct Service(Arc<FakeShards>);
 
-type Answer<T> = Result<tonic::Response<T>, Status>;
+type RpcResult<T> = Result<tonic::Response<T>, Status>;
 
-fn failure_of(status: Status) -> AppendFailure {
+fn to_append_failure(status: Status) -> AppendFailure {
     let ServiceError { kind, reason, message, retry_after } = ServiceError::from(status);
     let retry_after_millis =
         retry_after.map_or(0, |delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
@@ -175,13 +175,13 @@ impl Service {
         let behaviour = self.0.state.lock().behaviours.get(&request.shard).cloned();
         self.0.arrived.add_permits(1);
         match behaviour.unwrap_or_default() {
-            Behaviour::Store => self.0.store(request)?,
-            Behaviour::Refuse(problem) => return Err(problem.into()),
-            Behaviour::StoreAndRefuse(problem) => {
+            ShardBehaviour::Store => self.0.store(request)?,
+            ShardBehaviour::Refuse(error) => return Err(error.into()),
+            ShardBehaviour::StoreAndRefuse(error) => {
                 self.0.store(request)?;
-                return Err(problem.into());
+                return Err(error.into());
             }
-            Behaviour::Hang => {
+            ShardBehaviour::Hang => {
                 self.0.released.acquire().await.unwrap().forget();
                 self.0.store(request)?;
             }
@@ -192,7 +192,7 @@ impl Service {
 
 #[async_trait::async_trait]
 impl ShardService for Service {
-    async fn append(&self, request: tonic::Request<AppendRequest>) -> Answer<AppendResponse> {
+    async fn append(&self, request: tonic::Request<AppendRequest>) -> RpcResult<AppendResponse> {
         let batches = request.into_inner().batches;
         assert!(!batches.is_empty());
         self.0.calls.fetch_add(1, Ordering::Relaxed);
@@ -201,53 +201,56 @@ impl ShardService for Service {
         let outcomes = appended.into_iter().map(|appended| AppendOutcome {
             outcome: Some(match appended {
                 Ok(()) => append_outcome::Outcome::Index(1),
-                Err(status) => append_outcome::Outcome::Failure(failure_of(status)),
+                Err(status) => append_outcome::Outcome::Failure(to_append_failure(status)),
             }),
         });
         Ok(tonic::Response::new(AppendResponse { outcomes: outcomes.collect() }))
     }
 
-    async fn cut(&self, _: tonic::Request<CutRequest>) -> Answer<CutResponse> {
+    async fn cut(&self, _: tonic::Request<CutRequest>) -> RpcResult<CutResponse> {
         Err(Status::unimplemented("append only"))
     }
 
-    async fn ask(&self, _: tonic::Request<LeafRequest>) -> Answer<LeafResponse> {
+    async fn ask(&self, _: tonic::Request<LeafRequest>) -> RpcResult<LeafResponse> {
         Err(Status::unimplemented("append only"))
     }
 
-    async fn search(&self, _: tonic::Request<ShardSearchRequest>) -> Answer<ShardSearchResponse> {
+    async fn search(
+        &self,
+        _: tonic::Request<ShardSearchRequest>,
+    ) -> RpcResult<ShardSearchResponse> {
         Err(Status::unimplemented("append only"))
     }
 
-    async fn fetch(&self, _: tonic::Request<ShardFetchRequest>) -> Answer<ShardFetchResponse> {
+    async fn fetch(&self, _: tonic::Request<ShardFetchRequest>) -> RpcResult<ShardFetchResponse> {
         Err(Status::unimplemented("append only"))
     }
 
     async fn tag_names(
         &self,
         _: tonic::Request<ShardTagNamesRequest>,
-    ) -> Answer<ShardTagNamesResponse> {
+    ) -> RpcResult<ShardTagNamesResponse> {
         Err(Status::unimplemented("append only"))
     }
 
     async fn tag_values(
         &self,
         _: tonic::Request<ShardTagValuesRequest>,
-    ) -> Answer<ShardTagValuesResponse> {
+    ) -> RpcResult<ShardTagValuesResponse> {
         Err(Status::unimplemented("append only"))
     }
 
-    async fn flush(&self, _: tonic::Request<FlushRequest>) -> Answer<FlushResponse> {
+    async fn flush(&self, _: tonic::Request<FlushRequest>) -> RpcResult<FlushResponse> {
         Err(Status::unimplemented("append only"))
     }
 }
 
-/// The rates that tenants have of their own.
+/// Rate limit overrides, by tenant.
 type Rates = Arc<Mutex<BTreeMap<TenantId, TenantRates>>>;
 
 struct FakeRouter {
     map: Arc<ShardMap>,
-    shards: Arc<Shards>,
+    shards: Arc<FakeShards>,
     rates: Rates,
     channel: Channel,
 }
@@ -269,9 +272,9 @@ impl WriteRouter for FakeRouter {
     }
 }
 
-/// A distributor and its world.
+/// A distributor and its fake environment.
 pub(crate) struct Cluster {
-    pub(crate) shards: Arc<Shards>,
+    pub(crate) shards: Arc<FakeShards>,
     pub(crate) rates: Rates,
     pub(crate) time: ManualTime,
     pub(crate) metrics: MetricsRegistry,
@@ -280,9 +283,9 @@ pub(crate) struct Cluster {
     pub(crate) tasks: TaskSpawner,
 }
 
-/// An answer over HTTP.
+/// An HTTP response with its body collected.
 #[derive(Debug)]
-pub(crate) struct Answered {
+pub(crate) struct TestResponse {
     pub(crate) status: StatusCode,
     pub(crate) headers: http::HeaderMap,
     pub(crate) body: Bytes,
@@ -300,7 +303,7 @@ impl Cluster {
         multitenancy_enabled: bool,
         config: DistributorConfig,
     ) -> Cluster {
-        let shards = Arc::new(Shards::new());
+        let shards = Arc::new(FakeShards::new());
         let service = ShardServiceServer::new(Service(shards.clone()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX);
         let map = MapGeneration::uniform(GENERATION, shard_count).unwrap();
@@ -325,17 +328,21 @@ impl Cluster {
     }
 
     /// Sends a request to an OTLP port.
-    pub(crate) async fn ask(&self, request: Request<Body>) -> Answered {
-        answered(self.distributor.router().oneshot(request).await.unwrap()).await
+    pub(crate) async fn send(&self, request: Request<Body>) -> TestResponse {
+        collect_response(self.distributor.router().oneshot(request).await.unwrap()).await
     }
 
     /// Posts a body to `/v1/traces`.
-    pub(crate) async fn post(&self, headers: &[(&str, &str)], body: impl Into<Body>) -> Answered {
-        self.ask(post(headers, body)).await
+    pub(crate) async fn post(
+        &self,
+        headers: &[(&str, &str)],
+        body: impl Into<Body>,
+    ) -> TestResponse {
+        self.send(post(headers, body)).await
     }
 
     /// Posts an OTLP protobuf body.
-    pub(crate) async fn post_protobuf(&self, body: impl Into<Body>) -> Answered {
+    pub(crate) async fn post_protobuf(&self, body: impl Into<Body>) -> TestResponse {
         self.post(&[("content-type", "application/x-protobuf")], body).await
     }
 
@@ -356,14 +363,19 @@ pub(crate) fn post(headers: &[(&str, &str)], body: impl Into<Body>) -> Request<B
     request.body(body.into()).unwrap()
 }
 
-async fn answered(response: Response) -> Answered {
+async fn collect_response(response: Response) -> TestResponse {
     let (parts, body) = response.into_parts();
     let collected = body.collect().await.unwrap();
     let trailers = collected.trailers().cloned().unwrap_or_default();
-    Answered { status: parts.status, headers: parts.headers, body: collected.to_bytes(), trailers }
+    TestResponse {
+        status: parts.status,
+        headers: parts.headers,
+        body: collected.to_bytes(),
+        trailers,
+    }
 }
 
-impl Answered {
+impl TestResponse {
     pub(crate) fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).map(|value| value.to_str().unwrap())
     }

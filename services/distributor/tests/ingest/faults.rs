@@ -9,47 +9,47 @@ use clew_runtime::ServiceError;
 use clew_runtime::units::HumanDuration;
 use http::StatusCode;
 
-use crate::cluster::{Behaviour, Cluster, GENERATION};
+use crate::cluster::{Cluster, GENERATION, ShardBehaviour};
 use crate::otlp::{request, span, status, trace_id};
 
 fn down() -> ServiceError {
     ServiceError::new(ErrorKind::Unavailable, "not_leader", "this replica does not lead")
 }
 
-/// Home and fallbacks of the trace, as anyone computes them.
-fn places(cluster: &Cluster, trace: u32) -> Vec<u32> {
+/// The home and fallback shards of the trace.
+fn candidates(cluster: &Cluster, trace: u32) -> Vec<u32> {
     assert_eq!(cluster.map.generation(), GENERATION);
     let ring = Ring::new(std::sync::Arc::new(cluster.map.clone()));
-    let places = ring.candidate_shards(&TenantId::single(), trace_id(trace), 0);
-    places.all().iter().map(|ShardId(shard)| *shard).collect()
+    let candidates = ring.candidate_shards(&TenantId::single(), trace_id(trace), 0);
+    candidates.all().iter().map(|ShardId(shard)| *shard).collect()
 }
 
 #[tokio::test]
 async fn a_home_without_leader_falls_over_to_the_fallback() {
     let cluster = Cluster::new(8, false, DistributorConfig::default());
-    let places = places(&cluster, 5);
-    cluster.shards.set_leader(places[0], false);
+    let candidates = candidates(&cluster, 5);
+    cluster.shards.set_leader(candidates[0], false);
     assert_eq!(cluster.post_protobuf(request(&[span(5, 1, "a")])).await.status, StatusCode::OK);
     let stored = &cluster.shards.stored()[0];
-    assert_eq!((stored.shard, stored.fallback), (places[1], true));
-    cluster.shards.set_leader(places[0], true);
+    assert_eq!((stored.shard, stored.fallback), (candidates[1], true));
+    cluster.shards.set_leader(candidates[0], true);
     assert_eq!(cluster.post_protobuf(request(&[span(5, 2, "a")])).await.status, StatusCode::OK);
     let stored = &cluster.shards.stored()[1];
-    assert_eq!((stored.shard, stored.fallback), (places[0], false));
+    assert_eq!((stored.shard, stored.fallback), (candidates[0], false));
     assert_eq!(cluster.metric("clew_distributor_fallback_batches_total"), Some(1.0));
 }
 
 #[tokio::test]
-async fn places_that_fail_are_tried_in_order() {
+async fn fallback_shards_are_tried_in_order() {
     let cluster = Cluster::new(8, false, DistributorConfig::default());
-    let places = places(&cluster, 5);
-    cluster.shards.behave(places[0], Behaviour::Refuse(down()));
-    // Its answer is lost after the spans were stored: they are stored twice, never not at all.
-    cluster.shards.behave(places[1], Behaviour::StoreAndRefuse(down()));
+    let candidates = candidates(&cluster, 5);
+    cluster.shards.set_behaviour(candidates[0], ShardBehaviour::Refuse(down()));
+    // Its response is lost after the spans were stored: they are stored twice, never not at all.
+    cluster.shards.set_behaviour(candidates[1], ShardBehaviour::StoreAndRefuse(down()));
     assert_eq!(cluster.post_protobuf(request(&[span(5, 1, "a")])).await.status, StatusCode::OK);
     let stored = cluster.shards.stored();
     let shards: Vec<_> = stored.iter().map(|stored| (stored.shard, stored.fallback)).collect();
-    assert_eq!(shards, [(places[1], true), (places[2], true)]);
+    assert_eq!(shards, [(candidates[1], true), (candidates[2], true)]);
     assert_eq!(stored[0].spans, stored[1].spans);
 }
 
@@ -60,19 +60,19 @@ async fn one_shard_that_cannot_be_replaced_fails_the_whole_request() {
         ..DistributorConfig::default()
     };
     let cluster = Cluster::new(8, false, config);
-    let bad = places(&cluster, 5);
+    let bad = candidates(&cluster, 5);
     for shard in &bad {
-        cluster.shards.behave(*shard, Behaviour::Refuse(down()));
+        cluster.shards.set_behaviour(*shard, ShardBehaviour::Refuse(down()));
     }
-    let other = (6..).find(|trace| !bad.contains(&places(&cluster, *trace)[0])).unwrap();
+    let other = (6..).find(|trace| !bad.contains(&candidates(&cluster, *trace)[0])).unwrap();
     let body = request(&[span(5, 1, "a"), span(other, 1, "b")]);
-    let answer = cluster.post_protobuf(body.clone()).await;
-    assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
-    assert_eq!(answer.header("retry-after"), Some("1"));
-    assert_eq!(status(&answer.body).0, 14);
+    let response = cluster.post_protobuf(body.clone()).await;
+    assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(response.header("retry-after"), Some("1"));
+    assert_eq!(status(&response.body).0, 14);
     assert_eq!(cluster.shards.spans(), [span(other, 1, "b")]);
     for shard in bad {
-        cluster.shards.behave(shard, Behaviour::Store);
+        cluster.shards.set_behaviour(shard, ShardBehaviour::Store);
     }
     assert_eq!(cluster.post_protobuf(body).await.status, StatusCode::OK);
     let mut spans = cluster.shards.spans();
@@ -89,72 +89,72 @@ async fn an_election_is_waited_for() {
         ..DistributorConfig::default()
     };
     let cluster = Cluster::new(8, false, config);
-    let places = places(&cluster, 5);
-    for shard in &places {
-        cluster.shards.behave(*shard, Behaviour::Refuse(down()));
+    let candidates = candidates(&cluster, 5);
+    for shard in &candidates {
+        cluster.shards.set_behaviour(*shard, ShardBehaviour::Refuse(down()));
     }
-    let answering = cluster.post_protobuf(request(&[span(5, 1, "a")]));
-    tokio::pin!(answering);
-    for _ in 0..2 * places.len() {
+    let pending = cluster.post_protobuf(request(&[span(5, 1, "a")]));
+    tokio::pin!(pending);
+    for _ in 0..2 * candidates.len() {
         loop {
             tokio::select! {
                 biased;
-                answer = &mut answering => panic!("it gave up: {}", answer.status),
+                response = &mut pending => panic!("it gave up: {}", response.status),
                 () = cluster.shards.arrived() => break,
                 () = tokio::task::yield_now() => cluster.time.advance(Duration::from_millis(10)),
             }
         }
     }
-    cluster.shards.behave(places[0], Behaviour::Store);
-    let answer = loop {
+    cluster.shards.set_behaviour(candidates[0], ShardBehaviour::Store);
+    let response = loop {
         tokio::select! {
             biased;
-            answer = &mut answering => break answer,
+            response = &mut pending => break response,
             () = tokio::task::yield_now() => cluster.time.advance(Duration::from_millis(10)),
         }
     };
-    assert_eq!(answer.status, StatusCode::OK);
+    assert_eq!(response.status, StatusCode::OK);
     assert_eq!(cluster.shards.spans(), [span(5, 1, "a")]);
 }
 
 #[tokio::test]
-async fn without_any_place_nothing_is_sent() {
+async fn nothing_is_sent_without_a_writable_shard() {
     let cluster = Cluster::new(8, false, DistributorConfig::default());
-    let bad = places(&cluster, 5);
+    let bad = candidates(&cluster, 5);
     bad.iter().for_each(|shard| cluster.shards.set_leader(*shard, false));
-    let other = (6..).find(|trace| !bad.contains(&places(&cluster, *trace)[0])).unwrap();
-    let answer = cluster.post_protobuf(request(&[span(other, 1, "b"), span(5, 1, "a")])).await;
-    assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
-    assert_eq!(answer.header("retry-after"), Some("1"));
+    let other = (6..).find(|trace| !bad.contains(&candidates(&cluster, *trace)[0])).unwrap();
+    let response = cluster.post_protobuf(request(&[span(other, 1, "b"), span(5, 1, "a")])).await;
+    assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(response.header("retry-after"), Some("1"));
     assert!(cluster.shards.stored().is_empty());
 }
 
 #[tokio::test]
 async fn a_shard_that_calls_a_checked_batch_invalid_does_not_lose_the_clients_spans() {
     let cluster = Cluster::new(8, false, DistributorConfig::default());
-    let home = places(&cluster, 5)[0];
-    let problem = ServiceError::new(ErrorKind::Invalid, "unknown", "what is this");
-    cluster.shards.behave(home, Behaviour::Refuse(problem));
-    let answer = cluster.post_protobuf(request(&[span(5, 1, "a")])).await;
-    assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
+    let home = candidates(&cluster, 5)[0];
+    let error = ServiceError::new(ErrorKind::Invalid, "unknown", "what is this");
+    cluster.shards.set_behaviour(home, ShardBehaviour::Refuse(error));
+    let response = cluster.post_protobuf(request(&[span(5, 1, "a")])).await;
+    assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
     assert!(cluster.shards.stored().is_empty());
 }
 
 #[tokio::test]
 async fn a_shard_that_hangs_is_given_up_after_the_append_timeout() {
     let cluster = Cluster::single();
-    cluster.shards.behave(0, Behaviour::Hang);
-    let answering = cluster.post_protobuf(request(&[span(1, 1, "a")]));
-    tokio::pin!(answering);
+    cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
+    let pending = cluster.post_protobuf(request(&[span(1, 1, "a")]));
+    tokio::pin!(pending);
     tokio::select! {
-        _ = &mut answering => panic!("the shard hangs"),
+        _ = &mut pending => panic!("the shard hangs"),
         () = cluster.shards.arrived() => {}
     }
     cluster.time.advance(DistributorConfig::default().append_timeout.0);
-    let answer = answering.await;
-    assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
-    assert_eq!(answer.header("retry-after"), Some("1"));
-    // Packing for other places may have begun when the request was given up, and ends a little
+    let response = pending.await;
+    assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(response.header("retry-after"), Some("1"));
+    // Packing for other shards may have begun when the request was given up, and ends a little
     // later.
     let timeouts = "clew_distributor_append_failures_total{reason=\"timeout\"}";
     let state = || (cluster.metric("clew_distributor_inflight_bytes"), cluster.metric(timeouts));
@@ -172,16 +172,16 @@ async fn a_shard_that_hangs_is_given_up_after_the_append_timeout() {
 #[tokio::test]
 async fn a_client_that_goes_away_does_not_undo_the_append() {
     let cluster = Cluster::single();
-    cluster.shards.behave(0, Behaviour::Hang);
+    cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
     {
-        let answering = cluster.post_protobuf(request(&[span(1, 1, "a")]));
-        tokio::pin!(answering);
+        let pending = cluster.post_protobuf(request(&[span(1, 1, "a")]));
+        tokio::pin!(pending);
         tokio::select! {
-            _ = &mut answering => panic!("the shard hangs"),
+            _ = &mut pending => panic!("the shard hangs"),
             () = cluster.shards.arrived() => {}
         }
     }
-    // What it holds is counted until it ends.
+    // Its memory stays reserved until the append ends.
     assert!(cluster.metric("clew_distributor_inflight_bytes").unwrap() > 0.0);
     cluster.shards.release();
     cluster.tasks.finish().await;
@@ -192,7 +192,7 @@ async fn a_client_that_goes_away_does_not_undo_the_append() {
 #[tokio::test]
 async fn the_deadline_of_the_handle_is_kept() {
     let cluster = Cluster::single();
-    cluster.shards.behave(0, Behaviour::Hang);
+    cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
     let (handle, tenant) = (cluster.handle(), TenantId::single());
     let deadline = Some(Duration::from_secs(2));
     let pushing = handle.push(&tenant, request(&[span(1, 1, "a")]), deadline);
@@ -202,9 +202,6 @@ async fn the_deadline_of_the_handle_is_kept() {
         () = cluster.shards.arrived() => {}
     }
     cluster.time.advance(Duration::from_secs(2));
-    let problem = pushing.await.unwrap_err();
-    assert_eq!(
-        (problem.kind, problem.reason.as_str()),
-        (ErrorKind::Cancelled, "deadline_exceeded")
-    );
+    let error = pushing.await.unwrap_err();
+    assert_eq!((error.kind, error.reason.as_str()), (ErrorKind::Cancelled, "deadline_exceeded"));
 }

@@ -8,9 +8,10 @@ use http::{Request, StatusCode};
 use serde_json::{Value, json};
 use tonic::Code;
 
-use crate::cluster::{Answered, Cluster};
+use crate::cluster::{Cluster, TestResponse};
 use crate::otlp::{
-    CODINGS, frame, json_request, partial_success, request, request_of, resource, span, status,
+    CODINGS, frame, json_request, partial_success, request, request_with_resource, resource, span,
+    status,
 };
 
 const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
@@ -23,15 +24,15 @@ fn field(number: u32, content: &[u8]) -> Vec<u8> {
 }
 
 /// The response, and the number of stored spans.
-async fn post_json(body: &Value) -> (Answered, usize) {
+async fn post_json(body: &Value) -> (TestResponse, usize) {
     let cluster = Cluster::single();
     (cluster.post(&[JSON], body.to_string()).await, cluster.shards.spans().len())
 }
 
-async fn call_grpc(cluster: &Cluster, message: &[u8]) -> Answered {
+async fn call_grpc(cluster: &Cluster, message: &[u8]) -> TestResponse {
     let request = Request::post("/opentelemetry.proto.collector.trace.v1.TraceService/Export");
     let request = request.header("content-type", "application/grpc");
-    cluster.ask(request.body(Body::from(frame(false, message))).unwrap()).await
+    cluster.send(request.body(Body::from(frame(false, message))).unwrap()).await
 }
 
 #[tokio::test]
@@ -44,9 +45,9 @@ async fn json_responses_of_query_apis_are_stored() {
         json!({ "trace": { "batches": spans } }),
         json!({ "trace": "an unknown field", "result": [1], "resourceSpans": spans }),
     ] {
-        let (answer, stored) = post_json(&body).await;
+        let (response, stored) = post_json(&body).await;
         assert_eq!(
-            (answer.status, answer.json(), stored),
+            (response.status, response.json(), stored),
             (StatusCode::OK, json!({}), 1),
             "{body}"
         );
@@ -58,11 +59,11 @@ async fn a_protobuf_response_is_redacted_and_stored() {
     let redaction = RedactionConfig { rules: vec!["drop password".into()], ..Default::default() };
     let cluster =
         Cluster::new(1, false, DistributorConfig { redaction, ..DistributorConfig::default() });
-    let trace = request_of(&resource("password", "hunter2"), &[span(1, 2, "a")]);
-    let response = [field(1, &trace), field(2, b"\x08\x07")].concat();
-    let answer = cluster.post_protobuf(response.clone()).await;
-    assert_eq!((answer.status, answer.text()), (StatusCode::OK, String::new()));
-    assert_eq!(call_grpc(&cluster, &response).await.grpc_status().code(), Code::Ok);
+    let trace = request_with_resource(&resource("password", "hunter2"), &[span(1, 2, "a")]);
+    let body = [field(1, &trace), field(2, b"\x08\x07")].concat();
+    let response = cluster.post_protobuf(body.clone()).await;
+    assert_eq!((response.status, response.text()), (StatusCode::OK, String::new()));
+    assert_eq!(call_grpc(&cluster, &body).await.grpc_status().code(), Code::Ok);
     assert_eq!(cluster.shards.spans(), [span(1, 2, "a"), span(1, 2, "a")]);
     for stored in cluster.shards.stored() {
         assert!(!String::from_utf8_lossy(&stored.traces).contains("hunter2"));
@@ -78,9 +79,9 @@ async fn other_json_formats_are_refused() {
         (json!({ "traces": [{ "traceID": "1" }], "metrics": {} }), "search"),
         (json!([{ "traceId": "1", "id": "2" }]), "resourceSpans"),
     ] {
-        let (answer, _) = post_json(&body).await;
-        assert_eq!(answer.status, StatusCode::BAD_REQUEST, "{body}");
-        assert!(answer.text().contains(cause), "{}", answer.text());
+        let (response, _) = post_json(&body).await;
+        assert_eq!(response.status, StatusCode::BAD_REQUEST, "{body}");
+        assert!(response.text().contains(cause), "{}", response.text());
     }
 }
 
@@ -97,9 +98,9 @@ async fn unknown_json_fields_in_the_place_of_spans_get_a_warning() {
         (json!({ "resourceSpans": [{ "scopeSpans": [{ "span": spans }] }] }), "in ScopeSpans", 0),
         (json!({ "resourceSpans": [good], "resourceLogs": [{}] }), "\"resourceLogs\"", 1),
     ] {
-        let (answer, stored) = post_json(&body).await;
-        assert_eq!((answer.status, stored), (StatusCode::OK, expected), "{body}");
-        let partial = &answer.json()["partialSuccess"];
+        let (response, stored) = post_json(&body).await;
+        assert_eq!((response.status, stored), (StatusCode::OK, expected), "{body}");
+        let partial = &response.json()["partialSuccess"];
         assert_eq!(partial["rejectedSpans"], "0");
         assert!(partial["errorMessage"].as_str().unwrap().contains(named), "{partial}");
     }
@@ -114,13 +115,13 @@ async fn valid_requests_get_no_warning() {
     let no_spans =
         json!({ "resourceSpans": [{ "resource": {}, "scopeSpans": [{ "spans": [] }] }] });
     for body in [json!({ "resourceSpans": [] }), no_spans, newer] {
-        let (answer, _) = post_json(&body).await;
-        assert_eq!((answer.status, answer.json()), (StatusCode::OK, json!({})), "{body}");
+        let (response, _) = post_json(&body).await;
+        assert_eq!((response.status, response.json()), (StatusCode::OK, json!({})), "{body}");
     }
     let newer = [request(&[span(1, 2, "a")]).to_vec(), field(9, b"future")].concat();
-    for body in [request_of(&resource("a", "b"), &[]).to_vec(), newer] {
-        let answer = Cluster::single().post_protobuf(body).await;
-        assert_eq!((answer.status, answer.text()), (StatusCode::OK, String::new()));
+    for body in [request_with_resource(&resource("a", "b"), &[]).to_vec(), newer] {
+        let response = Cluster::single().post_protobuf(body).await;
+        assert_eq!((response.status, response.text()), (StatusCode::OK, String::new()));
     }
 }
 
@@ -148,9 +149,9 @@ async fn another_protobuf_message_is_refused() {
     let mut zipkin = [field(1, &[0xff; 16]), field(3, b"12345678")].concat();
     put_varint_field(&mut zipkin, 4, 2);
     let (cluster, body) = (Cluster::single(), field(1, &zipkin));
-    let answer = cluster.post_protobuf(body.clone()).await;
-    assert_eq!(answer.status, StatusCode::BAD_REQUEST);
-    assert!(status(&answer.body).1.contains("no OTLP spans"));
+    let response = cluster.post_protobuf(body.clone()).await;
+    assert_eq!(response.status, StatusCode::BAD_REQUEST);
+    assert!(status(&response.body).1.contains("no OTLP spans"));
     assert_eq!(call_grpc(&cluster, &body).await.grpc_status().code(), Code::InvalidArgument);
 }
 
@@ -159,8 +160,8 @@ async fn a_second_compressed_stream_is_stored_or_refused() {
     for (coding, encode) in CODINGS {
         let cluster = Cluster::single();
         let body = [1, 2].map(|id| encode(&request(&[span(1, id, "a")]))).concat();
-        let answer = cluster.post(&[PROTOBUF, ("content-encoding", coding)], body).await;
-        let outcome = (answer.status.as_u16(), cluster.shards.spans().len());
+        let response = cluster.post(&[PROTOBUF, ("content-encoding", coding)], body).await;
+        let outcome = (response.status.as_u16(), cluster.shards.spans().len());
         assert!(matches!(outcome, (200, 2) | (400, 0)), "{coding}: {outcome:?}");
     }
 }

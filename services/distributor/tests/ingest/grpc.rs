@@ -1,4 +1,4 @@
-//! OTLP/gRPC: with tonic's own client over a socket, and answer by answer.
+//! OTLP/gRPC, with tonic's client over a socket and with raw requests.
 
 use std::time::Duration;
 
@@ -15,31 +15,31 @@ use http::{Request, StatusCode};
 use tonic::codec::{Codec, CompressionEncoding, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::{Code, Status};
 
-use crate::cluster::{Answered, Behaviour, Cluster};
+use crate::cluster::{Cluster, ShardBehaviour, TestResponse};
 use crate::otlp::{CODINGS, frame, gzip, partial_success, raw_span, request, span, zstd};
 
 const PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
-/// Messages as the bytes they are.
+/// A codec that passes bytes through.
 #[derive(Debug, Default, Clone)]
-struct Raw;
+struct RawCodec;
 
-impl Codec for Raw {
+impl Codec for RawCodec {
     type Encode = Bytes;
     type Decode = Bytes;
-    type Encoder = Raw;
-    type Decoder = Raw;
+    type Encoder = RawCodec;
+    type Decoder = RawCodec;
 
-    fn encoder(&mut self) -> Raw {
-        Raw
+    fn encoder(&mut self) -> RawCodec {
+        RawCodec
     }
 
-    fn decoder(&mut self) -> Raw {
-        Raw
+    fn decoder(&mut self) -> RawCodec {
+        RawCodec
     }
 }
 
-impl Encoder for Raw {
+impl Encoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -49,7 +49,7 @@ impl Encoder for Raw {
     }
 }
 
-impl Decoder for Raw {
+impl Decoder for RawCodec {
     type Item = Bytes;
     type Error = Status;
 
@@ -69,7 +69,10 @@ async fn call(
     }
     client.ready().await.map_err(|error| Status::unknown(error.to_string()))?;
     let path = http::uri::PathAndQuery::from_static(PATH);
-    client.unary(tonic::Request::new(message), path, Raw).await.map(tonic::Response::into_inner)
+    client
+        .unary(tonic::Request::new(message), path, RawCodec)
+        .await
+        .map(tonic::Response::into_inner)
 }
 
 #[tokio::test]
@@ -85,10 +88,11 @@ async fn a_grpc_client_is_served_over_a_socket() {
     let calling = async {
         for coding in [None, Some(CompressionEncoding::Gzip), Some(CompressionEncoding::Zstd)] {
             let message = request(&[span(1, 1, "a"), raw_span(&[1; 3], &[1; 8], "bad")]);
-            let answer = call(channel.clone(), coding, message).await.unwrap();
-            assert_eq!(partial_success(&answer).unwrap().0, 1);
-            let answer = call(channel.clone(), coding, request(&[span(1, 2, "b")])).await.unwrap();
-            assert_eq!(answer, "");
+            let response = call(channel.clone(), coding, message).await.unwrap();
+            assert_eq!(partial_success(&response).unwrap().0, 1);
+            let response =
+                call(channel.clone(), coding, request(&[span(1, 2, "b")])).await.unwrap();
+            assert_eq!(response, "");
             let refused = call(channel.clone(), coding, Bytes::from("no protobuf")).await;
             assert_eq!(refused.unwrap_err().code(), Code::InvalidArgument);
         }
@@ -100,32 +104,32 @@ async fn a_grpc_client_is_served_over_a_socket() {
     assert_eq!(cluster.shards.spans().len(), 5_006);
 }
 
-async fn export(cluster: &Cluster, headers: &[(&str, &str)], body: Vec<u8>) -> Answered {
+async fn export(cluster: &Cluster, headers: &[(&str, &str)], body: Vec<u8>) -> TestResponse {
     let mut request = Request::post(PATH).header("content-type", "application/grpc");
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
-    cluster.ask(request.body(Body::from(body)).unwrap()).await
+    cluster.send(request.body(Body::from(body)).unwrap()).await
 }
 
 async fn code(cluster: &Cluster, headers: &[(&str, &str)], body: Vec<u8>) -> Code {
-    let answer = export(cluster, headers, body).await;
-    assert_eq!(answer.status, StatusCode::OK, "gRPC answers are always 200");
-    assert_eq!(answer.header("content-type"), Some("application/grpc"));
-    answer.grpc_status().code()
+    let response = export(cluster, headers, body).await;
+    assert_eq!(response.status, StatusCode::OK, "gRPC answers are always 200");
+    assert_eq!(response.header("content-type"), Some("application/grpc"));
+    response.grpc_status().code()
 }
 
 #[tokio::test]
 async fn a_success_has_a_message_and_a_trailer() {
     let cluster = Cluster::single();
-    let answer = export(&cluster, &[], frame(false, &request(&[span(1, 1, "a")]))).await;
-    assert_eq!(&answer.body[..], [0, 0, 0, 0, 0]);
-    assert_eq!(answer.trailers["grpc-status"], "0");
+    let response = export(&cluster, &[], frame(false, &request(&[span(1, 1, "a")]))).await;
+    assert_eq!(&response.body[..], [0, 0, 0, 0, 0]);
+    assert_eq!(response.trailers["grpc-status"], "0");
     assert_eq!(cluster.shards.spans().len(), 1);
 }
 
 #[tokio::test]
-async fn what_can_never_succeed_has_a_code_that_is_not_retried() {
+async fn permanent_errors_are_not_retryable() {
     let config = DistributorConfig {
         body_bytes_max: Size(10_000),
         decompressed_bytes_max: Size(20_000),
@@ -149,8 +153,8 @@ async fn what_can_never_succeed_has_a_code_that_is_not_retried() {
     ] {
         assert_eq!(code(&cluster, headers, body).await, expected, "{headers:?}");
     }
-    let answer = export(&cluster, &[("grpc-encoding", "br")], frame(true, &good)).await;
-    let accepted = answer.header("grpc-accept-encoding");
+    let response = export(&cluster, &[("grpc-encoding", "br")], frame(true, &good)).await;
+    let accepted = response.header("grpc-accept-encoding");
     assert_eq!(accepted, Some("gzip,zstd,deflate,snappy,lz4,identity"));
 }
 
@@ -184,7 +188,7 @@ async fn the_metadata_names_the_tenant() {
 }
 
 #[tokio::test]
-async fn what_can_succeed_later_says_when() {
+async fn transient_errors_carry_retry_info() {
     let config = DistributorConfig {
         leader_wait: HumanDuration::seconds(0),
         ..DistributorConfig::default()
@@ -198,8 +202,8 @@ async fn what_can_succeed_later_says_when() {
         (ErrorKind::Internal, Code::Unavailable),
         (ErrorKind::Corrupt, Code::Unavailable),
     ] {
-        let problem = ServiceError::new(kind, "x", "text").retry_after(delay);
-        cluster.shards.behave(0, Behaviour::Refuse(problem));
+        let error = ServiceError::new(kind, "x", "text").retry_after(delay);
+        cluster.shards.set_behaviour(0, ShardBehaviour::Refuse(error));
         let status = export(&cluster, &[], body.clone()).await.grpc_status();
         assert_eq!(status.code(), code, "{kind}");
         assert!(retry_delay(status.details()).is_some(), "{kind}");
@@ -212,18 +216,18 @@ async fn what_can_succeed_later_says_when() {
 #[tokio::test]
 async fn the_clients_deadline_is_kept() {
     let cluster = Cluster::single();
-    cluster.shards.behave(0, Behaviour::Hang);
+    cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
     let body = frame(false, &request(&[span(1, 1, "a")]));
-    let answering = code(&cluster, &[("grpc-timeout", "100m")], body);
-    tokio::pin!(answering);
+    let pending = code(&cluster, &[("grpc-timeout", "100m")], body);
+    tokio::pin!(pending);
     tokio::select! {
-        _ = &mut answering => panic!("the shard hangs"),
+        _ = &mut pending => panic!("the shard hangs"),
         () = cluster.shards.arrived() => {}
     }
     cluster.time.advance(Duration::from_millis(99));
-    assert!(futures::poll!(&mut answering).is_pending());
+    assert!(futures::poll!(&mut pending).is_pending());
     cluster.time.advance(Duration::from_millis(1));
-    assert_eq!(answering.await, Code::DeadlineExceeded);
+    assert_eq!(pending.await, Code::DeadlineExceeded);
     // The outcome was unknown; here the spans are stored after all.
     cluster.shards.release();
     cluster.tasks.finish().await;
@@ -235,8 +239,8 @@ async fn other_calls_and_content_types_are_refused() {
     let cluster = Cluster::single();
     let other =
         Request::post("/some.other.Service/Call").header("content-type", "application/grpc");
-    let answer = cluster.ask(other.body(Body::empty()).unwrap()).await;
-    assert_eq!(answer.grpc_status().code(), Code::Unimplemented);
+    let response = cluster.send(other.body(Body::empty()).unwrap()).await;
+    assert_eq!(response.grpc_status().code(), Code::Unimplemented);
     let plain = Request::post(PATH).body(Body::empty()).unwrap();
-    assert_eq!(cluster.ask(plain).await.status, StatusCode::NOT_FOUND);
+    assert_eq!(cluster.send(plain).await.status, StatusCode::NOT_FOUND);
 }

@@ -15,8 +15,8 @@ use proptest::prelude::*;
 
 use crate::cluster::{Cluster, post};
 use crate::otlp::{
-    gzip, json_request, nested_span, partial_success, request, request_of, resource, span, status,
-    zstd,
+    gzip, json_request, nested_span, partial_success, request, request_with_resource, resource,
+    span, status, zstd,
 };
 
 const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
@@ -37,7 +37,7 @@ fn bomb(coding: &str) -> Vec<u8> {
 }
 
 #[tokio::test]
-async fn bombs_are_refused_before_they_unfold() {
+async fn decompression_bombs_are_rejected_early() {
     // The limit on bytes in flight is counted, so passing it would be "busy", not "too large".
     let config = DistributorConfig {
         body_bytes_max: Size::mebi(8),
@@ -50,9 +50,9 @@ async fn bombs_are_refused_before_they_unfold() {
         let body = bomb(coding);
         for content_type in [PROTOBUF, JSON] {
             let headers = [content_type, ("content-encoding", coding)];
-            let answer = cluster.post(&headers, body.clone()).await;
-            assert_eq!(answer.status, StatusCode::PAYLOAD_TOO_LARGE, "{coding}");
-            assert_eq!(answer.header("retry-after"), None);
+            let response = cluster.post(&headers, body.clone()).await;
+            assert_eq!(response.status, StatusCode::PAYLOAD_TOO_LARGE, "{coding}");
+            assert_eq!(response.header("retry-after"), None);
         }
     }
     assert_eq!(cluster.metric("clew_distributor_inflight_bytes"), Some(0.0));
@@ -62,22 +62,22 @@ async fn bombs_are_refused_before_they_unfold() {
 async fn bodies_are_bounded_with_and_without_a_length() {
     let config = DistributorConfig { body_bytes_max: Size(1_000), ..DistributorConfig::default() };
     let cluster = Cluster::new(1, false, config);
-    let answer = cluster.post_protobuf(vec![0; 1_001]).await;
-    assert_eq!(answer.status, StatusCode::PAYLOAD_TOO_LARGE);
+    let response = cluster.post_protobuf(vec![0; 1_001]).await;
+    assert_eq!(response.status, StatusCode::PAYLOAD_TOO_LARGE);
     let endless = futures::stream::repeat_with(|| {
         Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[7; 100])))
     });
     let body = Body::new(http_body_util::StreamBody::new(endless));
-    let answer = cluster.post_protobuf(body).await;
-    assert_eq!(answer.status, StatusCode::PAYLOAD_TOO_LARGE);
-    assert_eq!(status(&answer.body).0, 3);
+    let response = cluster.post_protobuf(body).await;
+    assert_eq!(response.status, StatusCode::PAYLOAD_TOO_LARGE);
+    assert_eq!(status(&response.body).0, 3);
 }
 
-/// A body of `pieces` pieces of a kibibyte, and how many of them were taken.
-fn counted_body(pieces: usize) -> (Body, Arc<AtomicUsize>) {
+/// A body of `chunks` chunks of 1 KiB, and a counter of those that were read.
+fn counted_body(chunks: usize) -> (Body, Arc<AtomicUsize>) {
     let taken = Arc::new(AtomicUsize::new(0));
     let counter = taken.clone();
-    let stream = futures::stream::iter(0..pieces).map(move |_| {
+    let stream = futures::stream::iter(0..chunks).map(move |_| {
         counter.fetch_add(1, Ordering::Relaxed);
         Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[7; 1_024])))
     });
@@ -85,7 +85,7 @@ fn counted_body(pieces: usize) -> (Body, Arc<AtomicUsize>) {
 }
 
 #[tokio::test]
-async fn a_refused_body_is_taken_in_so_that_its_sender_reads_the_answer() {
+async fn a_refused_body_is_drained() {
     let config =
         DistributorConfig { body_bytes_max: Size(4 << 10), ..DistributorConfig::default() };
     let cluster = Cluster::new(1, false, config);
@@ -100,14 +100,14 @@ async fn a_refused_body_is_taken_in_so_that_its_sender_reads_the_answer() {
         assert_eq!(cluster.post(&headers, body).await.status, status);
         assert_eq!(taken.load(Ordering::Relaxed), 1_000, "{status} {coding}");
     }
-    // Only within bounds, and not where the client waits to be told to send.
+    // Draining is limited, and skipped if the client waits for `100 Continue`.
     let (body, taken) = counted_body(1_000_000);
     assert_eq!(cluster.post_protobuf(body).await.status, StatusCode::PAYLOAD_TOO_LARGE);
     assert!((1_000..100_000).contains(&taken.load(Ordering::Relaxed)));
     let (body, taken) = counted_body(1_000);
     let headers = [("content-type", "text/plain"), ("expect", "100-continue")];
-    let answer = cluster.post(&headers, body).await;
-    assert_eq!(answer.status, StatusCode::UNSUPPORTED_MEDIA_TYPE);
+    let response = cluster.post(&headers, body).await;
+    assert_eq!(response.status, StatusCode::UNSUPPORTED_MEDIA_TYPE);
     assert_eq!(taken.load(Ordering::Relaxed), 0);
 }
 
@@ -119,17 +119,17 @@ async fn a_body_that_stops_coming_is_given_up() {
         stream.recv().await.map(|frame| (frame, stream))
     });
     let body = Body::new(http_body_util::StreamBody::new(stream));
-    let answering = cluster.ask(post(&[PROTOBUF], body));
-    tokio::pin!(answering);
+    let pending = cluster.send(post(&[PROTOBUF], body));
+    tokio::pin!(pending);
     frames.send(Ok(Frame::data(Bytes::from_static(b"\n")))).await.unwrap();
-    assert!(futures::poll!(&mut answering).is_pending());
+    assert!(futures::poll!(&mut pending).is_pending());
     cluster.time.advance(DistributorConfig::default().body_stall_max.0);
-    let answer = answering.await;
-    assert_eq!(answer.status, StatusCode::SERVICE_UNAVAILABLE);
-    assert_eq!(answer.header("retry-after"), Some("1"));
+    let response = pending.await;
+    assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
+    assert_eq!(response.header("retry-after"), Some("1"));
 }
 
-/// A body that stops behind its first bytes.
+/// A body that stalls after its first bytes.
 fn stalled(bytes: usize) -> Body {
     let first = Ok::<_, Infallible>(Frame::data(Bytes::from(vec![7; bytes])));
     let stream = futures::stream::iter([first]).chain(futures::stream::pending());
@@ -137,7 +137,7 @@ fn stalled(bytes: usize) -> Body {
 }
 
 #[tokio::test]
-async fn stalled_bodies_keep_nobody_else_out() {
+async fn stalled_bodies_do_not_block_other_requests() {
     let config = DistributorConfig {
         body_bytes_max: Size::mebi(8),
         decompressed_bytes_max: Size::mebi(8),
@@ -146,14 +146,13 @@ async fn stalled_bodies_keep_nobody_else_out() {
     };
     let cluster = Cluster::new(1, false, config);
     let mut waiting: Vec<_> =
-        (0..20).map(|_| Box::pin(cluster.ask(post(&[PROTOBUF], stalled(4 << 20))))).collect();
-    for answering in &mut waiting {
-        assert!(futures::poll!(answering.as_mut()).is_pending());
+        (0..20).map(|_| Box::pin(cluster.send(post(&[PROTOBUF], stalled(4 << 20))))).collect();
+    for pending in &mut waiting {
+        assert!(futures::poll!(pending.as_mut()).is_pending());
         let healthy = cluster.post_protobuf(request(&[span(1, 1, "a")])).await;
         assert_eq!(healthy.status, StatusCode::OK);
     }
-    // More than may wait in the queue of a process that was idle, and no more than there is for
-    // all.
+    // This is above the queue limit of an idle process, and within the memory limit.
     let held = cluster.metric("clew_distributor_inflight_bytes");
     assert_eq!(held, Some(f64::from(40 << 20)));
 }
@@ -162,20 +161,20 @@ async fn stalled_bodies_keep_nobody_else_out() {
 async fn nesting_without_end_rejects_that_span_alone() {
     let cluster = Cluster::single();
     let body = request(&[span(1, 1, "good"), nested_span(200_000), nested_span(33)]);
-    let answer = cluster.post_protobuf(body).await;
-    assert_eq!(answer.status, StatusCode::OK);
-    let (rejected, message) = partial_success(&answer.body).unwrap();
+    let response = cluster.post_protobuf(body).await;
+    assert_eq!(response.status, StatusCode::OK);
+    let (rejected, message) = partial_success(&response.body).unwrap();
     assert_eq!(rejected, 2);
     assert!(message.contains("too_deep"), "{message}");
     assert_eq!(cluster.shards.spans(), [span(1, 1, "good")]);
 
     let deep = format!("{}{}", "[".repeat(200_000), "]".repeat(200_000));
-    let answer = cluster.post(&[JSON], deep).await;
-    assert_eq!(answer.status, StatusCode::BAD_REQUEST);
+    let response = cluster.post(&[JSON], deep).await;
+    assert_eq!(response.status, StatusCode::BAD_REQUEST);
     let value = "{\"arrayValue\":{\"values\":[".repeat(50_000);
     let deep = format!("{{\"resourceSpans\":[{{\"resource\":{{\"attributes\":[{{\"value\":{value}");
-    let answer = cluster.post(&[JSON], deep).await;
-    assert_eq!(answer.status, StatusCode::BAD_REQUEST);
+    let response = cluster.post(&[JSON], deep).await;
+    assert_eq!(response.status, StatusCode::BAD_REQUEST);
 }
 
 #[tokio::test]
@@ -183,13 +182,13 @@ async fn a_truncated_body_is_bad_data_or_a_shorter_request() {
     let cluster = Cluster::single();
     let whole = request(&[span(1, 1, "a"), span(2, 2, "b")]);
     for cut in 1..whole.len() {
-        let answer = cluster.post_protobuf(whole.slice(..cut)).await;
-        assert_eq!(answer.status, StatusCode::BAD_REQUEST, "cut at {cut}");
+        let response = cluster.post_protobuf(whole.slice(..cut)).await;
+        assert_eq!(response.status, StatusCode::BAD_REQUEST, "cut at {cut}");
     }
     let whole = json_request(1, 2, "a").to_string();
     for cut in 0..whole.len() {
-        let answer = cluster.post(&[JSON], whole[..cut].to_owned()).await;
-        assert_eq!(answer.status, StatusCode::BAD_REQUEST, "cut at {cut}");
+        let response = cluster.post(&[JSON], whole[..cut].to_owned()).await;
+        assert_eq!(response.status, StatusCode::BAD_REQUEST, "cut at {cut}");
     }
     assert!(cluster.shards.stored().is_empty());
 }
@@ -199,8 +198,8 @@ async fn too_many_spans_are_refused() {
     let cluster =
         Cluster::new(1, false, DistributorConfig { spans_max: 3, ..DistributorConfig::default() });
     let spans: Vec<_> = (1..=4).map(|n| span(n, 1, "a")).collect();
-    let answer = cluster.post_protobuf(request(&spans)).await;
-    assert_eq!(answer.status, StatusCode::BAD_REQUEST);
+    let response = cluster.post_protobuf(request(&spans)).await;
+    assert_eq!(response.status, StatusCode::BAD_REQUEST);
     assert_eq!(cluster.post_protobuf(request(&spans[..3])).await.status, StatusCode::OK);
     assert_eq!(cluster.shards.spans().len(), 3);
 }
@@ -216,12 +215,12 @@ async fn a_huge_resource_is_not_multiplied_by_the_number_of_shards() {
     let cluster = Cluster::new(64, false, config);
     let spans: Vec<_> = (0..500).map(|n| span(n, 1, "a")).collect();
     let huge = resource("k", &"v".repeat(900_000));
-    let answer = cluster.post_protobuf(request_of(&huge, &spans)).await;
-    assert_eq!(answer.status, StatusCode::PAYLOAD_TOO_LARGE);
+    let response = cluster.post_protobuf(request_with_resource(&huge, &spans)).await;
+    assert_eq!(response.status, StatusCode::PAYLOAD_TOO_LARGE);
     assert!(cluster.shards.stored().is_empty());
     let small = resource("k", &"v".repeat(9_000));
-    let answer = cluster.post_protobuf(request_of(&small, &spans)).await;
-    assert_eq!(answer.status, StatusCode::OK);
+    let response = cluster.post_protobuf(request_with_resource(&small, &spans)).await;
+    assert_eq!(response.status, StatusCode::OK);
     assert_eq!(cluster.shards.spans().len(), 500);
 }
 
@@ -242,7 +241,7 @@ proptest! {
         };
         let headers = [if json { JSON } else { PROTOBUF }, ("content-encoding", coding)];
         let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
-        let answer = runtime.block_on(Cluster::single().post(&headers, body));
-        prop_assert!(matches!(answer.status, StatusCode::OK | StatusCode::BAD_REQUEST));
+        let response = runtime.block_on(Cluster::single().post(&headers, body));
+        prop_assert!(matches!(response.status, StatusCode::OK | StatusCode::BAD_REQUEST));
     }
 }

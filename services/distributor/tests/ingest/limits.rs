@@ -1,4 +1,4 @@
-//! What does not fit now is refused at once, with a true hint when to come again.
+//! Requests over a limit are refused at once, with an accurate retry hint.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use clew_runtime::error::retry_delay;
 use clew_runtime::units::{ByteSize as Size, HumanDuration};
 use http::StatusCode;
 
-use crate::cluster::{Behaviour, Cluster};
+use crate::cluster::{Cluster, ShardBehaviour};
 use crate::otlp::{json_request, request, span, status};
 
 const PROTOBUF: (&str, &str) = ("content-type", "application/x-protobuf");
@@ -19,20 +19,22 @@ const JSON: (&str, &str) = ("content-type", "application/json");
 async fn an_overloaded_shard_is_answered_429_with_its_hint() {
     let cluster = Cluster::new(4, false, DistributorConfig::default());
     let delay = Duration::from_millis(1_500);
-    let problem = ServiceError::new(ErrorKind::Overloaded, "head_full", "the head is full");
+    let error = ServiceError::new(ErrorKind::Overloaded, "head_full", "the head is full");
     for shard in 0..4 {
-        cluster.shards.behave(shard, Behaviour::Refuse(problem.clone().retry_after(delay)));
+        cluster
+            .shards
+            .set_behaviour(shard, ShardBehaviour::Refuse(error.clone().retry_after(delay)));
     }
-    let answer = cluster.post_protobuf(request(&[span(1, 1, "a")])).await;
-    assert_eq!(answer.status, StatusCode::TOO_MANY_REQUESTS);
-    assert_eq!(answer.header("retry-after"), Some("2"));
-    assert_eq!(retry_delay(&answer.body), Some(delay));
-    let (code, message) = status(&answer.body);
+    let response = cluster.post_protobuf(request(&[span(1, 1, "a")])).await;
+    assert_eq!(response.status, StatusCode::TOO_MANY_REQUESTS);
+    assert_eq!(response.header("retry-after"), Some("2"));
+    assert_eq!(retry_delay(&response.body), Some(delay));
+    let (code, message) = status(&response.body);
     assert_eq!(code, 8);
     assert!(message.contains("the head is full"), "{message}");
-    let answer = cluster.post(&[JSON], json_request(1, 1, "a").to_string()).await;
-    assert_eq!(answer.status, StatusCode::TOO_MANY_REQUESTS);
-    assert_eq!(answer.json()["details"][0]["retryDelay"], "1.500000000s");
+    let response = cluster.post(&[JSON], json_request(1, 1, "a").to_string()).await;
+    assert_eq!(response.status, StatusCode::TOO_MANY_REQUESTS);
+    assert_eq!(response.json()["details"][0]["retryDelay"], "1.500000000s");
     // Overload is not moved on to other shards.
     let name = "clew_distributor_append_failures_total{reason=\"overloaded\"}";
     assert_eq!(cluster.metric(name), Some(2.0));
@@ -46,7 +48,7 @@ async fn requests_in_flight_are_bounded() {
         ..DistributorConfig::default()
     };
     let cluster = Cluster::new(1, false, config);
-    cluster.shards.behave(0, Behaviour::Hang);
+    cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
     let body = request(&[span(1, 1, "a")]);
     let first = cluster.post_protobuf(body.clone());
     tokio::pin!(first);
@@ -72,7 +74,7 @@ async fn bytes_in_flight_are_bounded() {
         ..DistributorConfig::default()
     };
     let cluster = Cluster::new(1, false, config);
-    cluster.shards.behave(0, Behaviour::Hang);
+    cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
     // Names that do not compress, so that the batches are as large as the bodies.
     let body = |n: u64| {
         let spans: Vec<_> = (0..15u64)
@@ -88,7 +90,7 @@ async fn bytes_in_flight_are_bounded() {
     let refused = loop {
         let mut next = Box::pin(cluster.post_protobuf(body(waiting.len() as u64)));
         tokio::select! {
-            answer = &mut next => break answer,
+            response = &mut next => break response,
             () = cluster.shards.arrived() => waiting.push(next),
         }
         assert!(waiting.len() < 10, "ten bodies of more than a kilobyte cannot fit");
@@ -165,7 +167,7 @@ async fn a_tenant_can_have_rates_of_its_own() {
 }
 
 #[tokio::test]
-async fn the_handle_gives_problems() {
+async fn the_handle_returns_service_errors() {
     let cluster = Cluster::single();
     let tenant = TenantId::single();
     let good = cluster.handle().push(&tenant, request(&[span(1, 1, "a")]), None).await.unwrap();

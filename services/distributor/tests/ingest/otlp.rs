@@ -1,4 +1,4 @@
-//! Building OTLP requests and reading the answers, by field numbers.
+//! Building OTLP requests and reading the responses, by field numbers.
 
 use std::io::Write;
 
@@ -31,11 +31,11 @@ pub(crate) fn raw_span(trace_id: &[u8], span_id: &[u8], name: &str) -> Vec<u8> {
 
 /// A request of one resource and scope.
 pub(crate) fn request(spans: &[Vec<u8>]) -> Bytes {
-    request_of(b"", spans)
+    request_with_resource(b"", spans)
 }
 
 /// The same with an encoded resource.
-pub(crate) fn request_of(resource: &[u8], spans: &[Vec<u8>]) -> Bytes {
+pub(crate) fn request_with_resource(resource: &[u8], spans: &[Vec<u8>]) -> Bytes {
     let mut scope_spans = Vec::new();
     for span in spans {
         put_bytes_field(&mut scope_spans, 2, span);
@@ -130,7 +130,7 @@ fn lz4(plain: &[u8]) -> Vec<u8> {
 
 pub(crate) type Encode = fn(&[u8]) -> Vec<u8>;
 
-/// Every name of a coding with what senders mean by it.
+/// Every encoding name, with each format that senders use it for.
 pub(crate) const CODINGS: [(&str, Encode); 12] = [
     ("identity", <[u8]>::to_vec),
     ("gzip", gzip),

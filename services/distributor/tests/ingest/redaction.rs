@@ -7,7 +7,7 @@ use clew_runtime::StopToken;
 use http::StatusCode;
 
 use crate::cluster::Cluster;
-use crate::otlp::{request_of, resource, span};
+use crate::otlp::{request_with_resource, resource, span};
 
 #[tokio::test]
 async fn rules_in_a_file_change_while_spans_arrive() {
@@ -26,7 +26,7 @@ async fn rules_in_a_file_change_while_spans_arrive() {
         cluster.time.advance(Duration::from_secs(2));
         assert!(futures::poll!(&mut watching).is_pending());
         let attributes = [resource("password", "hunter2"), resource("token", "t0ken")].concat();
-        let body = request_of(&attributes, &[span(1, 1, "a")]);
+        let body = request_with_resource(&attributes, &[span(1, 1, "a")]);
         let headers = [("content-type", "application/x-protobuf")];
         assert_eq!(cluster.post(&headers, body).await.status, StatusCode::OK);
         let stored = cluster.shards.stored().pop().unwrap().traces;
@@ -51,7 +51,8 @@ async fn rules_apply_before_spans_are_stored() {
     let redaction = RedactionConfig { rules, ..RedactionConfig::default() };
     let cluster =
         Cluster::new(1, true, DistributorConfig { redaction, ..DistributorConfig::default() });
-    let body = request_of(&resource("password", "hunter2"), &[span(1, 1, "GET secret-17")]);
+    let body =
+        request_with_resource(&resource("password", "hunter2"), &[span(1, 1, "GET secret-17")]);
     for tenant in ["a", "b"] {
         let headers = [("content-type", "application/x-protobuf"), ("x-scope-orgid", tenant)];
         assert_eq!(cluster.post(&headers, body.clone()).await.status, StatusCode::OK);

@@ -11,7 +11,7 @@ use http::StatusCode;
 use proptest::prelude::*;
 
 use crate::cluster::Cluster;
-use crate::otlp::{request, request_of, resource, span};
+use crate::otlp::{request, request_with_resource, resource, span};
 
 fn run<F: Future>(future: F) -> F::Output {
     tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(future)
@@ -32,8 +32,8 @@ proptest! {
         for traces in requests {
             let spans: Vec<Vec<u8>> =
                 traces.iter().map(|trace| { sent.push(*trace); span(*trace, sent.len() as u64, "a") }).collect();
-            let answer = run(cluster.post_protobuf(request(&spans)));
-            prop_assert_eq!(answer.status, StatusCode::OK);
+            let response = run(cluster.post_protobuf(request(&spans)));
+            prop_assert_eq!(response.status, StatusCode::OK);
         }
         let mut expected: Vec<Vec<u8>> =
             sent.iter().zip(1..).map(|(trace, id)| span(*trace, id, "a")).collect();
@@ -43,8 +43,8 @@ proptest! {
         for stored in cluster.shards.stored() {
             prop_assert!(!stored.fallback);
             for (trace_id, _) in stored.spans {
-                let places = ring.candidate_shards(&TenantId::single(), trace_id, 0);
-                prop_assert_eq!(places.home, ShardId(stored.shard));
+                let candidates = ring.candidate_shards(&TenantId::single(), trace_id, 0);
+                prop_assert_eq!(candidates.home, ShardId(stored.shard));
             }
         }
     }
@@ -80,7 +80,10 @@ async fn batches_are_cut_and_each_has_its_resource() {
     let name = "n".repeat(100);
     let spans: Vec<_> = (0..200).map(|n| span(n / 10, u64::from(n) + 1, &name)).collect();
     let resource = resource("service.name", "checkout");
-    assert_eq!(cluster.post_protobuf(request_of(&resource, &spans)).await.status, StatusCode::OK);
+    assert_eq!(
+        cluster.post_protobuf(request_with_resource(&resource, &spans)).await.status,
+        StatusCode::OK
+    );
     let stored = cluster.shards.stored();
     assert!(stored.len() > 10);
     for batch in &stored {

@@ -1,4 +1,4 @@
-//! A stretch of the log in memory: one indexed table per tenant, and what its flush needs to know.
+//! A log range in memory: one indexed table per tenant, and what its flush needs to know.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use clew_model::{TenantId, TraceId};
 use clew_raft::LogId;
 use parking_lot::RwLock;
 
-/// The entries of the log behind `from`, up to the last one taken.
+/// The log entries after `from`, up to the last one applied.
 #[derive(Debug)]
 pub(crate) struct HeadSegment {
     /// The log index before its first entry.
@@ -21,7 +21,7 @@ pub(crate) struct HeadSegment {
 #[derive(Debug, Default, Clone, Copy)]
 struct SegmentProgress {
     last_entry: Option<LogId>,
-    /// When the first entry was taken, on the monotonic clock.
+    /// When the first entry was applied, on the monotonic clock.
     first_at: Option<Duration>,
 }
 
@@ -30,7 +30,7 @@ struct SegmentProgress {
 pub(crate) struct TenantTable {
     pub(crate) table: Arc<RwLock<SpanTable>>,
     /// (log index, rows up to and including that entry), in order.
-    borders: RwLock<Vec<(u64, u32)>>,
+    boundaries: RwLock<Vec<(u64, u32)>>,
     /// Its [late traces](crate::late). Never locked before `table`.
     late: RwLock<BTreeSet<TraceId>>,
 }
@@ -58,7 +58,7 @@ impl HeadSegment {
         let table = tenants.entry(tenant.clone()).or_insert_with(|| {
             Arc::new(TenantTable {
                 table: Arc::new(RwLock::new(SpanTable::new(hash_seed))),
-                borders: RwLock::default(),
+                boundaries: RwLock::default(),
                 late: RwLock::default(),
             })
         });
@@ -80,7 +80,7 @@ impl HeadSegment {
         self.progress.read().last_entry
     }
 
-    /// When the first entry was taken.
+    /// When the first entry was applied.
     pub(crate) fn first_at(&self) -> Option<Duration> {
         self.progress.read().first_at
     }
@@ -126,16 +126,16 @@ impl TenantTable {
 
     fn close_entry(&self, index: u64) {
         let rows = self.table.read().row_count();
-        let mut borders = self.borders.write();
-        if borders.last().is_none_or(|(_, before)| *before < rows) {
-            borders.push((index, rows));
+        let mut boundaries = self.boundaries.write();
+        if boundaries.last().is_none_or(|(_, before)| *before < rows) {
+            boundaries.push((index, rows));
         }
     }
 
     /// How many rows belong to the log up to and including `index`.
     pub(crate) fn rows_through(&self, index: u64) -> u32 {
-        let borders = self.borders.read();
-        let upto = borders.partition_point(|(border, _)| *border <= index);
-        upto.checked_sub(1).and_then(|at| borders.get(at)).map_or(0, |(_, rows)| *rows)
+        let boundaries = self.boundaries.read();
+        let upto = boundaries.partition_point(|(border, _)| *border <= index);
+        upto.checked_sub(1).and_then(|at| boundaries.get(at)).map_or(0, |(_, rows)| *rows)
     }
 }

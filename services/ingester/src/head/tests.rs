@@ -46,7 +46,7 @@ fn log_id(index: u64) -> LogId {
 
 struct Fixture {
     head: Head,
-    stretch: HeadEpoch,
+    epoch: HeadEpoch,
     intake: IntakeContext,
 }
 
@@ -56,7 +56,7 @@ impl Fixture {
         recent.load(Vec::new(), &[], None);
         let metrics = IngesterMetrics::new(&MetricsRegistry::new()).shard;
         let head = Head::new(Arc::new(HeadMemory::new(1 << 30)), 7);
-        let stretch = head.reset(0);
+        let epoch = head.reset(0);
         let intake = IntakeContext {
             recent: Arc::new(recent),
             now: Duration::ZERO,
@@ -64,11 +64,11 @@ impl Fixture {
             resharded_until: None,
             metrics,
         };
-        Fixture { head, stretch, intake }
+        Fixture { head, epoch, intake }
     }
 
     fn consume(&self, entries: Vec<CommittedEntry>) {
-        self.head.consume(self.stretch, entries, &self.intake, |_| false);
+        self.head.consume(self.epoch, entries, &self.intake, |_| false);
     }
 
     fn rows(&self, tenant: &str, watermark: u64, upto: u64) -> Option<u32> {
@@ -100,12 +100,12 @@ fn a_read_is_cut_at_any_index() {
 }
 
 #[test]
-fn what_was_begun_before_a_rebuild_takes_nothing_after_it() {
+fn a_stale_epoch_consumes_nothing() {
     let fixture = Fixture::new();
     let entries = || (3..6).map(|index| entry(index, "a", &[(1, 1)])).collect::<Vec<_>>();
     let rebuilt = fixture.head.reset(2);
-    // The work of the earlier stretch went on behind its back, from where that one stood.
-    fixture.head.consume(fixture.stretch, entries().split_off(1), &fixture.intake, |_| false);
+    // A consumer of the earlier epoch continues from its old position.
+    fixture.head.consume(fixture.epoch, entries().split_off(1), &fixture.intake, |_| false);
     assert_eq!(*fixture.head.consumed().borrow(), 2, "entry 3 would be skipped");
     assert_eq!(fixture.head.active().spans(), 0);
     fixture.head.consume(rebuilt, entries(), &fixture.intake, |_| false);
@@ -124,14 +124,14 @@ fn a_rebuild_in_the_middle_of_other_work_leaves_no_trace_of_it() {
         false
     };
     let entries = (1..5).map(|index| entry(index, "a", &[(1, 1)])).collect::<Vec<_>>();
-    fixture.head.consume(fixture.stretch, entries.clone(), &fixture.intake, rebuild);
+    fixture.head.consume(fixture.epoch, entries.clone(), &fixture.intake, rebuild);
     assert_eq!(*fixture.head.consumed().borrow(), 0);
     fixture.head.consume(rebuilt.get().unwrap(), entries, &fixture.intake, |_| false);
     assert_eq!(fixture.rows("a", 0, 4), Some(4));
 }
 
 #[test]
-fn a_reader_of_a_head_that_was_rebuilt_is_not_told_that_it_is_empty() {
+fn a_rebuilt_head_reports_that_it_is_behind() {
     let fixture = Fixture::new();
     fixture.consume(vec![entry(3, "a", &[(1, 1)])]);
     fixture.head.reset(0);
@@ -142,7 +142,7 @@ fn a_reader_of_a_head_that_was_rebuilt_is_not_told_that_it_is_empty() {
 #[test]
 fn a_segment_that_is_sealed_takes_nothing_more() {
     let fixture = Fixture::new();
-    // Sealed by somebody else between the first entry and the second.
+    // Sealed concurrently between the first entry and the second.
     let seal = |segment: &HeadSegment| {
         if segment.from == 0 {
             fixture.head.seal();
@@ -150,7 +150,7 @@ fn a_segment_that_is_sealed_takes_nothing_more() {
         false
     };
     let entries = vec![entry(3, "a", &[(1, 1)]), entry(4, "a", &[(2, 1)])];
-    fixture.head.consume(fixture.stretch, entries, &fixture.intake, seal);
+    fixture.head.consume(fixture.epoch, entries, &fixture.intake, seal);
     assert_eq!(fixture.head.oldest_sealed().unwrap().last_entry(), Some(log_id(3)));
     assert_eq!(fixture.rows("a", 3, 4), Some(1), "a border between the two");
 }
@@ -159,12 +159,12 @@ fn a_segment_that_is_sealed_takes_nothing_more() {
 fn a_full_segment_takes_nothing_more() {
     let fixture = Fixture::new();
     let entries = (3..9).map(|index| entry(index, "a", &[(1, 1)])).collect();
-    fixture.head.consume(fixture.stretch, entries, &fixture.intake, |active| active.spans() >= 2);
+    fixture.head.consume(fixture.epoch, entries, &fixture.intake, |active| active.spans() >= 2);
     assert_eq!(*fixture.head.consumed().borrow(), 4);
 }
 
 #[test]
-fn a_watermark_inside_a_segment_is_told_apart() {
+fn a_watermark_inside_a_segment_is_misaligned() {
     let fixture = Fixture::new();
     fixture.consume(vec![entry(3, "a", &[(1, 1)]), entry(4, "a", &[(1, 2)])]);
     let slice = fixture.head.slice(&TenantId::parse("a").unwrap(), 3, 4);
@@ -191,7 +191,7 @@ fn a_trace_over_two_segments_is_split_in_the_later_one() {
 }
 
 #[test]
-fn a_batch_that_fell_over_is_split() {
+fn a_fallback_batch_is_marked_as_split() {
     let fixture = Fixture::new();
     let mut fallen = entry(3, "a", &[(1, 1)]);
     let mut decoded = LogEntry::decode(fallen.data.unwrap()).unwrap();
@@ -232,7 +232,7 @@ proptest! {
     fn every_entry_is_seen_once(steps in prop::collection::vec(0u8..6, 1..60)) {
         let fixture = Fixture::new();
         let mut entries = Vec::new();
-        let mut borders = vec![0u64];
+        let mut boundaries = vec![0u64];
         let mut next = 1u64;
         for step in steps {
             match step {
@@ -244,7 +244,7 @@ proptest! {
                 }
                 4 => {
                     if let Some(through) = fixture.head.seal() {
-                        borders.push(through.index);
+                        boundaries.push(through.index);
                     }
                 }
                 _ => {
@@ -254,7 +254,7 @@ proptest! {
                 }
             }
             let from = *fixture.head.flushed().borrow();
-            for watermark in &borders {
+            for watermark in &boundaries {
                 let upto = next - 1;
                 let expected = entries.iter().filter(|i| *i > watermark && **i <= upto).count();
                 let seen = fixture.rows("a", *watermark, upto);

@@ -1,0 +1,93 @@
+//! The settings, limits and caches that all requests share.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_model::otlp::request::ScannedSpan;
+use clew_model::otlp::{ScanLimits, ScannedRequest};
+use clew_runtime::Deps;
+
+use crate::admission::{AdmissionController, AdmissionPermit};
+use crate::body::BodyLimits;
+use crate::config::DistributorConfig;
+use crate::error::PushError;
+use crate::metrics::IngestMetrics;
+use crate::plan::{self, NoWritableShard, PackedBatch, ShardBatch};
+use crate::rate::RateLimiter;
+use crate::redaction::RedactionSource;
+use crate::ring_cache::{RingCache, TenantShardLookup};
+use crate::router::WriteRouter;
+
+/// The state that all requests share.
+pub(crate) struct IngestContext {
+    pub(crate) config: DistributorConfig,
+    pub(crate) multitenancy_enabled: bool,
+    pub(crate) deps: Deps,
+    pub(crate) router: Arc<dyn WriteRouter>,
+    pub(crate) admission: Arc<AdmissionController>,
+    pub(crate) metrics: IngestMetrics,
+    pub(crate) byte_rates: RateLimiter,
+    pub(crate) span_rates: RateLimiter,
+    pub(crate) redaction: RedactionSource,
+    pub(crate) scan_limits: ScanLimits,
+    pub(crate) rings: RingCache,
+}
+
+impl IngestContext {
+    /// Divides spans by shard; see [`plan::partition_by_shard`].
+    pub(crate) fn partition_by_shard(
+        &self,
+        scan: &ScannedRequest,
+        spans: &[ScannedSpan],
+        candidates: &TenantShardLookup,
+        avoid: &BTreeSet<clew_ring::ShardId>,
+    ) -> Result<Vec<ShardBatch>, NoWritableShard> {
+        let bytes_max = self.config.batch_bytes_max.as_usize();
+        let leader = |shard| self.router.leader(shard);
+        plan::partition_by_shard(
+            scan,
+            spans,
+            |trace_id| candidates.candidate_shards(trace_id),
+            leader,
+            avoid,
+            bytes_max,
+        )
+    }
+
+    /// Packs parts; see [`plan::pack`].
+    pub(crate) fn pack(
+        &self,
+        scan: &mut ScannedRequest,
+        parts: Vec<ShardBatch>,
+        permit: &mut AdmissionPermit,
+    ) -> Result<Vec<PackedBatch>, PushError> {
+        plan::pack(scan, parts, self.config.batches_bytes_max(), permit)
+    }
+
+    pub(crate) fn unavailable(&self, reason: &'static str, message: &str) -> PushError {
+        let (message, retry_after) = (message.to_owned(), self.retry_after());
+        PushError::Unavailable { reason, message, retry_after }
+    }
+
+    /// How long shards may take to acknowledge a request.
+    pub(crate) fn append_timeout(&self) -> Duration {
+        self.config.append_timeout.0
+    }
+
+    /// The retry hint for failures of unknown duration.
+    pub(crate) fn retry_after(&self) -> Duration {
+        self.config.retry_after.0
+    }
+
+    /// The limits for a body with `framing` extra bytes.
+    pub(crate) fn body_limits(&self, framing: usize) -> BodyLimits {
+        let bytes_max = self.config.body_bytes_max.as_usize().saturating_add(framing);
+        BodyLimits {
+            bytes_max,
+            timeout: self.config.body_timeout.0,
+            stall_max: self.config.body_stall_max.0,
+            retry_after: self.retry_after(),
+        }
+    }
+}
