@@ -1,4 +1,4 @@
-//! Which of the credentials in a request counts, if there is an identity provider.
+//! Chooses between the credentials of a request when an identity provider is configured.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::{AccessDenial, Credential, Credentials, JwtIssuer, SigningKeys};
 /// usually meant for another service, or no JSON Web Token at all.
 const ID_TOKEN_HEADER: HeaderName = HeaderName::from_static("x-id-token");
 
-/// Everything that a caller can be known by.
+/// All sources of identity: the access file and the identity provider.
 #[derive(Debug, Clone, Copy)]
 pub struct Authenticator<'a> {
     /// From the access file.
@@ -25,8 +25,8 @@ pub struct Authenticator<'a> {
 }
 
 impl Authenticator<'_> {
-    /// Who sends a request. `Authorization` counts if it is valid, and otherwise `X-Id-Token`. The
-    /// names in the client's certificate count if the request has neither.
+    /// Authenticates a request by `Authorization` if that is valid, and otherwise by `X-Id-Token`.
+    /// The names in the client certificate are used if the request has neither.
     ///
     /// # Errors
     /// [`AccessDenial::UnknownKey`] if newer keys may help. Otherwise, what is wrong with the last

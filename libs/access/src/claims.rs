@@ -5,9 +5,10 @@ use std::borrow::Cow;
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
-use crate::credentials::NAME_BYTES_MAX;
+/// The longest name of a credential, in bytes.
+pub(crate) const NAME_BYTES_MAX: usize = 100;
 
-/// The claims that name the owner of a token. The first one that it has counts.
+/// The claims that name the owner of a token. The first one present is used.
 const NAME_CLAIMS: [&str; 6] =
     ["email", "preferred_username", "upn", "cognito:username", "client_id", "sub"];
 
@@ -22,7 +23,7 @@ pub(crate) struct JwtClaims(Map<String, Value>);
 impl JwtClaims {
     /// The claim at a path such as `resource_access.clew.roles`.
     pub(crate) fn get(&self, path: &str) -> Option<&Value> {
-        find(&self.0, path)
+        find_claim(&self.0, path)
     }
 
     /// The owner of the token, for logs and messages.
@@ -69,10 +70,10 @@ pub(crate) fn split_list(text: &str) -> impl Iterator<Item = &str> {
 
 /// Any dot in `path` may be part of a key, as in `kubernetes.io.namespace`. Longer keys are tried
 /// first.
-fn find<'a>(object: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
+fn find_claim<'a>(object: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
     object.get(path).or_else(|| {
         path.rmatch_indices('.')
-            .find_map(|(at, _)| find(object.get(&path[..at])?.as_object()?, &path[at + 1..]))
+            .find_map(|(at, _)| find_claim(object.get(&path[..at])?.as_object()?, &path[at + 1..]))
     })
 }
 

@@ -1,4 +1,4 @@
-//! Who sends a request, and whether they may.
+//! Authentication against the access file, and authorization.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use clew_model::{TenantId, UnixNanos};
 use http::header::AUTHORIZATION;
 use http::{HeaderMap, HeaderName, HeaderValue};
 
+use crate::claims::NAME_BYTES_MAX;
 use crate::file::AuthMethod;
 use crate::{
     AccessDenial, AccessFileError, AccessRequirement, CredentialEntry, Permission, TokenHash,
@@ -22,26 +23,23 @@ const TENANT_HEADER: HeaderName = HeaderName::from_static("x-scope-orgid");
 /// Stands for all tenants.
 const ALL: &str = "*";
 
-/// The longest name of a credential, in bytes.
-pub(crate) const NAME_BYTES_MAX: usize = 100;
-
 /// How much of the names in a certificate is shown, in characters.
 const NAMES_SHOWN_MAX: usize = 200;
 
-/// Everybody who has access.
+/// The credentials of the access file, indexed by token hash or certificate name.
 #[derive(Debug, Default)]
 pub struct Credentials {
-    known: HashMap<AuthMethod, Arc<Credential>>,
+    by_auth_method: HashMap<AuthMethod, Arc<Credential>>,
 }
 
-/// Somebody who has access, and to what.
+/// An authenticated identity and its permissions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Credential {
-    /// Who it is, for logs and messages.
+    /// The name for logs and messages.
     pub name: String,
-    /// What they may do, and with the data of which tenants.
+    /// The tenants that each permission applies to.
     pub permissions: BTreeMap<Permission, TenantScope>,
-    /// Until when.
+    /// The expiry time.
     pub expires: Option<UnixNanos>,
     /// What the operator should know about how a token got these permissions.
     pub warnings: Vec<String>,
@@ -52,7 +50,7 @@ pub struct Credential {
 pub enum TenantScope {
     /// All, including future ones.
     All,
-    /// These.
+    /// Only the listed tenants.
     Only(BTreeSet<TenantId>),
 }
 
@@ -74,43 +72,46 @@ impl Credentials {
     /// Checks the entries of a file, for a process with or without multitenancy.
     ///
     /// # Errors
-    /// [`AccessFileError`] naming the credential and a way out.
+    /// [`AccessFileError`] naming the credential and the fix.
     pub fn new(
         entries: &[CredentialEntry],
         multitenancy: bool,
     ) -> Result<Credentials, AccessFileError> {
-        let mut known = HashMap::new();
+        let mut by_auth_method = HashMap::new();
         for (at, entry) in entries.iter().enumerate() {
-            let wrong = |message: String| AccessFileError::for_entry(at + 1, &entry.name, message);
-            let credential = Credential::from_entry(entry, multitenancy).map_err(wrong)?;
-            let proof = entry.auth_method().map_err(|message| wrong(message.to_owned()))?;
-            if known.insert(proof, Arc::new(credential)).is_some() {
-                return Err(wrong("another entry has the same token or certificate".to_owned()));
+            let entry_error =
+                |message: String| AccessFileError::for_entry(at + 1, &entry.name, message);
+            let credential = Credential::from_entry(entry, multitenancy).map_err(entry_error)?;
+            let method = entry.auth_method().map_err(|message| entry_error(message.to_owned()))?;
+            if by_auth_method.insert(method, Arc::new(credential)).is_some() {
+                return Err(entry_error(
+                    "another entry has the same token or certificate".to_owned(),
+                ));
             }
         }
-        Ok(Credentials { known })
+        Ok(Credentials { by_auth_method })
     }
 
-    /// How many there are.
+    /// The number of entries.
     pub fn len(&self) -> usize {
-        self.known.len()
+        self.by_auth_method.len()
     }
 
-    /// Whether nobody has access.
+    /// Whether there are no credentials.
     pub fn is_empty(&self) -> bool {
-        self.known.is_empty()
+        self.by_auth_method.is_empty()
     }
 
-    /// Whether somebody is known by a certificate.
+    /// Whether any entry authenticates by client certificate.
     pub fn has_certificates(&self) -> bool {
-        self.known.keys().any(|proof| matches!(proof, AuthMethod::Certificate(_)))
+        self.by_auth_method.keys().any(|method| matches!(method, AuthMethod::Certificate(_)))
     }
 
-    /// Who sends a request with these headers, from a client whose certificate has these names. The
-    /// certificate counts if the headers have no credentials.
+    /// Authenticates a request by its headers or, if they have no credentials, by the `names` in
+    /// the client certificate.
     ///
     /// # Errors
-    /// A [`AccessDenial`] if nobody known does.
+    /// [`AccessDenial`] if no valid credential matches.
     pub fn identify(
         &self,
         headers: &HeaderMap,
@@ -118,7 +119,7 @@ impl Credentials {
         now: UnixNanos,
     ) -> Result<Arc<Credential>, AccessDenial> {
         let by_token =
-            |token: &str| self.known.get(&AuthMethod::Token(TokenHash::from_token(token)));
+            |token: &str| self.by_auth_method.get(&AuthMethod::Token(TokenHash::from_token(token)));
         let credential = match PresentedCredential::from_headers(headers) {
             Ok(PresentedCredential::Bearer(token)) => by_token(&token).ok_or(AccessDenial::Unknown),
             Ok(PresentedCredential::Basic { user, password }) => {
@@ -135,10 +136,11 @@ impl Credentials {
     }
 
     fn find_by_certificate(&self, names: &[String]) -> Result<&Arc<Credential>, AccessDenial> {
-        let proofs = names.iter().cloned().map(AuthMethod::Certificate);
-        let mut found = proofs.filter_map(|proof| self.known.get(&proof));
-        let first =
-            found.next().ok_or_else(|| AccessDenial::Stranger { names: format_names(names) })?;
+        let methods = names.iter().cloned().map(AuthMethod::Certificate);
+        let mut found = methods.filter_map(|method| self.by_auth_method.get(&method));
+        let first = found
+            .next()
+            .ok_or_else(|| AccessDenial::UnknownCertificate { names: format_names(names) })?;
         // Which one is meant must not depend on the order of names.
         if found.all(|other| Arc::ptr_eq(first, other)) {
             Ok(first)
@@ -169,7 +171,7 @@ pub(crate) fn single_value<'a>(headers: &'a HeaderMap, name: &HeaderName) -> Opt
     first.to_str().ok().filter(|_| values.all(|other| other == first)).map(str::trim)
 }
 
-/// What a request shows.
+/// The contents of the `Authorization` header.
 enum PresentedCredential {
     Bearer(String),
     Basic { user: String, password: String },
@@ -211,43 +213,47 @@ impl Credential {
             );
         }
         let expires = expires.as_deref().map(parse_expiry).transpose()?;
-        let needs_tenants = rights.iter().any(|right| right.requires_tenants());
-        // An operator who is not limited to some tenants is one of the whole cluster.
+        let needs_tenants = rights.iter().any(|permission| permission.requires_tenants());
+        // An operator without a list of tenants operates the whole cluster.
         let tenants = if tenants.is_empty() && !needs_tenants {
             TenantScope::All
         } else {
             parse_tenants(tenants, needs_tenants, multitenancy)?
         };
-        let permissions = rights.iter().map(|right| (*right, tenants.clone())).collect();
+        let permissions = rights.iter().map(|permission| (*permission, tenants.clone())).collect();
         Ok(Credential { name: name.clone(), permissions, expires, warnings: Vec::new() })
     }
 
-    /// Lets a request pass, if this credential allows what it needs. A request that names no tenant
-    /// gets the only one that the credential is for.
+    /// Checks that this credential meets the requirement. If the request names no tenant and the
+    /// credential has exactly one, sets the tenant header to it.
     ///
     /// # Errors
-    /// A [`AccessDenial`] saying what the credential lacks.
+    /// An [`AccessDenial`] saying what the credential lacks.
     pub fn authorize(
         &self,
-        need: AccessRequirement,
+        requirement: AccessRequirement,
         headers: &mut HeaderMap,
     ) -> Result<(), AccessDenial> {
-        let (AccessRequirement::Right(right) | AccessRequirement::Cluster(right)) = need else {
+        let (AccessRequirement::Tenant(permission) | AccessRequirement::Cluster(permission)) =
+            requirement
+        else {
             return Ok(());
         };
-        let tenants = match (self.permissions.get(&right), right) {
+        let tenants = match (self.permissions.get(&permission), permission) {
             (None, Permission::Monitor) => self.permissions.get(&Permission::Operate),
             (granted, _) => granted,
         };
-        let tenants =
-            tenants.ok_or_else(|| AccessDenial::Right { name: self.name.clone(), right })?;
-        let (AccessRequirement::Right(_), TenantScope::Only(own)) = (need, tenants) else {
+        let tenants = tenants.ok_or_else(|| AccessDenial::MissingPermission {
+            name: self.name.clone(),
+            permission,
+        })?;
+        let (AccessRequirement::Tenant(_), TenantScope::Only(own)) = (requirement, tenants) else {
             return Ok(());
         };
         if own.is_empty() {
             return Err(AccessDenial::NoTenant { name: self.name.clone() });
         }
-        // Every one in every header, so that it does not matter which of them is used later.
+        // Check every tenant in every header, so that it does not matter which one is used later.
         let given = headers.get_all(TENANT_HEADER).into_iter();
         let given = given.flat_map(|value| value.as_bytes().split(|byte| *byte == b'|'));
         let mut named = given.filter(|id| !id.is_empty()).peekable();
@@ -260,7 +266,7 @@ impl Credential {
             return Err(AccessDenial::Tenant { name: self.name.clone(), own });
         }
         drop(named);
-        // Of several, the client has to name one, as without access control.
+        // With several tenants, the client has to name one, as without access control.
         if let (Some(tenant), 1) = (own.first(), own.len())
             && let Ok(value) = HeaderValue::from_str(tenant.as_str())
         {

@@ -1,4 +1,4 @@
-//! Why a request may not pass, in words for the one who sent it.
+//! Reasons for denying a request, with messages for the client.
 
 use std::time::Duration;
 
@@ -9,33 +9,33 @@ use crate::Permission;
 /// Why a request was refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AccessDenial {
-    /// It has no credentials.
+    /// The request has no credentials.
     #[error(
         "this server needs credentials: send a token as `Authorization: Bearer TOKEN`, or use basic \
          authentication with the token as password"
     )]
     Missing,
-    /// It has none, and its client has a certificate that nobody is known by.
+    /// The request has no token, and its client certificate is not in the access file.
     #[error(
         "this server needs credentials: send a token, or have the certificate listed ({names})"
     )]
-    Stranger {
-        /// In the certificate.
+    UnknownCertificate {
+        /// The names in the certificate.
         names: String,
     },
-    /// Several are known by the names in its certificate.
+    /// The names in the client certificate match several credentials.
     #[error("several credentials fit the certificate, so it is unclear which counts ({names})")]
     Ambiguous {
-        /// In the certificate.
+        /// The names in the certificate.
         names: String,
     },
-    /// It has credentials of an unknown form.
+    /// The `Authorization` header cannot be parsed.
     #[error("invalid Authorization header: use `Bearer TOKEN`, or basic authentication")]
     Malformed,
-    /// Nobody has these credentials.
+    /// The token is not in the access file.
     #[error("unknown credentials: the token is wrong, or was removed")]
     Unknown,
-    /// Nobody has this token, and it may be an access token that only its provider can read.
+    /// The token is unknown, and may be an opaque access token of the identity provider.
     #[error(
         "unknown credentials: the token is not in the access file, and it is no JSON Web Token. If it \
          is an access token of the identity provider, send the ID token as X-Id-Token"
@@ -44,7 +44,7 @@ pub enum AccessDenial {
     /// A JSON Web Token is not valid here.
     #[error("invalid JSON Web Token: {reason}")]
     Invalid {
-        /// Why.
+        /// The check that failed.
         reason: String,
     },
     /// The issuer is not known to have the key that signed a JSON Web Token.
@@ -55,27 +55,27 @@ pub enum AccessDenial {
         "cannot check the token now, because the keys of its issuer cannot be read: try again later"
     )]
     Unreachable {
-        /// When the issuer is asked again.
+        /// The time until the keys are fetched again.
         retry_after: Duration,
     },
     /// The credentials are not valid any more.
     #[error("the token of {name} has expired")]
     Expired {
-        /// Whose they are.
+        /// The name of the credential.
         name: String,
     },
-    /// The credentials are not for this.
-    #[error("{name} does not have the right to {right}", right = .right.as_str())]
-    Right {
-        /// Whose they are.
+    /// The credential lacks a permission.
+    #[error("{name} does not have the permission to {action}", action = .permission.as_str())]
+    MissingPermission {
+        /// The name of the credential.
         name: String,
-        /// What they would have to allow.
-        right: Permission,
+        /// The missing permission.
+        permission: Permission,
     },
     /// The credentials are for other tenants.
     #[error("{name} has no access to this tenant, only to: {own}")]
     Tenant {
-        /// Whose they are.
+        /// The name of the credential.
         name: String,
         /// The tenants they are for.
         own: String,
@@ -83,26 +83,26 @@ pub enum AccessDenial {
     /// The credentials are for no tenant at all.
     #[error("{name} has no access to any tenant")]
     NoTenant {
-        /// Whose they are.
+        /// The name of the credential.
         name: String,
     },
-    /// A page of another website makes the browser of a user send this.
+    /// A cross-site request from a browser (CSRF).
     #[error("pages of other websites may not do this")]
     OtherSite,
 }
 
 impl AccessDenial {
-    /// A word for metrics.
+    /// The value of the `reason` label in metrics.
     pub const fn reason(&self) -> &'static str {
         match self {
-            AccessDenial::Missing | AccessDenial::Stranger { .. } => "missing",
+            AccessDenial::Missing | AccessDenial::UnknownCertificate { .. } => "missing",
             AccessDenial::Ambiguous { .. } => "ambiguous",
             AccessDenial::Malformed => "malformed",
             AccessDenial::Unknown | AccessDenial::OpaqueToken => "unknown",
             AccessDenial::Invalid { .. } | AccessDenial::UnknownKey => "invalid",
             AccessDenial::Unreachable { .. } => "unreachable",
             AccessDenial::Expired { .. } => "expired",
-            AccessDenial::Right { .. } => "right",
+            AccessDenial::MissingPermission { .. } => "right",
             AccessDenial::Tenant { .. } | AccessDenial::NoTenant { .. } => "tenant",
             AccessDenial::OtherSite => "other_site",
         }
@@ -112,7 +112,7 @@ impl AccessDenial {
         AccessDenial::Invalid { reason: reason.into() }
     }
 
-    /// When the same request may pass.
+    /// When a retry may succeed.
     pub const fn retry_after(&self) -> Option<Duration> {
         match self {
             AccessDenial::Unreachable { retry_after } => Some(*retry_after),
@@ -120,11 +120,12 @@ impl AccessDenial {
         }
     }
 
-    /// 401 if other credentials are needed, 403 if these do not suffice, 503 if nobody knows yet.
+    /// 401 if other credentials are needed, 403 if these do not suffice, 503 if they cannot be
+    /// verified now.
     pub const fn status(&self) -> StatusCode {
         match self {
             AccessDenial::Missing
-            | AccessDenial::Stranger { .. }
+            | AccessDenial::UnknownCertificate { .. }
             | AccessDenial::Ambiguous { .. }
             | AccessDenial::Malformed
             | AccessDenial::Unknown
@@ -133,7 +134,7 @@ impl AccessDenial {
             | AccessDenial::UnknownKey
             | AccessDenial::Expired { .. } => StatusCode::UNAUTHORIZED,
             AccessDenial::Unreachable { .. } => StatusCode::SERVICE_UNAVAILABLE,
-            AccessDenial::Right { .. }
+            AccessDenial::MissingPermission { .. }
             | AccessDenial::Tenant { .. }
             | AccessDenial::NoTenant { .. }
             | AccessDenial::OtherSite => StatusCode::FORBIDDEN,

@@ -30,7 +30,7 @@ pub enum Permission {
 }
 
 impl Permission {
-    /// All of them.
+    /// All permissions.
     pub const ALL: [Permission; 5] = [
         Permission::Write,
         Permission::Read,
@@ -67,8 +67,9 @@ impl FromStr for Permission {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Permission, String> {
-        let found =
-            Permission::ALL.into_iter().find(|right| text.eq_ignore_ascii_case(right.as_str()));
+        let found = Permission::ALL
+            .into_iter()
+            .find(|permission| text.eq_ignore_ascii_case(permission.as_str()));
         found.ok_or_else(|| {
             format!("unknown permission {text:?}: use write, read, delete, operate or monitor")
         })
@@ -79,7 +80,8 @@ impl FromStr for Permission {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CredentialEntry {
-    /// Who it is for. Several may have the same name, so that a token can be replaced in peace.
+    /// Who it is for. Several may have the same name, so that a token can be rotated without
+    /// downtime.
     pub name: String,
     /// The hash of the token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -94,7 +96,7 @@ pub struct CredentialEntry {
     /// The tenants it is for; `*` stands for all.
     #[serde(default, deserialize_with = "deserialize_list", skip_serializing_if = "Vec::is_empty")]
     pub tenants: Vec<String>,
-    /// When it ends, as in RFC 3339.
+    /// The expiry time, in RFC 3339 format.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<String>,
 }
@@ -117,7 +119,7 @@ where
     }
 }
 
-/// What clients prove who they are with.
+/// How a client authenticates.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) enum AuthMethod {
     Token(TokenHash),
@@ -125,16 +127,16 @@ pub(crate) enum AuthMethod {
     Certificate(String),
 }
 
-/// What is wrong with a file of credentials.
+/// An error in the access file.
 #[derive(Debug, thiserror::Error)]
 pub enum AccessFileError {
-    /// It is no list.
+    /// The document is not a list.
     #[error("not a list of credentials: `clew token new NAME --file FILE` adds one")]
     NotAList,
     /// A credential is wrong.
     #[error("credential {number}{name}: {message}")]
     Entry {
-        /// Its place in the list, from 1.
+        /// Its position in the list, from 1.
         number: usize,
         /// Its name in parentheses, if it has one.
         name: String,
@@ -155,7 +157,7 @@ impl AccessFileError {
 }
 
 impl CredentialEntry {
-    /// The entries in the document of a file. One without any is fine: then nobody has access.
+    /// Parses the entries of an access file. An empty file is valid and grants no access.
     ///
     /// # Errors
     /// [`AccessFileError`]. It never shows values, as somebody may have put a token in the file.
@@ -180,7 +182,7 @@ impl CredentialEntry {
         entries.collect()
     }
 
-    /// What its owner has to show.
+    /// The token hash or certificate name that identifies this entry.
     pub(crate) fn auth_method(&self) -> Result<AuthMethod, &'static str> {
         match (&self.hash, &self.certificate) {
             (Some(hash), None) => Ok(AuthMethod::Token(*hash)),
@@ -197,7 +199,7 @@ impl CredentialEntry {
                 let rest = lower.as_deref().unwrap_or(rest);
                 Ok(AuthMethod::Certificate(format!("{kind}{rest}")))
             }
-            _ => Err("use either hash, which `clew token new` makes, or certificate"),
+            _ => Err("set exactly one of `hash` (printed by `clew token new`) and `certificate`"),
         }
     }
 }

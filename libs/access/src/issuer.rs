@@ -21,8 +21,8 @@ const QUOTED_CHARS_MAX: usize = 300;
 const DEFAULT_RIGHTS_CLAIM: &str = "clew_rights";
 const DEFAULT_TENANTS_CLAIM: &str = "clew_tenants";
 
-/// Types of tokens that a provider signs for its clients, but that stand for no session. The first
-/// two are in the header; Keycloak has the others in a claim.
+/// Types of tokens that a provider signs for its clients, but that do not represent a session. The
+/// first two are in the header; Keycloak has the others in a claim.
 const REFUSED_TYPES: [&str; 5] = ["logout+jwt", "secevent+jwt", "logout", "refresh", "offline"];
 
 /// JSON Web Tokens of an identity provider that give access.
@@ -41,13 +41,14 @@ pub struct JwtConfig {
     pub rights_claim: String,
     /// Permissions of tokens without that claim.
     pub rights: Vec<String>,
-    /// Claim that lists the tenants of somebody, or `*` for all. Values that are no valid tenant
+    /// Claim that lists the tenants of a user, or `*` for all. Values that are no valid tenant
     /// IDs are ignored.
     pub tenants_claim: String,
     /// Tenants of tokens without that claim.
     pub tenants: Vec<String>,
     /// Permissions and tenants for groups and roles, in addition to those above. Each is written
-    /// like `read for shop when groups = sre` ([syntax](../operations/security.md#groups-and-roles)).
+    /// like `read for shop when groups = sre`
+    /// ([syntax](../operations/security.md#groups-and-roles)).
     pub mappings: Vec<String>,
 }
 
@@ -70,7 +71,7 @@ impl Default for JwtConfig {
 #[derive(Debug, Clone)]
 pub struct JwtIssuer {
     config: JwtConfig,
-    /// Of tokens that do not say it.
+    /// Defaults for tokens without the claims.
     rights: BTreeSet<Permission>,
     tenants: TenantScope,
     mappings: Vec<ClaimMapping>,
@@ -78,7 +79,7 @@ pub struct JwtIssuer {
 }
 
 impl JwtIssuer {
-    /// The provider that the settings name, if they do.
+    /// Validates the settings; `None` if they configure no provider.
     ///
     /// # Errors
     /// The name of a setting that cannot work, and why.
@@ -115,11 +116,11 @@ impl JwtIssuer {
         Ok(Some(JwtIssuer { config: config.clone(), rights, tenants, mappings, multitenancy }))
     }
 
-    /// Who the provider says that the owner of a token is.
+    /// Verifies a token and returns the credential that it stands for.
     ///
     /// # Errors
-    /// A [`AccessDenial`] saying what is wrong with the token; [`AccessDenial::UnknownKey`] if newer keys may
-    /// help.
+    /// An [`AccessDenial`] saying what is wrong with the token; [`AccessDenial::UnknownKey`] if
+    /// newer keys may help.
     pub fn identify(
         &self,
         token: &str,
@@ -127,11 +128,11 @@ impl JwtIssuer {
         now: UnixNanos,
     ) -> Result<Credential, AccessDenial> {
         let token = UnverifiedToken::parse(token)?;
-        // Before the signature, so that a token for somebody else is refused with the real cause,
+        // Before the signature, so that a token for another service is refused with the real cause,
         // and does not make Clew ask the provider for keys.
         self.check_issuer_and_audience(&token.claims)?;
         check_type(&token)?;
-        self.credential(&keys.verify(&token)?, now.as_seconds())
+        self.build_credential(&keys.verify(&token)?, now.as_seconds())
     }
 
     fn check_issuer_and_audience(&self, claims: &JwtClaims) -> Result<(), AccessDenial> {
@@ -153,13 +154,15 @@ impl JwtIssuer {
         )))
     }
 
-    /// What the owner of a token with these claims may do.
-    fn credential(&self, claims: &JwtClaims, now: u64) -> Result<Credential, AccessDenial> {
+    /// Checks the validity period and builds the credential.
+    fn build_credential(&self, claims: &JwtClaims, now: u64) -> Result<Credential, AccessDenial> {
         let name = claims.owner();
-        let odd = |name: &str| AccessDenial::invalid(format!("`{name}` is missing or no time"));
-        let time =
-            |name: &str| claims.get(name).map(|time| claim_seconds(time).ok_or_else(|| odd(name)));
-        let end = time("exp").unwrap_or_else(|| Err(odd("exp")))?;
+        let invalid_time =
+            |name: &str| AccessDenial::invalid(format!("`{name}` is missing or no time"));
+        let time = |name: &str| {
+            claims.get(name).map(|time| claim_seconds(time).ok_or_else(|| invalid_time(name)))
+        };
+        let end = time("exp").unwrap_or_else(|| Err(invalid_time("exp")))?;
         if end.saturating_add(LEEWAY) <= now {
             return Err(AccessDenial::Expired { name });
         }
@@ -177,11 +180,11 @@ impl JwtIssuer {
     /// A mapping with both permissions and tenants grants exactly these. All other permissions of a
     /// token apply to all of its other tenants.
     fn resolve_permissions(&self, claims: &JwtClaims) -> BTreeMap<Permission, TenantScope> {
-        // The defaults are for people who do not have the claim, not for those who have too much in it.
+        // Defaults apply if the claim is absent, but not if it was left out for being too large.
         let words = |claim: &str| {
             claims.words(claim).or_else(|| claims.is_distributed(claim).then(Vec::new))
         };
-        // Words for other services are none of our business.
+        // Ignore values that are meant for other services.
         let mut rights = match words(&self.config.rights_claim) {
             Some(words) => words.iter().filter_map(|word| word.parse().ok()).collect(),
             None => self.rights.clone(),
@@ -192,8 +195,8 @@ impl JwtIssuer {
         };
         let mut permissions = BTreeMap::new();
         let mut grant = |rights: &BTreeSet<Permission>, tenants: &TenantScope| {
-            for right in rights {
-                permissions.entry(*right).or_insert(TenantScope::NONE).extend(tenants);
+            for permission in rights {
+                permissions.entry(*permission).or_insert(TenantScope::NONE).extend(tenants);
             }
         };
         for mapping in self.mappings.iter().filter(|mapping| mapping.matches(claims)) {
@@ -219,7 +222,8 @@ impl JwtIssuer {
                  provider send fewer groups, or use roles"
             ));
         }
-        // Somebody who names a claim expects tokens to have it, and may have misspelled it.
+        // An operator who sets a custom claim expects tokens to have it, and may have misspelled
+        // it.
         for (claim, standard, setting, defaults) in [
             (rights_claim, DEFAULT_RIGHTS_CLAIM, "rights", rights),
             (tenants_claim, DEFAULT_TENANTS_CLAIM, "tenants", tenants),
@@ -247,7 +251,8 @@ fn check_type(token: &UnverifiedToken<'_>) -> Result<(), AccessDenial> {
             "its type (`typ`) is {name:.QUOTED_CHARS_MAX$}: {instead}"
         )));
     }
-    // The type is optional. Events are named by URIs (RFC 8417), unlike a custom claim of this name.
+    // The type is optional. Events are named by URIs (RFC 8417), unlike a custom claim of this
+    // name.
     let events = token.claims.get("events").and_then(Value::as_object);
     if events.is_some_and(|events| events.keys().any(|event| event.contains(':'))) {
         return Err(AccessDenial::invalid(format!(
@@ -269,44 +274,46 @@ mod tests {
 
     use super::*;
 
-    fn texts(all: &[&str]) -> Vec<String> {
+    fn strings(all: &[&str]) -> Vec<String> {
         all.iter().map(ToString::to_string).collect()
     }
 
-    fn credential(defaults: [&[&str]; 2], claims: Value) -> Result<Credential, AccessDenial> {
-        let [rights, tenants] = defaults.map(texts);
+    fn build_credential(defaults: [&[&str]; 2], claims: Value) -> Result<Credential, AccessDenial> {
+        let [rights, tenants] = defaults.map(strings);
         let [issuer, keys] = ["https://id.example", "keys.json"].map(str::to_owned);
         let config = JwtConfig {
             rights_claim: "access.roles".to_owned(),
             tenants_claim: "groups".to_owned(),
             issuer,
-            audience: texts(&["clew"]),
+            audience: strings(&["clew"]),
             keys,
             rights,
             tenants,
             mappings: Vec::new(),
         };
         let issuer = JwtIssuer::new(&config, true).unwrap().unwrap();
-        issuer.credential(&serde_json::from_value(claims).unwrap(), 1_000)
+        issuer.build_credential(&serde_json::from_value(claims).unwrap(), 1_000)
     }
 
     #[test]
-    fn a_token_says_who_may_do_what() {
+    fn claims_determine_name_and_permissions() {
         let roles = json!({"roles": ["read", "admin"]});
         let claims =
             json!({"exp": 1_000, "sub": "7", "email": "a@b", "access": roles, "groups": "a b"});
-        let made = credential([&["write"], &["*"]], claims).unwrap();
+        let made = build_credential([&["write"], &["*"]], claims).unwrap();
         assert_eq!(made.name, "a@b");
         assert_eq!(
             made.permissions,
             BTreeMap::from([(Permission::Read, filter_tenants(&["a", "b"]))])
         );
-        let plain = credential([&["read"], &["*"]], json!({"exp": 941.5, "sub": "7"})).unwrap();
+        let plain =
+            build_credential([&["read"], &["*"]], json!({"exp": 941.5, "sub": "7"})).unwrap();
         assert_eq!(plain.permissions, BTreeMap::from([(Permission::Read, TenantScope::All)]));
-        // An empty claim is an answer, too.
-        let no_rights = credential([&["read"], &["*"]], json!({"exp": 2_000, "access.roles": []}));
+        // An empty claim overrides the defaults.
+        let no_rights =
+            build_credential([&["read"], &["*"]], json!({"exp": 2_000, "access.roles": []}));
         assert_eq!(no_rights.unwrap().permissions, BTreeMap::new());
-        let no_tenants = credential([&["read"], &["*"]], json!({"exp": 2_000, "groups": []}));
+        let no_tenants = build_credential([&["read"], &["*"]], json!({"exp": 2_000, "groups": []}));
         assert_eq!(
             no_tenants.unwrap().permissions,
             BTreeMap::from([(Permission::Read, TenantScope::NONE)])
@@ -314,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_valid_is_refused() {
+    fn invalid_time_claims_are_refused() {
         for (claims, word) in [
             (json!({}), "`exp`"),
             (json!({"exp": 940}), "expired"),
@@ -323,7 +330,7 @@ mod tests {
             (json!({"exp": 2_000, "nbf": 1_061}), "not valid yet"),
             (json!({"exp": 2_000, "nbf": []}), "`nbf` is missing or no time"),
         ] {
-            let error = credential([&["read"], &["*"]], claims).unwrap_err().to_string();
+            let error = build_credential([&["read"], &["*"]], claims).unwrap_err().to_string();
             assert!(error.contains(word), "{error}");
         }
     }
@@ -332,7 +339,7 @@ mod tests {
     fn settings_that_would_let_others_in_are_refused() {
         let full = JwtConfig {
             issuer: "https://id.example".to_owned(),
-            audience: texts(&["clew"]),
+            audience: strings(&["clew"]),
             keys: "keys.json".to_owned(),
             ..JwtConfig::default()
         };
@@ -348,8 +355,8 @@ mod tests {
         let undiscoverable =
             JwtConfig { issuer: "id".to_owned(), keys: String::new(), ..full.clone() };
         assert_eq!(JwtIssuer::new(&undiscoverable, false).unwrap_err().0, "keys");
-        assert_eq!(wrong(|config| config.mappings = texts(&["read"])), "mappings");
-        assert_eq!(wrong(|config| config.rights = texts(&["reed"])), "rights");
-        assert_eq!(wrong(|config| config.tenants = texts(&["a"])), "tenants");
+        assert_eq!(wrong(|config| config.mappings = strings(&["read"])), "mappings");
+        assert_eq!(wrong(|config| config.rights = strings(&["reed"])), "rights");
+        assert_eq!(wrong(|config| config.tenants = strings(&["a"])), "tenants");
     }
 }

@@ -35,7 +35,7 @@ pub struct SigningKeys(Vec<SigningKey>);
 #[derive(Debug)]
 struct SigningKey {
     id: Option<String>,
-    /// The key decides how signatures are checked. A token only says what it was made with.
+    /// The key determines the allowed algorithms. The header of a token is not trusted.
     algorithms: Vec<Algorithm>,
     public: DecodingKey,
 }
@@ -49,7 +49,7 @@ pub enum JwksError {
     Empty,
 }
 
-/// Keys are read one by one, so that an odd one does not spoil the others.
+/// Keys are parsed one by one, so that an unsupported key does not invalidate the set.
 #[derive(Deserialize)]
 struct JwksDocument {
     keys: Vec<Value>,
@@ -70,7 +70,7 @@ impl SigningKeys {
         if keys.is_empty() { Err(JwksError::Empty) } else { Ok(SigningKeys(keys)) }
     }
 
-    /// How many there are.
+    /// The number of entries.
     pub fn len(&self) -> usize {
         self.0.len()
     }
@@ -84,8 +84,8 @@ impl SigningKeys {
     /// would read the system's clock, and does not tell which values it found.
     ///
     /// # Errors
-    /// [`AccessDenial::UnknownKey`] if it was signed with another key, [`AccessDenial::Invalid`] if it is not
-    /// valid.
+    /// [`AccessDenial::UnknownKey`] if it was signed with another key, [`AccessDenial::Invalid`] if
+    /// it is not valid.
     pub(crate) fn verify(&self, token: &UnverifiedToken<'_>) -> Result<JwtClaims, AccessDenial> {
         let header = &token.header;
         if header.crit.is_some() {
@@ -146,7 +146,7 @@ fn supported_algorithms(key: &AlgorithmParameters) -> &'static [Algorithm] {
         AlgorithmParameters::OctetKeyPair(key) if key.curve == EllipticCurve::Ed25519 => {
             &[Algorithm::EdDSA]
         }
-        // Also shared secrets: whoever can read one can sign with it.
+        // This includes shared secrets: anyone who can read one can sign with it.
         _ => &[],
     }
 }

@@ -1,11 +1,12 @@
-//! Who may do what on the public ports: credentials as their file has them, the right that each
-//! route needs, and whether a request may pass.
+//! Access control for the public ports: credentials, the permission that each route requires, and
+//! authorization.
 //!
 //! - [`Credentials::new`] checks the entries of the file; [`ApiToken`] makes what goes into it.
-//! - [`RouteTable`] is the table of rights. What is not in it is not served.
-//! - [`JwtIssuer::identify`] checks a JSON Web Token with the [`SigningKeys`] of an identity provider.
-//! - [`Credentials::identify`] tells who sends a request, or [`Authenticator`] if there is an
-//!   identity provider. [`Credential::authorize`] tells whether they may.
+//! - [`RouteTable`] is the table of required permissions. Other routes are not served.
+//! - [`JwtIssuer::identify`] checks a JSON Web Token with the [`SigningKeys`] of an identity
+//!   provider.
+//! - [`Credentials::identify`] authenticates a request, as does [`Authenticator`] if there is an
+//!   identity provider. [`Credential::authorize`] checks the permission.
 
 mod authentication;
 mod claims;

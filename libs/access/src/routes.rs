@@ -1,4 +1,4 @@
-//! The right that each route of the public ports needs.
+//! The permission that each route of the public ports requires.
 //!
 //! A route that is missing here is not served while access control is on. A test of the binary
 //! compares this table with the routes that there are.
@@ -10,19 +10,19 @@ use crate::Permission;
 /// What a request needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AccessRequirement {
-    /// Nothing: anybody may.
+    /// Open to anonymous clients.
     Nothing,
-    /// Any valid credentials. The answer holds no data.
+    /// Any valid credentials. The response contains no data.
     SignIn,
-    /// This right, for the tenants of the request.
-    Right(Permission),
-    /// This right, for whichever tenants: the route is about the whole cluster.
+    /// This permission, for the tenants of the request.
+    Tenant(Permission),
+    /// This permission for any tenant, because the route concerns the whole cluster.
     Cluster(Permission),
 }
 
-const READ: AccessRequirement = AccessRequirement::Right(Permission::Read);
-const DELETE: AccessRequirement = AccessRequirement::Right(Permission::Delete);
-const OPERATE: AccessRequirement = AccessRequirement::Right(Permission::Operate);
+const READ: AccessRequirement = AccessRequirement::Tenant(Permission::Read);
+const DELETE: AccessRequirement = AccessRequirement::Tenant(Permission::Delete);
+const OPERATE: AccessRequirement = AccessRequirement::Tenant(Permission::Operate);
 const MONITOR: AccessRequirement = AccessRequirement::Cluster(Permission::Monitor);
 
 /// The routes of the API port, as the router writes them.
@@ -38,7 +38,7 @@ const API: &[(&str, AccessRequirement)] = &[
     ("/status/tenants", MONITOR),
     ("/flush", AccessRequirement::Cluster(Permission::Operate)),
     // Says where spans are to be sent.
-    ("/v1/traces", AccessRequirement::Right(Permission::Write)),
+    ("/v1/traces", AccessRequirement::Tenant(Permission::Write)),
     // The web UI: browsers ask for credentials when they load it, and send them from then on.
     ("/", AccessRequirement::SignIn),
     ("/ui/{build}/{file}", AccessRequirement::SignIn),
@@ -58,7 +58,7 @@ const API: &[(&str, AccessRequirement)] = &[
     ("/api/metrics/query", READ),
     ("/api/diagnose", READ),
     ("/api/slos", READ),
-    // To GET one, or the record of deletions, is to read; see `need`.
+    // GET on these only requires `READ`; see `RouteTable::requirement`.
     ("/api/slos/{name}", OPERATE),
     ("/api/sampling", OPERATE),
     ("/api/deletions", DELETE),
@@ -91,8 +91,8 @@ impl RouteTable {
     /// nothing.
     pub fn new(prefix: &str, anonymous_status: bool) -> RouteTable {
         let mut table = matchit::Router::new();
-        for (path, need) in API {
-            let inserted = table.insert(*path, *need);
+        for (path, requirement) in API {
+            let inserted = table.insert(*path, *requirement);
             debug_assert!(inserted.is_ok(), "{path}: {inserted:?}");
         }
         RouteTable { table, prefix: prefix.to_owned(), anonymous_status }
@@ -102,17 +102,17 @@ impl RouteTable {
     pub fn requirement(&self, method: &Method, path: &str) -> Option<AccessRequirement> {
         let below =
             || path.strip_prefix(&self.prefix).map(|rest| if rest.is_empty() { "/" } else { rest });
-        let (path, need) = self.find(path).or_else(|| self.find(below()?))?;
+        let (path, requirement) = self.find(path).or_else(|| self.find(below()?))?;
         let is_status = path == "/metrics" || path == "/status" || path.starts_with("/status/");
         if self.anonymous_status && is_status {
             return Some(AccessRequirement::Nothing);
         }
-        let is_record =
+        let is_readable =
             matches!(path, "/api/deletions" | "/api/sampling") || path.starts_with("/api/slos/");
-        if is_record && method == Method::GET {
+        if is_readable && method == Method::GET {
             return Some(READ);
         }
-        Some(need)
+        Some(requirement)
     }
 
     fn find<'a>(&self, path: &'a str) -> Option<(&'a str, AccessRequirement)> {
@@ -122,11 +122,11 @@ impl RouteTable {
 
 /// What a request to an OTLP port needs, whatever its path.
 pub fn otlp_requirement(method: &Method) -> AccessRequirement {
-    // Browsers ask without credentials whether a page may send spans.
+    // CORS preflight requests carry no credentials.
     if method == Method::OPTIONS {
         AccessRequirement::Nothing
     } else {
-        AccessRequirement::Right(Permission::Write)
+        AccessRequirement::Tenant(Permission::Write)
     }
 }
 
@@ -138,10 +138,10 @@ mod tests {
     fn every_route_is_found_with_and_without_a_prefix() {
         for (prefix, before) in [("", ""), ("/tempo", ""), ("/tempo", "/tempo"), ("/api", "/api")] {
             let routes = RouteTable::new(prefix, false);
-            for (path, need) in API {
+            for (path, requirement) in API {
                 let path = path.replace(['{', '}', '*'], "");
                 let found = routes.requirement(&Method::POST, &format!("{before}{path}"));
-                assert_eq!(found, Some(*need), "{before}{path}");
+                assert_eq!(found, Some(*requirement), "{before}{path}");
             }
         }
     }
@@ -170,18 +170,18 @@ mod tests {
     }
 
     #[test]
-    fn status_opens_and_nothing_else() {
+    fn anonymous_status_opens_only_status_routes() {
         let (closed, open) = (RouteTable::new("", false), RouteTable::new("", true));
-        for (path, need) in API.iter().filter(|(path, _)| !path.contains('{')) {
+        for (path, requirement) in API.iter().filter(|(path, _)| !path.contains('{')) {
             let opens = path.starts_with("/status") || *path == "/metrics";
-            let expected = if opens { AccessRequirement::Nothing } else { *need };
+            let expected = if opens { AccessRequirement::Nothing } else { *requirement };
             assert_eq!(open.requirement(&Method::POST, path), Some(expected), "{path}");
-            assert_eq!(closed.requirement(&Method::POST, path), Some(*need), "{path}");
+            assert_eq!(closed.requirement(&Method::POST, path), Some(*requirement), "{path}");
         }
     }
 
     #[test]
-    fn records_can_be_read() {
+    fn get_on_admin_routes_requires_only_read() {
         let routes = RouteTable::new("", false);
         assert_eq!(routes.requirement(&Method::GET, "/api/slos/errors"), Some(READ));
         assert_eq!(routes.requirement(&Method::PUT, "/api/slos/errors"), Some(OPERATE));

@@ -1,24 +1,24 @@
-//! Requests that a page of another website makes the browser of a user send.
+//! Protection against cross-site request forgery (CSRF).
 
 use http::header::{HOST, ORIGIN};
 use http::{HeaderMap, HeaderValue, Method, Uri};
 
 use crate::{AccessDenial, AccessRequirement, Permission};
 
-/// Refuses what a page of another website makes a browser do: it adds the user's credentials by
-/// itself. Reading does no harm, as such a page does not get the response.
+/// Refuses cross-site requests that change state, because browsers add the user's credentials to
+/// them. Reads are harmless, as the other site does not get the response.
 ///
 /// # Errors
 /// [`AccessDenial::OtherSite`].
 pub fn check_site(
-    need: AccessRequirement,
+    requirement: AccessRequirement,
     method: &Method,
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<(), AccessDenial> {
     let changes = matches!(
-        need,
-        AccessRequirement::Right(Permission::Delete | Permission::Operate)
+        requirement,
+        AccessRequirement::Tenant(Permission::Delete | Permission::Operate)
             | AccessRequirement::Cluster(Permission::Operate)
     );
     let Some(origin) = headers.get(ORIGIN).filter(|_| changes && method != Method::GET) else {
@@ -35,16 +35,21 @@ pub fn check_site(
 mod tests {
     use super::*;
 
-    fn check(right: Permission, method: Method, uri: &str, origin: Option<&'static str>) -> bool {
+    fn check(
+        permission: Permission,
+        method: Method,
+        uri: &str,
+        origin: Option<&'static str>,
+    ) -> bool {
         let mut headers = HeaderMap::new();
         headers.insert(HOST, HeaderValue::from_static("clew:3200"));
         headers.extend(origin.map(|origin| (ORIGIN, HeaderValue::from_static(origin))));
-        check_site(AccessRequirement::Right(right), &method, &uri.parse().unwrap(), &headers)
+        check_site(AccessRequirement::Tenant(permission), &method, &uri.parse().unwrap(), &headers)
             .is_ok()
     }
 
     #[test]
-    fn only_own_pages_change_anything() {
+    fn cross_site_writes_are_refused() {
         let delete = |origin| check(Permission::Delete, Method::POST, "/api/deletions", origin);
         assert!(
             delete(None) && delete(Some("http://clew:3200")) && delete(Some("https://clew:3200"))

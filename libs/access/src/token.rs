@@ -28,7 +28,7 @@ impl ApiToken {
         &self.0
     }
 
-    /// What the file of credentials has of it.
+    /// The hash to store in the access file.
     pub fn hash(&self) -> TokenHash {
         TokenHash::from_token(&self.0)
     }
@@ -44,7 +44,7 @@ impl std::fmt::Debug for ApiToken {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TokenHash([u8; 32]);
 
-/// A text that should be the hash of a token. It is not repeated, as it may be the token itself.
+/// An invalid token hash. The error omits the input, which may be the token itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid hash: use `clew token new`, which prints the token and its hash")]
 pub struct TokenHashError;
@@ -88,7 +88,7 @@ impl Serialize for TokenHash {
 
 impl<'de> Deserialize<'de> for TokenHash {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        // Of any type: serde's own complaint about a wrong one would show the value.
+        // Accept any type here, because serde's type error would print the value.
         let value = serde_json::Value::deserialize(deserializer)?;
         let text = value.as_str().ok_or(TokenHashError);
         text.and_then(TokenHash::parse).map_err(serde::de::Error::custom)

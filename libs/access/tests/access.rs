@@ -1,4 +1,4 @@
-//! From a file of credentials and a request to an answer.
+//! Authentication and authorization against an access file.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -44,9 +44,11 @@ fn basic(user: &str, password: &str) -> HeaderMap {
 
 #[test]
 fn a_token_works_as_bearer_and_as_password() {
-    let known = Credentials::new(&[entry(1, &[Permission::Read], &[])], false).unwrap();
+    let credentials = Credentials::new(&[entry(1, &[Permission::Read], &[])], false).unwrap();
     let token = ApiToken::from_random([1; 32]);
-    let name = |headers: &HeaderMap| known.identify(headers, &[], NOW).map(|who| who.name.clone());
+    let name = |headers: &HeaderMap| {
+        credentials.identify(headers, &[], NOW).map(|credential| credential.name.clone())
+    };
     assert_eq!(name(&bearer(1)), Ok("user-1".to_owned()));
     assert_eq!(name(&basic("user-1", token.reveal())), Ok("user-1".to_owned()));
     let lower = with("authorization", &format!("bearer   {} ", token.reveal()));
@@ -75,13 +77,13 @@ fn tokens_expire_and_can_overlap() {
         ..entry(1, &[Permission::Read], &[])
     };
     let new = CredentialEntry { name: old.name.clone(), ..entry(2, &[Permission::Read], &[]) };
-    let known = Credentials::new(&[old, new], false).unwrap();
-    assert_eq!(known.len(), 2);
+    let credentials = Credentials::new(&[old, new], false).unwrap();
+    assert_eq!(credentials.len(), 2);
     let before = UnixNanos(NOW.0 - 1);
-    assert!(known.identify(&bearer(1), &[], before).is_ok());
+    assert!(credentials.identify(&bearer(1), &[], before).is_ok());
     let expired = AccessDenial::Expired { name: "user-1".to_owned() };
-    assert_eq!(known.identify(&bearer(1), &[], NOW), Err(expired));
-    assert!(known.identify(&bearer(2), &[], NOW).is_ok());
+    assert_eq!(credentials.identify(&bearer(1), &[], NOW), Err(expired));
+    assert!(credentials.identify(&bearer(2), &[], NOW).is_ok());
     for (end, is_valid) in [
         ("2027-01-15", false),
         ("2027-01-16", true),
@@ -90,14 +92,14 @@ fn tokens_expire_and_can_overlap() {
     ] {
         let entry =
             CredentialEntry { expires: Some(end.to_owned()), ..entry(1, &[Permission::Read], &[]) };
-        let known = Credentials::new(&[entry], false).unwrap();
-        assert_eq!(known.identify(&bearer(1), &[], NOW).is_ok(), is_valid, "{end}");
+        let credentials = Credentials::new(&[entry], false).unwrap();
+        assert_eq!(credentials.identify(&bearer(1), &[], NOW).is_ok(), is_valid, "{end}");
     }
 }
 
 #[test]
 fn a_certificate_stands_for_a_token() {
-    let known = |certificates: &[&str]| {
+    let credentials = |certificates: &[&str]| {
         let listed = certificates.iter().zip(0..).map(|(certificate, number)| {
             let certificate = Some((*certificate).to_owned());
             let entry = entry(number, &[Permission::Read], &[]);
@@ -105,30 +107,30 @@ fn a_certificate_stands_for_a_token() {
         });
         Credentials::new(&listed.collect::<Vec<_>>(), false)
     };
-    let file = known(&["DNS:Shop.internal", "URI:spiffe://x/Shop", "CN=shop"]).unwrap();
+    let file = credentials(&["DNS:Shop.internal", "URI:spiffe://x/Shop", "CN=shop"]).unwrap();
     assert!(file.has_certificates());
-    let who = |headers: &HeaderMap, names: &[&str]| {
+    let credential = |headers: &HeaderMap, names: &[&str]| {
         let names: Vec<String> = names.iter().map(ToString::to_string).collect();
-        file.identify(headers, &names, NOW).map(|who| who.name.clone())
+        file.identify(headers, &names, NOW).map(|credential| credential.name.clone())
     };
     let none = HeaderMap::new();
     let user = |number: u8| Ok(format!("user-{number}"));
-    assert_eq!(who(&none, &["DNS:other", "DNS:shop.internal"]), user(0));
-    assert_eq!(who(&none, &["URI:spiffe://x/Shop", "CN=other"]), user(1));
-    assert_eq!(who(&none, &["CN=shop", "CN=shop"]), user(2));
+    assert_eq!(credential(&none, &["DNS:other", "DNS:shop.internal"]), user(0));
+    assert_eq!(credential(&none, &["URI:spiffe://x/Shop", "CN=other"]), user(1));
+    assert_eq!(credential(&none, &["CN=shop", "CN=shop"]), user(2));
     // Names of another kind, in other letters, or that begin alike.
     for other in ["CN=shop.internal", "URI:spiffe://x/shop", "CN=Shop", "DNS:shop", "URI:CN=shop"] {
         assert!(
-            matches!(who(&none, &[other]), Err(AccessDenial::Stranger { names }) if names == other)
+            matches!(credential(&none, &[other]), Err(AccessDenial::UnknownCertificate { names }) if names == other)
         );
     }
-    let both = who(&none, &["CN=shop", "DNS:shop.internal"]);
+    let both = credential(&none, &["CN=shop", "DNS:shop.internal"]);
     assert!(matches!(both, Err(AccessDenial::Ambiguous { .. })));
-    // A token counts first, and a wrong one is not made good.
-    assert_eq!(who(&bearer(1), &["CN=shop"]), Err(AccessDenial::Unknown));
-    assert_eq!(who(&none, &[]), Err(AccessDenial::Missing));
+    // A token counts first, and a wrong one does not fall back to the certificate.
+    assert_eq!(credential(&bearer(1), &["CN=shop"]), Err(AccessDenial::Unknown));
+    assert_eq!(credential(&none, &[]), Err(AccessDenial::Missing));
     for wrong in ["shop", "DNS:", "dns:shop", "CN: shop", ""] {
-        let error = known(&[wrong]).unwrap_err().to_string();
+        let error = credentials(&[wrong]).unwrap_err().to_string();
         assert!(error.contains("invalid certificate"), "{error}");
     }
 }
@@ -156,12 +158,12 @@ fn mistakes_in_the_file_are_named_without_secrets() {
         (json!(["clew_canary"]), false, "use name, hash"),
         (with("hash", json!("clew_canary")), true, "clew token new"),
         (with("hash", json!(123_454_321)), true, "clew token new"),
-        (with("hash", json!(null)), true, "use either hash"),
-        (with("certificate", json!("CN=a")), true, "use either hash"),
+        (with("hash", json!(null)), true, "set exactly one of `hash`"),
+        (with("certificate", json!("CN=a")), true, "set exactly one of `hash`"),
     ] {
         let entries = CredentialEntry::parse_all(document.clone());
-        let known = entries.and_then(|entries| Credentials::new(&entries, multitenancy));
-        let error = known.unwrap_err().to_string();
+        let credentials = entries.and_then(|entries| Credentials::new(&entries, multitenancy));
+        let error = credentials.unwrap_err().to_string();
         assert!(error.contains(word), "{document}: {error}");
         assert!(!error.contains("canary") && !error.contains("123454321"), "{error}");
     }
@@ -169,11 +171,11 @@ fn mistakes_in_the_file_are_named_without_secrets() {
 
 #[test]
 fn an_operator_without_tenants_is_one_of_all_tenants() {
-    let known = Credentials::new(&[entry(1, &[Permission::Operate], &[])], true).unwrap();
-    let who = known.identify(&bearer(1), &[], NOW).unwrap();
+    let credentials = Credentials::new(&[entry(1, &[Permission::Operate], &[])], true).unwrap();
+    let credential = credentials.identify(&bearer(1), &[], NOW).unwrap();
     assert_eq!(
-        who.authorize(
-            AccessRequirement::Right(Permission::Operate),
+        credential.authorize(
+            AccessRequirement::Tenant(Permission::Operate),
             &mut with("x-scope-orgid", "b")
         ),
         Ok(())
@@ -181,23 +183,28 @@ fn an_operator_without_tenants_is_one_of_all_tenants() {
 }
 
 #[test]
-fn all_tenants_are_a_star() {
-    let known = Credentials::new(&[entry(1, &[Permission::Read], &["*"])], true).unwrap();
-    let who = known.identify(&bearer(1), &[], NOW).unwrap();
-    assert_eq!(who.permissions[&Permission::Read], TenantScope::All);
+fn a_star_grants_all_tenants() {
+    let credentials = Credentials::new(&[entry(1, &[Permission::Read], &["*"])], true).unwrap();
+    let credential = credentials.identify(&bearer(1), &[], NOW).unwrap();
+    assert_eq!(credential.permissions[&Permission::Read], TenantScope::All);
     let mut headers = with("x-scope-orgid", "a|b");
-    assert_eq!(who.authorize(AccessRequirement::Right(Permission::Read), &mut headers), Ok(()));
+    assert_eq!(
+        credential.authorize(AccessRequirement::Tenant(Permission::Read), &mut headers),
+        Ok(())
+    );
 }
 
 #[test]
 fn the_only_tenant_need_not_be_named() {
     let entries =
         [entry(1, &[Permission::Read], &["a"]), entry(2, &[Permission::Read], &["a", "b"])];
-    let known = Credentials::new(&entries, true).unwrap();
+    let credentials = Credentials::new(&entries, true).unwrap();
     for (number, expected) in [(1, Some("a")), (2, None)] {
         for mut headers in [HeaderMap::new(), with("x-scope-orgid", "")] {
-            let who = known.identify(&bearer(number), &[], NOW).unwrap();
-            who.authorize(AccessRequirement::Right(Permission::Read), &mut headers).unwrap();
+            let credential = credentials.identify(&bearer(number), &[], NOW).unwrap();
+            credential
+                .authorize(AccessRequirement::Tenant(Permission::Read), &mut headers)
+                .unwrap();
             let named = headers.get("x-scope-orgid").map(|value| value.to_str().unwrap());
             assert_eq!(named.filter(|named| !named.is_empty()), expected);
         }
@@ -209,26 +216,26 @@ proptest! {
     fn only_what_was_granted_is_allowed(
         rights in prop::sample::subsequence(Permission::ALL.to_vec(), 1..=5),
         own in prop::sample::subsequence(vec!["a", "b", "a.b"], 1..=3),
-        asked in prop::sample::select(Permission::ALL.to_vec()),
+        requested in prop::sample::select(Permission::ALL.to_vec()),
         named in prop::collection::vec(prop::collection::vec("[ab.]{0,3}", 1..3), 0..3),
     ) {
-        let known = Credentials::new(&[entry(1, &rights, &own)], true).unwrap();
-        let who = known.identify(&bearer(1), &[], NOW).unwrap();
+        let credentials = Credentials::new(&[entry(1, &rights, &own)], true).unwrap();
+        let credential = credentials.identify(&bearer(1), &[], NOW).unwrap();
         let mut headers = HeaderMap::new();
         for ids in &named {
             headers.append("x-scope-orgid", HeaderValue::from_str(&ids.join("|")).unwrap());
         }
-        let allowed = who.authorize(AccessRequirement::Right(asked), &mut headers).is_ok();
+        let allowed = credential.authorize(AccessRequirement::Tenant(requested), &mut headers).is_ok();
         let own: BTreeSet<&str> = own.into_iter().chain([""]).collect();
         let is_own = named.iter().flatten().all(|id| own.contains(id.as_str()));
-        let is_included = asked == Permission::Monitor && rights.contains(&Permission::Operate);
-        let is_granted = rights.contains(&asked) || is_included;
+        let is_included = requested == Permission::Monitor && rights.contains(&Permission::Operate);
+        let is_granted = rights.contains(&requested) || is_included;
         prop_assert_eq!(allowed, is_granted && is_own);
-        prop_assert_eq!(who.authorize(AccessRequirement::Cluster(asked), &mut headers).is_ok(), is_granted);
+        prop_assert_eq!(credential.authorize(AccessRequirement::Cluster(requested), &mut headers).is_ok(), is_granted);
     }
 
     #[test]
-    fn no_header_does_harm(header in "\\PC{0,40}") {
+    fn arbitrary_headers_are_refused(header in "\\PC{0,40}") {
         if let Ok(value) = HeaderValue::from_str(&header) {
             let mut headers = HeaderMap::new();
             headers.insert("authorization", value);

@@ -1,4 +1,4 @@
-//! JSON Web Tokens that are right, and many that are not.
+//! Validation of JSON Web Tokens.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
@@ -16,11 +16,11 @@ use serde_json::{Value, json};
 
 const NOW: UnixNanos = UnixNanos::from_seconds(1_800_000_000);
 
-fn part(value: &Value) -> String {
+fn encode_segment(value: &Value) -> String {
     URL_SAFE_NO_PAD.encode(value.to_string())
 }
 
-fn pair() -> EcdsaKeyPair {
+fn generate_key_pair() -> EcdsaKeyPair {
     let random = SystemRandom::new();
     let made = EcdsaKeyPair::generate_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &random).unwrap();
     EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, made.as_ref()).unwrap()
@@ -34,7 +34,7 @@ fn jwk(pair: &EcdsaKeyPair, id: &str) -> Value {
 }
 
 fn sign(pair: &EcdsaKeyPair, header: &Value, claims: &Value) -> String {
-    let signed = format!("{}.{}", part(header), part(claims));
+    let signed = format!("{}.{}", encode_segment(header), encode_segment(claims));
     let signature = pair.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
     format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature))
 }
@@ -59,13 +59,16 @@ fn claims(change: impl FnOnce(&mut Value)) -> Value {
 
 #[test]
 fn tokens_are_for_clew_and_of_its_provider() {
-    let pair = pair();
+    let pair = generate_key_pair();
     let keys =
         SigningKeys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
     let header = json!({"alg": "ES256", "kid": "a"});
     let identify = |claims: &Value| issuer().identify(&sign(&pair, &header, claims), &keys, NOW);
-    let who = identify(&claims(|_| ())).unwrap();
-    assert_eq!((who.name.as_str(), who.permissions.contains_key(&Permission::Read)), ("ada", true));
+    let credential = identify(&claims(|_| ())).unwrap();
+    assert_eq!(
+        (credential.name.as_str(), credential.permissions.contains_key(&Permission::Read)),
+        ("ada", true)
+    );
     identify(&claims(|claims| claims["aud"] = json!(["other", "clew"]))).unwrap();
     for (claim, value, word) in [
         ("aud", json!("other"), "`aud`"),
@@ -88,7 +91,7 @@ fn tokens_are_for_clew_and_of_its_provider() {
 /// The algorithm of a token is chosen by the key, not by who made the token.
 #[test]
 fn only_the_key_of_the_provider_signs() {
-    let [ours, other] = [pair(), pair()];
+    let [ours, other] = [generate_key_pair(), generate_key_pair()];
     let jwks = json!({"keys": [jwk(&ours, "a"), {"kty": "oct", "kid": "b", "k": "c2VjcmV0"}]});
     let keys = SigningKeys::parse(jwks.to_string().as_bytes()).unwrap();
     assert_eq!(keys.len(), 1);
@@ -101,11 +104,12 @@ fn only_the_key_of_the_provider_signs() {
     assert_eq!(refused(&sign(&ours, &header("ES256", "c"), &claims)), AccessDenial::UnknownKey);
     for alg in ["none", "NONE", "ES384", "RS256", "EdDSA", "HS256"] {
         assert!(is_invalid(&sign(&ours, &header(alg, "a"), &claims)), "{alg}");
-        let unsigned = format!("{}.{}.", part(&header(alg, "a")), part(&claims));
+        let unsigned =
+            format!("{}.{}.", encode_segment(&header(alg, "a")), encode_segment(&claims));
         assert!(is_invalid(&unsigned), "{alg}");
     }
     // The public key as a shared secret.
-    let signed = format!("{}.{}", part(&header("HS256", "a")), part(&claims));
+    let signed = format!("{}.{}", encode_segment(&header("HS256", "a")), encode_segment(&claims));
     for secret in [ours.public_key().as_ref(), jwk(&ours, "a").to_string().as_bytes()] {
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, secret), signed.as_bytes());
         assert!(is_invalid(&format!("{signed}.{}", URL_SAFE_NO_PAD.encode(tag))));
@@ -117,14 +121,15 @@ fn only_the_key_of_the_provider_signs() {
     // Other claims under the same signature.
     let good = sign(&ours, &header("ES256", "a"), &claims);
     let [head, _, signature] = good.split('.').collect::<Vec<_>>()[..] else { panic!() };
-    let changed = part(&json!({"iss": "https://id.example", "aud": "clew", "exp": u64::MAX}));
+    let changed =
+        encode_segment(&json!({"iss": "https://id.example", "aud": "clew", "exp": u64::MAX}));
     assert!(is_invalid(&format!("{head}.{changed}.{signature}")));
     assert!(issuer().identify(&good, &keys, NOW).is_ok());
 }
 
 #[test]
 fn keys_that_sign_nothing_are_left_out() {
-    let pair = pair();
+    let pair = generate_key_pair();
     let with = |name: &str, value: Value| {
         let mut key = jwk(&pair, "a");
         key[name] = value;
@@ -155,10 +160,10 @@ fn keys_that_sign_nothing_are_left_out() {
 }
 
 #[test]
-fn a_refusal_names_what_came_and_what_is_expected() {
-    // Without any keys: the cause is told even if another provider signed the token.
+fn denial_names_actual_and_expected_claims() {
+    // Without any keys: the cause is reported even if another provider signed the token.
     let refuse = |claims: Value| {
-        let token = sign(&pair(), &json!({"alg": "ES256", "kid": "other"}), &claims);
+        let token = sign(&generate_key_pair(), &json!({"alg": "ES256", "kid": "other"}), &claims);
         issuer().identify(&token, &SigningKeys::default(), NOW).unwrap_err().to_string()
     };
     for (claims, came) in [
@@ -179,7 +184,7 @@ fn a_refusal_names_what_came_and_what_is_expected() {
 
 #[test]
 fn logout_tokens_are_refused() {
-    let pair = pair();
+    let pair = generate_key_pair();
     let keys =
         SigningKeys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
     let logout = json!({"http://schemas.openid.net/event/backchannel-logout": {}});
@@ -211,7 +216,7 @@ fn sign_in(settings: &Value, extra: &Value) -> Credential {
     merge(&mut config, &provider);
     merge(&mut config, settings);
     let issuer = JwtIssuer::new(&serde_json::from_value(config).unwrap(), true).unwrap().unwrap();
-    let pair = pair();
+    let pair = generate_key_pair();
     let keys =
         SigningKeys::parse(json!({"keys": [jwk(&pair, "a")]}).to_string().as_bytes()).unwrap();
     let token = sign(&pair, &json!({"alg": "ES256"}), &claims(|claims| merge(claims, extra)));
@@ -219,13 +224,13 @@ fn sign_in(settings: &Value, extra: &Value) -> Credential {
 }
 
 /// Such as `read:a,b delete:a`.
-fn format_permissions(who: &Credential) -> String {
-    let permissions = who.permissions.iter().map(|(right, tenants)| {
+fn format_permissions(credential: &Credential) -> String {
+    let permissions = credential.permissions.iter().map(|(permission, tenants)| {
         let tenants = match tenants {
             TenantScope::All => vec!["*"],
             TenantScope::Only(ids) => ids.iter().map(|id| id.as_str()).collect(),
         };
-        format!("{}:{}", right.as_str(), tenants.join(","))
+        format!("{}:{}", permission.as_str(), tenants.join(","))
     });
     permissions.collect::<Vec<_>>().join(" ")
 }
@@ -257,10 +262,23 @@ fn tenants_are_found_where_providers_put_them() {
         ("clew_tenants", json!({}), "*", None),
     ] {
         let settings = json!({"rights": ["read"], "tenants": ["*"], "tenants_claim": claim});
-        let who = sign_in(&settings, &extra);
-        assert_eq!(format_permissions(&who), format!("read:{expected}"), "{claim} in {extra}");
-        assert_eq!(who.warnings.len(), usize::from(warning.is_some()), "{:?}", who.warnings);
-        assert!(warning.is_none_or(|text| who.warnings[0].contains(text)), "{:?}", who.warnings);
+        let credential = sign_in(&settings, &extra);
+        assert_eq!(
+            format_permissions(&credential),
+            format!("read:{expected}"),
+            "{claim} in {extra}"
+        );
+        assert_eq!(
+            credential.warnings.len(),
+            usize::from(warning.is_some()),
+            "{:?}",
+            credential.warnings
+        );
+        assert!(
+            warning.is_none_or(|text| credential.warnings[0].contains(text)),
+            "{:?}",
+            credential.warnings
+        );
     }
 }
 
@@ -299,7 +317,7 @@ fn groups_and_roles_are_mapped() {
 
 proptest! {
     #[test]
-    fn no_token_and_no_keys_do_harm(token in "[\\PC.]{0,60}", keys in ".{0,60}") {
+    fn arbitrary_tokens_and_keys_do_not_panic(token in "[\\PC.]{0,60}", keys in ".{0,60}") {
         let _ = SigningKeys::parse(keys.as_bytes());
         prop_assert!(issuer().identify(&token, &SigningKeys::default(), NOW).is_err());
     }

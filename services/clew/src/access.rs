@@ -1,9 +1,10 @@
-//! Access control of the public ports: one layer around each router, which lets a request pass or
-//! refuses it. Whether it may pass is decided in `clew_access`.
+//! Access control of the public ports: a middleware around each router. `clew_access` makes the
+//! decisions.
 
 mod audit;
 mod file;
 mod keys;
+mod port;
 mod refusal;
 
 use std::collections::HashMap;
@@ -22,26 +23,20 @@ use clew_access::{
     SigningKeys, check_site, otlp_requirement,
 };
 use clew_config::ConfigError;
-use clew_net::http_server::ConnectionId;
 use clew_net::tls::ClientNames;
 use clew_runtime::{Clock, Deps, StopToken};
 use clew_wiring::{Config, Role};
 use parking_lot::Mutex;
 use prometheus::IntCounterVec;
 
+use self::audit::peer_address;
 use self::file::AccessFile;
 use self::keys::JwksSource;
+pub(crate) use self::port::PortKind;
 use crate::http_client::FileFetcher;
 
-/// How long the log is quiet after a refusal, for each reason. The metric counts all.
-const QUIET: Duration = Duration::from_secs(60);
-
-/// What a public port serves.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PortKind {
-    Api,
-    Otlp,
-}
+/// How long repeated refusals with the same reason are not logged. The metric counts all.
+const LOG_SUPPRESSION_PERIOD: Duration = Duration::from_secs(60);
 
 /// Decides who may use the public ports. Cheap to clone.
 #[derive(Clone)]
@@ -49,18 +44,18 @@ pub(crate) struct AccessControl(Option<Arc<AccessGuard>>);
 
 struct AccessGuard {
     file: Option<AccessFile>,
-    /// Whose JSON Web Tokens give access, and where it has its keys.
+    /// The identity provider, and the source of its keys.
     issuer: Option<(JwtIssuer, JwksSource)>,
     routes: RouteTable,
     clock: Clock,
     refused: IntCounterVec,
-    /// When the log last had each reason for a refusal, and each warning about a token. Both come
-    /// from the settings and the code, so their number is limited.
+    /// When each denial reason and token warning was last logged. Both come from the settings and
+    /// the code, so their number is bounded.
     logged: Mutex<HashMap<String, Duration>>,
 }
 
 impl AccessControl {
-    /// Access control as the settings want it; off if they name neither a file nor an identity
+    /// Builds access control from the settings. It is off without an access file and an identity
     /// provider.
     ///
     /// # Errors
@@ -72,7 +67,7 @@ impl AccessControl {
     ) -> Result<AccessControl, ConfigError> {
         let issuer = config.access.issuer(config.multitenancy_enabled)?;
         if config.access.file.is_empty() && issuer.is_none() {
-            if let Some(addr) = open_to_all(config) {
+            if let Some(addr) = unprotected_address(config) {
                 tracing::warn!(
                     addr,
                     "access control is off: anybody who reaches this machine can read, write and delete \
@@ -114,7 +109,7 @@ impl AccessControl {
         }))))
     }
 
-    /// Uses a changed file and new keys of the identity provider, until `stop`.
+    /// Reloads the access file and the identity provider's keys, until `stop`.
     pub(crate) async fn watch(self, stop: StopToken) {
         let AccessControl(Some(guard)) = self else { return };
         let file = async {
@@ -130,7 +125,7 @@ impl AccessControl {
         futures::join!(file, keys);
     }
 
-    /// The routes of a port, for those who may use them.
+    /// Wraps the routes of a port in the authorization middleware.
     pub(crate) fn guard(&self, port: PortKind, router: Router) -> Router {
         match &self.0 {
             None => router,
@@ -142,7 +137,7 @@ impl AccessControl {
 }
 
 /// The first public port that listens on all interfaces and asks for no certificate.
-fn open_to_all(config: &Config) -> Option<&str> {
+fn unprotected_address(config: &Config) -> Option<&str> {
     let is_open =
         |addr: &&str| addr.parse::<SocketAddr>().is_ok_and(|addr| addr.ip().is_unspecified());
     let otlp = [&*config.otlp_grpc_addr, &config.otlp_http_addr];
@@ -168,13 +163,14 @@ async fn authorize_request(
 }
 
 impl AccessGuard {
-    /// Whether there is something at this path for those who may see it.
+    /// Authenticates and authorizes a request. Returns `false` if its path is not in the route
+    /// table.
     async fn admit(&self, port: PortKind, head: &mut Parts) -> Result<bool, AccessDenial> {
-        let need = match port {
+        let requirement = match port {
             PortKind::Api => self.routes.requirement(&head.method, head.uri.path()),
             PortKind::Otlp => Some(otlp_requirement(&head.method)),
         };
-        if need == Some(AccessRequirement::Nothing) {
+        if requirement == Some(AccessRequirement::Nothing) {
             return Ok(true);
         }
         let names = head.extensions.get::<ClientNames>().cloned().unwrap_or_default();
@@ -182,21 +178,21 @@ impl AccessGuard {
         for warning in who.warnings.iter().filter(|warning| self.should_log(warning)) {
             tracing::warn!(who = who.name, "{warning}");
         }
-        let Some(need) = need else { return Ok(false) };
+        let Some(requirement) = requirement else { return Ok(false) };
         let Parts { method, uri, headers, .. } = head;
-        who.authorize(need, headers)?;
-        check_site(need, method, uri, headers)?;
-        audit::log_change(&who, need, head);
+        who.authorize(requirement, headers)?;
+        check_site(requirement, method, uri, headers)?;
+        audit::log_change(&who, requirement, head);
         Ok(true)
     }
 
-    /// Who sends a request.
+    /// Authenticates a request, and refreshes the keys if its token needs an unknown one.
     async fn identify(
         &self,
         headers: &HeaderMap,
         names: &[String],
     ) -> Result<Arc<Credential>, AccessDenial> {
-        let (credentials, now) = (self.identify_from_file(), self.clock.now_unix());
+        let (credentials, now) = (self.file_credentials(), self.clock.now_unix());
         let Some((issuer, source)) = &self.issuer else {
             return credentials.identify(headers, names, now);
         };
@@ -215,12 +211,12 @@ impl AccessGuard {
         authenticate(&keys)
     }
 
-    /// Who the file names.
-    fn identify_from_file(&self) -> Arc<Credentials> {
+    /// The current credentials of the access file.
+    fn file_credentials(&self) -> Arc<Credentials> {
         self.file.as_ref().map(AccessFile::current).unwrap_or_default()
     }
 
-    /// Counts a refusal, and logs it now and then.
+    /// Counts a denial, and logs it with a rate limit.
     fn record_denial(&self, denial: &AccessDenial, head: &Parts) {
         let reason = denial.reason();
         self.refused.with_label_values(&[reason]).inc();
@@ -230,19 +226,17 @@ impl AccessGuard {
         }
     }
 
-    /// Whether the log has been quiet about `topic` for long enough. If so, that time starts again.
+    /// Whether `topic` was not logged recently. If so, records it as logged.
     fn should_log(&self, topic: &str) -> bool {
         let (now, mut logged) = (self.clock.monotonic(), self.logged.lock());
-        let is_due = logged.get(topic).is_none_or(|last| now.saturating_sub(*last) >= QUIET);
+        let is_due = logged
+            .get(topic)
+            .is_none_or(|last| now.saturating_sub(*last) >= LOG_SUPPRESSION_PERIOD);
         if is_due {
             logged.insert(topic.to_owned(), now);
         }
         is_due
     }
-}
-
-fn peer_address(head: &Parts) -> String {
-    head.extensions.get::<ConnectionId>().map(|id| id.0.to_string()).unwrap_or_default()
 }
 
 #[cfg(test)]

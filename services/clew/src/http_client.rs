@@ -16,14 +16,14 @@ const FILE_BYTES_MAX: usize = 1 << 20;
 /// Gets small files from servers outside of the cluster.
 #[async_trait]
 pub(crate) trait FileFetcher: Send + Sync {
-    /// What is at an address.
+    /// Fetches the body at a URL.
     ///
     /// # Errors
-    /// Why there is nothing, for people.
+    /// A message for the operator.
     async fn get(&self, url: &reqwest::Url) -> Result<Vec<u8>, String>;
 }
 
-/// Gets them over HTTP and HTTPS, and only from where it is told to: redirects are errors.
+/// Fetches files over HTTP and HTTPS. Redirects are errors.
 #[derive(Debug, Default)]
 pub(crate) struct HttpFileFetcher(OnceCell<reqwest::Client>);
 
@@ -33,11 +33,11 @@ impl FileFetcher for HttpFileFetcher {
         let made = async || reqwest::Client::builder().redirect(Policy::none()).build();
         let client =
             self.0.get_or_try_init(made).await.map_err(|error| http_client::causes(&error))?;
-        let answer = http_client::send(client.get(url.clone()), FILE_BYTES_MAX).await?;
-        if answer.status == 200 {
-            Ok(answer.body)
+        let response = http_client::send(client.get(url.clone()), FILE_BYTES_MAX).await?;
+        if response.status == 200 {
+            Ok(response.body)
         } else {
-            Err(format!("it returned status {}", answer.status))
+            Err(format!("it returned status {}", response.status))
         }
     }
 }

@@ -48,11 +48,11 @@ fn main() -> ExitCode {
     match Cli::parse().command {
         ClewCommand::Serve(options) => match options.load() {
             Ok(LoadedConfig { config, warnings }) => serve(config, &warnings),
-            Err(error) => usage(&error.to_string()),
+            Err(error) => usage_error(&error.to_string()),
         },
         ClewCommand::Config(options) => {
             let text = options.settings().and_then(|c| c.to_yaml().map_err(|e| e.to_string()));
-            text.map_or_else(|error| usage(&error), |text| print(&(text + ACCESS_SETUPS)))
+            text.map_or_else(|error| usage_error(&error), |text| print(&(text + ACCESS_SETUPS)))
         }
         ClewCommand::Cluster(command) => run_and_print(async |_| cluster::run(command).await),
         ClewCommand::Explain(explain) => run_and_print(async |_| explain::run(explain).await),
@@ -90,7 +90,7 @@ fn serve(config: Config, warnings: &[String]) -> ExitCode {
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) if error.is_usage() => usage(&error.to_string()),
+        Err(error) if error.is_usage() => usage_error(&error.to_string()),
         Err(error) => {
             print_error(&error.to_string());
             ExitCode::FAILURE
@@ -145,7 +145,7 @@ fn probe(options: ProbeArgs) -> ExitCode {
         Ok(settings) => {
             run_and_print(async |_| probe::run(settings, options.listen, options.interval).await)
         }
-        Err(message) => usage(&message),
+        Err(message) => usage_error(&message),
     }
 }
 
@@ -155,7 +155,7 @@ fn migrate(options: MigrateConfigArgs) -> ExitCode {
             eprint!("{}", migrated.report);
             print(&migrated.yaml)
         }
-        Err(message) => usage(&message),
+        Err(message) => usage_error(&message),
     }
 }
 
@@ -165,7 +165,7 @@ fn completion(shell: clap_complete::Shell) -> ExitCode {
     print(&String::from_utf8_lossy(&script))
 }
 
-fn usage(message: &str) -> ExitCode {
+fn usage_error(message: &str) -> ExitCode {
     print_error(message);
     ExitCode::from(EXIT_USAGE)
 }

@@ -15,10 +15,10 @@ use prometheus::{IntGauge, IntGaugeVec};
 use tokio::sync::watch;
 
 /// Time between two updates of the cluster's metrics.
-const LOOK_DELAY: Duration = Duration::from_secs(2);
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long to wait for the metastore's response.
-const ANSWER_MAX: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The identity of this process, and whether it is ready.
 pub(crate) struct NodeGauges {
@@ -93,54 +93,58 @@ impl ClusterGauges {
         }
     }
 
-    fn set(&self, standing: Option<&ClusterGaugeValues>) {
-        self.leading.set(i64::from(standing.is_some()));
+    fn set(&self, values: Option<&ClusterGaugeValues>) {
+        self.leading.set(i64::from(values.is_some()));
         for gauges in [&self.members, &self.nodes, &self.shards] {
             gauges.reset();
         }
-        let Some(standing) = standing else { return };
+        let Some(values) = values else { return };
         let set = |gauges: &IntGaugeVec, label: &str, count: usize| {
             gauges.with_label_values(&[label]).set(i64::try_from(count).unwrap_or(i64::MAX));
         };
-        set(&self.members, "alive", standing.members_alive);
-        set(&self.members, "silent", standing.members_silent);
-        set(&self.nodes, "alive", standing.ingesters_alive);
-        set(&self.nodes, "silent", standing.ingesters_silent);
-        for (health, count) in ShardHealth::ALL.iter().zip(standing.shards) {
+        set(&self.members, "alive", values.members_alive);
+        set(&self.members, "silent", values.members_silent);
+        set(&self.nodes, "alive", values.ingesters_alive);
+        set(&self.nodes, "silent", values.ingesters_silent);
+        for (health, count) in ShardHealth::ALL.iter().zip(values.shards) {
             set(&self.shards, health.as_str(), count);
         }
     }
 }
 
 /// The sources of the cluster's state.
-pub(crate) struct ClusterView {
+pub(crate) struct ClusterGaugeUpdater {
     own_addr: String,
     metastore: Channel,
     topology: watch::Receiver<SharedTopology>,
 }
 
-impl ClusterView {
+impl ClusterGaugeUpdater {
     pub(crate) fn new(
         own_addr: &str,
         metastore: Channel,
         topology: watch::Receiver<SharedTopology>,
-    ) -> ClusterView {
-        ClusterView { own_addr: own_addr.to_owned(), metastore, topology }
+    ) -> ClusterGaugeUpdater {
+        ClusterGaugeUpdater { own_addr: own_addr.to_owned(), metastore, topology }
     }
 
     /// Keeps the gauges up to date until `stop`.
     pub(crate) async fn publish(self, gauges: ClusterGauges, clock: Clock, stop: StopToken) {
         loop {
-            let asked =
-                clock.timeout(ANSWER_MAX, cluster::fetch_status(self.metastore.clone())).await;
-            let account = asked.and_then(Result::ok).filter(|a| a.leader == self.own_addr);
+            let response = clock
+                .timeout(RESPONSE_TIMEOUT, cluster::fetch_status(self.metastore.clone()))
+                .await;
+            let cluster_status =
+                response.and_then(Result::ok).filter(|a| a.leader == self.own_addr);
             let topology = self.topology.borrow().clone();
             gauges.set(
-                account
-                    .map(|account| ClusterGaugeValues::from_status(&topology, &account))
+                cluster_status
+                    .map(|cluster_status| {
+                        ClusterGaugeValues::from_status(&topology, &cluster_status)
+                    })
                     .as_ref(),
             );
-            if stop.run_until_stopped(clock.sleep(LOOK_DELAY)).await.is_none() {
+            if stop.run_until_stopped(clock.sleep(POLL_INTERVAL)).await.is_none() {
                 return;
             }
         }
@@ -182,47 +186,50 @@ struct ClusterGaugeValues {
 }
 
 impl ClusterGaugeValues {
-    fn from_status(topology: &Topology, account: &StatusResponse) -> ClusterGaugeValues {
-        let alive: BTreeSet<&str> =
-            account.nodes.iter().filter(|node| node.alive).map(|node| node.node.as_str()).collect();
-        let mut standing = ClusterGaugeValues::default();
-        for voter in &account.voters {
+    fn from_status(topology: &Topology, cluster_status: &StatusResponse) -> ClusterGaugeValues {
+        let alive: BTreeSet<&str> = cluster_status
+            .nodes
+            .iter()
+            .filter(|node| node.alive)
+            .map(|node| node.node.as_str())
+            .collect();
+        let mut values = ClusterGaugeValues::default();
+        for voter in &cluster_status.voters {
             let node = topology.nodes.iter().find(|info| info.addr == *voter);
             // The leader has just responded, so it is alive.
-            let is_alive = *voter == account.leader
+            let is_alive = *voter == cluster_status.leader
                 || node.is_some_and(|info| alive.contains(info.node.as_str()));
-            *(if is_alive { &mut standing.members_alive } else { &mut standing.members_silent }) +=
-                1;
+            *(if is_alive { &mut values.members_alive } else { &mut values.members_silent }) += 1;
         }
         for info in topology.nodes.iter().filter(|info| info.roles.contains(RoleSet::INGESTER)) {
             if alive.contains(info.node.as_str()) {
-                standing.ingesters_alive += 1;
+                values.ingesters_alive += 1;
             } else if info.state == NodeState::Active {
                 // Drained nodes were removed on purpose.
-                standing.ingesters_silent += 1;
+                values.ingesters_silent += 1;
             }
         }
-        for place in topology.shards.values() {
-            let copies = cluster::replica_rows(topology, account, place);
-            let voters = || copies.iter().filter(|copy| copy.role != "joining");
-            let (all, heard) =
-                (voters().count(), voters().filter(|copy| copy.report.is_some()).count());
-            let health = health(all, heard, place.is_settled());
-            standing.shards[health as usize] += 1;
+        for placement in topology.shards.values() {
+            let replicas = cluster::replica_rows(topology, cluster_status, placement);
+            let voters = || replicas.iter().filter(|replica| replica.role != "joining");
+            let (all, responding) =
+                (voters().count(), voters().filter(|replica| replica.report.is_some()).count());
+            let health = shard_health(all, responding, placement.is_settled());
+            values.shards[health as usize] += 1;
         }
-        standing
+        values
     }
 }
 
-/// The health of a shard with `all` voters, of which `heard` respond.
-fn health(all: usize, heard: usize, is_settled: bool) -> ShardHealth {
+/// The health of a shard with `all` voters, of which `responding` respond.
+fn shard_health(all: usize, responding: usize, is_settled: bool) -> ShardHealth {
     let majority = all / 2 + 1;
-    if all == 0 || heard < majority {
+    if all == 0 || responding < majority {
         ShardHealth::Lost
-    } else if all > 1 && heard - 1 < majority {
+    } else if all > 1 && responding - 1 < majority {
         // Two voters cannot lose one, but nothing is missing.
-        if heard == all && is_settled { ShardHealth::Ok } else { ShardHealth::AtRisk }
-    } else if is_settled && heard == all {
+        if responding == all && is_settled { ShardHealth::Ok } else { ShardHealth::AtRisk }
+    } else if is_settled && responding == all {
         ShardHealth::Ok
     } else {
         ShardHealth::Moving
@@ -234,8 +241,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_health_of_a_shard_is_what_it_can_still_lose() {
-        for (all, heard, settled, expected) in [
+    fn shard_health_follows_the_responding_voters() {
+        for (all, responding, settled, expected) in [
             (1, 1, true, ShardHealth::Ok),
             (1, 0, true, ShardHealth::Lost),
             (2, 2, true, ShardHealth::Ok),
@@ -248,20 +255,24 @@ mod tests {
             (5, 3, true, ShardHealth::AtRisk),
             (0, 0, false, ShardHealth::Lost),
         ] {
-            assert_eq!(health(all, heard, settled), expected, "{heard} of {all}, {settled}");
+            assert_eq!(
+                shard_health(all, responding, settled),
+                expected,
+                "{responding} of {all}, {settled}"
+            );
         }
     }
 
     #[test]
-    fn only_the_leader_tells_of_the_cluster() {
+    fn only_the_leader_exports_cluster_gauges() {
         let metrics = MetricsRegistry::new();
         let gauges = ClusterGauges::new(&metrics);
-        let standing = ClusterGaugeValues {
+        let values = ClusterGaugeValues {
             members_alive: 3,
             shards: [4, 0, 1, 0],
             ..ClusterGaugeValues::default()
         };
-        gauges.set(Some(&standing));
+        gauges.set(Some(&values));
         let text = metrics.render().unwrap();
         assert!(text.contains("clew_cluster_shards{health=\"at_risk\"} 1"), "{text}");
         assert!(text.contains("clew_metastore_leading 1"), "{text}");

@@ -19,7 +19,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::access::{AccessControl, PortKind};
 use crate::http_client::{HttpFileFetcher, ReqwestClient};
-use crate::node_gauges::{ClusterGauges, ClusterView, NodeGauges};
+use crate::node_gauges::{ClusterGaugeUpdater, ClusterGauges, NodeGauges};
 use crate::skewed_clock;
 use crate::status::ProcessStatus;
 
@@ -63,30 +63,30 @@ impl ServeError {
 }
 
 /// The certificates of a process.
-struct Certificates {
-    inside: Option<TlsCredentials>,
+struct ProcessCertificates {
+    internal: Option<TlsCredentials>,
     public: Option<TlsCredentials>,
 }
 
-impl Certificates {
-    fn load(config: &Config, deps: &Deps) -> Result<Certificates, ServeError> {
+impl ProcessCertificates {
+    fn load(config: &Config, deps: &Deps) -> Result<ProcessCertificates, ServeError> {
         let metrics = TlsMetrics::new(&deps.metrics);
-        Ok(Certificates {
-            inside: config.rpc.tls.load(&deps.clock, &metrics)?,
+        Ok(ProcessCertificates {
+            internal: config.rpc.tls.load(&deps.clock, &metrics)?,
             public: config.server.tls.load(&deps.clock, &metrics)?,
         })
     }
 
     /// Reloads them when their files change, until the stage ends.
     fn watch(&self, stage: &ShutdownStage) {
-        for credentials in self.inside.iter().chain(&self.public) {
+        for credentials in self.internal.iter().chain(&self.public) {
             stage.spawn(|stop| credentials.clone().watch(stop));
         }
     }
 }
 
 /// The ports of a process. They are bound first, so that a conflict is noticed immediately.
-struct Listeners {
+struct ProcessListeners {
     http: Listener,
     rpc: Option<Listener>,
     otlp_grpc: Option<Listener>,
@@ -102,14 +102,14 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
     let deps = Deps::system_with(cores() * 2, config.read_memory_max);
     let deps = Deps { clock: skewed_clock::clock(), ..deps };
     telemetry::register_process_metrics(&deps.metrics, &deps.clock);
-    let vitals = NodeGauges::new(&config, &deps.metrics);
-    let certificates = Certificates::load(&config, &deps)?;
+    let node_gauges = NodeGauges::new(&config, &deps.metrics);
+    let certificates = ProcessCertificates::load(&config, &deps)?;
     let access = AccessControl::load(&config, Arc::new(HttpFileFetcher::default()), &deps)?;
-    let listeners = Listeners::bind(&config, &certificates).await?;
+    let listeners = ProcessListeners::bind(&config, &certificates).await?;
     let stages = ShutdownStages::default();
     certificates.watch(&stages.api);
     stages.api.spawn(|stop| access.clone().watch(stop));
-    // While the log is read, health checks already get an answer: alive, but not ready.
+    // While the log is replayed, health checks already report the process as alive but not ready.
     let status = ProcessStatus::new(&config, deps.metrics.clone());
     let router = access.guard(PortKind::Api, status.router());
     serve(listeners.http, router, config.server.limits(), &deps, &stages.api);
@@ -130,8 +130,8 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
             }
         }
         status.set_ready(true);
-        vitals.set_ready(true);
-        announce(&config);
+        node_gauges.set_ready(true);
+        log_startup(&config);
         std::future::pending().await
     };
     // Starting may take long or never finish, so this also has to work before the process is ready.
@@ -141,7 +141,7 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
         failed = serving => failed,
     };
     status.set_ready(false);
-    vitals.set_ready(false);
+    node_gauges.set_ready(false);
     if ended.is_ok() {
         deps.clock.sleep(config.shutdown_delay.0).await;
     }
@@ -154,14 +154,14 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
 fn open_platform(
     config: &Config,
     deps: &Deps,
-    certificates: &Certificates,
+    certificates: &ProcessCertificates,
     stages: ShutdownStages,
 ) -> Result<Platform, ServeError> {
     let data_dir = Path::new(&config.data_dir);
     std::fs::create_dir_all(data_dir)
         .map_err(|source| ServeError::DataDir { path: config.data_dir.clone(), source })?;
     register_disk_metrics(&deps.metrics, data_dir);
-    let pool = ChannelPool::new(Dialer::new(&deps.clock, certificates.inside.clone()));
+    let pool = ChannelPool::new(Dialer::new(&deps.clock, certificates.internal.clone()));
     let clock = deps.clock.clone();
     Ok(Platform {
         cores: cores(),
@@ -178,12 +178,12 @@ fn open_platform(
 }
 
 fn open_log(data_dir: &Path, deps: &Deps) -> Result<Arc<LogStore>, ServeError> {
-    let folder = data_dir.join("raft");
+    let directory = data_dir.join("raft");
     // A replica that lost its log must not pose as the one that had it.
-    if data_dir.join(clew_ingester::DISK_ID_FILE).exists() && !folder.join("CURRENT").exists() {
-        return Err(ServeError::LogLost { path: folder.display().to_string() });
+    if data_dir.join(clew_ingester::DISK_ID_FILE).exists() && !directory.join("CURRENT").exists() {
+        return Err(ServeError::LogLost { path: directory.display().to_string() });
     }
-    Ok(LogStore::open(&folder, &LogOptions::default(), deps)?)
+    Ok(LogStore::open(&directory, &LogOptions::default(), deps)?)
 }
 
 /// Number of cores that this process may use.
@@ -216,19 +216,23 @@ fn publish_cluster_metrics(
 ) {
     if config.runs(Role::Metastore) {
         let PublicServices { metastore, topology, .. } = started.clone();
-        let view = ClusterView::new(config.advertised(), metastore, topology);
+        let view = ClusterGaugeUpdater::new(config.advertised(), metastore, topology);
         let gauges = ClusterGauges::new(&deps.metrics);
         stage.spawn(|stop| view.publish(gauges, deps.clock.clone(), stop));
     }
 }
 
-impl Listeners {
-    async fn bind(config: &Config, with: &Certificates) -> Result<Listeners, ServeError> {
+impl ProcessListeners {
+    async fn bind(
+        config: &Config,
+        with: &ProcessCertificates,
+    ) -> Result<ProcessListeners, ServeError> {
         let ingests = config.runs(Role::Distributor);
-        let (inside, public) = (&with.inside, &with.public);
-        Ok(Listeners {
+        let (internal, public) = (&with.internal, &with.public);
+        Ok(ProcessListeners {
             http: bind("http_addr", &config.http_addr, public).await?,
-            rpc: bind_if(config.has_internal_port(), "rpc_addr", &config.rpc_addr, inside).await?,
+            rpc: bind_if(config.has_internal_port(), "rpc_addr", &config.rpc_addr, internal)
+                .await?,
             otlp_grpc: bind_if(ingests, "otlp_grpc_addr", &config.otlp_grpc_addr, public).await?,
             otlp_http: bind_if(ingests, "otlp_http_addr", &config.otlp_http_addr, public).await?,
         })
@@ -255,7 +259,7 @@ async fn bind(
     Ok(Listener::new(socket, credentials.clone()))
 }
 
-fn announce(config: &Config) {
+fn log_startup(config: &Config) {
     if cfg!(development_build) {
         tracing::info!(
             "this is a development build, which is several times slower than a release; `make \

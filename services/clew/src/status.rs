@@ -71,7 +71,7 @@ impl ProcessStatus {
             .fallback(query);
         let prefix = &self.0.config.querier.http_api_prefix;
         if !prefix.is_empty() {
-            // The web UI asks for them next to itself, as a proxy may pass nothing else.
+            // The web UI requests these below the prefix, because a proxy may forward nothing else.
             routes = routes
                 .route(&format!("{prefix}/status"), get(status))
                 .route(&format!("{prefix}/status/cluster"), get(cluster_status))
@@ -141,72 +141,72 @@ async fn version() -> String {
 
 /// The state of the cluster, as JSON or as a page for browsers.
 async fn cluster_status(State(status): State<ProcessStatus>, headers: HeaderMap) -> Response {
-    let Some(api) = status.0.api.get() else { return starting() };
+    let Some(api) = status.0.api.get() else { return starting_response() };
     let PublicServices { metastore, topology, .. } = api;
     let topology = topology.borrow().clone();
-    let account = match cluster::fetch_status(metastore.clone()).await {
-        Ok(account) => account,
-        Err(problem) => return (problem.http_status(), format!("{problem}\n")).into_response(),
+    let cluster_status = match cluster::fetch_status(metastore.clone()).await {
+        Ok(cluster_status) => cluster_status,
+        Err(error) => return (error.http_status(), format!("{error}\n")).into_response(),
     };
     let accepts = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
     if accepts.is_some_and(|accepts| accepts.contains("text/html")) {
-        let page = cluster::page(&topology, &account);
+        let page = cluster::page(&topology, &cluster_status);
         return ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], page).into_response();
     }
-    let body = cluster::json(&topology, &account).to_string();
+    let body = cluster::json(&topology, &cluster_status).to_string();
     ([(header::CONTENT_TYPE, "application/json")], body).into_response()
 }
 
 /// What each tenant has in the bucket, as `clew tenant list --json` prints it.
 async fn tenants(State(status): State<ProcessStatus>) -> Response {
-    let Some(api) = status.0.api.get() else { return starting() };
+    let Some(api) = status.0.api.get() else { return starting_response() };
     match tenant::all_json(api.metastore.clone()).await {
         Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
-        Err(problem) => (StatusCode::SERVICE_UNAVAILABLE, format!("{problem}\n")).into_response(),
+        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
     }
 }
 
 /// Flushes all shards on all nodes, and responds when the blocks are in the catalog.
 async fn flush(State(status): State<ProcessStatus>) -> Response {
-    let Some(api) = status.0.api.get() else { return starting() };
+    let Some(api) = status.0.api.get() else { return starting_response() };
     let leaders = api.router.leading_nodes();
     let flushes = leaders.into_iter().map(|(node, leader)| async move {
         let flushed = ShardServiceClient::new(leader).flush(FlushRequest::default()).await;
-        flushed.map_err(|status| not_flushed(&node, status))
+        flushed.map_err(|status| flush_error(&node, status))
     });
     for flushed in futures::future::join_all(flushes).await {
-        if let Err(problem) = flushed {
-            return (problem.http_status(), format!("{problem}\n")).into_response();
+        if let Err(error) = flushed {
+            return (error.http_status(), format!("{error}\n")).into_response();
         }
     }
     StatusCode::NO_CONTENT.into_response()
 }
 
 /// Why a node did not flush its shards.
-fn not_flushed(node: &NodeId, status: tonic::Status) -> ServiceError {
+fn flush_error(node: &NodeId, status: tonic::Status) -> ServiceError {
     let is_answer = clew_runtime::error::is_answer(&status);
-    let mut problem = ServiceError::from(status);
+    let mut error = ServiceError::from(status);
     if is_answer {
-        problem.message = format!("node {node}: {}", problem.message);
+        error.message = format!("node {node}: {}", error.message);
     } else {
-        problem.kind = ErrorKind::Unavailable;
-        problem.message = format!(
+        error.kind = ErrorKind::Unavailable;
+        error.message = format!(
             "node {node} does not respond ({}): other nodes will soon lead its shards, so flush \
              again",
-            problem.message
+            error.message
         );
     }
-    problem
+    error
 }
 
-fn starting() -> Response {
+fn starting_response() -> Response {
     let retry = [(header::RETRY_AFTER, "1")];
     (StatusCode::SERVICE_UNAVAILABLE, retry, "starting\n").into_response()
 }
 
 /// Passes all other requests to the query API.
 async fn query(State(status): State<ProcessStatus>, request: Request) -> Response {
-    let Some(api) = status.0.api.get() else { return starting() };
+    let Some(api) = status.0.api.get() else { return starting_response() };
     let Some(querier) = &api.queries else {
         return (StatusCode::NOT_FOUND, "this process does not run the querier role\n")
             .into_response();
@@ -233,14 +233,14 @@ mod tests {
     #[test]
     fn a_node_that_does_not_flush_is_named() {
         let node = NodeId::parse("ing-1").unwrap();
-        let dead = not_flushed(&node, tonic::Status::unknown("transport error"));
+        let dead = flush_error(&node, tonic::Status::unknown("transport error"));
         assert_eq!(dead.http_status(), StatusCode::SERVICE_UNAVAILABLE);
         assert!(
             dead.to_string().contains("node ing-1 does not respond (transport error)"),
             "{dead}"
         );
         let refusal = ServiceError::new(ErrorKind::Unavailable, "bucket", "another bucket");
-        let refused = not_flushed(&node, refusal.into());
+        let refused = flush_error(&node, refusal.into());
         assert!(refused.to_string().contains("node ing-1: another bucket"), "{refused}");
     }
 }

@@ -9,14 +9,14 @@ use super::ConfigError;
 use super::maps::{is_map, parse_entries};
 use crate::yaml::{self, YamlNode, YamlValue};
 
-/// How alike two keys have to be for one to be suggested, from 0 to 1.
-const ALIKE_MIN: f64 = 0.8;
+/// The minimum Jaro-Winkler similarity for suggesting a key, from 0 to 1.
+const SIMILARITY_MIN: f64 = 0.8;
 
-/// Settings, and where those came from that are not defaults.
+/// The merged settings, and the origin of each value that is not a default.
 pub(crate) struct ConfigLayers {
-    /// What there is, by type. Never changes.
+    /// Defines which settings exist and their types. Never changes.
     defaults: Value,
-    /// What is in effect.
+    /// The effective settings.
     pub(crate) tree: Value,
     origins: BTreeMap<String, String>,
 }
@@ -33,7 +33,7 @@ impl ConfigLayers {
         keys
     }
 
-    /// An error about a key, with the place that its value came from.
+    /// An error about a key, with the origin of its value.
     pub(crate) fn error(&self, key: &str, message: &str) -> ConfigError {
         let origin = self.origins.get(key).map_or(String::new(), |from| format!(" ({from})"));
         ConfigError::Key { key: key.to_owned(), message: format!("{message}{origin}") }
@@ -82,7 +82,7 @@ impl ConfigLayers {
             return Err(self.error(&key, &message));
         };
         let value = match (default, &node.content) {
-            // What is named and left empty keeps its default.
+            // A setting without a value keeps its default.
             (_, YamlValue::Null) => return Ok(()),
             // A layer adds to the entries of earlier ones, so that secrets can come from elsewhere.
             (default, content) if is_map(default) => parse_entries(content).map(|entries| {
@@ -117,17 +117,17 @@ impl ConfigLayers {
         };
         let known: Vec<&str> = known.keys().map(String::as_str).collect();
         match closest_key(name, known.iter().copied()) {
-            Some(meant) => format!("unknown setting, did you mean {meant}?"),
+            Some(suggestion) => format!("unknown setting, did you mean {suggestion}?"),
             None => format!("unknown setting, use one of {}", known.join(", ")),
         }
     }
 }
 
-/// The one of `known` that was probably meant.
+/// The most similar key in `known`, if it is similar enough to suggest.
 pub(crate) fn closest_key<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let scored = known.map(|key| (strsim::jaro_winkler(name, key), key));
     let best = scored.max_by(|(a, _), (b, _)| a.total_cmp(b))?;
-    (best.0 >= ALIKE_MIN).then_some(best.1)
+    (best.0 >= SIMILARITY_MIN).then_some(best.1)
 }
 
 /// The key as settings are written: `Data-Dir` is `data_dir`.
@@ -135,7 +135,7 @@ fn normalize_key(key: &str) -> String {
     key.trim().to_ascii_lowercase().replace('-', "_")
 }
 
-/// The value with the type of the setting.
+/// Converts a value to the type of the setting's default.
 fn coerce_value(default: &Value, given: &YamlValue) -> Result<Value, String> {
     let text = match given {
         YamlValue::Text(text) => text.trim_end_matches(['\r', '\n']),
@@ -143,7 +143,11 @@ fn coerce_value(default: &Value, given: &YamlValue) -> Result<Value, String> {
             return items.iter().map(list_item).collect();
         }
         YamlValue::List(_) => return Err("takes one value, not a list".to_owned()),
-        YamlValue::Map(_) => return Err("takes a value, not settings below it".to_owned()),
+        YamlValue::Map(_) => {
+            return Err(
+                "expected a single value, but found a section with nested settings".to_owned()
+            );
+        }
         YamlValue::Null => return Ok(default.clone()),
     };
     match default {
@@ -186,12 +190,12 @@ fn lookup<'a>(tree: &'a Value, key: &str) -> Option<&'a Value> {
 }
 
 fn set_path(tree: &mut Value, key: &str, value: Value) {
-    let mut place = tree;
+    let mut slot = tree;
     for part in key.split('.') {
-        let Value::Object(map) = place else { return };
-        place = map.entry(part).or_insert_with(|| Value::Object(Map::new()));
+        let Value::Object(map) = slot else { return };
+        slot = map.entry(part).or_insert_with(|| Value::Object(Map::new()));
     }
-    *place = value;
+    *slot = value;
 }
 
 fn collect_leaf_keys(tree: &Value, path: &str, out: &mut Vec<String>) {

@@ -4,6 +4,7 @@
 //! name the key, where it was set, and what is allowed. Secrets are wrapped in [`Secret`] and never
 //! shown.
 
+mod error;
 mod layers;
 mod maps;
 mod secret;
@@ -17,6 +18,7 @@ use serde::de::{DeserializeOwned, IntoDeserializer as _};
 use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 
+pub use self::error::ConfigError;
 use self::layers::{ConfigLayers, closest_key};
 pub use self::secret::{Secret, hide_password, redact_tree};
 use clew_runtime::units::ByteSize;
@@ -31,39 +33,7 @@ pub const ENV_PREFIX: &str = "CLEW_";
 /// The largest file that is read, in bytes: more is not a configuration.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// What is wrong with the configuration.
-#[derive(Debug, thiserror::Error)]
-pub enum ConfigError {
-    /// The file could not be read.
-    #[error("cannot read the config file {path}: {source}")]
-    Read {
-        /// The file.
-        path: String,
-        /// Why.
-        source: std::io::Error,
-    },
-    /// The file is not YAML.
-    #[error("config file {path}, {source}")]
-    Yaml {
-        /// The file.
-        path: String,
-        /// Where and why.
-        source: YamlError,
-    },
-    /// A key is unknown or its value is invalid.
-    #[error("config key {key}: {message}")]
-    Key {
-        /// The key's full path.
-        key: String,
-        /// What was given and what is allowed.
-        message: String,
-    },
-    /// A `--set` that is not `key=value`.
-    #[error("--set takes key=value, not {0:?}")]
-    Set(String),
-}
-
-/// Settings, and what their author should know about them.
+/// A configuration, with the warnings from loading it.
 #[derive(Debug)]
 pub struct LoadedConfig<T> {
     /// The settings in effect.
@@ -88,8 +58,8 @@ where
     let mut warnings = Vec::new();
     if let Some(path) = file {
         let YamlDocument { root, repeated } = read_file(path)?;
-        let told = repeated.iter().map(|repeated| format!("{}: {repeated}", path.display()));
-        warnings.extend(told);
+        let messages = repeated.iter().map(|repeated| format!("{}: {repeated}", path.display()));
+        warnings.extend(messages);
         layers.add_file(&root)?;
     }
     add_variables(&mut layers, variables, &mut warnings)?;
@@ -167,18 +137,20 @@ fn add_variables(
     // One in capitals wins over the same one in another letter case.
     variables.sort_by_key(|(name, _)| *name == name.to_ascii_uppercase());
     for (name, text) in variables {
-        let wanted = name.to_ascii_uppercase();
-        if let Some((_, key)) = known.iter().find(|(variable, _)| *variable == wanted) {
+        let upper_name = name.to_ascii_uppercase();
+        if let Some((_, key)) = known.iter().find(|(variable, _)| *variable == upper_name) {
             layers.add_text(key, &text, &format!("from {name}"))?;
             continue;
         }
-        if is_service_link(&wanted[ENV_PREFIX.len()..]) {
+        if is_service_link(&upper_name[ENV_PREFIX.len()..]) {
             continue;
         }
-        let meant = closest_key(&wanted, known.iter().map(|(variable, _)| variable.as_str()));
-        let meant = meant.map_or(String::new(), |meant| format!(", did you mean {meant}?"));
-        let message = format!("unknown setting{meant}");
-        // Only those in capitals are ours for certain.
+        let suggestion =
+            closest_key(&upper_name, known.iter().map(|(variable, _)| variable.as_str()));
+        let suggestion =
+            suggestion.map_or(String::new(), |suggestion| format!(", did you mean {suggestion}?"));
+        let message = format!("unknown setting{suggestion}");
+        // Only upper-case variables are certain to be meant for Clew.
         if name.starts_with(ENV_PREFIX) {
             return Err(ConfigError::Key { key: name, message });
         }
@@ -207,7 +179,7 @@ fn to_tree<T: Serialize>(value: &T) -> Result<Value, ConfigError> {
         .map_err(|error| ConfigError::Key { key: "default".to_owned(), message: error.to_string() })
 }
 
-/// Serde's complaint about a number that does not fit, in words for people.
+/// Rewrites serde's error for an integer out of range.
 fn explain_serde_error(message: &str) -> String {
     let parts = message.strip_prefix("invalid value: integer `");
     let Some((given, expected)) = parts.and_then(|rest| rest.split_once("`, expected ")) else {

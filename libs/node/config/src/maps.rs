@@ -52,14 +52,14 @@ mod tests {
     use crate::{ConfigError, load};
 
     #[derive(Debug, Default, Serialize, Deserialize)]
-    struct Client {
+    struct HeaderConfig {
         http_headers: BTreeMap<String, String>,
     }
 
     fn headers(variable: Option<&str>, settings: &[&str]) -> Result<String, ConfigError> {
         let variables = variable.map(|text| ("CLEW_HTTP_HEADERS".to_owned(), text.to_owned()));
         let settings: Vec<String> = settings.iter().map(|text| (*text).to_owned()).collect();
-        Ok(format!("{:?}", load::<Client>(None, variables, &settings)?.config.http_headers))
+        Ok(format!("{:?}", load::<HeaderConfig>(None, variables, &settings)?.config.http_headers))
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! What must not be printed: secrets, and passwords in addresses.
+//! Redaction of secrets, and of passwords in URLs.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -11,7 +11,7 @@ use super::{ConfigError, to_tree};
 pub struct Secret(String);
 
 impl Secret {
-    /// The text itself; only for the place that needs it.
+    /// The secret in plain text.
     pub fn reveal(&self) -> &str {
         &self.0
     }

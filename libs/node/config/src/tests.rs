@@ -1,4 +1,4 @@
-//! Settings from files, variables and flags, and what is said about wrong ones.
+//! Loading of settings from files, variables and flags, and the errors for invalid ones.
 
 use clew_runtime::units::{ByteSize, HumanDuration};
 
@@ -6,13 +6,13 @@ use super::*;
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Sample {
+struct TestConfig {
     http_addr: String,
     is_open: bool,
     members: Vec<String>,
     #[serde(deserialize_with = "deserialize_keywords")]
     colours: Vec<Colour>,
-    flush: Flush,
+    flush: TestFlushConfig,
     token: Secret,
 }
 
@@ -25,21 +25,21 @@ enum Colour {
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Flush {
+struct TestFlushConfig {
     max_age: HumanDuration,
     max_bytes: ByteSize,
     count: u32,
     share: f64,
 }
 
-impl Default for Sample {
+impl Default for TestConfig {
     fn default() -> Self {
-        Sample {
+        TestConfig {
             http_addr: "0.0.0.0:3200".to_owned(),
             is_open: false,
             members: Vec::new(),
             colours: vec![Colour::Red],
-            flush: Flush {
+            flush: TestFlushConfig {
                 max_age: HumanDuration::seconds(60),
                 max_bytes: ByteSize::mebi(64),
                 count: 5,
@@ -54,7 +54,7 @@ fn load_all(
     file: &[u8],
     env: &[(&str, &str)],
     set: &[&str],
-) -> Result<LoadedConfig<Sample>, ConfigError> {
+) -> Result<LoadedConfig<TestConfig>, ConfigError> {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("clew.yaml");
     std::fs::write(&path, file).unwrap();
@@ -63,7 +63,7 @@ fn load_all(
     load(Some(&path), env, &set)
 }
 
-fn load_text(yaml: &str, env: &[(&str, &str)], set: &[&str]) -> Result<Sample, ConfigError> {
+fn load_text(yaml: &str, env: &[(&str, &str)], set: &[&str]) -> Result<TestConfig, ConfigError> {
     load_all(yaml.as_bytes(), env, set).map(|loaded| loaded.config)
 }
 
@@ -80,7 +80,7 @@ fn later_layers_win() {
 #[test]
 fn what_is_left_empty_keeps_its_default() {
     for yaml in ["", "flush:\n", "flush:\n  max_age:\n", "http_addr: ~\n", "---\n...\n"] {
-        assert_eq!(load_text(yaml, &[], &[]).unwrap(), Sample::default(), "{yaml:?}");
+        assert_eq!(load_text(yaml, &[], &[]).unwrap(), TestConfig::default(), "{yaml:?}");
     }
 }
 
@@ -116,7 +116,7 @@ fn values_may_be_spelled_in_any_way_that_their_type_allows() {
 }
 
 #[test]
-fn errors_name_the_key_the_place_and_the_fix() {
+fn errors_name_the_key_the_origin_and_the_fix() {
     for (yaml, expected) in [
         (
             "flush:\n  max_agee: 2m\n",
@@ -134,7 +134,10 @@ fn errors_name_the_key_the_place_and_the_fix() {
         ("flush: {count: many}\n", "invalid number \"many\""),
         ("flush: 5\n", "config key flush: this is a section"),
         ("is_open: maybe\n", "invalid value \"maybe\": use true or false"),
-        ("http_addr: {a: 1}\n", "takes a value, not settings below it"),
+        (
+            "http_addr: {a: 1}\n",
+            "expected a single value, but found a section with nested settings",
+        ),
         ("colours: [green]\n", "unknown variant `green`, expected `red` or `blue`"),
         ("\na: [\n", "clew.yaml, line 2: a bracket or quote that opens here is not closed"),
         ("just text\n", "clew.yaml, line 1: write settings as `key: value`"),
@@ -148,12 +151,12 @@ fn errors_name_the_key_the_place_and_the_fix() {
         variable,
         "config key CLEW_FLUSH_AGE: unknown setting, did you mean CLEW_FLUSH_MAX_AGE?"
     );
-    let wrong = load_text("", &[("CLEW_FLUSH_MAX_AGE", "5")], &[]).unwrap_err().to_string();
-    assert!(wrong.ends_with("add a unit, such as 5s (from CLEW_FLUSH_MAX_AGE)"), "{wrong}");
+    let invalid = load_text("", &[("CLEW_FLUSH_MAX_AGE", "5")], &[]).unwrap_err().to_string();
+    assert!(invalid.ends_with("add a unit, such as 5s (from CLEW_FLUSH_MAX_AGE)"), "{invalid}");
 }
 
 #[test]
-fn files_that_worked_go_on_with_a_warning() {
+fn duplicate_keys_and_unknown_lower_case_variables_only_warn() {
     let file = b"\xef\xbb\xbfflush: {count: 1}\r\nhttp_addr: a\r\nflush: {share: 1}\r\n";
     let LoadedConfig { config, warnings } =
         load_all(file, &[("clew_flsh_count", "3")], &[]).unwrap();
@@ -187,11 +190,11 @@ fn service_links_of_kubernetes_are_passed_over() {
         ("CLEW_PORT", "tcp://10.0.0.1:3200"),
         ("CLEW_QUERIER_PORT_3200_TCP_ADDR", "10.0.0.1"),
     ];
-    assert_eq!(load_text("", &links, &[]).unwrap(), Sample::default());
+    assert_eq!(load_text("", &links, &[]).unwrap(), TestConfig::default());
 }
 
 #[test]
-fn what_is_no_configuration_file_is_refused() {
+fn missing_and_oversized_files_are_refused() {
     let read = |path: &str| read_file(Path::new(path)).unwrap_err().to_string();
     assert!(read("/nowhere/clew.yaml").contains("cannot read the config file /nowhere/clew.yaml"));
     assert!(read("/dev/zero").contains("larger than 16MiB"));

@@ -1,5 +1,5 @@
-//! A file that is read again when it changes, so that what it says counts without a restart. While
-//! it is wrong, what it said before still counts.
+//! A file that is reloaded when it changes. While it is invalid, the last valid contents stay in
+//! effect.
 
 use std::io::Read as _;
 use std::sync::Arc;
@@ -11,22 +11,22 @@ use prometheus::IntGauge;
 
 use crate::ConfigError;
 
-/// How often to look at the file.
-const LOOK_INTERVAL: Duration = Duration::from_secs(2);
+/// How often the file is polled.
+const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The largest file, in bytes.
 const BYTES_MAX: u64 = 16 << 20;
 
-/// Reads what a file says, or tells people what is wrong with it.
+/// Parses the contents of a file, or returns a message for the operator.
 type FileParser<T> = Box<dyn Fn(&str) -> Result<T, String> + Send + Sync>;
 
-/// What a file says, as it last made sense.
+/// The last valid contents of a file, parsed.
 pub struct WatchedFile<T> {
     path: String,
     parse: FileParser<T>,
     value: RwLock<Arc<T>>,
-    /// What was read last, even if it was wrong.
-    seen: Mutex<Result<String, String>>,
+    /// The result of the last read, even if it was invalid.
+    last_read: Mutex<Result<String, String>>,
     failed: IntGauge,
 }
 
@@ -41,32 +41,32 @@ impl<T> WatchedFile<T> {
         failed: IntGauge,
         parse: impl Fn(&str) -> Result<T, String> + Send + Sync + 'static,
     ) -> Result<WatchedFile<T>, ConfigError> {
-        let wrong = |message: String| ConfigError::Key {
+        let invalid = |message: String| ConfigError::Key {
             key: key.to_owned(),
             message: format!("{path}: {message}"),
         };
-        let text = read_small(path).map_err(wrong)?;
-        let value = RwLock::new(Arc::new(parse(&text).map_err(wrong)?));
-        let (path, seen) = (path.to_owned(), Mutex::new(Ok(text)));
-        Ok(WatchedFile { path, parse: Box::new(parse), value, seen, failed })
+        let text = read_small(path).map_err(invalid)?;
+        let value = RwLock::new(Arc::new(parse(&text).map_err(invalid)?));
+        let (path, last_read) = (path.to_owned(), Mutex::new(Ok(text)));
+        Ok(WatchedFile { path, parse: Box::new(parse), value, last_read, failed })
     }
 
-    /// What the file says.
+    /// The last valid contents.
     pub fn current(&self) -> Arc<T> {
         self.value.read().clone()
     }
 
-    /// Looks at the file now and then until `stop`.
+    /// Polls the file until `stop`.
     pub async fn watch(&self, clock: &Clock, stop: &StopToken) {
-        while stop.run_until_stopped(clock.sleep(LOOK_INTERVAL)).await.is_some() {
+        while stop.run_until_stopped(clock.sleep(POLL_INTERVAL)).await.is_some() {
             self.reload();
         }
     }
 
-    /// Uses what the file says now, if it makes sense.
+    /// Reloads the file if it has changed and is valid.
     pub fn reload(&self) {
-        let (found, mut seen) = (read_small(&self.path), self.seen.lock());
-        if *seen == found {
+        let (found, mut last_read) = (read_small(&self.path), self.last_read.lock());
+        if *last_read == found {
             return;
         }
         let parsed = found.as_ref().map_err(Clone::clone).and_then(|text| (self.parse)(text));
@@ -85,14 +85,14 @@ impl<T> WatchedFile<T> {
                 );
             }
         }
-        *seen = found;
+        *last_read = found;
     }
 }
 
 /// Reads a text file that must not be large.
 ///
 /// # Errors
-/// Why it cannot be read, for people.
+/// A message for the operator.
 pub fn read_small(path: &str) -> Result<String, String> {
     let unreadable = |error: std::io::Error| format!("cannot read it: {error}");
     let file = std::fs::File::open(path).map_err(unreadable)?;
@@ -113,7 +113,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wrong_change_does_not_count() {
+    fn an_invalid_change_keeps_the_previous_value() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("number");
         let shown = path.display().to_string();

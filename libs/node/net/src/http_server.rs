@@ -36,15 +36,14 @@ pub struct ListenerLimits {
     /// Connections open at the same time; more wait in the listen queue. Fewer where the process
     /// may not open many files.
     pub connections_max: usize,
-    /// How long a client may take to encrypt its connection, and to send a request's head from its
-    /// first byte on.
+    /// The timeout for the TLS handshake, and for the request headers from their first byte.
     pub header_timeout: Duration,
     /// How long a connection of HTTP/1 may wait for a request. HTTP/2 has pings and `age_max`.
     pub idle_timeout: Duration,
-    /// Connections that wait for a request; the one that does so for longest is closed for another.
-    /// At most half of all that may be open.
+    /// The maximum number of idle connections; beyond it, the longest idle one is closed. At most
+    /// half of `connections_max`.
     pub idle_max: usize,
-    /// How long a client may refuse to take any byte of an answer.
+    /// How long a client may refuse to take any byte of a response.
     pub stall_timeout: Duration,
     /// The largest request head, in bytes.
     pub header_bytes_max: u32,
@@ -76,7 +75,7 @@ impl Default for ListenerLimits {
     }
 }
 
-/// A socket that takes connections, and what encrypts them.
+/// A listening socket and its TLS credentials.
 #[derive(Debug)]
 pub struct Listener {
     socket: TcpListener,
@@ -124,27 +123,28 @@ pub async fn serve(
         let (stream, peer) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                // Out of file handles or a connection that broke before we took it: both pass.
+                // Out of file descriptors, or the connection broke in the queue. Both are
+                // transient.
                 tracing::warn!(%error, "cannot accept a connection");
                 clock.sleep(Duration::from_millis(50)).await;
                 continue;
             }
         };
-        // Nagle's algorithm only delays small answers; failing to switch it off costs latency
+        // Nagle's algorithm only delays small responses; failing to switch it off costs latency
         // alone.
         let _ = stream.set_nodelay(true);
-        // Here, so that connections are idle in the order in which they came.
-        let seat = server.idle.register_connection();
+        // Register before spawning, so that connections become idle in the order of arrival.
+        let slot = server.idle.register_connection();
         let (server, credentials) = (server.clone(), credentials.clone());
         let (stop, cut) = (stop.clone(), cut.clone());
         tasks.spawn(async move {
-            // Whoever waits for the tasks does not wait for a client that never finishes.
+            // `cut` keeps a client that never finishes from blocking shutdown.
             match credentials {
                 None => {
                     cut.run_until_stopped(server.serve(
                         stream,
                         ConnectionPeer { addr: peer, names: None },
-                        seat,
+                        slot,
                         &stop,
                     ))
                     .await;
@@ -160,7 +160,7 @@ pub async fn serve(
                             addr: peer,
                             names: own.map(ClientNames::from_certificate),
                         };
-                        cut.run_until_stopped(server.serve(stream, peer, seat, &stop)).await;
+                        cut.run_until_stopped(server.serve(stream, peer, slot, &stop)).await;
                     }
                 }
             }
@@ -168,7 +168,7 @@ pub async fn serve(
         });
     }
     drop(socket);
-    // Each connection has one until it ends.
+    // Each connection holds a permit until it ends.
     let all = open.acquire_many(u32::try_from(connections_max).unwrap_or(u32::MAX));
     if clock.timeout(limits.drain, all).await.is_none() {
         tracing::warn!("requests were still running when the shutdown timed out");
@@ -179,7 +179,7 @@ pub async fn serve(
 /// The other end of a connection.
 struct ConnectionPeer {
     addr: SocketAddr,
-    /// If it has shown a certificate.
+    /// The names in the client certificate, if there is one.
     names: Option<ClientNames>,
 }
 
@@ -198,7 +198,7 @@ impl ConnectionContext {
         &self,
         stream: S,
         peer: ConnectionPeer,
-        seat: Arc<ConnectionSlot>,
+        slot: Arc<ConnectionSlot>,
         stop: &StopToken,
     ) where
         S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -207,16 +207,17 @@ impl ConnectionContext {
         let stream = StallTimeoutStream::new(
             stream,
             &self.clock,
-            seat.clone(),
+            slot.clone(),
             header_timeout,
             stall_timeout,
         );
         let addr = peer.addr;
-        let (router, life) = (self.router.clone(), Arc::new(ConnectionActivity::new(peer, seat)));
-        let lives = life.clone();
+        let (router, activity) =
+            (self.router.clone(), Arc::new(ConnectionActivity::new(peer, slot)));
+        let shared_activity = activity.clone();
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-            let (router, life) = (router.clone(), lives.clone());
-            async move { life.handle_request(router, request).await }
+            let (router, activity) = (router.clone(), shared_activity.clone());
+            async move { activity.handle_request(router, request).await }
         });
         let connection = self.builder.serve_connection(TokioIo::new(stream), service);
         let mut connection = std::pin::pin!(connection);
@@ -224,9 +225,9 @@ impl ConnectionContext {
             biased;
             ended = &mut connection => Some(ended),
             () = stop.stopped() => None,
-            () = self.wait_for_max_age(addr, &life) => None,
-            () = life.seat.evicted() => None,
-            () = life.wait_in_vain() => None,
+            () = self.wait_for_max_age(addr, &activity) => None,
+            () = activity.slot.evicted() => None,
+            () = activity.http1_idle_timeout() => None,
         };
         let ended = match ended {
             Some(ended) => ended,
@@ -240,14 +241,14 @@ impl ConnectionContext {
         }
     }
 
-    /// Waits until a connection is old, if it is one of HTTP/2, whose client can be told so at any
-    /// time. The port of the client stands in for chance.
-    async fn wait_for_max_age(&self, peer: SocketAddr, life: &ConnectionActivity) {
+    /// Marks the connection as old at its maximum age. Completes only for HTTP/2, which can send
+    /// GOAWAY at any time. The client's port provides the jitter.
+    async fn wait_for_max_age(&self, peer: SocketAddr, activity: &ConnectionActivity) {
         if let Some(age) = self.limits.age_max {
             let more = (age / 10).mul_f64(f64::from(peer.port() % 64) / 64.0);
             self.clock.sleep(age.saturating_add(more)).await;
-            life.is_old.store(true, Ordering::Relaxed);
-            if life.is_http2.load(Ordering::Relaxed) {
+            activity.is_old.store(true, Ordering::Relaxed);
+            if activity.is_http2.load(Ordering::Relaxed) {
                 return;
             }
         }
@@ -255,34 +256,34 @@ impl ConnectionContext {
     }
 }
 
-/// The connection that a request comes over, named by its other end: an extension of requests.
+/// A request extension that identifies the connection by its peer address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ConnectionId(pub SocketAddr);
 
-/// What is known of a connection.
+/// The state that the requests of a connection share.
 struct ConnectionActivity {
     id: ConnectionId,
     names: Option<ClientNames>,
-    seat: Arc<ConnectionSlot>,
+    slot: Arc<ConnectionSlot>,
     is_http2: AtomicBool,
     is_old: AtomicBool,
 }
 
 impl ConnectionActivity {
-    fn new(peer: ConnectionPeer, seat: Arc<ConnectionSlot>) -> ConnectionActivity {
+    fn new(peer: ConnectionPeer, slot: Arc<ConnectionSlot>) -> ConnectionActivity {
         let (is_http2, is_old) = (AtomicBool::default(), AtomicBool::default());
         ConnectionActivity {
             id: ConnectionId(peer.addr),
             names: peer.names,
-            seat,
+            slot,
             is_http2,
             is_old,
         }
     }
 
     /// Completes when a connection of HTTP/1 waits too long for a request.
-    async fn wait_in_vain(&self) {
-        self.seat.timed_out().await;
+    async fn http1_idle_timeout(&self) {
+        self.slot.timed_out().await;
         if self.is_http2.load(Ordering::Relaxed) {
             std::future::pending().await
         }
@@ -296,7 +297,7 @@ impl ConnectionActivity {
         router: Router,
         mut request: Request<Incoming>,
     ) -> Result<Response<Body>, Infallible> {
-        let busy = self.seat.begin_request();
+        let busy = self.slot.begin_request();
         request.extensions_mut().insert(self.id);
         if let Some(names) = &self.names {
             request.extensions_mut().insert(names.clone());
@@ -316,7 +317,7 @@ fn connection_builder(limits: &ListenerLimits) -> auto::Builder<TokioExecutor> {
     builder
         .http1()
         .timer(TokioTimer::new())
-        // Heads are timed by what watches the connection.
+        // `StallTimeoutStream` enforces the header timeout.
         .header_read_timeout(None::<Duration>)
         .max_buf_size(usize::try_from(limits.header_bytes_max).unwrap_or(64 << 10).max(8192));
     builder
@@ -350,18 +351,18 @@ mod tests {
 
     use super::*;
 
-    struct Rig {
+    struct TestServer {
         time: ManualTime,
         tasks: TaskSpawner,
         stop: StopToken,
         addr: std::net::SocketAddr,
     }
 
-    async fn rig() -> Rig {
-        rig_with(ListenerLimits::default()).await
+    async fn test_server() -> TestServer {
+        test_server_with(ListenerLimits::default()).await
     }
 
-    async fn rig_with(limits: ListenerLimits) -> Rig {
+    async fn test_server_with(limits: ListenerLimits) -> TestServer {
         let time = ManualTime::at(UnixNanos(0));
         let (tasks, stop) = (TaskSpawner::new(1), StopToken::new());
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -370,11 +371,11 @@ mod tests {
         let router = Router::new().route("/", get(|| async { "hello" })).route("/take", take);
         let (clock, spawner) = (time.clock(), tasks.clone());
         tasks.spawn(serve(listener, router, limits, clock, spawner, stop.clone()));
-        Rig { time, tasks, stop, addr }
+        TestServer { time, tasks, stop, addr }
     }
 
     /// Moves time on until `future` completes; gives up after a long while.
-    async fn advancing<F: Future>(time: &ManualTime, future: F) -> F::Output {
+    async fn advance_until_ready<F: Future>(time: &ManualTime, future: F) -> F::Output {
         tokio::pin!(future);
         for _ in 0..100_000 {
             if let std::task::Poll::Ready(output) = futures::poll!(&mut future) {
@@ -388,23 +389,23 @@ mod tests {
 
     #[tokio::test]
     async fn a_connection_without_a_request_is_closed() {
-        let rig = rig().await;
+        let fixture = test_server().await;
         for sent in [&b""[..], b"PRI * HT"] {
-            let mut client = TcpStream::connect(rig.addr).await.unwrap();
+            let mut client = TcpStream::connect(fixture.addr).await.unwrap();
             client.write_all(sent).await.unwrap();
             // A reset is an end, too.
-            let read = advancing(&rig.time, client.read(&mut [0; 10])).await;
+            let read = advance_until_ready(&fixture.time, client.read(&mut [0; 10])).await;
             assert!(matches!(read, Ok(0) | Err(_)));
         }
     }
 
-    /// Reads an answer with this body.
-    async fn answer(client: &mut TcpStream, body: &str) -> String {
-        let mut answer = Vec::new();
-        while !answer.ends_with(body.as_bytes()) {
-            assert_ne!(client.read_buf(&mut answer).await.unwrap(), 0);
+    /// Reads a response with this body.
+    async fn read_response(client: &mut TcpStream, body: &str) -> String {
+        let mut response = Vec::new();
+        while !response.ends_with(body.as_bytes()) {
+            assert_ne!(client.read_buf(&mut response).await.unwrap(), 0);
         }
-        String::from_utf8(answer).unwrap()
+        String::from_utf8(response).unwrap()
     }
 
     #[tokio::test]
@@ -414,61 +415,63 @@ mod tests {
             header_timeout: Duration::from_secs(1_000),
             ..ListenerLimits::default()
         };
-        let rig = rig_with(limits).await;
-        let mut client = TcpStream::connect(rig.addr).await.unwrap();
-        let ask = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
-        client.write_all(ask).await.unwrap();
-        assert!(!answer(&mut client, "hello").await.contains("connection: close"));
+        let fixture = test_server_with(limits).await;
+        let mut client = TcpStream::connect(fixture.addr).await.unwrap();
+        let send_request = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n";
+        client.write_all(send_request).await.unwrap();
+        assert!(!read_response(&mut client, "hello").await.contains("connection: close"));
         // Idle, it stays open: the next request may be on its way.
         for _ in 0..60 {
             tokio::task::yield_now().await;
-            rig.time.advance(Duration::from_secs(1));
+            fixture.time.advance(Duration::from_secs(1));
         }
-        client.write_all(ask).await.unwrap();
-        assert!(answer(&mut client, "hello").await.contains("connection: close"));
+        client.write_all(send_request).await.unwrap();
+        assert!(read_response(&mut client, "hello").await.contains("connection: close"));
         assert_eq!(client.read(&mut [0; 10]).await.unwrap(), 0);
     }
 
     #[tokio::test]
     async fn requests_are_answered_and_the_connection_is_kept() {
-        let rig = rig().await;
-        let mut client = TcpStream::connect(rig.addr).await.unwrap();
+        let fixture = test_server().await;
+        let mut client = TcpStream::connect(fixture.addr).await.unwrap();
         for _ in 0..2 {
             client.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-            let mut answer = Vec::new();
-            while !answer.ends_with(b"hello") {
-                assert_ne!(client.read_buf(&mut answer).await.unwrap(), 0);
+            let mut response = Vec::new();
+            while !response.ends_with(b"hello") {
+                assert_ne!(client.read_buf(&mut response).await.unwrap(), 0);
             }
             // Longer than load balancers keep connections.
-            rig.time.advance(Duration::from_secs(600));
+            fixture.time.advance(Duration::from_secs(600));
         }
     }
 
     #[tokio::test]
     async fn the_longest_idle_connection_makes_room_for_others() {
-        let rig = rig_with(ListenerLimits { idle_max: 2, ..ListenerLimits::default() }).await;
-        let ask = async || {
-            let mut client = TcpStream::connect(rig.addr).await.unwrap();
+        let fixture =
+            test_server_with(ListenerLimits { idle_max: 2, ..ListenerLimits::default() }).await;
+        let send_request = async || {
+            let mut client = TcpStream::connect(fixture.addr).await.unwrap();
             client.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-            answer(&mut client, "hello").await;
+            read_response(&mut client, "hello").await;
             client
         };
-        let (mut first, mut second, _third) = (ask().await, ask().await, ask().await);
+        let (mut first, mut second, _third) =
+            (send_request().await, send_request().await, send_request().await);
         assert_eq!(first.read(&mut [0; 10]).await.unwrap(), 0);
         second.write_all(b"GET / HTTP/1.1\r\nhost: x\r\n\r\n").await.unwrap();
-        answer(&mut second, "hello").await;
+        read_response(&mut second, "hello").await;
     }
 
     #[tokio::test]
     async fn a_client_that_never_finishes_does_not_hold_up_the_end() {
-        let rig = rig().await;
-        let mut client = TcpStream::connect(rig.addr).await.unwrap();
+        let fixture = test_server().await;
+        let mut client = TcpStream::connect(fixture.addr).await.unwrap();
         let head = b"POST /take HTTP/1.1\r\nhost: x\r\nexpect: 100-continue\r\ncontent-length: 9";
         client.write_all(head).await.unwrap();
         client.write_all(b"\r\n\r\n").await.unwrap();
-        // Told to go on: the request is being worked on.
+        // After `100 Continue`, the request is in progress.
         client.read_exact(&mut [0; 12]).await.unwrap();
-        rig.stop.stop();
-        advancing(&rig.time, rig.tasks.finish()).await;
+        fixture.stop.stop();
+        advance_until_ready(&fixture.time, fixture.tasks.finish()).await;
     }
 }

@@ -14,13 +14,12 @@ use tower::util::BoxCloneSyncService;
 use tower::{Service, ServiceExt};
 
 pub use self::dialer::Dialer;
-use self::failover::FailoverChannel;
 pub use self::pool::{ChannelPool, Connector};
 
-/// The largest message between roles, in bytes: a log entry or an answer with its framing.
+/// The largest message between roles, in bytes: a log entry or a response with its framing.
 pub const MESSAGE_BYTES_MAX: usize = 64 << 20;
 
-/// What a transport's failure looks like.
+/// A transport error.
 pub type BoxError = Box<dyn std::error::Error + Send + Sync>;
 
 /// A connection to a gRPC server, cheap to clone.
@@ -39,12 +38,6 @@ impl Channel {
         S::Future: Send + 'static,
     {
         Channel(BoxCloneSyncService::new(server.map_err(|never| match never {})))
-    }
-
-    /// A channel to one of several servers that can stand in for each other: the same one until it
-    /// fails, then the next. A call that failed is not repeated by itself.
-    pub fn with_failover(channels: Vec<Channel>) -> Channel {
-        Channel(BoxCloneSyncService::new(FailoverChannel::new(channels)))
     }
 }
 

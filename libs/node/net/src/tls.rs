@@ -1,9 +1,9 @@
 //! Encrypted connections: certificates and keys from files, for the internal port (where both sides
-//! show a certificate of the cluster's authority) and for public ones.
+//! show a certificate of the cluster's CA) and for public ones.
 //!
 //! While connections are made, files are checked every few seconds, so renewing certificates needs
 //! no restart. New files are used only if they match each other (key and certificate, and for the
-//! internal port also name and authority). Otherwise, the old ones stay in use. Open connections do
+//! internal port also name and CA). Otherwise, the old ones stay in use. Open connections do
 //! not change.
 
 mod expiry;
@@ -30,11 +30,11 @@ pub(crate) use self::handshake_error::FailedHandshake;
 pub use self::names::ClientNames;
 pub(crate) use self::rate_limited_log::RateLimitedLog;
 
-/// How long what the files hold counts as known.
-const LOOK_AFTER: Duration = Duration::from_secs(5);
+/// How long the loaded files are used before a new connection checks them for changes.
+const RELOAD_AFTER: Duration = Duration::from_secs(5);
 
-/// How often files are looked at while nobody connects, for the sake of the metric.
-const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+/// How often the files are checked without new connections, to keep the expiry metric current.
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The files of the internal port. All three, or none: then it speaks plain text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +67,7 @@ impl MutualTlsConfig {
         const SECTION: &str = "rpc.tls";
         TlsFiles {
             port: "rpc",
-            authorities: TlsFile::new(SECTION, "ca_file", &self.ca_file),
+            ca: TlsFile::new(SECTION, "ca_file", &self.ca_file),
             certificate: TlsFile::new(SECTION, "cert_file", &self.cert_file),
             key: TlsFile::new(SECTION, "key_file", &self.key_file),
             peers: Some(TlsFile::new(SECTION, "server_name", &self.server_name)),
@@ -82,7 +82,7 @@ impl MutualTlsConfig {
         self.files().are_configured()
     }
 
-    /// What the files hold; nothing when none is named.
+    /// Loads the files; `None` if TLS is off.
     ///
     /// # Errors
     /// [`ConfigError`] naming the setting whose file is missing, unreadable or does not fit.
@@ -113,7 +113,7 @@ impl ServerTlsConfig {
         const SECTION: &str = "server.tls";
         TlsFiles {
             port: "public",
-            authorities: TlsFile::new(SECTION, "client_ca_file", &self.client_ca_file),
+            ca: TlsFile::new(SECTION, "client_ca_file", &self.client_ca_file),
             certificate: TlsFile::new(SECTION, "cert_file", &self.cert_file),
             key: TlsFile::new(SECTION, "key_file", &self.key_file),
             peers: None,
@@ -128,7 +128,7 @@ impl ServerTlsConfig {
         self.files().are_configured()
     }
 
-    /// What the files hold; nothing when none is named.
+    /// Loads the files; `None` if TLS is off.
     ///
     /// # Errors
     /// [`ConfigError`] naming the setting whose file is missing, unreadable or does not fit.
@@ -141,7 +141,7 @@ impl ServerTlsConfig {
     }
 }
 
-/// What is measured of encrypted ports.
+/// Metrics of TLS ports.
 #[derive(Debug, Clone)]
 pub struct TlsMetrics {
     expiry: IntGaugeVec,
@@ -149,7 +149,7 @@ pub struct TlsMetrics {
 }
 
 impl TlsMetrics {
-    /// Registers them.
+    /// Registers the metrics.
     pub fn new(metrics: &clew_runtime::MetricsRegistry) -> TlsMetrics {
         TlsMetrics {
             expiry: metrics.gauges(
@@ -166,7 +166,7 @@ impl TlsMetrics {
     }
 }
 
-/// Certificate, key and authorities of one port, always as the files have them. Cheap to clone.
+/// Certificate, key and CAs of one port, always as the files have them. Cheap to clone.
 #[derive(Clone)]
 pub struct TlsCredentials(Arc<TlsCredentialsInner>);
 
@@ -174,22 +174,22 @@ struct TlsCredentialsInner {
     files: TlsFiles,
     clock: Clock,
     metrics: TlsMetrics,
-    complaints: RateLimitedLog,
-    held: Mutex<LoadedCertificates>,
+    log_limiter: RateLimitedLog,
+    loaded: Mutex<LoadedCertificates>,
 }
 
-/// What was read last and fits together.
+/// The last valid set of files.
 struct LoadedCertificates {
     contents: TlsFileContents,
-    sides: RustlsConfigs,
-    looked_at: Duration,
-    /// What is wrong with what the files hold since.
-    problem: Option<String>,
+    configs: RustlsConfigs,
+    checked_at: Duration,
+    /// The last reload error, so that it is logged once.
+    last_error: Option<String>,
 }
 
 impl std::fmt::Debug for TlsCredentials {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Credentials")
+        f.write_str("TlsCredentials")
     }
 }
 
@@ -203,43 +203,42 @@ impl TlsCredentials {
             return Ok(None);
         }
         let contents = files.read()?;
-        let sides = files.build_configs(&contents, clock)?;
+        let configs = files.build_configs(&contents, clock)?;
         let inner = TlsCredentialsInner {
-            held: Mutex::new(LoadedCertificates {
+            loaded: Mutex::new(LoadedCertificates {
                 contents,
-                sides,
-                looked_at: clock.monotonic(),
-                problem: None,
+                configs,
+                checked_at: clock.monotonic(),
+                last_error: None,
             }),
-            complaints: RateLimitedLog::new(clock),
+            log_limiter: RateLimitedLog::new(clock),
             clock: clock.clone(),
             metrics: metrics.clone(),
             files,
         };
-        inner.update_metrics(&inner.held.lock().sides);
+        inner.update_metrics(&inner.loaded.lock().configs);
         Ok(Some(TlsCredentials(Arc::new(inner))))
     }
 
-    /// Looks at the files now and then until `stop`.
+    /// Polls the files until `stop`.
     pub async fn watch(self, stop: StopToken) {
-        while stop.run_until_stopped(self.0.clock.sleep(LOOK_INTERVAL)).await.is_some() {
+        while stop.run_until_stopped(self.0.clock.sleep(POLL_INTERVAL)).await.is_some() {
             self.current();
         }
     }
 
-    /// What new connections are made from.
+    /// The configuration for new connections, reloaded if it is due.
     fn current(&self) -> RustlsConfigs {
         let now = self.0.clock.monotonic();
-        let mut held = self.0.held.lock();
-        if now.saturating_sub(held.looked_at) >= LOOK_AFTER {
-            held.looked_at = now;
-            self.0.reload(&mut held);
+        let mut loaded = self.0.loaded.lock();
+        if now.saturating_sub(loaded.checked_at) >= RELOAD_AFTER {
+            loaded.checked_at = now;
+            self.0.reload(&mut loaded);
         }
-        held.sides.clone()
+        loaded.configs.clone()
     }
 
-    /// The encrypted stream with a client that has just connected; nothing if it is refused, which
-    /// is counted and logged.
+    /// Performs the server handshake. Failures are counted and logged, and return `None`.
     pub(crate) async fn accept(
         &self,
         stream: TcpStream,
@@ -259,7 +258,7 @@ impl TlsCredentials {
         match FailedHandshake::from_error(&error) {
             Some(FailedHandshake { reason, text }) => {
                 self.0.record_refusal(reason);
-                if self.0.complaints.is_news(&format!("{reason} {}", peer.ip())) {
+                if self.0.log_limiter.should_log(&format!("{reason} {}", peer.ip())) {
                     tracing::warn!(port, %peer, reason, "refused a client: {text}");
                 }
             }
@@ -271,10 +270,10 @@ impl TlsCredentials {
         None
     }
 
-    /// The encrypted stream to another node.
+    /// Performs the client handshake with another node.
     ///
     /// # Errors
-    /// Of the connection, or rustls's in it.
+    /// An I/O error, which may wrap one of rustls.
     pub(crate) async fn connect(
         &self,
         stream: TcpStream,
@@ -291,38 +290,40 @@ impl TlsCredentialsInner {
         self.metrics.failures.with_label_values(&[self.files.port, reason]).inc();
     }
 
-    fn update_metrics(&self, sides: &RustlsConfigs) {
-        let seconds = i64::try_from(sides.not_after).unwrap_or(i64::MAX);
+    fn update_metrics(&self, configs: &RustlsConfigs) {
+        let seconds = i64::try_from(configs.not_after).unwrap_or(i64::MAX);
         self.metrics.expiry.with_label_values(&[self.files.port]).set(seconds);
     }
 
-    /// Takes over what the files hold by now, if it is new and fits together.
-    fn reload(&self, held: &mut LoadedCertificates) {
+    /// Reloads the files if they have changed and are valid together.
+    fn reload(&self, loaded: &mut LoadedCertificates) {
         let found = self.files.read().and_then(|contents| {
-            if contents == held.contents {
+            if contents == loaded.contents {
                 return Ok(None);
             }
-            self.files.build_configs(&contents, &self.clock).map(|sides| Some((contents, sides)))
+            self.files
+                .build_configs(&contents, &self.clock)
+                .map(|configs| Some((contents, configs)))
         });
         let port = self.files.port;
         match found {
-            Ok(None) => held.problem = None,
-            Ok(Some((contents, sides))) => {
-                tracing::info!(port, not_after = sides.not_after, "using new certificates");
-                self.update_metrics(&sides);
-                *held = LoadedCertificates {
+            Ok(None) => loaded.last_error = None,
+            Ok(Some((contents, configs))) => {
+                tracing::info!(port, not_after = configs.not_after, "using new certificates");
+                self.update_metrics(&configs);
+                *loaded = LoadedCertificates {
                     contents,
-                    sides,
-                    looked_at: held.looked_at,
-                    problem: None,
+                    configs,
+                    checked_at: loaded.checked_at,
+                    last_error: None,
                 };
             }
-            // Also while one of the files is replaced and another is not yet.
+            // This also happens between the replacement of one file and the next.
             Err(error) => {
                 let text = error.to_string();
-                if held.problem.as_ref() != Some(&text) {
+                if loaded.last_error.as_ref() != Some(&text) {
                     tracing::warn!(port, %error, "cannot load the new certificates, still using the old ones");
-                    held.problem = Some(text);
+                    loaded.last_error = Some(text);
                 }
             }
         }

@@ -1,5 +1,4 @@
-//! Nodes that show each other certificates: who talks to whom, who is refused and how that is said,
-//! and certificates that are renewed.
+//! Mutual TLS between nodes: accepted and refused peers, error messages, and certificate renewal.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test fails by panicking")]
 
 use std::io;
@@ -20,26 +19,26 @@ use tokio_rustls::TlsConnector;
 use tonic::body::Body;
 use tower::ServiceExt as _;
 
-/// After this files are looked at again when somebody connects.
-const LOOK_AFTER: Duration = Duration::from_secs(5);
+/// After this, a new connection triggers a reload.
+const RELOAD_AFTER: Duration = Duration::from_secs(5);
 
-/// After this they are looked at also if nobody does.
-const LOOK_INTERVAL: Duration = Duration::from_secs(60);
+/// After this, the files are reloaded even without connections.
+const POLL_INTERVAL: Duration = Duration::from_secs(60);
 
 /// 2026-01-01.
 const NOW: u64 = 1_767_225_600;
 
-/// An authority, and what it has signed (certificates/make.py).
-struct Authority {
+/// A CA, and a certificate that it signed (certificates/make.py).
+struct TestCa {
     pem: &'static str,
     pair: &'static str,
 }
 
-const OURS: Authority = Authority {
+const OURS: TestCa = TestCa {
     pem: include_str!("../../tests/certificates/ours-ca.pem"),
     pair: include_str!("../../tests/certificates/ours-2030.pem"),
 };
-const OTHERS: Authority = Authority {
+const OTHERS: TestCa = TestCa {
     pem: include_str!("../../tests/certificates/others-ca.pem"),
     pair: include_str!("../../tests/certificates/others-2040.pem"),
 };
@@ -49,7 +48,7 @@ fn split(pair: &str) -> (&str, &str) {
     pair.split_at(pair.find("-----BEGIN PRIVATE").unwrap())
 }
 
-struct Rig {
+struct TestServer {
     dir: tempfile::TempDir,
     time: ManualTime,
     metrics: MetricsRegistry,
@@ -58,15 +57,15 @@ struct Rig {
     stop: StopToken,
 }
 
-impl Drop for Rig {
+impl Drop for TestServer {
     fn drop(&mut self) {
         self.stop.stop();
     }
 }
 
-fn rig() -> Rig {
+fn test_server() -> TestServer {
     let metrics = MetricsRegistry::new();
-    Rig {
+    TestServer {
         dir: tempfile::tempdir().unwrap(),
         time: ManualTime::at(UnixNanos::from_seconds(NOW)),
         tls: TlsMetrics::new(&metrics),
@@ -76,7 +75,7 @@ fn rig() -> Rig {
     }
 }
 
-impl Rig {
+impl TestServer {
     fn path(&self, name: &str) -> PathBuf {
         self.dir.path().join(name)
     }
@@ -95,7 +94,7 @@ impl Rig {
         std::fs::write(self.path(file), text).unwrap();
     }
 
-    fn give(&self, node: &str, authority: &str, (certificate, key): (&str, &str)) {
+    fn write_files(&self, node: &str, authority: &str, (certificate, key): (&str, &str)) {
         self.write(&format!("{node}.ca"), authority);
         self.write(&format!("{node}.cert"), certificate);
         self.write(&format!("{node}.key"), key);
@@ -105,8 +104,8 @@ impl Rig {
         config.load(&self.time.clock(), &self.tls)
     }
 
-    fn credentials(&self, node: &str, authority: &Authority) -> TlsCredentials {
-        self.give(node, authority.pem, split(authority.pair));
+    fn credentials(&self, node: &str, authority: &TestCa) -> TlsCredentials {
+        self.write_files(node, authority.pem, split(authority.pair));
         self.load(&self.config(node)).unwrap().unwrap()
     }
 
@@ -121,12 +120,12 @@ impl Rig {
         addr
     }
 
-    /// What becomes of a call: nothing, or why it failed.
+    /// Makes a call and returns its error message, if any.
     async fn call(&self, addr: &str, credentials: Option<TlsCredentials>) -> Result<(), String> {
         let channel = Dialer::new(&self.time.clock(), credentials).connect(addr).unwrap();
         match channel.oneshot(http::Request::new(Body::empty())).await {
-            Ok(answer) if answer.status() == http::StatusCode::OK => Ok(()),
-            Ok(answer) => panic!("{answer:?}"),
+            Ok(response) if response.status() == http::StatusCode::OK => Ok(()),
+            Ok(response) => panic!("{response:?}"),
             Err(error) => {
                 let status = error.downcast_ref::<tonic::Status>();
                 Err(status.map_or_else(|| error.to_string(), |s| s.message().to_owned()))
@@ -145,97 +144,99 @@ const EXPIRY: &str = "clew_tls_certificate_expiry_timestamp_seconds{port=\"rpc\"
 
 #[tokio::test]
 async fn nodes_with_certificates_of_one_authority_talk() {
-    let rig = rig();
-    let addr = rig.serve(Some(rig.credentials("server", &OURS))).await;
-    rig.call(&addr, Some(rig.credentials("client", &OURS))).await.unwrap();
+    let fixture = test_server();
+    let addr = fixture.serve(Some(fixture.credentials("server", &OURS))).await;
+    fixture.call(&addr, Some(fixture.credentials("client", &OURS))).await.unwrap();
     // 2030-01-01.
-    assert_eq!(rig.metric(EXPIRY), "1893456000");
+    assert_eq!(fixture.metric(EXPIRY), "1893456000");
 }
 
 #[tokio::test]
-async fn who_has_no_certificate_of_the_authority_is_refused_and_told_why() {
-    let rig = rig();
-    let addr = rig.serve(Some(rig.credentials("server", &OURS))).await;
-    let plain = rig.call(&addr, None).await.unwrap_err();
+async fn untrusted_peers_are_refused_with_a_reason() {
+    let fixture = test_server();
+    let addr = fixture.serve(Some(fixture.credentials("server", &OURS))).await;
+    let plain = fixture.call(&addr, None).await.unwrap_err();
     assert!(plain.contains(&addr) && plain.contains("it uses TLS"), "{plain}");
-    let stranger = rig.call(&addr, Some(rig.credentials("stranger", &OTHERS))).await.unwrap_err();
+    let stranger =
+        fixture.call(&addr, Some(fixture.credentials("stranger", &OTHERS))).await.unwrap_err();
     assert!(
         stranger.contains(&addr) && stranger.contains("not signed by a known CA"),
         "{stranger}"
     );
     // One who trusts the server, and has a certificate that the server does not.
-    rig.give("mixed", &format!("{}{}", OURS.pem, OTHERS.pem), split(OTHERS.pair));
-    let mixed = rig.load(&rig.config("mixed")).unwrap();
-    let mixed = rig.call(&addr, mixed).await.unwrap_err();
+    fixture.write_files("mixed", &format!("{}{}", OURS.pem, OTHERS.pem), split(OTHERS.pair));
+    let mixed = fixture.load(&fixture.config("mixed")).unwrap();
+    let mixed = fixture.call(&addr, mixed).await.unwrap_err();
     assert!(mixed.contains("our certificate"), "{mixed}");
     for reason in ["plain_text", "refused_by_peer", "certificate"] {
         let line = "clew_tls_handshake_failures_total{port=\"rpc\",reason=\"";
         let line = format!("{line}{reason}\"}} 1");
         // The client may hear of it first.
-        while !rig.metrics.render().unwrap().contains(&line) {
+        while !fixture.metrics.render().unwrap().contains(&line) {
             tokio::task::yield_now().await;
         }
     }
 }
 
 #[tokio::test]
-async fn a_server_in_plain_text_is_told_from_one_that_is_away() {
-    let rig = rig();
-    let addr = rig.serve(None).await;
-    let credentials = rig.credentials("client", &OURS);
-    let plain = rig.call(&addr, Some(credentials.clone())).await.unwrap_err();
+async fn plain_text_and_unreachable_servers_give_different_errors() {
+    let fixture = test_server();
+    let addr = fixture.serve(None).await;
+    let credentials = fixture.credentials("client", &OURS);
+    let plain = fixture.call(&addr, Some(credentials.clone())).await.unwrap_err();
     assert!(plain.contains("it does not speak TLS"), "{plain}");
-    let away = rig.call("127.0.0.1:1", Some(credentials)).await.unwrap_err();
+    let away = fixture.call("127.0.0.1:1", Some(credentials)).await.unwrap_err();
     assert!(!away.contains("TLS"), "{away}");
 }
 
 #[tokio::test]
 async fn certificates_are_renewed_without_a_restart() {
-    let rig = rig();
-    let (server, client) = (rig.credentials("server", &OURS), rig.credentials("client", &OURS));
-    let addr = rig.serve(Some(server)).await;
-    rig.call(&addr, Some(client.clone())).await.unwrap();
-    // The key alone is new: all goes on with what there was.
-    rig.write("server.key", split(OTHERS.pair).1);
-    rig.time.advance(LOOK_AFTER);
-    rig.call(&addr, Some(client.clone())).await.unwrap();
-    assert_eq!(rig.metric(EXPIRY), "1893456000");
-    // Everything is new, and whoever still has the old is a stranger.
-    rig.give("server", OTHERS.pem, split(OTHERS.pair));
-    rig.time.advance(LOOK_AFTER);
-    let stale = rig.call(&addr, Some(client.clone())).await.unwrap_err();
+    let fixture = test_server();
+    let (server, client) =
+        (fixture.credentials("server", &OURS), fixture.credentials("client", &OURS));
+    let addr = fixture.serve(Some(server)).await;
+    fixture.call(&addr, Some(client.clone())).await.unwrap();
+    // Only the key is new, so the old files stay in use.
+    fixture.write("server.key", split(OTHERS.pair).1);
+    fixture.time.advance(RELOAD_AFTER);
+    fixture.call(&addr, Some(client.clone())).await.unwrap();
+    assert_eq!(fixture.metric(EXPIRY), "1893456000");
+    // All files are new, so clients with the old ones are refused.
+    fixture.write_files("server", OTHERS.pem, split(OTHERS.pair));
+    fixture.time.advance(RELOAD_AFTER);
+    let stale = fixture.call(&addr, Some(client.clone())).await.unwrap_err();
     assert!(stale.contains("not signed by a known CA"), "{stale}");
     // 2040-01-01.
-    assert_eq!(rig.metric(EXPIRY), "2208988800");
-    rig.give("client", OTHERS.pem, split(OTHERS.pair));
-    rig.time.advance(LOOK_AFTER);
-    rig.call(&addr, Some(client)).await.unwrap();
+    assert_eq!(fixture.metric(EXPIRY), "2208988800");
+    fixture.write_files("client", OTHERS.pem, split(OTHERS.pair));
+    fixture.time.advance(RELOAD_AFTER);
+    fixture.call(&addr, Some(client)).await.unwrap();
 }
 
 #[tokio::test]
 async fn the_files_are_looked_at_while_nobody_connects() {
-    let rig = rig();
-    let credentials = rig.credentials("server", &OURS);
-    let looking = credentials.watch(rig.stop.clone());
+    let fixture = test_server();
+    let credentials = fixture.credentials("server", &OURS);
+    let looking = credentials.watch(fixture.stop.clone());
     tokio::pin!(looking);
     assert!(futures::poll!(&mut looking).is_pending());
-    rig.give("server", OTHERS.pem, split(OTHERS.pair));
-    rig.time.advance(LOOK_INTERVAL);
+    fixture.write_files("server", OTHERS.pem, split(OTHERS.pair));
+    fixture.time.advance(POLL_INTERVAL);
     assert!(futures::poll!(&mut looking).is_pending());
-    assert_eq!(rig.metric(EXPIRY), "2208988800");
+    assert_eq!(fixture.metric(EXPIRY), "2208988800");
 }
 
 #[tokio::test]
 async fn public_ports_take_clients_without_a_certificate_unless_told_otherwise() {
-    let rig = rig();
-    let client = rig.credentials("client", &OURS);
-    let MutualTlsConfig { ca_file, cert_file, key_file, .. } = rig.config("client");
+    let fixture = test_server();
+    let client = fixture.credentials("client", &OURS);
+    let MutualTlsConfig { ca_file, cert_file, key_file, .. } = fixture.config("client");
     for client_ca_file in [String::new(), ca_file] {
         let is_open = client_ca_file.is_empty();
         let (cert_file, key_file) = (cert_file.clone(), key_file.clone());
         let config = ServerTlsConfig { cert_file, key_file, client_ca_file };
-        let addr = rig.serve(config.load(&rig.time.clock(), &rig.tls).unwrap()).await;
-        rig.call(&addr, Some(client.clone())).await.unwrap();
+        let addr = fixture.serve(config.load(&fixture.time.clock(), &fixture.tls).unwrap()).await;
+        fixture.call(&addr, Some(client.clone())).await.unwrap();
         let bare = connect_without_certificate(&addr).await;
         assert_eq!(bare.is_ok(), is_open, "{bare:?}");
     }
@@ -258,29 +259,29 @@ async fn connect_without_certificate(addr: &str) -> io::Result<String> {
     let connector = TlsConnector::from(Arc::new(config));
     let mut stream = connector.connect("clew".try_into().unwrap(), socket).await?;
     stream.write_all(b"GET / HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n").await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    assert!(answer.ends_with("hello"), "{answer}");
-    Ok(answer)
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    assert!(response.ends_with("hello"), "{response}");
+    Ok(response)
 }
 
 #[test]
 fn files_that_cannot_work_are_named() {
-    let rig = rig();
+    let fixture = test_server();
     let refused = |config: &MutualTlsConfig, words: &[&str]| {
-        let error = rig.load(config).unwrap_err().to_string();
+        let error = fixture.load(config).unwrap_err().to_string();
         for word in words {
             assert!(error.contains(word), "{word} is not in: {error}");
         }
     };
-    let config = rig.config("node");
-    assert!(rig.load(&MutualTlsConfig::default()).unwrap().is_none());
+    let config = fixture.config("node");
+    assert!(fixture.load(&MutualTlsConfig::default()).unwrap().is_none());
     let half = MutualTlsConfig { key_file: String::new(), ..config.clone() };
     refused(&half, &["rpc.tls.key_file", "set both"]);
     refused(&config, &["rpc.tls.ca_file", "node.ca", "cannot read it"]);
     let (certificate, key) = split(OURS.pair);
-    rig.give("node", OURS.pem, (certificate, key));
-    assert!(rig.load(&config).unwrap().is_some());
+    fixture.write_files("node", OURS.pem, (certificate, key));
+    assert!(fixture.load(&config).unwrap().is_some());
     let nameless = MutualTlsConfig { server_name: "no name".to_owned(), ..config.clone() };
     refused(&nameless, &["rpc.tls.server_name"]);
     let other_name = include_str!("../../tests/certificates/ours-other-name.pem");
@@ -298,9 +299,9 @@ fn files_that_cannot_work_are_named() {
         (split(expired), ["rpc.tls.cert_file", "expired"]),
         (split(server_only), ["rpc.tls.cert_file", "extended key usage"]),
     ] {
-        rig.give("node", OURS.pem, pair);
+        fixture.write_files("node", OURS.pem, pair);
         refused(&config, &words);
     }
-    rig.write("node.ca", "nonsense");
+    fixture.write("node.ca", "nonsense");
     refused(&config, &["rpc.tls.ca_file", "no certificate in PEM"]);
 }

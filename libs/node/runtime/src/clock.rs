@@ -1,4 +1,4 @@
-//! Time as a value: the system clock in production, a hand-moved one in tests.
+//! An injectable clock: the system clock in production, a manual one in tests.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -14,7 +14,7 @@ use prometheus::Counter;
 
 use crate::MetricsRegistry;
 
-/// A part of the way of a span through the process.
+/// A phase of the ingest path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CpuPhase {
     /// Decompress, check, limit, divide by shard and pack a request.
@@ -86,7 +86,7 @@ impl CpuTime {
     pub async fn measure_future<F: Future>(&self, phase: CpuPhase, future: F) -> F::Output {
         let mut future = pin!(future);
         std::future::poll_fn(|context| {
-            let _stretch = self.measure(phase);
+            let _timer = self.measure(phase);
             future.as_mut().poll(context)
         })
         .await
@@ -99,8 +99,8 @@ impl std::fmt::Debug for CpuTime {
     }
 }
 
-/// A stretch of work that is being measured. It cannot leave its thread, so neither be held across
-/// an `await` of a task that may move.
+/// Measures CPU time until it is dropped. It is not `Send`, so a task that may change threads
+/// cannot hold it across an `await`.
 #[must_use = "the time is counted when this is dropped"]
 pub struct CpuTimer<'a> {
     time: &'a CpuTime,
@@ -135,15 +135,15 @@ mod tests {
 
     /// A thread that uses a second between any two looks at its clock.
     #[derive(Default)]
-    struct Busy(AtomicU64);
+    struct TickingThreadClock(AtomicU64);
 
-    impl ThreadClock for Busy {
+    impl ThreadClock for TickingThreadClock {
         fn thread_time(&self) -> Duration {
             Duration::from_secs(self.0.fetch_add(1, Ordering::Relaxed))
         }
     }
 
-    fn counted(metrics: &MetricsRegistry, phase: &str) -> bool {
+    fn is_counted(metrics: &MetricsRegistry, phase: &str) -> bool {
         metrics
             .render()
             .unwrap()
@@ -151,21 +151,21 @@ mod tests {
     }
 
     #[test]
-    fn a_stretch_is_counted_when_it_ends() {
+    fn a_timer_is_counted_when_dropped() {
         let metrics = MetricsRegistry::new();
-        let time = CpuTime::new(Busy::default(), &metrics);
-        let stretch = time.measure(CpuPhase::Index);
-        assert!(!counted(&metrics, "index"));
-        drop(stretch);
-        assert!(counted(&metrics, "index") && !counted(&metrics, "log"));
+        let time = CpuTime::new(TickingThreadClock::default(), &metrics);
+        let timer = time.measure(CpuPhase::Index);
+        assert!(!is_counted(&metrics, "index"));
+        drop(timer);
+        assert!(is_counted(&metrics, "index") && !is_counted(&metrics, "log"));
     }
 
     #[tokio::test]
     async fn a_future_is_counted_while_it_is_polled() {
         let metrics = MetricsRegistry::new();
-        let time = CpuTime::new(Busy::default(), &metrics);
+        let time = CpuTime::new(TickingThreadClock::default(), &metrics);
         assert_eq!(time.measure_future(CpuPhase::Upload, std::future::ready(5)).await, 5);
-        assert!(counted(&metrics, "upload"));
+        assert!(is_counted(&metrics, "upload"));
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The world a role is built in.
+//! The dependencies that are injected into every role.
 
 use crate::units::AutoBytes;
 use crate::{
@@ -20,17 +20,17 @@ pub struct Deps {
     pub cpu: CpuTime,
     /// How much memory the process may have, in bytes.
     pub memory: u64,
-    /// What queries may hold of it.
+    /// The part of that memory that queries may reserve.
     pub reads: MemoryBudget,
 }
 
 impl Deps {
-    /// The real world.
+    /// The dependencies of a production process.
     pub fn system(compute_max: usize) -> Deps {
         Deps::system_with(compute_max, AutoBytes::Auto)
     }
 
-    /// The real world, with so much memory for reads, or the share that they have by default.
+    /// Like [`Deps::system`], with the given memory budget for reads.
     pub fn system_with(compute_max: usize, read_memory: AutoBytes) -> Deps {
         let (clock, metrics) = (Clock::system(), MetricsRegistry::new());
         let memory = memory_limit::memory_limit();

@@ -20,12 +20,12 @@ pub fn write_synced(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     file.write_all(bytes)?;
     file.sync_all()?;
     std::fs::rename(&new, path)?;
-    path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+    path.parent().map_or(Ok(()), |directory| File::open(directory)?.sync_all())
 }
 
-/// Registers size and free space of the file system that `folder` is on.
-pub fn register_disk_metrics(metrics: &MetricsRegistry, folder: &Path) {
-    if let Err(error) = metrics.registry().register(Box::new(DiskCollector::new(folder))) {
+/// Registers size and free space of the file system that `directory` is on.
+pub fn register_disk_metrics(metrics: &MetricsRegistry, directory: &Path) {
+    if let Err(error) = metrics.registry().register(Box::new(DiskCollector::new(directory))) {
         tracing::error!(%error, "cannot register disk metrics");
     }
 }
@@ -38,9 +38,9 @@ pub struct DiskSpace {
 }
 
 impl DiskSpace {
-    /// The space of the file system that `folder` is on; `None` if the folder cannot be read.
-    pub fn for_directory(folder: &Path) -> Option<DiskSpace> {
-        let disk = rustix::fs::statvfs(folder).ok()?;
+    /// The space of the file system that `directory` is on; `None` if the directory cannot be read.
+    pub fn for_directory(directory: &Path) -> Option<DiskSpace> {
+        let disk = rustix::fs::statvfs(directory).ok()?;
         let unit = if disk.f_frsize == 0 { disk.f_bsize } else { disk.f_frsize };
         let bytes = |blocks: u64| blocks.saturating_mul(unit);
         Some(DiskSpace { size: bytes(disk.f_blocks), available: bytes(disk.f_bavail) })
@@ -48,19 +48,19 @@ impl DiskSpace {
 }
 
 struct DiskCollector {
-    folder: PathBuf,
+    directory: PathBuf,
     size: Gauge,
     available: Gauge,
 }
 
 impl DiskCollector {
     #[allow(clippy::expect_used, reason = "metric names are constants of the code")]
-    fn new(folder: &Path) -> DiskCollector {
+    fn new(directory: &Path) -> DiskCollector {
         let gauge = |name: &str, help: &str| {
             Gauge::with_opts(Opts::new(name, help)).expect("a metric's name is valid")
         };
         DiskCollector {
-            folder: folder.to_owned(),
+            directory: directory.to_owned(),
             size: gauge("clew_disk_size_bytes", "Size of the disk that holds data_dir."),
             available: gauge(
                 "clew_disk_available_bytes",
@@ -71,7 +71,7 @@ impl DiskCollector {
 
     #[allow(clippy::cast_precision_loss, reason = "metrics are doubles")]
     fn read(&self) {
-        let Some(disk) = DiskSpace::for_directory(&self.folder) else { return };
+        let Some(disk) = DiskSpace::for_directory(&self.directory) else { return };
         self.size.set(disk.size as f64);
         self.available.set(disk.available as f64);
     }
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_disk_of_a_folder_is_measured() {
+    fn the_disk_of_a_directory_is_measured() {
         let dir = tempfile::tempdir().unwrap();
         let metrics = MetricsRegistry::new();
         register_disk_metrics(&metrics, dir.path());

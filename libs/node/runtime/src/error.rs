@@ -14,7 +14,7 @@ use tonic::{Code, Status};
 const KIND_KEY: &str = "clew-kind";
 const REASON_KEY: &str = "clew-reason";
 
-/// An error as it crosses a process border: what to do, a stable reason, text for a human.
+/// An error that can cross a process boundary: a kind, a stable reason and a message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct ServiceError {
@@ -29,12 +29,12 @@ pub struct ServiceError {
 }
 
 impl ServiceError {
-    /// A problem without a retry hint.
+    /// An error without a retry hint.
     pub fn new(kind: ErrorKind, reason: &str, message: impl Into<String>) -> ServiceError {
         ServiceError { kind, reason: reason.to_owned(), message: message.into(), retry_after: None }
     }
 
-    /// The same with a retry hint.
+    /// Adds a retry hint.
     #[must_use]
     pub fn retry_after(mut self, delay: Duration) -> ServiceError {
         self.retry_after = Some(delay);
@@ -91,18 +91,18 @@ pub fn kind_of_code(code: Code) -> ErrorKind {
 }
 
 impl From<ServiceError> for Status {
-    fn from(problem: ServiceError) -> Status {
+    fn from(error: ServiceError) -> Status {
         let mut metadata = MetadataMap::new();
-        metadata.insert(KIND_KEY, MetadataValue::from_static(problem.kind.as_str()));
-        if let Ok(reason) = MetadataValue::try_from(problem.reason.as_str()) {
+        metadata.insert(KIND_KEY, MetadataValue::from_static(error.kind.as_str()));
+        if let Ok(reason) = MetadataValue::try_from(error.reason.as_str()) {
             metadata.insert(REASON_KEY, reason);
         }
-        let code = grpc_code(problem.kind);
-        let details = match problem.retry_after {
-            Some(delay) => retry_info_details(code, &problem.message, delay),
+        let code = grpc_code(error.kind);
+        let details = match error.retry_after {
+            Some(delay) => retry_info_details(code, &error.message, delay),
             None => Vec::new(),
         };
-        Status::with_details_and_metadata(code, problem.message, details.into(), metadata)
+        Status::with_details_and_metadata(code, error.message, details.into(), metadata)
     }
 }
 
@@ -121,7 +121,7 @@ impl From<Status> for ServiceError {
     }
 }
 
-/// Whether a role answered so; otherwise the call did not reach one.
+/// Whether the status came from a Clew service, and not from the transport.
 pub fn is_answer(status: &Status) -> bool {
     status.metadata().contains_key(KIND_KEY)
 }
@@ -173,15 +173,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_problem_survives_the_hop() {
+    fn an_error_round_trips_through_a_grpc_status() {
         for kind in ErrorKind::ALL {
-            let problem = ServiceError::new(kind, "some_reason", "text");
-            assert_eq!(ServiceError::from(Status::from(problem.clone())), problem);
+            let error = ServiceError::new(kind, "some_reason", "text");
+            assert_eq!(ServiceError::from(Status::from(error.clone())), error);
         }
         let delay = Duration::from_millis(1500);
-        let problem =
+        let error =
             ServiceError::new(ErrorKind::Overloaded, "head_full", "full").retry_after(delay);
-        assert_eq!(ServiceError::from(Status::from(problem.clone())), problem);
+        assert_eq!(ServiceError::from(Status::from(error.clone())), error);
     }
 
     #[test]

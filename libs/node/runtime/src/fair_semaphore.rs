@@ -1,5 +1,5 @@
-//! A limited number of requests that run, and a limited number that wait. The next turn goes to the
-//! tenant with the fewest running requests, so a tenant with many requests only delays itself.
+//! A limited number of requests that run, and a limited number that wait. The next permit goes to
+//! the tenant with the fewest running requests, so a tenant with many requests only delays itself.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -11,16 +11,16 @@ use tokio::sync::watch;
 
 use crate::Clock;
 
-/// The weight of the latest turn in the mean.
-const LATEST: f64 = 0.2;
+/// The weight of the latest sample in the moving average of hold times.
+const SMOOTHING_FACTOR: f64 = 0.2;
 
-/// Hands out turns. Cheap to clone.
+/// A semaphore with a bounded queue that is fair between tenants. Cheap to clone.
 #[derive(Clone)]
 pub struct FairSemaphore(Arc<Mutex<FairSemaphoreState>>);
 
-/// A place in line, and then a turn; given back when it is dropped.
+/// A permit, which is queued until it is granted. Dropping it releases it or leaves the queue.
 pub struct FairPermit {
-    turns: FairSemaphore,
+    semaphore: FairSemaphore,
     tenant: Arc<str>,
     number: u64,
     has_come: watch::Receiver<bool>,
@@ -30,12 +30,12 @@ struct FairSemaphoreState {
     free: usize,
     waiting: usize,
     waiting_max: usize,
-    /// Places given so far.
+    /// The number of permits requested so far.
     number: u64,
-    /// Turns given so far.
-    given: u64,
-    /// How long turns took that were given back: a mean in which later ones count more.
-    took: Duration,
+    /// The number of permits granted so far.
+    grants: u64,
+    /// The exponential moving average of how long permits were held.
+    mean_hold_time: Duration,
     clock: Clock,
     by_tenant: BTreeMap<Arc<str>, TenantQueue>,
 }
@@ -43,97 +43,96 @@ struct FairSemaphoreState {
 /// The requests of one tenant.
 #[derive(Default)]
 struct TenantQueue {
-    /// Those at work, by number, and since when.
-    working: BTreeMap<u64, Duration>,
+    /// The grant time of each running request, by number.
+    running: BTreeMap<u64, Duration>,
     /// How many may work at the same time.
-    working_max: usize,
-    /// When it had its last turn, counted in turns.
-    served: u64,
+    running_max: usize,
+    /// The value of `grants` at this tenant's last grant.
+    last_grant: u64,
     waiting: VecDeque<(u64, watch::Sender<bool>)>,
 }
 
 impl FairSemaphore {
-    /// So many turns at the same time, and so many places in line.
-    pub fn new(working_max: usize, waiting_max: usize, clock: &Clock) -> FairSemaphore {
+    /// A semaphore with `running_max` permits and a queue of `waiting_max` requests.
+    pub fn new(running_max: usize, waiting_max: usize, clock: &Clock) -> FairSemaphore {
         FairSemaphore(Arc::new(Mutex::new(FairSemaphoreState {
-            free: working_max.max(1),
+            free: running_max.max(1),
             waiting: 0,
             waiting_max,
             number: 0,
-            given: 0,
-            took: Duration::ZERO,
+            grants: 0,
+            mean_hold_time: Duration::ZERO,
             clock: clock.clone(),
             by_tenant: BTreeMap::new(),
         })))
     }
 
-    /// A turn for `tenant`, or a place in line for one; `None` if the line is full.
+    /// Requests a permit for `tenant`; `None` if the queue is full.
     pub fn enqueue(&self, tenant: &str) -> Option<FairPermit> {
         self.enqueue_with_limit(tenant, usize::MAX)
     }
 
-    /// The same for a tenant that may have only so many turns at the same time.
-    pub fn enqueue_with_limit(&self, tenant: &str, working_max: usize) -> Option<FairPermit> {
-        let mut lines = self.0.lock();
-        let working = lines.by_tenant.get(tenant).map_or(0, |line| line.working.len());
-        let has_to_wait = lines.free == 0 || working >= working_max;
-        if has_to_wait && lines.waiting >= lines.waiting_max {
+    /// Like [`Self::enqueue`], for a tenant that may hold at most `running_max` permits.
+    pub fn enqueue_with_limit(&self, tenant: &str, running_max: usize) -> Option<FairPermit> {
+        let mut state = self.0.lock();
+        let running = state.by_tenant.get(tenant).map_or(0, |queue| queue.running.len());
+        let has_to_wait = state.free == 0 || running >= running_max;
+        if has_to_wait && state.waiting >= state.waiting_max {
             return None;
         }
         let tenant: Arc<str> = Arc::from(tenant);
         let (sender, has_come) = watch::channel(false);
-        lines.number += 1;
-        lines.waiting += 1;
-        let number = lines.number;
-        let line = lines.by_tenant.entry(Arc::clone(&tenant)).or_default();
-        line.working_max = working_max.max(1);
-        line.waiting.push_back((number, sender));
-        lines.grant_permits();
-        drop(lines);
-        Some(FairPermit { turns: self.clone(), tenant, number, has_come })
+        state.number += 1;
+        state.waiting += 1;
+        let number = state.number;
+        let queue = state.by_tenant.entry(Arc::clone(&tenant)).or_default();
+        queue.running_max = running_max.max(1);
+        queue.waiting.push_back((number, sender));
+        state.grant_permits();
+        drop(state);
+        Some(FairPermit { semaphore: self.clone(), tenant, number, has_come })
     }
 
-    /// How long it will take, at the present pace, until all those have had their turn who are at
-    /// work or in line: of one tenant, or of all.
+    /// Estimates when all running and queued requests of one tenant, or of all, will have finished.
     pub fn estimated_wait(&self, tenant: Option<&str>) -> Duration {
-        let lines = self.0.lock();
-        let now = lines.clock.monotonic();
+        let state = self.0.lock();
+        let now = state.clock.monotonic();
         let counted = |name: &str| tenant.is_none_or(|only| only == name);
-        let (mut working, mut waiting, mut ages) = (0, 0, Duration::ZERO);
-        for (_, line) in lines.by_tenant.iter().filter(|(name, _)| counted(name)) {
-            working += line.working.len();
-            waiting += line.waiting.len();
-            ages += line.working.values().map(|began| now.saturating_sub(*began)).sum::<Duration>();
+        let (mut running, mut waiting, mut ages) = (0, 0, Duration::ZERO);
+        for (_, queue) in state.by_tenant.iter().filter(|(name, _)| counted(name)) {
+            running += queue.running.len();
+            waiting += queue.waiting.len();
+            ages +=
+                queue.running.values().map(|began| now.saturating_sub(*began)).sum::<Duration>();
         }
-        let [working, waiting] =
-            [working.max(1), waiting].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
-        // Those at work may be slower than earlier ones, which shows in their age.
-        let each = lines.took.max(ages / working);
-        each.saturating_add(each.saturating_mul(waiting) / working)
+        let [running, waiting] =
+            [running.max(1), waiting].map(|n| u32::try_from(n).unwrap_or(u32::MAX));
+        // Running requests may be slower than earlier ones, which shows in their age.
+        let each = state.mean_hold_time.max(ages / running);
+        each.saturating_add(each.saturating_mul(waiting) / running)
     }
 }
 
 impl FairSemaphoreState {
-    /// Hands out turns as long as there are any, and somebody is waiting.
+    /// Grants free permits to waiting requests.
     fn grant_permits(&mut self) {
         while self.free > 0 {
             let waiting = self
                 .by_tenant
                 .values_mut()
-                .filter(|line| !line.waiting.is_empty() && !line.is_full());
-            let next = waiting.min_by_key(|line| {
-let priority = (line.working.len(), line.served);
-inject_bug!("bug::turns_in_order", let priority = (0, line.waiting.front().map_or(0, |first| first.0)));
+                .filter(|queue| !queue.waiting.is_empty() && !queue.is_full());
+            let next = waiting.min_by_key(|queue| {
+let priority = (queue.running.len(), queue.last_grant);
+inject_bug!("bug::turns_in_order", let priority = (0, queue.waiting.front().map_or(0, |first| first.0)));
 priority });
-            let Some(line) = next else { return };
-            let Some((number, sender)) = line.waiting.pop_front() else { return };
-            self.given += 1;
-            line.served = self.given;
-            line.working.insert(number, self.clock.monotonic());
+            let Some(queue) = next else { return };
+            let Some((number, sender)) = queue.waiting.pop_front() else { return };
+            self.grants += 1;
+            queue.last_grant = self.grants;
+            queue.running.insert(number, self.clock.monotonic());
             self.free -= 1;
             self.waiting -= 1;
-            // Whoever asked gives it back when it goes; it is still there, since it would have left
-            // the line before.
+            // The receiver still exists, because a dropped permit leaves the queue.
             sender.send_replace(true);
         }
     }
@@ -141,52 +140,53 @@ priority });
 
 impl TenantQueue {
     fn is_full(&self) -> bool {
-        self.working.len() >= self.working_max
+        self.running.len() >= self.running_max
     }
 }
 
 impl FairPermit {
-    /// Whether the tenant has as many turns as it may have.
+    /// Whether this permit is waiting because its tenant is at its limit.
     pub fn is_at_tenant_limit(&self) -> bool {
         !self.has_come()
-            && self.turns.0.lock().by_tenant.get(&self.tenant).is_some_and(TenantQueue::is_full)
+            && self.semaphore.0.lock().by_tenant.get(&self.tenant).is_some_and(TenantQueue::is_full)
     }
 
-    /// Whether it has come.
+    /// Whether the permit has been granted.
     pub fn has_come(&self) -> bool {
         *self.has_come.borrow()
     }
 
-    /// Completes when it has come.
+    /// Completes when the permit is granted.
     pub async fn granted(&self) {
-        // The sender stays in line until then.
+        // The sender stays in the queue until then.
         let _ = self.has_come.clone().wait_for(|has_come| *has_come).await;
     }
 }
 
 impl Drop for FairPermit {
     fn drop(&mut self) {
-        let mut lines = self.turns.0.lock();
+        let mut state = self.semaphore.0.lock();
         let has_come = self.has_come();
         let mut began = None;
-        if let Some(line) = lines.by_tenant.get_mut(&self.tenant) {
-            began = line.working.remove(&self.number);
+        if let Some(queue) = state.by_tenant.get_mut(&self.tenant) {
+            began = queue.running.remove(&self.number);
             if !has_come {
-                line.waiting.retain(|(number, _)| *number != self.number);
+                queue.waiting.retain(|(number, _)| *number != self.number);
             }
-            if line.working.is_empty() && line.waiting.is_empty() {
-                lines.by_tenant.remove(&self.tenant);
+            if queue.running.is_empty() && queue.waiting.is_empty() {
+                state.by_tenant.remove(&self.tenant);
             }
         }
         if let Some(began) = began {
-            let took = lines.clock.monotonic().saturating_sub(began);
-            lines.took = lines.took.mul_f64(1.0 - LATEST) + took.mul_f64(LATEST);
+            let mean_hold_time = state.clock.monotonic().saturating_sub(began);
+            state.mean_hold_time = state.mean_hold_time.mul_f64(1.0 - SMOOTHING_FACTOR)
+                + mean_hold_time.mul_f64(SMOOTHING_FACTOR);
         }
         if has_come {
-            lines.free += 1;
-            lines.grant_permits();
+            state.free += 1;
+            state.grant_permits();
         } else {
-            lines.waiting -= 1;
+            state.waiting -= 1;
         }
     }
 }
@@ -196,89 +196,89 @@ mod tests {
     use super::*;
     use crate::clock::ManualTime;
 
-    fn turns(working_max: usize, waiting_max: usize) -> FairSemaphore {
-        FairSemaphore::new(working_max, waiting_max, &ManualTime::default().clock())
+    fn new_semaphore(running_max: usize, waiting_max: usize) -> FairSemaphore {
+        FairSemaphore::new(running_max, waiting_max, &ManualTime::default().clock())
     }
 
-    fn come(turns: &[FairPermit]) -> Vec<bool> {
-        turns.iter().map(FairPermit::has_come).collect()
+    fn granted_flags(semaphore: &[FairPermit]) -> Vec<bool> {
+        semaphore.iter().map(FairPermit::has_come).collect()
     }
 
     #[tokio::test]
-    async fn a_tenant_that_asks_for_much_waits_for_itself() {
-        let turns = turns(2, 10);
-        let ask = |tenant: &str| turns.enqueue(tenant).unwrap();
-        let mut much: Vec<FairPermit> = (0..5).map(|_| ask("much")).collect();
-        assert_eq!(come(&much), [true, true, false, false, false]);
-        let little = [ask("little"), ask("little")];
-        let other = ask("other");
-        // Whoever has none at work is next, the one who has waited longest first.
+    async fn a_busy_tenant_only_delays_itself() {
+        let semaphore = new_semaphore(2, 10);
+        let enqueue = |tenant: &str| semaphore.enqueue(tenant).unwrap();
+        let mut much: Vec<FairPermit> = (0..5).map(|_| enqueue("much")).collect();
+        assert_eq!(granted_flags(&much), [true, true, false, false, false]);
+        let little = [enqueue("little"), enqueue("little")];
+        let other = enqueue("other");
+        // Tenants without a running request go first, in the order of arrival.
         drop(much.remove(0));
-        assert_eq!((come(&little), other.has_come()), (vec![true, false], false));
+        assert_eq!((granted_flags(&little), other.has_come()), (vec![true, false], false));
         drop(much.remove(0));
-        assert_eq!((come(&little), other.has_come()), (vec![true, false], true));
-        assert_eq!(come(&much), [false, false, false]);
+        assert_eq!((granted_flags(&little), other.has_come()), (vec![true, false], true));
+        assert_eq!(granted_flags(&much), [false, false, false]);
         drop(other);
-        assert_eq!(come(&much), [true, false, false]);
+        assert_eq!(granted_flags(&much), [true, false, false]);
         little[0].granted().await;
     }
 
     #[test]
-    fn a_tenant_can_have_a_part_of_the_turns() {
-        let turns = turns(3, 1);
+    fn a_tenant_can_be_limited_to_some_permits() {
+        let semaphore = new_semaphore(3, 1);
         let mut some = vec![
-            turns.enqueue_with_limit("a", 1).unwrap(),
-            turns.enqueue_with_limit("a", 1).unwrap(),
+            semaphore.enqueue_with_limit("a", 1).unwrap(),
+            semaphore.enqueue_with_limit("a", 1).unwrap(),
         ];
-        assert_eq!(come(&some), [true, false]);
+        assert_eq!(granted_flags(&some), [true, false]);
         assert!(some[1].is_at_tenant_limit() && !some[0].is_at_tenant_limit());
-        // Those who wait for themselves are in nobody's way.
-        assert!(turns.enqueue_with_limit("a", 1).is_none());
-        let others = [turns.enqueue("b").unwrap(), turns.enqueue("b").unwrap()];
-        assert_eq!(come(&others), [true, true]);
+        // A tenant at its own limit does not block others.
+        assert!(semaphore.enqueue_with_limit("a", 1).is_none());
+        let others = [semaphore.enqueue("b").unwrap(), semaphore.enqueue("b").unwrap()];
+        assert_eq!(granted_flags(&others), [true, true]);
         drop(some.remove(0));
-        assert_eq!(come(&some), [true]);
+        assert_eq!(granted_flags(&some), [true]);
         drop(others);
         // A higher limit counts at once.
-        some.push(turns.enqueue_with_limit("a", 2).unwrap());
-        assert_eq!(come(&some), [true, true]);
+        some.push(semaphore.enqueue_with_limit("a", 2).unwrap());
+        assert_eq!(granted_flags(&some), [true, true]);
     }
 
     #[test]
     fn the_time_left_follows_the_pace() {
         let time = ManualTime::default();
-        let turns = FairSemaphore::new(4, 100, &time.clock());
-        let left = |tenant: Option<&str>| turns.estimated_wait(tenant).as_secs();
-        let ask = |tenant: &str| turns.enqueue_with_limit(tenant, 2).unwrap();
+        let semaphore = FairSemaphore::new(4, 100, &time.clock());
+        let left = |tenant: Option<&str>| semaphore.estimated_wait(tenant).as_secs();
+        let enqueue = |tenant: &str| semaphore.enqueue_with_limit(tenant, 2).unwrap();
         assert_eq!(left(None), 0);
-        let working = [ask("a"), ask("a"), ask("b"), ask("b")];
+        let running = [enqueue("a"), enqueue("a"), enqueue("b"), enqueue("b")];
         time.advance(Duration::from_secs(10));
         assert_eq!((left(None), left(Some("a"))), (10, 10));
-        let waiting: Vec<FairPermit> = (0..6).map(|_| ask("a")).collect();
+        let waiting: Vec<FairPermit> = (0..6).map(|_| enqueue("a")).collect();
         assert_eq!([None, Some("a"), Some("b")].map(left), [25, 40, 10]);
         // Once they are done, what they took still tells how long the next ones will take.
         drop(waiting);
-        drop(working);
+        drop(running);
         assert!((1..10).contains(&left(None)));
         for _ in 0..50 {
-            drop(ask("a"));
+            drop(enqueue("a"));
         }
         assert_eq!(left(None), 0);
     }
 
     #[test]
-    fn a_place_in_line_is_given_back() {
-        let turns = turns(1, 1);
-        let first = turns.enqueue("a").unwrap();
-        let second = turns.enqueue("a").unwrap();
-        assert!(turns.enqueue("b").is_none());
+    fn dropping_a_queued_permit_frees_its_slot() {
+        let semaphore = new_semaphore(1, 1);
+        let first = semaphore.enqueue("a").unwrap();
+        let second = semaphore.enqueue("a").unwrap();
+        assert!(semaphore.enqueue("b").is_none());
         drop(second);
-        let third = turns.enqueue("b").unwrap();
+        let third = semaphore.enqueue("b").unwrap();
         assert!(first.has_come() && !third.has_come());
         drop(first);
         assert!(third.has_come());
         drop(third);
-        let lines = turns.0.lock();
-        assert_eq!((lines.free, lines.waiting, lines.by_tenant.len()), (1, 0, 0));
+        let state = semaphore.0.lock();
+        assert_eq!((state.free, state.waiting, state.by_tenant.len()), (1, 0, 0));
     }
 }

@@ -1,8 +1,8 @@
-//! What every process of Clew shares: the world as values (clock, randomness, tasks), stopping,
-//! configuration, errors on the wire, RPC transport, HTTP serving, and telemetry.
+//! The runtime of every Clew process: injectable clock, RNG and task spawner, cancellation, service
+//! errors, memory budgets and metrics.
 //!
 //! Nothing outside this crate reads the clock, draws randomness or spawns a task by itself
-//! (`clippy.toml` bans the ambient ways), so a whole cluster can run under a simulated world.
+//! (`clippy.toml` bans the ambient ways), so a whole cluster can run in a deterministic simulation.
 
 pub mod backoff;
 pub mod clock;

@@ -1,13 +1,12 @@
 //! One memory budget for everything that reads use in a process: assembled traces, results of
 //! searches, and responses that are being sent.
 //!
-//! - Every query has an [`QueryMemoryAccount`], which travels with its task. Code that is about to use memory
-//!   for the query [reserves](hold) it first.
-//! - Small queries do not wait. A query that needs more memory waits for its turn among the large
-//!   ones, of which only a few run at a time. It waits once and keeps its turn until it is done, so
-//!   queries cannot wait for each other in a circle.
-//! - Parts of queries that this process runs for others have turns of their own. They call nobody,
-//!   while the queries that wait for them may occupy all other turns.
+//! - Every query has a [`QueryMemoryAccount`], which travels with its task. Code that is about to
+//!   use memory for the query [reserves](new_reservation) it first.
+//! - Small queries do not wait. A larger one needs one of a few permits. It keeps that until it is
+//!   done, so queries cannot deadlock.
+//! - Leaf queries have separate permits, because the root queries that wait for them may hold all
+//!   the others. Leaves make no further calls.
 //! - The queries of a tenant can be limited to a share of the budget.
 //! - What does not fit is refused, with advice.
 
@@ -24,32 +23,32 @@ use crate::fair_semaphore::{FairPermit, FairSemaphore};
 use crate::units::ByteSize;
 use crate::{Clock, MetricsRegistry, ServiceError};
 
-/// Unless a setting says otherwise, reads may have one part in so many of the memory of a process.
+/// By default, reads may use the memory of the process divided by this.
 pub const SHARE: u64 = 4;
 
-/// The least budget, in bytes: some queries must fit.
+/// The minimum budget, in bytes, so that some queries fit.
 pub const LEAST: u64 = 32 << 20;
 
-/// How long a large query waits for its turn.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// How long a large query waits for a permit.
+const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Large queries that wait, of each kind.
+/// The queue length for large queries, for roots and leaves each.
 const WAITING_MAX: usize = 1_000;
 
-/// A large query may count on about so much; there are as many at a time as that allows.
+/// The expected size of a large query. The budget divided by this is the number of permits.
 const LARGE: u64 = 64 << 20;
 
 /// The most that a small query holds, in bytes.
 const SMALL_MAX: u64 = 16 << 20;
 
-/// The least time after which it makes sense to come back.
-const RETRY_AFTER_LEAST: Duration = Duration::from_secs(1);
+/// The minimum retry hint.
+const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
 
 /// The reason of a [`ServiceError`] if a tenant has used up its share.
 pub const OVER_SHARE: &str = "read_memory_share";
 
 tokio::task_local! {
-    /// That of the query which the task works on.
+    /// The account of the query that the current task runs.
     static CURRENT: QueryMemoryAccount;
 }
 
@@ -65,7 +64,7 @@ pub enum MemoryRefusal {
         /// What one query may have.
         limit: ByteSize,
     },
-    /// Others have it.
+    /// Other queries have reserved the memory.
     #[error(
         "too many large queries are running: try again later, or use a smaller limit or spss, or a \
          shorter time range"
@@ -91,8 +90,8 @@ impl From<MemoryRefusal> for ServiceError {
     fn from(refused: MemoryRefusal) -> ServiceError {
         let is_of_tenant = matches!(refused, MemoryRefusal::OverShare { .. });
         let reason = if is_of_tenant { OVER_SHARE } else { "read_memory" };
-        let problem = ServiceError::new(refused.kind(), reason, refused.to_string());
-        ServiceError { retry_after: refused.retry_after(), ..problem }
+        let error = ServiceError::new(refused.kind(), reason, refused.to_string());
+        ServiceError { retry_after: refused.retry_after(), ..error }
     }
 }
 
@@ -121,9 +120,8 @@ pub struct MemoryBudget(Arc<MemoryBudgetInner>);
 
 struct MemoryBudgetInner {
     limit: u64,
-    held: AtomicU64,
-    /// Turns of large queries: those that clients ask here, and parts of queries for other
-    /// processes.
+    reserved: AtomicU64,
+    /// Permits for large root queries and large leaf queries.
     roots: FairSemaphore,
     leaves: FairSemaphore,
     /// What the tenants with a share hold, while they have queries.
@@ -160,7 +158,7 @@ impl MemoryBudget {
         }
         MemoryBudget(Arc::new(MemoryBudgetInner {
             limit,
-            held: AtomicU64::new(0),
+            reserved: AtomicU64::new(0),
             roots: FairSemaphore::new(large, WAITING_MAX, clock),
             leaves: FairSemaphore::new(large, WAITING_MAX, clock),
             tenants: Mutex::default(),
@@ -175,17 +173,17 @@ impl MemoryBudget {
         self.0.limit
     }
 
-    /// The bytes that they hold.
+    /// The bytes that are currently reserved.
     pub fn reserved_bytes(&self) -> u64 {
-        self.0.held.load(Ordering::Relaxed)
+        self.0.reserved.load(Ordering::Relaxed)
     }
 
-    /// Runs a query that a client of `tenant` asked.
+    /// Runs a root query of `tenant` with a new memory account.
     pub async fn run_root<F: Future>(&self, tenant: &str, query: F) -> F::Output {
-        self.open(tenant, &self.0.roots, None, query).await
+        self.run_with_account(tenant, &self.0.roots, None, query).await
     }
 
-    /// The same for a tenant whose queries together may hold `percent` of the budget.
+    /// Like [`Self::run_root`], for a tenant that is limited to `percent` of the budget.
     pub async fn run_root_within<F: Future>(
         &self,
         tenant: &str,
@@ -193,113 +191,117 @@ impl MemoryBudget {
         query: F,
     ) -> F::Output {
         let share = (percent < 100).then(|| self.share(tenant, percent));
-        self.open(tenant, &self.0.roots, share, query).await
+        self.run_with_account(tenant, &self.0.roots, share, query).await
     }
 
     fn share(&self, tenant: &str, percent: u32) -> TenantMemoryShare {
         let mut tenants = self.0.tenants.lock();
-        tenants.retain(|_, held| held.strong_count() > 0);
-        let held = tenants.get(tenant).and_then(Weak::upgrade).unwrap_or_default();
-        tenants.insert(tenant.to_owned(), Arc::downgrade(&held));
+        tenants.retain(|_, reserved| reserved.strong_count() > 0);
+        let reserved = tenants.get(tenant).and_then(Weak::upgrade).unwrap_or_default();
+        tenants.insert(tenant.to_owned(), Arc::downgrade(&reserved));
         TenantMemoryShare {
             limit: (self.0.limit.saturating_mul(percent.into()) / 100).max(SMALL_MAX),
-            held,
+            reserved,
         }
     }
 
-    /// Runs a part of a query. If the query itself runs in this task, the part is on its account.
+    /// Runs a leaf query. It shares the account of its root if that runs in the same task.
     pub async fn run_leaf<F: Future>(&self, tenant: &str, part: F) -> F::Output {
         if CURRENT.try_with(|_| ()).is_ok() {
             return part.await;
         }
-        self.open(tenant, &self.0.leaves, None, part).await
+        self.run_with_account(tenant, &self.0.leaves, None, part).await
     }
 
-    async fn open<F: Future>(
+    async fn run_with_account<F: Future>(
         &self,
         tenant: &str,
-        turns: &FairSemaphore,
+        semaphore: &FairSemaphore,
         share: Option<TenantMemoryShare>,
         query: F,
     ) -> F::Output {
         let account = QueryMemoryAccount(Arc::new(QueryMemoryAccountInner {
             budget: self.clone(),
             tenant: Arc::from(tenant),
-            turns: turns.clone(),
+            semaphore: semaphore.clone(),
             share,
-            held: AtomicU64::new(0),
-            turn: Mutex::new(None),
+            reserved: AtomicU64::new(0),
+            permit: Mutex::new(None),
         }));
         let output = CURRENT.scope(account.clone(), query).await;
-        // Memory for the response no longer counts as work.
-        account.0.turn.lock().take();
+        // Release the permit. The response keeps only its reservation.
+        account.0.permit.lock().take();
         output
     }
 }
 
 impl std::fmt::Debug for MemoryBudget {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("ReadBudget")
+        f.debug_struct("MemoryBudget")
             .field("limit", &self.limit())
             .field("held", &self.reserved_bytes())
             .finish()
     }
 }
 
-/// What the queries of a tenant may hold together, and what they do.
+/// The limit and the reserved bytes of one tenant.
 struct TenantMemoryShare {
     limit: u64,
-    held: Arc<AtomicU64>,
+    reserved: Arc<AtomicU64>,
 }
 
-/// What one query holds.
+/// The memory that one query has reserved.
 #[derive(Clone)]
 struct QueryMemoryAccount(Arc<QueryMemoryAccountInner>);
 
 struct QueryMemoryAccountInner {
     budget: MemoryBudget,
     tenant: Arc<str>,
-    turns: FairSemaphore,
+    semaphore: FairSemaphore,
     share: Option<TenantMemoryShare>,
-    held: AtomicU64,
-    /// Its turn among the large ones, or its place in their line.
-    turn: Mutex<Option<Arc<FairPermit>>>,
+    reserved: AtomicU64,
+    /// Its permit as a large query, granted or queued.
+    permit: Mutex<Option<Arc<FairPermit>>>,
 }
 
 impl QueryMemoryAccountInner {
     async fn take(&self, bytes: u64) -> Result<(), MemoryRefusal> {
-        let MemoryBudgetInner { limit, held, gauge, .. } = &*self.budget.0;
-        let own = self.held.load(Ordering::Relaxed).saturating_add(bytes);
+        let MemoryBudgetInner { limit, reserved, gauge, .. } = &*self.budget.0;
+        let own = self.reserved.load(Ordering::Relaxed).saturating_add(bytes);
         if own > limit / 2 {
             return Err(MemoryRefusal::TooLarge { limit: ByteSize(limit / 2) });
         }
         let is_small = own <= (limit / 64).min(SMALL_MAX);
         if !is_small {
-            self.wait_for_turn().await?;
+            self.wait_for_permit().await?;
         }
         self.check_share(bytes, own)?;
         // A quarter is for small queries alone.
         let room = if is_small { *limit } else { limit - limit / 4 };
-        let grown = |held: u64| held.checked_add(bytes).filter(|held| *held <= room);
-        if held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grown).is_err() {
+        let grown =
+            |reserved: u64| reserved.checked_add(bytes).filter(|reserved| *reserved <= room);
+        if reserved.fetch_update(Ordering::Relaxed, Ordering::Relaxed, grown).is_err() {
             return Err(self.busy_error());
         }
         gauge.add(to_i64(bytes));
-        self.held.fetch_add(bytes, Ordering::Relaxed);
+        self.reserved.fetch_add(bytes, Ordering::Relaxed);
         if let Some(share) = &self.share {
-            share.held.fetch_add(bytes, Ordering::Relaxed);
+            share.reserved.fetch_add(bytes, Ordering::Relaxed);
         }
         Ok(())
     }
 
     /// Queries that grow at the same moment may pass together. The budget still bounds them.
     fn check_share(&self, bytes: u64, own: u64) -> Result<(), MemoryRefusal> {
-        let Some(TenantMemoryShare { limit, held }) = &self.share else { return Ok(()) };
-        let asked = held.load(Ordering::Relaxed).saturating_add(bytes);
+        let Some(TenantMemoryShare { limit, reserved }) = &self.share else { return Ok(()) };
+        let asked = reserved.load(Ordering::Relaxed).saturating_add(bytes);
         if asked <= *limit {
             return Ok(());
         }
-        let wait = self.turns.estimated_wait(Some(&self.tenant)).clamp(RETRY_AFTER_LEAST, PATIENCE);
+        let wait = self
+            .semaphore
+            .estimated_wait(Some(&self.tenant))
+            .clamp(RETRY_AFTER_MIN, PERMIT_TIMEOUT);
         let retry_after = (own <= *limit).then_some(wait);
         Err(MemoryRefusal::OverShare {
             limit: ByteSize(*limit),
@@ -310,35 +312,40 @@ impl QueryMemoryAccountInner {
 
     fn release(&self, bytes: u64) {
         if let Some(share) = &self.share {
-            share.held.fetch_sub(bytes, Ordering::Relaxed);
+            share.reserved.fetch_sub(bytes, Ordering::Relaxed);
         }
-        self.held.fetch_sub(bytes, Ordering::Relaxed);
-        self.budget.0.held.fetch_sub(bytes, Ordering::Relaxed);
+        self.reserved.fetch_sub(bytes, Ordering::Relaxed);
+        self.budget.0.reserved.fetch_sub(bytes, Ordering::Relaxed);
         self.budget.0.gauge.sub(to_i64(bytes));
     }
 
-    /// Parts of a query wait for the same turn.
-    async fn wait_for_turn(&self) -> Result<(), MemoryRefusal> {
-        let turn = {
-            let mut turn = self.turn.lock();
-            match &*turn {
-                Some(turn) => Arc::clone(turn),
+    /// All parts of a query wait for the same permit.
+    async fn wait_for_permit(&self) -> Result<(), MemoryRefusal> {
+        let permit = {
+            let mut permit = self.permit.lock();
+            match &*permit {
+                Some(permit) => Arc::clone(permit),
                 None => {
                     let asked =
-                        self.turns.enqueue(&self.tenant).ok_or_else(|| self.busy_error())?;
-                    Arc::clone(turn.insert(Arc::new(asked)))
+                        self.semaphore.enqueue(&self.tenant).ok_or_else(|| self.busy_error())?;
+                    Arc::clone(permit.insert(Arc::new(asked)))
                 }
             }
         };
-        if turn.has_come() {
+        if permit.has_come() {
             return Ok(());
         }
-        self.budget.0.clock.timeout(PATIENCE, turn.granted()).await.ok_or_else(|| self.busy_error())
+        self.budget
+            .0
+            .clock
+            .timeout(PERMIT_TIMEOUT, permit.granted())
+            .await
+            .ok_or_else(|| self.busy_error())
     }
 
     fn busy_error(&self) -> MemoryRefusal {
-        let left = self.turns.estimated_wait(None);
-        MemoryRefusal::Busy { retry_after: left.clamp(RETRY_AFTER_LEAST, PATIENCE) }
+        let left = self.semaphore.estimated_wait(None);
+        MemoryRefusal::Busy { retry_after: left.clamp(RETRY_AFTER_MIN, PERMIT_TIMEOUT) }
     }
 }
 
@@ -352,14 +359,14 @@ pub struct MemoryReservation {
     bytes: u64,
 }
 
-/// Nothing yet, on the account of the query that the task works on. Without one (in tests, and for
-/// work that no client waits for) nothing is counted.
+/// An empty reservation on the account of the current query. Without an account (in tests and
+/// background work), nothing is counted.
 pub fn new_reservation() -> MemoryReservation {
     MemoryReservation { account: CURRENT.try_with(QueryMemoryAccount::clone).ok(), bytes: 0 }
 }
 
 impl MemoryReservation {
-    /// Holds so many bytes more.
+    /// Reserves `bytes` more.
     ///
     /// # Errors
     /// [`MemoryRefusal`] if the query cannot have them.
@@ -379,7 +386,7 @@ impl MemoryReservation {
         Ok(())
     }
 
-    /// Holds `bytes` in all, more or less than before.
+    /// Grows or shrinks the reservation to `bytes`.
     ///
     /// # Errors
     /// [`MemoryRefusal`] if it is more than the query can have.
@@ -416,7 +423,7 @@ impl Drop for MemoryReservation {
 
 impl std::fmt::Debug for MemoryReservation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("Hold").field(&self.bytes).finish()
+        f.debug_tuple("MemoryReservation").field(&self.bytes).finish()
     }
 }
 
@@ -435,7 +442,7 @@ mod tests {
         MemoryBudget::new(256 * MIB, 1, &time.clock(), &MetricsRegistry::new())
     }
 
-    async fn held(bytes: u64) -> Result<MemoryReservation, MemoryRefusal> {
+    async fn reserve(bytes: u64) -> Result<MemoryReservation, MemoryRefusal> {
         let mut reservation = new_reservation();
         reservation.grow(bytes).await?;
         Ok(reservation)
@@ -444,35 +451,35 @@ mod tests {
     #[tokio::test]
     async fn a_tenant_stays_within_its_share() {
         let budget = budget(&ManualTime::at(UnixNanos(0)));
-        let ask = |tenant, mebi: u64| budget.run_root_within(tenant, 25, held(mebi * MIB));
-        let first = ask("a", 40).await.unwrap();
-        let refused = ask("a", 40).await.unwrap_err();
+        let run = |tenant, mebi: u64| budget.run_root_within(tenant, 25, reserve(mebi * MIB));
+        let first = run("a", 40).await.unwrap();
+        let refused = run("a", 40).await.unwrap_err();
         assert!(refused.to_string().contains("80MiB of memory, the limit is 64MiB"), "{refused}");
         assert_eq!(refused.kind(), ErrorKind::Overloaded);
-        assert!(ask("b", 40).await.is_ok());
+        assert!(run("b", 40).await.is_ok());
         drop(first);
-        assert!(ask("a", 64).await.is_ok());
-        assert_eq!(ask("a", 65).await.unwrap_err().kind(), ErrorKind::Invalid);
+        assert!(run("a", 64).await.is_ok());
+        assert_eq!(run("a", 65).await.unwrap_err().kind(), ErrorKind::Invalid);
     }
 
     #[tokio::test]
     async fn what_is_held_is_counted_until_it_is_dropped() {
         let budget = budget(&ManualTime::at(UnixNanos(0)));
-        let mut answer = budget.run_root("a", held(100 * MIB)).await.unwrap();
+        let mut response = budget.run_root("a", reserve(100 * MIB)).await.unwrap();
         assert_eq!(budget.reserved_bytes(), 100 * MIB);
-        answer.shrink(7);
+        response.shrink(7);
         assert_eq!(budget.reserved_bytes(), 7);
-        drop(answer);
+        drop(response);
         assert_eq!(budget.reserved_bytes(), 0);
         // Without an account nothing is counted.
-        assert!(held(u64::MAX).await.is_ok());
+        assert!(reserve(u64::MAX).await.is_ok());
         assert_eq!(budget.reserved_bytes(), 0);
     }
 
     #[tokio::test]
     async fn what_never_fits_is_refused_at_once() {
         let budget = budget(&ManualTime::at(UnixNanos(0)));
-        let refused = budget.run_root("a", held(129 * MIB)).await.unwrap_err();
+        let refused = budget.run_root("a", reserve(129 * MIB)).await.unwrap_err();
         assert_eq!(refused, MemoryRefusal::TooLarge { limit: ByteSize::mebi(128) });
         assert_eq!((refused.kind(), budget.reserved_bytes()), (ErrorKind::Invalid, 0));
         assert!(refused.to_string().contains("smaller limit or spss"), "{refused}");
@@ -484,55 +491,55 @@ mod tests {
         let budget = budget(&time);
         let (go, wait) = tokio::sync::oneshot::channel::<()>();
         let mut first = Box::pin(budget.run_root("a", async {
-            let held = held(60 * MIB).await;
+            let reserved = reserve(60 * MIB).await;
             wait.await.unwrap();
-            held
+            reserved
         }));
         assert!(futures::poll!(first.as_mut()).is_pending());
-        assert!(budget.run_root("a", held(4 * MIB)).await.is_ok());
-        // Parts of one query share its turn, also while one of them is not looked at.
+        assert!(budget.run_root("a", reserve(4 * MIB)).await.is_ok());
+        // Parts of one query share its permit, even while one of them is not polled.
         let mut second = Box::pin(budget.run_root("a", async {
-            let mut idle = Box::pin(held(5 * MIB));
+            let mut idle = Box::pin(reserve(5 * MIB));
             assert!(futures::poll!(idle.as_mut()).is_pending());
-            held(5 * MIB).await
+            reserve(5 * MIB).await
         }));
         assert!(futures::poll!(second.as_mut()).is_pending());
-        // Work for others has turns of its own.
-        assert!(budget.run_leaf("a", held(5 * MIB)).await.is_ok());
+        // Leaf queries have separate permits.
+        assert!(budget.run_leaf("a", reserve(5 * MIB)).await.is_ok());
         go.send(()).unwrap();
         let (first, second) = join(first, second).await;
         assert!(first.is_ok() && second.is_ok());
     }
 
     #[tokio::test]
-    async fn who_waits_too_long_is_told_to_come_back() {
+    async fn a_permit_timeout_gives_a_retry_hint() {
         let time = ManualTime::at(UnixNanos(0));
         let budget = budget(&time);
         let mut first = Box::pin(budget.run_root("a", async {
-            let _held = held(60 * MIB).await;
+            let _held = reserve(60 * MIB).await;
             std::future::pending::<()>().await;
         }));
         assert!(futures::poll!(first.as_mut()).is_pending());
-        let mut second = Box::pin(budget.run_root("b", held(60 * MIB)));
+        let mut second = Box::pin(budget.run_root("b", reserve(60 * MIB)));
         assert!(futures::poll!(second.as_mut()).is_pending());
-        time.advance(PATIENCE);
+        time.advance(PERMIT_TIMEOUT);
         let refused = second.await.unwrap_err();
         assert_eq!(
             (refused, refused.kind()),
-            (MemoryRefusal::Busy { retry_after: PATIENCE }, ErrorKind::Overloaded)
+            (MemoryRefusal::Busy { retry_after: PERMIT_TIMEOUT }, ErrorKind::Overloaded)
         );
     }
 
     #[tokio::test]
-    async fn answers_under_way_leave_room_for_small_queries() {
+    async fn pending_responses_leave_room_for_small_queries() {
         let budget = budget(&ManualTime::at(UnixNanos(0)));
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         for _ in 0..3 {
-            answers.push(budget.run_root("a", held(64 * MIB)).await.unwrap());
+            responses.push(budget.run_root("a", reserve(64 * MIB)).await.unwrap());
         }
-        let refused = budget.run_root("a", held(64 * MIB)).await.unwrap_err();
-        assert_eq!(refused.retry_after(), Some(RETRY_AFTER_LEAST));
-        assert!(budget.run_root("a", held(4 * MIB)).await.is_ok());
+        let refused = budget.run_root("a", reserve(64 * MIB)).await.unwrap_err();
+        assert_eq!(refused.retry_after(), Some(RETRY_AFTER_MIN));
+        assert!(budget.run_root("a", reserve(4 * MIB)).await.is_ok());
         assert!(budget.reserved_bytes() <= budget.limit());
     }
 }

@@ -34,7 +34,7 @@ fn parse_mem_total(text: &str) -> Option<u64> {
 fn limit_files(line: &str) -> Vec<String> {
     let mut parts = line.splitn(3, ':').skip(1);
     let (Some(controllers), Some(group)) = (parts.next(), parts.next()) else { return Vec::new() };
-    let (folder, names): (&str, &[&str]) = match controllers {
+    let (directory, names): (&str, &[&str]) = match controllers {
         "" => ("sys/fs/cgroup", &["memory.max", "memory.high"]),
         _ if controllers.split(',').any(|name| name == "memory") => {
             ("sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
@@ -43,7 +43,9 @@ fn limit_files(line: &str) -> Vec<String> {
     };
     let groups = Path::new(group.trim_start_matches('/')).ancestors();
     let files = groups.flat_map(|group| {
-        names.iter().map(move |name| Path::new(folder).join(group).join(name).display().to_string())
+        names
+            .iter()
+            .map(move |name| Path::new(directory).join(group).join(name).display().to_string())
     });
     files.collect()
 }
@@ -52,7 +54,7 @@ fn limit_files(line: &str) -> Vec<String> {
 mod tests {
     use super::*;
 
-    fn allowed_with(files: &[(&str, &str)]) -> u64 {
+    fn limit_with_files(files: &[(&str, &str)]) -> u64 {
         let root = tempfile::tempdir().unwrap();
         for (path, text) in files {
             let path = root.path().join(path);
@@ -66,14 +68,14 @@ mod tests {
 
     #[test]
     fn without_a_limit_it_is_what_the_machine_has() {
-        assert_eq!(allowed_with(&[]), UNKNOWN);
-        assert_eq!(allowed_with(&[MACHINE]), 1_024_000);
+        assert_eq!(limit_with_files(&[]), UNKNOWN);
+        assert_eq!(limit_with_files(&[MACHINE]), 1_024_000);
         let unlimited = [
             MACHINE,
             ("proc/self/cgroup", "0::/a.slice/b\n"),
             ("sys/fs/cgroup/a.slice/b/memory.max", "max\n"),
         ];
-        assert_eq!(allowed_with(&unlimited), 1_024_000);
+        assert_eq!(limit_with_files(&unlimited), 1_024_000);
     }
 
     #[test]
@@ -85,7 +87,7 @@ mod tests {
             ("sys/fs/cgroup/a.slice/b/memory.high", "max\n"),
             ("sys/fs/cgroup/a.slice/memory.max", "8000\n"),
         ];
-        assert_eq!(allowed_with(&second), 8_000);
+        assert_eq!(limit_with_files(&second), 8_000);
         let first = [
             MACHINE,
             ("proc/self/cgroup", "5:cpu,cpuacct:/x\n4:memory:/docker/abc\n"),
@@ -93,12 +95,12 @@ mod tests {
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "7000\n"),
             ("sys/fs/cgroup/cpu/memory.limit_in_bytes", "1\n"),
         ];
-        assert_eq!(allowed_with(&first), 7_000);
+        assert_eq!(limit_with_files(&first), 7_000);
         let huge = [
             MACHINE,
             ("proc/self/cgroup", "4:memory:/\n"),
             ("sys/fs/cgroup/memory/memory.limit_in_bytes", "9223372036854771712\n"),
         ];
-        assert_eq!(allowed_with(&huge), 1_024_000);
+        assert_eq!(limit_with_files(&huge), 1_024_000);
     }
 }

@@ -1,5 +1,4 @@
-//! A process inside the process: what a simulation runs as one node. All of its tasks can end at
-//! once or stand still, as with a real process.
+//! A simulated process: a group of tasks that can be killed or paused together.
 //!
 //! A task belongs to the process that started it, and so does everything that it starts. In
 //! production there are no such processes, and the only cost is looking at a task-local variable.
@@ -12,13 +11,13 @@ use std::task::{Context, Poll, Waker};
 use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinHandle};
 
-use crate::{Rng, tasks};
+use crate::Rng;
 
 tokio::task_local! {
     static CURRENT: Process;
 }
 
-/// Ended tasks that are kept before they are looked for.
+/// The minimum number of task handles before finished ones are swept.
 const TASKS_MIN: usize = 256;
 
 /// A part of the program that can be ended or paused as a whole. Cheap to clone.
@@ -41,8 +40,7 @@ struct ProcessState {
 }
 
 impl Process {
-    /// A process without tasks; `rng` is where those of its parts that have no other get chance
-    /// from.
+    /// A process without tasks. `rng` serves code that has no injected RNG.
     pub fn new(rng: Rng) -> Process {
         Process(Arc::new(ProcessInner { rng, state: Mutex::default() }))
     }
@@ -52,7 +50,7 @@ impl Process {
         CURRENT.try_with(Process::clone).ok()
     }
 
-    /// Its source of chance.
+    /// The RNG of this process.
     pub fn rng(&self) -> Rng {
         self.0.rng.clone()
     }
@@ -79,12 +77,12 @@ impl Process {
         task
     }
 
-    /// Nothing of it runs until [`Process::resume`].
+    /// Suspends all tasks until [`Process::resume`].
     pub fn pause(&self) {
         self.0.state.lock().paused = true;
     }
 
-    /// Everything goes on, without having noticed.
+    /// Resumes all tasks.
     pub fn resume(&self) {
         let waiting = {
             let mut state = self.0.state.lock();
@@ -94,12 +92,12 @@ impl Process {
         waiting.into_iter().for_each(Waker::wake);
     }
 
-    /// Whether it stands still.
+    /// Whether the process is paused.
     pub fn is_paused(&self) -> bool {
         self.0.state.lock().paused
     }
 
-    /// What the first task that panicked said.
+    /// The message of the first panic in any of its tasks.
     pub fn panicked(&self) -> Option<String> {
         self.0.state.lock().panicked.clone()
     }
@@ -142,7 +140,7 @@ where
     }
 }
 
-/// Lets a task run while its process does.
+/// A task that is not polled while its process is paused.
 struct PausableTask<F> {
     process: Process,
     future: Pin<Box<F>>,
@@ -162,10 +160,17 @@ impl<F: Future> Future for PausableTask<F> {
         let PausableTask { process, future } = &mut *self;
         let polled = catch_unwind(AssertUnwindSafe(|| future.as_mut().poll(context)));
         polled.unwrap_or_else(|payload| {
-            process.0.state.lock().panicked.get_or_insert(tasks::panic_message(&*payload));
+            process.0.state.lock().panicked.get_or_insert(panic_message(&*payload));
             resume_unwind(payload)
         })
     }
+}
+
+/// The message in a panic payload.
+pub(crate) fn panic_message(payload: &(dyn std::any::Any + Send)) -> String {
+    let text = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
+    let text = text.or_else(|| payload.downcast_ref::<String>().cloned());
+    text.unwrap_or_else(|| "no message".to_owned())
 }
 
 #[cfg(test)]
@@ -200,7 +205,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn children_stand_still_and_end_with_their_process() {
+    async fn child_tasks_pause_and_end_with_their_process() {
         let process = Process::new(Rng::seeded(1));
         let running = start(&process);
         assert!(steps(&running).await > 0);

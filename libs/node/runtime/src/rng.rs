@@ -1,4 +1,4 @@
-//! Randomness as a value: seeded by the operating system in production, by a number in tests.
+//! An injectable RNG: seeded by the operating system in production, by a number in tests.
 
 use std::sync::Arc;
 

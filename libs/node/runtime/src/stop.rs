@@ -2,17 +2,17 @@
 
 use tokio_util::sync::CancellationToken;
 
-/// A cheap handle to "please finish". Children stop with their parent, not the other way round.
+/// A cancellation token. Stopping a parent stops its children, but not the other way round.
 #[derive(Debug, Clone, Default)]
 pub struct StopToken(CancellationToken);
 
 impl StopToken {
-    /// A signal nobody has given yet.
+    /// A token that is not stopped.
     pub fn new() -> StopToken {
         StopToken::default()
     }
 
-    /// A signal that is given with this one, and can be given alone.
+    /// A token that stops with this one, and can also be stopped alone.
     pub fn child(&self) -> StopToken {
         StopToken(self.0.child_token())
     }

@@ -1,4 +1,4 @@
-//! Spawning as a value: background tasks, and heavy work kept off the async threads.
+//! An injectable spawner for background tasks, and for CPU-heavy work off the async threads.
 
 mod queue;
 
@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use tokio_util::task::TaskTracker;
 
 use self::queue::ComputeQueue;
-use crate::process::{self, Process};
+use crate::process::{self, Process, panic_message};
 
 /// Why work handed to [`TaskSpawner::compute`] gave no result.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -44,8 +44,7 @@ impl TaskSpawner {
         TaskSpawner { compute: Arc::clone(&self.urgent), ..self.clone() }
     }
 
-    /// The same tasks with a limit of their own for heavy work: what waits for a disk must not hold
-    /// up what computes.
+    /// A spawner with its own compute limit, so that disk waits do not block CPU work.
     #[must_use]
     pub fn limited(&self, compute_max: usize) -> TaskSpawner {
         TaskSpawner { tracker: self.tracker.clone(), ..TaskSpawner::new(compute_max) }
@@ -107,16 +106,9 @@ fn to_task_error(error: tokio::task::JoinError) -> TaskError {
     }
 }
 
-/// What a panic said.
-pub(crate) fn panic_message(payload: &(dyn std::any::Any + Send)) -> String {
-    let text = payload.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    let text = text.or_else(|| payload.downcast_ref::<String>().cloned());
-    text.unwrap_or_else(|| "no message".to_owned())
-}
-
 impl std::fmt::Debug for TaskSpawner {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Tasks")
+        f.write_str("TaskSpawner")
     }
 }
 
@@ -148,7 +140,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_turn_is_not_lost_to_who_is_not_polled() {
+    async fn an_unpolled_caller_does_not_block_the_queue() {
         let tasks = TaskSpawner::new(1);
         let (go, wait) = std::sync::mpsc::channel::<()>();
         let mut first = Box::pin(tasks.compute(move || wait.recv().is_err()));

@@ -124,7 +124,7 @@ fn scale_exact(number: &str, size: u64) -> Option<u64> {
     if let Ok(whole) = number.parse::<u64>() {
         return whole.checked_mul(size);
     }
-    /// Up to here a double tells whole numbers apart.
+    /// 2^53: doubles represent every integer up to this one.
     const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
     #[allow(clippy::cast_precision_loss, reason = "units are small")]
     let bytes = number.parse::<f64>().ok()? * size as f64;

@@ -3,8 +3,7 @@
 use axum::http::Uri;
 use axum::http::request::Parts;
 use clew_access::{AccessRequirement, Credential, Permission};
-
-use super::peer_address;
+use clew_net::http_server::ConnectionId;
 
 /// The longest request that is logged, in characters.
 const REQUEST_CHARS_MAX: usize = 2_000;
@@ -13,10 +12,10 @@ const REQUEST_CHARS_MAX: usize = 2_000;
 const LOGGED_PARAMETERS: [&str; 4] = ["traceID", "start", "end", "dryRun"];
 
 /// Logs an admitted request if it changes the data or the rules of a tenant.
-pub(super) fn log_change(who: &Credential, need: AccessRequirement, head: &Parts) {
-    let what = match need {
-        AccessRequirement::Right(Permission::Delete) => "a deletion",
-        AccessRequirement::Right(Permission::Operate) => "a change",
+pub(super) fn log_change(who: &Credential, requirement: AccessRequirement, head: &Parts) {
+    let what = match requirement {
+        AccessRequirement::Tenant(Permission::Delete) => "a deletion",
+        AccessRequirement::Tenant(Permission::Operate) => "a change",
         _ => return,
     };
     let tenant = head.headers.get("x-scope-orgid").and_then(|tenant| tenant.to_str().ok());
@@ -38,4 +37,8 @@ fn redact_uri(uri: &Uri) -> String {
     let separator = if pairs.is_empty() { "" } else { "?" };
     let request = format!("{}{separator}{}", uri.path(), pairs.join("&"));
     request.chars().take(REQUEST_CHARS_MAX).collect()
+}
+
+pub(super) fn peer_address(head: &Parts) -> String {
+    head.extensions.get::<ConnectionId>().map(|id| id.0.to_string()).unwrap_or_default()
 }

@@ -6,7 +6,7 @@ use clew_config::watched_file::WatchedFile;
 use clew_runtime::MetricsRegistry;
 use clew_tools::access_file::parse_entries;
 
-/// The credentials, as the file last had them.
+/// The last valid credentials of the access file.
 pub(super) type AccessFile = WatchedFile<Credentials>;
 
 /// # Errors

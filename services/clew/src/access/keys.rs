@@ -1,8 +1,8 @@
 //! Where the keys of an identity provider come from: an address, a file, or the address in its
 //! discovery document.
 //!
-//! They are read at the start, now and then, and when a token needs one that is not known. While
-//! that fails, the last known ones still count.
+//! The keys are fetched at startup, periodically, and when a token needs an unknown one. While that
+//! fails, the last keys stay in use.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::http_client::FileFetcher;
 /// The setting that says where they are.
 const KEY: &str = "access.jwt.keys";
 
-/// How often to read them, so that withdrawn ones stop counting.
+/// How often keys are fetched, so that revoked ones are dropped.
 const ADDRESS_INTERVAL: Duration = Duration::from_secs(300);
 const FILE_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -33,7 +33,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The keys of a provider, as they were last read.
 pub(super) struct JwksSource {
-    place: JwksLocation,
+    location: JwksLocation,
     clock: Clock,
     keys: RwLock<Arc<SigningKeys>>,
     /// The last attempt; locked during one.
@@ -54,7 +54,7 @@ enum JwksLocation {
 
 struct JwksFetchAttempt {
     ended: Duration,
-    problem: Option<String>,
+    error: Option<String>,
 }
 
 impl JwksSource {
@@ -67,12 +67,12 @@ impl JwksSource {
         http_client: Arc<dyn FileFetcher>,
         deps: &Deps,
     ) -> Result<JwksSource, ConfigError> {
-        let wrong = |message: String| ConfigError::Key { key: KEY.to_owned(), message };
-        let place = JwksLocation::parse(config, http_client).map_err(wrong)?;
-        let keys = match &place {
+        let config_error = |message: String| ConfigError::Key { key: KEY.to_owned(), message };
+        let location = JwksLocation::parse(config, http_client).map_err(config_error)?;
+        let keys = match &location {
             JwksLocation::File(path) => {
                 let keys = read_small(path).and_then(|text| parse_jwks(text.as_bytes()));
-                keys.map_err(|message| wrong(format!("{path}: {message}")))?
+                keys.map_err(|message| config_error(format!("{path}: {message}")))?
             }
             JwksLocation::Address(..) | JwksLocation::Discovery { .. } => SigningKeys::default(),
         };
@@ -81,19 +81,19 @@ impl JwksSource {
             "Whether the keys of the identity provider cannot be read, so that the old ones still count.",
         );
         let (keys, attempt) = (RwLock::new(Arc::new(keys)), tokio::sync::Mutex::default());
-        Ok(JwksSource { place, clock: deps.clock.clone(), keys, attempt, failed })
+        Ok(JwksSource { location, clock: deps.clock.clone(), keys, attempt, failed })
     }
 
     pub(super) fn current_keys(&self) -> Arc<SigningKeys> {
         self.keys.read().clone()
     }
 
-    /// Reads the keys now and then until `stop`.
+    /// Refreshes the keys periodically until `stop`.
     pub(super) async fn watch(&self, stop: &StopToken) {
         loop {
             // What fails is logged, and tried again.
             let _ = self.refresh().await;
-            let wait = match self.place {
+            let wait = match self.location {
                 JwksLocation::Address(..) | JwksLocation::Discovery { .. }
                     if !self.current_keys().is_empty() =>
                 {
@@ -107,7 +107,7 @@ impl JwksSource {
         }
     }
 
-    /// Reads the keys, unless somebody just did.
+    /// Fetches the keys, unless the last attempt was recent.
     ///
     /// # Errors
     /// When the next attempt is due, if the last one failed.
@@ -115,25 +115,28 @@ impl JwksSource {
         let mut attempt = self.attempt.lock().await;
         let since = |last: &JwksFetchAttempt| self.clock.monotonic().saturating_sub(last.ended);
         if attempt.as_ref().is_none_or(|last| since(last) >= ATTEMPT_INTERVAL) {
-            let problem = self.read().await.err();
-            self.failed.set(i64::from(problem.is_some()));
-            let before = attempt.take().and_then(|last| last.problem);
-            if let Some(error) =
-                problem.as_ref().filter(|problem| before.as_ref() != Some(*problem))
-            {
-                let (place, known) = (self.place.to_string(), self.current_keys().len());
-                tracing::warn!(place, error, known, "cannot read the keys for JSON Web Tokens");
+            let error = self.read().await.err();
+            self.failed.set(i64::from(error.is_some()));
+            let before = attempt.take().and_then(|last| last.error);
+            if let Some(error) = error.as_ref().filter(|error| before.as_ref() != Some(*error)) {
+                let (location, known) = (self.location.to_string(), self.current_keys().len());
+                tracing::warn!(
+                    place = location,
+                    error,
+                    known,
+                    "cannot read the keys for JSON Web Tokens"
+                );
             }
-            *attempt = Some(JwksFetchAttempt { ended: self.clock.monotonic(), problem });
+            *attempt = Some(JwksFetchAttempt { ended: self.clock.monotonic(), error });
         }
-        match attempt.as_ref().filter(|last| last.problem.is_some()) {
+        match attempt.as_ref().filter(|last| last.error.is_some()) {
             Some(last) => Err(ATTEMPT_INTERVAL.saturating_sub(since(last))),
             None => Ok(self.current_keys()),
         }
     }
 
     async fn read(&self) -> Result<(), String> {
-        let text = match &self.place {
+        let text = match &self.location {
             JwksLocation::File(path) => read_small(path)?.into_bytes(),
             JwksLocation::Address(address, http_client) => {
                 self.fetch(http_client.as_ref(), address).await?

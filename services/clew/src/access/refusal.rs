@@ -16,9 +16,9 @@ use futures::StreamExt as _;
 use serde_json::json;
 use tonic::Code;
 
-use super::PortKind;
+use super::port::PortKind;
 
-/// What a client can offer. Browsers then ask the user.
+/// The `WWW-Authenticate` challenges. `Basic` makes browsers prompt the user.
 const CHALLENGES: [&str; 2] = ["Basic realm=\"Clew\", charset=\"UTF-8\"", "Bearer realm=\"Clew\""];
 
 /// How much of a body is read, and for how long, so that its sender also reads the response.

@@ -1,5 +1,5 @@
-//! Every route and call of the public ports, with no, wrong, expired, foreign and right
-//! credentials.
+//! Every public route, with missing, wrong, expired and valid credentials, and those of another
+//! tenant.
 
 mod discovery;
 mod sign_on;
@@ -18,26 +18,26 @@ use tokio::sync::watch;
 use tonic::service::RoutesBuilder;
 use tower::ServiceExt as _;
 
-use self::sign_on::{Provider, Signer};
+use self::sign_on::{MockProvider, TokenSigner};
 use super::*;
 use crate::status::ProcessStatus;
 
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
 /// What each route needs. A new route needs an entry here and in `clew_access::RouteTable`.
-const NEEDS: &[(AccessRequirement, PortKind, &[&str])] = &[
+const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
     (AccessRequirement::Nothing, PortKind::Api, &["/ready", "/status/version"]),
     (AccessRequirement::SignIn, PortKind::Api, &["/", "/ui/{build}/{file}"]),
     // `/` is what answers all other paths.
-    (AccessRequirement::Right(Permission::Write), PortKind::Otlp, &["/", "/v1/traces", EXPORT]),
-    (AccessRequirement::Right(Permission::Write), PortKind::Api, &["/v1/traces"]),
+    (AccessRequirement::Tenant(Permission::Write), PortKind::Otlp, &["/", "/v1/traces", EXPORT]),
+    (AccessRequirement::Tenant(Permission::Write), PortKind::Api, &["/v1/traces"]),
     (
-        AccessRequirement::Right(Permission::Delete),
+        AccessRequirement::Tenant(Permission::Delete),
         PortKind::Api,
         &["/api/deletions", "/api/tenant"],
     ),
     (
-        AccessRequirement::Right(Permission::Operate),
+        AccessRequirement::Tenant(Permission::Operate),
         PortKind::Api,
         &["/api/sampling", "/api/slos/{name}"],
     ),
@@ -55,7 +55,7 @@ const NEEDS: &[(AccessRequirement, PortKind, &[&str])] = &[
         ],
     ),
     (
-        AccessRequirement::Right(Permission::Read),
+        AccessRequirement::Tenant(Permission::Read),
         PortKind::Api,
         &[
             "/api/diagnose",
@@ -99,7 +99,7 @@ fn paths(port: PortKind, router: &Router) -> BTreeSet<(bool, String)> {
 }
 
 /// The routes that the process has.
-fn served() -> BTreeSet<(bool, String)> {
+fn served_routes() -> BTreeSet<(bool, String)> {
     let (deps, config) = (Deps::system(1), Config::default());
     let (_, topology) = watch::channel(SharedTopology::default());
     let pool = ChannelPool::new(Dialer::new(&deps.clock, None));
@@ -126,13 +126,13 @@ fn served() -> BTreeSet<(bool, String)> {
 
 #[tokio::test]
 async fn every_route_has_an_entry_in_the_table() {
-    let listed = NEEDS.iter().flat_map(|(_, port, paths)| {
+    let listed = REQUIREMENTS.iter().flat_map(|(_, port, paths)| {
         paths.iter().map(|path| (*port == PortKind::Api, (*path).to_owned()))
     });
-    assert_eq!(served(), listed.collect());
+    assert_eq!(served_routes(), listed.collect());
 }
 
-/// Somebody, told apart by a number: rights, tenant, and when the token ends.
+/// An entry of the access file, whose name and token derive from `number`.
 fn entry(number: u8, rights: &[Permission], tenant: &str, expires: Option<&str>) -> String {
     let entry = CredentialEntry {
         name: format!("user-{number}"),
@@ -149,7 +149,7 @@ fn access(file: &Path, more: impl FnOnce(&mut Config)) -> AccessControl {
     let mut config = Config { multitenancy_enabled: true, ..Config::default() };
     config.access.file = file.display().to_string();
     more(&mut config);
-    AccessControl::load(&config, Arc::new(Provider::default()), &Deps::system(1)).unwrap()
+    AccessControl::load(&config, Arc::new(MockProvider::default()), &Deps::system(1)).unwrap()
 }
 
 /// The token with this number, as a header has it.
@@ -158,7 +158,7 @@ fn bearer(number: u8) -> String {
 }
 
 /// The status of a request for tenant `a`; over gRPC, the one that its code stands for.
-async fn ask(router: &Router, path: &str, grpc: bool, credentials: Option<&str>) -> u16 {
+async fn request_status(router: &Router, path: &str, grpc: bool, credentials: Option<&str>) -> u16 {
     let mut request = Request::post(path.replace(['{', '}', '*'], "")).header("x-scope-orgid", "a");
     if let Some(credentials) = credentials {
         request = request.header("authorization", credentials);
@@ -166,9 +166,9 @@ async fn ask(router: &Router, path: &str, grpc: bool, credentials: Option<&str>)
     if grpc {
         request = request.header("content-type", "application/grpc");
     }
-    let answer = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
-    match answer.headers().get("grpc-status").map(|code| code.to_str().unwrap()) {
-        None => answer.status().as_u16(),
+    let response = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+    match response.headers().get("grpc-status").map(|code| code.to_str().unwrap()) {
+        None => response.status().as_u16(),
         Some("16") => 401,
         Some("7") => 403,
         Some(other) => panic!("{path}: {other}"),
@@ -176,14 +176,15 @@ async fn ask(router: &Router, path: &str, grpc: bool, credentials: Option<&str>)
 }
 
 #[tokio::test]
-async fn every_route_is_for_those_who_may() {
+async fn every_route_enforces_its_permission() {
     let dir = tempfile::tempdir().unwrap();
     let [file, keys] = ["access.yaml", "keys.json"].map(|name| dir.path().join(name));
-    let signer = Signer::new("first");
+    let signer = TokenSigner::new("first");
     std::fs::write(&keys, signer.keys()).unwrap();
     let [wrong, expired, foreign, lacking, right] = [9, 1, 2, 3, 4].map(bearer);
-    for (need, port, paths) in NEEDS {
-        let (AccessRequirement::Right(wanted) | AccessRequirement::Cluster(wanted)) = need else {
+    for (requirement, port, paths) in REQUIREMENTS {
+        let (AccessRequirement::Tenant(wanted) | AccessRequirement::Cluster(wanted)) = requirement
+        else {
             continue;
         };
         let includes = |other: &Permission| {
@@ -208,7 +209,8 @@ async fn every_route_is_for_those_who_may() {
             signer.token(json!({"clew_rights": rights, "clew_tenants": ["a"], claim: value}))
         };
         // What is about the whole cluster is not limited to a tenant.
-        let of_foreign = if matches!(need, AccessRequirement::Cluster(_)) { 200 } else { 403 };
+        let of_foreign =
+            if matches!(requirement, AccessRequirement::Cluster(_)) { 200 } else { 403 };
         for (path, grpc) in paths.iter().flat_map(|path| [(path, false), (path, true)]) {
             for (token, expected) in [
                 (None, 401),
@@ -223,7 +225,7 @@ async fn every_route_is_for_those_who_may() {
                 (Some(&jwt(&others, "sub", json!("ada"))), 403),
                 (Some(&jwt(&[*wanted], "sub", json!("ada"))), 200),
             ] {
-                let status = ask(&router, path, grpc, token.map(String::as_str)).await;
+                let status = request_status(&router, path, grpc, token.map(String::as_str)).await;
                 assert_eq!(status, expected, "{path} with {token:?}");
             }
         }
@@ -231,7 +233,7 @@ async fn every_route_is_for_those_who_may() {
 }
 
 #[tokio::test]
-async fn pages_need_a_user_and_readiness_nobody() {
+async fn pages_need_credentials_but_readiness_does_not() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("access.yaml");
     std::fs::write(&file, entry(1, &[Permission::Write], "b", None)).unwrap();
@@ -250,13 +252,13 @@ async fn pages_need_a_user_and_readiness_nobody() {
         // Not in the table, so it is not there.
         (&closed, "/new", 401, 404),
     ] {
-        assert_eq!(ask(router, path, false, None).await, anonymous, "{path}");
-        assert_eq!(ask(router, path, false, Some(&bearer(1))).await, known, "{path}");
+        assert_eq!(request_status(router, path, false, None).await, anonymous, "{path}");
+        assert_eq!(request_status(router, path, false, Some(&bearer(1))).await, known, "{path}");
     }
 }
 
 #[tokio::test]
-async fn a_changed_file_counts_unless_it_is_wrong() {
+async fn a_changed_file_is_reloaded_unless_invalid() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("access.yaml");
     std::fs::write(&file, entry(1, &[Permission::Read], "a", None)).unwrap();
@@ -266,8 +268,8 @@ async fn a_changed_file_counts_unless_it_is_wrong() {
     let both = async || {
         guard.file.as_ref().unwrap().reload();
         let [first, second] = [1, 2].map(bearer);
-        let searched = ask(&router, "/api/search", false, Some(&first)).await;
-        [searched, ask(&router, "/", false, Some(&second)).await]
+        let searched = request_status(&router, "/api/search", false, Some(&first)).await;
+        [searched, request_status(&router, "/", false, Some(&second)).await]
     };
     assert_eq!(both().await, [200, 401]);
     std::fs::write(&file, "- oops").unwrap();
@@ -276,7 +278,7 @@ async fn a_changed_file_counts_unless_it_is_wrong() {
     assert_eq!(both().await, [401, 200]);
     std::fs::remove_file(&file).unwrap();
     assert_eq!(both().await, [401, 200]);
-    // Taking everybody's access away is no mistake.
+    // An empty file is valid, and revokes all access.
     std::fs::write(&file, "").unwrap();
     assert_eq!(both().await, [401, 401]);
 }
@@ -286,7 +288,7 @@ async fn a_file_that_cannot_be_used_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = Config::default();
     config.access.file = dir.path().join("none.yaml").display().to_string();
-    let loaded = AccessControl::load(&config, Arc::new(Provider::default()), &Deps::system(1));
+    let loaded = AccessControl::load(&config, Arc::new(MockProvider::default()), &Deps::system(1));
     let error = loaded.err().unwrap().to_string();
     assert!(
         error.starts_with("config key access.file: ") && error.contains("none.yaml"),
@@ -299,7 +301,7 @@ fn a_process_that_is_open_to_all_is_noticed() {
     let with = |change: fn(&mut Config)| {
         let mut config = Config::default();
         change(&mut config);
-        open_to_all(&config).map(str::to_owned)
+        unprotected_address(&config).map(str::to_owned)
     };
     assert_eq!(with(|_| ()), Some("0.0.0.0:3200".to_owned()));
     let only_otlp = |config: &mut Config| config.http_addr = "127.0.0.1:3200".to_owned();

@@ -23,7 +23,7 @@ const SECRET_BYTES_MIN: usize = 4;
 
 const ADVICE: &str = "check the URL and the credentials";
 
-/// Posts over HTTP and HTTPS. The client is made when it is needed first: most nodes never do.
+/// Posts over HTTP and HTTPS. The client is built lazily, because most nodes never need it.
 pub(crate) struct ReqwestClient {
     client: OnceCell<Client>,
     clock: Clock,

@@ -36,7 +36,7 @@ pub(super) fn parse_documents(
             EventData::StreamEnd => return Ok(documents),
             EventData::DocumentStart { .. } => {
                 let first = builder.next()?;
-                let root = builder.node(first, 0)?;
+                let root = builder.build_node(first, 0)?;
                 let repeated = std::mem::take(&mut builder.repeated);
                 documents.push(YamlDocument { root, repeated });
                 builder.anchors.clear();
@@ -51,7 +51,7 @@ struct YamlTreeBuilder<'a> {
     parser: Parser<&'a [u8]>,
     /// The line of the last event.
     line: usize,
-    /// What aliases stand for, and how large that is.
+    /// Anchored values, and the cost of expanding each.
     anchors: HashMap<String, (YamlNode, ExpansionCost)>,
     repeated: Vec<DuplicateKey>,
     bytes_left: usize,
@@ -71,7 +71,7 @@ impl YamlTreeBuilder<'_> {
         Ok(event)
     }
 
-    fn node(&mut self, event: Event, depth: usize) -> Result<YamlNode, YamlError> {
+    fn build_node(&mut self, event: Event, depth: usize) -> Result<YamlNode, YamlError> {
         let line = hints::line_number(&event.start_mark);
         // A `%TAG` directive makes a long tag of a short one, just as an alias does.
         self.take(NODE_BYTES + tag_len(&event.data), line)?;
@@ -92,15 +92,15 @@ impl YamlTreeBuilder<'_> {
                     if next.data == EventData::SequenceEnd {
                         break;
                     }
-                    items.push(self.node(next, depth + 1)?);
+                    items.push(self.build_node(next, depth + 1)?);
                 }
                 (YamlValue::List(items), anchor)
             }
             EventData::MappingStart { anchor, tag, .. } => {
                 is_text(tag.as_deref(), line)?;
-                (YamlValue::Map(self.mapping(depth)?), anchor)
+                (YamlValue::Map(self.build_mapping(depth)?), anchor)
             }
-            EventData::Alias { anchor } => return self.alias(&anchor, depth, line),
+            EventData::Alias { anchor } => return self.expand_alias(&anchor, depth, line),
             _ => (YamlValue::Null, None),
         };
         let node = YamlNode { line, content };
@@ -118,7 +118,12 @@ impl YamlTreeBuilder<'_> {
         Ok(())
     }
 
-    fn alias(&mut self, anchor: &str, depth: usize, line: usize) -> Result<YamlNode, YamlError> {
+    fn expand_alias(
+        &mut self,
+        anchor: &str,
+        depth: usize,
+        line: usize,
+    ) -> Result<YamlNode, YamlError> {
         let Some((node, size)) = self.anchors.get(anchor) else {
             return Err(YamlError::new(
                 line,
@@ -130,7 +135,7 @@ impl YamlTreeBuilder<'_> {
         Ok(YamlNode { line, content: node.content.clone() })
     }
 
-    fn mapping(&mut self, depth: usize) -> Result<Vec<(String, YamlNode)>, YamlError> {
+    fn build_mapping(&mut self, depth: usize) -> Result<Vec<(String, YamlNode)>, YamlError> {
         let mut entries = MappingEntries::default();
         let mut merged = Vec::new();
         loop {
@@ -140,7 +145,7 @@ impl YamlTreeBuilder<'_> {
             }
             let line = hints::line_number(&event.start_mark);
             let is_merge = is_merge(&event.data);
-            let key = match self.node(event, depth + 1)?.content {
+            let key = match self.build_node(event, depth + 1)?.content {
                 YamlValue::Text(key) => key,
                 YamlValue::Null => "null".to_owned(),
                 YamlValue::List(_) | YamlValue::Map(_) => {
@@ -149,7 +154,7 @@ impl YamlTreeBuilder<'_> {
             };
             hints::check_key(&key, line)?;
             let first = self.next()?;
-            let value = self.node(first, depth + 1)?;
+            let value = self.build_node(first, depth + 1)?;
             if is_merge {
                 merged.extend(merge_key_entries(value)?);
             } else if let Some(first) = entries.put(key.clone(), line, value) {
@@ -212,7 +217,7 @@ fn tag_len(event: &EventData) -> usize {
     }
 }
 
-/// Whether it is a `<<` that is not a key like others.
+/// Whether the event is the merge key `<<`.
 fn is_merge(event: &EventData) -> bool {
     matches!(event, EventData::Scalar { value, style: ScalarStyle::Plain, .. } if value == "<<")
 }
@@ -229,19 +234,19 @@ fn check_text(text: &str, line: usize) -> Result<(), YamlError> {
 struct MappingEntries {
     all: Vec<(String, YamlNode)>,
     /// Where in `all` a key is, and its line.
-    places: HashMap<String, (usize, usize)>,
+    positions: HashMap<String, (usize, usize)>,
 }
 
 impl MappingEntries {
     /// Sets a key. Returns the line of an earlier one that this replaces.
     fn put(&mut self, key: String, line: usize, value: YamlNode) -> Option<usize> {
-        match self.places.get_mut(&key) {
-            Some((place, known)) => {
-                self.all[*place].1 = value;
+        match self.positions.get_mut(&key) {
+            Some((slot, known)) => {
+                self.all[*slot].1 = value;
                 Some(std::mem::replace(known, line))
             }
             None => {
-                self.places.insert(key.clone(), (self.all.len(), line));
+                self.positions.insert(key.clone(), (self.all.len(), line));
                 self.all.push((key, value));
                 None
             }
@@ -249,7 +254,7 @@ impl MappingEntries {
     }
 
     fn put_if_absent(&mut self, key: String, value: YamlNode) {
-        if !self.places.contains_key(&key) {
+        if !self.positions.contains_key(&key) {
             self.put(key, value.line, value);
         }
     }

@@ -1,4 +1,4 @@
-//! What the parser's complaints are usually about, in words that help to fix it.
+//! Turns parser errors into hints at their usual causes.
 
 use libyaml_safer::{Error, Mark};
 
@@ -41,7 +41,7 @@ pub(super) fn explain(text: &str, error: &Error) -> YamlError {
     YamlError::new(line, reason)
 }
 
-/// The parser's most frequent complaints in terms of the text.
+/// Rewords the most frequent parser errors.
 fn reword_error(problem: &str) -> &str {
     match problem {
         "mapping values are not allowed in this context" => {
@@ -59,7 +59,7 @@ pub(super) fn line_number(mark: &Mark) -> usize {
     usize::try_from(mark.line).unwrap_or(usize::MAX).saturating_add(1)
 }
 
-/// Refuses keys that only look like what they should be.
+/// Refuses keys with a no-break space, which looks like an ordinary one.
 pub(super) fn check_key(key: &str, line: usize) -> Result<(), YamlError> {
     if key.contains(NO_BREAK_SPACE) {
         return Err(YamlError::new(line, HAS_NO_BREAK_SPACE));

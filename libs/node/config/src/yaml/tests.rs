@@ -1,6 +1,6 @@
-//! The reader reads YAML as the released one did, and faults are told with their place.
+//! Compatibility of the YAML reader, its limits, and the lines in its errors.
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::*;
 
@@ -74,8 +74,8 @@ fn aliases_and_merges_are_resolved() {
 fn of_repeated_keys_the_last_counts_and_both_lines_are_named() {
     let document = read(b"a: {x: 1}\nb: 2\na: {y: 3}\n").unwrap();
     assert_eq!(document.root.to_json(), json!({"a": {"y": "3"}, "b": "2"}));
-    let told: Vec<String> = document.repeated.iter().map(ToString::to_string).collect();
-    assert_eq!(told, ["\"a\" is set on line 1 and again on line 3: line 3 wins"]);
+    let messages: Vec<String> = document.repeated.iter().map(ToString::to_string).collect();
+    assert_eq!(messages, ["\"a\" is set on line 1 and again on line 3: line 3 wins"]);
 }
 
 #[test]

@@ -21,40 +21,46 @@ pub(super) struct IdleTracker {
 #[derive(Default)]
 struct IdleConnections {
     next: u64,
-    /// What ends each connection, by the order in which they became idle.
+    /// The stop token of each connection, in the order in which they became idle.
     connections: BTreeMap<u64, StopToken>,
 }
 
-/// What is known of the requests of one connection.
+/// Tracks the requests in flight on one connection.
 pub(super) struct ConnectionSlot {
     idle: Arc<IdleTracker>,
-    /// Told when the connection has to make room for others.
+    /// Stopped when the connection is evicted.
     end: StopToken,
     state: Mutex<ConnectionSlotState>,
-    turns: AtomicU64,
+    activity_count: AtomicU64,
 }
 
 struct ConnectionSlotState {
     /// Requests that are not answered yet.
     requests: usize,
-    /// Its number among the idle ones, and since when it is one.
+    /// While idle: its key in `IdleConnections`, and since when.
     idle: Option<(u64, Duration)>,
 }
 
 impl IdleTracker {
-    /// At most so many, for at most so long.
+    /// Keeps at most `connections_max` idle connections, each for at most `timeout`.
     pub(super) fn new(clock: Clock, connections_max: usize, timeout: Duration) -> Arc<IdleTracker> {
         Arc::new(IdleTracker { clock, connections_max, timeout, waiting: Mutex::default() })
     }
 
-    /// Takes in a new connection, which is idle until its first request.
+    /// Registers a new connection, which is idle until its first request.
     pub(super) fn register_connection(self: &Arc<Self>) -> Arc<ConnectionSlot> {
         let end = StopToken::new();
-        let state = Mutex::new(ConnectionSlotState { requests: 0, idle: Some(self.begin(&end)) });
-        Arc::new(ConnectionSlot { idle: self.clone(), end, state, turns: AtomicU64::new(0) })
+        let state =
+            Mutex::new(ConnectionSlotState { requests: 0, idle: Some(self.mark_idle(&end)) });
+        Arc::new(ConnectionSlot {
+            idle: self.clone(),
+            end,
+            state,
+            activity_count: AtomicU64::new(0),
+        })
     }
 
-    fn begin(&self, end: &StopToken) -> (u64, Duration) {
+    fn mark_idle(&self, end: &StopToken) -> (u64, Duration) {
         let mut waiting = self.waiting.lock();
         let number = waiting.next;
         waiting.next += 1;
@@ -67,27 +73,26 @@ impl IdleTracker {
         (number, self.clock.monotonic())
     }
 
-    fn end(&self, number: u64) {
+    fn unmark_idle(&self, number: u64) {
         self.waiting.lock().connections.remove(&number);
     }
 }
 
 impl ConnectionSlot {
-    /// Notes that a request has come, until what this returns is dropped.
+    /// Marks the connection as busy until the guard is dropped.
     pub(super) fn begin_request(self: &Arc<Self>) -> InFlightGuard {
         let mut state = self.state.lock();
         state.requests += 1;
         if let Some((number, _)) = state.idle.take() {
-            self.idle.end(number);
+            self.idle.unmark_idle(number);
         }
-        self.turns.fetch_add(1, Ordering::Relaxed);
+        self.activity_count.fetch_add(1, Ordering::Relaxed);
         InFlightGuard(self.clone())
     }
 
-    /// Counts beginnings and ends of requests: it is odd while there is one, if they come one by
-    /// one.
+    /// Counts starts and ends of requests. With HTTP/1, it is odd while a request is in flight.
     pub(super) fn activity_count(&self) -> u64 {
-        self.turns.load(Ordering::Relaxed)
+        self.activity_count.load(Ordering::Relaxed)
     }
 
     /// Completes when the connection has to make room for others.
@@ -112,23 +117,23 @@ impl ConnectionSlot {
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         if let Some((number, _)) = self.state.get_mut().idle {
-            self.idle.end(number);
+            self.idle.unmark_idle(number);
         }
     }
 }
 
-/// A request on a connection.
+/// Keeps a connection busy while a request is in flight.
 pub(super) struct InFlightGuard(Arc<ConnectionSlot>);
 
 impl Drop for InFlightGuard {
     fn drop(&mut self) {
-        let seat = &self.0;
-        let mut state = seat.state.lock();
+        let slot = &self.0;
+        let mut state = slot.state.lock();
         state.requests -= 1;
-        if state.requests == 0 && !seat.end.is_stopped() {
-            state.idle = Some(seat.idle.begin(&seat.end));
+        if state.requests == 0 && !slot.end.is_stopped() {
+            state.idle = Some(slot.idle.mark_idle(&slot.end));
         }
-        seat.turns.fetch_add(1, Ordering::Relaxed);
+        slot.activity_count.fetch_add(1, Ordering::Relaxed);
     }
 }
 
@@ -158,12 +163,12 @@ mod tests {
     #[tokio::test]
     async fn idle_time_begins_anew_with_each_request() {
         let time = ManualTime::default();
-        let seat = IdleTracker::new(time.clock(), 2, TIMEOUT).register_connection();
-        let over = seat.timed_out();
+        let slot = IdleTracker::new(time.clock(), 2, TIMEOUT).register_connection();
+        let over = slot.timed_out();
         tokio::pin!(over);
         assert!(futures::poll!(&mut over).is_pending());
         time.advance(TIMEOUT - Duration::from_secs(1));
-        let request = seat.begin_request();
+        let request = slot.begin_request();
         time.advance(TIMEOUT);
         assert!(futures::poll!(&mut over).is_pending());
         drop(request);

@@ -14,43 +14,43 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::idle::ConnectionSlot;
 
-/// What an HTTP/2 client sends first (RFC 9113 section 3.4). Behind it there are no heads but
-/// frames, and pings tell whether the client is there.
+/// What an HTTP/2 client sends first (RFC 9113 section 3.4). Only frames follow, and pings
+/// detect dead clients.
 const PREFACE: &[u8; 24] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 
 /// A connection with a limit to how long its peer may do nothing.
 pub(super) struct StallTimeoutStream<S> {
     io: S,
     clock: Clock,
-    seat: Arc<ConnectionSlot>,
-    /// Bytes of the preface that were read; nothing once it turned out to be something else.
-    greeted: Option<usize>,
-    /// The turn in which something was read last.
-    heard: Option<u64>,
-    /// The end of the wait for the rest of a head.
+    slot: Arc<ConnectionSlot>,
+    /// How much of the preface was read; `None` once the stream turned out not to be HTTP/2.
+    preface_len: Option<usize>,
+    /// The slot's activity count at the last read.
+    last_read_activity: Option<u64>,
+    /// The timer for the rest of the request headers.
     head: Option<BoxFuture<'static, ()>>,
     head_timeout: Duration,
-    /// The end of the wait for the peer to take more, while it takes nothing.
+    /// The timer that runs while writes are blocked.
     stall: Option<BoxFuture<'static, ()>>,
     stall_timeout: Duration,
 }
 
 impl<S> StallTimeoutStream<S> {
-    /// Watches `io`, which must finish a head that it began within `head_timeout` and may refuse to
-    /// take bytes for `stall_timeout`.
+    /// Wraps `io`. The peer must finish started headers within `head_timeout`, and may block writes
+    /// for at most `stall_timeout`.
     pub(super) fn new(
         io: S,
         clock: &Clock,
-        seat: Arc<ConnectionSlot>,
+        slot: Arc<ConnectionSlot>,
         head_timeout: Duration,
         stall_timeout: Duration,
     ) -> StallTimeoutStream<S> {
         StallTimeoutStream {
             io,
             clock: clock.clone(),
-            seat,
-            greeted: Some(0),
-            heard: None,
+            slot,
+            preface_len: Some(0),
+            last_read_activity: None,
             head: None,
             head_timeout,
             stall: None,
@@ -58,34 +58,34 @@ impl<S> StallTimeoutStream<S> {
         }
     }
 
-    /// Notes what was read; nothing is the end of the stream.
+    /// Records a read. Empty `bytes` mean the end of the stream.
     fn on_read(&mut self, bytes: &[u8]) {
-        self.heard = Some(self.seat.activity_count());
+        self.last_read_activity = Some(self.slot.activity_count());
         self.head = None;
-        if let Some(greeted) = self.greeted
-            && greeted < PREFACE.len()
+        if let Some(preface_len) = self.preface_len
+            && preface_len < PREFACE.len()
         {
-            let is_preface =
-                PREFACE[greeted..].starts_with(bytes) || bytes.starts_with(&PREFACE[greeted..]);
-            self.greeted = is_preface.then_some(greeted + bytes.len());
+            let is_preface = PREFACE[preface_len..].starts_with(bytes)
+                || bytes.starts_with(&PREFACE[preface_len..]);
+            self.preface_len = is_preface.then_some(preface_len + bytes.len());
         }
     }
 
-    /// Whether a part of a head was read, and no request came of it.
-    fn is_in_head(&self) -> bool {
-        let is_http2 = self.greeted.is_some_and(|greeted| greeted >= PREFACE.len());
-        let turn = self.seat.activity_count();
-        !is_http2 && turn.is_multiple_of(2) && self.heard == Some(turn)
+    /// Whether request headers have been started but not finished.
+    fn is_reading_headers(&self) -> bool {
+        let is_http2 = self.preface_len.is_some_and(|preface_len| preface_len >= PREFACE.len());
+        let count = self.slot.activity_count();
+        !is_http2 && count.is_multiple_of(2) && self.last_read_activity == Some(count)
     }
 
-    /// Ends a write that waits too long; any that does not wait shows that the peer is there.
+    /// Fails a write that is blocked for too long. Any progress resets the timer.
     fn on_write<T>(&mut self, cx: &mut Context<'_>, result: Poll<Result<T>>) -> Poll<Result<T>> {
         if result.is_ready() {
             self.stall = None;
             return result;
         }
         let stall = self.stall.get_or_insert_with(|| sleep(&self.clock, self.stall_timeout));
-        match is_over(stall, cx) {
+        match has_fired(stall, cx) {
             true => Poll::Ready(Err(timed_out("the client stopped reading"))),
             false => Poll::Pending,
         }
@@ -97,13 +97,13 @@ fn sleep(clock: &Clock, duration: Duration) -> BoxFuture<'static, ()> {
     Box::pin(async move { clock.sleep(duration).await })
 }
 
-/// Whether a wait is over, also for whoever asks again.
-fn is_over(wait: &mut BoxFuture<'static, ()>, cx: &mut Context<'_>) -> bool {
-    let is_over = wait.as_mut().poll(cx).is_ready();
-    if is_over {
+/// Polls a timer. Safe to call again after it has fired.
+fn has_fired(wait: &mut BoxFuture<'static, ()>, cx: &mut Context<'_>) -> bool {
+    let has_fired = wait.as_mut().poll(cx).is_ready();
+    if has_fired {
         *wait = Box::pin(std::future::ready(()));
     }
-    is_over
+    has_fired
 }
 
 fn timed_out(what: &'static str) -> Error {
@@ -121,9 +121,9 @@ impl<S: AsyncRead + Unpin> AsyncRead for StallTimeoutStream<S> {
         let result = Pin::new(&mut this.io).poll_read(cx, buf);
         if result.is_ready() {
             this.on_read(&buf.filled()[before..]);
-        } else if this.is_in_head() {
+        } else if this.is_reading_headers() {
             let head = this.head.get_or_insert_with(|| sleep(&this.clock, this.head_timeout));
-            if is_over(head, cx) {
+            if has_fired(head, cx) {
                 return Poll::Ready(Err(timed_out(
                     "the client did not send complete request headers",
                 )));
@@ -154,8 +154,8 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for StallTimeoutStream<S> {
         self.io.is_write_vectored()
     }
 
-    // On a socket these wait for nothing. What encrypts keeps some of what was written, and waits
-    // here until the peer has taken it.
+    // On a plain socket, these never block. TLS buffers writes, and blocks here until the peer has
+    // read them.
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Result<()>> {
         let this = self.get_mut();
         let result = Pin::new(&mut this.io).poll_flush(cx);
@@ -180,20 +180,19 @@ mod tests {
     const HEAD: Duration = Duration::from_secs(3);
     const STALL: Duration = Duration::from_secs(5);
 
-    fn seat(time: &ManualTime) -> Arc<ConnectionSlot> {
+    fn new_slot(time: &ManualTime) -> Arc<ConnectionSlot> {
         IdleTracker::new(time.clock(), 1, HEAD * 100).register_connection()
     }
 
-    fn watched(time: &ManualTime) -> (StallTimeoutStream<DuplexStream>, DuplexStream) {
+    fn stream_pair(time: &ManualTime) -> (StallTimeoutStream<DuplexStream>, DuplexStream) {
         let (near, far) = duplex(8);
-        (StallTimeoutStream::new(near, &time.clock(), seat(time), HEAD, STALL), far)
+        (StallTimeoutStream::new(near, &time.clock(), new_slot(time), HEAD, STALL), far)
     }
 
-    /// Takes any bytes and never gets rid of them, as encryption does above a peer that does not
-    /// read.
-    struct Full;
+    /// Accepts all writes but never flushes, like TLS with a peer that does not read.
+    struct BlockedWriter;
 
-    impl AsyncWrite for Full {
+    impl AsyncWrite for BlockedWriter {
         fn poll_write(
             self: Pin<&mut Self>,
             _: &mut Context<'_>,
@@ -212,9 +211,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_lets_nothing_be_flushed_is_given_up() {
+    async fn a_blocked_flush_times_out() {
         let time = ManualTime::default();
-        let mut near = StallTimeoutStream::new(Full, &time.clock(), seat(&time), HEAD, STALL);
+        let mut near =
+            StallTimeoutStream::new(BlockedWriter, &time.clock(), new_slot(&time), HEAD, STALL);
         near.write_all(&[0; 20]).await.unwrap();
         {
             let flushing = near.flush();
@@ -227,9 +227,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_does_not_take_bytes_is_given_up() {
+    async fn a_blocked_write_times_out() {
         let time = ManualTime::default();
-        let (mut near, mut far) = watched(&time);
+        let (mut near, mut far) = stream_pair(&time);
         {
             let writing = near.write_all(&[0; 20]);
             tokio::pin!(writing);
@@ -246,7 +246,7 @@ mod tests {
     }
 
     /// Sends bytes and reads them.
-    async fn hear(
+    async fn transfer(
         near: &mut StallTimeoutStream<DuplexStream>,
         far: &mut DuplexStream,
         sent: &[u8],
@@ -257,7 +257,10 @@ mod tests {
     }
 
     /// Whether the wait for more ends when the time for a head is over.
-    async fn is_given_up(time: &ManualTime, near: &mut StallTimeoutStream<DuplexStream>) -> bool {
+    async fn read_times_out(
+        time: &ManualTime,
+        near: &mut StallTimeoutStream<DuplexStream>,
+    ) -> bool {
         let mut buf = [0; 1];
         let reading = near.read_exact(&mut buf);
         tokio::pin!(reading);
@@ -273,33 +276,33 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_peer_that_begins_a_head_has_to_finish_it() {
+    async fn incomplete_headers_time_out() {
         for sent in [&b"P"[..], b"PRI * ", b"G", b"POST / HTTP/1.1\r\n", b"PRIX"] {
             let time = ManualTime::default();
-            let (mut near, mut far) = watched(&time);
-            hear(&mut near, &mut far, sent).await;
-            assert!(is_given_up(&time, &mut near).await, "{sent:?}");
+            let (mut near, mut far) = stream_pair(&time);
+            transfer(&mut near, &mut far, sent).await;
+            assert!(read_times_out(&time, &mut near).await, "{sent:?}");
         }
     }
 
     #[tokio::test]
-    async fn a_peer_may_be_silent_before_between_and_behind_its_heads() {
+    async fn silence_outside_of_headers_does_not_time_out() {
         let time = ManualTime::default();
-        let (mut near, mut far) = watched(&time);
-        assert!(!is_given_up(&time, &mut near).await);
-        hear(&mut near, &mut far, b"POST / HTTP/1.1\r\n\r\n").await;
-        let request = near.seat.begin_request();
-        assert!(!is_given_up(&time, &mut near).await);
-        hear(&mut near, &mut far, b"a body").await;
-        assert!(!is_given_up(&time, &mut near).await);
+        let (mut near, mut far) = stream_pair(&time);
+        assert!(!read_times_out(&time, &mut near).await);
+        transfer(&mut near, &mut far, b"POST / HTTP/1.1\r\n\r\n").await;
+        let request = near.slot.begin_request();
+        assert!(!read_times_out(&time, &mut near).await);
+        transfer(&mut near, &mut far, b"a body").await;
+        assert!(!read_times_out(&time, &mut near).await);
         drop(request);
-        assert!(!is_given_up(&time, &mut near).await);
-        hear(&mut near, &mut far, b"G").await;
-        assert!(is_given_up(&time, &mut near).await);
+        assert!(!read_times_out(&time, &mut near).await);
+        transfer(&mut near, &mut far, b"G").await;
+        assert!(read_times_out(&time, &mut near).await);
 
-        let (mut near, mut far) = watched(&time);
-        hear(&mut near, &mut far, PREFACE).await;
-        hear(&mut near, &mut far, b"frames").await;
-        assert!(!is_given_up(&time, &mut near).await);
+        let (mut near, mut far) = stream_pair(&time);
+        transfer(&mut near, &mut far, PREFACE).await;
+        transfer(&mut near, &mut far, b"frames").await;
+        assert!(!read_times_out(&time, &mut near).await);
     }
 }

@@ -1,4 +1,4 @@
-//! An answer during which its connection is not idle.
+//! A response body that keeps its connection busy while it streams.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -13,8 +13,8 @@ struct TrackedBody {
     _busy: InFlightGuard,
 }
 
-/// The body, at whose end the request is over. One whose length is known is there already and goes
-/// out at once.
+/// Holds `busy` until the body ends. A body of known length is already in memory and needs no
+/// tracking.
 pub(super) fn track_body(body: Body, busy: InFlightGuard) -> Body {
     match body.size_hint().exact() {
         Some(_) => body,

@@ -1,6 +1,6 @@
 //! One connection to another node. Many problems with certificates show late: a server refuses the
-//! certificate of a client after the client believes itself connected. So a link remembers what it
-//! received, for calls that fail later.
+//! certificate of a client after the client believes itself connected. So a connection remembers
+//! what it received, for calls that fail later.
 
 use std::io::{Error, ErrorKind, IoSlice, Result};
 use std::pin::Pin;
@@ -18,17 +18,17 @@ use crate::tls::{FailedHandshake, RateLimitedLog, TlsCredentials};
 /// length of a frame of more than a megabyte.
 const ALERT: [u8; 2] = [21, 3];
 
-/// Another node's address, and why it could not be talked to.
+/// Another node's address, and the last TLS error with it.
 #[derive(Debug)]
 pub(super) struct DialTarget {
     addr: String,
-    complaints: Arc<RateLimitedLog>,
+    log_limiter: Arc<RateLimitedLog>,
     refusal: Mutex<Option<String>>,
 }
 
 impl DialTarget {
-    pub(super) fn new(addr: &str, complaints: Arc<RateLimitedLog>) -> DialTarget {
-        DialTarget { addr: addr.to_owned(), complaints, refusal: Mutex::default() }
+    pub(super) fn new(addr: &str, log_limiter: Arc<RateLimitedLog>) -> DialTarget {
+        DialTarget { addr: addr.to_owned(), log_limiter, refusal: Mutex::default() }
     }
 
     /// Why there is no connection, if certificates are the cause.
@@ -36,10 +36,10 @@ impl DialTarget {
         self.refusal.lock().clone()
     }
 
-    /// Notes that the two sides do not fit, and logs it once.
+    /// Records a TLS mismatch, and logs it with a rate limit.
     fn record_refusal(&self, why: &str) -> String {
         let text = format!("cannot connect to {}: {why}", self.addr);
-        if self.complaints.is_news(&text) {
+        if self.log_limiter.should_log(&text) {
             tracing::warn!("{text}");
         }
         *self.refusal.lock() = Some(text.clone());
@@ -51,8 +51,8 @@ impl DialTarget {
 pub(super) struct NodeConnection {
     wire: NodeStream,
     target: Arc<DialTarget>,
-    /// Whether the other side has said anything that it says only to those whom it accepts.
-    heard: bool,
+    /// Whether the peer has sent application data, which shows that it accepted this side.
+    is_accepted: bool,
 }
 
 enum NodeStream {
@@ -61,7 +61,7 @@ enum NodeStream {
 }
 
 impl NodeConnection {
-    /// A link over `socket`, encrypted if there are credentials.
+    /// A connection over `socket`, encrypted if there are credentials.
     pub(super) async fn establish(
         socket: TcpStream,
         credentials: Option<&TlsCredentials>,
@@ -74,12 +74,12 @@ impl NodeConnection {
                 Err(error) => return Err(explain_error(error, &target)),
             },
         };
-        Ok(NodeConnection { wire, target, heard: false })
+        Ok(NodeConnection { wire, target, is_accepted: false })
     }
 
-    /// Looks at what was read, until the other side is known to accept this one.
+    /// Checks the first bytes for a TLS alert on a plain-text connection.
     fn on_read(&mut self, bytes: &[u8]) -> Result<()> {
-        if self.heard || bytes.is_empty() {
+        if self.is_accepted || bytes.is_empty() {
             return Ok(());
         }
         if matches!(self.wire, NodeStream::Plain(_)) && bytes.starts_with(&ALERT) {
@@ -87,7 +87,7 @@ impl NodeConnection {
                 "it uses TLS, but this process has no certificate (set rpc.tls, or --tls-cert)";
             return Err(Error::new(ErrorKind::InvalidData, self.target.record_refusal(why)));
         }
-        self.heard = true;
+        self.is_accepted = true;
         *self.target.refusal.lock() = None;
         Ok(())
     }
@@ -99,7 +99,7 @@ impl NodeConnection {
     /// of the stream.
     fn on_write<T>(&mut self, cx: &mut Context<'_>, result: Poll<Result<T>>) -> Poll<Result<T>> {
         let Poll::Ready(Err(error)) = result else { return result };
-        if self.heard {
+        if self.is_accepted {
             return Poll::Ready(Err(error));
         }
         let mut space = [0; 256];

@@ -1,4 +1,4 @@
-//! Connecting to other nodes, in plain text or encrypted, and saying why it did not work.
+//! Connects to other nodes, with or without TLS, and explains failures.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,19 +18,19 @@ use super::{BoxError, Channel};
 use crate::tls::{RateLimitedLog, TlsCredentials};
 
 /// How long a connection may take to be made.
-const CONNECT_MAX: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How this process connects to other nodes. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Dialer {
     credentials: Option<TlsCredentials>,
-    complaints: Arc<RateLimitedLog>,
+    log_limiter: Arc<RateLimitedLog>,
 }
 
 impl Dialer {
     /// Connects with these certificates, or in plain text where there are none.
     pub fn new(clock: &Clock, credentials: Option<TlsCredentials>) -> Dialer {
-        Dialer { credentials, complaints: Arc::new(RateLimitedLog::new(clock)) }
+        Dialer { credentials, log_limiter: Arc::new(RateLimitedLog::new(clock)) }
     }
 
     /// Connects in plain text.
@@ -43,15 +43,15 @@ impl Dialer {
     /// # Errors
     /// [`ErrorKind::Invalid`] if it is not an address.
     pub fn connect(&self, addr: &str) -> Result<Channel, ServiceError> {
-        // Where the connection is encrypted, that is done below HTTP, which knows nothing of it.
+        // The scheme is always `http`, because the connector adds TLS below it.
         let endpoint = Endpoint::from_shared(format!("http://{addr}")).map_err(|error| {
             let message = format!("invalid address {addr:?}: {error}");
             ServiceError::new(ErrorKind::Invalid, "bad_address", message)
         })?;
-        let target = Arc::new(DialTarget::new(addr, self.complaints.clone()));
+        let target = Arc::new(DialTarget::new(addr, self.log_limiter.clone()));
         let mut sockets = HttpConnector::new();
         sockets.set_nodelay(true);
-        sockets.set_connect_timeout(Some(CONNECT_MAX));
+        sockets.set_connect_timeout(Some(CONNECT_TIMEOUT));
         let (credentials, known) = (self.credentials.clone(), target.clone());
         let connector = tower::service_fn(move |uri: Uri| {
             let mut sockets = sockets.clone();
@@ -63,8 +63,8 @@ impl Dialer {
             }
         });
         let channel = endpoint
-            .connect_timeout(CONNECT_MAX)
-            // A link that was cut is noticed in time for an election, and its connection made anew.
+            .connect_timeout(CONNECT_TIMEOUT)
+            // Detect a broken connection and reconnect in time for an election.
             .http2_keep_alive_interval(Duration::from_secs(3))
             .keep_alive_timeout(Duration::from_secs(3))
             .keep_alive_while_idle(true)

@@ -1,4 +1,4 @@
-//! A channel to whichever of several equal servers answers: the next one is taken after a failure.
+//! A channel that fails over between equivalent servers.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -7,11 +7,12 @@ use std::task::{Context, Poll};
 use futures::future::BoxFuture;
 use tonic::Code;
 use tonic::body::Body;
+use tower::util::BoxCloneSyncService;
 use tower::{Service, ServiceExt};
 
 use super::{BoxError, Channel};
 
-/// Servers that can stand in for each other, and the one that is asked now.
+/// Equivalent servers, and the index of the one in use.
 #[derive(Clone)]
 pub(super) struct FailoverChannel {
     channels: Arc<[Channel]>,
@@ -24,21 +25,21 @@ impl FailoverChannel {
     }
 }
 
-/// A call on its way. If nothing good comes of it, also because the caller tired of waiting, the
-/// calls after it go to the next server.
+/// A call in flight. Unless it succeeds, later calls go to the next server, also if the caller
+/// times out.
 struct FailoverAttempt {
-    asked: usize,
+    index: usize,
     current: Arc<AtomicUsize>,
-    good: bool,
+    succeeded: bool,
 }
 
 impl Drop for FailoverAttempt {
     fn drop(&mut self) {
-        if !self.good {
-            let next = self.asked.wrapping_add(1);
-            // Whoever was quicker has moved on already.
+        if !self.succeeded {
+            let next = self.index.wrapping_add(1);
+            // Another failed call may have advanced the index already.
             let _ = self.current.compare_exchange(
-                self.asked,
+                self.index,
                 next,
                 Ordering::Relaxed,
                 Ordering::Relaxed,
@@ -57,23 +58,32 @@ impl Service<http::Request<Body>> for FailoverChannel {
     }
 
     fn call(&mut self, request: http::Request<Body>) -> Self::Future {
-        let asked = self.current.load(Ordering::Relaxed);
-        let channel = self.channels.get(asked % self.channels.len().max(1)).cloned();
+        let index = self.current.load(Ordering::Relaxed);
+        let channel = self.channels.get(index % self.channels.len().max(1)).cloned();
         let current = self.current.clone();
         Box::pin(async move {
             let Some(channel) = channel else { return Err("no server is known".into()) };
-            let mut attempt = FailoverAttempt { asked, current, good: false };
-            let answer = channel.oneshot(request).await;
-            attempt.good = answer.as_ref().is_ok_and(|answer| !is_away(answer));
-            answer
+            let mut attempt = FailoverAttempt { index, current, succeeded: false };
+            let response = channel.oneshot(request).await;
+            attempt.succeeded = response.as_ref().is_ok_and(|response| !is_unavailable(response));
+            response
         })
     }
 }
 
-/// Whether the server says that it cannot be asked now.
-fn is_away(answer: &http::Response<Body>) -> bool {
-    let code = answer.headers().get("grpc-status").map(|value| Code::from_bytes(value.as_bytes()));
+/// Whether the response has the gRPC status `UNAVAILABLE`.
+fn is_unavailable(response: &http::Response<Body>) -> bool {
+    let code =
+        response.headers().get("grpc-status").map(|value| Code::from_bytes(value.as_bytes()));
     code == Some(Code::Unavailable)
+}
+
+impl Channel {
+    /// A channel that uses one of several equivalent servers until it fails, and then the next.
+    /// Failed calls are not retried.
+    pub fn with_failover(channels: Vec<Channel>) -> Channel {
+        Channel(BoxCloneSyncService::new(FailoverChannel::new(channels)))
+    }
 }
 
 #[cfg(test)]
@@ -86,32 +96,32 @@ mod tests {
 
     fn server(name: &'static str, code: Option<&'static str>) -> Channel {
         Channel::local(service_fn(move |_: http::Request<Body>| async move {
-            let mut answer = http::Response::builder().header("name", name);
+            let mut response = http::Response::builder().header("name", name);
             if let Some(code) = code {
-                answer = answer.header("grpc-status", code);
+                response = response.header("grpc-status", code);
             }
-            Ok::<_, Infallible>(answer.body(Body::empty()).unwrap())
+            Ok::<_, Infallible>(response.body(Body::empty()).unwrap())
         }))
     }
 
-    async fn ask(channel: &Channel) -> String {
-        let answer = channel.clone().oneshot(http::Request::new(Body::empty())).await.unwrap();
-        answer.headers()["name"].to_str().unwrap().to_owned()
+    async fn send_request(channel: &Channel) -> String {
+        let response = channel.clone().oneshot(http::Request::new(Body::empty())).await.unwrap();
+        response.headers()["name"].to_str().unwrap().to_owned()
     }
 
     #[tokio::test]
-    async fn a_server_that_is_away_is_left_for_the_next() {
+    async fn fails_over_from_an_unavailable_server() {
         let servers = vec![server("away", Some("14")), server("invalid", Some("3"))];
         let channel = Channel::with_failover(servers);
-        let mut asked = Vec::new();
+        let mut index = Vec::new();
         for _ in 0..3 {
-            asked.push(ask(&channel).await);
+            index.push(send_request(&channel).await);
         }
-        assert_eq!(asked, ["away", "invalid", "invalid"]);
+        assert_eq!(index, ["away", "invalid", "invalid"]);
     }
 
     #[tokio::test]
-    async fn a_server_that_hangs_is_left_for_the_next() {
+    async fn fails_over_from_a_hanging_server() {
         let hangs = Channel::local(service_fn(|_: http::Request<Body>| {
             std::future::pending::<Result<http::Response<Body>, Infallible>>()
         }));
@@ -120,6 +130,6 @@ mod tests {
         let mut hanging = Box::pin(hanging);
         assert!(futures::poll!(&mut hanging).is_pending());
         drop(hanging);
-        assert_eq!(ask(&channel).await, "good");
+        assert_eq!(send_request(&channel).await, "good");
     }
 }

@@ -9,7 +9,7 @@ use parking_lot::RwLock;
 
 use super::{Channel, Dialer};
 
-/// Addresses with a connection; past it all are forgotten and made again when next needed.
+/// The maximum number of pooled connections. Beyond it, the pool is cleared and refills on demand.
 const ADDRESSES_MAX: usize = 8_192;
 
 /// How a connection to a `host:port` is made.
@@ -24,8 +24,8 @@ pub struct ChannelPool {
 
 #[derive(Debug, Default)]
 struct PooledChannels {
-    here: BTreeMap<String, Channel>,
-    elsewhere: BTreeMap<String, Channel>,
+    local: BTreeMap<String, Channel>,
+    remote: BTreeMap<String, Channel>,
 }
 
 impl std::fmt::Debug for ChannelPool {
@@ -47,7 +47,7 @@ impl ChannelPool {
 
     /// Keeps calls to this process's own address inside it.
     pub fn set_here(&self, addr: &str, channel: Channel) {
-        self.channels.write().here.insert(addr.to_owned(), channel);
+        self.channels.write().local.insert(addr.to_owned(), channel);
     }
 
     /// The connection to `addr`, made on first use.
@@ -57,17 +57,17 @@ impl ChannelPool {
     pub fn get(&self, addr: &str) -> Result<Channel, ServiceError> {
         {
             let channels = self.channels.read();
-            let known = channels.here.get(addr).or_else(|| channels.elsewhere.get(addr));
+            let known = channels.local.get(addr).or_else(|| channels.remote.get(addr));
             if let Some(channel) = known {
                 return Ok(channel.clone());
             }
         }
         let channel = (self.connect)(addr)?;
         let mut channels = self.channels.write();
-        if channels.elsewhere.len() >= ADDRESSES_MAX {
-            channels.elsewhere.clear();
+        if channels.remote.len() >= ADDRESSES_MAX {
+            channels.remote.clear();
         }
-        Ok(channels.elsewhere.entry(addr.to_owned()).or_insert(channel).clone())
+        Ok(channels.remote.entry(addr.to_owned()).or_insert(channel).clone())
     }
 }
 
@@ -76,13 +76,13 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn an_address_has_one_connection_and_nonsense_none() {
+    async fn the_pool_is_bounded_and_refuses_invalid_addresses() {
         let pool = ChannelPool::new(Dialer::plain(&clew_runtime::Clock::system()));
         assert!(pool.get("no address").is_err());
         for port in 0..ADDRESSES_MAX + 2 {
             pool.get(&format!("10.0.0.1:{port}")).unwrap();
             pool.get("10.0.0.1:0").unwrap();
         }
-        assert!(pool.channels.read().elsewhere.len() <= ADDRESSES_MAX);
+        assert!(pool.channels.read().remote.len() <= ADDRESSES_MAX);
     }
 }

@@ -17,7 +17,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_bytes_have_an_end_or_none() {
+    fn damaged_certificates_do_not_panic() {
         let pem = include_bytes!("../../../tests/certificates/ours-2060.pem");
         let mut der = CertificateDer::from_pem_slice(pem).unwrap().to_vec();
         // Behind 2049 times have four digits for the year.

@@ -1,5 +1,4 @@
-//! From the files named in the settings to what rustls works with, and what is wrong with them in
-//! words that name the setting.
+//! Builds rustls configurations from PEM files. Errors name the setting.
 
 use std::sync::Arc;
 
@@ -55,38 +54,37 @@ impl TlsFile {
 pub(super) struct TlsFiles {
     /// What the port is called in metrics and logs.
     pub(super) port: &'static str,
-    /// The authorities whose signature clients need; a missing one asks clients for nothing.
-    pub(super) authorities: TlsFile,
+    /// The CAs for client certificates. Without them, clients need no certificate.
+    pub(super) ca: TlsFile,
     pub(super) certificate: TlsFile,
     pub(super) key: TlsFile,
-    /// The name of every server, and the setting that says it, where this process also calls others
-    /// with the same certificate.
+    /// The server name and its setting, if the certificate is also used for outgoing calls.
     pub(super) peers: Option<TlsFile>,
 }
 
 /// What is in the files.
 #[derive(PartialEq, Eq)]
 pub(super) struct TlsFileContents {
-    authorities: Option<Vec<u8>>,
+    ca: Option<Vec<u8>>,
     certificate: Vec<u8>,
     key: Vec<u8>,
 }
 
-/// What connections are made from.
+/// The rustls configurations of one port.
 #[derive(Clone)]
 pub(super) struct RustlsConfigs {
     pub(super) server: Arc<ServerConfig>,
-    /// For calls to others, and the name that they have to have.
+    /// The configuration for outgoing calls, and the server name to verify.
     pub(super) client: Option<(Arc<ClientConfig>, ServerName<'static>)>,
     /// The end of the certificate's validity, in Unix seconds.
     pub(super) not_after: u64,
 }
 
 impl TlsFiles {
-    /// Whether the settings name the files that they have to; `false` if they name none.
+    /// Whether TLS is configured. An incomplete set of files is an error.
     pub(super) fn are_configured(&self) -> Result<bool, ConfigError> {
         let needs_authorities = self.peers.is_some();
-        let all = [&self.authorities, &self.certificate, &self.key];
+        let all = [&self.ca, &self.certificate, &self.key];
         if !all.iter().any(|file| file.is_given()) {
             return Ok(false);
         }
@@ -100,16 +98,16 @@ impl TlsFiles {
     }
 
     pub(super) fn read(&self) -> Result<TlsFileContents, ConfigError> {
-        let authorities = self.authorities.is_given().then(|| self.authorities.read());
+        let ca = self.ca.is_given().then(|| self.ca.read());
         Ok(TlsFileContents {
-            authorities: authorities.transpose()?,
+            ca: ca.transpose()?,
             certificate: self.certificate.read()?,
             key: self.key.read()?,
         })
     }
 
-    /// Both sides of connections, if the files belong together and other nodes with the same
-    /// authorities would take them.
+    /// Builds the server and client configurations. Fails if the files do not match, or if nodes
+    /// with the same CAs would reject them.
     pub(super) fn build_configs(
         &self,
         contents: &TlsFileContents,
@@ -124,7 +122,7 @@ impl TlsFiles {
         let not_after = ends.and_then(|ends| ends.into_iter().min());
         let not_after =
             not_after.ok_or_else(|| self.certificate.config_error("not a certificate"))?;
-        let roots = match &contents.authorities {
+        let roots = match &contents.ca {
             Some(bytes) => Some(Arc::new(self.root_store(bytes)?)),
             None => None,
         };
@@ -140,13 +138,14 @@ impl TlsFiles {
 
     fn root_store(&self, bytes: &[u8]) -> Result<RootCertStore, ConfigError> {
         let mut roots = RootCertStore::empty();
-        for certificate in parse_certificates(&self.authorities, bytes)? {
-            roots.add(certificate).map_err(|error| self.authorities.config_error(error))?;
+        for certificate in parse_certificates(&self.ca, bytes)? {
+            roots.add(certificate).map_err(|error| self.ca.config_error(error))?;
         }
         Ok(roots)
     }
 
-    /// The calling side; checks that the other side of the same files would agree.
+    /// Builds the client configuration, after checking that a peer with the same files would accept
+    /// the certificate.
     fn client_config(
         &self,
         peers: &TlsFile,
@@ -161,7 +160,7 @@ impl TlsFiles {
         })?;
         let provider = crypto_provider();
         let verifier = WebPkiServerVerifier::builder_with_provider(roots.clone(), provider.clone());
-        let verifier = verifier.build().map_err(|error| self.authorities.config_error(error))?;
+        let verifier = verifier.build().map_err(|error| self.ca.config_error(error))?;
         if let Some((own, above)) = chain.split_first() {
             let now = RustlsClock(clock.clone()).now();
             verifier
@@ -179,12 +178,11 @@ impl TlsFiles {
             .with_client_auth_cert(chain.to_vec(), key.clone_key())
             .map_err(|error| self.key_mismatch_error(&error))?;
         config.alpn_protocols = vec![HTTP2.to_vec()];
-        // A connection lasts for long, and a new one has to be checked again.
+        // Connections are long-lived, and each new one must verify the certificate again.
         config.resumption = Resumption::disabled();
         Ok((Arc::new(config), name))
     }
 
-    /// The answering side.
     fn server_config(
         &self,
         roots: Option<&Arc<RootCertStore>>,
@@ -222,7 +220,7 @@ impl TlsFiles {
     ) -> Result<Arc<dyn rustls::server::danger::ClientCertVerifier>, ConfigError> {
         let verifier =
             WebPkiClientVerifier::builder_with_provider(roots.clone(), crypto_provider());
-        verifier.build().map_err(|error| self.authorities.config_error(error))
+        verifier.build().map_err(|error| self.ca.config_error(error))
     }
 
     fn untrusted_certificate_error(&self, side: &str, error: &rustls::Error) -> ConfigError {
@@ -232,7 +230,7 @@ impl TlsFiles {
         };
         self.certificate.config_error(format!(
             "other nodes would reject it as a {side} certificate, given the CAs in {}: {why}",
-            self.authorities.path
+            self.ca.path
         ))
     }
 

@@ -8,15 +8,14 @@ use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 /// Why a handshake failed.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct FailedHandshake {
-    /// A word for metrics.
+    /// The value of the `reason` label in metrics.
     pub(crate) reason: &'static str,
     /// What the other side did.
     pub(crate) text: String,
 }
 
 impl FailedHandshake {
-    /// What `error` says about the other side; nothing if the connection just broke, as that of a
-    /// probe that only looks whether the port is open.
+    /// Classifies a TLS error; `None` if the connection just closed, as that of a TCP probe does.
     pub(crate) fn from_error(error: &io::Error) -> Option<FailedHandshake> {
         let error = error.get_ref()?.downcast_ref::<Error>()?;
         let refusal = |reason, text: String| Some(FailedHandshake { reason, text });
@@ -89,18 +88,18 @@ fn describe_alert(alert: AlertDescription) -> String {
 mod tests {
     use super::*;
 
-    fn of(error: Error) -> FailedHandshake {
+    fn classify(error: Error) -> FailedHandshake {
         FailedHandshake::from_error(&io::Error::new(io::ErrorKind::InvalidData, error)).unwrap()
     }
 
     #[test]
-    fn what_went_wrong_is_said_in_words() {
-        let plain = of(Error::InvalidMessage(InvalidMessage::InvalidContentType));
+    fn handshake_errors_are_explained() {
+        let plain = classify(Error::InvalidMessage(InvalidMessage::InvalidContentType));
         assert_eq!((plain.reason, &*plain.text), ("plain_text", "it does not speak TLS"));
-        let unknown = of(Error::InvalidCertificate(CertificateError::UnknownIssuer));
+        let unknown = classify(Error::InvalidCertificate(CertificateError::UnknownIssuer));
         assert_eq!(unknown.reason, "certificate");
         assert!(unknown.text.contains("not signed by a known CA"), "{unknown:?}");
-        let refused = of(Error::AlertReceived(AlertDescription::UnknownCA));
+        let refused = classify(Error::AlertReceived(AlertDescription::UnknownCA));
         assert_eq!(refused.reason, "refused_by_peer");
         assert_eq!(
             FailedHandshake::from_error(&io::Error::from(io::ErrorKind::UnexpectedEof)),

@@ -12,12 +12,12 @@ use x509_cert::name::RelativeDistinguishedName;
 /// The types of strings that are ASCII or UTF-8.
 const TEXT_TAGS: [Tag; 3] = [Tag::Utf8String, Tag::PrintableString, Tag::Ia5String];
 
-/// Who a client is according to its certificate, which was checked: an extension of its requests.
+/// A request extension with the names in the verified client certificate.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClientNames(pub Arc<[String]>);
 
 impl ClientNames {
-    /// Those of a certificate; none if it cannot be read.
+    /// Extracts the names; none if the certificate cannot be parsed.
     pub fn from_certificate(certificate: &CertificateDer<'_>) -> ClientNames {
         let Ok(parsed) = EndEntityCert::try_from(certificate) else {
             return ClientNames::default();

@@ -7,35 +7,35 @@ use std::time::Duration;
 use clew_runtime::Clock;
 use parking_lot::Mutex;
 
-/// How long a complaint that was made need not be made again.
-const QUIET: Duration = Duration::from_secs(600);
+/// How long a logged message is suppressed.
+const SUPPRESSION_PERIOD: Duration = Duration::from_secs(600);
 
-/// Complaints that are remembered; past it all are forgotten, so that some are made again.
+/// The maximum number of tracked messages. Beyond it, all are forgotten and may be logged again.
 const REMEMBERED_MAX: usize = 1_024;
 
-/// What was complained of, and when.
+/// Remembers when each message was last logged.
 #[derive(Debug)]
 pub(crate) struct RateLimitedLog {
     clock: Clock,
-    made: Mutex<BTreeMap<String, Duration>>,
+    logged_at: Mutex<BTreeMap<String, Duration>>,
 }
 
 impl RateLimitedLog {
     pub(crate) fn new(clock: &Clock) -> RateLimitedLog {
-        RateLimitedLog { clock: clock.clone(), made: Mutex::default() }
+        RateLimitedLog { clock: clock.clone(), logged_at: Mutex::default() }
     }
 
-    /// Whether this was not said lately. Whoever asks says it.
-    pub(crate) fn is_news(&self, what: &str) -> bool {
+    /// Whether the message was not logged recently. If so, records it as logged.
+    pub(crate) fn should_log(&self, what: &str) -> bool {
         let now = self.clock.monotonic();
-        let mut made = self.made.lock();
-        if made.get(what).is_some_and(|at| now.saturating_sub(*at) < QUIET) {
+        let mut logged_at = self.logged_at.lock();
+        if logged_at.get(what).is_some_and(|at| now.saturating_sub(*at) < SUPPRESSION_PERIOD) {
             return false;
         }
-        if made.len() >= REMEMBERED_MAX {
-            made.clear();
+        if logged_at.len() >= REMEMBERED_MAX {
+            logged_at.clear();
         }
-        made.insert(what.to_owned(), now);
+        logged_at.insert(what.to_owned(), now);
         true
     }
 }
@@ -47,17 +47,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_thing_is_said_once_and_later_again() {
+    fn repeated_messages_are_suppressed_for_a_while() {
         let time = ManualTime::default();
-        let complaints = RateLimitedLog::new(&time.clock());
-        assert!(complaints.is_news("a"));
-        assert!(!complaints.is_news("a"));
-        assert!(complaints.is_news("b"));
-        time.advance(QUIET);
-        assert!(complaints.is_news("a"));
+        let log_limiter = RateLimitedLog::new(&time.clock());
+        assert!(log_limiter.should_log("a"));
+        assert!(!log_limiter.should_log("a"));
+        assert!(log_limiter.should_log("b"));
+        time.advance(SUPPRESSION_PERIOD);
+        assert!(log_limiter.should_log("a"));
         for other in 0..REMEMBERED_MAX * 2 {
-            complaints.is_news(&other.to_string());
+            log_limiter.should_log(&other.to_string());
         }
-        assert!(complaints.made.lock().len() <= REMEMBERED_MAX);
+        assert!(log_limiter.logged_at.lock().len() <= REMEMBERED_MAX);
     }
 }

@@ -8,10 +8,10 @@ use super::ByteSize;
 /// A size, or `auto` for one that is worked out from the memory of the process.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum AutoBytes {
-    /// Worked out.
+    /// Derived from the memory limit.
     #[default]
     Auto,
-    /// Given.
+    /// An explicit size.
     Bytes(u64),
 }
 

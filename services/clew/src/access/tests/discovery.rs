@@ -6,17 +6,17 @@ use reqwest::Url;
 use super::*;
 
 /// Serves files by their address.
-struct Website(HashMap<String, String>);
+struct MockWebsite(HashMap<String, String>);
 
 #[async_trait]
-impl FileFetcher for Website {
+impl FileFetcher for MockWebsite {
     async fn get(&self, url: &Url) -> Result<Vec<u8>, String> {
         let file = self.0.get(url.as_str()).ok_or("it returned status 404")?;
         Ok(file.clone().into_bytes())
     }
 }
 
-fn load(issuer: &str, website: Website) -> Result<AccessControl, ConfigError> {
+fn load(issuer: &str, website: MockWebsite) -> Result<AccessControl, ConfigError> {
     let mut config = Config::default();
     config.access.jwt = JwtConfig {
         issuer: issuer.to_owned(),
@@ -30,7 +30,7 @@ fn load(issuer: &str, website: Website) -> Result<AccessControl, ConfigError> {
 #[tokio::test]
 async fn keys_are_discovered_from_the_issuer() {
     const REALM: &str = "https://id.example/main";
-    let signer = Signer::new("first");
+    let signer = TokenSigner::new("first");
     for (issuer, announced, jwks_uri, expected) in [
         (REALM, REALM, "https://keys.example/certs", 200),
         ("https://id.example/main/", "https://id.example/main/", "https://id.example/certs", 200),
@@ -39,21 +39,25 @@ async fn keys_are_discovered_from_the_issuer() {
         (REALM, REALM, "http://127.0.0.1/certs", 503),
     ] {
         let document = json!({"issuer": announced, "jwks_uri": jwks_uri, "claims_supported": []});
-        let website = Website(HashMap::from([
+        let website = MockWebsite(HashMap::from([
             (format!("{REALM}/.well-known/openid-configuration"), document.to_string()),
             (jwks_uri.to_owned(), signer.keys()),
         ]));
         let reached = Router::new().fallback(async || "reached");
         let router = load(issuer, website).unwrap().guard(PortKind::Api, reached);
         let token = signer.token(json!({"iss": issuer}));
-        assert_eq!(ask(&router, "/api/search", false, Some(&token)).await, expected, "{document}");
+        assert_eq!(
+            request_status(&router, "/api/search", false, Some(&token)).await,
+            expected,
+            "{document}"
+        );
     }
 }
 
 #[test]
 fn discovery_needs_https() {
     for issuer in ["http://id.example", "kubernetes/serviceaccount"] {
-        let error = load(issuer, Website(HashMap::new())).err().unwrap().to_string();
+        let error = load(issuer, MockWebsite(HashMap::new())).err().unwrap().to_string();
         assert!(error.starts_with("config key access.jwt.keys: empty"), "{error}");
     }
 }

@@ -17,15 +17,15 @@ use super::*;
 const NOW: u64 = 1_800_000_000;
 
 /// Signs tokens with a key of its own.
-pub(super) struct Signer {
+pub(super) struct TokenSigner {
     id: &'static str,
     pair: Vec<u8>,
 }
 
-impl Signer {
-    pub(super) fn new(id: &'static str) -> Signer {
+impl TokenSigner {
+    pub(super) fn new(id: &'static str) -> TokenSigner {
         let pair = Ed25519KeyPair::generate_pkcs8(&SystemRandom::new()).unwrap();
-        Signer { id, pair: pair.as_ref().to_vec() }
+        TokenSigner { id, pair: pair.as_ref().to_vec() }
     }
 
     /// What the provider publishes.
@@ -48,7 +48,7 @@ impl Signer {
     }
 }
 
-/// Settings for the tokens of [`Signer`].
+/// Settings for the tokens of [`TokenSigner`].
 pub(super) fn settings() -> JwtConfig {
     JwtConfig {
         issuer: "https://id.example".to_owned(),
@@ -58,15 +58,15 @@ pub(super) fn settings() -> JwtConfig {
     }
 }
 
-/// Has keys, or does not respond. Nothing leaves the process.
+/// A mock identity provider that serves keys or is unreachable.
 #[derive(Default)]
-pub(super) struct Provider {
+pub(super) struct MockProvider {
     keys: Mutex<Option<String>>,
     asked: AtomicUsize,
 }
 
 #[async_trait]
-impl FileFetcher for Provider {
+impl FileFetcher for MockProvider {
     async fn get(&self, url: &Url) -> Result<Vec<u8>, String> {
         assert_eq!(url.as_str(), settings().keys);
         self.asked.fetch_add(1, Ordering::Relaxed);
@@ -75,26 +75,27 @@ impl FileFetcher for Provider {
 }
 
 #[tokio::test]
-async fn keys_change_and_outlast_their_provider() {
-    let (time, provider) = (ManualTime::at(UnixNanos::from_seconds(NOW)), Provider::default());
+async fn keys_rotate_and_survive_provider_outages() {
+    let (time, provider) = (ManualTime::at(UnixNanos::from_seconds(NOW)), MockProvider::default());
     let provider = Arc::new(provider);
     let mut config = Config::default();
     config.access.jwt = JwtConfig { rights: vec!["read".to_owned()], ..settings() };
     let deps = Deps { clock: time.clock(), ..Deps::system(1) };
     let access = AccessControl::load(&config, provider.clone(), &deps).unwrap();
     let router = access.guard(PortKind::Api, Router::new().fallback(async || "reached"));
-    let [first, second] = ["first", "second"].map(Signer::new);
+    let [first, second] = ["first", "second"].map(TokenSigner::new);
     let [old, new] = [&first, &second].map(|signer| signer.token(json!({})));
-    let search = async |token: &str| ask(&router, "/api/search", false, Some(token)).await;
+    let search =
+        async |token: &str| request_status(&router, "/api/search", false, Some(token)).await;
 
     // The token may be good, so the client is to try again.
     assert_eq!(search(&old).await, 503);
     let request = Request::get("/api/search").header("authorization", &old);
     time.advance(Duration::from_millis(2_500));
-    let answer = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
-    assert_eq!(answer.headers()["retry-after"], "8");
-    assert_eq!(ask(&router, "/ready", false, None).await, 200);
-    // However many ask, the provider is asked once.
+    let response = router.clone().oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+    assert_eq!(response.headers()["retry-after"], "8");
+    assert_eq!(request_status(&router, "/ready", false, None).await, 200);
+    // The keys are fetched only once for all these requests.
     assert_eq!(provider.asked.load(Ordering::Relaxed), 1);
 
     *provider.keys.lock() = Some(first.keys());
@@ -111,11 +112,11 @@ async fn keys_change_and_outlast_their_provider() {
 }
 
 #[test]
-fn keys_come_from_where_nobody_can_change_them() {
+fn key_urls_need_https_or_loopback() {
     let load = |keys: &str| {
         let mut config = Config::default();
         config.access.jwt = JwtConfig { keys: keys.to_owned(), ..settings() };
-        AccessControl::load(&config, Arc::new(Provider::default()), &Deps::system(1)).err()
+        AccessControl::load(&config, Arc::new(MockProvider::default()), &Deps::system(1)).err()
     };
     for good in ["https://id.example/keys", "http://127.0.0.1/keys", "http://[::1]/"] {
         assert!(load(good).is_none(), "{good}");
