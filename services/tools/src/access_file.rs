@@ -9,7 +9,8 @@ use clew_config::yaml::{self, DuplicateKey};
 /// What is wrong with the file, and where.
 pub fn parse_entries(bytes: &[u8]) -> Result<Vec<CredentialEntry>, String> {
     let document = yaml::read(bytes).map_err(|error| format!("invalid YAML: {error}"))?;
-    // Elsewhere the later key wins. Here, that could give a token the permissions of the next entry.
+    // Elsewhere the later key wins. Here, that could give a token the permissions of the next
+    // entry.
     if let Some(DuplicateKey { key, first, second }) = document.repeated.first() {
         return Err(format!(
             "{key:?} is set on line {first} and again on line {second}: begin each entry with `- `"
@@ -21,7 +22,7 @@ pub fn parse_entries(bytes: &[u8]) -> Result<Vec<CredentialEntry>, String> {
 /// Formats an entry as an item of the list.
 ///
 /// # Errors
-/// None with what an entry can hold.
+/// Serialization cannot fail for the fields of an entry.
 pub fn format_entry(entry: &CredentialEntry) -> Result<String, String> {
     serde_yaml_ng::to_string(&[entry]).map_err(|error| error.to_string())
 }
@@ -48,7 +49,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_written_is_read_again() {
+    fn entries_round_trip() {
         for name in ["grafana", "null", "~", "007", "1e3", "on", "*", "<<", "# a", " é ", "a'\"b"]
         {
             let entry = entry(name, &[name]);

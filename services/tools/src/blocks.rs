@@ -18,53 +18,53 @@ use clew_runtime::Deps;
 use clew_storage::Bucket;
 use clew_wiring::Config;
 
+use self::listing::all_blocks;
 pub(crate) use self::quarantined::{QuarantineRow, lift_one, quarantined};
-use self::read::open;
 pub(crate) use self::read::{BlockReadError, verify};
+use self::read::{object_error, open};
 use crate::cli::{AnalyseArgs, BlockArgs, BlockCommand};
-use crate::cluster::catalog;
-use crate::metastore::{MetastoreArgs, MetastoreConnection};
+use crate::metastore::{MetastoreArgs, MetastoreConnection, catalog};
 
 /// Number of threads for decoding.
 const COMPUTE_THREADS: usize = 2;
 
-/// Runs `clew block` and writes its output to `sink` in pieces.
+/// Runs `clew block` and writes its output to `sink` in chunks.
 pub async fn run(blocks: BlockArgs, sink: &mut dyn FnMut(&[u8])) -> Result<(), String> {
     let BlockArgs { member, command } = blocks;
     let print = &mut |text: &str| sink(text.as_bytes());
     match command {
         BlockCommand::List { tenant, json } => {
             let metastore = member.connect(MutualTlsConfig::default())?;
-            let view = view(&metastore, tenant.as_deref()).await?;
+            let view = fetch_view(&metastore, tenant.as_deref()).await?;
             print(&if json { listing::json(&view) } else { listing::text(&view) });
         }
         BlockCommand::Show { object, options } => {
             let (bucket, object) = open_object(options, member, &object).await?;
-            for place in &object.tenants {
-                let block = open(&bucket, object.key, place).await;
-                let block = block.map_err(|fault| object_error(object.key, &fault))?;
-                print(&format!("{:#}\n", listing::describe(&object, place, &block)));
+            for block_meta in &object.tenants {
+                let block = open(&bucket, object.key, block_meta).await;
+                let block = block.map_err(|error| object_error(object.key, &error))?;
+                print(&format!("{:#}\n", listing::describe(&object, block_meta, &block)));
             }
         }
         BlockCommand::Verify { objects, options } => {
             let (bucket, metastore) = bucket_and_metastore(options, member)?;
-            let view = view(&metastore, None).await?;
-            let all = every_object(&view);
-            let wanted = |key: &ObjectKey| {
+            let view = fetch_view(&metastore, None).await?;
+            let all = all_objects(&view);
+            let selected = |key: &ObjectKey| {
                 objects.is_empty() || objects.iter().any(|name| *name == key.to_string())
             };
             let mut damaged = 0;
             let mut checked = 0;
-            for object in all.values().filter(|object| wanted(&object.key)) {
-                for place in &object.tenants {
+            for object in all.values().filter(|object| selected(&object.key)) {
+                for block_meta in &object.tenants {
                     checked += 1;
-                    match verify(&bucket, object.key, place).await {
+                    match verify(&bucket, object.key, block_meta).await {
                         Ok(()) => {}
-                        Err(fault) if is_of_the_block(&fault) => {
+                        Err(error) if is_block_damage(&error) => {
                             damaged += 1;
-                            print(&format!("{} {}: {fault}\n", object.key, place.tenant));
+                            print(&format!("{} {}: {error}\n", object.key, block_meta.tenant));
                         }
-                        Err(fault) => return Err(object_error(object.key, &fault)),
+                        Err(error) => return Err(object_error(object.key, &error)),
                     }
                 }
             }
@@ -93,25 +93,22 @@ pub async fn run(blocks: BlockArgs, sink: &mut dyn FnMut(&[u8])) -> Result<(), S
         BlockCommand::Export { object, tenant, format, options } => {
             let (bucket, object) = open_object(options, member, &object).await?;
             let tenant = tenant.as_deref().map(parse_tenant).transpose()?;
-            let wanted =
-                |place: &&TenantBlock| tenant.as_ref().is_none_or(|tenant| *tenant == place.tenant);
-            let places: Vec<&TenantBlock> = object.tenants.iter().filter(wanted).collect();
-            if let Some(tenant) = tenant.filter(|_| places.is_empty()) {
+            let selected = |block_meta: &&TenantBlock| {
+                tenant.as_ref().is_none_or(|tenant| *tenant == block_meta.tenant)
+            };
+            let block_metas: Vec<&TenantBlock> = object.tenants.iter().filter(selected).collect();
+            if let Some(tenant) = tenant.filter(|_| block_metas.is_empty()) {
                 return Err(format!("{} has no block of tenant {tenant}", object.key));
             }
-            export::run(&bucket, object.key, places, format, sink).await?;
+            export::run(&bucket, object.key, block_metas, format, sink).await?;
         }
     }
     Ok(())
 }
 
 /// Whether the error is about the block itself, not about access to it.
-fn is_of_the_block(fault: &BlockReadError) -> bool {
-    matches!(fault.kind(), ErrorKind::Corrupt | ErrorKind::NotFound)
-}
-
-fn object_error(key: ObjectKey, fault: &BlockReadError) -> String {
-    format!("{key}: {fault}")
+fn is_block_damage(error: &BlockReadError) -> bool {
+    matches!(error.kind(), ErrorKind::Corrupt | ErrorKind::NotFound)
 }
 
 fn parse_tenant(tenant: &str) -> Result<TenantId, String> {
@@ -125,20 +122,20 @@ pub async fn analyse(analyse: AnalyseArgs, print: &mut dyn FnMut(&str)) -> Resul
     if let Some(tenant) = &tenant {
         parse_tenant(tenant)?;
     }
-    let view = view(&metastore, tenant.as_deref()).await?;
+    let view = fetch_view(&metastore, tenant.as_deref()).await?;
     if let Some(tenant) = tenant.filter(|_| view.tenants().next().is_none()) {
         return Err(format!("tenant {tenant} has no blocks"));
     }
     let mut sections: BTreeMap<String, u64> = BTreeMap::new();
     let mut keys: BTreeMap<(String, String), [u64; 3]> = BTreeMap::new();
     let (mut bytes, mut spans, mut blocks) = (0u64, 0u64, 0u64);
-    for (tenant, object) in every_block(&view) {
-        let Some(place) = object.block(&tenant) else { continue };
-        let block = open(&bucket, object.key, place).await;
-        let block = block.map_err(|fault| object_error(object.key, &fault))?;
+    for (tenant, object) in all_blocks(&view) {
+        let Some(block_meta) = object.block(&tenant) else { continue };
+        let block = open(&bucket, object.key, block_meta).await;
+        let block = block.map_err(|error| object_error(object.key, &error))?;
         blocks += 1;
-        bytes += place.length;
-        spans += place.spans;
+        bytes += block_meta.length;
+        spans += block_meta.spans;
         for section in &block.footer().sections {
             let name = clew_block::SectionKind::name_from_code(section.kind).unwrap_or("other");
             *sections.entry(name.to_owned()).or_default() +=
@@ -187,15 +184,15 @@ fn ratio(bytes: u64, spans: u64) -> f64 {
 }
 
 /// The blocks of one tenant, or of all.
-pub(crate) async fn view(
+pub(crate) async fn fetch_view(
     metastore: &MetastoreConnection,
     tenant: Option<&str>,
 ) -> Result<CatalogView, String> {
     let MetastoreConnection { addr, channel } = metastore;
-    catalog(channel).view(tenant).await.map_err(|problem| format!("{addr}: {problem}"))
+    catalog(channel).view(tenant).await.map_err(|error| format!("{addr}: {error}"))
 }
 
-/// Opens both as the settings say.
+/// Opens the bucket and connects to the metastore, as the settings say.
 pub(crate) fn bucket_and_metastore(
     options: crate::cli::ConfigArgs,
     member: MetastoreArgs,
@@ -222,16 +219,8 @@ pub(crate) fn bucket(config: &Config) -> Result<Bucket, String> {
 }
 
 /// Every live object in the view, with its blocks.
-pub(crate) fn every_object(view: &CatalogView) -> BTreeMap<ObjectKey, Arc<ObjectMeta>> {
-    every_block(view).into_iter().map(|(_, object)| (object.key, object)).collect()
-}
-
-fn every_block(view: &CatalogView) -> Vec<(TenantId, Arc<ObjectMeta>)> {
-    let tenants: Vec<&TenantId> = view.tenants().collect();
-    let blocks = tenants.into_iter().flat_map(|tenant| {
-        view.blocks(tenant).map(|(object, _)| (tenant.clone(), Arc::clone(object)))
-    });
-    blocks.collect()
+pub(crate) fn all_objects(view: &CatalogView) -> BTreeMap<ObjectKey, Arc<ObjectMeta>> {
+    all_blocks(view).into_iter().map(|(_, object)| (object.key, object)).collect()
 }
 
 async fn open_object(
@@ -241,8 +230,8 @@ async fn open_object(
 ) -> Result<(Bucket, Arc<ObjectMeta>), String> {
     let (bucket, metastore) = bucket_and_metastore(options, member)?;
     let key = ObjectKey::parse(name).map_err(|error| error.to_string())?;
-    let view = view(&metastore, None).await?;
-    let object = every_object(&view).remove(&key);
+    let view = fetch_view(&metastore, None).await?;
+    let object = all_objects(&view).remove(&key);
     let object = object.ok_or_else(|| format!("no object {name} in the catalog"))?;
     Ok((bucket, object))
 }
@@ -252,7 +241,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_of_senders_cannot_write_on_the_terminal() {
+    fn control_characters_are_escaped() {
         assert_eq!(escape_for_terminal("http.route é 名"), "http.route é 名");
         assert_eq!(escape_for_terminal("a\u{1b}[2Jb\n\tc"), "a\\u{1b}[2Jb\\n\\tc");
         assert_eq!(escape_for_terminal("a\u{9b}b\u{202e}c"), "a\\u{9b}b\\u{202e}c");

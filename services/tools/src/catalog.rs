@@ -22,17 +22,16 @@ use serde_json::{Value, json};
 
 use crate::blocks::bucket;
 use crate::cli::{CatalogArgs, CatalogSubcommand, ConfigArgs, RestoreArgs};
-use crate::cluster::{apply, catalog, fetch_status, fetch_topology};
-use crate::metastore::MetastoreConnection;
+use crate::metastore::{MetastoreConnection, apply, catalog, fetch_status, fetch_topology};
 
-/// Size of the pieces in which a backup is copied.
+/// Size of the chunks in which a backup is copied.
 const COPY_BYTES: u64 = 64 << 20;
 
 /// Runs `clew catalog`.
 pub async fn run(catalog: CatalogArgs, print: &mut dyn FnMut(&str)) -> Result<(), String> {
     let CatalogArgs { member, command } = catalog;
     let MetastoreConnection { addr, channel } = member.connect(MutualTlsConfig::default())?;
-    let at = |problem: ServiceError| format!("{addr}: {problem}");
+    let at = |error: ServiceError| format!("{addr}: {error}");
     match command {
         CatalogSubcommand::Backup => print(&back_up(channel).await.map_err(at)?),
         CatalogSubcommand::List { json, options } => print(&list(options, json).await?),
@@ -128,7 +127,7 @@ fn backup_json(backup: &ListedBackup) -> Value {
         "revision": key.revision,
         "bytes": bytes,
     });
-    let told = match summary {
+    let details = match summary {
         Ok(summary) => json!({
             "takenUnixNano": summary.at.0.to_string(),
             "objects": summary.objects,
@@ -143,8 +142,8 @@ fn backup_json(backup: &ListedBackup) -> Value {
         Err(why) => json!({ "unreadable": why }),
     };
     let mut all = named;
-    if let (Value::Object(all), Value::Object(told)) = (&mut all, told) {
-        all.extend(told);
+    if let (Value::Object(all), Value::Object(details)) = (&mut all, details) {
+        all.extend(details);
     }
     all
 }
@@ -191,11 +190,11 @@ async fn restore(
     let mut client =
         CatalogServiceClient::new(channel).max_encoding_message_size(MESSAGE_BYTES_MAX);
     let request = RestoreRequest { source: Some(source), dry_run, accept_gaps };
-    let answer = client.restore(request).await?.into_inner();
-    print(&answer.report);
-    if answer.done {
-        print(&format!("restored: revision {}\n", answer.revision));
-        if answer.restarts {
+    let response = client.restore(request).await?.into_inner();
+    print(&response.report);
+    if response.done {
+        print(&format!("restored: revision {}\n", response.revision));
+        if response.restarts {
             print(
                 "the process is exiting: restart it, and start the other members with empty disks\n",
             );
@@ -234,10 +233,11 @@ fn stalled_shards(reports: &[ReplicaReport], view: &CatalogView) -> Vec<(u32, u6
 }
 
 async fn gaps(channel: &Channel, as_json: bool) -> Result<String, ServiceError> {
-    let (view, account) = (catalog(channel).shards().await?, fetch_status(channel.clone()).await?);
+    let (view, cluster_status) =
+        (catalog(channel).shards().await?, fetch_status(channel.clone()).await?);
     let reports: Vec<ReplicaReport> =
-        account.nodes.into_iter().flat_map(|node| node.replicas).collect();
-    let standing = stalled_shards(&reports, &view);
+        cluster_status.nodes.into_iter().flat_map(|node| node.replicas).collect();
+    let stalled = stalled_shards(&reports, &view);
     if as_json {
         let gaps = view.gaps.iter().map(|gap| {
             json!({
@@ -249,17 +249,17 @@ async fn gaps(channel: &Channel, as_json: bool) -> Result<String, ServiceError> 
                 "foundUnixNano": gap.at.0.to_string(),
             })
         });
-        let standing = standing.iter().map(|(shard, incarnation, from, through)| {
+        let stalled = stalled.iter().map(|(shard, incarnation, from, through)| {
             json!({ "shard": shard, "incarnation": incarnation, "from": from, "through": through })
         });
         let all = json!({
             "gaps": gaps.collect::<Vec<_>>(),
-            "standing": standing.collect::<Vec<_>>(),
+            "standing": stalled.collect::<Vec<_>>(),
         });
         return Ok(format!("{all:#}\n"));
     }
     let mut text = String::new();
-    for (shard, incarnation, from, through) in standing {
+    for (shard, incarnation, from, through) in stalled {
         // Writing into a string does not fail.
         let _ = writeln!(
             text,
@@ -279,11 +279,11 @@ async fn gaps(channel: &Channel, as_json: bool) -> Result<String, ServiceError> 
 
 async fn accept(channel: &Channel, shard: ShardId) -> Result<String, ServiceError> {
     let topology = fetch_topology(channel).await?;
-    let Some(place) = topology.shards.get(&shard) else {
+    let Some(placement) = topology.shards.get(&shard) else {
         let message = format!("there is no shard {shard}");
         return Err(ServiceError::new(ErrorKind::NotFound, "shard", message));
     };
-    match apply(channel, AcceptGap { shard, incarnation: place.incarnation }).await? {
+    match apply(channel, AcceptGap { shard, incarnation: placement.incarnation }).await? {
         GapOutcome::Done => {
             Ok(format!("shard {shard} continues; `clew catalog gaps` lists what it lost\n"))
         }

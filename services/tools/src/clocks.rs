@@ -13,8 +13,8 @@ use clew_runtime::units::HumanDuration;
 use serde_json::{Value, json};
 
 /// Whether the clocks agree, and what retention holds back, in one line.
-pub(crate) fn summary_line(account: &StatusResponse) -> String {
-    let Some(clocks) = &account.clocks else { return "not known".to_owned() };
+pub(crate) fn summary_line(cluster_status: &StatusResponse) -> String {
+    let Some(clocks) = &cluster_status.clocks else { return "not known".to_owned() };
     let mut line = match (clocks.agreed, clocks.alone) {
         (true, _) => "most agree".to_owned(),
         (false, true) => "there is only the clock of the leader".to_owned(),
@@ -29,7 +29,7 @@ pub(crate) fn summary_line(account: &StatusResponse) -> String {
     line
 }
 
-/// How wrong a node's clock is; nothing if it is right or does not tell.
+/// The offset of a node's clock; `None` if it is small or not reported.
 pub(crate) fn describe_offset(status: &NodeStatus) -> Option<String> {
     status.clock_ahead_nanos.and_then(format_offset)
 }
@@ -44,9 +44,9 @@ fn whole_seconds(duration: Duration) -> HumanDuration {
     HumanDuration(Duration::from_secs(duration.as_secs()))
 }
 
-/// The same for programs.
-pub(crate) fn json(account: &StatusResponse) -> Value {
-    account.clocks.as_ref().map_or(Value::Null, |clocks| {
+/// The state of the clocks as JSON.
+pub(crate) fn json(cluster_status: &StatusResponse) -> Value {
+    cluster_status.clocks.as_ref().map_or(Value::Null, |clocks| {
         json!({
             "agreed": clocks.agreed,
             "alone": clocks.alone,
@@ -69,8 +69,8 @@ pub(crate) fn seconds(nanos: i64) -> f64 {
 /// Confirms the clock of the leader if `is_sure`; otherwise shows what that would mean.
 pub(crate) async fn trust(channel: &Channel, is_sure: bool) -> Result<String, ServiceError> {
     if !is_sure {
-        let account = crate::cluster::fetch_status(channel.clone()).await?;
-        let (leader, clocks) = (account.leader, account.clocks.unwrap_or_default());
+        let cluster_status = crate::metastore::fetch_status(channel.clone()).await?;
+        let (leader, clocks) = (cluster_status.leader, cluster_status.clocks.unwrap_or_default());
         return Ok(format!(
             "{}\nIf this is right, repeat the command with --yes. If not, correct the clock of \
              {leader}.\n",
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_wrong_clock_is_named_with_its_way() {
+    fn clock_offsets_show_their_direction() {
         let node = |clock_ahead_nanos| NodeStatus { clock_ahead_nanos, ..NodeStatus::default() };
         let seconds = |seconds: i64| Some(seconds * 1_000_000_000);
         assert_eq!(describe_offset(&node(None)), None);

@@ -1,43 +1,24 @@
 //! `clew cluster` and `/status/cluster`: show the state of a cluster and change it.
 
 use std::fmt::Write as _;
-use std::sync::Arc;
-use std::time::Duration;
 
 use clew_catalog::{
-    AddGeneration, CatalogRequest, ForgetNode, ForgetOutcome, GenerationOutcome, NodeId, NodeState,
-    OpenOutcome, OpenShardLog, ReplicaId, RequestId, RoleSet, SetNodeState, ShardId,
-    ShardPlacement, SharedTopology, Topology,
+    AddGeneration, ForgetNode, ForgetOutcome, GenerationOutcome, NodeState, OpenOutcome,
+    OpenShardLog, ReplicaId, RequestId, RoleSet, ShardId, ShardPlacement, Topology,
 };
-use clew_metastore_client::MetastoreClient;
 use clew_model::time::format_rfc3339;
 use clew_model::{ErrorKind, UnixNanos};
-use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
+use clew_net::rpc::Channel;
 use clew_net::tls::MutualTlsConfig;
-use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
-use clew_proto::metastore::v1::{ReplicaReport, StatusRequest, StatusResponse, WatchRequest};
-use clew_runtime::{Clock, Rng, ServiceError};
+use clew_proto::metastore::v1::{ReplicaReport, StatusResponse};
+use clew_runtime::{Rng, ServiceError};
 use serde_json::{Value, json};
 
 use crate::cli::{ClusterArgs, ClusterCommand};
 use crate::clocks;
-use crate::metastore::MetastoreConnection;
-
-/// Number of replicas of a shard.
-const REPLICAS: usize = 3;
-
-/// How long to wait for the metastore. Sending the whole catalog may take a while.
-const ANSWER_MAX: Duration = Duration::from_secs(300);
-
-/// Time between two checks of a node that is being drained.
-const LOOK_DELAY: Duration = Duration::from_millis(500);
-
-/// The state of the cluster as the leader of the metastore sees it.
-pub async fn fetch_status(metastore: Channel) -> Result<StatusResponse, ServiceError> {
-    let mut client =
-        ClusterServiceClient::new(metastore).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    Ok(client.status(StatusRequest {}).await?.into_inner())
-}
+use crate::drain::{REPLICAS, drain};
+pub use crate::metastore::fetch_status;
+use crate::metastore::{MetastoreConnection, apply, fetch_topology, node_id, set_state};
 
 /// Runs `clew cluster` and returns what to print.
 pub async fn run(cluster: ClusterArgs) -> Result<String, String> {
@@ -55,106 +36,29 @@ pub async fn run(cluster: ClusterArgs) -> Result<String, String> {
         ClusterCommand::Shards { count } => grow(&channel, count).await,
         ClusterCommand::TrustClock { yes } => clocks::trust(&channel, yes).await,
     };
-    done.map_err(|problem| format!("{addr}: {problem}"))
+    done.map_err(|error| format!("{addr}: {error}"))
 }
 
 async fn status(channel: &Channel, as_json: bool) -> Result<String, ServiceError> {
-    let (topology, account) =
+    let (topology, cluster_status) =
         (fetch_topology(channel).await?, fetch_status(channel.clone()).await?);
     Ok(match as_json {
-        true => format!("{:#}\n", json(&topology, &account)),
-        false => text(&topology, &account),
+        true => format!("{:#}\n", json(&topology, &cluster_status)),
+        false => text(&topology, &cluster_status),
     })
-}
-
-pub(crate) async fn fetch_topology(channel: &Channel) -> Result<SharedTopology, ServiceError> {
-    let mut client =
-        ClusterServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let mut news = client.watch(WatchRequest::default()).await?.into_inner();
-    let unreadable = |what: String| ServiceError::new(ErrorKind::Internal, "topology", what);
-    let first = news.message().await?.ok_or_else(|| unreadable("no answer".to_owned()))?;
-    let topology = Topology::decode(&first.topology);
-    Ok(Arc::new(topology.map_err(|error| unreadable(error.to_string()))?))
-}
-
-/// Applies a command to the catalog.
-pub(crate) async fn apply<R: CatalogRequest>(
-    channel: &Channel,
-    request: R,
-) -> Result<R::Answer, ServiceError> {
-    catalog(channel).apply(request).await.map_err(ServiceError::from)
-}
-
-/// The catalog, for commands of an operator.
-pub(crate) fn catalog(channel: &Channel) -> MetastoreClient {
-    MetastoreClient::new(channel.clone(), Clock::system()).with_timeout(ANSWER_MAX)
-}
-
-pub(crate) async fn set_state(
-    channel: &Channel,
-    node: &str,
-    state: NodeState,
-) -> Result<(), ServiceError> {
-    apply(channel, SetNodeState { node: node_id(node)?, state }).await
-}
-
-fn node_id(name: &str) -> Result<NodeId, ServiceError> {
-    NodeId::parse(name)
-        .map_err(|error| ServiceError::new(ErrorKind::Invalid, "node", error.to_string()))
-}
-
-pub(crate) async fn drain(
-    channel: &Channel,
-    node: &str,
-    waits: bool,
-) -> Result<String, ServiceError> {
-    let topology = fetch_topology(channel).await?;
-    let ingesters = ingesters_without(node, &topology);
-    if ingesters == Some(0) {
-        let message =
-            format!("no other node can take the replicas of {node}: start another ingester first");
-        return Err(ServiceError::new(ErrorKind::Conflict, "nowhere_to_go", message));
-    }
-    set_state(channel, node, NodeState::Draining).await?;
-    if !waits {
-        return Ok(String::new());
-    }
-    let clock = Clock::system();
-    loop {
-        let topology = fetch_topology(channel).await?;
-        let left = topology.shards.values().filter(|place| is_on(&topology, place, node)).count();
-        if left == 0 {
-            let few = ingesters.filter(|left| *left < REPLICAS).map_or(String::new(), |left| {
-                format!(
-                    "only {left} ingesters are left, but shards need {REPLICAS} replicas: add an \
-                     ingester\n"
-                )
-            });
-            return Ok(format!("{node} has no replicas left and can be removed\n{few}"));
-        }
-        clock.sleep(LOOK_DELAY).await;
-    }
-}
-
-/// The number of ingesters that remain without this node; `None` if it is not an ingester.
-fn ingesters_without(node: &str, topology: &Topology) -> Option<usize> {
-    let ingesters = topology.nodes.iter().filter(|info| info.roles.contains(RoleSet::INGESTER));
-    let (own, others): (Vec<_>, Vec<_>) = ingesters.partition(|info| info.node.as_str() == node);
-    let stay = others.iter().filter(|info| info.state == NodeState::Active).count();
-    (!own.is_empty()).then_some(stay)
 }
 
 /// Removes a node that is unreachable and has no replicas.
 async fn forget(channel: &Channel, name: &str) -> Result<String, ServiceError> {
     let node = node_id(name)?;
-    let (topology, account) =
+    let (topology, cluster_status) =
         (fetch_topology(channel).await?, fetch_status(channel.clone()).await?);
     let refuse = |why: String| Err(ServiceError::new(ErrorKind::Conflict, "node_is_used", why));
-    if account.nodes.iter().any(|status| status.node == name && status.alive) {
+    if cluster_status.nodes.iter().any(|status| status.node == name && status.alive) {
         return refuse(format!("{name} is running and would register again: stop it first"));
     }
     let addr = topology.node(&node).map(|info| info.addr.clone());
-    if addr.is_some_and(|addr| account.voters.contains(&addr)) {
+    if addr.is_some_and(|addr| cluster_status.voters.contains(&addr)) {
         return refuse(format!("{name} is a member of the metastore"));
     }
     match apply(channel, ForgetNode { node }).await? {
@@ -165,24 +69,16 @@ async fn forget(channel: &Channel, name: &str) -> Result<String, ServiceError> {
     }
 }
 
-/// Whether the node has a replica of the shard, or will get one.
-fn is_on(topology: &Topology, place: &ShardPlacement, node: &str) -> bool {
-    let voters = place.lead.iter().flat_map(|lead| lead.voters.iter().chain(&lead.learners));
-    place.placed.iter().chain(voters).any(|replica| {
-        topology.node_for_replica(*replica).is_some_and(|info| info.node.as_str() == node)
-    })
-}
-
 /// Starts a new log for a shard on nodes that are running. Spans that were not flushed are lost.
 async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<String, ServiceError> {
-    let (topology, account) =
+    let (topology, cluster_status) =
         (fetch_topology(channel).await?, fetch_status(channel.clone()).await?);
-    let Some(place) = topology.shards.get(&shard) else {
+    let Some(placement) = topology.shards.get(&shard) else {
         let message = format!("there is no shard {shard}");
         return Err(ServiceError::new(ErrorKind::NotFound, "shard", message));
     };
-    let copies = replica_rows(&topology, &account, place);
-    if let Some(leader) = copies.iter().find(|copy| copy.report.is_some_and(|r| r.leads))
+    let rows = replica_rows(&topology, &cluster_status, placement);
+    if let Some(leader) = rows.iter().find(|row| row.report.is_some_and(|r| r.leads))
         && !force
     {
         let message = format!(
@@ -191,7 +87,7 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
         );
         return Err(ServiceError::new(ErrorKind::Conflict, "shard_is_led", message));
     }
-    let is_alive = |name: &str| account.nodes.iter().any(|n| n.node == name && n.alive);
+    let is_alive = |name: &str| cluster_status.nodes.iter().any(|n| n.node == name && n.alive);
     let able = topology.nodes.iter().filter(|info| {
         info.roles.contains(RoleSet::INGESTER)
             && info.state == NodeState::Active
@@ -199,7 +95,7 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
     });
     let mut replicas: Vec<ReplicaId> = able.filter_map(|info| info.replica).collect();
     // Prefer the nodes that the shard is assigned to, so that fewer replicas move afterwards.
-    replicas.sort_by_key(|replica| !place.placed.contains(replica));
+    replicas.sort_by_key(|replica| !placement.placed.contains(replica));
     replicas.truncate(REPLICAS);
     let rng = Rng::from_os();
     let mut request = [0; 16];
@@ -208,7 +104,7 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
     let open = OpenShardLog {
         shard,
         replicas,
-        replaces: Some(place.incarnation),
+        replaces: Some(placement.incarnation),
         request: RequestId(request),
     };
     match apply(channel, open).await? {
@@ -216,8 +112,8 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
             Ok(format!(
                 "shard {shard} has a new log, incarnation {incarnation}; incarnation {} lost all \
                  entries after {} that were not flushed\n",
-                place.incarnation,
-                watermark(&account, place)
+                placement.incarnation,
+                watermark(&cluster_status, placement)
             ))
         }
         OpenOutcome::Conflict { .. } | OpenOutcome::UnknownShard => {
@@ -254,55 +150,55 @@ pub struct ReplicaRow<'a> {
 
 pub fn replica_rows<'a>(
     topology: &Topology,
-    account: &'a StatusResponse,
-    place: &ShardPlacement,
+    cluster_status: &'a StatusResponse,
+    placement: &ShardPlacement,
 ) -> Vec<ReplicaRow<'a>> {
-    let lead = place.lead.as_ref();
-    let mut replicas: Vec<ReplicaId> = place.placed.clone();
+    let lead = placement.lead.as_ref();
+    let mut replicas: Vec<ReplicaId> = placement.placed.clone();
     for member in lead.iter().flat_map(|lead| lead.voters.iter().chain(&lead.learners)) {
         if !replicas.contains(member) {
             replicas.push(*member);
         }
     }
-    let copy = |replica: ReplicaId| {
+    let row = |replica: ReplicaId| {
         let node = topology.node_for_replica(replica);
         let node = node.map_or_else(|| "unknown".to_owned(), |info| info.node.to_string());
         let role = match lead {
             Some(lead) if lead.leader == replica => "leader",
-            Some(lead) if lead.voters.contains(&replica) && place.placed.contains(&replica) => {
+            Some(lead) if lead.voters.contains(&replica) && placement.placed.contains(&replica) => {
                 "voter"
             }
             Some(lead) if lead.voters.contains(&replica) => "leaving",
             _ => "joining",
         };
-        let reports = account.nodes.iter().filter(|status| status.alive);
+        let reports = cluster_status.nodes.iter().filter(|status| status.alive);
         let report = reports.flat_map(|status| &status.replicas).find(|report| {
-            report.shard == place.shard.0
-                && report.incarnation == place.incarnation.0
+            report.shard == placement.shard.0
+                && report.incarnation == placement.incarnation.0
                 && report.replica == replica.0
         });
         ReplicaRow { replica, node, role, report }
     };
-    replicas.into_iter().map(copy).collect()
+    replicas.into_iter().map(row).collect()
 }
 
 /// The number of entries that the slowest replica lacks.
-fn lag(copies: &[ReplicaRow<'_>]) -> Option<u64> {
-    let known = || copies.iter().filter_map(|copy| copy.report);
+fn lag(rows: &[ReplicaRow<'_>]) -> Option<u64> {
+    let known = || rows.iter().filter_map(|row| row.report);
     let last = known().map(|report| report.last_index).max()?;
     Some(last.saturating_sub(known().map(|report| report.last_index).min()?))
 }
 
 /// Whether the shard has a leader and all its replicas are members that responded recently.
-fn is_healthy(place: &ShardPlacement, copies: &[ReplicaRow<'_>]) -> bool {
-    let led = copies.iter().any(|copy| copy.report.is_some_and(|report| report.leads));
-    led && place.is_settled() && copies.iter().all(|copy| copy.report.is_some())
+fn is_healthy(placement: &ShardPlacement, rows: &[ReplicaRow<'_>]) -> bool {
+    let led = rows.iter().any(|row| row.report.is_some_and(|report| report.leads));
+    led && placement.is_settled() && rows.iter().all(|row| row.report.is_some())
 }
 
 /// The state of the cluster as JSON.
-pub fn json(topology: &Topology, account: &StatusResponse) -> Value {
+pub fn json(topology: &Topology, cluster_status: &StatusResponse) -> Value {
     let nodes = topology.nodes.iter().map(|info| {
-        let status = account.nodes.iter().find(|status| status.node == info.node.as_str());
+        let status = cluster_status.nodes.iter().find(|status| status.node == info.node.as_str());
         json!({
             "node": info.node.as_str(),
             "addr": info.addr,
@@ -326,45 +222,45 @@ pub fn json(topology: &Topology, account: &StatusResponse) -> Value {
             })),
         })
     });
-    let shards = topology.shards.values().map(|place| {
-        let copies = replica_rows(topology, account, place);
-        let replicas = copies.iter().map(|copy| {
+    let shards = topology.shards.values().map(|placement| {
+        let rows = replica_rows(topology, cluster_status, placement);
+        let replicas = rows.iter().map(|row| {
             json!({
-                "replica": copy.replica.0,
-                "node": copy.node,
-                "role": copy.role,
-                "last_index": copy.report.map(|report| report.last_index),
-                "applied_index": copy.report.map(|report| report.applied_index),
+                "replica": row.replica.0,
+                "node": row.node,
+                "role": row.role,
+                "last_index": row.report.map(|report| report.last_index),
+                "applied_index": row.report.map(|report| report.applied_index),
             })
         });
         json!({
-            "shard": place.shard.0,
-            "incarnation": place.incarnation.0,
-            "term": place.lead.as_ref().map(|lead| lead.term),
-            "watermark": watermark(account, place),
-            "healthy": is_healthy(place, &copies),
-            "settled": place.is_settled(),
-            "lag": lag(&copies),
+            "shard": placement.shard.0,
+            "incarnation": placement.incarnation.0,
+            "term": placement.lead.as_ref().map(|lead| lead.term),
+            "watermark": watermark(cluster_status, placement),
+            "healthy": is_healthy(placement, &rows),
+            "settled": placement.is_settled(),
+            "lag": lag(&rows),
             "replicas": replicas.collect::<Vec<_>>(),
         })
     });
     json!({
         "cluster": topology.cluster.map(|cluster| cluster.to_string()),
-        "revision": account.revision,
+        "revision": cluster_status.revision,
         "metastore": {
-            "leader": account.leader,
-            "term": account.term,
-            "voters": account.voters,
+            "leader": cluster_status.leader,
+            "term": cluster_status.term,
+            "voters": cluster_status.voters,
         },
         "feature_level": {
-            "level": account.feature_level,
-            "next": account.feature_level_next,
-            "held_by": account.held_by,
+            "level": cluster_status.feature_level,
+            "next": cluster_status.feature_level_next,
+            "held_by": cluster_status.held_by,
         },
-        "clocks": clocks::json(account),
+        "clocks": clocks::json(cluster_status),
         "retention": {
-            "paused": account.retention_paused_unix_nanos.is_some(),
-            "paused_since": paused_since(account),
+            "paused": cluster_status.retention_paused_unix_nanos.is_some(),
+            "paused_since": paused_since(cluster_status),
         },
         "generations": topology.generations.iter().map(|generation| json!({
             "generation": generation.map.generation(),
@@ -375,8 +271,8 @@ pub fn json(topology: &Topology, account: &StatusResponse) -> Value {
     })
 }
 
-fn watermark(account: &StatusResponse, place: &ShardPlacement) -> u64 {
-    let known = account.shards.iter().find(|status| status.shard == place.shard.0);
+fn watermark(cluster_status: &StatusResponse, placement: &ShardPlacement) -> u64 {
+    let known = cluster_status.shards.iter().find(|status| status.shard == placement.shard.0);
     known.map_or(0, |status| status.watermark)
 }
 
@@ -388,29 +284,29 @@ fn state_name(state: NodeState) -> &'static str {
 }
 
 /// The state of the cluster as text.
-pub(crate) fn text(topology: &Topology, account: &StatusResponse) -> String {
+pub(crate) fn text(topology: &Topology, cluster_status: &StatusResponse) -> String {
     let mut out = String::new();
     // Writing into a string does not fail.
     let _ = writeln!(
         out,
         "metastore  leader {} (term {}), revision {}, members {}",
-        account.leader,
-        account.term,
-        account.revision,
-        account.voters.join(" ")
+        cluster_status.leader,
+        cluster_status.term,
+        cluster_status.revision,
+        cluster_status.voters.join(" ")
     );
-    let _ = writeln!(out, "features   {}", feature_line(account));
-    if let Some(since) = paused_since(account) {
+    let _ = writeln!(out, "features   {}", feature_line(cluster_status));
+    if let Some(since) = paused_since(cluster_status) {
         let _ = writeln!(
             out,
             "retention  paused with sampling since the catalog was restored at {since}: check the \
              settings of tenants, and then run `clew catalog resume`"
         );
     }
-    let _ = writeln!(out, "clocks     {}\n", clocks::summary_line(account));
+    let _ = writeln!(out, "clocks     {}\n", clocks::summary_line(cluster_status));
     let _ = writeln!(out, "{:<20} {:<22} {:<10} {:<9} health", "node", "address", "zone", "state");
     for info in &topology.nodes {
-        let status = account.nodes.iter().find(|status| status.node == info.node.as_str());
+        let status = cluster_status.nodes.iter().find(|status| status.node == info.node.as_str());
         let health = match status {
             Some(status) if status.leaving => "leaving".to_owned(),
             Some(status) if status.alive => "alive".to_owned(),
@@ -431,30 +327,30 @@ pub(crate) fn text(topology: &Topology, account: &StatusResponse) -> String {
         "\n{:<6} {:<10} {:<10} {:<7} replicas",
         "shard", "health", "watermark", "lag"
     );
-    for place in topology.shards.values() {
-        let copies = replica_rows(topology, account, place);
-        let health = match (is_healthy(place, &copies), place.is_settled()) {
+    for placement in topology.shards.values() {
+        let rows = replica_rows(topology, cluster_status, placement);
+        let health = match (is_healthy(placement, &rows), placement.is_settled()) {
             (true, _) => "ok",
             (false, false) => "moving",
             (false, true) => "degraded",
         };
-        let lag = lag(&copies).map_or_else(|| "-".to_owned(), |lag| lag.to_string());
+        let lag = lag(&rows).map_or_else(|| "-".to_owned(), |lag| lag.to_string());
         let replicas: Vec<String> =
-            copies.iter().map(|copy| format!("{}:{}", copy.node, copy.role)).collect();
-        let (shard, watermark) = (place.shard.0, watermark(account, place));
+            rows.iter().map(|row| format!("{}:{}", row.node, row.role)).collect();
+        let (shard, watermark) = (placement.shard.0, watermark(cluster_status, placement));
         let replicas = replicas.join(" ");
         let _ = writeln!(out, "{shard:<6} {health:<10} {watermark:<10} {lag:<7} {replicas}");
     }
     out
 }
 
-fn paused_since(account: &StatusResponse) -> Option<String> {
-    account.retention_paused_unix_nanos.map(|nanos| format_rfc3339(UnixNanos(nanos)))
+fn paused_since(cluster_status: &StatusResponse) -> Option<String> {
+    cluster_status.retention_paused_unix_nanos.map(|nanos| format_rfc3339(UnixNanos(nanos)))
 }
 
 /// The feature level, and the nodes that keep it from rising.
-fn feature_line(account: &StatusResponse) -> String {
-    let StatusResponse { feature_level, feature_level_next, held_by, .. } = account;
+fn feature_line(cluster_status: &StatusResponse) -> String {
+    let StatusResponse { feature_level, feature_level_next, held_by, .. } = cluster_status;
     if held_by.is_empty() {
         return format!("level {feature_level}");
     }
@@ -463,8 +359,8 @@ fn feature_line(account: &StatusResponse) -> String {
 }
 
 /// The state of the cluster as an HTML page.
-pub fn page(topology: &Topology, account: &StatusResponse) -> String {
-    let text = text(topology, account);
+pub fn page(topology: &Topology, cluster_status: &StatusResponse) -> String {
+    let text = text(topology, cluster_status);
     let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     format!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Clew cluster</title>\

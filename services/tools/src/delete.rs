@@ -1,4 +1,4 @@
-//! `clew delete`: has the query API delete traces or series, and shows the result.
+//! `clew delete`: deletes traces or series through the query API, and shows the result.
 
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
@@ -10,9 +10,9 @@ use crate::cli::{ApiArgs, DeleteArgs};
 use crate::http_client;
 
 /// Maximum size of a response, in bytes.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
-/// How releases that read no form answer one.
+/// The error from releases that ignore form bodies.
 const FORM_IGNORED: &str = "use a query (q) or trace IDs (traceID)";
 
 /// Runs `clew delete` and returns what to print.
@@ -20,8 +20,8 @@ pub async fn run(delete: DeleteArgs) -> Result<String, String> {
     let DeleteArgs { api, trace_ids, query, start, end, series, with_traces, dry_run, list } =
         delete;
     if list {
-        let answer = send_request(&api, Method::GET, "/api/deletions", &[]).await?;
-        return Ok(format_deletions(&answer));
+        let response = send_request(&api, Method::GET, "/api/deletions", &[]).await?;
+        return Ok(format_deletions(&response));
     }
     if !series.is_empty() {
         return delete_series(&api, series, with_traces, dry_run).await;
@@ -33,14 +33,14 @@ pub async fn run(delete: DeleteArgs) -> Result<String, String> {
     parameters.extend(start.map(|start| ("start", start)));
     parameters.extend(end.map(|end| ("end", end)));
     parameters.push(("dryRun", dry_run.to_string()));
-    let answer = post_deletion(&api, &parameters).await?;
-    let mut text = describe_traces(&answer, dry_run);
+    let response = post_deletion(&api, &parameters).await?;
+    let mut text = describe_traces(&response, dry_run);
     if by_id {
         text.push_str(
             "IDs are not looked up in advance: --list shows what was found and deleted\n",
         );
     }
-    Ok(text + &describe_deletions(&answer))
+    Ok(text + &describe_deletions(&response))
 }
 
 async fn delete_series(
@@ -51,28 +51,28 @@ async fn delete_series(
 ) -> Result<String, String> {
     let mut parameters: Vec<_> = names.into_iter().map(|name| ("series", name)).collect();
     parameters.extend([("withTraces", with_traces.to_string()), ("dryRun", dry_run.to_string())]);
-    let answer = post_deletion(api, &parameters).await?;
-    let mut text = match (dry_run, answer["moreSeries"] == true) {
-        (true, true) => format!("would delete at least {} series\n", answer["series"]),
-        (true, false) => format!("would delete {} series\n", answer["series"]),
+    let response = post_deletion(api, &parameters).await?;
+    let mut text = match (dry_run, response["moreSeries"] == true) {
+        (true, true) => format!("would delete at least {} series\n", response["series"]),
+        (true, false) => format!("would delete {} series\n", response["series"]),
         (false, _) => {
             "deleted the series; what they counted is now under the name <deleted>\n".to_owned()
         }
     };
-    if answer["traces"] != 0 {
+    if response["traces"] != 0 {
         if !with_traces {
             text.push_str("stored traces still have the name, so this needs --with-traces, which ");
         }
-        text.push_str(&describe_traces(&answer, dry_run));
+        text.push_str(&describe_traces(&response, dry_run));
     }
-    Ok(text + &describe_deletions(&answer))
+    Ok(text + &describe_deletions(&response))
 }
 
-fn describe_traces(answer: &Value, dry_run: bool) -> String {
-    let traces = answer["traces"].as_u64().unwrap_or(0);
-    let ids = answer["traceIDs"].as_array().cloned().unwrap_or_default();
+fn describe_traces(response: &Value, dry_run: bool) -> String {
+    let traces = response["traces"].as_u64().unwrap_or(0);
+    let ids = response["traceIDs"].as_array().cloned().unwrap_or_default();
     let plural = if traces == 1 { "" } else { "s" };
-    let mut text = match (dry_run, answer["more"].as_bool().unwrap_or(false)) {
+    let mut text = match (dry_run, response["more"].as_bool().unwrap_or(false)) {
         (true, true) => format!("would delete more than {traces} trace{plural}, among them:\n"),
         (true, false) => format!("would delete {traces} trace{plural}:\n"),
         (false, _) => format!("deleted {traces} trace{plural}:\n"),
@@ -85,8 +85,8 @@ fn describe_traces(answer: &Value, dry_run: bool) -> String {
     text
 }
 
-fn describe_deletions(answer: &Value) -> String {
-    let ids = answer["deletions"].as_array().into_iter().flatten();
+fn describe_deletions(response: &Value) -> String {
+    let ids = response["deletions"].as_array().into_iter().flatten();
     let ids: Vec<String> = ids.map(ToString::to_string).collect();
     match ids.is_empty() {
         true => String::new(),
@@ -94,9 +94,9 @@ fn describe_deletions(answer: &Value) -> String {
     }
 }
 
-fn format_deletions(answer: &Value) -> String {
+fn format_deletions(response: &Value) -> String {
     let mut text = String::from("ID\tREQUESTED\tDONE\tTRACES\tREMOVED\tSPANS\tQUERY\n");
-    for deletion in answer["deletions"].as_array().into_iter().flatten() {
+    for deletion in response["deletions"].as_array().into_iter().flatten() {
         let time = |key: &str| {
             let nanos = deletion[key].as_str().and_then(|nanos| nanos.parse::<u64>().ok());
             let at = nanos.filter(|nanos| *nanos > 0).map(UnixNanos);
@@ -123,20 +123,20 @@ fn format_deletions(answer: &Value) -> String {
 /// Sends the parameters as a form, because proxies log URLs.
 async fn post_deletion(api: &ApiArgs, parameters: &[(&str, String)]) -> Result<Value, String> {
     const PATH: &str = "/api/deletions";
-    let url = http_client::join_path(&http_client::url("--api", &api.url)?, PATH, &[]);
+    let url = http_client::join_path(&http_client::url("--url", &api.url)?, PATH, &[]);
     let mut encoded = url.clone();
     encoded.query_pairs_mut().clear().extend_pairs(parameters);
     let request = http_client::client(&api.caller.login)?
         .post(url)
         .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
         .body(encoded.query().unwrap_or_default().to_owned());
-    match http_client::send(http_client::with_credentials(request, &api.caller), ANSWER_BYTES_MAX)
+    match http_client::send(http_client::with_credentials(request, &api.caller), RESPONSE_BYTES_MAX)
         .await
     {
-        Ok(answer) if answer.status == 400 && answer.text().contains(FORM_IGNORED) => {
+        Ok(response) if response.status == 400 && response.text().contains(FORM_IGNORED) => {
             send_request(api, Method::POST, PATH, parameters).await
         }
-        answer => read_answer(api, answer),
+        response => parse_response(api, response),
     }
 }
 
@@ -149,17 +149,20 @@ pub(crate) async fn send_request(
 ) -> Result<Value, String> {
     let parameters: Vec<(&str, &str)> =
         parameters.iter().map(|(name, value)| (*name, value.as_str())).collect();
-    let url = http_client::join_path(&http_client::url("--api", &api.url)?, path, &parameters);
-    read_answer(api, http_client::send_request(method, url, &api.caller, ANSWER_BYTES_MAX).await)
+    let url = http_client::join_path(&http_client::url("--url", &api.url)?, path, &parameters);
+    parse_response(
+        api,
+        http_client::send_request(method, url, &api.caller, RESPONSE_BYTES_MAX).await,
+    )
 }
 
-fn read_answer(
+fn parse_response(
     api: &ApiArgs,
-    answer: Result<http_client::ApiResponse, String>,
+    response: Result<http_client::ApiResponse, String>,
 ) -> Result<Value, String> {
-    let answer = answer.map_err(|error| format!("{}: {error}", api.url))?;
-    if answer.status != 200 {
-        return Err(format!("{}: {}", api.url, answer.refusal(&api.caller)));
+    let response = response.map_err(|error| format!("{}: {error}", api.url))?;
+    if response.status != 200 {
+        return Err(format!("{}: {}", api.url, response.describe_error(&api.caller)));
     }
-    serde_json::from_slice(&answer.body).map_err(|error| format!("{}: {error}", api.url))
+    serde_json::from_slice(&response.body).map_err(|error| format!("{}: {error}", api.url))
 }

@@ -1,4 +1,4 @@
-//! `clew diagnose`: asks a server why requests are slow, or fail, and says it in plain words.
+//! `clew diagnose`: requests a diagnosis of slow or failing requests, and formats it as text.
 
 use reqwest::{Method, Url};
 use serde_json::Value;
@@ -7,7 +7,7 @@ use crate::cli::{ApiArgs, DiagnoseArgs};
 use crate::http_client;
 
 /// Maximum size of a response, in bytes.
-const ANSWER_BYTES_MAX: usize = 4 << 20;
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
 /// Attribute values that are printed.
 const ONLY_MAX: usize = 3;
@@ -16,21 +16,22 @@ const ONLY_MAX: usize = 3;
 pub async fn run(diagnose: DiagnoseArgs) -> Result<String, String> {
     let url = request_url(&diagnose)?;
     let ApiArgs { url: addr, caller } = &diagnose.api;
-    let answer = http_client::send_request(Method::GET, url, caller, ANSWER_BYTES_MAX).await;
-    let answer = answer.map_err(|error| format!("{addr}: {error}"))?;
-    match answer.status {
+    let response = http_client::send_request(Method::GET, url, caller, RESPONSE_BYTES_MAX).await;
+    let response = response.map_err(|error| format!("{addr}: {error}"))?;
+    match response.status {
         200 => {}
         404 => {
             return Err(format!("{addr}: this server cannot diagnose; it needs a newer version"));
         }
-        _ => return Err(format!("{addr}: {}", answer.refusal(caller))),
+        _ => return Err(format!("{addr}: {}", response.describe_error(caller))),
     }
-    let parsed: Value = serde_json::from_slice(&answer.body).map_err(|error| error.to_string())?;
+    let parsed: Value =
+        serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
     if diagnose.json {
         let json = serde_json::to_string_pretty(&parsed).map_err(|error| error.to_string())?;
         return Ok(format!("{json}\n"));
     }
-    text_field(&parsed, addr)
+    format_diagnosis(&parsed, addr)
         .ok_or_else(|| "unexpected response; is this a Clew server?".to_owned())
 }
 
@@ -52,8 +53,8 @@ fn request_url(diagnose: &DiagnoseArgs) -> Result<Url, String> {
     ))
 }
 
-/// A short text of the server, or an empty one.
-fn text<'a>(value: &'a Value, name: &str) -> &'a str {
+/// A string field of the response, or an empty string.
+fn string_field<'a>(value: &'a Value, name: &str) -> &'a str {
     value.get(name).and_then(Value::as_str).unwrap_or_default()
 }
 
@@ -62,16 +63,17 @@ fn strip_control(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).collect()
 }
 
-fn text_field(answer: &Value, addr: &str) -> Option<String> {
-    let (changed, causes) = (answer.get("changed")?, answer.get("causes")?.as_array()?);
-    let mut out = format!("{}\n\n", capitalised(&strip_control(answer.get("verdict")?.as_str()?)));
-    out.push_str(&summary(changed));
+fn format_diagnosis(response: &Value, addr: &str) -> Option<String> {
+    let (changed, causes) = (response.get("changed")?, response.get("causes")?.as_array()?);
+    let mut out =
+        format!("{}\n\n", capitalised(&strip_control(response.get("verdict")?.as_str()?)));
+    out.push_str(&format_summary(changed));
     if let Some(first) = causes.first() {
-        out.push_str(&table(causes));
+        out.push_str(&format_causes(causes));
         out.push_str(&common_attributes(first));
-        out.push_str(&traces(first, addr));
+        out.push_str(&format_trace_links(first, addr));
     }
-    if let Some(message) = answer.get("message").and_then(Value::as_str) {
+    if let Some(message) = response.get("message").and_then(Value::as_str) {
         out.push_str(&format!("\nPARTIAL: {message}\n"));
     }
     Some(out)
@@ -83,11 +85,11 @@ fn capitalised(text: &str) -> String {
     format!("{}{}.", first.unwrap_or_default(), characters.as_str())
 }
 
-/// How requests were, and how they are.
-fn summary(changed: &Value) -> String {
+/// One line with the latency or error rate before and after.
+fn format_summary(changed: &Value) -> String {
     let number = |name: &str| changed.get(name).and_then(Value::as_f64);
     let requests = changed.get("requests").and_then(Value::as_u64).unwrap_or(0);
-    let what = if text(changed, "about") == "errors" {
+    let what = if string_field(changed, "about") == "errors" {
         let percent = |name| number(name).map(|rate| format!("{:.1} %", rate * 100.0));
         percent("from_rate")
             .zip(percent("to_rate"))
@@ -97,7 +99,7 @@ fn summary(changed: &Value) -> String {
         let quantile = (number("quantile").unwrap_or(0.99) * 1e4).round() / 1e2;
         ms("from_ms").zip(ms("to_ms")).map(|(from, to)| format!("p{quantile}  {from} -> {to}"))
     };
-    let (since, until) = (text(changed, "since"), text(changed, "until"));
+    let (since, until) = (string_field(changed, "since"), string_field(changed, "until"));
     match what {
         Some(what) => format!("{what}   {requests} requests from {since} to {until}\n"),
         None => String::new(),
@@ -116,21 +118,21 @@ fn cause_kind_label(kind: &str) -> &str {
     }
 }
 
-fn table(causes: &[Value]) -> String {
+fn format_causes(causes: &[Value]) -> String {
     let mut rows = vec![["service", "what", "where", "each time", "share"].map(str::to_owned)];
     for cause in causes {
-        let caller = text(cause, "caller");
-        let operation = text(cause, "operation");
+        let caller = string_field(cause, "caller");
+        let operation = string_field(cause, "operation");
         let share = cause.get("share").and_then(Value::as_f64).unwrap_or(0.0) * 100.0;
         let row = [
-            text(cause, "service").to_owned(),
-            cause_kind_label(text(cause, "kind")).to_owned(),
+            string_field(cause, "service").to_owned(),
+            cause_kind_label(string_field(cause, "kind")).to_owned(),
             if caller.is_empty() {
                 operation.to_owned()
             } else {
                 format!("{operation}, from {caller}")
             },
-            text(cause, "change").to_owned(),
+            string_field(cause, "change").to_owned(),
             format!("{share:.0} %"),
         ];
         rows.push(row.map(|cell| strip_control(&cell)));
@@ -155,8 +157,8 @@ fn common_attributes(cause: &Value) -> String {
         let lift = only.get("lift").and_then(Value::as_f64).unwrap_or(0.0) * 100.0;
         out.push_str(&format!(
             "\nMostly where {} = {} ({lift:.0} points more often than usual)",
-            strip_control(text(only, "attribute")),
-            strip_control(text(only, "value")),
+            strip_control(string_field(only, "attribute")),
+            strip_control(string_field(only, "value")),
         ));
     }
     if !out.is_empty() {
@@ -166,9 +168,9 @@ fn common_attributes(cause: &Value) -> String {
 }
 
 /// Two traces to compare.
-fn traces(cause: &Value, addr: &str) -> String {
+fn format_trace_links(cause: &Value, addr: &str) -> String {
     let first = |name: &str| cause.get(name)?.as_array()?.first()?.as_str();
-    let failed = text(cause, "kind") == "error";
+    let failed = string_field(cause, "kind") == "error";
     let titles =
         [(if failed { "failed" } else { "slow" }, "slow_traces"), ("normal", "normal_traces")];
     let mut out = String::new();
@@ -188,8 +190,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_answer_becomes_a_verdict_a_table_and_two_traces() {
-        let answer = json!({
+    fn a_diagnosis_shows_a_verdict_a_table_and_two_traces() {
+        let response = json!({
             "changed": {
                 "about": "latency", "since": "2026-01-01T02:00:00Z", "until": "2026-01-01T02:04:00Z",
                 "from_ms": 41.0, "to_ms": 180.2, "quantile": 0.99, "requests": 12345
@@ -217,20 +219,20 @@ Traces to compare:
   slow    http://h:1/api/v2/traces/a1
   normal  http://h:1/api/v2/traces/b1
 ";
-        assert_eq!(text_field(&answer, "http://h:1/").unwrap(), expected);
+        assert_eq!(format_diagnosis(&response, "http://h:1/").unwrap(), expected);
     }
 
     #[test]
-    fn an_answer_without_causes_is_its_verdict() {
-        let answer = json!({
+    fn a_diagnosis_without_causes_shows_only_the_verdict() {
+        let response = json!({
             "changed": { "about": "latency", "from_ms": null, "to_ms": null, "requests": 0 },
             "causes": [],
             "explained": 0.0,
             "verdict": "there were no requests in this time",
             "message": "shard 1: gone"
         });
-        let text = text_field(&answer, "http://h:1").unwrap();
+        let text = format_diagnosis(&response, "http://h:1").unwrap();
         assert_eq!(text, "There were no requests in this time.\n\n\nPARTIAL: shard 1: gone\n");
-        assert_eq!(text_field(&json!({}), ""), None);
+        assert_eq!(format_diagnosis(&json!({}), ""), None);
     }
 }

@@ -8,7 +8,7 @@ use crate::cli::{ApiArgs, ExplainArgs};
 use crate::http_client;
 
 /// Maximum size of a response, in bytes.
-const ANSWER_BYTES_MAX: usize = 64 << 20;
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 /// The columns of the table of steps: title, and field in the response.
 const COLUMNS: [(&str, &str); 9] = [
@@ -27,13 +27,14 @@ const COLUMNS: [(&str, &str); 9] = [
 pub async fn run(explain: ExplainArgs) -> Result<String, String> {
     let url = request_url(&explain)?;
     let ApiArgs { url: addr, caller } = &explain.api;
-    let answer = http_client::send_request(Method::GET, url, caller, ANSWER_BYTES_MAX).await;
-    let answer = answer.map_err(|error| format!("{addr}: {error}"))?;
-    if answer.status != 200 {
-        return Err(format!("{addr}: {}", answer.refusal(caller)));
+    let response = http_client::send_request(Method::GET, url, caller, RESPONSE_BYTES_MAX).await;
+    let response = response.map_err(|error| format!("{addr}: {error}"))?;
+    if response.status != 200 {
+        return Err(format!("{addr}: {}", response.describe_error(caller)));
     }
-    let answer: Value = serde_json::from_slice(&answer.body).map_err(|error| error.to_string())?;
-    format_explanation(&answer).ok_or_else(|| "this server cannot explain queries".to_owned())
+    let response: Value =
+        serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
+    format_explanation(&response).ok_or_else(|| "this server cannot explain queries".to_owned())
 }
 
 fn request_url(explain: &ExplainArgs) -> Result<Url, String> {
@@ -52,14 +53,14 @@ fn request_url(explain: &ExplainArgs) -> Result<Url, String> {
 }
 
 /// Formats the explanation in a response, if it has one.
-fn format_explanation(answer: &Value) -> Option<String> {
-    let explanation = answer.get("explain")?;
+fn format_explanation(response: &Value) -> Option<String> {
+    let explanation = response.get("explain")?;
     let mut out = format!("{}\n\n", explanation.get("query")?.as_str()?);
     for line in explanation.get("plan")?.as_array()? {
         out.push_str(&format!("- {}\n", line.as_str()?));
     }
     let found = ["series", "traces"].into_iter().find_map(|name| {
-        let found = answer.get(name)?.as_array()?;
+        let found = response.get(name)?.as_array()?;
         Some(format!("{} {name}", found.len()))
     });
     out.push_str(&format!("\n{:<22}", "step"));
@@ -73,7 +74,7 @@ fn format_explanation(answer: &Value) -> Option<String> {
         }
     }
     out.push_str(&format!("\n\n{}\n", found.as_deref().unwrap_or("0 traces")));
-    if let Some(message) = answer.get("message").and_then(Value::as_str) {
+    if let Some(message) = response.get("message").and_then(Value::as_str) {
         out.push_str(&format!("PARTIAL: {message}\n"));
     }
     Some(out)
@@ -87,25 +88,25 @@ mod tests {
     use crate::cli::CallerArgs;
 
     #[test]
-    fn an_answer_becomes_a_table() {
+    fn an_explanation_becomes_a_table() {
         let mut step = json!({ "step": "search blocks" });
         for (number, (_, key)) in COLUMNS.iter().enumerate() {
             step[*key] = json!(number);
         }
-        let answer = json!({
+        let response = json!({
             "traces": [{}],
             "explain": { "query": "{ }", "plan": ["look"], "steps": [step] }
         });
-        let text = format_explanation(&answer).unwrap();
+        let text = format_explanation(&response).unwrap();
         assert!(text.starts_with("{ }\n\n- look\n\nstep"), "{text}");
         assert!(text.contains("search blocks                    0           1"), "{text}");
         assert!(text.ends_with("\n\n1 traces\n"), "{text}");
         assert_eq!(format_explanation(&json!({ "traces": [] })), None);
-        let answer = json!({
+        let response = json!({
             "series": [{}, {}],
             "explain": { "query": "{ } | rate()", "plan": [], "steps": [] }
         });
-        assert!(format_explanation(&answer).unwrap().ends_with("\n\n2 series\n"));
+        assert!(format_explanation(&response).unwrap().ends_with("\n\n2 series\n"));
     }
 
     #[test]

@@ -19,16 +19,15 @@ use clew_runtime::ServiceError;
 use clew_storage::Bucket;
 use futures::TryStreamExt;
 
-use self::findings::{BrokenObject, Damage, FsckReport, SuspectBlock};
+use self::findings::{BrokenObject, FsckReport, ObjectDamage, QuarantineFinding};
 use crate::blocks::{
-    BlockReadError, bucket_and_metastore, every_object, lift_one, quarantined, verify, view,
+    BlockReadError, all_objects, bucket_and_metastore, fetch_view, lift_one, quarantined, verify,
 };
 use crate::cli::FsckArgs;
-use crate::cluster::apply;
-use crate::metastore::MetastoreConnection;
+use crate::metastore::{MetastoreConnection, apply};
 
 /// Number of objects in one request to the metastore.
-const ASKED_AT_ONCE: usize = 2_000;
+const CHECK_BATCH_SIZE: usize = 2_000;
 
 type ListedObjects = BTreeMap<ObjectKey, Arc<ObjectMeta>>;
 
@@ -39,36 +38,36 @@ pub async fn run(fsck: FsckArgs, print: &mut dyn FnMut(&str)) -> Result<(), Stri
     if adopts {
         return adopt(&bucket, &metastore, print).await;
     }
-    let mut found = FsckReport::default();
+    let mut report = FsckReport::default();
     // List the bucket before reading the catalog: objects that are missing from the catalog were
     // then already dead when they were listed.
     let listed: Vec<_> = bucket.list("").try_collect().await.map_err(|e| e.to_string())?;
     let mut listed: BTreeMap<String, u64> =
         listed.into_iter().map(|object| (object.key, object.size)).collect();
     listed.retain(|name, _| !BucketMarker::is_about_bucket(name));
-    found.listed = listed.len();
-    let seen = view(&metastore, None).await?;
-    let objects = every_object(&seen);
-    found.live = objects.len();
-    found.unsound = seen.invariant_violations();
+    report.listed = listed.len();
+    let seen = fetch_view(&metastore, None).await?;
+    let objects = all_objects(&seen);
+    report.live = objects.len();
+    report.violations = seen.invariant_violations();
     let suspects = quarantined(&metastore).await?;
-    found.suspects = suspects.into_iter().map(SuspectBlock::new).collect();
-    check_live_objects(&bucket, &objects, &listed, deep, &mut found).await?;
-    check_quarantined(&bucket, &listed, deep, &mut found).await?;
-    let unknown = sort_unknown(&objects, listed.into_keys(), &mut found);
-    find_orphans(&metastore, unknown, &mut found).await?;
-    // Compactions may have replaced objects in the meantime, and their deletion is no fault.
-    let now = view(&metastore, None).await?;
+    report.suspects = suspects.into_iter().map(QuarantineFinding::new).collect();
+    check_live_objects(&bucket, &objects, &listed, deep, &mut report).await?;
+    check_quarantined(&bucket, &listed, deep, &mut report).await?;
+    let unknown = classify_unlisted(&objects, listed.into_keys(), &mut report);
+    find_orphans(&metastore, unknown, &mut report).await?;
+    // Compactions may have replaced objects in the meantime, and their deletion is not an error.
+    let now = fetch_view(&metastore, None).await?;
     let suspects: BTreeSet<_> =
         quarantined(&metastore).await?.iter().map(|q| (q.object, q.block.tenant.clone())).collect();
-    found.keep_known(&every_object(&now), &suspects);
-    found.report(print);
+    report.drop_stale_findings(&all_objects(&now), &suspects);
+    report.report(print);
     if repairs {
-        found.check_repairable()?;
-        repair(&bucket, &metastore, &objects, &found, print).await?;
-        return found.verdict_of_repair();
+        report.check_repairable()?;
+        repair(&bucket, &metastore, &objects, &report, print).await?;
+        return report.verdict_after_repair();
     }
-    found.verdict()
+    report.verdict()
 }
 
 /// Marks the bucket as the cluster's.
@@ -77,7 +76,7 @@ async fn adopt(
     metastore: &MetastoreConnection,
     print: &mut dyn FnMut(&str),
 ) -> Result<(), String> {
-    let cluster = view(metastore, None).await?.cluster;
+    let cluster = fetch_view(metastore, None).await?.cluster;
     let cluster =
         cluster.ok_or_else(|| format!("{}: the cluster does not exist yet", metastore.addr))?;
     let mark = BucketMarker { cluster }.encode().into();
@@ -100,26 +99,26 @@ async fn check_live_objects(
     objects: &ListedObjects,
     listed: &BTreeMap<String, u64>,
     deep: bool,
-    found: &mut FsckReport,
+    report: &mut FsckReport,
 ) -> Result<(), String> {
     for object in objects.values() {
-        if let Some(harm) = check_object(bucket, object.key, object.size, listed).await? {
-            found.present += usize::from(harm != Damage::Missing);
-            found.broken.push(BrokenObject { key: object.key, tenant: None, harm });
+        if let Some(damage) = check_object(bucket, object.key, object.size, listed).await? {
+            report.present += usize::from(damage != ObjectDamage::Missing);
+            report.broken.push(BrokenObject { key: object.key, tenant: None, damage });
             continue;
         }
-        found.present += 1;
-        for place in object.tenants.iter().filter(|_| deep) {
+        report.present += 1;
+        for block_meta in object.tenants.iter().filter(|_| deep) {
             // Quarantined blocks are checked separately.
-            if found.is_suspect(object.key, &place.tenant) {
+            if report.is_suspect(object.key, &block_meta.tenant) {
                 continue;
             }
-            if let Err(fault) = verify(bucket, object.key, place).await {
-                let harm = classify_damage(object.key, &fault)?;
+            if let Err(error) = verify(bucket, object.key, block_meta).await {
+                let damage = classify_damage(object.key, &error)?;
                 // Report a missing object once, not for each of its blocks.
-                let tenant = (harm != Damage::Missing).then(|| place.tenant.clone());
+                let tenant = (damage != ObjectDamage::Missing).then(|| block_meta.tenant.clone());
                 let is_all = tenant.is_none();
-                found.broken.push(BrokenObject { key: object.key, tenant, harm });
+                report.broken.push(BrokenObject { key: object.key, tenant, damage });
                 if is_all {
                     break;
                 }
@@ -134,17 +133,17 @@ async fn check_quarantined(
     bucket: &Bucket,
     listed: &BTreeMap<String, u64>,
     deep: bool,
-    found: &mut FsckReport,
+    report: &mut FsckReport,
 ) -> Result<(), String> {
-    for suspect in &mut found.suspects {
-        let (key, size) = (suspect.known.object, suspect.known.size);
-        let harm = check_object(bucket, key, size, listed).await?;
-        found.present += usize::from(harm != Some(Damage::Missing));
-        if deep && harm.is_none() {
-            match verify(bucket, key, &suspect.known.block).await {
-                Ok(()) => suspect.is_whole = true,
+    for suspect in &mut report.suspects {
+        let (key, size) = (suspect.row.object, suspect.row.size);
+        let damage = check_object(bucket, key, size, listed).await?;
+        report.present += usize::from(damage != Some(ObjectDamage::Missing));
+        if deep && damage.is_none() {
+            match verify(bucket, key, &suspect.row.block).await {
+                Ok(()) => suspect.is_intact = true,
                 // Only errors that say nothing about the block matter.
-                Err(fault) => drop(classify_damage(key, &fault)?),
+                Err(error) => drop(classify_damage(key, &error)?),
             }
         }
     }
@@ -157,7 +156,7 @@ async fn check_object(
     key: ObjectKey,
     registered: u64,
     listed: &BTreeMap<String, u64>,
-) -> Result<Option<Damage>, String> {
+) -> Result<Option<ObjectDamage>, String> {
     let size = match listed.get(&key.to_string()) {
         Some(size) => Ok(*size),
         // It may have been written while the bucket was listed.
@@ -166,7 +165,7 @@ async fn check_object(
     match size {
         Ok(size) if size == registered => Ok(None),
         Ok(size) => {
-            Ok(Some(Damage::Damaged(format!("it has {size} bytes, expected {registered}"))))
+            Ok(Some(ObjectDamage::Damaged(format!("it has {size} bytes, expected {registered}"))))
         }
         Err(error) => classify_damage(key, &BlockReadError::Storage(error)).map(Some),
     }
@@ -176,28 +175,28 @@ async fn check_object(
 ///
 /// # Errors
 /// The block cannot be checked, so nothing is known about it.
-fn classify_damage(key: ObjectKey, fault: &BlockReadError) -> Result<Damage, String> {
-    match fault.kind() {
-        ErrorKind::Corrupt => Ok(Damage::Damaged(fault.to_string())),
-        ErrorKind::NotFound => Ok(Damage::Missing),
-        _ => Err(format!("cannot check {key}, so nothing is repaired: {fault}")),
+fn classify_damage(key: ObjectKey, error: &BlockReadError) -> Result<ObjectDamage, String> {
+    match error.kind() {
+        ErrorKind::Corrupt => Ok(ObjectDamage::Damaged(error.to_string())),
+        ErrorKind::NotFound => Ok(ObjectDamage::Missing),
+        _ => Err(format!("cannot check {key}, so nothing is repaired: {error}")),
     }
 }
 
 /// The objects in the bucket that only the metastore can classify.
-fn sort_unknown(
+fn classify_unlisted(
     objects: &ListedObjects,
     names: impl Iterator<Item = String>,
-    found: &mut FsckReport,
+    report: &mut FsckReport,
 ) -> Vec<String> {
     let mut unknown = Vec::new();
     for name in names {
         match ObjectKey::parse(&name) {
-            Ok(key) if objects.contains_key(&key) || found.has_suspect_in(key) => {}
+            Ok(key) if objects.contains_key(&key) || report.has_suspect_in(key) => {}
             Ok(_) => unknown.push(name),
             // Backups are not in the catalog, but they are not orphans either.
-            Err(_) if BackupKey::parse(&name).is_some() => found.backups += 1,
-            Err(_) => found.foreign.push(name),
+            Err(_) if BackupKey::parse(&name).is_some() => report.backups += 1,
+            Err(_) => report.foreign.push(name),
         }
     }
     unknown
@@ -207,23 +206,24 @@ fn sort_unknown(
 async fn find_orphans(
     metastore: &MetastoreConnection,
     unknown: Vec<String>,
-    found: &mut FsckReport,
+    report: &mut FsckReport,
 ) -> Result<(), String> {
     let MetastoreConnection { addr, channel } = metastore;
     let mut client =
         CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    // Ask at least once: the answer also says whether the catalog is complete.
-    let mut chunks: Vec<&[String]> = unknown.chunks(ASKED_AT_ONCE).collect();
+    // Ask at least once: the response also says whether the catalog is complete.
+    let mut chunks: Vec<&[String]> = unknown.chunks(CHECK_BATCH_SIZE).collect();
     if chunks.is_empty() {
         chunks.push(&[]);
     }
     for chunk in chunks {
-        let answer = client.check(CheckRequest { objects: chunk.to_vec() }).await;
-        let answer = answer.map_err(|s| format!("{addr}: {}", ServiceError::from(s)))?.into_inner();
-        found.waiting += chunk.len() - answer.dead.len();
-        found.orphans.extend(answer.dead);
-        if !answer.ahead.is_empty() {
-            found.ahead = Some(answer.ahead);
+        let response = client.check(CheckRequest { objects: chunk.to_vec() }).await;
+        let response =
+            response.map_err(|s| format!("{addr}: {}", ServiceError::from(s)))?.into_inner();
+        report.waiting += chunk.len() - response.dead.len();
+        report.orphans.extend(response.dead);
+        if !response.ahead.is_empty() {
+            report.ahead = Some(response.ahead);
         }
     }
     Ok(())
@@ -234,31 +234,31 @@ async fn repair(
     bucket: &Bucket,
     metastore: &MetastoreConnection,
     objects: &ListedObjects,
-    found: &FsckReport,
+    report: &FsckReport,
     print: &mut dyn FnMut(&str),
 ) -> Result<(), String> {
     let MetastoreConnection { addr, channel } = metastore;
-    for name in &found.orphans {
+    for name in &report.orphans {
         bucket.delete(name).await.map_err(|error| error.to_string())?;
     }
     let mut damaged = 0;
-    for (key, tenant, reason) in found.damaged() {
+    for (key, tenant, reason) in report.damaged() {
         damaged += 1;
         let blocks = objects.get(&key).map(|o| o.tenants.as_slice()).unwrap_or_default();
         for block in blocks.iter().filter(|block| tenant.is_none_or(|only| *only == block.tenant)) {
             let (object, tenant, reason) = (key, block.tenant.clone(), reason.to_owned());
             let quarantine = QuarantineBlock { object, tenant, reason };
-            apply(channel, quarantine).await.map_err(|problem| format!("{addr}: {problem}"))?;
+            apply(channel, quarantine).await.map_err(|error| format!("{addr}: {error}"))?;
         }
     }
     let mut lifted = 0;
-    for suspect in found.suspects.iter().filter(|suspect| suspect.is_whole) {
-        lifted += usize::from(lift_one(metastore, &suspect.known).await?);
+    for suspect in report.suspects.iter().filter(|suspect| suspect.is_intact) {
+        lifted += usize::from(lift_one(metastore, &suspect.row).await?);
     }
     print(&format!(
         "repaired: {} orphans deleted, {damaged} damaged objects or blocks quarantined, {lifted} \
          intact blocks released\n",
-        found.orphans.len(),
+        report.orphans.len(),
     ));
     Ok(())
 }

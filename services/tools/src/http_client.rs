@@ -18,7 +18,7 @@ impl ApiResponse {
     }
 
     /// Describes an error response, with a hint if the request needs a tenant or a token.
-    pub(crate) fn refusal(&self, caller: &CallerArgs) -> String {
+    pub(crate) fn describe_error(&self, caller: &CallerArgs) -> String {
         let text = self.text();
         let hint = match (self.status, text == "no org id") {
             (401, true) if caller.tenant.is_none() => ": select a tenant with --tenant",
@@ -80,7 +80,7 @@ pub(crate) async fn send_request(
     send(with_credentials(request, caller), bytes_max).await
 }
 
-/// Adds to a request who sends it.
+/// Adds the tenant header and the token to a request.
 pub(crate) fn with_credentials(
     request: reqwest::RequestBuilder,
     caller: &CallerArgs,
@@ -132,16 +132,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_lacks_a_tenant_or_a_token_is_told_how() {
-        let answer = |body: &str| ApiResponse { status: 401, body: body.as_bytes().to_vec() };
+    fn a_401_hints_at_the_missing_tenant_or_token() {
+        let response = |body: &str| ApiResponse { status: 401, body: body.as_bytes().to_vec() };
         let mut caller = CallerArgs::default();
         let tenant = "401: no org id: select a tenant with --tenant";
-        assert_eq!(answer("no org id\n").refusal(&caller), tenant);
-        assert_eq!(answer("no\n").refusal(&caller), "401: no: set --token or CLEW_TOKEN");
+        assert_eq!(response("no org id\n").describe_error(&caller), tenant);
+        assert_eq!(response("no\n").describe_error(&caller), "401: no: set --token or CLEW_TOKEN");
         caller.tenant = Some("a".to_owned());
         caller.login.token = Some("t".to_owned().into());
-        assert_eq!(answer("no org id\n").refusal(&caller), "401: no org id");
-        assert_eq!(answer("no\n").refusal(&caller), "401: no");
+        assert_eq!(response("no org id\n").describe_error(&caller), "401: no org id");
+        assert_eq!(response("no\n").describe_error(&caller), "401: no");
     }
 
     #[test]
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn invalid_urls_are_refused() {
         for wrong in ["", "localhost:4318", "ftp://a", "/v1/traces"] {
             assert!(url("--url", wrong).unwrap_err().starts_with("--url"), "{wrong}");
         }

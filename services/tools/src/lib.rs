@@ -11,6 +11,7 @@ mod clocks;
 pub mod cluster;
 pub mod delete;
 pub mod diagnose;
+mod drain;
 pub mod explain;
 pub mod fsck;
 pub mod http_client;

@@ -1,20 +1,30 @@
-//! Connects the command line to the metastore.
+//! The command line's connection to the metastore, and the calls that several commands share.
+
+use std::sync::Arc;
+use std::time::Duration;
 
 use clap::Args;
-use clew_net::rpc::{Channel, Dialer};
+use clew_catalog::{CatalogRequest, NodeId, NodeState, SetNodeState, SharedTopology, Topology};
+use clew_metastore_client::MetastoreClient;
+use clew_model::ErrorKind;
+use clew_net::rpc::{Channel, Dialer, MESSAGE_BYTES_MAX};
 use clew_net::tls::{MutualTlsConfig, TlsMetrics};
-use clew_runtime::{Clock, MetricsRegistry};
+use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
+use clew_proto::metastore::v1::{StatusRequest, StatusResponse, WatchRequest};
+use clew_runtime::{Clock, MetricsRegistry, ServiceError};
 
 /// The port that nodes use among themselves, unless `rpc_addr` says otherwise.
 const INTERNAL_PORT: u16 = 9095;
+/// How long to wait for the metastore. Sending the whole catalog may take a while.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// How to reach the metastore.
 #[derive(Debug, Args)]
 pub(crate) struct MetastoreArgs {
     /// Internal address (rpc_addr) of a node that runs the metastore
     #[arg(
-        long = "url",
-        visible_alias = "addr",
+        long,
+        visible_alias = "url",
         value_name = "HOST:PORT",
         default_value = "127.0.0.1:9095",
         global = true
@@ -64,7 +74,7 @@ impl MetastoreArgs {
         let credentials = credentials.map_err(|error| error.to_string())?;
         let addr = host_and_port(&addr);
         let channel = Dialer::new(&clock, credentials).connect(&addr);
-        let channel = channel.map_err(|problem| problem.to_string())?;
+        let channel = channel.map_err(|error| error.to_string())?;
         Ok(MetastoreConnection { addr, channel })
     }
 }
@@ -74,6 +84,49 @@ fn host_and_port(text: &str) -> String {
     let rest = text.split_once("://").map_or(text, |(_, rest)| rest).trim_end_matches('/');
     let has_port = rest.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
     if has_port { rest.to_owned() } else { format!("{rest}:{INTERNAL_PORT}") }
+}
+
+/// The state of the cluster as the leader of the metastore sees it.
+pub async fn fetch_status(metastore: Channel) -> Result<StatusResponse, ServiceError> {
+    let mut client =
+        ClusterServiceClient::new(metastore).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    Ok(client.status(StatusRequest {}).await?.into_inner())
+}
+
+pub(crate) async fn fetch_topology(channel: &Channel) -> Result<SharedTopology, ServiceError> {
+    let mut client =
+        ClusterServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let mut news = client.watch(WatchRequest::default()).await?.into_inner();
+    let unreadable = |what: String| ServiceError::new(ErrorKind::Internal, "topology", what);
+    let first = news.message().await?.ok_or_else(|| unreadable("no answer".to_owned()))?;
+    let topology = Topology::decode(&first.topology);
+    Ok(Arc::new(topology.map_err(|error| unreadable(error.to_string()))?))
+}
+
+/// Applies a command to the catalog.
+pub(crate) async fn apply<R: CatalogRequest>(
+    channel: &Channel,
+    request: R,
+) -> Result<R::Answer, ServiceError> {
+    catalog(channel).apply(request).await.map_err(ServiceError::from)
+}
+
+/// A catalog client with the timeout of operator commands.
+pub(crate) fn catalog(channel: &Channel) -> MetastoreClient {
+    MetastoreClient::new(channel.clone(), Clock::system()).with_timeout(RESPONSE_TIMEOUT)
+}
+
+pub(crate) async fn set_state(
+    channel: &Channel,
+    node: &str,
+    state: NodeState,
+) -> Result<(), ServiceError> {
+    apply(channel, SetNodeState { node: node_id(node)?, state }).await
+}
+
+pub(crate) fn node_id(name: &str) -> Result<NodeId, ServiceError> {
+    NodeId::parse(name)
+        .map_err(|error| ServiceError::new(ErrorKind::Invalid, "node", error.to_string()))
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 mod bucket;
 mod generator;
 mod listen;
+mod outcome;
 mod rules;
 mod source;
 
@@ -17,6 +18,7 @@ use clew_config::{ConfigError, LoadedConfig};
 use clew_wiring::Config;
 use serde_json::{Map, Value};
 
+use self::outcome::KeyOutcome;
 use self::rules::MigrationRule;
 use self::source::TempoConfig;
 
@@ -32,21 +34,10 @@ pub struct MigratedConfig {
     pub report: String,
 }
 
-/// What became of a key.
-#[derive(Debug, Clone, PartialEq, Eq)]
-enum KeyOutcome {
-    /// It became this setting.
-    Set { key: String, note: String },
-    /// It became none, for this reason.
-    Left(String),
-    /// It is not a key of Tempo that is known here.
-    Unknown,
-}
-
 /// A key of the file, and what became of it.
 struct MigratedKey {
     path: String,
-    fate: KeyOutcome,
+    outcome: KeyOutcome,
 }
 
 /// Converts the file; `-` is standard input.
@@ -68,23 +59,23 @@ pub fn run(file: &Path) -> Result<MigratedConfig, String> {
 
 fn migrate(bytes: &[u8]) -> Result<MigratedConfig, String> {
     let TempoConfig { tempo, found_in } = source::find(bytes)?;
-    let place = bucket::migrate_bucket(&tempo);
+    let storage = bucket::migrate_bucket(&tempo);
     let listeners = listen::listeners(&tempo);
     let mut leaves = leaves(&tempo);
     let generator = generator::convert(&tempo, &leaves);
-    let mut settings = [place.settings, listeners.settings, generator.settings].concat();
-    let made = [place.fates, listeners.fates, generator.fates].concat();
+    let mut settings = [storage.settings, listeners.settings, generator.settings].concat();
+    let precomputed = [storage.outcomes, listeners.outcomes, generator.outcomes].concat();
     let mut entries = Vec::new();
     // Limits in `overrides` take precedence in Tempo, wherever they stand.
     leaves.sort_by_key(|(path, _)| path.starts_with("overrides."));
     for (path, value) in leaves {
-        let fate = match made.iter().find(|(known, _)| *known == path) {
-            Some((_, fate)) => fate.clone(),
-            None => apply(&path, &value, &mut settings),
+        let outcome = match precomputed.iter().find(|(known, _)| *known == path) {
+            Some((_, outcome)) => outcome.clone(),
+            None => apply_rule(&path, &value, &mut settings),
         };
-        entries.push(MigratedKey { path, fate });
+        entries.push(MigratedKey { path, outcome });
     }
-    drop_replaced(&mut entries, &made);
+    mark_overridden(&mut entries, &precomputed);
     let mut kept: Vec<(String, Value)> = Vec::new();
     for setting in settings.into_iter().rev() {
         if kept.iter().all(|(key, _)| *key != setting.0) {
@@ -95,8 +86,8 @@ fn migrate(bytes: &[u8]) -> Result<MigratedConfig, String> {
     let refused = keep_valid(&mut settings)?;
     for (key, reason) in &refused {
         for entry in &mut entries {
-            if matches!(&entry.fate, KeyOutcome::Set { key: set, .. } if set == key) {
-                entry.fate = KeyOutcome::Left(reason.clone());
+            if matches!(&entry.outcome, KeyOutcome::Set { key: set, .. } if set == key) {
+                entry.outcome = KeyOutcome::Skipped(reason.clone());
             }
         }
     }
@@ -104,35 +95,35 @@ fn migrate(bytes: &[u8]) -> Result<MigratedConfig, String> {
 }
 
 /// What becomes of one key, by the first rule that matches.
-fn apply(path: &str, value: &Value, settings: &mut Vec<(String, Value)>) -> KeyOutcome {
+fn apply_rule(path: &str, value: &Value, settings: &mut Vec<(String, Value)>) -> KeyOutcome {
     let Some(rule) = rules::find(path) else { return KeyOutcome::Unknown };
     match rule {
         MigrationRule::Set { key, .. } if value.is_null() => {
-            KeyOutcome::Left(format!("it is empty, so {key} keeps its default"))
+            KeyOutcome::Skipped(format!("it is empty, so {key} keeps its default"))
         }
         MigrationRule::Set { key, convert, note } => match convert(value) {
             Ok(converted) => {
                 settings.push(((*key).to_owned(), converted));
                 KeyOutcome::Set { key: (*key).to_owned(), note: (*note).to_owned() }
             }
-            Err(reason) => KeyOutcome::Left(reason),
+            Err(reason) => KeyOutcome::Skipped(reason),
         },
-        MigrationRule::Left(reason) => KeyOutcome::Left((*reason).to_owned()),
+        MigrationRule::Skipped(reason) => KeyOutcome::Skipped((*reason).to_owned()),
     }
 }
 
-/// Notes which keys were overridden by a later key for the same setting. Those in `made` belong to
-/// a single setting anyway.
-fn drop_replaced(entries: &mut [MigratedKey], made: &[(String, KeyOutcome)]) {
+/// Notes which keys were overridden by a later key for the same setting. Those in `precomputed`
+/// belong to a single setting anyway.
+fn mark_overridden(entries: &mut [MigratedKey], precomputed: &[(String, KeyOutcome)]) {
     for n in 0..entries.len() {
         let (before, after) = entries.split_at_mut(n + 1);
-        let Some(MigratedKey { path, fate }) = before.last_mut() else { return };
-        let KeyOutcome::Set { key, .. } = &*fate else { continue };
-        let is_same = |other: &&MigratedKey| matches!(&other.fate, KeyOutcome::Set { key: set, .. } if set == key);
-        if made.iter().all(|(known, _)| known != path)
+        let Some(MigratedKey { path, outcome }) = before.last_mut() else { return };
+        let KeyOutcome::Set { key, .. } = &*outcome else { continue };
+        let is_same = |other: &&MigratedKey| matches!(&other.outcome, KeyOutcome::Set { key: set, .. } if set == key);
+        if precomputed.iter().all(|(known, _)| known != path)
             && let Some(later) = after.iter().find(is_same)
         {
-            *fate = KeyOutcome::Left(format!("{} takes precedence", later.path));
+            *outcome = KeyOutcome::Skipped(format!("{} takes precedence", later.path));
         }
     }
 }
@@ -222,27 +213,27 @@ fn insert(tree: &mut Value, key: &str, value: Value) {
 fn report(entries: &[MigratedKey], found_in: Option<&str>) -> String {
     let mut out = String::new();
     // Writing into a string does not fail.
-    if let Some(place) = found_in {
-        let _ = writeln!(out, "Read {place}\n");
+    if let Some(origin) = found_in {
+        let _ = writeln!(out, "Read {origin}\n");
     }
     let count = |is_counted: fn(&KeyOutcome) -> bool| {
-        entries.iter().filter(|e| is_counted(&e.fate)).count()
+        entries.iter().filter(|e| is_counted(&e.outcome)).count()
     };
     let _ = writeln!(
         out,
         "{} keys: {} converted, {} not needed or not possible, {} unknown\n",
         entries.len(),
-        count(|fate| matches!(fate, KeyOutcome::Set { .. })),
-        count(|fate| matches!(fate, KeyOutcome::Left(_))),
-        count(|fate| matches!(fate, KeyOutcome::Unknown)),
+        count(|outcome| matches!(outcome, KeyOutcome::Set { .. })),
+        count(|outcome| matches!(outcome, KeyOutcome::Skipped(_))),
+        count(|outcome| matches!(outcome, KeyOutcome::Unknown)),
     );
-    for MigratedKey { path, fate } in entries {
-        let _ = match fate {
+    for MigratedKey { path, outcome } in entries {
+        let _ = match outcome {
             KeyOutcome::Set { key, note } if note.is_empty() => {
                 writeln!(out, "set      {path} -> {key}")
             }
             KeyOutcome::Set { key, note } => writeln!(out, "set      {path} -> {key}; {note}"),
-            KeyOutcome::Left(reason) => writeln!(out, "left     {path}: {reason}"),
+            KeyOutcome::Skipped(reason) => writeln!(out, "left     {path}: {reason}"),
             KeyOutcome::Unknown => {
                 writeln!(out, "unknown  {path}: not a known setting of Tempo 2 or 3")
             }
@@ -281,7 +272,7 @@ no_such_thing: 1
 ";
 
     #[test]
-    fn a_tempo_file_becomes_ours_and_every_key_is_told_of() {
+    fn a_tempo_file_is_converted_and_every_key_is_reported() {
         let migrated = migrate(TEMPO.as_bytes()).unwrap();
         let yaml: Value = serde_yaml_ng::from_str(&migrated.yaml).unwrap();
         assert_eq!(yaml["multitenancy_enabled"], true);

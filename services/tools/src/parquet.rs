@@ -21,7 +21,8 @@ const PAGE_BYTES: usize = 1 << 20;
 /// A page is finished at so many rows.
 const PAGE_ROWS: i32 = 20_000;
 
-/// Who wrote a file: readers know errors of writers by it, so it changes with this module only.
+/// The `created_by` field. Readers use it to work around bugs of writers, so it only changes with
+/// this module.
 const WRITER: &str = "clew version 1";
 
 /// How hard pages are compressed.
@@ -58,7 +59,7 @@ pub(crate) enum ParquetType {
 pub(crate) struct ParquetColumn {
     pub(crate) name: &'static str,
     pub(crate) kind: ParquetType,
-    /// Whether rows may have nothing in it.
+    /// Whether the column is nullable.
     pub(crate) is_optional: bool,
 }
 
@@ -97,18 +98,18 @@ pub(crate) struct ParquetWriter {
     codec: ParquetCodec,
     chunks: Vec<ColumnChunkBuffer>,
     rows: i64,
-    rows_of_group: i64,
+    group_rows: i64,
     groups: Vec<RowGroupMeta>,
     /// How many bytes were written.
     length: usize,
 }
 
-/// A column of the row group under way.
+/// A column of the current row group.
 struct ColumnChunkBuffer {
     column: ParquetColumn,
-    /// Encoded values of the page under way.
+    /// Encoded values of the current page.
     values: Vec<u8>,
-    /// Of the page under way, how many rows in turn have a value or none.
+    /// The definition levels of the current page, as runs of present or null values.
     runs: Vec<(bool, u64)>,
     page_rows: i32,
     /// Finished pages with their headers.
@@ -149,7 +150,7 @@ impl ParquetWriter {
             codec,
             chunks: columns.iter().map(chunk).collect(),
             rows: 0,
-            rows_of_group: 0,
+            group_rows: 0,
             groups: Vec::new(),
             length: MAGIC.len(),
         }
@@ -168,7 +169,7 @@ impl ParquetWriter {
             }
         }
         self.rows += 1;
-        self.rows_of_group += 1;
+        self.group_rows += 1;
         let held = self.chunks.iter().map(|chunk| chunk.pages.len() + chunk.values.len());
         if held.sum::<usize>() >= GROUP_BYTES {
             self.finish_group(sink)?;
@@ -177,21 +178,21 @@ impl ParquetWriter {
     }
 
     fn finish_group(&mut self, sink: ParquetSink<'_>) -> Result<(), ParquetError> {
-        if self.rows_of_group == 0 {
+        if self.group_rows == 0 {
             return Ok(());
         }
-        let mut places = Vec::with_capacity(self.chunks.len());
+        let mut chunk_metas = Vec::with_capacity(self.chunks.len());
         for chunk in &mut self.chunks {
             chunk.finish_page(self.codec)?;
             let (pages, raw_bytes) = (std::mem::take(&mut chunk.pages), chunk.raw_bytes);
             chunk.raw_bytes = 0;
             let (offset, bytes) = (self.length, pages.len());
-            places.push(ColumnChunkMeta { column: chunk.column, offset, raw_bytes, bytes });
+            chunk_metas.push(ColumnChunkMeta { column: chunk.column, offset, raw_bytes, bytes });
             sink(&pages);
             self.length += bytes;
         }
         self.groups
-            .push(RowGroupMeta { rows: std::mem::take(&mut self.rows_of_group), chunks: places });
+            .push(RowGroupMeta { rows: std::mem::take(&mut self.group_rows), chunks: chunk_metas });
         Ok(())
     }
 
@@ -232,7 +233,7 @@ impl ParquetWriter {
 impl ParquetColumn {
     /// `SchemaElement`.
     fn schema(&self, s: &mut ThriftStructWriter<'_>) {
-        s.i32(1, self.physical());
+        s.i32(1, self.physical_type());
         s.i32(3, if self.is_optional { code::OPTIONAL } else { code::REQUIRED });
         s.text(4, self.name);
         match self.kind {
@@ -256,7 +257,7 @@ impl ParquetColumn {
         }
     }
 
-    fn physical(&self) -> i32 {
+    fn physical_type(&self) -> i32 {
         match self.kind {
             ParquetType::Text | ParquetType::Json => code::BYTE_ARRAY,
             ParquetType::Number | ParquetType::Timestamp => code::INT64,
@@ -269,19 +270,19 @@ impl RowGroupMeta {
     fn write(&self, codec: i32, s: &mut ThriftStructWriter<'_>) {
         let raw: usize = self.chunks.iter().map(|chunk| chunk.raw_bytes).sum();
         s.structures(1, &self.chunks, |chunk, s| {
-            s.i64(2, int(chunk.offset));
+            s.i64(2, to_i64(chunk.offset));
             s.structure(3, |s| {
-                s.i32(1, chunk.column.physical());
+                s.i32(1, chunk.column.physical_type());
                 s.numbers(2, &[code::PLAIN, code::RLE]);
                 s.texts(3, &[chunk.column.name]);
                 s.i32(4, codec);
                 s.i64(5, self.rows);
-                s.i64(6, int(chunk.raw_bytes));
-                s.i64(7, int(chunk.bytes));
-                s.i64(9, int(chunk.offset));
+                s.i64(6, to_i64(chunk.raw_bytes));
+                s.i64(7, to_i64(chunk.bytes));
+                s.i64(9, to_i64(chunk.offset));
             });
         });
-        s.i64(2, int(raw));
+        s.i64(2, to_i64(raw));
         s.i64(3, self.rows);
     }
 }
@@ -301,10 +302,10 @@ impl ColumnChunkBuffer {
             (ParquetValue::Missing, _) if self.column.is_optional => {}
             _ => return Err(ParquetError::Mismatched(self.column.name)),
         }
-        let is_there = cell != ParquetValue::Missing;
+        let is_present = cell != ParquetValue::Missing;
         match self.runs.last_mut() {
-            Some((same, count)) if *same == is_there => *count += 1,
-            _ => self.runs.push((is_there, 1)),
+            Some((same, count)) if *same == is_present => *count += 1,
+            _ => self.runs.push((is_present, 1)),
         }
         self.page_rows += 1;
         Ok(())
@@ -317,9 +318,9 @@ impl ColumnChunkBuffer {
         let mut body = Vec::with_capacity(self.values.len() + 16);
         if self.column.is_optional {
             let mut levels = Vec::new();
-            for (is_there, count) in &self.runs {
+            for (is_present, count) in &self.runs {
                 varint(&mut levels, count << 1);
-                levels.push(u8::from(*is_there));
+                levels.push(u8::from(*is_present));
             }
             let length = u32::try_from(levels.len());
             let length = length.map_err(|_| ParquetError::TooLarge(self.column.name))?;
@@ -369,7 +370,7 @@ impl ParquetCodec {
     }
 }
 
-fn int(value: usize) -> i64 {
+fn to_i64(value: usize) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 

@@ -15,6 +15,7 @@
 //! | `skipped` | this version of the cluster does not support it |
 
 mod checks;
+mod outcome;
 mod target;
 mod trace;
 
@@ -34,6 +35,7 @@ use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 
 use self::checks::ProbeCheck;
+use self::outcome::CheckOutcome;
 use self::target::ProbeTarget;
 use self::trace::ProbeTrace;
 use crate::cli;
@@ -45,7 +47,7 @@ const REMEMBERED_MAX: usize = 256;
 
 /// What to probe.
 pub struct ProbeSettings {
-    door: ProbeTarget,
+    target: ProbeTarget,
     timeout: Duration,
 }
 
@@ -55,46 +57,8 @@ impl ProbeSettings {
     /// # Errors
     /// An option is invalid.
     pub fn from_args(options: &cli::ProbeArgs) -> Result<ProbeSettings, String> {
-        let door = ProbeTarget::new(&options.otlp_url, &options.url, &options.caller)?;
-        Ok(ProbeSettings { door, timeout: options.timeout })
-    }
-}
-
-/// The result of a check.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum CheckOutcome {
-    Ok,
-    Missing,
-    Wrong(String),
-    Partial(String),
-    Error(String),
-    Skipped(String),
-}
-
-impl CheckOutcome {
-    const fn as_str(&self) -> &'static str {
-        match self {
-            CheckOutcome::Ok => "ok",
-            CheckOutcome::Missing => "missing",
-            CheckOutcome::Wrong(_) => "wrong",
-            CheckOutcome::Partial(_) => "partial",
-            CheckOutcome::Error(_) => "error",
-            CheckOutcome::Skipped(_) => "skipped",
-        }
-    }
-
-    fn detail(&self) -> &str {
-        match self {
-            CheckOutcome::Ok | CheckOutcome::Missing => "",
-            CheckOutcome::Wrong(detail)
-            | CheckOutcome::Partial(detail)
-            | CheckOutcome::Error(detail)
-            | CheckOutcome::Skipped(detail) => detail,
-        }
-    }
-
-    const fn is_good(&self) -> bool {
-        matches!(self, CheckOutcome::Ok | CheckOutcome::Skipped(_))
+        let target = ProbeTarget::new(&options.otlp_url, &options.url, &options.caller)?;
+        Ok(ProbeSettings { target, timeout: options.timeout })
     }
 }
 
@@ -171,17 +135,17 @@ impl Prober {
     /// Writes a trace, reads it in every way, and reads an older one again.
     async fn round(&mut self) -> Vec<CompletedCheck> {
         let mut all = Vec::new();
-        let known = ProbeTrace::new(&self.rng, self.clock.now_unix());
-        let (door, timeout) = (&self.settings.door, self.settings.timeout);
+        let probe_trace = ProbeTrace::new(&self.rng, self.clock.now_unix());
+        let (target, timeout) = (&self.settings.target, self.settings.timeout);
         let began = self.clock.monotonic();
-        let written = checks::write(door, &known, timeout, &self.clock).await;
+        let written = checks::write(target, &probe_trace, timeout, &self.clock).await;
         let acknowledged = self.clock.monotonic();
         let took = acknowledged.saturating_sub(began);
         let is_written = written == CheckOutcome::Ok;
         all.push(CompletedCheck { check: ProbeCheck::Write, outcome: written, took });
         if is_written {
-            for check in ProbeCheck::OF_NEW {
-                let outcome = checks::find(check, door, &known, timeout, &self.clock).await;
+            for check in ProbeCheck::NEW_TRACE_READS {
+                let outcome = checks::find(check, target, &probe_trace, timeout, &self.clock).await;
                 let took = self.clock.monotonic().saturating_sub(acknowledged);
                 all.push(CompletedCheck { check, outcome, took });
             }
@@ -190,12 +154,13 @@ impl Prober {
             let chosen = self.rng.below(self.remembered.len() as u64);
             let older = &self.remembered[usize::try_from(chosen).unwrap_or(0)];
             let began = self.clock.monotonic();
-            let outcome = checks::find(ProbeCheck::Older, door, older, timeout, &self.clock).await;
+            let outcome =
+                checks::find(ProbeCheck::Older, target, older, timeout, &self.clock).await;
             let took = self.clock.monotonic().saturating_sub(began);
             all.push(CompletedCheck { check: ProbeCheck::Older, outcome, took });
         }
         if is_written {
-            self.remembered.push_back(known);
+            self.remembered.push_back(probe_trace);
             if self.remembered.len() > REMEMBERED_MAX {
                 self.forget_one();
             }

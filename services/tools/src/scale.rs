@@ -10,7 +10,8 @@ use clew_catalog::{NodeState, Topology};
 use clew_net::rpc::Channel;
 use clew_runtime::ServiceError;
 
-use crate::cluster::{drain, fetch_topology, set_state};
+use crate::drain::drain;
+use crate::metastore::{fetch_topology, set_state};
 
 /// The new number of pods of a StatefulSet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,27 +35,27 @@ pub(crate) async fn run(
     targets: &[ScaleTarget],
 ) -> Result<String, ServiceError> {
     let topology = fetch_topology(channel).await?;
-    let mut told = String::new();
-    let (leaving, staying) = divide(&topology, targets);
+    let mut output = String::new();
+    let (leaving, staying) = partition_nodes(&topology, targets);
     for node in staying {
         set_state(channel, &node, NodeState::Active).await?;
-        let _ = writeln!(told, "{node} can hold replicas again");
+        let _ = writeln!(output, "{node} can hold replicas again");
     }
     // Mark all of them first, so that no replica moves to another node that will go.
     for node in &leaving {
         set_state(channel, node, NodeState::Draining).await?;
     }
     for node in &leaving {
-        told += &drain(channel, node, true).await?;
+        output += &drain(channel, node, true).await?;
     }
-    if told.is_empty() {
-        told.push_str("nothing to do\n");
+    if output.is_empty() {
+        output.push_str("nothing to do\n");
     }
-    Ok(told)
+    Ok(output)
 }
 
 /// The nodes that will go, and the drained ones that stay.
-fn divide(topology: &Topology, targets: &[ScaleTarget]) -> (Vec<String>, Vec<String>) {
+fn partition_nodes(topology: &Topology, targets: &[ScaleTarget]) -> (Vec<String>, Vec<String>) {
     let (mut leaving, mut staying) = (Vec::new(), Vec::new());
     for info in topology.nodes.iter().filter(|info| info.replica.is_some()) {
         let name = info.node.as_str();

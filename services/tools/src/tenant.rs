@@ -1,4 +1,4 @@
-//! `clew tenant`: what tenants store, how long it is kept, their limits, and the end of a tenant.
+//! `clew tenant`: shows the usage of tenants, sets their retention and limits, and removes them.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,11 +16,10 @@ use clew_runtime::units::{ByteSize, HumanDuration};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::blocks::view;
+use crate::blocks::fetch_view;
 use crate::cli::{ApiArgs, CallerArgs, LimitArgs, TenantArgs, TenantCommand};
-use crate::cluster::{apply, fetch_topology};
 use crate::delete::send_request;
-use crate::metastore::MetastoreConnection;
+use crate::metastore::{MetastoreConnection, apply, fetch_topology};
 
 /// What the blocks of a tenant hold, and its settings.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -34,27 +33,23 @@ struct TenantUsage {
     limits: TenantLimits,
 }
 
-/// Does what `clew tenant` was told.
+/// Runs `clew tenant` and returns what to print.
 pub async fn run(tenant: TenantArgs) -> Result<String, String> {
     match tenant.command {
         TenantCommand::List { json, member } => {
             let metastore = member.connect(MutualTlsConfig::default())?;
-            let accounts = fetch_usage(&metastore, None).await?;
-            Ok(if json { listed_json(&accounts) } else { format_table(&accounts) })
+            let usages = fetch_usage(&metastore, None).await?;
+            Ok(if json { usage_list_json(&usages) } else { format_table(&usages) })
         }
         TenantCommand::Show { name, json, member } => {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;
             let metastore = member.connect(MutualTlsConfig::default())?;
-            let accounts = fetch_usage(&metastore, Some(&tenant)).await?;
-            let account = accounts.get(&tenant);
-            let account = account.ok_or_else(|| {
+            let usages = fetch_usage(&metastore, Some(&tenant)).await?;
+            let usage = usages.get(&tenant);
+            let usage = usage.ok_or_else(|| {
                 format!("tenant {tenant} has no blocks in the bucket and no settings of its own")
             })?;
-            Ok(if json {
-                format!("{:#}\n", as_json(&tenant, account))
-            } else {
-                format_usage(account)
-            })
+            Ok(if json { format!("{:#}\n", as_json(&tenant, usage)) } else { format_usage(usage) })
         }
         TenantCommand::Remove { name, url, login } => {
             let caller = CallerArgs { tenant: Some(name.clone()), login };
@@ -69,7 +64,7 @@ pub async fn run(tenant: TenantArgs) -> Result<String, String> {
             let MetastoreConnection { addr, channel } =
                 member.connect(MutualTlsConfig::default())?;
             let set = apply(&channel, SetTenant { tenant, settings }).await;
-            set.map_err(|problem| format!("{addr}: {problem}"))?;
+            set.map_err(|error| format!("{addr}: {error}"))?;
             Ok(String::new())
         }
         TenantCommand::Limit { name, limits, member } => {
@@ -77,7 +72,7 @@ pub async fn run(tenant: TenantArgs) -> Result<String, String> {
             let MetastoreConnection { addr, channel } =
                 member.connect(MutualTlsConfig::default())?;
             let set = apply(&channel, LimitTenant { tenant, limits: limits.into() }).await;
-            set.map_err(|problem| format!("{addr}: {problem}"))?;
+            set.map_err(|error| format!("{addr}: {error}"))?;
             Ok(String::new())
         }
     }
@@ -98,73 +93,73 @@ impl From<LimitArgs> for TenantLimits {
     }
 }
 
-/// What `/status/tenants` answers, from the metastore behind `channel`.
+/// The body of `/status/tenants`, from the metastore behind `channel`.
 pub async fn all_json(channel: Channel) -> Result<String, String> {
     let metastore = MetastoreConnection { addr: "metastore".to_owned(), channel };
-    Ok(listed_json(&fetch_usage(&metastore, None).await?))
+    Ok(usage_list_json(&fetch_usage(&metastore, None).await?))
 }
 
-/// The accounts of all tenants, or of one.
+/// The usage of all tenants, or of one.
 async fn fetch_usage(
     metastore: &MetastoreConnection,
     only: Option<&TenantId>,
 ) -> Result<BTreeMap<TenantId, TenantUsage>, String> {
-    let mut accounts = usage_from_view(&view(metastore, only.map(TenantId::as_str)).await?);
+    let mut usages = usage_from_view(&fetch_view(metastore, only.map(TenantId::as_str)).await?);
     let MetastoreConnection { addr, channel } = metastore;
     let mut client =
         CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let answer = client.tenants(TenantsRequest {}).await;
-    let answer = answer.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
-    for known in answer.into_inner().tenants {
+    let response = client.tenants(TenantsRequest {}).await;
+    let response = response.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
+    for known in response.into_inner().tenants {
         let tenant = TenantId::parse(&known.tenant).map_err(|error| error.to_string())?;
         if only.is_none_or(|only| *only == tenant) {
             let age = known.retention_nanos.map(Duration::from_nanos);
-            accounts.entry(tenant).or_default().settings =
+            usages.entry(tenant).or_default().settings =
                 TenantSettings { age, bytes: known.retention_bytes };
         }
     }
-    let topology = fetch_topology(channel).await.map_err(|problem| format!("{addr}: {problem}"))?;
+    let topology = fetch_topology(channel).await.map_err(|error| format!("{addr}: {error}"))?;
     for (tenant, limits) in &topology.limits {
         if only.is_none_or(|only| only == tenant) {
-            accounts.entry(tenant.clone()).or_default().limits = *limits;
+            usages.entry(tenant.clone()).or_default().limits = *limits;
         }
     }
-    Ok(accounts)
+    Ok(usages)
 }
 
 fn usage_from_view(view: &CatalogView) -> BTreeMap<TenantId, TenantUsage> {
-    let mut accounts: BTreeMap<TenantId, TenantUsage> = BTreeMap::new();
+    let mut usages: BTreeMap<TenantId, TenantUsage> = BTreeMap::new();
     for tenant in view.tenants() {
-        let account = accounts.entry(tenant.clone()).or_default();
+        let usage = usages.entry(tenant.clone()).or_default();
         for (_, block) in view.blocks(tenant) {
-            account.blocks += 1;
-            account.spans += block.spans;
-            account.bytes += block.length;
-            let (first, last) = account.times.unwrap_or((block.min_time, block.max_time));
-            account.times = Some((first.min(block.min_time), last.max(block.max_time)));
+            usage.blocks += 1;
+            usage.spans += block.spans;
+            usage.bytes += block.length;
+            let (first, last) = usage.times.unwrap_or((block.min_time, block.max_time));
+            usage.times = Some((first.min(block.min_time), last.max(block.max_time)));
         }
     }
-    accounts
+    usages
 }
 
-fn format_table(accounts: &BTreeMap<TenantId, TenantUsage>) -> String {
+fn format_table(usages: &BTreeMap<TenantId, TenantUsage>) -> String {
     let mut text = String::from("TENANT\tBLOCKS\tSPANS\tBYTES\tFROM\tTO\tRETENTION\tMAX BYTES\n");
-    for (tenant, account) in accounts {
-        let TenantUsage { blocks, spans, bytes, .. } = account;
-        let (from, to) = times(account);
-        let (age, size) = retention(&account.settings);
+    for (tenant, usage) in usages {
+        let TenantUsage { blocks, spans, bytes, .. } = usage;
+        let (from, to) = format_time_range(usage);
+        let (age, size) = format_retention(&usage.settings);
         // Writing into a string does not fail.
         let _ = writeln!(text, "{tenant}\t{blocks}\t{spans}\t{bytes}\t{from}\t{to}\t{age}\t{size}");
     }
     text
 }
 
-fn format_usage(account: &TenantUsage) -> String {
-    let TenantUsage { blocks, spans, bytes, .. } = account;
-    let (from, to) = times(account);
-    let (age, size) = retention(&account.settings);
+fn format_usage(usage: &TenantUsage) -> String {
+    let TenantUsage { blocks, spans, bytes, .. } = usage;
+    let (from, to) = format_time_range(usage);
+    let (age, size) = format_retention(&usage.settings);
     let own: Vec<String> =
-        limits(&account.limits).map(|(name, limit)| format!("{name} {limit}")).collect();
+        format_limits(&usage.limits).map(|(name, limit)| format!("{name} {limit}")).collect();
     let limits = if own.is_empty() { "default".to_owned() } else { own.join(", ") };
     format!(
         "blocks     {blocks}\nspans      {spans}\nbytes      {bytes}\nfrom       {from}\n\
@@ -172,15 +167,15 @@ fn format_usage(account: &TenantUsage) -> String {
     )
 }
 
-fn times(account: &TenantUsage) -> (String, String) {
+fn format_time_range(usage: &TenantUsage) -> (String, String) {
     let none = || "-".to_owned();
-    account
+    usage
         .times
         .map_or_else(|| (none(), none()), |(from, to)| (format_rfc3339(from), format_rfc3339(to)))
 }
 
 /// The retention by age and by size, in words.
-fn retention(settings: &TenantSettings) -> (String, String) {
+fn format_retention(settings: &TenantSettings) -> (String, String) {
     let age = match settings.age {
         None => "default".to_owned(),
         Some(Duration::ZERO) => "forever".to_owned(),
@@ -195,7 +190,7 @@ fn retention(settings: &TenantSettings) -> (String, String) {
 }
 
 /// The limits that a tenant has of its own, by the names of the options.
-fn limits(limits: &TenantLimits) -> impl Iterator<Item = (&'static str, String)> {
+fn format_limits(limits: &TenantLimits) -> impl Iterator<Item = (&'static str, String)> {
     let size = |bytes: Option<u64>| bytes.map(|bytes| ByteSize(bytes).to_string());
     let number = |number: Option<u64>| number.map(|number| number.to_string());
     let time = |time: Option<Duration>| time.map(|time| HumanDuration(time).to_string());
@@ -212,23 +207,23 @@ fn limits(limits: &TenantLimits) -> impl Iterator<Item = (&'static str, String)>
     all.into_iter().filter_map(|(name, limit)| Some((name, limit?)))
 }
 
-fn listed_json(accounts: &BTreeMap<TenantId, TenantUsage>) -> String {
-    let all = accounts.iter().map(|(tenant, account)| as_json(tenant, account));
+fn usage_list_json(usages: &BTreeMap<TenantId, TenantUsage>) -> String {
+    let all = usages.iter().map(|(tenant, usage)| as_json(tenant, usage));
     format!("{:#}\n", all.collect::<Value>())
 }
 
-fn as_json(tenant: &TenantId, account: &TenantUsage) -> Value {
+fn as_json(tenant: &TenantId, usage: &TenantUsage) -> Value {
     let nanos = |time: UnixNanos| time.0.to_string();
     json!({
         "tenant": tenant.as_str(),
-        "blocks": account.blocks,
-        "spans": account.spans,
-        "bytes": account.bytes,
-        "startUnixNano": account.times.map(|(from, _)| nanos(from)),
-        "endUnixNano": account.times.map(|(_, to)| nanos(to)),
-        "retentionSeconds": account.settings.age.map(|age| age.as_secs()),
-        "retentionBytes": account.settings.bytes,
-        "limits": limits(&account.limits).collect::<BTreeMap<_, _>>(),
+        "blocks": usage.blocks,
+        "spans": usage.spans,
+        "bytes": usage.bytes,
+        "startUnixNano": usage.times.map(|(from, _)| nanos(from)),
+        "endUnixNano": usage.times.map(|(_, to)| nanos(to)),
+        "retentionSeconds": usage.settings.age.map(|age| age.as_secs()),
+        "retentionBytes": usage.settings.bytes,
+        "limits": format_limits(&usage.limits).collect::<BTreeMap<_, _>>(),
     })
 }
 
@@ -249,12 +244,12 @@ mod tests {
     }
 
     #[test]
-    fn a_retention_is_told_in_words() {
-        let told = |age, bytes| retention(&TenantSettings { age, bytes });
-        assert_eq!(told(None, None), ("default".to_owned(), "default".to_owned()));
-        let none = told(Some(Duration::ZERO), Some(0));
+    fn retention_is_formatted() {
+        let formatted = |age, bytes| format_retention(&TenantSettings { age, bytes });
+        assert_eq!(formatted(None, None), ("default".to_owned(), "default".to_owned()));
+        let none = formatted(Some(Duration::ZERO), Some(0));
         assert_eq!(none, ("forever".to_owned(), "unlimited".to_owned()));
-        let some = told(Some(Duration::from_secs(259_200)), Some(50 << 30));
+        let some = formatted(Some(Duration::from_secs(259_200)), Some(50 << 30));
         assert_eq!(some, ("3d".to_owned(), "50GiB".to_owned()));
     }
 }

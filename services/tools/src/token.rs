@@ -14,14 +14,14 @@ use crate::cli::{self, NewTokenArgs, TokenCommand};
 /// Runs `clew token` and returns what to print: the new token.
 pub fn run(token: cli::TokenArgs) -> Result<String, String> {
     let TokenCommand::New(new) = token.command;
-    let (token, entry) = make(&new, &Rng::from_os(), Clock::system().now_unix());
+    let (token, entry) = generate_token(&new, &Rng::from_os(), Clock::system().now_unix());
     let entry = format_entry(&entry)?;
     match &new.file {
         Some(file) => {
             add(file, &entry).map_err(|error| format!("{}: {error}", file.display()))?;
         }
         None => {
-            // What is wrong with it would only show when the file is used.
+            // Validate now, or an error would only show when the file is loaded.
             parse_entries(entry.as_bytes())?;
             eprint!("add this to the file that access.file names:\n\n{entry}\n");
         }
@@ -29,7 +29,7 @@ pub fn run(token: cli::TokenArgs) -> Result<String, String> {
     Ok(format!("{}\n", token.reveal()))
 }
 
-fn make(new: &NewTokenArgs, rng: &Rng, now: UnixNanos) -> (ApiToken, CredentialEntry) {
+fn generate_token(new: &NewTokenArgs, rng: &Rng, now: UnixNanos) -> (ApiToken, CredentialEntry) {
     let mut random = [0; 32];
     for bytes in random.chunks_exact_mut(8) {
         bytes.copy_from_slice(&rng.next_u64().to_le_bytes());
@@ -91,7 +91,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("access.yaml");
         let (rng, now) = (Rng::seeded(1), UnixNanos::from_seconds(1_800_000_000));
-        let add = |name: &str| add(&path, &format_entry(&make(&new(name), &rng, now).1).unwrap());
+        let add = |name: &str| {
+            add(&path, &format_entry(&generate_token(&new(name), &rng, now).1).unwrap())
+        };
         add("a").unwrap();
         add("b").unwrap();
         let text = std::fs::read_to_string(&path).unwrap();

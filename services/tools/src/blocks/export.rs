@@ -6,16 +6,15 @@ use clew_model::Trace;
 use clew_model::otlp::{IdStyle, write_resource_spans_json_as};
 use clew_storage::Bucket;
 
-use super::object_error;
-use super::read::{open, page};
+use super::read::{object_error, open, page};
 use super::spans::SpanParquetWriter;
 use crate::cli::ExportFormat;
 
-/// Writes the blocks of an object in pieces.
+/// Writes the blocks of an object in chunks.
 pub(super) async fn run(
     bucket: &Bucket,
     key: ObjectKey,
-    places: Vec<&TenantBlock>,
+    block_metas: Vec<&TenantBlock>,
     format: ExportFormat,
     sink: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
@@ -23,16 +22,17 @@ pub(super) async fn run(
         ExportFormat::OtlpJson => None,
         ExportFormat::Parquet => Some(SpanParquetWriter::new(sink)),
     };
-    for place in places {
-        let block = open(bucket, key, place).await.map_err(|fault| object_error(key, &fault))?;
+    for block_meta in block_metas {
+        let block =
+            open(bucket, key, block_meta).await.map_err(|error| object_error(key, &error))?;
         match &mut table {
-            None => traces(bucket, key, place, &block, sink).await?,
+            None => traces(bucket, key, block_meta, &block, sink).await?,
             Some(table) => {
                 for number in 0..block.pages().entries().len() {
-                    let traces = page(bucket, key, place, &block, number).await;
-                    for trace in traces.map_err(|fault| object_error(key, &fault))? {
+                    let traces = page(bucket, key, block_meta, &block, number).await;
+                    for trace in traces.map_err(|error| object_error(key, &error))? {
                         for span in &trace.spans {
-                            table.push(&place.tenant, span, sink)?;
+                            table.push(&block_meta.tenant, span, sink)?;
                         }
                     }
                 }
@@ -46,14 +46,14 @@ pub(super) async fn run(
 async fn traces(
     bucket: &Bucket,
     key: ObjectKey,
-    place: &TenantBlock,
+    block_meta: &TenantBlock,
     block: &Block,
     sink: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
     let mut pending: Option<Trace> = None;
     for number in 0..block.pages().entries().len() {
-        let traces = page(bucket, key, place, block, number).await;
-        for trace in traces.map_err(|fault| object_error(key, &fault))? {
+        let traces = page(bucket, key, block_meta, block, number).await;
+        for trace in traces.map_err(|error| object_error(key, &error))? {
             match &mut pending {
                 Some(known) if known.id == trace.id => known.spans.extend(trace.spans),
                 _ => {

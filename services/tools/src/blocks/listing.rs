@@ -1,17 +1,17 @@
 //! `clew block list` and `show`: blocks as text and as JSON.
 
 use std::fmt::Write as _;
+use std::sync::Arc;
 
 use clew_block::Block;
 use clew_catalog::{CatalogView, ObjectMeta, TenantBlock};
+use clew_model::TenantId;
 use clew_model::time::format_rfc3339;
 use serde_json::{Value, json};
 
-use super::every_block;
-
 pub(super) fn text(view: &CatalogView) -> String {
     let mut text = String::from("OBJECT\tLEVEL\tTENANT\tBYTES\tSPANS\tTRACES\tSPLIT\tFROM\tTO\n");
-    for (tenant, object) in every_block(view) {
+    for (tenant, object) in all_blocks(view) {
         let Some(block) = object.block(&tenant) else { continue };
         // Writing into a string does not fail.
         let _ = writeln!(
@@ -31,7 +31,7 @@ pub(super) fn text(view: &CatalogView) -> String {
 }
 
 pub(super) fn json(view: &CatalogView) -> String {
-    let blocks = every_block(view).into_iter().filter_map(|(tenant, object)| {
+    let blocks = all_blocks(view).into_iter().filter_map(|(tenant, object)| {
         let block = object.block(&tenant)?;
         Some(block_json(&object, block))
     });
@@ -56,7 +56,7 @@ fn block_json(object: &ObjectMeta, block: &TenantBlock) -> Value {
 }
 
 /// A block with the data in its footer.
-pub(super) fn describe(object: &ObjectMeta, place: &TenantBlock, block: &Block) -> Value {
+pub(super) fn describe(object: &ObjectMeta, block_meta: &TenantBlock, block: &Block) -> Value {
     let footer = block.footer();
     let sections: Vec<Value> = footer
         .sections
@@ -69,10 +69,18 @@ pub(super) fn describe(object: &ObjectMeta, place: &TenantBlock, block: &Block) 
             })
         })
         .collect();
-    let mut described = block_json(object, place);
+    let mut described = block_json(object, block_meta);
     described["formatVersion"] = json!(footer.version);
     described["replaces"] = json!(footer.lineage);
     described["pages"] = json!(block.pages().entries().len());
     described["sections"] = Value::Array(sections);
     described
+}
+
+pub(super) fn all_blocks(view: &CatalogView) -> Vec<(TenantId, Arc<ObjectMeta>)> {
+    let tenants: Vec<&TenantId> = view.tenants().collect();
+    let blocks = tenants.into_iter().flat_map(|tenant| {
+        view.blocks(tenant).map(|(object, _)| (tenant.clone(), Arc::clone(object)))
+    });
+    blocks.collect()
 }

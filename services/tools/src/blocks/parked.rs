@@ -11,16 +11,15 @@ use clew_proto::metastore::v1::{ParkedObject, ParkedRequest};
 use clew_runtime::ServiceError;
 use serde_json::{Value, json};
 
-use crate::cluster::apply;
-use crate::metastore::MetastoreConnection;
+use crate::metastore::{MetastoreConnection, apply};
 
 async fn parked(metastore: &MetastoreConnection) -> Result<Vec<ParkedObject>, String> {
     let MetastoreConnection { addr, channel } = metastore;
     let mut client =
         CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let answer = client.parked(ParkedRequest {}).await;
-    let answer = answer.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
-    Ok(answer.into_inner().objects)
+    let response = client.parked(ParkedRequest {}).await;
+    let response = response.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
+    Ok(response.into_inner().objects)
 }
 
 /// The parked objects, as text or JSON.
@@ -55,15 +54,16 @@ pub(super) async fn unpark(
     if let Some(name) = names.iter().find(|name| !is_parked(name)) {
         return Err(format!("{name} is not parked"));
     }
-    let wanted = parked.iter().filter(|object| names.is_empty() || names.contains(&object.object));
-    let objects = wanted.map(|object| ObjectKey::parse(&object.object));
+    let selected =
+        parked.iter().filter(|object| names.is_empty() || names.contains(&object.object));
+    let objects = selected.map(|object| ObjectKey::parse(&object.object));
     let objects: Vec<ObjectKey> =
         objects.collect::<Result<_, _>>().map_err(|error| error.to_string())?;
     let count = match objects.is_empty() {
         true => 0,
         false => {
             let done = apply(channel, Unpark { objects }).await;
-            done.map_err(|problem| format!("{addr}: {problem}"))?
+            done.map_err(|error| format!("{addr}: {error}"))?
         }
     };
     Ok(format!("{count} objects unparked\n"))

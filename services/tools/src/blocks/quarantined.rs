@@ -11,8 +11,7 @@ use clew_proto::metastore::v1::{QuarantinedBlock, QuarantinedRequest};
 use clew_runtime::ServiceError;
 use serde_json::{Value, json};
 
-use crate::cluster::apply;
-use crate::metastore::MetastoreConnection;
+use crate::metastore::{MetastoreConnection, apply};
 
 /// A quarantined block.
 #[derive(Debug, Clone)]
@@ -34,9 +33,9 @@ pub(crate) async fn quarantined(
     let MetastoreConnection { addr, channel } = metastore;
     let mut client =
         CompactionServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let answer = client.quarantined(QuarantinedRequest {}).await;
-    let answer = answer.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
-    let blocks = answer.into_inner().blocks.into_iter();
+    let response = client.quarantined(QuarantinedRequest {}).await;
+    let response = response.map_err(|status| format!("{addr}: {}", ServiceError::from(status)))?;
+    let blocks = response.into_inner().blocks.into_iter();
     blocks.map(|block| decode_row(block).map_err(|error| format!("{addr}: {error}"))).collect()
 }
 
@@ -52,16 +51,16 @@ fn decode_row(block: QuarantinedBlock) -> Result<QuarantineRow, String> {
 pub(super) async fn list(metastore: &MetastoreConnection, as_json: bool) -> Result<String, String> {
     let blocks = quarantined(metastore).await?;
     if as_json {
-        let blocks = blocks.iter().map(|known| {
+        let blocks = blocks.iter().map(|row| {
             json!({
-                "object": known.object.to_string(),
-                "tenant": known.block.tenant.as_str(),
-                "spans": known.block.spans,
-                "traces": known.block.traces,
-                "startUnixNano": known.block.min_time.0.to_string(),
-                "endUnixNano": known.block.max_time.0.to_string(),
-                "reason": known.reason,
-                "quarantinedUnixNano": known.at.0.to_string(),
+                "object": row.object.to_string(),
+                "tenant": row.block.tenant.as_str(),
+                "spans": row.block.spans,
+                "traces": row.block.traces,
+                "startUnixNano": row.block.min_time.0.to_string(),
+                "endUnixNano": row.block.max_time.0.to_string(),
+                "reason": row.reason,
+                "quarantinedUnixNano": row.at.0.to_string(),
             })
         });
         return Ok(format!("{:#}\n", Value::Array(blocks.collect())));
@@ -88,21 +87,21 @@ pub(super) async fn lift(
     names: &[String],
     tenant: Option<&TenantId>,
 ) -> Result<String, String> {
-    let mut known = quarantined(metastore).await?;
-    known.retain(|known| tenant.is_none_or(|tenant| known.block.tenant == *tenant));
-    let is_known = |name: &String| known.iter().any(|known| known.object.to_string() == *name);
+    let mut row = quarantined(metastore).await?;
+    row.retain(|row| tenant.is_none_or(|tenant| row.block.tenant == *tenant));
+    let is_known = |name: &String| row.iter().any(|row| row.object.to_string() == *name);
     if let Some(name) = names.iter().find(|name| !is_known(name)) {
         return Err(match tenant {
             Some(tenant) => format!("{name} has no quarantined block of tenant {tenant}"),
             None => format!("{name} has no quarantined block"),
         });
     }
-    let is_wanted = |known: &&QuarantineRow| {
-        names.is_empty() || names.iter().any(|name| known.object.to_string() == *name)
+    let is_wanted = |row: &&QuarantineRow| {
+        names.is_empty() || names.iter().any(|name| row.object.to_string() == *name)
     };
     let mut lifted = 0;
-    for known in known.iter().filter(is_wanted) {
-        lifted += u64::from(lift_one(metastore, known).await?);
+    for row in row.iter().filter(is_wanted) {
+        lifted += u64::from(lift_one(metastore, row).await?);
     }
     Ok(format!("released {lifted} blocks\n"))
 }
@@ -110,11 +109,11 @@ pub(super) async fn lift(
 /// Whether the block was still quarantined.
 pub(crate) async fn lift_one(
     metastore: &MetastoreConnection,
-    known: &QuarantineRow,
+    row: &QuarantineRow,
 ) -> Result<bool, String> {
     let MetastoreConnection { addr, channel } = metastore;
-    let (object, tenant) = (known.object, known.block.tenant.clone());
+    let (object, tenant) = (row.object, row.block.tenant.clone());
     let outcome = apply(channel, LiftQuarantine { object, tenant }).await;
-    let outcome = outcome.map_err(|problem| format!("{addr}: {problem}"))?;
+    let outcome = outcome.map_err(|error| format!("{addr}: {error}"))?;
     Ok(outcome == LiftOutcome::Lifted)
 }

@@ -53,15 +53,15 @@ impl BlockReadError {
 pub(crate) async fn open(
     bucket: &Bucket,
     key: ObjectKey,
-    place: &TenantBlock,
+    block_meta: &TenantBlock,
 ) -> Result<Block, BlockReadError> {
-    let end = place.offset.saturating_add(place.length);
-    let mut tail_length = u64::from(place.tail_length).min(place.length);
+    let end = block_meta.offset.saturating_add(block_meta.length);
+    let mut tail_length = u64::from(block_meta.tail_length).min(block_meta.length);
     loop {
         let tail = bucket.get_range(&key.to_string(), end - tail_length..end).await?;
         match Block::open(&tail) {
             // The catalog may underestimate the size of the footer, but never that of the block.
-            Err(BlockError::TailTooShort { needed }) if needed > place.length => {
+            Err(BlockError::TailTooShort { needed }) if needed > block_meta.length => {
                 let (section, reason) = ("footer", "it is part of a longer block");
                 return Err(BlockError::Corrupt { section, reason }.into());
             }
@@ -70,7 +70,7 @@ pub(crate) async fn open(
             }
             opened => {
                 let block = opened?;
-                block_identity(key, place).check(block.footer())?;
+                block_identity(key, block_meta).check(block.footer())?;
                 return Ok(block);
             }
         }
@@ -82,10 +82,12 @@ pub(crate) async fn open(
 pub(crate) async fn verify(
     bucket: &Bucket,
     key: ObjectKey,
-    place: &TenantBlock,
+    block_meta: &TenantBlock,
 ) -> Result<(), BlockReadError> {
-    match verify_once(bucket, key, place).await {
-        Err(fault) if fault.kind() == ErrorKind::Corrupt => verify_once(bucket, key, place).await,
+    match verify_once(bucket, key, block_meta).await {
+        Err(error) if error.kind() == ErrorKind::Corrupt => {
+            verify_once(bucket, key, block_meta).await
+        }
         verified => verified,
     }
 }
@@ -93,30 +95,30 @@ pub(crate) async fn verify(
 async fn verify_once(
     bucket: &Bucket,
     key: ObjectKey,
-    place: &TenantBlock,
+    block_meta: &TenantBlock,
 ) -> Result<(), BlockReadError> {
-    let block = open(bucket, key, place).await?;
+    let block = open(bucket, key, block_meta).await?;
     let mut spans = 0;
     for number in 0..block.pages().entries().len() {
-        let traces = page(bucket, key, place, &block, number).await?;
+        let traces = page(bucket, key, block_meta, &block, number).await?;
         spans += traces.iter().map(|trace| trace.spans.len() as u64).sum::<u64>();
     }
-    if spans != place.spans {
-        return Err(BlockReadError::Spans { found: spans, stated: place.spans });
+    if spans != block_meta.spans {
+        return Err(BlockReadError::Spans { found: spans, stated: block_meta.spans });
     }
     let ranges = block.search_ranges()?;
-    let wanted = [
-        object_range(place, &ranges.traces),
-        object_range(place, &ranges.dictionary),
-        object_range(place, &ranges.postings),
-        object_range(place, &ranges.locator),
-        object_range(place, &ranges.numbers),
-        object_range(place, &ranges.columns),
-        object_range(place, &ranges.links),
+    let selected = [
+        object_range(block_meta, &ranges.traces),
+        object_range(block_meta, &ranges.dictionary),
+        object_range(block_meta, &ranges.postings),
+        object_range(block_meta, &ranges.locator),
+        object_range(block_meta, &ranges.numbers),
+        object_range(block_meta, &ranges.columns),
+        object_range(block_meta, &ranges.links),
     ];
-    let read = bucket.get_ranges(&key.to_string(), &wanted).await?;
+    let read = bucket.get_ranges(&key.to_string(), &selected).await?;
     let [traces, dictionary, postings, locator, numbers, columns, links] =
-        <[Bytes; 7]>::try_from(read).map_err(|_| missing("index"))?;
+        <[Bytes; 7]>::try_from(read).map_err(|_| missing_section_error("index"))?;
     let sections =
         SearchSections { traces, dictionary, postings, locator, numbers, columns, links };
     block.search(&sections)?;
@@ -124,7 +126,7 @@ async fn verify_once(
         if let Ok(range) = block.footer().section_range(kind) {
             block.verify_section(
                 kind,
-                &bucket.get_range(&key.to_string(), object_range(place, &range)).await?,
+                &bucket.get_range(&key.to_string(), object_range(block_meta, &range)).await?,
             )?;
         }
     }
@@ -135,23 +137,29 @@ async fn verify_once(
 pub(super) async fn page(
     bucket: &Bucket,
     key: ObjectKey,
-    place: &TenantBlock,
+    block_meta: &TenantBlock,
     block: &Block,
     number: usize,
 ) -> Result<Vec<Trace>, BlockReadError> {
     let Some(entry) = block.pages().entries().get(number) else { return Ok(Vec::new()) };
-    let ranges = [object_range(place, &entry.bytes), object_range(place, &entry.columns)];
+    let ranges = [object_range(block_meta, &entry.bytes), object_range(block_meta, &entry.columns)];
     let read = bucket.get_ranges(&key.to_string(), &ranges).await?;
-    let [packed, columns] = read.as_slice() else { return Err(missing("page").into()) };
+    let [packed, columns] = read.as_slice() else {
+        return Err(missing_section_error("page").into());
+    };
     Ok(block.page(number, packed, columns)?.all_traces(block.records())?)
 }
 
 /// Converts a range of a block to one of its object.
-fn object_range(place: &TenantBlock, range: &Range<u64>) -> Range<u64> {
-    place.offset.saturating_add(range.start)..place.offset.saturating_add(range.end)
+fn object_range(block_meta: &TenantBlock, range: &Range<u64>) -> Range<u64> {
+    block_meta.offset.saturating_add(range.start)..block_meta.offset.saturating_add(range.end)
 }
 
 /// Cannot happen: the bucket returns every range that was requested.
-fn missing(section: &'static str) -> BlockError {
+fn missing_section_error(section: &'static str) -> BlockError {
     BlockError::Corrupt { section, reason: "missing" }
+}
+
+pub(super) fn object_error(key: ObjectKey, error: &BlockReadError) -> String {
+    format!("{key}: {error}")
 }

@@ -1,4 +1,4 @@
-//! `clew sampling`: what rules would keep of recent traces, and what they say of a single one.
+//! `clew sampling`: previews rules on recent traces, or explains their decision for one trace.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -16,8 +16,8 @@ use tonic::Code;
 
 use super::read::{open, page};
 use super::{
-    connect_from_settings, escape_for_terminal, every_block, object_error, parse_tenant, ratio,
-    view,
+    all_blocks, connect_from_settings, escape_for_terminal, fetch_view, object_error, parse_tenant,
+    ratio,
 };
 use crate::cli::{SamplingArgs, SamplingCommand};
 use crate::metastore::MetastoreConnection;
@@ -25,7 +25,7 @@ use crate::metastore::MetastoreConnection;
 /// Kinds of requests that are listed, those with the most spans first.
 const KINDS_SHOWN: usize = 20;
 
-/// Examples of traces on each side.
+/// The number of sample trace IDs that are shown for kept and for removed traces.
 const EXAMPLES: usize = 10;
 
 /// Traces and their spans.
@@ -45,7 +45,7 @@ impl TraceCount {
 /// What rules would do to some traces.
 struct SamplingPreview {
     /// For each age at which traces are removed.
-    trials: Vec<(Duration, RuleEvaluator, TraceCount)>,
+    evaluators: Vec<(Duration, RuleEvaluator, TraceCount)>,
     all: TraceCount,
     /// By root service and operation and whether there are errors: all traces, and those that stay
     /// at the highest age.
@@ -76,25 +76,28 @@ pub async fn run(sampling: SamplingArgs) -> Result<String, String> {
     let (bucket, metastore) = connect_from_settings(config, member)?;
     let rules = match rules {
         Some(rules) => Some(rules),
-        None => set_by_api(&metastore, &tenant).await?,
+        None => fetch_api_rules(&metastore, &tenant).await?,
     };
-    // Those about the settings were printed when these were read.
+    // Warnings about the rules in the settings were printed when those were loaded.
     for warning in rules.iter().flat_map(SamplingRuleSet::warnings) {
         eprintln!("clew: warning: {warning}");
     }
     let rules = rules.unwrap_or(general).for_tenant(&tenant);
-    let view = view(&metastore, Some(tenant.as_str())).await?;
-    let mut objects = every_block(&view);
+    let view = fetch_view(&metastore, Some(tenant.as_str())).await?;
+    let mut objects = all_blocks(&view);
     objects.sort_by_key(|(_, object)| std::cmp::Reverse(object.data_at));
     let mut report = SamplingPreview::new(&rules);
     let mut found: Vec<Trace> = Vec::new();
     for (tenant, object) in objects {
-        let Some(place) = object.block(&tenant).filter(|place| place.spans > 0) else { continue };
-        if report.all.spans >= spans_max || only.is_some_and(|id| !place.may_hold(&id)) {
+        let Some(block_meta) = object.block(&tenant).filter(|block_meta| block_meta.spans > 0)
+        else {
+            continue;
+        };
+        if report.all.spans >= spans_max || only.is_some_and(|id| !block_meta.may_hold(&id)) {
             continue;
         }
-        let opened = open(&bucket, object.key, place).await;
-        let block = opened.map_err(|fault| object_error(object.key, &fault))?;
+        let opened = open(&bucket, object.key, block_meta).await;
+        let block = opened.map_err(|error| object_error(object.key, &error))?;
         let pages = match &only {
             Some(id) if !block.filter().contains(id) => 0..0,
             Some(id) => block.pages().pages_for_trace(id),
@@ -102,8 +105,8 @@ pub async fn run(sampling: SamplingArgs) -> Result<String, String> {
         };
         let mut last: Option<Trace> = None;
         for number in pages {
-            let traces = page(&bucket, object.key, place, &block, number).await;
-            for trace in traces.map_err(|fault| object_error(object.key, &fault))? {
+            let traces = page(&bucket, object.key, block_meta, &block, number).await;
+            for trace in traces.map_err(|error| object_error(object.key, &error))? {
                 match (&only, &mut last) {
                     (Some(id), _) if trace.id == *id => found.push(trace),
                     (Some(_), _) => {}
@@ -125,13 +128,13 @@ pub async fn run(sampling: SamplingArgs) -> Result<String, String> {
         Some(id) => {
             let trace = Trace::merge(found).filter(|trace| !trace.spans.is_empty());
             let trace = trace.ok_or_else(|| format!("there is no trace {id} in the bucket"))?;
-            Ok(reasons(&trace, &rules))
+            Ok(explain_decisions(&trace, &rules))
         }
     }
 }
 
 /// The rules that were set for a tenant by API, if there are any. Earlier releases know none.
-async fn set_by_api(
+async fn fetch_api_rules(
     metastore: &MetastoreConnection,
     tenant: &TenantId,
 ) -> Result<Option<SamplingRuleSet>, String> {
@@ -154,20 +157,20 @@ fn read_rules(text: &str) -> Result<SamplingRuleSet, String> {
     SamplingRuleSet::parse(&lines).map_err(|error| error.to_string())
 }
 
-/// What the rules say of a trace as it gets older.
-fn reasons(trace: &Trace, rules: &TenantSamplingRules) -> String {
+/// The decision for a trace at each age, with the deciding rule.
+fn explain_decisions(trace: &Trace, rules: &TenantSamplingRules) -> String {
     let mut text = String::from("FROM AGE\tTRACE\tRULE\n");
     let ages = rules.ages();
     for age in std::iter::once(Duration::ZERO).chain(ages) {
-        let (rule, fate) = RuleEvaluator::new(rules, age).evaluate(trace);
-        let outcome = match fate {
+        let (rule, decision) = RuleEvaluator::new(rules, age).evaluate(trace);
+        let outcome = match decision {
             SamplingDecision::Stays => "stays",
             SamplingDecision::Goes => "goes",
             SamplingDecision::Depends => "may go",
         };
         let rule = rule.as_deref().unwrap_or("-");
         let _ = writeln!(text, "{}\t{outcome}\t{rule}", HumanDuration(age));
-        if fate == SamplingDecision::Goes {
+        if decision == SamplingDecision::Goes {
             break;
         }
     }
@@ -176,9 +179,9 @@ fn reasons(trace: &Trace, rules: &TenantSamplingRules) -> String {
 
 impl SamplingPreview {
     fn new(rules: &TenantSamplingRules) -> SamplingPreview {
-        let trial = |age| (age, RuleEvaluator::new(rules, age), TraceCount::default());
+        let evaluator = |age| (age, RuleEvaluator::new(rules, age), TraceCount::default());
         SamplingPreview {
-            trials: rules.ages().into_iter().map(trial).collect(),
+            evaluators: rules.ages().into_iter().map(evaluator).collect(),
             all: TraceCount::default(),
             kinds: BTreeMap::new(),
             examples: Default::default(),
@@ -188,8 +191,8 @@ impl SamplingPreview {
     fn add(&mut self, trace: &Trace) {
         self.all.add(trace);
         let mut stays = true;
-        for (_, trial, kept) in &mut self.trials {
-            stays = trial.evaluate(trace).1 != SamplingDecision::Goes;
+        for (_, evaluator, kept) in &mut self.evaluators {
+            stays = evaluator.evaluate(trace).1 != SamplingDecision::Goes;
             if stays {
                 kept.add(trace);
             }
@@ -213,7 +216,7 @@ impl SamplingPreview {
         let TraceCount { traces, spans } = self.all;
         let percent = |part: u64, of: u64| 100.0 * ratio(part, of);
         let mut text = format!("{traces} traces with {spans} spans\n\nFROM AGE\tTRACES\tSPANS\n");
-        for (age, _, kept) in &self.trials {
+        for (age, _, kept) in &self.evaluators {
             let (traces, spans) = (percent(kept.traces, traces), percent(kept.spans, spans));
             let _ = writeln!(text, "{}\t{traces:.1}%\t{spans:.1}%", HumanDuration(*age));
         }

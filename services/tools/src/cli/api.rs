@@ -68,7 +68,7 @@ pub(crate) struct ApiArgs {
     pub(crate) caller: CallerArgs,
 }
 
-/// Who sends requests.
+/// The tenant and credentials for requests.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct CallerArgs {
     /// Tenant; needed when multitenancy is enabled
@@ -78,7 +78,7 @@ pub(crate) struct CallerArgs {
     pub(crate) login: LoginArgs,
 }
 
-/// What a server with access control wants to see.
+/// Credentials for a server with access control.
 #[derive(Debug, Clone, Default, Args)]
 pub(crate) struct LoginArgs {
     /// Token from `clew token new`, if the server has access control. Use the variable where others
@@ -155,7 +155,7 @@ pub struct ProbeArgs {
     pub listen: SocketAddr,
 }
 
-/// Which process to ask.
+/// Which process to check.
 #[derive(Debug, Args)]
 pub struct HealthArgs {
     /// Address of its HTTP port

@@ -26,7 +26,7 @@ pub struct ConfigArgs {
     /// YAML file with settings
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
-    /// Folder for the data of this node
+    /// Directory for the data of this node
     #[arg(long, value_name = "DIR")]
     data_dir: Option<String>,
     /// Address to serve the query API on
@@ -56,7 +56,7 @@ impl ConfigArgs {
         Ok(config)
     }
 
-    /// The effective settings, and what their author should know about them.
+    /// The effective settings, and the warnings about them.
     pub fn load(self) -> Result<LoadedConfig<Config>, ConfigError> {
         #[allow(clippy::disallowed_methods, reason = "the one place that reads the environment")]
         let variables = std::env::vars_os().filter_map(|(name, value)| {

@@ -11,18 +11,18 @@ use crate::blocks::QuarantineRow;
 
 /// What is wrong with an object or a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Damage {
+pub(super) enum ObjectDamage {
     /// It exists, but its content is wrong.
     Damaged(String),
     /// It does not exist. If it is restored, queries read it again.
     Missing,
 }
 
-impl std::fmt::Display for Damage {
+impl std::fmt::Display for ObjectDamage {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Damage::Damaged(why) => f.write_str(why),
-            Damage::Missing => f.write_str("missing from the bucket"),
+            ObjectDamage::Damaged(why) => f.write_str(why),
+            ObjectDamage::Missing => f.write_str("missing from the bucket"),
         }
     }
 }
@@ -33,24 +33,24 @@ pub(super) struct BrokenObject {
     pub(super) key: ObjectKey,
     /// The tenant whose block is affected; `None` for all blocks of the object.
     pub(super) tenant: Option<TenantId>,
-    pub(super) harm: Damage,
+    pub(super) damage: ObjectDamage,
 }
 
 /// A quarantined block.
 #[derive(Debug, Clone)]
-pub(super) struct SuspectBlock {
-    pub(super) known: QuarantineRow,
+pub(super) struct QuarantineFinding {
+    pub(super) row: QuarantineRow,
     /// It was read and is intact.
-    pub(super) is_whole: bool,
+    pub(super) is_intact: bool,
 }
 
-impl SuspectBlock {
-    pub(super) fn new(known: QuarantineRow) -> SuspectBlock {
-        SuspectBlock { known, is_whole: false }
+impl QuarantineFinding {
+    pub(super) fn new(row: QuarantineRow) -> QuarantineFinding {
+        QuarantineFinding { row, is_intact: false }
     }
 }
 
-/// See the [module](self).
+/// The findings of one run of `clew fsck`.
 #[derive(Debug, Default)]
 pub(super) struct FsckReport {
     /// Live objects.
@@ -64,23 +64,23 @@ pub(super) struct FsckReport {
     pub(super) backups: usize,
     pub(super) broken: Vec<BrokenObject>,
     /// The blocks that are quarantined.
-    pub(super) suspects: Vec<SuspectBlock>,
+    pub(super) suspects: Vec<QuarantineFinding>,
     pub(super) ahead: Option<String>,
     /// Inconsistencies within the catalog.
-    pub(super) unsound: Vec<InvariantViolation>,
+    pub(super) violations: Vec<InvariantViolation>,
 }
 
 impl FsckReport {
     pub(super) fn is_suspect(&self, key: ObjectKey, tenant: &TenantId) -> bool {
-        self.suspects.iter().any(|s| s.known.object == key && s.known.block.tenant == *tenant)
+        self.suspects.iter().any(|s| s.row.object == key && s.row.block.tenant == *tenant)
     }
 
     pub(super) fn has_suspect_in(&self, key: ObjectKey) -> bool {
-        self.suspects.iter().any(|suspect| suspect.known.object == key)
+        self.suspects.iter().any(|suspect| suspect.row.object == key)
     }
 
     /// Drops findings about blocks that are no longer live or no longer quarantined.
-    pub(super) fn keep_known(
+    pub(super) fn drop_stale_findings(
         &mut self,
         live: &BTreeMap<ObjectKey, Arc<ObjectMeta>>,
         quarantined: &BTreeSet<(ObjectKey, TenantId)>,
@@ -92,26 +92,26 @@ impl FsckReport {
             let object = live.get(key);
             object.is_some_and(|object| tenant.as_ref().is_none_or(|tenant| has(object, tenant)))
         });
-        self.suspects.retain(|SuspectBlock { known, .. }| {
-            quarantined.contains(&(known.object, known.block.tenant.clone()))
+        self.suspects.retain(|QuarantineFinding { row, .. }| {
+            quarantined.contains(&(row.object, row.block.tenant.clone()))
         });
     }
 
     /// What to quarantine: the object, the tenant (`None` for all), and the reason.
     pub(super) fn damaged(&self) -> impl Iterator<Item = (ObjectKey, Option<&TenantId>, &str)> {
-        self.broken.iter().filter_map(|BrokenObject { key, tenant, harm }| match harm {
-            Damage::Damaged(why) => Some((*key, tenant.as_ref(), why.as_str())),
-            Damage::Missing => None,
+        self.broken.iter().filter_map(|BrokenObject { key, tenant, damage }| match damage {
+            ObjectDamage::Damaged(why) => Some((*key, tenant.as_ref(), why.as_str())),
+            ObjectDamage::Missing => None,
         })
     }
 
     fn missing(&self) -> usize {
-        self.broken.iter().filter(|broken| broken.harm == Damage::Missing).count()
+        self.broken.iter().filter(|broken| broken.damage == ObjectDamage::Missing).count()
     }
 
     /// Whether the bucket has none of the catalog's objects and is therefore probably the wrong
     /// one.
-    fn is_strange(&self) -> bool {
+    fn is_wrong_bucket(&self) -> bool {
         self.present == 0 && self.live + self.suspects.len() > 0
     }
 
@@ -123,7 +123,7 @@ impl FsckReport {
         if self.ahead.is_some() {
             return Err("the catalog is incomplete, so nothing is repaired".to_owned());
         }
-        if self.is_strange() {
+        if self.is_wrong_bucket() {
             return Err(format!("{}; nothing is repaired", self.describe_foreign()));
         }
         Ok(())
@@ -139,16 +139,16 @@ impl FsckReport {
     /// # Errors
     /// A message for users.
     pub(super) fn verdict(&self) -> Result<(), String> {
-        if !self.unsound.is_empty() {
+        if !self.violations.is_empty() {
             return Err("the catalog is inconsistent".to_owned());
         }
-        if self.is_strange() {
+        if self.is_wrong_bucket() {
             return Err(self.describe_foreign());
         }
         if !self.broken.is_empty() || self.ahead.is_some() {
             return Err("the catalog and the bucket differ".to_owned());
         }
-        if self.suspects.iter().any(|suspect| suspect.is_whole) {
+        if self.suspects.iter().any(|suspect| suspect.is_intact) {
             return Err("some quarantined blocks are intact: --repair releases them".to_owned());
         }
         Ok(())
@@ -158,7 +158,7 @@ impl FsckReport {
     ///
     /// # Errors
     /// A message for users.
-    pub(super) fn verdict_of_repair(&self) -> Result<(), String> {
+    pub(super) fn verdict_after_repair(&self) -> Result<(), String> {
         match self.missing() {
             0 => Ok(()),
             missing => Err(format!(
@@ -168,18 +168,17 @@ impl FsckReport {
     }
 
     pub(super) fn report(&self, print: &mut dyn FnMut(&str)) {
-        for unsound in &self.unsound {
-            print(&format!("unsound: {unsound}\n"));
+        for violations in &self.violations {
+            print(&format!("unsound: {violations}\n"));
         }
-        for BrokenObject { key, tenant, harm } in &self.broken {
+        for BrokenObject { key, tenant, damage } in &self.broken {
             let whose = tenant.as_ref().map_or(String::new(), |tenant| format!(" of {tenant}"));
-            print(&format!("broken {key}{whose}: {harm}\n"));
+            print(&format!("broken {key}{whose}: {damage}\n"));
         }
-        for SuspectBlock { known, is_whole } in &self.suspects {
-            let (key, tenant, since) =
-                (known.object, &known.block.tenant, format_rfc3339(known.at));
-            let reason = known.reason.replace(['\n', '\t'], " ");
-            let now = if *is_whole { "intact now; error was: " } else { "" };
+        for QuarantineFinding { row, is_intact } in &self.suspects {
+            let (key, tenant, since) = (row.object, &row.block.tenant, format_rfc3339(row.at));
+            let reason = row.reason.replace(['\n', '\t'], " ");
+            let now = if *is_intact { "intact now; error was: " } else { "" };
             print(&format!("quarantined {key} of {tenant} since {since}: {now}{reason}\n"));
         }
         for name in &self.orphans {
@@ -253,35 +252,35 @@ mod tests {
         (meta.key, Arc::new(meta))
     }
 
-    fn broken(through: u64, whose: Option<&str>, harm: Damage) -> BrokenObject {
-        BrokenObject { key: key(through), tenant: whose.map(tenant), harm }
+    fn broken(through: u64, whose: Option<&str>, damage: ObjectDamage) -> BrokenObject {
+        BrokenObject { key: key(through), tenant: whose.map(tenant), damage }
     }
 
-    fn suspect(through: u64, name: &str) -> SuspectBlock {
-        SuspectBlock {
-            known: QuarantineRow {
+    fn suspect(through: u64, name: &str) -> QuarantineFinding {
+        QuarantineFinding {
+            row: QuarantineRow {
                 object: key(through),
                 size: 100,
                 block: block(name),
                 reason: "checksum".to_owned(),
                 at: UnixNanos(0),
             },
-            is_whole: true,
+            is_intact: true,
         }
     }
 
     #[test]
     fn what_was_compacted_or_quarantined_meanwhile_is_not_broken() {
-        let damaged = || Damage::Damaged("checksum".to_owned());
-        let mut found = FsckReport {
+        let damaged = || ObjectDamage::Damaged("checksum".to_owned());
+        let mut report = FsckReport {
             live: 5,
             present: 4,
             broken: vec![
-                broken(1, None, Damage::Missing),
+                broken(1, None, ObjectDamage::Missing),
                 broken(2, Some("a"), damaged()),
                 broken(2, Some("b"), damaged()),
                 broken(3, Some("a"), damaged()),
-                broken(4, None, Damage::Missing),
+                broken(4, None, ObjectDamage::Missing),
             ],
             suspects: vec![suspect(5, "a"), suspect(6, "a")],
             ..FsckReport::default()
@@ -290,32 +289,32 @@ mod tests {
         // 3.
         let live = BTreeMap::from([object(2, &["a"]), object(3, &["a"]), object(4, &["a"])]);
         let quarantined = BTreeSet::from([(key(3), tenant("a")), (key(5), tenant("a"))]);
-        found.keep_known(&live, &quarantined);
-        let left = [broken(2, Some("a"), damaged()), broken(4, None, Damage::Missing)];
-        assert_eq!(found.broken, left);
-        assert_eq!(found.suspects.len(), 1);
+        report.drop_stale_findings(&live, &quarantined);
+        let left = [broken(2, Some("a"), damaged()), broken(4, None, ObjectDamage::Missing)];
+        assert_eq!(report.broken, left);
+        assert_eq!(report.suspects.len(), 1);
         let of_a = tenant("a");
-        let damaged: Vec<_> = found.damaged().collect();
+        let damaged: Vec<_> = report.damaged().collect();
         assert_eq!(damaged, [(key(2), Some(&of_a), "checksum")], "what is missing may come back");
-        assert!(found.verdict().is_err() && found.verdict_of_repair().is_err());
-        found.broken.clear();
-        assert!(found.verdict().is_err(), "a block that is whole is left out");
-        assert!(found.verdict_of_repair().is_ok());
-        found.suspects.clear();
-        assert!(found.verdict().is_ok());
+        assert!(report.verdict().is_err() && report.verdict_after_repair().is_err());
+        report.broken.clear();
+        assert!(report.verdict().is_err(), "a block that is whole is left out");
+        assert!(report.verdict_after_repair().is_ok());
+        report.suspects.clear();
+        assert!(report.verdict().is_ok());
     }
 
     #[test]
     fn nothing_is_repaired_by_a_bucket_without_any_live_object() {
-        let mut found = FsckReport { live: 3, ..FsckReport::default() };
-        found.orphans.push("somebody else's".to_owned());
-        assert!(found.check_repairable().is_err() && found.verdict().is_err());
-        found.present = 1;
-        assert!(found.check_repairable().is_ok());
+        let mut report = FsckReport { live: 3, ..FsckReport::default() };
+        report.orphans.push("somebody else's".to_owned());
+        assert!(report.check_repairable().is_err() && report.verdict().is_err());
+        report.present = 1;
+        assert!(report.check_repairable().is_ok());
         // The same holds if all blocks are quarantined.
         let all = vec![suspect(1, "a")];
-        let found = FsckReport { suspects: all, ..FsckReport::default() };
-        assert!(found.check_repairable().is_err());
+        let report = FsckReport { suspects: all, ..FsckReport::default() };
+        assert!(report.check_repairable().is_err());
         assert!(FsckReport::default().check_repairable().is_ok(), "an empty cluster");
     }
 }

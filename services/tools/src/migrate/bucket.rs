@@ -1,15 +1,15 @@
-//! The bucket: several keys of Tempo together are one place of Clew.
+//! Converts the several keys of Tempo's storage section into Clew's bucket settings.
 
 use clew_config::yaml;
 use serde_json::{Value, json};
 
-use super::KeyOutcome;
+use super::outcome::KeyOutcome;
 
 /// The bucket's settings, and what became of the keys that they were made from.
 #[derive(Default)]
 pub(super) struct MigratedBucket {
     pub(super) settings: Vec<(String, Value)>,
-    pub(super) fates: Vec<(String, KeyOutcome)>,
+    pub(super) outcomes: Vec<(String, KeyOutcome)>,
 }
 
 const TRACE: &str = "storage.trace";
@@ -21,12 +21,12 @@ impl MigratedBucket {
     }
 
     fn record_mapped(&mut self, path: &str, key: &str, note: &str) {
-        let fate = KeyOutcome::Set { key: key.to_owned(), note: note.to_owned() };
-        self.fates.push((format!("{TRACE}.{path}"), fate));
+        let outcome = KeyOutcome::Set { key: key.to_owned(), note: note.to_owned() };
+        self.outcomes.push((format!("{TRACE}.{path}"), outcome));
     }
 
     fn record_skipped(&mut self, path: &str, reason: &str) {
-        self.fates.push((format!("{TRACE}.{path}"), KeyOutcome::Left(reason.to_owned())));
+        self.outcomes.push((format!("{TRACE}.{path}"), KeyOutcome::Skipped(reason.to_owned())));
     }
 
     fn record_secret(&mut self, path: &str, variable: &str) {
@@ -34,47 +34,53 @@ impl MigratedBucket {
     }
 }
 
-/// Finds out the place that `storage.trace` describes.
+/// Converts `storage.trace`.
 pub(super) fn migrate_bucket(tempo: &Value) -> MigratedBucket {
     let trace = &tempo["storage"]["trace"];
-    let mut place = MigratedBucket::default();
+    let mut migrated = MigratedBucket::default();
     match trace["backend"].as_str().map(str::to_lowercase).as_deref() {
-        Some("s3") => s3(&trace["s3"], &mut place),
-        Some("gcs") => gcs(&trace["gcs"], &mut place),
-        Some("azure") => azure(&trace["azure"], &mut place),
+        Some("s3") => migrate_s3(&trace["s3"], &mut migrated),
+        Some("gcs") => migrate_gcs(&trace["gcs"], &mut migrated),
+        Some("azure") => migrate_azure(&trace["azure"], &mut migrated),
         Some("local") => {
-            place.record_skipped(
+            migrated.record_skipped(
                 "local.path",
                 "blocks are kept in data_dir/bucket, unless bucket.url is set",
             );
         }
-        _ => return place,
+        _ => return migrated,
     }
-    place.record_mapped("backend", "bucket.url", "as the scheme of the URL");
-    place
+    migrated.record_mapped("backend", "bucket.url", "as the scheme of the URL");
+    migrated
 }
 
 fn bool_field(from: &Value, key: &str) -> Option<bool> {
-    text(from, key).and_then(yaml::as_bool)
+    string_field(from, key).and_then(yaml::as_bool)
 }
 
-fn text<'a>(from: &'a Value, key: &str) -> Option<&'a str> {
+fn string_field<'a>(from: &'a Value, key: &str) -> Option<&'a str> {
     from[key].as_str().filter(|text| !text.is_empty())
 }
 
-/// `scheme://bucket/prefix/clew`, a place of its own beside Tempo's blocks, and what the two keys
-/// became.
-fn url(from: &Value, provider: &str, scheme: &str, bucket: &str, place: &mut MigratedBucket) {
-    let Some(name) = text(from, bucket) else { return };
-    let prefix = text(from, "prefix").map(|prefix| format!("/{}", prefix.trim_matches('/')));
-    place.set("bucket.url", format!("{scheme}://{name}{}/clew", prefix.unwrap_or_default()));
-    place.record_mapped(&format!("{provider}.{bucket}"), "bucket.url", OTHER_LAYOUT);
-    place.record_mapped(&format!("{provider}.prefix"), "bucket.url", "");
+/// Sets the URL to `scheme://bucket/prefix/clew`, a separate prefix beside Tempo's blocks.
+fn migrate_url(
+    from: &Value,
+    provider: &str,
+    scheme: &str,
+    bucket: &str,
+    migrated: &mut MigratedBucket,
+) {
+    let Some(name) = string_field(from, bucket) else { return };
+    let prefix =
+        string_field(from, "prefix").map(|prefix| format!("/{}", prefix.trim_matches('/')));
+    migrated.set("bucket.url", format!("{scheme}://{name}{}/clew", prefix.unwrap_or_default()));
+    migrated.record_mapped(&format!("{provider}.{bucket}"), "bucket.url", OTHER_LAYOUT);
+    migrated.record_mapped(&format!("{provider}.prefix"), "bucket.url", "");
 }
 
-/// The region that an address of AWS has for itself: `s3.eu-central-1.amazonaws.com`,
-/// `s3-us-west-2.amazonaws.com` and `s3.dualstack.eu-central-1.amazonaws.com`. Nothing for others:
-/// those of a private network (`vpce`) or of FIPS are places of their own.
+/// The region in a standard AWS endpoint: `s3.eu-central-1.amazonaws.com`,
+/// `s3-us-west-2.amazonaws.com` or `s3.dualstack.eu-central-1.amazonaws.com`. `None` for others,
+/// such as VPC and FIPS endpoints, which must be kept as they are.
 fn region_from_endpoint(endpoint: &str) -> Option<&str> {
     let host = endpoint.strip_suffix(".amazonaws.com")?;
     let region = host.strip_prefix("s3.dualstack.").or(host.strip_prefix("s3."));
@@ -82,88 +88,90 @@ fn region_from_endpoint(endpoint: &str) -> Option<&str> {
     (region.contains('-') && !region.contains('.') && !region.contains("fips")).then_some(region)
 }
 
-fn s3(from: &Value, place: &mut MigratedBucket) {
-    url(from, "s3", "s3", "bucket", place);
-    let endpoint = text(from, "endpoint").unwrap_or_default();
+fn migrate_s3(from: &Value, migrated: &mut MigratedBucket) {
+    migrate_url(from, "s3", "s3", "bucket", migrated);
+    let endpoint = string_field(from, "endpoint").unwrap_or_default();
     let named = region_from_endpoint(endpoint);
     if named.is_some() || endpoint.is_empty() || endpoint == "s3.amazonaws.com" {
-        if let Some(region) = text(from, "region").or(named) {
-            place.set("bucket.region", region);
+        if let Some(region) = string_field(from, "region").or(named) {
+            migrated.set("bucket.region", region);
         }
-        place.set("bucket.path_style", bool_field(from, "forcepathstyle").unwrap_or(false));
-        place.record_mapped("s3.endpoint", "bucket.region", "which determines the address");
+        migrated.set("bucket.path_style", bool_field(from, "forcepathstyle").unwrap_or(false));
+        migrated.record_mapped("s3.endpoint", "bucket.region", "which determines the address");
     } else {
         let scheme = if bool_field(from, "insecure") == Some(true) { "http" } else { "https" };
-        place.set("bucket.endpoint", format!("{scheme}://{endpoint}"));
-        place.record_mapped("s3.endpoint", "bucket.endpoint", "");
-        if let Some(region) = text(from, "region") {
-            place.set("bucket.region", region);
+        migrated.set("bucket.endpoint", format!("{scheme}://{endpoint}"));
+        migrated.record_mapped("s3.endpoint", "bucket.endpoint", "");
+        if let Some(region) = string_field(from, "region") {
+            migrated.set("bucket.region", region);
         }
         if let Some(path_style) = bool_field(from, "forcepathstyle") {
-            place.set("bucket.path_style", path_style);
+            migrated.set("bucket.path_style", path_style);
         }
     }
-    encryption(&from["sse"], place);
-    place.record_mapped("s3.insecure", "bucket.endpoint", "as http:// or https://");
-    place.record_mapped("s3.region", "bucket.region", "");
-    place.record_mapped("s3.forcepathstyle", "bucket.path_style", "");
-    place.record_secret("s3.access_key", "CLEW_BUCKET_ACCESS_KEY_ID");
-    place.record_secret("s3.secret_key", "CLEW_BUCKET_SECRET_ACCESS_KEY");
-    place.record_secret("s3.session_token", "CLEW_BUCKET_SESSION_TOKEN");
+    migrate_encryption(&from["sse"], migrated);
+    migrated.record_mapped("s3.insecure", "bucket.endpoint", "as http:// or https://");
+    migrated.record_mapped("s3.region", "bucket.region", "");
+    migrated.record_mapped("s3.forcepathstyle", "bucket.path_style", "");
+    migrated.record_secret("s3.access_key", "CLEW_BUCKET_ACCESS_KEY_ID");
+    migrated.record_secret("s3.secret_key", "CLEW_BUCKET_SECRET_ACCESS_KEY");
+    migrated.record_secret("s3.session_token", "CLEW_BUCKET_SESSION_TOKEN");
 }
 
-fn encryption(sse: &Value, place: &mut MigratedBucket) {
-    let kind = match text(sse, "type") {
+fn migrate_encryption(sse: &Value, migrated: &mut MigratedBucket) {
+    let kind = match string_field(sse, "type") {
         Some("SSE-S3") => "s3",
         Some("SSE-KMS") => "kms",
         Some("SSE-C") => {
-            place.record_skipped("s3.sse.type", "set bucket.sse=customer and its key");
-            place.record_secret("s3.sse.encryption_key", "CLEW_BUCKET_SSE_CUSTOMER_KEY");
+            migrated.record_skipped("s3.sse.type", "set bucket.sse=customer and its key");
+            migrated.record_secret("s3.sse.encryption_key", "CLEW_BUCKET_SSE_CUSTOMER_KEY");
             return;
         }
         _ => return,
     };
-    place.set("bucket.sse", kind);
-    place.record_mapped("s3.sse.type", "bucket.sse", "");
-    if let Some(key) = text(sse, "kms_key_id") {
-        place.set("bucket.sse_kms_key_id", key);
-        place.record_mapped("s3.sse.kms_key_id", "bucket.sse_kms_key_id", "");
+    migrated.set("bucket.sse", kind);
+    migrated.record_mapped("s3.sse.type", "bucket.sse", "");
+    if let Some(key) = string_field(sse, "kms_key_id") {
+        migrated.set("bucket.sse_kms_key_id", key);
+        migrated.record_mapped("s3.sse.kms_key_id", "bucket.sse_kms_key_id", "");
     }
-    place.record_skipped("s3.sse.kms_encryption_context", "Clew has no such setting");
+    migrated.record_skipped("s3.sse.kms_encryption_context", "Clew has no such setting");
 }
 
-fn gcs(from: &Value, place: &mut MigratedBucket) {
-    url(from, "gcs", "gs", "bucket_name", place);
-    let endpoint = text(from, "endpoint").unwrap_or_default();
+fn migrate_gcs(from: &Value, migrated: &mut MigratedBucket) {
+    migrate_url(from, "gcs", "gs", "bucket_name", migrated);
+    let endpoint = string_field(from, "endpoint").unwrap_or_default();
     let (scheme, rest) = endpoint.split_once("://").unwrap_or(("https", endpoint));
-    // Tempo asks the JSON API below a path, Clew the XML API at the root.
+    // Tempo uses the JSON API below a path, and Clew the XML API at the root.
     let host = rest.split('/').next().unwrap_or_default();
     if !host.is_empty() && host != "storage.googleapis.com" {
-        place.set("bucket.endpoint", format!("{scheme}://{host}"));
+        migrated.set("bucket.endpoint", format!("{scheme}://{host}"));
     }
-    place.record_mapped(
+    migrated.record_mapped(
         "gcs.endpoint",
         "bucket.endpoint",
-        "without a path; not needed for Google's own address",
+        "only the scheme and host are kept, and nothing is set for storage.googleapis.com",
     );
-    place.record_skipped(
+    migrated.record_skipped(
         "gcs.insecure",
         "for an emulator, use a service account with disable_oauth",
     );
 }
 
-fn azure(from: &Value, place: &mut MigratedBucket) {
-    url(from, "azure", "az", "container_name", place);
-    if let Some(account) = text(from, "storage_account_name") {
-        place.set("bucket.account_name", account);
+fn migrate_azure(from: &Value, migrated: &mut MigratedBucket) {
+    migrate_url(from, "azure", "az", "container_name", migrated);
+    if let Some(account) = string_field(from, "storage_account_name") {
+        migrated.set("bucket.account_name", account);
     }
-    place.record_mapped("azure.storage_account_name", "bucket.account_name", "");
-    place.record_secret("azure.storage_account_key", "CLEW_BUCKET_ACCOUNT_KEY");
-    if let Some(suffix) = text(from, "endpoint_suffix").filter(|s| *s != "blob.core.windows.net") {
-        let account = text(from, "storage_account_name").unwrap_or_default();
-        place.set("bucket.endpoint", json!(format!("https://{account}.{suffix}")));
+    migrated.record_mapped("azure.storage_account_name", "bucket.account_name", "");
+    migrated.record_secret("azure.storage_account_key", "CLEW_BUCKET_ACCOUNT_KEY");
+    if let Some(suffix) =
+        string_field(from, "endpoint_suffix").filter(|s| *s != "blob.core.windows.net")
+    {
+        let account = string_field(from, "storage_account_name").unwrap_or_default();
+        migrated.set("bucket.endpoint", json!(format!("https://{account}.{suffix}")));
     }
-    place.record_mapped("azure.endpoint_suffix", "bucket.endpoint", "");
+    migrated.record_mapped("azure.endpoint_suffix", "bucket.endpoint", "");
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use clew_config::{hide_password, yaml};
 use serde_json::{Value, json};
 
-use super::KeyOutcome;
+use super::outcome::KeyOutcome;
 
 const URL: &str = "querier.remote_write.url";
 const HEADERS: &str = "querier.remote_write.headers";
@@ -34,21 +34,21 @@ const SECRET_WORDS: [&str; 12] = [
 
 /// The settings of remote write, and what became of the keys that they were made from.
 #[derive(Default)]
-pub(super) struct RemoteWrite {
+pub(super) struct MigratedRemoteWrite {
     pub(super) settings: Vec<(String, Value)>,
-    pub(super) fates: Vec<(String, KeyOutcome)>,
+    pub(super) outcomes: Vec<(String, KeyOutcome)>,
 }
 
 /// Converts the keys among `leaves` that belong to remote write.
-pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> RemoteWrite {
-    let mut converted = RemoteWrite::default();
+pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> MigratedRemoteWrite {
+    let mut converted = MigratedRemoteWrite::default();
     let has_receivers = tempo["metrics_generator"]["storage"]["remote_write"][0].is_object();
     for (path, value) in leaves {
         let entry = MAPS.iter().find_map(|(map, key)| Some((*key, path.strip_prefix(map)?)));
-        let fate = match (path.as_str(), entry) {
+        let outcome = match (path.as_str(), entry) {
             (_, Some((key, name))) => match converted.add_entry(key, name, value) {
                 Ok(key) => KeyOutcome::Set { key, note: String::new() },
-                Err(reason) => KeyOutcome::Left(reason),
+                Err(reason) => KeyOutcome::Skipped(reason),
             },
             ("metrics_generator.storage.remote_write", _) => converted.add_receiver(tempo, value),
             // The chart `tempo` has this shorthand.
@@ -57,12 +57,12 @@ pub(super) fn convert(tempo: &Value, leaves: &[(String, Value)]) -> RemoteWrite 
             }
             _ => continue,
         };
-        converted.fates.push((path.clone(), fate));
+        converted.outcomes.push((path.clone(), outcome));
     }
     converted
 }
 
-impl RemoteWrite {
+impl MigratedRemoteWrite {
     /// Adds an entry to the map `key`, and returns its own key or why it was not added.
     fn add_entry(&mut self, key: &str, name: &str, value: &Value) -> Result<String, String> {
         let text = value.as_str().unwrap_or_default();
@@ -86,11 +86,11 @@ impl RemoteWrite {
         let is = |value: &Value| value.as_str().and_then(yaml::as_bool);
         // Only the values of charts have this key.
         if is(&tempo["metrics_generator"]["enabled"]) == Some(false) {
-            return KeyOutcome::Left("the metrics generator is not enabled".to_owned());
+            return KeyOutcome::Skipped("the metrics generator is not enabled".to_owned());
         }
         let Some((receiver, url)) = receivers[0].as_object().zip(receivers[0]["url"].as_str())
         else {
-            return KeyOutcome::Left("there is no receiver with a url".to_owned());
+            return KeyOutcome::Skipped("there is no receiver with a url".to_owned());
         };
         let mut notes = Vec::new();
         for (key, value) in receiver {
@@ -125,7 +125,7 @@ impl RemoteWrite {
         };
         if let Some(obstacle) = obstacle {
             notes.insert(0, obstacle);
-            return KeyOutcome::Left(notes.join("; "));
+            return KeyOutcome::Skipped(notes.join("; "));
         }
         self.settings.push((URL.to_owned(), url.into()));
         KeyOutcome::Set { key: URL.to_owned(), note: notes.join("; ") }

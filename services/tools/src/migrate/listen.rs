@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use serde_json::Value;
 
-use super::KeyOutcome;
+use super::outcome::KeyOutcome;
 
 /// Warns of what the internal port can do.
 const INTERNAL: &str =
@@ -20,19 +20,19 @@ const RECEIVERS: [(&str, &str); 2] = [("grpc", "otlp_grpc_addr"), ("http", "otlp
 #[derive(Default)]
 pub(super) struct MigratedListeners {
     pub(super) settings: Vec<(String, Value)>,
-    pub(super) fates: Vec<(String, KeyOutcome)>,
+    pub(super) outcomes: Vec<(String, KeyOutcome)>,
 }
 
 impl MigratedListeners {
     fn add(&mut self, paths: &[String], key: &str, addr: Result<String, String>, note: &str) {
-        let fate = match addr {
+        let outcome = match addr {
             Ok(addr) => {
                 self.settings.push((key.to_owned(), addr.into()));
                 KeyOutcome::Set { key: key.to_owned(), note: note.to_owned() }
             }
-            Err(reason) => KeyOutcome::Left(reason),
+            Err(reason) => KeyOutcome::Skipped(reason),
         };
-        self.fates.extend(paths.iter().map(|path| (path.clone(), fate.clone())));
+        self.outcomes.extend(paths.iter().map(|path| (path.clone(), outcome.clone())));
     }
 }
 
@@ -46,7 +46,7 @@ pub(super) fn listeners(tempo: &Value) -> MigratedListeners {
         }
         let port = port.map_or(Ok(default_port), str::parse);
         let addr = match port {
-            Ok(port) if port > 0 => Ok(format!("{}:{port}", reachable(host.unwrap_or_default()))),
+            Ok(port) if port > 0 => Ok(format!("{}:{port}", listen_host(host.unwrap_or_default()))),
             _ => Err("invalid port".to_owned()),
         };
         found.add(&names.map(|name| format!("server.{name}")), key, addr, note);
@@ -56,9 +56,9 @@ pub(super) fn listeners(tempo: &Value) -> MigratedListeners {
         let Some(endpoint) = receivers[protocol]["endpoint"].as_str() else { continue };
         let path = format!("distributor.receivers.otlp.protocols.{protocol}.endpoint");
         let parts = endpoint.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
-        let addr = parts.map(|(host, port)| format!("{}:{port}", reachable(host)));
+        let addr = parts.map(|(host, port)| format!("{}:{port}", listen_host(host)));
         let addr = addr.ok_or_else(|| format!("invalid address {endpoint:?}: use host:port"));
-        let is_name = parts.is_some_and(|(host, _)| !host.is_empty() && host != reachable(host));
+        let is_name = parts.is_some_and(|(host, _)| !host.is_empty() && host != listen_host(host));
         let note =
             if is_name { "on all interfaces, since the name may not exist here" } else { "" };
         found.add(&[path], key, addr, note);
@@ -68,7 +68,7 @@ pub(super) fn listeners(tempo: &Value) -> MigratedListeners {
 
 /// The host to listen on. Names are those of Tempo's own container or service, which a process of
 /// Clew cannot listen on.
-fn reachable(host: &str) -> &str {
+fn listen_host(host: &str) -> &str {
     let bare = host.trim_start_matches('[').trim_end_matches(']');
     let is_here = bare.parse::<IpAddr>().is_ok() || host == "localhost";
     if is_here { host } else { "0.0.0.0" }
@@ -95,8 +95,10 @@ mod tests {
             ("otlp_http_addr", "[::]:4318"),
         ];
         assert_eq!(found.settings, expected.map(|(key, addr)| (key.to_owned(), json!(addr))));
-        let is_left = |(_, fate): &&(String, KeyOutcome)| matches!(fate, KeyOutcome::Left(_));
-        let left: Vec<&str> = found.fates.iter().filter(is_left).map(|(path, _)| &**path).collect();
+        let is_left =
+            |(_, outcome): &&(String, KeyOutcome)| matches!(outcome, KeyOutcome::Skipped(_));
+        let left: Vec<&str> =
+            found.outcomes.iter().filter(is_left).map(|(path, _)| &**path).collect();
         assert_eq!(left, ["server.grpc_listen_port", "server.grpc_listen_address"]);
     }
 
@@ -110,7 +112,7 @@ mod tests {
             ("[::1]", "[::1]"),
             ("10.0.0.1", "10.0.0.1"),
         ] {
-            assert_eq!(reachable(host), expected);
+            assert_eq!(listen_host(host), expected);
         }
     }
 }

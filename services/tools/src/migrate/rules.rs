@@ -17,8 +17,8 @@ pub(super) enum MigrationRule {
         /// What differs.
         note: &'static str,
     },
-    /// None, for this reason.
-    Left(&'static str),
+    /// No setting, for this reason.
+    Skipped(&'static str),
 }
 
 const fn set(
@@ -58,29 +58,31 @@ const RULES: &[(&str, MigrationRule)] = &[
     ("http_api_prefix", set("querier.http_api_prefix", text, "")),
     (
         "target",
-        MigrationRule::Left("choose roles with --role; by default, one process runs all of them"),
+        MigrationRule::Skipped(
+            "choose roles with --role; by default, one process runs all of them",
+        ),
     ),
     (
         "stream_over_http_enabled",
-        MigrationRule::Left("searches are always streamed over gRPC, on http_addr"),
+        MigrationRule::Skipped("searches are always streamed over gRPC, on http_addr"),
     ),
-    ("autocomplete_filtering_enabled", MigrationRule::Left("always on")),
+    ("autocomplete_filtering_enabled", MigrationRule::Skipped("always on")),
     ("shutdown_delay", set("shutdown_delay", duration, "")),
     ("server.log_level", set("telemetry.log_level", word, "")),
     ("server.log_format", set("telemetry.log_format", log_format, "")),
     ("server.http_tls_config.cert_file", set("server.tls.cert_file", text, PUBLIC_TLS)),
     ("server.http_tls_config.key_file", set("server.tls.key_file", text, PUBLIC_TLS)),
     ("server.http_tls_config.client_ca_file", set("server.tls.client_ca_file", text, PUBLIC_TLS)),
-    ("server.http_tls_config", MigrationRule::Left("see server.tls")),
+    ("server.http_tls_config", MigrationRule::Skipped("see server.tls")),
     (
         "server.grpc_tls_config",
-        MigrationRule::Left("see rpc.tls for the certificates of the internal port"),
+        MigrationRule::Skipped("see rpc.tls for the certificates of the internal port"),
     ),
-    ("server", MigrationRule::Left(TRANSPORT)),
-    ("internal_server", MigrationRule::Left("/ready and /metrics are on http_addr")),
+    ("server", MigrationRule::Skipped(TRANSPORT)),
+    ("internal_server", MigrationRule::Skipped("/ready and /metrics are on http_addr")),
     (
         "distributor.receivers.otlp.protocols.http.cors",
-        MigrationRule::Left("see distributor.cors_origins"),
+        MigrationRule::Skipped("see distributor.cors_origins"),
     ),
     (
         "distributor.receivers.otlp.protocols.grpc.tls.cert_file",
@@ -108,50 +110,53 @@ const RULES: &[(&str, MigrationRule)] = &[
     ),
     (
         "distributor.receivers.otlp",
-        MigrationRule::Left("OTLP is always accepted; see distributor for its limits"),
+        MigrationRule::Skipped("OTLP is always accepted; see distributor for its limits"),
     ),
-    ("distributor.receivers", MigrationRule::Left(RECEIVER)),
+    ("distributor.receivers", MigrationRule::Skipped(RECEIVER)),
     (
         "distributor.max_attribute_bytes",
-        MigrationRule::Left("attributes are never truncated; see distributor.span_bytes_max"),
+        MigrationRule::Skipped("attributes are never truncated; see distributor.span_bytes_max"),
     ),
     ("distributor.retry_after_on_resource_exhausted", set("distributor.retry_after", duration, "")),
-    ("distributor.ring", MigrationRule::Left(NO_RING)),
-    ("distributor.kafka", MigrationRule::Left(NO_QUEUE)),
-    ("distributor", MigrationRule::Left("Clew does not log received spans; /metrics counts them")),
-    ("ingester.lifecycler", MigrationRule::Left(NO_RING)),
-    ("ingester_client", MigrationRule::Left("calls between nodes have no settings")),
-    ("ingester", MigrationRule::Left(OWN_FLUSH)),
-    ("live_store_client", MigrationRule::Left(NO_QUEUE)),
-    ("live_store", MigrationRule::Left(OWN_FLUSH)),
-    ("block_builder", MigrationRule::Left(OWN_FLUSH)),
-    ("ingest", MigrationRule::Left(NO_QUEUE)),
-    ("partition_ring", MigrationRule::Left(NO_RING)),
-    ("memberlist", MigrationRule::Left(NO_GOSSIP)),
-    ("metrics_generator_client", MigrationRule::Left(OWN_METRICS)),
-    ("metrics_generator.ring", MigrationRule::Left(NO_RING)),
+    ("distributor.ring", MigrationRule::Skipped(NO_RING)),
+    ("distributor.kafka", MigrationRule::Skipped(NO_QUEUE)),
+    (
+        "distributor",
+        MigrationRule::Skipped("Clew does not log received spans; /metrics counts them"),
+    ),
+    ("ingester.lifecycler", MigrationRule::Skipped(NO_RING)),
+    ("ingester_client", MigrationRule::Skipped("calls between nodes have no settings")),
+    ("ingester", MigrationRule::Skipped(OWN_FLUSH)),
+    ("live_store_client", MigrationRule::Skipped(NO_QUEUE)),
+    ("live_store", MigrationRule::Skipped(OWN_FLUSH)),
+    ("block_builder", MigrationRule::Skipped(OWN_FLUSH)),
+    ("ingest", MigrationRule::Skipped(NO_QUEUE)),
+    ("partition_ring", MigrationRule::Skipped(NO_RING)),
+    ("memberlist", MigrationRule::Skipped(NO_GOSSIP)),
+    ("metrics_generator_client", MigrationRule::Skipped(OWN_METRICS)),
+    ("metrics_generator.ring", MigrationRule::Skipped(NO_RING)),
     (
         "metrics_generator.processor.local_blocks",
-        MigrationRule::Left("TraceQL metrics always work"),
+        MigrationRule::Skipped("TraceQL metrics always work"),
     ),
-    ("metrics_generator.processor", MigrationRule::Left(FIXED_METRICS)),
+    ("metrics_generator.processor", MigrationRule::Skipped(FIXED_METRICS)),
     (
         "metrics_generator.registry.inject_tenant_id_as",
         set("querier.remote_write.tenant_label", text, ""),
     ),
     (
         "metrics_generator.registry.collection_interval",
-        MigrationRule::Left("metrics are sent every minute"),
+        MigrationRule::Skipped("metrics are sent every minute"),
     ),
     (
         "metrics_generator.storage.remote_write_add_org_id_header",
-        MigrationRule::Left(
+        MigrationRule::Skipped(
             "with multitenancy, X-Scope-OrgID names the tenant unless \
              querier.remote_write.headers sets it",
         ),
     ),
-    ("metrics_generator.storage", MigrationRule::Left(NO_WAL)),
-    ("metrics_generator", MigrationRule::Left(OWN_METRICS)),
+    ("metrics_generator.storage", MigrationRule::Skipped(NO_WAL)),
+    ("metrics_generator", MigrationRule::Skipped(OWN_METRICS)),
     ("query_frontend.search.default_result_limit", set("querier.query.default_limit", count, "")),
     ("query_frontend.search.max_result_limit", set("querier.query.limit_max", count, "")),
     ("query_frontend.search.max_duration", set("querier.query.search_range_max", duration, "")),
@@ -178,18 +183,18 @@ const RULES: &[(&str, MigrationRule)] = &[
     ),
     (
         "query_frontend.metrics",
-        MigrationRule::Left("see querier for the limits of metrics queries"),
+        MigrationRule::Skipped("see querier for the limits of metrics queries"),
     ),
     (
         "query_frontend.query_end_cutoff",
-        MigrationRule::Left("queries always include the newest data"),
+        MigrationRule::Skipped("queries always include the newest data"),
     ),
-    ("query_frontend", MigrationRule::Left(NO_FRONTEND)),
+    ("query_frontend", MigrationRule::Skipped(NO_FRONTEND)),
     ("querier.max_concurrent_queries", set("querier.concurrent_queries_max", count, "")),
     ("querier.search.query_timeout", set("querier.query_timeout", duration, "")),
-    ("querier", MigrationRule::Left(NO_FRONTEND)),
+    ("querier", MigrationRule::Skipped(NO_FRONTEND)),
     ("compactor.compaction.block_retention", set("compactor.retention.age", retention, RETENTION)),
-    ("compactor", MigrationRule::Left(COMPACTION)),
+    ("compactor", MigrationRule::Skipped(COMPACTION)),
     (
         "backend_scheduler.provider.compaction.compaction.block_retention",
         set("compactor.retention.age", retention, RETENTION),
@@ -198,30 +203,33 @@ const RULES: &[(&str, MigrationRule)] = &[
         "backend_worker.compaction.block_retention",
         set("compactor.retention.age", retention, RETENTION),
     ),
-    ("backend_scheduler_client", MigrationRule::Left(COMPACTION)),
-    ("backend_scheduler", MigrationRule::Left(COMPACTION)),
-    ("backend_worker", MigrationRule::Left(COMPACTION)),
-    ("storage.trace.block", MigrationRule::Left(BLOCKS)),
-    ("storage.trace.wal", MigrationRule::Left("the log is kept in data_dir")),
-    ("storage.trace.cache", MigrationRule::Left(NO_CACHE)),
-    ("storage.trace.memcached", MigrationRule::Left(NO_CACHE)),
-    ("storage.trace.redis", MigrationRule::Left(NO_CACHE)),
-    ("storage.trace.background_cache", MigrationRule::Left(NO_CACHE)),
-    ("storage.trace.search", MigrationRule::Left(BLOCKS)),
-    ("storage.trace.pool", MigrationRule::Left("see querier.concurrent_reads_max")),
+    ("backend_scheduler_client", MigrationRule::Skipped(COMPACTION)),
+    ("backend_scheduler", MigrationRule::Skipped(COMPACTION)),
+    ("backend_worker", MigrationRule::Skipped(COMPACTION)),
+    ("storage.trace.block", MigrationRule::Skipped(BLOCKS)),
+    ("storage.trace.wal", MigrationRule::Skipped("the log is kept in data_dir")),
+    ("storage.trace.cache", MigrationRule::Skipped(NO_CACHE)),
+    ("storage.trace.memcached", MigrationRule::Skipped(NO_CACHE)),
+    ("storage.trace.redis", MigrationRule::Skipped(NO_CACHE)),
+    ("storage.trace.background_cache", MigrationRule::Skipped(NO_CACHE)),
+    ("storage.trace.search", MigrationRule::Skipped(BLOCKS)),
+    ("storage.trace.pool", MigrationRule::Skipped("see querier.concurrent_reads_max")),
     (
         "storage.trace.blocklist_poll",
-        MigrationRule::Left("the metastore knows every object, so nothing is polled"),
+        MigrationRule::Skipped("the metastore knows every object, so nothing is polled"),
     ),
-    ("storage.trace.empty_tenant_deletion", MigrationRule::Left("tenants have no folders")),
+    ("storage.trace.empty_tenant_deletion", MigrationRule::Skipped("tenants have no directories")),
     ("storage.trace.s3.hedge_requests_at", set("bucket.hedge_after", duration, HEDGE)),
     ("storage.trace.gcs.hedge_requests_at", set("bucket.hedge_after", duration, HEDGE)),
     ("storage.trace.azure.hedge_requests_at", set("bucket.hedge_after", duration, HEDGE)),
-    ("storage.trace.s3.hedge_requests_up_to", MigrationRule::Left(HEDGE)),
-    ("storage.trace.gcs.hedge_requests_up_to", MigrationRule::Left(HEDGE)),
-    ("storage.trace.azure.hedge_requests_up_to", MigrationRule::Left(HEDGE)),
-    ("storage", MigrationRule::Left("failed requests to the bucket are repeated by fixed rules")),
-    ("cache", MigrationRule::Left(NO_CACHE)),
+    ("storage.trace.s3.hedge_requests_up_to", MigrationRule::Skipped(HEDGE)),
+    ("storage.trace.gcs.hedge_requests_up_to", MigrationRule::Skipped(HEDGE)),
+    ("storage.trace.azure.hedge_requests_up_to", MigrationRule::Skipped(HEDGE)),
+    (
+        "storage",
+        MigrationRule::Skipped("failed requests to the bucket are repeated by fixed rules"),
+    ),
+    ("cache", MigrationRule::Skipped(NO_CACHE)),
     (
         "overrides.defaults.ingestion.rate_limit_bytes",
         set("distributor.tenant_rate_bytes", rate, RATE),
@@ -232,7 +240,7 @@ const RULES: &[(&str, MigrationRule)] = &[
     ),
     (
         "overrides.defaults.ingestion.max_traces_per_user",
-        MigrationRule::Left("traces in memory are limited by size (ingester.head_bytes_max)"),
+        MigrationRule::Skipped("traces in memory are limited by size (ingester.head_bytes_max)"),
     ),
     (
         "overrides.defaults.global.max_bytes_per_trace",
@@ -244,17 +252,20 @@ const RULES: &[(&str, MigrationRule)] = &[
     ),
     (
         "overrides.defaults.read.max_search_duration",
-        set("querier.query.search_range_max", override_of_duration, ""),
+        set("querier.query.search_range_max", duration_override, ""),
     ),
     (
         "overrides.defaults.compaction.block_retention",
-        set("compactor.retention.age", override_of_duration, RETENTION),
+        set("compactor.retention.age", duration_override, RETENTION),
     ),
-    ("overrides.defaults.compaction", MigrationRule::Left(COMPACTION)),
-    ("overrides.defaults.metrics_generator.max_active_series", MigrationRule::Left(ACTIVE_SERIES)),
-    ("overrides.defaults.metrics_generator.processor", MigrationRule::Left(FIXED_METRICS)),
-    ("overrides.defaults.metrics_generator", MigrationRule::Left(OWN_METRICS)),
-    ("overrides.defaults.storage", MigrationRule::Left(BLOCKS)),
+    ("overrides.defaults.compaction", MigrationRule::Skipped(COMPACTION)),
+    (
+        "overrides.defaults.metrics_generator.max_active_series",
+        MigrationRule::Skipped(ACTIVE_SERIES),
+    ),
+    ("overrides.defaults.metrics_generator.processor", MigrationRule::Skipped(FIXED_METRICS)),
+    ("overrides.defaults.metrics_generator", MigrationRule::Skipped(OWN_METRICS)),
+    ("overrides.defaults.storage", MigrationRule::Skipped(BLOCKS)),
     ("overrides.ingestion_rate_limit_bytes", set("distributor.tenant_rate_bytes", rate, RATE)),
     ("overrides.ingestion_burst_size_bytes", set("distributor.tenant_burst_bytes", rate, RATE)),
     ("overrides.max_bytes_per_trace", set("querier.query.trace_bytes_max", bytes, TRACE_BYTES)),
@@ -262,19 +273,16 @@ const RULES: &[(&str, MigrationRule)] = &[
         "overrides.max_bytes_per_tag_values_query",
         set("querier.query.tag_values_bytes_max", tag_values, ""),
     ),
-    (
-        "overrides.max_search_duration",
-        set("querier.query.search_range_max", override_of_duration, ""),
-    ),
-    ("overrides.block_retention", set("compactor.retention.age", override_of_duration, RETENTION)),
-    ("overrides.metrics_generator_max_active_series", MigrationRule::Left(ACTIVE_SERIES)),
-    ("overrides.metrics_generator_processor", MigrationRule::Left(FIXED_METRICS)),
-    ("overrides.metrics_generator", MigrationRule::Left(OWN_METRICS)),
-    ("overrides.per_tenant_override", MigrationRule::Left(PER_TENANT)),
-    ("overrides.user_configurable_overrides", MigrationRule::Left(PER_TENANT)),
-    ("overrides", MigrationRule::Left("Clew has no such limit")),
-    ("usage_report", MigrationRule::Left("Clew reports no usage data")),
-    ("tracing", MigrationRule::Left("set telemetry.otlp_endpoint to trace Clew itself")),
+    ("overrides.max_search_duration", set("querier.query.search_range_max", duration_override, "")),
+    ("overrides.block_retention", set("compactor.retention.age", duration_override, RETENTION)),
+    ("overrides.metrics_generator_max_active_series", MigrationRule::Skipped(ACTIVE_SERIES)),
+    ("overrides.metrics_generator_processor", MigrationRule::Skipped(FIXED_METRICS)),
+    ("overrides.metrics_generator", MigrationRule::Skipped(OWN_METRICS)),
+    ("overrides.per_tenant_override", MigrationRule::Skipped(PER_TENANT)),
+    ("overrides.user_configurable_overrides", MigrationRule::Skipped(PER_TENANT)),
+    ("overrides", MigrationRule::Skipped("Clew has no such limit")),
+    ("usage_report", MigrationRule::Skipped("Clew reports no usage data")),
+    ("tracing", MigrationRule::Skipped("set telemetry.otlp_endpoint to trace Clew itself")),
 ];
 
 /// The rule for a key.
@@ -340,7 +348,7 @@ fn duration(value: &Value) -> Result<Value, String> {
 }
 
 /// In an override, zero means that nothing is overridden.
-fn override_of_duration(value: &Value) -> Result<Value, String> {
+fn duration_override(value: &Value) -> Result<Value, String> {
     match duration(value)? {
         zero if zero == "0s" => Err("0 overrides nothing".to_owned()),
         duration => Ok(duration),
@@ -373,7 +381,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn exceptions_stand_before_what_they_are_taken_from() {
+    fn specific_rules_precede_general_ones() {
         for (n, (pattern, _)) in RULES.iter().enumerate() {
             let hidden = RULES[..n].iter().find(|(before, _)| {
                 pattern.strip_prefix(before).is_some_and(|rest| rest.starts_with(['.', '_']))

@@ -63,7 +63,7 @@ const ONLY_IN_VALUES: [&str; 11] = [
 ];
 
 /// Keys that charts have for each of Tempo's components, and Tempo does not.
-const OF_WORKLOADS: [&str; 4] = ["replicas", "config", "resources", "persistence"];
+const WORKLOAD_KEYS: [&str; 4] = ["replicas", "config", "resources", "persistence"];
 
 /// Tempo's configuration with its scalars as written, and where it was found if not at the top.
 #[derive(Debug, PartialEq)]
@@ -73,7 +73,7 @@ pub(super) struct TempoConfig {
 }
 
 /// # Errors
-/// Text for people: what the file is, and what to do.
+/// A message that says what the file is, and what to do.
 pub(super) fn find(bytes: &[u8]) -> Result<TempoConfig, String> {
     let documents = yaml::read_all(bytes).map_err(|error| error.to_string())?;
     let documents: Vec<Value> = documents.iter().map(|document| document.root.to_json()).collect();
@@ -82,12 +82,12 @@ pub(super) fn find(bytes: &[u8]) -> Result<TempoConfig, String> {
         None => vec![document],
     });
     for manifest in manifests {
-        if let Some(text) = in_manifest(manifest) {
+        if let Some(text) = config_from_manifest(manifest) {
             let kind = manifest["kind"].as_str().unwrap_or_default();
             let name = manifest["metadata"]["name"].as_str().unwrap_or_default();
-            let place = format!("{FILE} in the {kind} {name}");
-            let tempo = parse_yaml(&text).map_err(|error| format!("{place}, {error}"))?;
-            return Ok(TempoConfig { tempo, found_in: Some(place) });
+            let origin = format!("{FILE} in the {kind} {name}");
+            let tempo = parse_yaml(&text).map_err(|error| format!("{origin}, {error}"))?;
+            return Ok(TempoConfig { tempo, found_in: Some(origin) });
         }
     }
     let mut maps = documents.into_iter().filter(Value::is_object);
@@ -102,16 +102,16 @@ pub(super) fn find(bytes: &[u8]) -> Result<TempoConfig, String> {
             "there are several documents in this file: keep Tempo's configuration".to_owned()
         );
     }
-    if is_values(&file) {
-        return in_values(&file);
+    if is_helm_values(&file) {
+        return config_from_values(&file);
     }
     Ok(TempoConfig { tempo: file, found_in: None })
 }
 
-fn is_values(file: &Value) -> bool {
+fn is_helm_values(file: &Value) -> bool {
     let components = ["distributor", "ingester", "querier", "compactor"].iter();
     let mut workloads =
-        components.flat_map(|name| OF_WORKLOADS.iter().map(|key| &file[*name][*key]));
+        components.flat_map(|name| WORKLOAD_KEYS.iter().map(|key| &file[*name][*key]));
     ONLY_IN_VALUES.iter().any(|key| !file[*key].is_null())
         || workloads.any(|value| !value.is_null())
 }
@@ -123,7 +123,7 @@ fn parse_yaml(text: &str) -> Result<Value, String> {
 }
 
 /// The text of the file that a ConfigMap or Secret holds.
-fn in_manifest(manifest: &Value) -> Option<String> {
+fn config_from_manifest(manifest: &Value) -> Option<String> {
     let plain = manifest["data"][FILE].as_str().or(manifest["stringData"][FILE].as_str())?;
     let is_encoded = manifest["kind"] == "Secret" && !manifest["data"][FILE].is_null();
     if !is_encoded {
@@ -134,14 +134,14 @@ fn in_manifest(manifest: &Value) -> Option<String> {
 }
 
 /// The configuration that a chart makes from its values.
-fn in_values(values: &Value) -> Result<TempoConfig, String> {
+fn config_from_values(values: &Value) -> Result<TempoConfig, String> {
     // Values of a chart that has Tempo's as a dependency.
     for (inner, is_chart) in [
         (&values["tempo-distributed"], true),
         (&values["tempo"], values["tempo"]["tempo"].is_object()),
     ] {
         if is_chart && inner.is_object() {
-            return in_values(inner);
+            return config_from_values(inner);
         }
     }
     let given = values["config"].as_str().unwrap_or_default();
@@ -192,7 +192,7 @@ mod tests {
 
     use super::*;
 
-    fn found(text: &str) -> Value {
+    fn find_config(text: &str) -> Value {
         find(text.as_bytes()).unwrap().tempo
     }
 
@@ -206,7 +206,7 @@ mod tests {
         let list = format!("kind: List\napiVersion: v1\nitems:\n- {}", map.replace('\n', "\n  "));
         let rendered = format!("kind: Service\napiVersion: v1\n---\n{map}");
         for text in [map, &secret, &list, &rendered] {
-            assert_eq!(found(text), expected, "{text}");
+            assert_eq!(find_config(text), expected, "{text}");
         }
         let other = find(b"kind: Service\napiVersion: v1\n").unwrap_err();
         assert!(other.contains("no ConfigMap or Secret"), "{other}");
@@ -219,21 +219,21 @@ mod tests {
                    config: |\n  server: {{ .Values.tempo.server }}\n";
         let expected = json!({
             "compactor": {"compaction": {"block_retention": "48h"}}, "storage": storage});
-        assert_eq!(found(one), expected);
+        assert_eq!(find_config(one), expected);
         let many = "storage: {trace: {backend: s3, s3: {bucket: traces}}}\n\
                     compactor: {replicas: 1, config: {compaction: {block_retention: 48h}}}\n\
                     ingester: {replicas: 3}\n";
-        assert_eq!(found(many), expected);
+        assert_eq!(find_config(many), expected);
         let nested = format!("tempo-distributed:\n  {}", many.replace('\n', "\n  "));
-        assert_eq!(found(&nested), expected);
+        assert_eq!(find_config(&nested), expected);
         let literal = "config: |\n  multitenancy_enabled: on\nreplicas: 1\n";
-        assert_eq!(found(literal), json!({"multitenancy_enabled": "on"}));
+        assert_eq!(find_config(literal), json!({"multitenancy_enabled": "on"}));
         let none = find(b"serviceAccount: {create: true}\n").unwrap_err();
         assert!(none.contains("helm template"), "{none}");
     }
 
     #[test]
-    fn what_is_no_configuration_is_refused() {
+    fn files_without_a_tempo_configuration_are_refused() {
         for text in ["", "- a\n", "a: [", "just text", "a: 1\n---\nb: 2\n"] {
             assert!(find(text.as_bytes()).is_err(), "{text}");
         }

@@ -8,7 +8,7 @@ use base64::prelude::BASE64_STANDARD;
 use clew_runtime::Clock;
 use serde_json::Value;
 
-use super::CheckOutcome;
+use super::outcome::CheckOutcome;
 use super::target::{ProbeResponse, ProbeTarget};
 use super::trace::{ID_ATTRIBUTE, ProbeTrace, SERVICE};
 
@@ -42,7 +42,7 @@ impl ProbeCheck {
     ];
 
     /// The checks that read a new trace.
-    pub(super) const OF_NEW: [ProbeCheck; 4] =
+    pub(super) const NEW_TRACE_READS: [ProbeCheck; 4] =
         [ProbeCheck::Trace, ProbeCheck::Search, ProbeCheck::Tags, ProbeCheck::Metrics];
 
     pub(super) const fn as_str(self) -> &'static str {
@@ -59,29 +59,29 @@ impl ProbeCheck {
 
 /// Tries once to write a trace.
 pub(super) async fn write(
-    door: &ProbeTarget,
-    known: &ProbeTrace,
+    target: &ProbeTarget,
+    probe_trace: &ProbeTrace,
     timeout: Duration,
     clock: &Clock,
 ) -> CheckOutcome {
-    let request = known.export();
-    match clock.timeout(timeout, door.export(&request)).await {
+    let request = probe_trace.export();
+    match clock.timeout(timeout, target.export(&request)).await {
         None => CheckOutcome::Error(format!("no acknowledgement within {timeout:?}")),
         Some(Err(message)) => CheckOutcome::Error(message),
-        Some(Ok(answer)) => check_write(&answer),
+        Some(Ok(response)) => check_write(&response),
     }
 }
 
-fn check_write(answer: &ProbeResponse) -> CheckOutcome {
-    if answer.status != 200 {
-        return CheckOutcome::Error(format!("{}: {}", answer.status, answer.text));
+fn check_write(response: &ProbeResponse) -> CheckOutcome {
+    if response.status != 200 {
+        return CheckOutcome::Error(format!("{}: {}", response.status, response.text));
     }
     // OTLP/JSON encodes 64-bit numbers as strings.
-    match &answer.body["partialSuccess"]["rejectedSpans"] {
+    match &response.body["partialSuccess"]["rejectedSpans"] {
         Value::Null => CheckOutcome::Ok,
         Value::String(count) if count == "0" => CheckOutcome::Ok,
         Value::Number(count) if count.as_u64() == Some(0) => CheckOutcome::Ok,
-        _ => CheckOutcome::Wrong(format!("spans were rejected: {}", answer.text)),
+        _ => CheckOutcome::Wrong(format!("spans were rejected: {}", response.text)),
     }
 }
 
@@ -89,19 +89,19 @@ fn check_write(answer: &ProbeResponse) -> CheckOutcome {
 /// errors may be temporary; wrong results are not.
 pub(super) async fn find(
     check: ProbeCheck,
-    door: &ProbeTarget,
-    known: &ProbeTrace,
+    target: &ProbeTarget,
+    probe_trace: &ProbeTrace,
     timeout: Duration,
     clock: &Clock,
 ) -> CheckOutcome {
     let until = clock.monotonic() + timeout;
     loop {
         let left = until.saturating_sub(clock.monotonic());
-        let asked = clock.timeout(left, send_query(check, door, known)).await;
-        let outcome = match asked {
+        let result = clock.timeout(left, send_query(check, target, probe_trace)).await;
+        let outcome = match result {
             None => CheckOutcome::Error(format!("no response within {timeout:?}")),
             Some(Err(message)) => CheckOutcome::Error(message),
-            Some(Ok(answer)) => check_response(check, &answer, known),
+            Some(Ok(response)) => check_response(check, &response, probe_trace),
         };
         let is_final =
             matches!(outcome, CheckOutcome::Ok | CheckOutcome::Wrong(_) | CheckOutcome::Skipped(_));
@@ -114,61 +114,65 @@ pub(super) async fn find(
 
 async fn send_query(
     check: ProbeCheck,
-    door: &ProbeTarget,
-    known: &ProbeTrace,
+    target: &ProbeTarget,
+    probe_trace: &ProbeTrace,
 ) -> Result<ProbeResponse, String> {
-    let selector = format!("{{ span.{ID_ATTRIBUTE} = \"{}\" }}", known.id);
+    let selector = format!("{{ span.{ID_ATTRIBUTE} = \"{}\" }}", probe_trace.id);
     // The trace may be old, so the time range is relative to it, not to the current time.
-    let seconds = known.start / 1_000_000_000;
+    let seconds = probe_trace.start / 1_000_000_000;
     let (start, end) = ((seconds - 60).to_string(), (seconds + 60).to_string());
     let range = [("start", start.as_str()), ("end", end.as_str())];
     let with = |q| [("q", q), range[0], range[1]];
     match check {
-        ProbeCheck::Search => door.query("/api/search", &with(selector.as_str())).await,
+        ProbeCheck::Search => target.query("/api/search", &with(selector.as_str())).await,
         ProbeCheck::Tags => {
             let path = "/api/v2/search/tag/resource.service.name/values";
-            door.query(path, &with(selector.as_str())).await
+            target.query(path, &with(selector.as_str())).await
         }
         ProbeCheck::Metrics => {
             let q = format!("{selector} | count_over_time()");
             let [q, start, end] = with(q.as_str());
-            door.query("/api/metrics/query_range", &[q, start, end, ("step", "60s")]).await
+            target.query("/api/metrics/query_range", &[q, start, end, ("step", "60s")]).await
         }
         ProbeCheck::Write | ProbeCheck::Trace | ProbeCheck::Older => {
-            door.query(&format!("/api/v2/traces/{}", known.trace_id), &[]).await
+            target.query(&format!("/api/v2/traces/{}", probe_trace.trace_id), &[]).await
         }
     }
 }
 
-fn check_response(check: ProbeCheck, answer: &ProbeResponse, known: &ProbeTrace) -> CheckOutcome {
-    let not_there = matches!(answer.status, 400 | 404 | 501);
-    match (answer.status, check) {
+fn check_response(
+    check: ProbeCheck,
+    response: &ProbeResponse,
+    probe_trace: &ProbeTrace,
+) -> CheckOutcome {
+    let not_there = matches!(response.status, 400 | 404 | 501);
+    match (response.status, check) {
         (200, _) => {}
         (_, ProbeCheck::Metrics) if not_there => {
-            return CheckOutcome::Skipped(answer.text.clone());
+            return CheckOutcome::Skipped(response.text.clone());
         }
         (404, ProbeCheck::Trace | ProbeCheck::Older) => return CheckOutcome::Missing,
-        (status, _) => return CheckOutcome::Error(format!("{status}: {}", answer.text)),
+        (status, _) => return CheckOutcome::Error(format!("{status}: {}", response.text)),
     }
-    if answer.body["status"] == "PARTIAL" {
-        let message = answer.body["message"].as_str().unwrap_or_default();
+    if response.body["status"] == "PARTIAL" {
+        let message = response.body["message"].as_str().unwrap_or_default();
         return CheckOutcome::Partial(message.to_owned());
     }
     match check {
-        ProbeCheck::Search => check_search(&answer.body, known),
-        ProbeCheck::Tags => check_tags(&answer.body),
-        ProbeCheck::Metrics => check_metrics(&answer.body, known),
+        ProbeCheck::Search => check_search(&response.body, probe_trace),
+        ProbeCheck::Tags => check_tags(&response.body),
+        ProbeCheck::Metrics => check_metrics(&response.body, probe_trace),
         ProbeCheck::Write | ProbeCheck::Trace | ProbeCheck::Older => {
-            check_trace(&answer.body, known)
+            check_trace(&response.body, probe_trace)
         }
     }
 }
 
-fn check_trace(body: &Value, known: &ProbeTrace) -> CheckOutcome {
+fn check_trace(body: &Value, probe_trace: &ProbeTrace) -> CheckOutcome {
     let mut found = Vec::new();
     span_ids(&body["trace"], &mut found);
     let ids: BTreeSet<&str> = found.iter().map(String::as_str).collect();
-    let expected: BTreeSet<&str> = known.span_ids.iter().map(String::as_str).collect();
+    let expected: BTreeSet<&str> = probe_trace.span_ids.iter().map(String::as_str).collect();
     if ids.len() != found.len() {
         CheckOutcome::Wrong(format!("duplicate span: {found:?}"))
     } else if !ids.is_subset(&expected) {
@@ -188,7 +192,7 @@ fn span_ids(value: &Value, found: &mut Vec<String>) {
             if let (Some(Value::String(id)), true) =
                 (fields.get("spanId"), fields.contains_key("startTimeUnixNano"))
             {
-                found.push(digits(id));
+                found.push(span_id_hex(id));
             }
             fields.values().for_each(|field| span_ids(field, found));
         }
@@ -197,7 +201,7 @@ fn span_ids(value: &Value, found: &mut Vec<String>) {
 }
 
 /// The ID in hex. Tempo's JSON has IDs in base64, OTLP's has them in hex.
-fn digits(id: &str) -> String {
+fn span_id_hex(id: &str) -> String {
     let is_digits = id.len() == 16 && id.bytes().all(|byte| byte.is_ascii_hexdigit());
     if is_digits {
         return id.to_ascii_lowercase();
@@ -208,7 +212,7 @@ fn digits(id: &str) -> String {
     }
 }
 
-fn check_search(body: &Value, known: &ProbeTrace) -> CheckOutcome {
+fn check_search(body: &Value, probe_trace: &ProbeTrace) -> CheckOutcome {
     let Some(traces) = body["traces"].as_array() else { return CheckOutcome::Missing };
     let ids: Vec<String> = traces
         .iter()
@@ -216,7 +220,7 @@ fn check_search(body: &Value, known: &ProbeTrace) -> CheckOutcome {
         .collect();
     match ids.as_slice() {
         [] => CheckOutcome::Missing,
-        [only] if *only == known.trace_id => CheckOutcome::Ok,
+        [only] if *only == probe_trace.trace_id => CheckOutcome::Ok,
         _ => CheckOutcome::Wrong(format!("the search for one trace returned {ids:?}")),
     }
 }
@@ -231,12 +235,12 @@ fn check_tags(body: &Value) -> CheckOutcome {
     }
 }
 
-fn check_metrics(body: &Value, known: &ProbeTrace) -> CheckOutcome {
+fn check_metrics(body: &Value, probe_trace: &ProbeTrace) -> CheckOutcome {
     let series = body["series"].as_array().map(Vec::as_slice).unwrap_or_default();
     let samples = series.iter().filter_map(|series| series["samples"].as_array()).flatten();
     let sum: f64 = samples.filter_map(|sample| sample["value"].as_f64()).sum();
     #[allow(clippy::cast_precision_loss, reason = "three")]
-    let expected = known.span_ids.len() as f64;
+    let expected = probe_trace.span_ids.len() as f64;
     if sum == expected {
         CheckOutcome::Ok
     } else if sum < expected {
@@ -254,11 +258,11 @@ mod tests {
 
     use super::*;
 
-    fn known() -> ProbeTrace {
+    fn probe_trace() -> ProbeTrace {
         ProbeTrace::new(&Rng::seeded(7), UnixNanos::from_seconds(1_700_000_000))
     }
 
-    fn answer(status: u16, body: Value) -> ProbeResponse {
+    fn response(status: u16, body: Value) -> ProbeResponse {
         ProbeResponse { status, text: body.to_string(), body }
     }
 
@@ -270,65 +274,75 @@ mod tests {
 
     #[test]
     fn a_trace_is_ok_only_with_exactly_its_spans() {
-        let known = known();
-        let [a, b, c] = [0, 1, 2].map(|n| known.span_ids[n].as_str());
-        let judged =
-            |ids: &[&str]| check_response(ProbeCheck::Trace, &answer(200, trace(ids)), &known);
-        assert_eq!(judged(&[a, b, c]), CheckOutcome::Ok);
-        assert_eq!(judged(&[c, a]), CheckOutcome::Missing);
-        assert_eq!(judged(&[]), CheckOutcome::Missing);
-        assert!(matches!(judged(&[a, b, c, c]), CheckOutcome::Wrong(_)));
-        assert!(matches!(judged(&[a, b, c, "00000000000000ff"]), CheckOutcome::Wrong(_)));
+        let probe_trace = probe_trace();
+        let [a, b, c] = [0, 1, 2].map(|n| probe_trace.span_ids[n].as_str());
+        let outcome = |ids: &[&str]| {
+            check_response(ProbeCheck::Trace, &response(200, trace(ids)), &probe_trace)
+        };
+        assert_eq!(outcome(&[a, b, c]), CheckOutcome::Ok);
+        assert_eq!(outcome(&[c, a]), CheckOutcome::Missing);
+        assert_eq!(outcome(&[]), CheckOutcome::Missing);
+        assert!(matches!(outcome(&[a, b, c, c]), CheckOutcome::Wrong(_)));
+        assert!(matches!(outcome(&[a, b, c, "00000000000000ff"]), CheckOutcome::Wrong(_)));
         assert_eq!(
-            check_response(ProbeCheck::Trace, &answer(404, Value::Null), &known),
+            check_response(ProbeCheck::Trace, &response(404, Value::Null), &probe_trace),
             CheckOutcome::Missing
         );
         let mut partial = trace(&[a]);
         partial["status"] = json!("PARTIAL");
-        let judged = check_response(ProbeCheck::Trace, &answer(200, partial), &known);
-        assert!(matches!(judged, CheckOutcome::Partial(_)));
+        let outcome = check_response(ProbeCheck::Trace, &response(200, partial), &probe_trace);
+        assert!(matches!(outcome, CheckOutcome::Partial(_)));
     }
 
     #[test]
     fn ids_are_read_in_both_forms() {
-        assert_eq!(digits("00f067aa0ba902b7"), "00f067aa0ba902b7");
-        assert_eq!(digits("APBnqgupArc="), "00f067aa0ba902b7");
+        assert_eq!(span_id_hex("00f067aa0ba902b7"), "00f067aa0ba902b7");
+        assert_eq!(span_id_hex("APBnqgupArc="), "00f067aa0ba902b7");
     }
 
     #[test]
-    fn searches_tags_and_counts_are_judged() {
-        let known = known();
+    fn search_tag_and_metrics_responses_are_checked() {
+        let probe_trace = probe_trace();
         let search = |ids: &[&str]| {
             let traces: Vec<Value> = ids.iter().map(|id| json!({"traceID": id})).collect();
-            check_response(ProbeCheck::Search, &answer(200, json!({"traces": traces})), &known)
+            check_response(
+                ProbeCheck::Search,
+                &response(200, json!({"traces": traces})),
+                &probe_trace,
+            )
         };
-        assert_eq!(search(&[known.trace_id.trim_start_matches('0')]), CheckOutcome::Ok);
+        assert_eq!(search(&[probe_trace.trace_id.trim_start_matches('0')]), CheckOutcome::Ok);
         assert_eq!(search(&[]), CheckOutcome::Missing);
         assert!(matches!(search(&["1"]), CheckOutcome::Wrong(_)));
         let tags = |values: Value| {
-            check_response(ProbeCheck::Tags, &answer(200, json!({"tagValues": values})), &known)
+            check_response(
+                ProbeCheck::Tags,
+                &response(200, json!({"tagValues": values})),
+                &probe_trace,
+            )
         };
         assert_eq!(tags(json!([{"type": "string", "value": SERVICE}])), CheckOutcome::Ok);
         assert_eq!(tags(json!([])), CheckOutcome::Missing);
         let count = |values: Value| {
             let body = json!({"series": [{"samples": values}]});
-            check_response(ProbeCheck::Metrics, &answer(200, body), &known)
+            check_response(ProbeCheck::Metrics, &response(200, body), &probe_trace)
         };
         assert_eq!(count(json!([{"value": 1.0}, {"value": 2.0}])), CheckOutcome::Ok);
         assert_eq!(count(json!([])), CheckOutcome::Missing);
         assert!(matches!(count(json!([{"value": 4.0}])), CheckOutcome::Wrong(_)));
-        let unsupported = check_response(ProbeCheck::Metrics, &answer(400, Value::Null), &known);
+        let unsupported =
+            check_response(ProbeCheck::Metrics, &response(400, Value::Null), &probe_trace);
         assert!(matches!(unsupported, CheckOutcome::Skipped(_)));
-        let failed = check_response(ProbeCheck::Metrics, &answer(500, Value::Null), &known);
+        let failed = check_response(ProbeCheck::Metrics, &response(500, Value::Null), &probe_trace);
         assert!(matches!(failed, CheckOutcome::Error(_)));
     }
 
     #[test]
     fn a_write_is_ok_only_if_nothing_was_rejected() {
-        assert_eq!(check_write(&answer(200, json!({}))), CheckOutcome::Ok);
-        assert_eq!(check_write(&answer(200, json!({"partialSuccess": {}}))), CheckOutcome::Ok);
+        assert_eq!(check_write(&response(200, json!({}))), CheckOutcome::Ok);
+        assert_eq!(check_write(&response(200, json!({"partialSuccess": {}}))), CheckOutcome::Ok);
         let rejected = json!({"partialSuccess": {"rejectedSpans": "1"}});
-        assert!(matches!(check_write(&answer(200, rejected)), CheckOutcome::Wrong(_)));
-        assert!(matches!(check_write(&answer(503, Value::Null)), CheckOutcome::Error(_)));
+        assert!(matches!(check_write(&response(200, rejected)), CheckOutcome::Wrong(_)));
+        assert!(matches!(check_write(&response(503, Value::Null)), CheckOutcome::Error(_)));
     }
 }

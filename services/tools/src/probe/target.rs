@@ -10,10 +10,10 @@ use crate::cli::{CallerArgs, LoginArgs};
 use crate::http_client::{self, causes, join_path, url};
 
 /// Maximum size of a response. The traces are small, so anything larger is wrong.
-const ANSWER_BYTES_MAX: usize = 4 << 20;
+const RESPONSE_BYTES_MAX: usize = 4 << 20;
 
-/// How long to wait for the answer of a readiness check.
-const READY_MAX: Duration = Duration::from_secs(5);
+/// How long to wait for the response to a readiness check.
+const READY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The addresses of a cluster, and who calls it.
 pub(super) struct ProbeTarget {
@@ -65,10 +65,10 @@ impl ProbeTarget {
 
     async fn send(&self, request: reqwest::RequestBuilder) -> Result<ProbeResponse, String> {
         let request = http_client::with_credentials(request, &self.caller);
-        let answer = http_client::send(request, ANSWER_BYTES_MAX).await?;
-        let text: String = answer.text().chars().take(200).collect();
-        let body = serde_json::from_slice(&answer.body).unwrap_or_default();
-        Ok(ProbeResponse { status: answer.status, body, text })
+        let response = http_client::send(request, RESPONSE_BYTES_MAX).await?;
+        let text: String = response.text().chars().take(200).collect();
+        let body = serde_json::from_slice(&response.body).unwrap_or_default();
+        Ok(ProbeResponse { status: response.status, body, text })
     }
 }
 
@@ -80,10 +80,10 @@ pub(super) async fn get_ready(
 ) -> Result<(), String> {
     let address = url("--url", address)?;
     let client = http_client::client(login)?;
-    let asked = clock.timeout(READY_MAX, client.get(address.clone()).send()).await;
-    let answer = asked.ok_or_else(|| format!("no response from {address}"))?;
-    let answer = answer.map_err(|error| causes(&error))?;
-    match answer.status().as_u16() {
+    let result = clock.timeout(READY_TIMEOUT, client.get(address.clone()).send()).await;
+    let response = result.ok_or_else(|| format!("no response from {address}"))?;
+    let response = response.map_err(|error| causes(&error))?;
+    match response.status().as_u16() {
         200 => Ok(()),
         status => Err(format!("{address} returned {status}")),
     }
@@ -94,7 +94,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_address_is_refused() {
+    fn invalid_urls_are_refused() {
         for wrong in ["", "localhost:4318", "ftp://a", "/v1/traces"] {
             assert!(
                 ProbeTarget::new(wrong, "http://a", &CallerArgs::default()).is_err(),

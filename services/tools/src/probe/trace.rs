@@ -67,14 +67,14 @@ mod tests {
     #[test]
     fn a_trace_is_one_root_with_two_children() {
         let now = UnixNanos::from_seconds(1_700_000_000);
-        let known = ProbeTrace::new(&Rng::seeded(1), now);
-        let export = known.export();
+        let probe_trace = ProbeTrace::new(&Rng::seeded(1), now);
+        let export = probe_trace.export();
         let spans = export["resourceSpans"][0]["scopeSpans"][0]["spans"].as_array().unwrap();
         assert_eq!(spans.len(), 3);
         let roots = spans.iter().filter(|span| span["parentSpanId"] == "");
         assert_eq!(roots.count(), 1);
-        assert_eq!(known.trace_id.len(), 32);
+        assert_eq!(probe_trace.trace_id.len(), 32);
         let other = ProbeTrace::new(&Rng::seeded(2), now);
-        assert_ne!(known.id, other.id);
+        assert_ne!(probe_trace.id, other.id);
     }
 }
