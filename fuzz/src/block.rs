@@ -31,12 +31,12 @@ const INDEX_SECTIONS: &[SectionKind] = &[
 /// Rows beyond these are not read, because a damaged block may claim billions.
 const ROWS_MAX: u32 = 100;
 
-static SMALL: LazyLock<Bytes> = LazyLock::new(|| write(6));
+static SMALL: LazyLock<Bytes> = LazyLock::new(|| build_block(6));
 
 /// Has enough rows for the encodings of long posting lists and of rare values.
-static LARGE: LazyLock<Bytes> = LazyLock::new(|| write(200));
+static LARGE: LazyLock<Bytes> = LazyLock::new(|| build_block(200));
 
-fn write(spans: u64) -> Bytes {
+fn build_block(spans: u64) -> Bytes {
     let mut table = SpanTable::new(1);
     table.push(&encoded_request(spans).into()).unwrap();
     table.mark_split(1);
@@ -74,30 +74,31 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
 }
 
 pub(crate) fn check_pages(data: &[u8]) {
-    let bytes = overwrite(&SMALL, PAGE_SECTIONS, data);
+    let bytes = overwrite_sections(&SMALL, PAGE_SECTIONS, data);
     if let Ok(block) = Block::open(&bytes) {
         read_pages(&block, &bytes);
     }
 }
 
 pub(crate) fn page_seeds() -> Vec<Vec<u8>> {
-    vec![extract(&SMALL, PAGE_SECTIONS)]
+    vec![extract_sections(&SMALL, PAGE_SECTIONS)]
 }
 
 pub(crate) fn check_postings(data: &[u8]) {
-    let bytes = overwrite(&LARGE, INDEX_SECTIONS, data);
+    let bytes = overwrite_sections(&LARGE, INDEX_SECTIONS, data);
     let _ = Block::open(&bytes).and_then(|block| read_index(&block, &bytes));
 }
 
 pub(crate) fn postings_seeds() -> Vec<Vec<u8>> {
-    vec![extract(&LARGE, INDEX_SECTIONS)]
+    vec![extract_sections(&LARGE, INDEX_SECTIONS)]
 }
 
-/// The contents of the rollup and of the skeletons of a block.
+/// The contents of the rollup and of the span trees of a block.
 pub(crate) fn rollup_sections() -> Vec<Vec<u8>> {
     let block = Block::open(&SMALL).unwrap();
-    let content =
-        |kind| block.verify_section(kind, &extract(&SMALL, &[kind]).into()).unwrap().to_vec();
+    let content = |kind| {
+        block.verify_section(kind, &extract_sections(&SMALL, &[kind]).into()).unwrap().to_vec()
+    };
     [SectionKind::Rollup, SectionKind::Skeletons].map(content).into()
 }
 
@@ -112,12 +113,12 @@ fn section_ranges(block: &[u8], kinds: &[SectionKind]) -> Vec<Range<usize>> {
 }
 
 /// The bytes of some sections, one after the other.
-fn extract(block: &[u8], kinds: &[SectionKind]) -> Vec<u8> {
+fn extract_sections(block: &[u8], kinds: &[SectionKind]) -> Vec<u8> {
     section_ranges(block, kinds).into_iter().flat_map(|range| &block[range]).copied().collect()
 }
 
 /// The block with `data` written over those sections, as far as it reaches.
-fn overwrite(block: &[u8], kinds: &[SectionKind], mut data: &[u8]) -> Bytes {
+fn overwrite_sections(block: &[u8], kinds: &[SectionKind], mut data: &[u8]) -> Bytes {
     let mut bytes = block.to_vec();
     for range in section_ranges(block, kinds) {
         let part = data.split_off(..range.len().min(data.len())).unwrap();

@@ -1,9 +1,9 @@
 //! Fuzz targets for every parser and decoder of Clew.
 //!
-//! A target takes any bytes. An error is fine; a panic, a hang or a large allocation is a bug, and so
-//! is a broken law, such as a value that changes when it is encoded and decoded again.
+//! A target takes any bytes. An error is fine; a panic, a hang or a large allocation is a bug, and
+//! so is a violated property, such as a value that changes when it is encoded and decoded again.
 
-#![allow(clippy::unwrap_used, reason = "a law that does not hold must end the run")]
+#![allow(clippy::unwrap_used, reason = "a property that does not hold must end the run")]
 
 mod block;
 mod catalog;
@@ -21,17 +21,17 @@ use std::path::Path;
 
 /// A function under test, and the valid inputs that the fuzzer starts from.
 #[derive(Debug)]
-pub struct Target {
+pub struct FuzzTarget {
     pub name: &'static str,
     pub check: fn(&[u8]),
     pub seeds: fn() -> Vec<Vec<u8>>,
 }
 
-const fn target(name: &'static str, check: fn(&[u8]), seeds: fn() -> Vec<Vec<u8>>) -> Target {
-    Target { name, check, seeds }
+const fn target(name: &'static str, check: fn(&[u8]), seeds: fn() -> Vec<Vec<u8>>) -> FuzzTarget {
+    FuzzTarget { name, check, seeds }
 }
 
-pub static TARGETS: &[Target] = &[
+pub static TARGETS: &[FuzzTarget] = &[
     target("otlp_json", otlp::otlp_json, seeds::otlp_json),
     target("otlp_protobuf", otlp::otlp_scan, seeds::otlp_protobuf),
     target("log_entry", ingester::log_entry, seeds::log_entries),
@@ -57,7 +57,7 @@ pub static TARGETS: &[Target] = &[
     clippy::disallowed_methods,
     reason = "this is the start of a program"
 )]
-pub fn start() -> &'static Target {
+pub fn start() -> &'static FuzzTarget {
     let name = std::env::var("FUZZ_TARGET").unwrap_or_default();
     let Some(target) = TARGETS.iter().find(|target| target.name == name) else {
         TARGETS.iter().for_each(|target| println!("{}", target.name));
@@ -77,7 +77,7 @@ mod tests {
 
     #[test]
     fn every_target_passes_its_seeds_and_its_regressions() {
-        for Target { name, check, seeds } in TARGETS {
+        for FuzzTarget { name, check, seeds } in TARGETS {
             let seeds = seeds();
             assert!(!seeds.is_empty(), "{name}");
             for seed in seeds {

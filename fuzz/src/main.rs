@@ -3,12 +3,14 @@
 #![cfg_attr(fuzzing, no_main)]
 
 #[cfg(fuzzing)]
-static TARGET: std::sync::LazyLock<&clew_fuzz::Target> = std::sync::LazyLock::new(clew_fuzz::start);
+static TARGET: std::sync::LazyLock<&clew_fuzz::FuzzTarget> =
+    std::sync::LazyLock::new(clew_fuzz::start);
 
 #[cfg(fuzzing)]
 libfuzzer_sys::fuzz_target!(
     init: {
-        // libFuzzer's hook would abort even for panics that Clew contains. Others still end the run.
+        // libFuzzer's hook would abort even for panics that Clew contains. Others still end the
+        // run.
         drop(std::panic::take_hook());
         std::sync::LazyLock::force(&TARGET);
     },

@@ -16,26 +16,26 @@ pub(crate) fn otlp_json(data: &[u8]) {
     }
 }
 
-/// Any bytes as a protobuf request: what the scan accepts, everything behind it can read.
+/// Any bytes as a protobuf request: what the scan accepts, all later stages can read.
 pub(crate) fn otlp_scan(data: &[u8]) {
     let body = unwrap_trace_response(Bytes::copy_from_slice(data));
     let _ = Trace::decode(&body);
     let Ok(scanned) = scan(&body, &ScanLimits::default()) else { return };
     for span in &scanned.spans {
-        read_everything(scanned.span_bytes(span), span.trace_id);
+        check_span_fields(scanned.span_bytes(span), span.trace_id);
     }
     let parts = regroup(&scanned, |id| usize::from(id.0[0]) % 3, 3);
     let mut spans = 0;
     for part in parts {
         for trace in Trace::decode(&Bytes::from(part)).unwrap() {
             spans += trace.spans.len();
-            use_trace(trace);
+            check_trace_round_trip(trace);
         }
     }
     assert_eq!(spans, scanned.spans.len());
 }
 
-fn read_everything(raw: &[u8], id: TraceId) {
+fn check_span_fields(raw: &[u8], id: TraceId) {
     let span = SpanView::parse(raw).unwrap();
     assert_eq!(span.trace(), Some(id));
     assert!(span.span().is_some());
@@ -52,7 +52,7 @@ fn read_everything(raw: &[u8], id: TraceId) {
     }
 }
 
-fn use_trace(trace: Trace) {
+fn check_trace_round_trip(trace: Trace) {
     let mut merged = Trace::merge([trace.clone(), trace]).unwrap();
     let summary = merged.summary();
     assert!(summary.start <= summary.end);

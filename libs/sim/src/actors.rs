@@ -19,14 +19,14 @@ use crate::counts::CountQuery;
 use crate::http_client::{SimHttpClient, SimHttpResponse, percent_encode};
 use crate::journal::EventJournal;
 use crate::ledger::{
-    DeletionState, GroupIndex, LedgerTrace, SPANS, SimLedger, SpanAckState, TraceIndex,
+    DeletionState, GroupIndex, LedgerTrace, SAMPLED_TENANT, SPANS_PER_TRACE, SimLedger,
+    SpanAckState, TraceIndex,
 };
-use crate::sampled::SAMPLED;
 
-/// How long a client waits for an answer.
-pub(crate) const ANSWER_MAX: Duration = Duration::from_secs(30);
+/// How long a client waits for a response.
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What the actors have seen, for the report.
+/// Counts of the actors' requests by outcome, for the report.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ActorStats {
     pub(crate) batches_acked: u64,
@@ -46,15 +46,15 @@ pub(crate) struct ActorStats {
 
 /// What all actors share. Cheap to clone.
 #[derive(Clone)]
-pub(crate) struct Actors {
+pub(crate) struct ClientActors {
     pub(crate) client: SimHttpClient,
     pub(crate) ledger: SimLedger,
     pub(crate) journal: EventJournal,
     pub(crate) rng: Rng,
     pub(crate) distributors: Vec<String>,
     pub(crate) queriers: Vec<String>,
-    pub(crate) tally: Arc<Mutex<ActorStats>>,
-    pub(crate) haste: SpeedUpFlag,
+    pub(crate) stats: Arc<Mutex<ActorStats>>,
+    pub(crate) speed_up: SpeedUpFlag,
 }
 
 /// Whether clients do everything ten times as often, for moments in which that reveals the most.
@@ -65,7 +65,7 @@ pub(crate) struct SpeedUpFlag(Arc<AtomicBool>);
 impl SpeedUpFlag {
     const FACTOR: u64 = 10;
 
-    /// Hurries clients from their next pause on, or no more.
+    /// Takes effect from each client's next pause.
     pub(crate) fn set(&self, is_on: bool) {
         self.0.store(is_on, Ordering::Relaxed);
     }
@@ -76,7 +76,7 @@ impl SpeedUpFlag {
 }
 
 /// The names of a trace's spans. The first is the parent of all others.
-const NAMES: [&str; SPANS] = ["root", "first", "second", "third"];
+const NAMES: [&str; SPANS_PER_TRACE] = ["root", "first", "second", "third"];
 
 /// The trace ended longer ago than the longest pause and the longest wait of a client, so none of
 /// it can still be on its way.
@@ -85,26 +85,27 @@ const SETTLED: Duration = Duration::from_secs(90);
 /// Traces that one deletion names at most.
 const DELETED_MAX: u64 = 6;
 
-impl Actors {
+impl ClientActors {
     pub(crate) fn pick<'a>(&self, from: &'a [String]) -> &'a str {
         let at = self.rng.below(from.len() as u64);
         from.get(usize::try_from(at).unwrap_or(0)).map_or("nobody", String::as_str)
     }
 
-    pub(crate) fn millis(&self, min: u64, max: u64) -> Duration {
+    pub(crate) fn random_millis(&self, min: u64, max: u64) -> Duration {
         Duration::from_millis(min + self.rng.below(max - min + 1))
     }
 
-    /// How long to wait before the next request, in milliseconds; less in haste.
-    fn pause(&self, min: u64, max: u64) -> Duration {
-        let factor = self.haste.factor();
-        self.millis(min / factor, max / factor)
+    /// How long to wait before the next request, in milliseconds; shorter while clients are sped
+    /// up.
+    fn next_pause(&self, min: u64, max: u64) -> Duration {
+        let factor = self.speed_up.factor();
+        self.random_millis(min / factor, max / factor)
     }
 
     /// Reads traces by id until `stop`.
     pub(crate) async fn read(self, stop: StopToken) {
         while stop
-            .run_until_stopped(self.client.clock.sleep(self.pause(100, 3_000)))
+            .run_until_stopped(self.client.clock.sleep(self.next_pause(100, 3_000)))
             .await
             .is_some()
         {
@@ -120,14 +121,16 @@ impl Actors {
             let index = usize::try_from(count - 1 - back).unwrap_or(0);
             if self.rng.below(20) == 0
                 && stop
-                    .run_until_stopped(self.peep(index, self.pick(&self.queriers)))
+                    .run_until_stopped(
+                        self.check_tenant_isolation(index, self.pick(&self.queriers)),
+                    )
                     .await
                     .is_none()
             {
                 return;
             }
             if stop
-                .run_until_stopped(self.read_one(index, self.pick(&self.queriers)))
+                .run_until_stopped(self.check_read(index, self.pick(&self.queriers)))
                 .await
                 .is_none()
             {
@@ -137,55 +140,57 @@ impl Actors {
     }
 
     /// Reads a trace and checks the response. Returns whether it was complete.
-    pub(crate) async fn read_one(&self, index: TraceIndex, querier: &str) -> bool {
+    pub(crate) async fn check_read(&self, index: TraceIndex, querier: &str) -> bool {
         let before = self.ledger.trace(index);
         let path = format!("/api/v2/traces/{}", before.hex());
-        let reply = self.client.get(querier, &path, before.tenant, ANSWER_MAX).await;
+        let response = self.client.get(querier, &path, before.tenant, RESPONSE_TIMEOUT).await;
         let after = self.ledger.trace(index);
         let is_absent =
-            |reply: &SimHttpResponse| reply.status == 404 && before.acked_spans().is_empty();
+            |response: &SimHttpResponse| response.status == 404 && before.acked_spans().is_empty();
         if before.may_be_sampled() {
-            return self.check_sampled(&before, reply.as_ref());
+            return self.check_sampled(&before, response.as_ref());
         }
-        if reply.as_ref().is_some_and(is_absent) {
+        if response.as_ref().is_some_and(is_absent) {
             return true;
         }
-        let Some(reply) = reply.filter(|reply| reply.status == 200) else {
-            self.tally.lock().reads_failed += 1;
+        let Some(response) = response.filter(|response| response.status == 200) else {
+            self.stats.lock().reads_failed += 1;
             return false;
         };
         let id = before.hex();
-        let found = list_spans(&reply.json());
+        let found = list_spans(&response.json());
         for (span, times) in &found {
             if *times > 1 {
                 self.journal
                     .violation("P3", format_args!("span {span:016x} of {id} {times} times"));
             }
-            let fate = after.spans.iter().position(|known| known == span).map(|at| after.fates[at]);
-            if fate.is_none_or(|fate| fate == SpanAckState::Unsent) {
+            let ack_state =
+                after.spans.iter().position(|known| known == span).map(|at| after.ack_states[at]);
+            if ack_state.is_none_or(|ack_state| ack_state == SpanAckState::Unsent) {
                 self.journal.violation("P3", format_args!("nobody sent span {span:016x} of {id}"));
             }
         }
-        // Who asked for a deletion in between may have got it.
+        // A deletion that was requested during the read may have taken effect.
         let acked = if after.deletion == DeletionState::None {
             before.acked_spans()
         } else {
             after.acked_spans()
         };
-        if before.deletion == DeletionState::Done && !found.is_empty() && reply.partial.is_none() {
+        if before.deletion == DeletionState::Done && !found.is_empty() && response.partial.is_none()
+        {
             let count = found.len();
             self.journal.violation("D1", format_args!("{count} spans of {id} were deleted"));
         }
         let lost: Vec<_> = acked.iter().filter(|span| !found.contains_key(*span)).collect();
-        let partial = reply.partial.is_some();
+        let partial = response.partial.is_some();
         let (there, of) = (found.len(), acked.len());
         self.journal
             .record(format_args!("read {id} via {querier}: {there}, {of} acked, {partial}"));
         if partial {
-            self.tally.lock().reads_partial += 1;
+            self.stats.lock().reads_partial += 1;
             return false;
         }
-        self.tally.lock().reads_complete += 1;
+        self.stats.lock().reads_complete += 1;
         if let Some(span) = lost.first() {
             let lost = lost.len();
             self.journal.violation(
@@ -199,7 +204,7 @@ impl Actors {
     /// Searches until `stop`.
     pub(crate) async fn search(self, stop: StopToken) {
         while stop
-            .run_until_stopped(self.client.clock.sleep(self.pause(1_000, 12_000)))
+            .run_until_stopped(self.client.clock.sleep(self.next_pause(1_000, 12_000)))
             .await
             .is_some()
         {
@@ -210,8 +215,8 @@ impl Actors {
             let group = self.rng.below(count as u64);
             let group = usize::try_from(group).unwrap_or(0);
             let querier = self.pick(&self.queriers);
-            let kind = self.rng.below(QUERIES);
-            if self.ledger.group_tenant(group) == SAMPLED {
+            let kind = self.rng.below(QUERY_KINDS);
+            if self.ledger.group_tenant(group) == SAMPLED_TENANT {
                 continue;
             }
             if stop.run_until_stopped(self.query_group(group, kind, querier)).await.is_none() {
@@ -220,30 +225,30 @@ impl Actors {
         }
     }
 
-    /// Asks about a group and checks the answer; gives whether it was complete.
+    /// Queries a group and checks the response. Returns whether it was complete.
     pub(crate) async fn query_group(&self, group: GroupIndex, kind: u64, querier: &str) -> bool {
         match kind {
-            COUNT => self.count_one(group, CountQuery::Group, querier).await,
-            COUNT_ALL => self.count_one(group, CountQuery::Tenant, querier).await,
-            kind => self.search_one(group, kind, querier).await,
+            COUNT => self.check_count(group, CountQuery::Group, querier).await,
+            COUNT_ALL => self.check_count(group, CountQuery::Tenant, querier).await,
+            kind => self.check_search(group, kind, querier).await,
         }
     }
 
-    /// Searches for the whole traces of a group and checks the answer; gives whether it was
-    /// complete.
-    async fn search_one(&self, group: GroupIndex, kind: u64, querier: &str) -> bool {
+    /// Searches for the complete traces of a group and checks the response. Returns whether the
+    /// response was complete.
+    async fn check_search(&self, group: GroupIndex, kind: u64, querier: &str) -> bool {
         let before = self.ledger.group(group);
-        let query = query(kind, group);
+        let query = search_query(kind, group);
         let path = format!("/api/search?limit=1000&spss=1&q={}", percent_encode(&query));
         let tenant = self.ledger.group_tenant(group);
-        let reply = self.client.get(querier, &path, tenant, ANSWER_MAX).await;
+        let response = self.client.get(querier, &path, tenant, RESPONSE_TIMEOUT).await;
         let after = self.ledger.group(group);
-        let Some(reply) = reply.filter(|reply| reply.status == 200) else {
-            self.tally.lock().searches_failed += 1;
+        let Some(response) = response.filter(|response| response.status == 200) else {
+            self.stats.lock().searches_failed += 1;
             return false;
         };
-        let partial = reply.partial.is_some();
-        let found = count_traces(&reply);
+        let partial = response.partial.is_some();
+        let found = count_traces(&response);
         let there = found.len();
         self.journal
             .record(format_args!("search {query} via {querier}: {there} traces, {partial}"));
@@ -268,10 +273,10 @@ impl Actors {
             }
         }
         if partial {
-            self.tally.lock().searches_partial += 1;
+            self.stats.lock().searches_partial += 1;
             return false;
         }
-        self.tally.lock().searches_complete += 1;
+        self.stats.lock().searches_complete += 1;
         let is_kept =
             |(before, after): &(&LedgerTrace, &LedgerTrace)| before.is_whole() && after.is_whole();
         for (trace, _) in before.iter().zip(&after).filter(is_kept) {
@@ -283,9 +288,9 @@ impl Actors {
         true
     }
 
-    /// Has the spans of a group, or all of its tenant, counted by their names, and compares the
-    /// counts with the ledger; gives whether the answer was complete.
-    pub(crate) async fn count_one(
+    /// Counts the spans of a group, or of its whole tenant, by name, and compares the counts with
+    /// the ledger. Returns whether the response was complete.
+    pub(crate) async fn check_count(
         &self,
         group: GroupIndex,
         how: CountQuery,
@@ -298,14 +303,14 @@ impl Actors {
         };
         let before = known();
         let (query, path) = how.request(group, self.client.clock.now_unix().0);
-        let reply = self.client.get(querier, &path, tenant, ANSWER_MAX).await;
+        let response = self.client.get(querier, &path, tenant, RESPONSE_TIMEOUT).await;
         let after = known();
-        let Some(reply) = reply.filter(|reply| reply.status == 200) else {
-            self.tally.lock().counts_failed += 1;
+        let Some(response) = response.filter(|response| response.status == 200) else {
+            self.stats.lock().counts_failed += 1;
             return false;
         };
-        let partial = reply.partial.is_some();
-        let counts = how.read(&reply.json());
+        let partial = response.partial.is_some();
+        let counts = how.read(&response.json());
         self.journal.record(format_args!("count {query} via {querier}: {counts:?}, {partial}"));
         for (at, name) in NAMES.iter().enumerate() {
             let found = counts.get(*name).copied().unwrap_or(0);
@@ -313,11 +318,12 @@ impl Actors {
             // Traces that began during the query may count, too.
             let possible = after.iter().enumerate().filter(|(nth, trace)| {
                 let was_deleted = |before: &LedgerTrace| before.deletion == DeletionState::Done;
-                trace.fates[at] != SpanAckState::Unsent
+                trace.ack_states[at] != SpanAckState::Unsent
                     && (partial || !before.get(*nth).is_some_and(was_deleted))
             });
             let certain = before.iter().zip(&after).filter(|(before, after)| {
-                before.fates[at] == SpanAckState::Acked && after.deletion == DeletionState::None
+                before.ack_states[at] == SpanAckState::Acked
+                    && after.deletion == DeletionState::None
             });
             let (most, least) = (possible.count(), certain.count());
             if found > most {
@@ -329,29 +335,29 @@ impl Actors {
                 self.journal.violation("P2", message);
             }
         }
-        let mut tally = self.tally.lock();
+        let mut stats = self.stats.lock();
         match partial {
-            true => tally.counts_partial += 1,
-            false => tally.counts_complete += 1,
+            true => stats.counts_partial += 1,
+            false => stats.counts_complete += 1,
         }
         !partial
     }
 
-    /// Has traces of a tenant deleted now and then, until `stop`.
+    /// Deletes traces of a tenant at random intervals, until `stop`.
     pub(crate) async fn delete(self, tenant: usize, stop: StopToken) {
         while stop
-            .run_until_stopped(self.client.clock.sleep(self.millis(5_000, 40_000)))
+            .run_until_stopped(self.client.clock.sleep(self.random_millis(5_000, 40_000)))
             .await
             .is_some()
         {
-            if stop.run_until_stopped(self.delete_some(tenant)).await.is_none() {
+            if stop.run_until_stopped(self.delete_settled_traces(tenant)).await.is_none() {
                 return;
             }
         }
     }
 
-    /// Has some traces of a tenant deleted that ended long enough ago.
-    pub(crate) async fn delete_some(&self, tenant: usize) {
+    /// Deletes a few traces of a tenant that ended long enough ago.
+    pub(crate) async fn delete_settled_traces(&self, tenant: usize) {
         let now = self.client.clock.now_unix().0;
         let settled = u64::try_from(SETTLED.as_nanos()).unwrap_or(u64::MAX);
         let from = usize::try_from(self.rng.below(self.ledger.len().max(1) as u64)).unwrap_or(0);
@@ -364,23 +370,23 @@ impl Actors {
         let path = format!("/api/deletions?traceID={}", ids.join("&traceID="));
         self.ledger.record_deletion(&traces, DeletionState::Unknown);
         let querier = self.pick(&self.queriers);
-        let asked = self.client.post_json(querier, &path, tenant, Bytes::new(), ANSWER_MAX);
-        let status = asked.await.map_or(0, |reply| reply.status);
+        let asked = self.client.post_json(querier, &path, tenant, Bytes::new(), RESPONSE_TIMEOUT);
+        let status = asked.await.map_or(0, |response| response.status);
         self.journal.record(format_args!("delete {} via {querier}: {status}", ids.join(",")));
         if status == 200 {
             self.ledger.record_deletion(&traces, DeletionState::Done);
-            self.tally.lock().deleted += traces.len() as u64;
+            self.stats.lock().deleted += traces.len() as u64;
         }
     }
 
-    /// Asks for a trace as somebody else than its owner; nobody else's is ever found.
-    pub(crate) async fn peep(&self, index: TraceIndex, querier: &str) {
+    /// P6: requests a trace as another tenant, which must not find it.
+    pub(crate) async fn check_tenant_isolation(&self, index: TraceIndex, querier: &str) {
         let trace = self.ledger.trace(index);
         let path = format!("/api/v2/traces/{}", trace.hex());
-        let reply = self.client.get(querier, &path, trace.tenant + 1, ANSWER_MAX).await;
-        if let Some(reply) = reply
-            && reply.status == 200
-            && !list_spans(&reply.json()).is_empty()
+        let response = self.client.get(querier, &path, trace.tenant + 1, RESPONSE_TIMEOUT).await;
+        if let Some(response) = response
+            && response.status == 200
+            && !list_spans(&response.json()).is_empty()
         {
             let id = trace.hex();
             self.journal.violation("P6", format_args!("{id} is shown to another tenant"));
@@ -388,27 +394,27 @@ impl Actors {
     }
 }
 
-/// Kinds of queries.
-pub(crate) const QUERIES: u64 = COUNT_ALL + 1;
+/// The number of query kinds.
+pub(crate) const QUERY_KINDS: u64 = COUNT_ALL + 1;
 
 /// The kinds that count spans, of a group and of its tenant; all others search.
 const COUNT: u64 = 3;
 const COUNT_ALL: u64 = 4;
 
 /// A query that only whole traces of a group match.
-fn query(kind: u64, group: usize) -> String {
+fn search_query(kind: u64, group: usize) -> String {
     match kind {
-        0 => format!("{{ .group = \"g{group}\" }} | count() = {SPANS}"),
+        0 => format!("{{ .group = \"g{group}\" }} | count() = {SPANS_PER_TRACE}"),
         1 => format!("{{ .group = \"g{group}\" && name = \"root\" }} >> {{ .at = 3 }}"),
         _ => format!("{{ .group = \"g{group}\" && .at = 1 }} && {{ name = \"third\" }}"),
     }
 }
 
 /// How often each span is in a trace.
-pub(crate) fn list_spans(answer: &Value) -> BTreeMap<u64, usize> {
+pub(crate) fn list_spans(response: &Value) -> BTreeMap<u64, usize> {
     let mut found = BTreeMap::new();
     let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-    for resource in list(&answer["trace"]["resourceSpans"]) {
+    for resource in list(&response["trace"]["resourceSpans"]) {
         for scope in list(&resource["scopeSpans"]) {
             for span in list(&scope["spans"]) {
                 let id = BASE64.decode(span["spanId"].as_str().unwrap_or_default());
@@ -421,9 +427,9 @@ pub(crate) fn list_spans(answer: &Value) -> BTreeMap<u64, usize> {
 }
 
 /// How often each trace is among those found.
-fn count_traces(reply: &SimHttpResponse) -> BTreeMap<u128, usize> {
+fn count_traces(response: &SimHttpResponse) -> BTreeMap<u128, usize> {
     let mut found = BTreeMap::new();
-    for trace in reply.json()["traces"].as_array().cloned().unwrap_or_default() {
+    for trace in response.json()["traces"].as_array().cloned().unwrap_or_default() {
         let id = u128::from_str_radix(trace["traceID"].as_str().unwrap_or_default(), 16);
         *found.entry(id.unwrap_or(0)).or_default() += 1;
     }

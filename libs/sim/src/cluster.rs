@@ -19,13 +19,13 @@ use crate::network::HostName;
 use crate::node::{NodeEnvironment, RunningProcess, SimNode};
 use crate::time::ClockSkew;
 
-/// Leaders of one process that openraft may end because they are superseded. It takes a rare
-/// coincidence; one that happens again and again is a defect.
+/// How many superseded leaders openraft may stop in one process. It takes a rare coincidence, so
+/// more point to a bug.
 const SUPERSEDED_MAX: u64 = 2;
 
-/// The nodes, those that run and those that do not.
+/// All nodes of a simulation, running or not.
 pub(crate) struct SimCluster {
-    pub(crate) http_client: NodeEnvironment,
+    pub(crate) env: NodeEnvironment,
     pub(crate) nodes: Vec<SimNode>,
     pub(crate) clock: Clock,
     journal: EventJournal,
@@ -35,25 +35,25 @@ pub(crate) struct SimCluster {
     absent: Mutex<BTreeSet<HostName>>,
     /// Replicas that have lost their disks.
     wiped: Mutex<BTreeSet<ReplicaId>>,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 impl SimCluster {
     /// The nodes of a layout, none of which runs.
     pub(crate) fn new(
         layout: ClusterLayout,
-        http_client: NodeEnvironment,
+        env: NodeEnvironment,
         clock: Clock,
         journal: EventJournal,
         rng: Rng,
     ) -> std::io::Result<SimCluster> {
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         let mut nodes = Vec::new();
         let mut absent = BTreeSet::new();
         for group in layout.groups() {
             for at in 0..group.count + group.spares {
                 let name: HostName = format!("{}-{at}", group.name).into();
-                let own = folder.path().join(&*name);
+                let own = directory.path().join(&*name);
                 std::fs::create_dir_all(&own)?;
                 if at >= group.count {
                     absent.insert(name.clone());
@@ -63,7 +63,7 @@ impl SimCluster {
                     roles: group.roles,
                     zone: format!("zone-{}", at % 3),
                     disk: injected_bugs::disk(Rng::seeded(rng.next_u64())),
-                    folder: own,
+                    directory: own,
                     skew: ClockSkew::default(),
                 });
             }
@@ -71,7 +71,7 @@ impl SimCluster {
         let (running, wiped) = (Mutex::default(), Mutex::default());
         let absent = Mutex::new(absent);
         Ok(SimCluster {
-            http_client,
+            env,
             nodes,
             clock,
             journal,
@@ -79,23 +79,23 @@ impl SimCluster {
             running,
             absent,
             wiped,
-            _folder: folder,
+            _directory: directory,
         })
     }
 
     /// The nodes of a role that are part of the cluster.
     pub(crate) fn nodes_with_role(&self, role: Role) -> impl Iterator<Item = &SimNode> {
-        self.present().filter(move |node| node.runs(role))
+        self.present_nodes().filter(move |node| node.runs(role))
     }
 
     /// The nodes that are part of the cluster, whether they run or not.
-    pub(crate) fn present(&self) -> impl Iterator<Item = &SimNode> {
+    pub(crate) fn present_nodes(&self) -> impl Iterator<Item = &SimNode> {
         let absent = self.absent.lock().clone();
         self.nodes.iter().filter(move |node| !absent.contains(&node.name))
     }
 
-    /// The nodes that are not.
-    pub(crate) fn absent(&self) -> Vec<SimNode> {
+    /// The spare nodes, and those that have left.
+    pub(crate) fn absent_nodes(&self) -> Vec<SimNode> {
         let absent = self.absent.lock();
         self.nodes.iter().filter(|node| absent.contains(&node.name)).cloned().collect()
     }
@@ -109,9 +109,9 @@ impl SimCluster {
         };
     }
 
-    /// The way of a client to the metastore.
+    /// A channel from a client to the metastore.
     pub(crate) fn metastore(&self, from: &HostName) -> Result<Channel, ServiceError> {
-        let pool = ChannelPool::with_connector(self.http_client.network.connector(from));
+        let pool = ChannelPool::with_connector(self.env.network.connector(from));
         let members = self.nodes_with_role(Role::Metastore).map(|node| pool.get(&node.rpc_addr()));
         Ok(Channel::with_failover(members.collect::<Result<_, _>>()?))
     }
@@ -126,12 +126,12 @@ impl SimCluster {
         let mut running = self.running.lock();
         if !running.contains_key(&node.name) {
             self.journal.record(format_args!("start {}", node.name));
-            let started = RunningProcess::start(node, &self.http_client, &self.rng);
+            let started = RunningProcess::start(node, &self.env, &self.rng);
             running.insert(node.name.clone(), started);
         }
     }
 
-    /// Ends a node where it is; what was not synced may be gone.
+    /// Kills a node. Writes that were not synced may be lost.
     pub(crate) async fn crash(&self, node: &SimNode) {
         let Some(running) = self.running.lock().remove(&node.name) else { return };
         self.journal.record(format_args!("crash {}", node.name));
@@ -139,13 +139,13 @@ impl SimCluster {
     }
 
     async fn end(&self, node: &SimNode, running: &RunningProcess) {
-        self.http_client.network.remove(&node.name);
+        self.env.network.remove(&node.name);
         node.disk.crash();
         running.process.kill().await;
         if let Some(panic) = running.process.panicked() {
             self.journal.violation("P7", format_args!("{} panicked: {panic}", node.name));
         }
-        // Everything is some minutes old, and kept for weeks.
+        // All data is minutes old, and the retention is weeks.
         let expired = running.expired_blocks();
         if expired > 0 {
             self.journal.violation(
@@ -166,7 +166,7 @@ impl SimCluster {
         }
     }
 
-    /// Stops a node in order, within reason.
+    /// Shuts a node down gracefully, and kills it after a timeout.
     pub(crate) async fn stop(&self, node: &SimNode) {
         let Some(running) = self.running(node) else { return };
         self.journal.record(format_args!("stop {}", node.name));
@@ -177,7 +177,7 @@ impl SimCluster {
             }
             self.clock.sleep(Duration::from_millis(500)).await;
         }
-        // Somebody else may have ended it meanwhile.
+        // Another fault may have killed it meanwhile.
         let is_same = |now: &RunningProcess| Arc::ptr_eq(&now.probe, &running.probe);
         if self.running(node).is_some_and(|now| is_same(&now)) {
             self.running.lock().remove(&node.name);
@@ -186,15 +186,15 @@ impl SimCluster {
         }
     }
 
-    /// Takes the disk of a node that does not run away.
+    /// Erases the disk of a node that is down.
     pub(crate) fn wipe(&self, node: &SimNode) {
         self.journal.record(format_args!("wipe {}", node.name));
         node.disk.wipe();
-        if let Err(error) = empty(&node.folder) {
+        if let Err(error) = clear_directory(&node.directory) {
             self.journal.violation("harness", format_args!("{error}"));
         }
         let replicas: Vec<ReplicaId> = self
-            .newest(|state| {
+            .with_newest_catalog(|state| {
                 let here = state.replicas().filter(|known| *known.node.as_str() == *node.name);
                 here.map(|known| known.replica).collect()
             })
@@ -205,11 +205,11 @@ impl SimCluster {
     /// Whether a disk may be lost without breaking a promise: all replicas of all shards are where
     /// they should be, and none of them has already lost its disk.
     pub(crate) fn can_lose_a_disk(&self) -> bool {
-        if self.present().any(|node| !self.is_well(node)) {
+        if self.present_nodes().any(|node| !self.is_healthy(node)) {
             return false;
         }
         let wiped = self.wiped.lock().clone();
-        self.newest(|state| {
+        self.with_newest_catalog(|state| {
             let mut shards = state.shard_logs().peekable();
             shards.peek().is_some()
                 && shards.all(|(_, log)| {
@@ -227,13 +227,16 @@ impl SimCluster {
     }
 
     /// Whether a node runs and has finished starting.
-    pub(crate) fn is_well(&self, node: &SimNode) -> bool {
+    pub(crate) fn is_healthy(&self, node: &SimNode) -> bool {
         self.running(node)
             .is_some_and(|running| !running.process.is_paused() && running.probe.lock().ready)
     }
 
-    /// Looks at the catalog of the member that has applied most.
-    pub(crate) fn newest<R>(&self, look: impl FnOnce(&CatalogState) -> R) -> Option<R> {
+    /// Inspects the catalog of the member with the highest revision.
+    pub(crate) fn with_newest_catalog<R>(
+        &self,
+        look: impl FnOnce(&CatalogState) -> R,
+    ) -> Option<R> {
         let members = self.members();
         let newest =
             members.iter().max_by_key(|(_, member)| member.inspect(CatalogState::revision))?;
@@ -249,8 +252,8 @@ impl SimCluster {
         running.iter().filter_map(member).collect()
     }
 
-    /// Starts again what ended by itself, as whatever runs processes does, and notes panics. With
-    /// `all` also what was asked to leave.
+    /// Restarts failed processes, as a supervisor does, and reports panics. With `all`, also
+    /// restarts those that shut down gracefully.
     pub(crate) async fn supervise(&self, all: bool) {
         for node in &self.nodes {
             let Some(running) = self.running(node) else { continue };
@@ -277,10 +280,10 @@ impl SimCluster {
 }
 
 /// Removes the files next to a log.
-fn empty(folder: &Path) -> std::io::Result<()> {
-    for file in std::fs::read_dir(folder)? {
+fn clear_directory(directory: &Path) -> std::io::Result<()> {
+    for file in std::fs::read_dir(directory)? {
         let file = file?.path();
-        if !injected_bugs::outlives_its_disk(&file) {
+        if !injected_bugs::survives_disk_wipe(&file) {
             std::fs::remove_file(file)?;
         }
     }

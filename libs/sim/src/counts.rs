@@ -18,7 +18,7 @@ pub(crate) enum CountQuery {
     Group,
     /// All spans of its tenant, in whole minutes and without exemplars, so that blocks use rollups.
     Tenant,
-    /// The same in the Prometheus API, which joins the skeletons of split traces.
+    /// The same in the Prometheus API, which joins the span trees of split traces.
     Promql,
 }
 
@@ -50,9 +50,9 @@ impl CountQuery {
         clippy::cast_sign_loss,
         reason = "a value that is not a count differs from the expected one anyway"
     )]
-    pub(crate) fn read(self, answer: &Value) -> BTreeMap<String, usize> {
+    pub(crate) fn read(self, response: &Value) -> BTreeMap<String, usize> {
         let is_promql = self == CountQuery::Promql;
-        let series = if is_promql { &answer["data"]["result"] } else { &answer["series"] };
+        let series = if is_promql { &response["data"]["result"] } else { &response["series"] };
         let series = series.as_array().into_iter().flatten();
         let counts =
             series.filter_map(if is_promql { parse_promql_sample } else { parse_traceql_sample });

@@ -1,4 +1,4 @@
-//! What a client of the cluster does: HTTP requests over the simulated network, with a limit.
+//! An HTTP client with timeouts, on the simulated network.
 
 use std::time::Duration;
 
@@ -12,16 +12,16 @@ use crate::network::{HostName, SimNetwork};
 
 const TENANT_HEADER: &str = "x-scope-orgid";
 
-/// What the tenant of a number is called.
+/// The tenant ID for a tenant's number.
 fn tenant_name(tenant: usize) -> String {
     format!("tenant-{tenant}")
 }
 
-/// What came back.
+/// A response with its whole body.
 #[derive(Debug, Clone)]
 pub(crate) struct SimHttpResponse {
     pub(crate) status: u16,
-    /// What it says it lacks.
+    /// The header `x-clew-partial`, which names the missing data.
     pub(crate) partial: Option<String>,
     pub(crate) body: Bytes,
 }
@@ -47,7 +47,7 @@ pub(crate) struct SimHttpClient {
 }
 
 impl SimHttpClient {
-    /// Asks as a tenant.
+    /// Sends a GET request as a tenant.
     pub(crate) async fn get(
         &self,
         addr: &str,
@@ -86,7 +86,7 @@ impl SimHttpClient {
         self.send(addr, request.body(body).ok()?, limit).await
     }
 
-    /// Sends the beginning of a body as a tenant and stops; gives the status of the answer.
+    /// Sends the start of a body as a tenant and then stalls. Returns the status of the response.
     pub(crate) async fn stall(
         &self,
         addr: &str,
@@ -102,7 +102,7 @@ impl SimHttpClient {
         self.clock.timeout(limit, call).await?.ok()
     }
 
-    /// Nothing if no answer came.
+    /// `None` if there was no response.
     async fn send(
         &self,
         addr: &str,
@@ -110,8 +110,8 @@ impl SimHttpClient {
         limit: Duration,
     ) -> Option<SimHttpResponse> {
         let call = async {
-            let answer = self.network.call(&self.name, addr, request).await.ok()?;
-            let (head, body) = answer.into_parts();
+            let response = self.network.call(&self.name, addr, request).await.ok()?;
+            let (head, body) = response.into_parts();
             let body = body.collect().await.ok()?.to_bytes();
             let partial = head.headers.get("x-clew-partial");
             let partial =

@@ -1,5 +1,5 @@
-//! The defects that can be planted to see that a run notices them. Where possible, they sit below
-//! the production code: in the simulated disk, or in the settings.
+//! Bugs that can be injected to show that the simulation detects them. Where possible, they sit
+//! below the production code: in the simulated disk, or in the settings.
 
 use std::path::Path;
 
@@ -7,21 +7,21 @@ use clew_model::is_bug_injected;
 use clew_raft::SimulatedDisk;
 use clew_runtime::Rng;
 
-use crate::targeted_faults::TargetedFault;
+use crate::fault_kind::TargetedFault;
 
-/// Seeds, from the first on, within which each of them is noticed, in a small cluster with
+/// Each bug is detected within this many seeds, in a small cluster with
 /// [separate](crate::ClusterLayout::Separate) roles.
-pub const WITHIN: u64 = 12;
+pub const DETECTION_SEEDS_MAX: u64 = 12;
 
-/// Name and meaning of every planted defect.
-pub const PLANTED: [(&str, &str); 25] = [
+/// Name and meaning of every injected bug.
+pub const INJECTED_BUGS: [(&str, &str); 25] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
     ("bug::no_compare_and_set", "a flush is registered wherever it begins"),
     ("bug::seal_too_far", "a flush is registered for more than it holds"),
-    ("bug::purge_first", "the log is told before the flush is registered"),
-    ("bug::members_of_now", "a shard's snapshot has the members of now"),
+    ("bug::purge_first", "the log is purged before the flush is registered"),
+    ("bug::members_of_now", "a shard's snapshot contains its current members"),
     ("bug::disk_keeps_id", "an emptied disk keeps its replica id"),
     ("bug::unknown_is_new", "a trace is not split while the filters are not loaded"),
     ("bug::horizon_from_now", "a new leader only knows the flushes within the horizon from now"),
@@ -33,17 +33,20 @@ pub const PLANTED: [(&str, &str); 25] = [
     ("bug::any_bucket", "whatever is where the bucket should be is written to"),
     ("bug::no_grace", "replaced objects are deleted at once"),
     ("bug::rollup_of_deleted", "the rollup of a block counts traces that were deleted since"),
-    ("bug::skeletons_overlap", "rollups count a span in each place that has it"),
+    ("bug::skeletons_overlap", "rollups count a span in each source that has it"),
     ("bug::slo_forgets", "an SLO only counts the spans that are still stored"),
-    ("bug::sample_parts", "a rule judges the parts of a trace one by one"),
-    ("bug::parts_within_horizon", "a rule only judges the parts within the trace horizon together"),
-    ("bug::forget_removed", "spans that come after the rest of their trace are judged alone"),
-    ("bug::uploads_in_queue", "bodies on their way keep others waiting"),
-    ("bug::turns_in_order", "queries have their turns in the order in which they came"),
+    ("bug::sample_parts", "a rule evaluates the fragments of a trace one by one"),
+    (
+        "bug::parts_within_horizon",
+        "a rule only evaluates the fragments within the trace horizon together",
+    ),
+    ("bug::forget_removed", "spans that come after the rest of their trace are evaluated alone"),
+    ("bug::uploads_in_queue", "request bodies that are still arriving block other requests"),
+    ("bug::turns_in_order", "permits are granted in the order of arrival"),
 ];
 
-/// The fault without which a planted defect hardly ever shows.
-pub(crate) fn shown_by(name: &str) -> Option<TargetedFault> {
+/// The fault without which an injected bug hardly ever shows.
+pub(crate) fn triggering_fault(name: &str) -> Option<TargetedFault> {
     match name {
         "bug::vote_not_saved" => Some(TargetedFault::OldLeader),
         "bug::no_compare_and_set" => Some(TargetedFault::AtUpload),
@@ -53,7 +56,7 @@ pub(crate) fn shown_by(name: &str) -> Option<TargetedFault> {
     }
 }
 
-/// An empty disk, with the defects that are planted in it.
+/// An empty disk, with any injected bugs that concern it.
 pub(crate) fn disk(rng: Rng) -> SimulatedDisk {
     let disk = SimulatedDisk::new(rng);
     if is_bug_injected("bug::log_not_synced") {
@@ -65,6 +68,6 @@ pub(crate) fn disk(rng: Rng) -> SimulatedDisk {
     disk
 }
 
-pub(crate) fn outlives_its_disk(file: &Path) -> bool {
+pub(crate) fn survives_disk_wipe(file: &Path) -> bool {
     is_bug_injected("bug::disk_keeps_id") && file.ends_with(clew_ingester::DISK_ID_FILE)
 }

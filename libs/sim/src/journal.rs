@@ -1,5 +1,4 @@
-//! What happened, in order: every event counts into one hash, and the last ones are kept for
-//! people.
+//! The event journal. Every event goes into one hash, and the latest are kept for the report.
 //!
 //! The number of times that tasks have run counts as well. If anything depends on real time or on
 //! an address, this shows it long before it makes a visible difference.
@@ -14,14 +13,14 @@ use clew_runtime::Clock;
 use parking_lot::Mutex;
 
 /// Events kept for the report of a failure.
-const KEPT: usize = 400;
+const KEPT_EVENTS: usize = 400;
 
-/// How often tasks of a run have run. Clones are the same count.
+/// Counts the task polls of a run. Clones share the count.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PollCounter(Arc<AtomicU64>);
 
 impl PollCounter {
-    /// Counts one; for the hooks of a runtime, of which there may be none.
+    /// Called by tokio's poll hook, which only exists with `tokio_unstable`.
     #[cfg_attr(not(tokio_unstable), expect(dead_code, reason = "nobody tells of polls"))]
     pub(crate) fn count(&self) {
         self.0.fetch_add(1, Ordering::Relaxed);
@@ -39,7 +38,7 @@ pub(crate) struct EventJournal(Arc<EventJournalInner>);
 struct EventJournalInner {
     clock: Clock,
     polls: PollCounter,
-    shows: bool,
+    print_events: bool,
     state: Mutex<EventJournalState>,
 }
 
@@ -51,23 +50,27 @@ struct EventJournalState {
 }
 
 impl EventJournal {
-    /// An empty journal; `shows` prints every event as it comes.
-    pub(crate) fn new(clock: Clock, polls: PollCounter, shows: bool) -> EventJournal {
+    /// An empty journal; `print_events` prints every event as it comes.
+    pub(crate) fn new(clock: Clock, polls: PollCounter, print_events: bool) -> EventJournal {
         let state = EventJournalState {
             hash: 0xcbf2_9ce4_8422_2325,
             count: 0,
             kept: VecDeque::new(),
             violations: Vec::new(),
         };
-        EventJournal(Arc::new(EventJournalInner { clock, polls, shows, state: Mutex::new(state) }))
+        EventJournal(Arc::new(EventJournalInner {
+            clock,
+            polls,
+            print_events,
+            state: Mutex::new(state),
+        }))
     }
 
-    /// Notes an event.
     pub(crate) fn record(&self, event: Arguments<'_>) {
         self.write(event, true);
     }
 
-    /// Notes an event that is part of the hash and of no interest to people.
+    /// Records an event that is hashed, but not kept for the report.
     pub(crate) fn record_quietly(&self, event: Arguments<'_>) {
         self.write(event, false);
     }
@@ -79,25 +82,25 @@ impl EventJournal {
         state.count += 1;
         HashingWriter(&mut state.hash).write(&self.0.polls.get().to_le_bytes());
         // Writing into a hash or a text cannot fail.
-        if !is_kept && !self.0.shows {
+        if !is_kept && !self.0.print_events {
             let _ = write!(HashingWriter(&mut state.hash), "{} {event}", ElapsedDisplay(at));
             return;
         }
         let mut line = String::with_capacity(80);
         let _ = write!(line, "{} {event}", ElapsedDisplay(at));
         let _ = HashingWriter(&mut state.hash).write_str(&line);
-        if self.0.shows {
+        if self.0.print_events {
             eprintln!("{line}");
         }
         if is_kept {
-            if state.kept.len() == KEPT {
+            if state.kept.len() == KEPT_EVENTS {
                 state.kept.pop_front();
             }
             state.kept.push_back(line);
         }
     }
 
-    /// Notes that a promise was broken: `id` names it.
+    /// Records a violation of the promise or invariant `id`.
     pub(crate) fn violation(&self, id: &str, what: Arguments<'_>) {
         self.record(format_args!("VIOLATION {id}: {what}"));
         let at = ElapsedDisplay(self.0.clock.monotonic());
@@ -109,7 +112,7 @@ impl EventJournal {
         self.0.state.lock().violations.clone()
     }
 
-    /// Whether none was.
+    /// Whether there are no violations.
     pub(crate) fn is_clean(&self) -> bool {
         self.0.state.lock().violations.is_empty()
     }
@@ -121,12 +124,12 @@ impl EventJournal {
     }
 
     /// The last events.
-    pub(crate) fn last(&self) -> Vec<String> {
+    pub(crate) fn recent_events(&self) -> Vec<String> {
         self.0.state.lock().kept.iter().cloned().collect()
     }
 }
 
-/// Text that only counts. FNV-1a: what matters is that equal courses are equal, on every machine.
+/// Hashes text with FNV-1a, which gives the same result on every machine.
 struct HashingWriter<'a>(&'a mut u64);
 
 impl HashingWriter<'_> {

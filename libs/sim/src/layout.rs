@@ -1,9 +1,14 @@
 //! The nodes that a simulated cluster consists of, and their settings.
 
+use std::time::Duration;
+
 use clew_compactor::SamplingConfig;
 use clew_model::is_bug_injected;
 use clew_runtime::units::{AutoBytes, ByteSize, HumanDuration};
 use clew_wiring::{Config, Role};
+
+/// The trace horizon of simulated clusters. Some second halves of traces arrive later.
+pub(crate) const HORIZON: Duration = Duration::from_secs(30);
 
 /// How the roles are spread over processes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
@@ -64,8 +69,8 @@ impl ClusterLayout {
     }
 }
 
-/// The settings of a simulated cluster: what takes an hour in production takes a minute here. How
-/// often raft's leaders show that they are alive is production's, or the least that it allows.
+/// The settings of a simulated cluster, in which an hour of production takes a minute. `heartbeat`
+/// is Raft's interval: the production value, or the longest allowed.
 pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDuration) -> Config {
     let metastore = clew_metastore::MetastoreConfig {
         members: layout.members(),
@@ -83,7 +88,7 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
     let querier = clew_querier::QuerierConfig {
         view_age_max: HumanDuration::seconds(10),
         query_timeout: HumanDuration::seconds(20),
-        concurrent_queries_max: crate::noisy::AT_ONCE,
+        concurrent_queries_max: crate::noisy_tenant::CONCURRENT_QUERIES,
         cache_bytes: AutoBytes::Bytes(64 << 20),
         filter_cache_bytes: ByteSize::mebi(64),
         ..clew_querier::QuerierConfig::default()
@@ -98,7 +103,7 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
         orphan_interval: HumanDuration::seconds(20),
         zstd_level: 1,
         sampling: SamplingConfig {
-            rules: crate::sampled::RULES.map(str::to_owned).to_vec(),
+            rules: crate::sampling::RULES.map(str::to_owned).to_vec(),
             traces_per_hour_min: 0,
             ..SamplingConfig::default()
         },
@@ -106,7 +111,7 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
     };
     Config {
         multitenancy_enabled: true,
-        trace_horizon: Some(HumanDuration(crate::outage::HORIZON)),
+        trace_horizon: Some(HumanDuration(HORIZON)),
         metastore,
         ingester,
         querier,

@@ -6,24 +6,26 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// Spans of every trace: two pieces of two.
-pub(crate) const SPANS: usize = 4;
+/// The tenant with sampling rules. The other checks leave it out.
+pub(crate) const SAMPLED_TENANT: usize = 2;
+/// The number of spans in a trace: two halves of two.
+pub(crate) const SPANS_PER_TRACE: usize = 4;
 
 /// Traces that one search looks for.
-const GROUP: usize = 48;
+const TRACES_PER_GROUP: usize = 48;
 
-/// A trace, by its place in the ledger.
+/// A trace, by its index in the ledger.
 pub(crate) type TraceIndex = usize;
 
-/// Traces of one tenant that are searched for together, by their place in the ledger.
+/// Traces of one tenant that are searched for together, by their index in the ledger.
 pub(crate) type GroupIndex = usize;
 
-/// What is known of a span.
+/// Whether a span was sent and acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SpanAckState {
     /// Never sent.
     Unsent,
-    /// On its way, or given up: it may be stored.
+    /// In flight or given up on, so it may be stored.
     Unknown,
     /// Acknowledged.
     Acked,
@@ -32,9 +34,9 @@ pub(crate) enum SpanAckState {
 /// What is known of a trace's deletion.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum DeletionState {
-    /// Nobody asked for it.
+    /// Not requested.
     None,
-    /// Asked for, and it may have happened, in part too.
+    /// Requested, and possibly applied in whole or in part.
     Unknown,
     /// Accepted.
     Done,
@@ -46,32 +48,32 @@ pub(crate) struct LedgerTrace {
     pub(crate) id: u128,
     pub(crate) tenant: usize,
     pub(crate) deletion: DeletionState,
-    /// When the last of it was sent, by the sender's clock; nothing while some is still to be sent.
+    /// When its last span was sent, by the sender's clock; `None` while spans remain to be sent.
     pub(crate) ended_unix_nanos: Option<u64>,
-    pub(crate) spans: [u64; SPANS],
-    pub(crate) fates: [SpanAckState; SPANS],
+    pub(crate) spans: [u64; SPANS_PER_TRACE],
+    pub(crate) ack_states: [SpanAckState; SPANS_PER_TRACE],
     /// When it began, by the sender's clock.
     pub(crate) began_unix_nanos: u64,
 }
 
 impl LedgerTrace {
-    /// Its id as people write it.
+    /// The trace ID in hex.
     pub(crate) fn hex(&self) -> String {
         format!("{:032x}", self.id)
     }
 
-    fn count(&self, fate: SpanAckState) -> usize {
-        self.fates.iter().filter(|known| **known >= fate).count()
+    fn count(&self, ack_state: SpanAckState) -> usize {
+        self.ack_states.iter().filter(|known| **known >= ack_state).count()
     }
 
     /// Whether every span was acknowledged, and none may be deleted.
     pub(crate) fn is_whole(&self) -> bool {
-        self.count(SpanAckState::Acked) == SPANS && self.deletion == DeletionState::None
+        self.count(SpanAckState::Acked) == SPANS_PER_TRACE && self.deletion == DeletionState::None
     }
 
     /// Whether every span was sent at least.
     pub(crate) fn was_sent_whole(&self) -> bool {
-        self.count(SpanAckState::Unknown) == SPANS
+        self.count(SpanAckState::Unknown) == SPANS_PER_TRACE
     }
 
     /// The spans that have to be there.
@@ -79,8 +81,11 @@ impl LedgerTrace {
         if self.deletion != DeletionState::None {
             return BTreeSet::new();
         }
-        let spans = self.spans.iter().zip(self.fates);
-        spans.filter(|(_, fate)| *fate == SpanAckState::Acked).map(|(span, _)| *span).collect()
+        let spans = self.spans.iter().zip(self.ack_states);
+        spans
+            .filter(|(_, ack_state)| *ack_state == SpanAckState::Acked)
+            .map(|(span, _)| *span)
+            .collect()
     }
 }
 
@@ -103,44 +108,44 @@ struct SimLedgerState {
     /// The group that takes the next trace, by tenant.
     open: BTreeMap<usize, GroupIndex>,
     /// The group of each trace.
-    group_of: Vec<GroupIndex>,
+    trace_groups: Vec<GroupIndex>,
 }
 
 impl SimLedger {
-    /// Notes a trace of which nothing was sent yet.
+    /// Records a trace of which nothing was sent yet.
     pub(crate) fn add(&self, trace: LedgerTrace) -> TraceIndex {
-        let mut book = self.0.lock();
-        let index = book.traces.len();
-        book.by_id.insert(trace.id, index);
+        let mut state = self.0.lock();
+        let index = state.traces.len();
+        state.by_id.insert(trace.id, index);
         let tenant = trace.tenant;
-        book.traces.push(trace);
-        let open = book.open.get(&tenant).copied();
-        let group = open.filter(|group| book.groups[*group].traces.len() < GROUP);
+        state.traces.push(trace);
+        let open = state.open.get(&tenant).copied();
+        let group = open.filter(|group| state.groups[*group].traces.len() < TRACES_PER_GROUP);
         let group = group.unwrap_or_else(|| {
-            book.groups.push(TraceGroup { tenant, traces: Vec::new() });
-            book.groups.len() - 1
+            state.groups.push(TraceGroup { tenant, traces: Vec::new() });
+            state.groups.len() - 1
         });
-        book.open.insert(tenant, group);
-        book.groups[group].traces.push(index);
-        book.group_of.push(group);
+        state.open.insert(tenant, group);
+        state.groups[group].traces.push(index);
+        state.trace_groups.push(group);
         index
     }
 
-    /// Notes that spans are on their way.
-    pub(crate) fn sent(&self, pieces: &[(TraceIndex, usize)]) {
-        self.set(pieces, SpanAckState::Unknown);
+    /// Records that spans are on their way.
+    pub(crate) fn record_sent(&self, span_refs: &[(TraceIndex, usize)]) {
+        self.set(span_refs, SpanAckState::Unknown);
     }
 
-    /// Notes that spans were acknowledged.
-    pub(crate) fn record_acked(&self, pieces: &[(TraceIndex, usize)]) {
-        self.set(pieces, SpanAckState::Acked);
+    /// Records that spans were acknowledged.
+    pub(crate) fn record_acked(&self, span_refs: &[(TraceIndex, usize)]) {
+        self.set(span_refs, SpanAckState::Acked);
     }
 
-    fn set(&self, pieces: &[(TraceIndex, usize)], fate: SpanAckState) {
-        let mut book = self.0.lock();
-        for (trace, span) in pieces {
-            let known = &mut book.traces[*trace].fates[*span];
-            *known = fate.max(*known);
+    fn set(&self, span_refs: &[(TraceIndex, usize)], ack_state: SpanAckState) {
+        let mut state = self.0.lock();
+        for (trace, span) in span_refs {
+            let known = &mut state.traces[*trace].ack_states[*span];
+            *known = ack_state.max(*known);
         }
     }
 
@@ -162,29 +167,29 @@ impl SimLedger {
         self.0.lock().groups.len()
     }
 
-    /// Whose a search group is.
+    /// The tenant of a search group.
     pub(crate) fn group_tenant(&self, group: GroupIndex) -> usize {
         self.0.lock().groups[group].tenant
     }
 
     /// The search group of a trace.
     pub(crate) fn trace_group(&self, trace: TraceIndex) -> GroupIndex {
-        self.0.lock().group_of[trace]
+        self.0.lock().trace_groups[trace]
     }
 
     /// The traces of a search group.
     pub(crate) fn group(&self, group: GroupIndex) -> Vec<LedgerTrace> {
-        let book = self.0.lock();
-        book.groups[group].traces.iter().map(|index| book.traces[*index].clone()).collect()
+        let state = self.0.lock();
+        state.groups[group].traces.iter().map(|index| state.traces[*index].clone()).collect()
     }
 
     /// The traces of a tenant.
     pub(crate) fn tenant_traces(&self, tenant: usize) -> Vec<LedgerTrace> {
-        let book = self.0.lock();
-        book.traces.iter().filter(|trace| trace.tenant == tenant).cloned().collect()
+        let state = self.0.lock();
+        state.traces.iter().filter(|trace| trace.tenant == tenant).cloned().collect()
     }
 
-    /// Notes that nothing more of a trace will be sent.
+    /// Records that nothing more of a trace will be sent.
     pub(crate) fn record_ended(&self, trace: TraceIndex, now_unix_nanos: u64) {
         self.0.lock().traces[trace].ended_unix_nanos = Some(now_unix_nanos);
     }
@@ -198,21 +203,21 @@ impl SimLedger {
         from: TraceIndex,
         count: usize,
     ) -> Vec<TraceIndex> {
-        let book = self.0.lock();
+        let state = self.0.lock();
         let is_settled = |trace: &LedgerTrace| {
             trace.tenant == tenant
                 && trace.is_whole()
                 && trace.ended_unix_nanos.is_some_and(|ended| ended < before_unix_nanos)
         };
-        let traces = book.traces.iter().enumerate().skip(from);
+        let traces = state.traces.iter().enumerate().skip(from);
         traces.filter(|(_, trace)| is_settled(trace)).map(|(at, _)| at).take(count).collect()
     }
 
-    /// Notes what is known of the deletion of traces.
+    /// Records what is known of the deletion of traces.
     pub(crate) fn record_deletion(&self, traces: &[TraceIndex], deletion: DeletionState) {
-        let mut book = self.0.lock();
+        let mut state = self.0.lock();
         for trace in traces {
-            book.traces[*trace].deletion = deletion;
+            state.traces[*trace].deletion = deletion;
         }
     }
 

@@ -2,8 +2,8 @@
 //! clock, a network, disks and a bucket that misbehave, and clients that remember what they were
 //! promised.
 //!
-//! Nothing waits for real time. A seed always gives the same run ([`SimReport::hash`]), as long as the
-//! random choices of tokio are seeded as well: build with `--cfg tokio_unstable`.
+//! Nothing waits for real time. A seed always gives the same run ([`SimReport::hash`]), as long as
+//! the random choices of tokio are seeded as well: build with `--cfg tokio_unstable`.
 //!
 //! A run has two phases. In *chaos*, nodes crash, pause and lose their disks, links break, requests
 //! are lost, repeated and reordered, and the bucket fails. Then everything *heals*. Within a
@@ -15,7 +15,7 @@ mod actors;
 mod chaos;
 mod cluster;
 mod counts;
-mod growth;
+mod fault_kind;
 mod http_client;
 mod injected_bugs;
 mod invariants;
@@ -24,19 +24,20 @@ mod layout;
 mod ledger;
 mod network;
 mod node;
-mod noisy;
+mod noisy_tenant;
 mod outage;
 mod raft_link;
 mod restore;
 mod run;
-mod sampled;
+mod sampling;
+mod scaling;
 mod shrink;
 mod slo;
-mod stalled;
+mod stalled_senders;
 mod targeted_faults;
 mod time;
 
-pub use injected_bugs::{PLANTED, WITHIN};
+pub use injected_bugs::{DETECTION_SEEDS_MAX, INJECTED_BUGS};
 pub use layout::ClusterLayout;
 pub use run::{SimOptions, SimReport, run};
-pub use shrink::smallest;
+pub use shrink::minimize_faults;

@@ -1,4 +1,4 @@
-//! Runs seeds, or one again with its events.
+//! The simulation's command line: runs many seeds, or replays one with its events.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use clew_sim::{ClusterLayout, PLANTED, SimOptions, SimReport, run, smallest};
+use clew_sim::{ClusterLayout, INJECTED_BUGS, SimOptions, SimReport, minimize_faults, run};
 
-// As in production; a sixth of the time is spent on memory.
+// The allocator of production. Allocation takes a sixth of the time.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -25,10 +25,10 @@ struct SimArgs {
     /// Runs this seed alone and prints what happens.
     #[arg(long)]
     seed: Option<u64>,
-    /// Of the faults of a seed only these happen, by number, as 3,17; or none.
-    #[arg(long, value_name = "NUMBERS", value_parser = faults)]
+    /// Injects only the faults with these numbers, such as 3,17, or none.
+    #[arg(long, value_name = "NUMBERS", value_parser = parse_fault_numbers)]
     only: Option<FaultNumbers>,
-    /// Leaves out faults of the seed, which fails, as long as it still breaks the same rule.
+    /// Minimises the faults of a failing seed, as long as the same check still fails.
     #[arg(long, requires = "seed")]
     shrink: bool,
     /// How long things go wrong in each run, in virtual seconds.
@@ -46,11 +46,11 @@ struct SimArgs {
     /// Runs every seed twice and compares.
     #[arg(long)]
     twice: bool,
-    /// A defect to plant, such as bug::ack_before_commit: the first seed that finds it ends the
+    /// A bug to inject, such as bug::ack_before_commit. The first seed that detects it ends the
     /// run.
-    #[arg(long)]
-    planted: Option<String>,
-    /// Plants every defect in turn, and says which seed finds it.
+    #[arg(long, visible_alias = "planted", value_name = "NAME")]
+    inject_bug: Option<String>,
+    /// Injects every bug in turn, and reports which seed detects it.
     #[arg(long)]
     table: bool,
     /// Prints the log of the simulated processes, too, from this level on.
@@ -62,7 +62,7 @@ struct SimArgs {
 #[derive(Debug, Clone)]
 struct FaultNumbers(BTreeSet<u64>);
 
-fn faults(text: &str) -> Result<FaultNumbers, std::num::ParseIntError> {
+fn parse_fault_numbers(text: &str) -> Result<FaultNumbers, std::num::ParseIntError> {
     let numbers = text.split(',').filter(|number| *number != "none");
     Ok(FaultNumbers(numbers.map(|number| number.trim().parse()).collect::<Result<_, _>>()?))
 }
@@ -76,26 +76,26 @@ fn main() -> ExitCode {
             .with_writer(std::io::stderr)
             .init();
     }
-    let options = |seed, shows| SimOptions {
+    let options = |seed, print_events| SimOptions {
         seed,
         chaos: Duration::from_secs(args.seconds),
         layout: args.layout.unwrap_or(ClusterLayout::for_seed(seed)),
         shards: if args.small { 4 } else { 16 },
-        shows,
-        planted: args.planted.clone(),
+        print_events,
+        injected_bug: args.inject_bug.clone(),
         only: args.only.clone().map(|only| only.0),
     };
     if args.table {
-        return table(&args, &options);
+        return print_bug_table(&args, &options);
     }
     if let (Some(seed), true) = (args.seed, args.shrink) {
         return shrink(&options(seed, false));
     }
     if let Some(seed) = args.seed {
-        return show(&run(&options(seed, true)), false);
+        return print_report(&run(&options(seed, true)), false);
     }
-    if args.planted.is_some() {
-        return plant(&args, &options);
+    if args.inject_bug.is_some() {
+        return run_injected_bug(&args, &options);
     }
     let failed = AtomicU64::new(0);
     let next = AtomicU64::new(args.from);
@@ -107,10 +107,10 @@ fn main() -> ExitCode {
             }
             let report = run(&options(seed, false));
             if args.twice && report.as_ref().ok() != run(&options(seed, false)).as_ref().ok() {
-                say(&format!("seed {seed} has two courses"));
+                print_line(&format!("seed {seed} is not deterministic"));
                 failed.fetch_add(1, Ordering::Relaxed);
             }
-            if show(&report, true) != ExitCode::SUCCESS {
+            if print_report(&report, true) != ExitCode::SUCCESS {
                 failed.fetch_add(1, Ordering::Relaxed);
             }
         }
@@ -119,20 +119,20 @@ fn main() -> ExitCode {
     match failed.into_inner() {
         0 => ExitCode::SUCCESS,
         count => {
-            say(&format!("{count} seeds failed; replay one with: make sim SEED=…"));
+            print_line(&format!("{count} seeds failed; replay one with: make sim SEED=…"));
             ExitCode::FAILURE
         }
     }
 }
 
-/// Runs seeds until one notices the defect that is planted.
-fn plant(args: &SimArgs, options: &impl Fn(u64, bool) -> SimOptions) -> ExitCode {
+/// Runs seeds until one detects the injected bug.
+fn run_injected_bug(args: &SimArgs, options: &impl Fn(u64, bool) -> SimOptions) -> ExitCode {
     for seed in args.from..args.from.saturating_add(args.seeds) {
-        if show(&run(&options(seed, false)), true) != ExitCode::SUCCESS {
+        if print_report(&run(&options(seed, false)), true) != ExitCode::SUCCESS {
             return ExitCode::SUCCESS;
         }
     }
-    say("the planted defect was not found");
+    print_line("the injected bug was not detected");
     ExitCode::FAILURE
 }
 
@@ -145,8 +145,8 @@ fn shrink(options: &SimOptions) -> ExitCode {
         Some((rule, all))
     });
     let Some((rule, all)) = first else {
-        show(&report, false);
-        say("nothing is broken: there is nothing to shrink");
+        print_report(&report, false);
+        print_line("nothing is broken: there is nothing to shrink");
         return ExitCode::FAILURE;
     };
     let with = |faults: &[u64]| SimOptions {
@@ -154,42 +154,43 @@ fn shrink(options: &SimOptions) -> ExitCode {
         ..options.clone()
     };
     let mut runs = 0;
-    let left = smallest(all.into_iter().collect(), |faults| {
+    let left = minimize_faults(all.into_iter().collect(), |faults| {
         runs += 1;
         let report = run(&with(faults));
         let broken = report.iter().flat_map(|report| &report.violations);
         let still = broken.clone().any(|what| what.split(' ').next() == Some(rule.as_str()));
-        say(&format!("{} faults: {}", faults.len(), if still { &rule } else { "ok" }));
+        print_line(&format!("{} faults: {}", faults.len(), if still { &rule } else { "ok" }));
         still
     });
-    show(&run(&with(&left)), true);
+    print_report(&run(&with(&left)), true);
     let left: Vec<String> = left.iter().map(u64::to_string).collect();
     let needed = if left.is_empty() { "none".to_owned() } else { left.join(",") };
-    say(&format!("{rule} needs {} faults ({runs} runs): --only {needed}", left.len()));
+    print_line(&format!("{rule} needs {} faults ({runs} runs): --only {needed}", left.len()));
     ExitCode::SUCCESS
 }
 
-/// A table in Markdown of the planted defects.
-fn table(args: &SimArgs, options: &impl Fn(u64, bool) -> SimOptions) -> ExitCode {
+/// A table in Markdown of the injected bugs.
+fn print_bug_table(args: &SimArgs, options: &impl Fn(u64, bool) -> SimOptions) -> ExitCode {
     let mut missed = 0;
-    say("| defect | found by | rule | seed |");
-    say("|---|---|---|---|");
-    for (name, what) in PLANTED {
-        let planted = Some(name.to_owned());
+    print_line("| bug | found by | rule | seed |");
+    print_line("|---|---|---|---|");
+    for (name, what) in INJECTED_BUGS {
+        let injected_bug = Some(name.to_owned());
         let mut seeds = args.from..args.from.saturating_add(args.seeds);
         let found = seeds.find_map(|seed| {
             let report =
-                run(&SimOptions { planted: planted.clone(), ..options(seed, false) }).ok()?;
+                run(&SimOptions { injected_bug: injected_bug.clone(), ..options(seed, false) })
+                    .ok()?;
             Some((seed, report.violations.first()?.clone()))
         });
         match found {
             Some((seed, violation)) => {
                 let rule = violation.split(' ').next().unwrap_or_default();
-                say(&format!("| {what} (`{name}`) | {violation} | {rule} | {seed} |"));
+                print_line(&format!("| {what} (`{name}`) | {violation} | {rule} | {seed} |"));
             }
             None => {
                 missed += 1;
-                say(&format!("| {what} (`{name}`) | not within {} seeds | | |", args.seeds));
+                print_line(&format!("| {what} (`{name}`) | not within {} seeds | | |", args.seeds));
             }
         }
     }
@@ -197,22 +198,22 @@ fn table(args: &SimArgs, options: &impl Fn(u64, bool) -> SimOptions) -> ExitCode
 }
 
 #[allow(clippy::print_stdout, reason = "the tool's output")]
-fn say(text: &str) {
+fn print_line(text: &str) {
     println!("{text}");
 }
 
-fn show(report: &std::io::Result<SimReport>, with_events: bool) -> ExitCode {
+fn print_report(report: &std::io::Result<SimReport>, with_events: bool) -> ExitCode {
     let report = match report {
         Ok(report) => report,
         Err(error) => {
-            say(&format!("the simulation could not begin: {error}"));
+            print_line(&format!("the simulation could not begin: {error}"));
             return ExitCode::FAILURE;
         }
     };
     let SimReport { seed, hash, events, clock, next_random, violations, last, done, faults } =
         report;
     let clock = clock.as_secs_f64();
-    say(&format!(
+    print_line(&format!(
         "seed {seed}: {} in {clock:.3} s, {faults} faults, {events} events, hash {hash:016x}, next {next_random:016x}; {done}",
         if violations.is_empty() { "ok" } else { "FAILED" },
     ));
@@ -220,8 +221,8 @@ fn show(report: &std::io::Result<SimReport>, with_events: bool) -> ExitCode {
         return ExitCode::SUCCESS;
     }
     if with_events {
-        last.iter().for_each(|line| say(line));
+        last.iter().for_each(|line| print_line(line));
     }
-    violations.iter().for_each(|line| say(line));
+    violations.iter().for_each(|line| print_line(line));
     ExitCode::FAILURE
 }

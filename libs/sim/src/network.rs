@@ -1,5 +1,5 @@
-//! The network between simulated processes: whole requests and answers that are delayed, lost,
-//! doubled and overtake each other, over links that can be cut in one direction or both.
+//! The network between simulated processes. Requests and responses are delayed, lost, duplicated
+//! and reordered, over links that can be cut in one direction or both.
 //!
 //! It replaces the connections that production has between the generated clients and the routers of
 //! the services. A broken link is noticed late, as by a keep-alive, and a process that is down
@@ -25,40 +25,40 @@ use tower::ServiceExt;
 
 use crate::journal::EventJournal;
 
-/// Who a process is, to the network.
+/// The name of a host on the simulated network.
 pub(crate) type HostName = Arc<str>;
 
 type BodyFrame = hyper::body::Frame<Bytes>;
 
-/// How often an open connection looks whether its link is cut.
+/// How often an open connection checks whether its link is cut.
 const KEEP_ALIVE: Duration = Duration::from_secs(3);
 
 /// What goes wrong with messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct NetworkFaultRates {
-    /// The shortest time on the way.
+    /// The minimum latency.
     pub(crate) delay_min: Duration,
-    /// The longest, mostly.
+    /// The maximum latency, except for slow messages.
     pub(crate) delay_max: Duration,
-    /// In thousandths: takes much longer than the others.
+    /// Slow messages per thousand.
     pub(crate) slow: u64,
-    /// How much longer at most.
+    /// The maximum extra latency of a slow message.
     pub(crate) slow_max: Duration,
-    /// In thousandths of the messages: lost.
+    /// Lost messages per thousand.
     pub(crate) lost: u64,
-    /// In thousandths of the requests: arrives twice.
-    pub(crate) doubled: u64,
+    /// Duplicated requests per thousand.
+    pub(crate) duplicated: u64,
 }
 
 impl NetworkFaultRates {
     /// Nothing goes wrong.
-    pub(crate) const FINE: NetworkFaultRates = NetworkFaultRates {
+    pub(crate) const HEALTHY: NetworkFaultRates = NetworkFaultRates {
         delay_min: Duration::from_millis(1),
         delay_max: Duration::from_millis(3),
         slow: 0,
         slow_max: Duration::ZERO,
         lost: 0,
-        doubled: 0,
+        duplicated: 0,
     };
 }
 
@@ -75,13 +75,13 @@ struct SimNetworkInner {
 
 struct SimNetworkState {
     servers: BTreeMap<String, SimServer>,
-    /// Who takes messages of raft groups.
+    /// The receivers of Raft messages, by address.
     hosts: BTreeMap<String, (HostName, Process, RaftHost)>,
     /// Links that are cut, by direction.
     cut: BTreeSet<(HostName, HostName)>,
-    /// Links on which the pieces of long answers wait.
+    /// Links on which streamed responses are held back.
     held: BTreeSet<(HostName, HostName)>,
-    weather: NetworkFaultRates,
+    rates: NetworkFaultRates,
 }
 
 #[derive(Clone)]
@@ -91,7 +91,7 @@ struct SimServer {
     router: Router,
 }
 
-/// A request that got no answer, and no word whether it arrived.
+/// A failed request, which may or may not have arrived.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct BrokenConnection(pub(crate) &'static str);
 
@@ -104,7 +104,7 @@ impl Drop for RequestAbortGuard {
     }
 }
 
-/// What a server has said.
+/// A response on its way to the client.
 struct SimResponse {
     head: http::response::Parts,
     body: SimResponseBody,
@@ -123,7 +123,7 @@ impl SimNetwork {
             hosts: BTreeMap::new(),
             cut: BTreeSet::new(),
             held: BTreeSet::new(),
-            weather: NetworkFaultRates::FINE,
+            rates: NetworkFaultRates::HEALTHY,
         };
         SimNetwork(Arc::new(SimNetworkInner { clock, rng, journal, state: Mutex::new(state) }))
     }
@@ -151,11 +151,11 @@ impl SimNetwork {
         state.hosts.retain(|_, (server, ..)| server != name);
     }
 
-    pub(crate) fn set_weather(&self, weather: NetworkFaultRates) {
-        self.0.state.lock().weather = weather;
+    pub(crate) fn set_fault_rates(&self, rates: NetworkFaultRates) {
+        self.0.state.lock().rates = rates;
     }
 
-    /// Cuts the way from one to another, or mends it.
+    /// Cuts or restores a link in one direction.
     pub(crate) fn set_cut(&self, from: &HostName, to: &HostName, cut: bool) {
         let link = (from.clone(), to.clone());
         let mut state = self.0.state.lock();
@@ -165,7 +165,7 @@ impl SimNetwork {
         };
     }
 
-    /// Lets the pieces of long answers wait on their way from one to another, or go on.
+    /// Holds back or releases streamed responses on a link.
     pub(crate) fn set_held(&self, from: &HostName, to: &HostName, held: bool) {
         let link = (from.clone(), to.clone());
         let mut state = self.0.state.lock();
@@ -175,8 +175,8 @@ impl SimNetwork {
         };
     }
 
-    /// Mends all links.
-    pub(crate) fn mend(&self) {
+    /// Restores all links.
+    pub(crate) fn restore_links(&self) {
         let mut state = self.0.state.lock();
         state.cut.clear();
         state.held.clear();
@@ -209,18 +209,18 @@ impl SimNetwork {
             .and_then(|limit| parse_grpc_timeout(limit.to_str().ok()?));
         let request = http::Request::from_parts(head, collected);
         let call = self.call(from, addr, request);
-        let answer = match limit {
+        let response = match limit {
             Some(limit) => self.0.clock.timeout(limit, call).await,
             None => Some(call.await),
         };
-        match answer {
-            Some(Ok(answer)) => answer.map(tonic::body::Body::new),
+        match response {
+            Some(Ok(response)) => response.map(tonic::body::Body::new),
             Some(Err(BrokenConnection(why))) => tonic::Status::unavailable(why).into_http(),
             None => tonic::Status::cancelled("Timeout expired").into_http(),
         }
     }
 
-    /// Sends a request and waits for the answer.
+    /// Sends a request and waits for the response.
     pub(crate) async fn call(
         &self,
         from: &HostName,
@@ -234,20 +234,22 @@ impl SimNetwork {
             self.0.clock.sleep(Duration::from_millis(1)).await;
             return Err(BrokenConnection("connection refused"));
         };
-        self.travel(from, &to).await?;
+        self.transmit(from, &to).await?;
         let server = self.0.state.lock().servers.get(addr).cloned();
         let server = server.ok_or(BrokenConnection("connection reset"))?;
         self.0.journal.record_quietly(format_args!("{from} > {to} {path} {bytes}"));
-        if self.chance(|weather| weather.doubled) {
+        if self.chance(|rates| rates.duplicated) {
             self.deliver_again(&server, &request);
         }
         let is_stream = path.ends_with("/Watch");
         let request = request.map(Body::from);
-        let (work, answer) = self.start(&server, request, is_stream, (&to, from));
-        let answer = self.wait(answer, (from, &to)).await?;
-        self.travel(&to, from).await?;
-        self.0.journal.record_quietly(format_args!("{from} < {to} {path} {}", answer.head.status));
-        let body = match answer.body {
+        let (work, response) = self.start(&server, request, is_stream, (&to, from));
+        let response = self.wait(response, (from, &to)).await?;
+        self.transmit(&to, from).await?;
+        self.0
+            .journal
+            .record_quietly(format_args!("{from} < {to} {path} {}", response.head.status));
+        let body = match response.body {
             SimResponseBody::Whole(frames) => {
                 let frames = frames.into_iter().map(Ok::<_, Infallible>);
                 Body::new(StreamBody::new(futures::stream::iter(frames)))
@@ -264,10 +266,10 @@ impl SimNetwork {
                 Body::new(StreamBody::new(frames.boxed()))
             }
         };
-        Ok(http::Response::from_parts(answer.head, body))
+        Ok(http::Response::from_parts(response.head, body))
     }
 
-    /// Sends a request whose body stops behind `begun`, and waits for the answer; gives its status.
+    /// Sends a request whose body stalls after `begun`. Returns the status of the response.
     pub(crate) async fn stall(
         &self,
         from: &HostName,
@@ -280,12 +282,12 @@ impl SimNetwork {
         let begun = futures::stream::iter([Ok::<_, Infallible>(BodyFrame::data(begun))]);
         let body = Body::new(StreamBody::new(begun.chain(futures::stream::pending())));
         let to = server.name.clone();
-        let (_work, answer) = self.start(&server, request.map(|()| body), false, (&to, from));
-        Ok(self.wait(answer, (from, &to)).await?.head.status.as_u16())
+        let (_work, response) = self.start(&server, request.map(|()| body), false, (&to, from));
+        Ok(self.wait(response, (from, &to)).await?.head.status.as_u16())
     }
 
-    /// Sends a message of a raft group and waits for the answer: what gRPC does for all others,
-    /// with less work, since two thirds of all messages are of this kind.
+    /// Sends a Raft message and waits for the response. It bypasses gRPC, because two thirds of all
+    /// messages are of this kind.
     pub(crate) async fn call_raft(
         &self,
         from: &HostName,
@@ -299,11 +301,11 @@ impl SimNetwork {
             self.0.clock.sleep(Duration::from_millis(1)).await;
             return Err(BrokenConnection("connection refused"));
         };
-        self.travel(from, &to).await?;
+        self.transmit(from, &to).await?;
         let known = self.0.state.lock().hosts.get(addr).cloned();
         let (to, process, host) = known.ok_or(BrokenConnection("connection reset"))?;
         self.0.journal.record_quietly(format_args!("{from} > {to} {group} {bytes}"));
-        if self.chance(|weather| weather.doubled) {
+        if self.chance(|rates| rates.duplicated) {
             let (host, clock) = (host.clone(), self.0.clock.clone());
             let (message, delay) = (message.clone(), self.delay());
             process.spawn(async move {
@@ -311,27 +313,27 @@ impl SimNetwork {
                 drop(host.handle(group, message).await);
             });
         }
-        let (done, answer) = oneshot::channel();
+        let (done, response) = oneshot::channel();
         let work = process.spawn(async move {
             // The caller may have gone.
             let _ = done.send(host.handle(group, message).await);
         });
         let _work = RequestAbortGuard(work.abort_handle());
-        let answer = self.wait(answer, (from, &to)).await?;
-        self.travel(&to, from).await?;
+        let response = self.wait(response, (from, &to)).await?;
+        self.transmit(&to, from).await?;
         self.0.journal.record_quietly(format_args!("{from} < {to} {group}"));
-        Ok(answer)
+        Ok(response)
     }
 
-    /// Waits for what a server says, until the link is cut.
+    /// Waits for a response, and fails if the link is cut.
     async fn wait<T>(
         &self,
-        mut answer: oneshot::Receiver<T>,
+        mut response: oneshot::Receiver<T>,
         (from, to): (&HostName, &HostName),
     ) -> Result<T, BrokenConnection> {
         loop {
-            match self.0.clock.timeout(KEEP_ALIVE, &mut answer).await {
-                Some(Ok(answer)) => return Ok(answer),
+            match self.0.clock.timeout(KEEP_ALIVE, &mut response).await {
+                Some(Ok(response)) => return Ok(response),
                 Some(Err(_)) => return Err(BrokenConnection("connection reset")),
                 None if self.is_cut(from, to) || self.is_cut(to, from) => {
                     return Err(BrokenConnection("keep-alive timed out"));
@@ -349,7 +351,7 @@ impl SimNetwork {
         is_stream: bool,
         (to, from): (&HostName, &HostName),
     ) -> (RequestAbortGuard, oneshot::Receiver<SimResponse>) {
-        let (done, answer) = oneshot::channel();
+        let (done, response) = oneshot::channel();
         let router = server.router.clone();
         let (network, to, from) = (self.clone(), to.clone(), from.clone());
         let work = server.process.spawn(async move {
@@ -371,10 +373,10 @@ impl SimNetwork {
             let _ = done.send(SimResponse { head, body: SimResponseBody::Stream(stream) });
             network.stream(body, frames, &to, &from).await;
         });
-        (RequestAbortGuard(work.abort_handle()), answer)
+        (RequestAbortGuard(work.abort_handle()), response)
     }
 
-    /// Brings the pieces of an answer to the client, until the link is cut.
+    /// Forwards the frames of a streamed response, until the link is cut.
     async fn stream(
         &self,
         mut body: Body,
@@ -396,13 +398,13 @@ impl SimNetwork {
             while self.0.state.lock().held.contains(&link) {
                 self.0.clock.sleep(KEEP_ALIVE / 10).await;
             }
-            if self.travel(from, to).await.is_err() || frames.send(frame).is_err() {
+            if self.transmit(from, to).await.is_err() || frames.send(frame).is_err() {
                 return;
             }
         }
     }
 
-    /// Delivers a copy of a request later on; nobody hears of its answer.
+    /// Delivers a duplicate of a request later, and discards its response.
     fn deliver_again(&self, server: &SimServer, request: &http::Request<Bytes>) {
         let mut again = http::Request::new(request.body().clone());
         *again.uri_mut() = request.uri().clone();
@@ -415,9 +417,9 @@ impl SimNetwork {
         });
     }
 
-    /// One message's way over a link.
-    async fn travel(&self, from: &HostName, to: &HostName) -> Result<(), BrokenConnection> {
-        let lost = self.chance(|weather| weather.lost);
+    /// Waits for the latency of one message, or fails if it is lost.
+    async fn transmit(&self, from: &HostName, to: &HostName) -> Result<(), BrokenConnection> {
+        let lost = self.chance(|rates| rates.lost);
         if lost || self.is_cut(from, to) {
             let after = KEEP_ALIVE.mul_f64(0.7 + f64::from(self.below(130)) / 100.0);
             self.0.clock.sleep(after).await;
@@ -432,18 +434,18 @@ impl SimNetwork {
     }
 
     fn delay(&self) -> Duration {
-        let weather = self.0.state.lock().weather;
-        let more = u64::try_from((weather.delay_max - weather.delay_min).as_nanos()).unwrap_or(0);
-        let mut delay = weather.delay_min + Duration::from_nanos(self.0.rng.below(more + 1));
-        if self.0.rng.below(1_000) < weather.slow {
-            let slow = u64::try_from(weather.slow_max.as_nanos()).unwrap_or(0);
+        let rates = self.0.state.lock().rates;
+        let more = u64::try_from((rates.delay_max - rates.delay_min).as_nanos()).unwrap_or(0);
+        let mut delay = rates.delay_min + Duration::from_nanos(self.0.rng.below(more + 1));
+        if self.0.rng.below(1_000) < rates.slow {
+            let slow = u64::try_from(rates.slow_max.as_nanos()).unwrap_or(0);
             delay += Duration::from_nanos(self.0.rng.below(slow + 1));
         }
         delay
     }
 
     fn chance(&self, thousandths: impl Fn(&NetworkFaultRates) -> u64) -> bool {
-        let wanted = thousandths(&self.0.state.lock().weather);
+        let wanted = thousandths(&self.0.state.lock().rates);
         wanted > 0 && self.0.rng.below(1_000) < wanted
     }
 

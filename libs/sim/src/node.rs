@@ -24,7 +24,7 @@ const CORES: usize = 4;
 /// The memory of a simulated node, in bytes.
 const MEMORY: u64 = 1 << 30;
 
-/// What is outside of a node and outlives its processes.
+/// The network, bucket and settings, which outlive the processes of a node.
 #[derive(Clone)]
 pub(crate) struct NodeEnvironment {
     pub(crate) began: tokio::time::Instant,
@@ -42,7 +42,7 @@ pub(crate) struct SimNode {
     pub(crate) zone: String,
     pub(crate) disk: SimulatedDisk,
     /// For the few small files next to the log.
-    pub(crate) folder: PathBuf,
+    pub(crate) directory: PathBuf,
     pub(crate) skew: ClockSkew,
 }
 
@@ -66,19 +66,18 @@ impl SimNode {
         self.roles.contains(&role)
     }
 
-    fn config(&self, http_client: &NodeEnvironment) -> Config {
-        let mut config = http_client.settings.clone();
+    fn config(&self, env: &NodeEnvironment) -> Config {
+        let mut config = env.settings.clone();
         config.roles = self.roles.to_vec();
-        config.data_dir = self.folder.display().to_string();
+        config.data_dir = self.directory.display().to_string();
         config.rpc_addr = self.rpc_addr();
         config.node.name = self.name.to_string();
         config.node.zone = self.zone.clone();
         config
     }
 
-    fn deps(&self, http_client: &NodeEnvironment, rng: Rng) -> Deps {
-        let (clock, metrics) =
-            (clock(http_client.began, self.skew.clone()), MetricsRegistry::new());
+    fn deps(&self, env: &NodeEnvironment, rng: Rng) -> Deps {
+        let (clock, metrics) = (clock(env.began, self.skew.clone()), MetricsRegistry::new());
         Deps {
             memory: MEMORY,
             reads: MemoryBudget::new(MEMORY / 4, CORES * 4, &clock, &metrics),
@@ -90,9 +89,8 @@ impl SimNode {
         }
     }
 
-    fn platform(&self, http_client: &NodeEnvironment, config: &Config, deps: &Deps) -> Platform {
-        let (network, from, clock) =
-            (http_client.network.clone(), self.name.clone(), deps.clock.clone());
+    fn platform(&self, env: &NodeEnvironment, config: &Config, deps: &Deps) -> Platform {
+        let (network, from, clock) = (env.network.clone(), self.name.clone(), deps.clock.clone());
         Platform {
             cores: CORES,
             pool: ChannelPool::with_connector(network.connector(&from)),
@@ -102,14 +100,14 @@ impl SimNode {
             }),
             log: config.has_log().then(|| LogStore::simulated(&self.disk, deps)),
             disk: None,
-            bucket: Bucket::simulated(&http_client.store, &self.name, deps),
+            bucket: Bucket::simulated(&env.store, &self.name, deps),
             http_client: None,
             stages: ShutdownStages::default(),
         }
     }
 }
 
-/// What is known of a process from outside.
+/// The state of a process that the simulation can observe.
 #[derive(Default)]
 pub(crate) struct ProcessProbe {
     pub(crate) server: Option<Arc<Server>>,
@@ -128,22 +126,18 @@ pub(crate) struct RunningProcess {
 }
 
 impl RunningProcess {
-    /// Starts a process on a node. `rng` is all the chance it has.
-    pub(crate) fn start(
-        node: &SimNode,
-        http_client: &NodeEnvironment,
-        rng: &Rng,
-    ) -> RunningProcess {
+    /// Starts a process on a node. `rng` seeds all of its randomness.
+    pub(crate) fn start(node: &SimNode, env: &NodeEnvironment, rng: &Rng) -> RunningProcess {
         let process = Process::new(Rng::seeded(rng.next_u64()));
         let running = RunningProcess {
             process: process.clone(),
             probe: Arc::default(),
             leave: StopToken::new(),
         };
-        let (node, http_client, own) = (node.clone(), http_client.clone(), running.clone());
+        let (node, env, own) = (node.clone(), env.clone(), running.clone());
         process.spawn(async move {
             let probe = own.probe.clone();
-            let ended = Box::pin(run(node, http_client, own)).await;
+            let ended = Box::pin(run(node, env, own)).await;
             probe.lock().ended = Some(ended.map_err(|error| error.to_string()));
         });
         running
@@ -157,8 +151,7 @@ impl RunningProcess {
         self.probe.lock().server.as_ref()?.ingester().cloned()
     }
 
-    /// How often it counted a replica that stopped without being asked to: over an error, and as a
-    /// leader that was superseded.
+    /// How many replicas stopped unexpectedly: because of an error, and as superseded leaders.
     pub(crate) fn replicas_stopped(&self) -> (u64, u64) {
         let count = |cause| {
             self.count(&format!("clew_ingester_replicas_stopped_total{{cause=\"{cause}\"}}"))
@@ -174,28 +167,24 @@ impl RunningProcess {
         text.lines().find_map(value).unwrap_or(0)
     }
 
-    /// How many objects and blocks retention has dropped by its hand.
+    /// How many objects and blocks retention has dropped in this process.
     pub(crate) fn expired_blocks(&self) -> u64 {
         self.count("clew_compactor_expired_blocks_total")
     }
 
-    /// Asks it to leave in order.
+    /// Starts a graceful shutdown.
     pub(crate) fn leave(&self) {
         self.leave.stop();
     }
 }
 
-async fn run(
-    node: SimNode,
-    http_client: NodeEnvironment,
-    own: RunningProcess,
-) -> Result<(), StartupError> {
-    let (config, deps) = (node.config(&http_client), node.deps(&http_client, own.process.rng()));
+async fn run(node: SimNode, env: NodeEnvironment, own: RunningProcess) -> Result<(), StartupError> {
+    let (config, deps) = (node.config(&env), node.deps(&env, own.process.rng()));
     own.probe.lock().metrics = Some(deps.metrics.clone());
-    let platform = node.platform(&http_client, &config, &deps);
+    let platform = node.platform(&env, &config, &deps);
     let server = Arc::new(clew_wiring::build(config.clone(), deps, platform).await?);
     own.probe.lock().server = Some(server.clone());
-    let network = &http_client.network;
+    let network = &env.network;
     let serve = |addr, router: Option<Router>| {
         if let Some(router) = router {
             network.serve(addr, node.name.clone(), own.process.clone(), router);
@@ -225,6 +214,6 @@ async fn run(
 }
 
 /// The wall clock that clients have.
-pub(crate) fn outside_clock(began: tokio::time::Instant) -> Clock {
+pub(crate) fn client_clock(began: tokio::time::Instant) -> Clock {
     clock(began, ClockSkew::default())
 }

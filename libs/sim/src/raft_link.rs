@@ -1,5 +1,5 @@
-//! How the replicas of simulated processes reach each other: as [`clew_raft::PeerTransport`] does it, over
-//! the simulated network and without gRPC.
+//! How the replicas of simulated processes reach each other: as [`clew_raft::PeerTransport`] does
+//! it, over the simulated network and without gRPC.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -8,7 +8,7 @@ use clew_runtime::Clock;
 
 use crate::network::{BrokenConnection, HostName, SimNetwork};
 
-/// What one process sends to the replicas of others.
+/// The Raft transport of one simulated process.
 pub(crate) struct RaftLink {
     pub(crate) network: SimNetwork,
     pub(crate) from: HostName,
@@ -32,7 +32,7 @@ impl Transport for RaftLink {
         let addr = addr.ok_or_else(|| unreachable("its address is unknown"))?;
         let call = self.network.call_raft(&self.from, &addr, group, request);
         match self.clock.timeout(MESSAGE_DEADLINE, call).await {
-            Some(Ok(answer)) => answer.map_err(|error| unreachable(&error.to_string())),
+            Some(Ok(response)) => response.map_err(|error| unreachable(&error.to_string())),
             Some(Err(BrokenConnection(why))) => Err(unreachable(why)),
             None => Err(unreachable("no answer")),
         }

@@ -16,10 +16,10 @@ use clew_proto::metastore::v1::{BackupRequest, RestoreRequest};
 use clew_wiring::Role;
 use serde_json::json;
 
-use crate::actors::{ANSWER_MAX, Actors};
+use crate::actors::{ClientActors, RESPONSE_TIMEOUT};
 use crate::cluster::SimCluster;
 use crate::layout::ClusterLayout;
-use crate::sampled::SAMPLED;
+use crate::ledger::SAMPLED_TENANT;
 
 /// A tenant that nothing else writes for, whose retention is extended after the backup.
 const RETAINED: usize = 38;
@@ -27,7 +27,8 @@ const RETAINED: usize = 38;
 /// The retention of that tenant in the backup.
 const SHORT_RETENTION: Duration = Duration::from_secs(30);
 
-/// By then, the retention in the backup and the sampling rules of the settings have removed a trace.
+/// By then, the retention in the backup and the sampling rules of the settings have removed a
+/// trace.
 const REMOVED_AFTER: Duration = Duration::from_secs(150);
 
 /// Traces of each tenant.
@@ -48,18 +49,18 @@ pub(crate) fn has_restore(seed: u64, layout: ClusterLayout) -> bool {
 /// rules expect one history of the catalog.
 pub(crate) struct RestoreScenario<'a> {
     pub(crate) cluster: &'a SimCluster,
-    pub(crate) actors: &'a Actors,
+    pub(crate) actors: &'a ClientActors,
     pub(crate) metastore: &'a Channel,
 }
 
 impl RestoreScenario<'_> {
     pub(crate) async fn check(&self) {
-        if let Err(what) = self.play().await {
+        if let Err(what) = self.execute().await {
             self.actors.journal.violation("R1", format_args!("{what}"));
         }
     }
 
-    async fn play(&self) -> Result<(), String> {
+    async fn execute(&self) -> Result<(), String> {
         let clock = &self.cluster.clock;
         self.set_retention(SHORT_RETENTION).await?;
         let backup = self.retry("a backup", async || {
@@ -70,13 +71,15 @@ impl RestoreScenario<'_> {
         self.set_retention(Duration::ZERO).await?;
         let exemption =
             TenantSampling { rules: vec!["keep all".to_owned()], ..TenantSampling::default() };
-        self.apply(SetSampling { tenant: tenant_id(SAMPLED)?, sampling: Some(exemption) }).await?;
-        let changed = self.cluster.newest(|state| state.settings_revision()).unwrap_or_default();
-        for tenant in [RETAINED, SAMPLED] {
+        self.apply(SetSampling { tenant: tenant_id(SAMPLED_TENANT)?, sampling: Some(exemption) })
+            .await?;
+        let changed =
+            self.cluster.with_newest_catalog(|state| state.settings_revision()).unwrap_or_default();
+        for tenant in [RETAINED, SAMPLED_TENANT] {
             self.write_traces(tenant).await?;
         }
         clock.sleep(BACKUP_DELAY_MAX).await;
-        let stored = self.cluster.http_client.store.sizes();
+        let stored = self.cluster.env.store.sizes();
         let newest = stored.keys().filter_map(|key| BackupKey::parse(key)).max();
         if newest.is_none_or(|newest| newest.revision < changed) {
             return Err("no backup followed a change of settings".to_owned());
@@ -84,14 +87,14 @@ impl RestoreScenario<'_> {
 
         self.restore(backup.key).await?;
         clock.sleep(REMOVED_AFTER).await;
-        for tenant in [RETAINED, SAMPLED] {
+        for tenant in [RETAINED, SAMPLED_TENANT] {
             self.expect_traces(tenant, TRACES, "after the restore").await?;
         }
 
         // The operator sets the retention again, and does without the exemption.
         self.set_retention(Duration::ZERO).await?;
         self.apply(ResumeRetention).await?;
-        let is_sampled = async || (self.count_traces(SAMPLED).await? == 0).then_some(());
+        let is_sampled = async || (self.count_traces(SAMPLED_TENANT).await? == 0).then_some(());
         self.retry("sampling after the pause", is_sampled).await?;
         self.expect_traces(RETAINED, TRACES, "after the pause").await
     }
@@ -106,19 +109,19 @@ impl RestoreScenario<'_> {
         members().for_each(|node| self.cluster.start(node));
         let first = members().next().ok_or("the metastore has no members")?;
         let pool = ChannelPool::with_connector(
-            self.cluster.http_client.network.connector(&self.actors.client.name),
+            self.cluster.env.network.connector(&self.actors.client.name),
         );
-        let channel = pool.get(&first.rpc_addr()).map_err(|problem| problem.to_string())?;
+        let channel = pool.get(&first.rpc_addr()).map_err(|error| error.to_string())?;
         let request =
             RestoreRequest { source: Some(Source::Backup(backup)), ..RestoreRequest::default() };
         let restore =
             async || CatalogServiceClient::new(channel.clone()).restore(request.clone()).await.ok();
-        let answer = self.retry("a restore", restore).await?.into_inner();
-        self.actors.journal.record(format_args!("restored revision {}", answer.revision));
-        if answer.done {
+        let response = self.retry("a restore", restore).await?.into_inner();
+        self.actors.journal.record(format_args!("restored revision {}", response.revision));
+        if response.done {
             Ok(())
         } else {
-            Err(format!("the restore was refused: {}", answer.report))
+            Err(format!("the restore was refused: {}", response.report))
         }
     }
 
@@ -139,8 +142,13 @@ impl RestoreScenario<'_> {
             Bytes::from(json!({"resourceSpans": [{"scopeSpans": [{"spans": spans}]}]}).to_string());
         self.retry("an acknowledgement", async || {
             let to = self.actors.pick(&self.actors.distributors);
-            let sent =
-                self.actors.client.post_json(to, "/v1/traces", tenant, body.clone(), ANSWER_MAX);
+            let sent = self.actors.client.post_json(
+                to,
+                "/v1/traces",
+                tenant,
+                body.clone(),
+                RESPONSE_TIMEOUT,
+            );
             (sent.await?.status == 200).then_some(())
         })
         .await
@@ -161,10 +169,10 @@ impl RestoreScenario<'_> {
         for number in 1..=TRACES {
             let querier = self.actors.pick(&self.actors.queriers);
             let path = format!("/api/traces/{}", trace_id(number));
-            let reply = self.actors.client.get(querier, &path, tenant, ANSWER_MAX).await?;
-            match reply.status {
-                200 if reply.partial.is_none() => found += 1,
-                404 if reply.partial.is_none() => {}
+            let response = self.actors.client.get(querier, &path, tenant, RESPONSE_TIMEOUT).await?;
+            match response.status {
+                200 if response.partial.is_none() => found += 1,
+                404 if response.partial.is_none() => {}
                 _ => return None,
             }
         }

@@ -14,58 +14,57 @@ use clew_storage::simulated::SimulatedStore;
 use clew_wiring::Role;
 use parking_lot::Mutex;
 
-use crate::actors::{ActorStats, Actors, QUERIES, SpeedUpFlag};
+use crate::actors::{ActorStats, ClientActors, QUERY_KINDS, SpeedUpFlag};
 use crate::chaos::FaultInjector;
 use crate::cluster::SimCluster;
 use crate::counts::CountQuery;
 use crate::http_client::SimHttpClient;
-use crate::injected_bugs::shown_by;
-use crate::invariants::Invariants;
+use crate::injected_bugs::triggering_fault;
+use crate::invariants::InvariantChecker;
 use crate::journal::{EventJournal, PollCounter};
 use crate::layout::{ClusterLayout, settings};
-use crate::ledger::SimLedger;
+use crate::ledger::{SAMPLED_TENANT, SimLedger};
 use crate::network::{HostName, SimNetwork};
-use crate::node::{NodeEnvironment, SimNode, outside_clock};
+use crate::node::{NodeEnvironment, SimNode, client_clock};
 use crate::restore::{RestoreScenario, has_restore};
-use crate::sampled::SAMPLED;
 use crate::slo::has_slo;
 
 /// Tenants that write.
 const TENANTS: usize = 2;
 
 /// How long a writer waits after a batch at most, in milliseconds. Writing costs most of the time
-/// of a run, because everything is read at the end. Defects show because of faults, and there is
+/// of a run, because everything is read at the end. Bugs show because of faults, and there is
 /// always enough in progress when one happens.
 const WRITE_PAUSE_MAX: u64 = 4_800;
 
 /// How often the rules are checked.
 const STEP: Duration = Duration::from_millis(500);
 
-/// How long a new cluster may take to come together.
-const BEGIN_MAX: Duration = Duration::from_secs(60);
+/// How long a new cluster may take to become ready.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How long after all faults have ended everything has to be in order. The last traces are thinned
-/// out after 100 seconds, and what that replaced goes a minute later.
-const HEAL: Duration = Duration::from_secs(190);
+/// How long the cluster has to settle after the last fault. The last traces are sampled after 100
+/// seconds, and the replaced objects are deleted a minute later.
+const HEAL_DURATION: Duration = Duration::from_secs(190);
 
-/// Every so many seeds raft keeps production's time.
+/// Every nth seed uses the production heartbeat interval.
 const USUAL_HEARTBEAT: u64 = 10;
 
-/// How often raft's leaders show that they are alive in the other seeds: most events are
-/// heartbeats, which cost time and show little.
+/// The heartbeat interval of the other seeds. Most events are heartbeats, which cost time and
+/// reveal little.
 const SLOW_HEARTBEAT: HumanDuration = HumanDuration(GroupOptions::HEARTBEAT_MAX);
 
 fn heartbeat(options: &SimOptions) -> HumanDuration {
-    // Some planted defects need elections to be noticed.
-    if options.seed.is_multiple_of(USUAL_HEARTBEAT) || options.planted.is_some() {
+    // Some injected bugs need elections to be noticed.
+    if options.seed.is_multiple_of(USUAL_HEARTBEAT) || options.injected_bug.is_some() {
         clew_ingester::IngesterConfig::default().raft_heartbeat
     } else {
         SLOW_HEARTBEAT
     }
 }
 
-/// How often the last readers ask before an answer counts as refused.
-const LAST_ATTEMPTS: usize = 20;
+/// How many times a final query is attempted before it counts as failed.
+const FINAL_QUERY_ATTEMPTS: usize = 20;
 
 /// Log entries that a replica may hold when nothing is left to flush: what the group writes for
 /// itself.
@@ -74,7 +73,7 @@ const ENTRIES_LEFT_MAX: usize = 24;
 /// What to run.
 #[derive(Debug, Clone)]
 pub struct SimOptions {
-    /// Where all chance comes from.
+    /// The source of all randomness.
     pub seed: u64,
     /// How long things go wrong, in virtual time.
     pub chaos: Duration,
@@ -82,10 +81,10 @@ pub struct SimOptions {
     /// With fewer shards, more happens to each.
     pub shards: u32,
     /// Whether every event is printed.
-    pub shows: bool,
-    /// A planted defect that should be found.
-    pub planted: Option<String>,
-    /// The faults that happen, by number; all of them without.
+    pub print_events: bool,
+    /// An injected bug that should be found.
+    pub injected_bug: Option<String>,
+    /// The faults that happen, by number; all of them if `None`.
     pub only: Option<BTreeSet<u64>>,
 }
 
@@ -98,14 +97,14 @@ impl SimOptions {
             chaos,
             layout: ClusterLayout::for_seed(seed),
             shards: 16,
-            shows: false,
-            planted: None,
+            print_events: false,
+            injected_bug: None,
             only: None,
         }
     }
 }
 
-/// What came of a run.
+/// The result of a run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SimReport {
     pub seed: u64,
@@ -123,7 +122,7 @@ pub struct SimReport {
     pub violations: Vec<String>,
     /// The last events.
     pub last: Vec<String>,
-    /// How much was done, for people.
+    /// A summary of the work done, for the console.
     pub done: String,
 }
 
@@ -142,11 +141,11 @@ pub fn run(options: &SimOptions) -> std::io::Result<SimReport> {
         builder.on_before_task_poll(move |_| polls.count());
     }
     let runtime = builder.build()?;
-    if let Some(name) = &options.planted {
+    if let Some(name) = &options.injected_bug {
         fail::cfg(name.as_str(), "return").map_err(std::io::Error::other)?;
     }
     let report = runtime.block_on(Box::pin(simulate(options, polls)));
-    if let Some(name) = &options.planted {
+    if let Some(name) = &options.injected_bug {
         fail::remove(name.as_str());
     }
     report
@@ -155,47 +154,52 @@ pub fn run(options: &SimOptions) -> std::io::Result<SimReport> {
 async fn simulate(options: &SimOptions, polls: PollCounter) -> std::io::Result<SimReport> {
     #[allow(clippy::disallowed_methods, reason = "the beginning of virtual time")]
     let began = tokio::time::Instant::now();
-    let clock = outside_clock(began);
+    let clock = client_clock(began);
     let rng = Rng::seeded(options.seed);
     let fork = || Rng::seeded(rng.next_u64());
-    let journal = EventJournal::new(clock.clone(), polls, options.shows);
+    let journal = EventJournal::new(clock.clone(), polls, options.print_events);
     let network = SimNetwork::new(clock.clone(), fork(), journal.clone());
-    let http_client = NodeEnvironment {
+    let env = NodeEnvironment {
         began,
         network: network.clone(),
         store: SimulatedStore::default(),
         settings: settings(options.layout, options.shards, heartbeat(options)),
     };
-    let cluster =
-        SimCluster::new(options.layout, http_client, clock.clone(), journal.clone(), fork())?;
+    let cluster = SimCluster::new(options.layout, env, clock.clone(), journal.clone(), fork())?;
     let cluster = Arc::new(cluster);
     let name: HostName = "client".into();
-    let actors = Actors {
+    let actors = ClientActors {
         client: SimHttpClient { name, network, clock: clock.clone() },
         ledger: SimLedger::default(),
         journal: journal.clone(),
         rng: fork(),
         distributors: cluster.nodes_with_role(Role::Distributor).map(SimNode::otlp_addr).collect(),
         queriers: cluster.nodes_with_role(Role::Querier).map(SimNode::http_addr).collect(),
-        tally: Arc::default(),
-        haste: SpeedUpFlag::default(),
+        stats: Arc::default(),
+        speed_up: SpeedUpFlag::default(),
     };
     let metastore = cluster.metastore(&actors.client.name).map_err(std::io::Error::other)?;
-    let mut scene =
-        Simulation { cluster, actors, journal, metastore, rules: Invariants::new(), clock };
-    let faults = scene.play(options, &fork).await;
-    let done = scene.summary();
-    scene.cluster.end_all().await;
-    let (hash, events) = scene.journal.hash();
+    let mut simulation = Simulation {
+        cluster,
+        actors,
+        journal,
+        metastore,
+        invariants: InvariantChecker::new(),
+        clock,
+    };
+    let faults = simulation.execute(options, &fork).await;
+    let done = simulation.summary();
+    simulation.cluster.end_all().await;
+    let (hash, events) = simulation.journal.hash();
     Ok(SimReport {
         seed: options.seed,
         hash,
         events,
         next_random: rng.next_u64(),
-        clock: scene.clock.monotonic(),
+        clock: simulation.clock.monotonic(),
         faults,
-        violations: scene.journal.violations(),
-        last: scene.journal.last(),
+        violations: simulation.journal.violations(),
+        last: simulation.journal.recent_events(),
         done,
     })
 }
@@ -203,23 +207,24 @@ async fn simulate(options: &SimOptions, polls: PollCounter) -> std::io::Result<S
 /// A run under way.
 struct Simulation {
     cluster: Arc<SimCluster>,
-    actors: Actors,
+    actors: ClientActors,
     journal: EventJournal,
     metastore: Channel,
-    rules: Invariants,
+    invariants: InvariantChecker,
     clock: clew_runtime::Clock,
 }
 
 impl Simulation {
     /// Returns the number of faults.
-    async fn play(&mut self, options: &SimOptions, fork: &impl Fn() -> Rng) -> u64 {
-        for node in self.cluster.present() {
+    async fn execute(&mut self, options: &SimOptions, fork: &impl Fn() -> Rng) -> u64 {
+        for node in self.cluster.present_nodes() {
             self.cluster.start(node);
         }
-        let together =
-            |scene: &Simulation| scene.cluster.present().all(|n| scene.cluster.is_well(n));
-        if !self.steps(BEGIN_MAX, together).await {
-            let late: Vec<&str> = self.late().iter().map(|node| &*node.name).collect();
+        let together = |simulation: &Simulation| {
+            simulation.cluster.present_nodes().all(|n| simulation.cluster.is_healthy(n))
+        };
+        if !self.advance(STARTUP_TIMEOUT, together).await {
+            let late: Vec<&str> = self.unhealthy_nodes().iter().map(|node| &*node.name).collect();
             self.journal.violation("start", format_args!("not there: {}", late.join(",")));
             return 0;
         }
@@ -228,7 +233,7 @@ impl Simulation {
             self.actors.set_slo().await;
         }
         let (clients, stop) = (Process::new(fork()), StopToken::new());
-        let with = |rng| Actors { rng, ..self.actors.clone() };
+        let with = |rng| ClientActors { rng, ..self.actors.clone() };
         for tenant in 0..TENANTS {
             clients.spawn(with(fork()).write(tenant, WRITE_PAUSE_MAX, stop.clone()));
             clients.spawn(with(fork()).read(stop.clone()));
@@ -242,29 +247,29 @@ impl Simulation {
             rng: fork(),
             process: Process::new(fork()),
             wipes: Arc::new(Mutex::new((0, 0))),
-            losing: Arc::default(),
+            disk_loss_lock: Arc::default(),
             metastore: self.metastore.clone(),
-            has_grown: Arc::default(),
-            haste: self.actors.haste.clone(),
+            has_added_shards: Arc::default(),
+            speed_up: self.actors.speed_up.clone(),
             begun: Arc::default(),
-            favoured: options.planted.as_deref().and_then(shown_by),
+            favoured: options.injected_bug.as_deref().and_then(triggering_fault),
         };
-        let harm = Box::pin(chaos.clone().run(options.only.clone()));
-        drop(chaos.process.spawn(harm));
-        clients.spawn(with(fork()).write(SAMPLED, 2 * WRITE_PAUSE_MAX, stop.clone()));
-        self.steps(options.chaos, |_| false).await;
-        chaos.end().await;
+        let injection = Box::pin(chaos.clone().run(options.only.clone()));
+        drop(chaos.process.spawn(injection));
+        clients.spawn(with(fork()).write(SAMPLED_TENANT, 2 * WRITE_PAUSE_MAX, stop.clone()));
+        self.advance(options.chaos, |_| false).await;
+        chaos.heal().await;
         chaos.end_drains().await;
         let faults = chaos.begun.load(Ordering::Relaxed);
         if !self.journal.is_clean() {
             return faults;
         }
-        // Clients go on for a while in a cluster that is well.
-        self.steps(Duration::from_secs(20), |_| false).await;
+        // Clients go on for a while in a healthy cluster.
+        self.advance(Duration::from_secs(20), |_| false).await;
         stop.stop();
         let continued = self.actors.find_open_traces();
-        self.actors.send_late().await;
-        self.steps(HEAL, |_| false).await;
+        self.actors.send_remaining_halves().await;
+        self.advance(HEAL_DURATION, |_| false).await;
         clients.kill().await;
         if self.journal.is_clean() {
             self.actors.check_sampled_traces(&continued).await;
@@ -273,7 +278,7 @@ impl Simulation {
             self.journal.violation("harness", format_args!("a client panicked: {panic}"));
         }
         if self.journal.is_clean() {
-            self.check_the_end(options).await;
+            self.check_final_state(options).await;
         }
         if self.journal.is_clean() && has_restore(options.seed, options.layout) {
             let Simulation { cluster, actors, metastore, .. } = &*self;
@@ -282,17 +287,17 @@ impl Simulation {
         faults
     }
 
-    fn late(&self) -> Vec<&SimNode> {
-        self.cluster.present().filter(|node| !self.cluster.is_well(node)).collect()
+    fn unhealthy_nodes(&self) -> Vec<&SimNode> {
+        self.cluster.present_nodes().filter(|node| !self.cluster.is_healthy(node)).collect()
     }
 
-    /// Lets time pass, checking every rule at each step; until something is broken, `is_enough`
-    /// says so, or the time is over. Gives whether it was enough.
-    async fn steps(&mut self, time: Duration, is_enough: impl Fn(&Simulation) -> bool) -> bool {
+    /// Advances time and checks all invariants at each step, until a violation, `is_enough` or the
+    /// end of `time`. Returns whether `is_enough` was met.
+    async fn advance(&mut self, time: Duration, is_enough: impl Fn(&Simulation) -> bool) -> bool {
         let until = self.clock.monotonic() + time;
         while self.clock.monotonic() < until && self.journal.is_clean() {
             self.clock.sleep(STEP).await;
-            self.rules.check(&self.cluster, &self.journal);
+            self.invariants.check(&self.cluster, &self.journal);
             self.cluster.supervise(true).await;
             if is_enough(self) {
                 return true;
@@ -301,14 +306,14 @@ impl Simulation {
         false
     }
 
-    /// What has to be true when nothing has gone wrong for long enough.
-    async fn check_the_end(&mut self, options: &SimOptions) {
-        let late: Vec<&str> = self.late().iter().map(|node| &*node.name).collect();
+    /// The final checks, after the cluster has healed.
+    async fn check_final_state(&mut self, options: &SimOptions) {
+        let late: Vec<&str> = self.unhealthy_nodes().iter().map(|node| &*node.name).collect();
         if !late.is_empty() {
             self.journal.violation("heal", format_args!("not well: {}", late.join(",")));
             return;
         }
-        self.check_answers().await;
+        self.check_all_queries().await;
         self.check_bucket();
         self.check_logs();
         self.check_members();
@@ -316,38 +321,38 @@ impl Simulation {
             self.actors.check_slo().await;
         }
         self.check_deletions().await;
-        self.actors.count_resent(TENANTS).await;
+        self.actors.check_resent_counts_once(TENANTS).await;
         // Without calls to other nodes, searches take no virtual time, so none of them waits.
         if self.cluster.nodes.len() > 1 {
             for querier in &self.actors.queriers {
-                self.actors.crowd(querier).await;
+                self.actors.check_noisy_tenant(querier).await;
             }
         }
         Box::pin(self.actors.check_long_outage(&self.cluster)).await;
     }
 
-    /// What is deleted counts no more, though its blocks still have it.
+    /// Deleted traces are no longer counted, although their blocks still contain them.
     async fn check_deletions(&self) {
         for tenant in 0..TENANTS {
-            self.actors.delete_some(tenant).await;
+            self.actors.delete_settled_traces(tenant).await;
             let mut groups = 0..self.actors.ledger.groups();
             if let Some(group) = groups.find(|at| self.actors.ledger.group_tenant(*at) == tenant) {
                 let querier = self.actors.pick(&self.actors.queriers);
                 for how in [CountQuery::Tenant, CountQuery::Promql] {
-                    self.actors.count_one(group, how, querier).await;
+                    self.actors.check_count(group, how, querier).await;
                 }
             }
         }
     }
 
     /// Every acknowledged span is found once, by every way there is.
-    async fn check_answers(&self) {
+    async fn check_all_queries(&self) {
         let queriers = self.actors.queriers.clone();
         let querier = |at: usize| queriers[at % queriers.len()].as_str();
         for index in 0..self.actors.ledger.len() {
             let mut complete = false;
-            for attempt in 0..LAST_ATTEMPTS {
-                complete = self.actors.read_one(index, querier(index + attempt)).await;
+            for attempt in 0..FINAL_QUERY_ATTEMPTS {
+                complete = self.actors.check_read(index, querier(index + attempt)).await;
                 if complete {
                     break;
                 }
@@ -360,12 +365,12 @@ impl Simulation {
             }
         }
         for group in 0..self.actors.ledger.groups() {
-            if self.actors.ledger.group_tenant(group) == SAMPLED {
+            if self.actors.ledger.group_tenant(group) == SAMPLED_TENANT {
                 continue;
             }
-            for kind in 0..QUERIES {
+            for kind in 0..QUERY_KINDS {
                 let mut complete = false;
-                for attempt in 0..LAST_ATTEMPTS {
+                for attempt in 0..FINAL_QUERY_ATTEMPTS {
                     complete = self.actors.query_group(group, kind, querier(group + attempt)).await;
                     if complete {
                         break;
@@ -383,8 +388,8 @@ impl Simulation {
 
     /// The bucket holds what the catalog lists and nothing else.
     fn check_bucket(&self) {
-        let there = self.cluster.http_client.store.sizes();
-        let listed = self.cluster.newest(|state| {
+        let there = self.cluster.env.store.sizes();
+        let listed = self.cluster.with_newest_catalog(|state| {
             let live = state.objects().map(|object| object.key.to_string());
             let dead = state.dead().map(|dead| dead.object.key.to_string());
             (live.collect::<Vec<_>>(), dead.collect::<Vec<_>>())
@@ -407,7 +412,7 @@ impl Simulation {
         }
     }
 
-    /// What is in objects is not in logs.
+    /// Logs have been purged of flushed entries.
     fn check_logs(&self) {
         for node in self.cluster.nodes_with_role(Role::Ingester) {
             let groups = self.cluster.running(node).and_then(|running| {
@@ -460,8 +465,9 @@ impl Simulation {
             counts_failed,
             deleted,
             sampled,
-        } = *self.actors.tally.lock();
-        let catalog = self.cluster.newest(|state| (state.revision(), state.objects().len()));
+        } = *self.actors.stats.lock();
+        let catalog =
+            self.cluster.with_newest_catalog(|state| (state.revision(), state.objects().len()));
         let (traces, spans) = (self.actors.ledger.len(), self.actors.ledger.acked_spans());
         format!(
             "{batches_acked} batches acked, {batches_given_up} given up, {traces} traces, {spans} spans acked; \

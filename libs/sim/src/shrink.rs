@@ -4,14 +4,14 @@
 /// it: first large ones, then single ones, until no single fault can be removed (delta debugging:
 /// Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002). `fails` must
 /// be true for all of them.
-pub fn smallest(faults: Vec<u64>, mut fails: impl FnMut(&[u64]) -> bool) -> Vec<u64> {
+pub fn minimize_faults(faults: Vec<u64>, mut fails: impl FnMut(&[u64]) -> bool) -> Vec<u64> {
     let mut kept = faults;
-    let mut piece = kept.len();
-    while piece > 0 {
+    let mut chunk_len = kept.len();
+    while chunk_len > 0 {
         let mut at = 0;
         let mut is_smaller = false;
         while at < kept.len() {
-            let end = kept.len().min(at + piece);
+            let end = kept.len().min(at + chunk_len);
             let without = [&kept[..at], &kept[end..]].concat();
             if fails(&without) {
                 kept = without;
@@ -20,9 +20,9 @@ pub fn smallest(faults: Vec<u64>, mut fails: impl FnMut(&[u64]) -> bool) -> Vec<
                 at = end;
             }
         }
-        // What could not go before may go now.
-        if piece > 1 || !is_smaller {
-            piece = (piece / 2).min(kept.len());
+        // A fault that was needed before may be removable now.
+        if chunk_len > 1 || !is_smaller {
+            chunk_len = (chunk_len / 2).min(kept.len());
         }
     }
     kept
@@ -34,7 +34,7 @@ mod tests {
 
     use proptest::prelude::*;
 
-    use super::smallest;
+    use super::minimize_faults;
 
     proptest! {
         /// What is left fails, and would not without any one of it.
@@ -50,7 +50,7 @@ mod tests {
             let fails = |kept: &[u64]| {
                 needed.iter().all(|at| kept.contains(at)) && (!needs_either || has_either(kept))
             };
-            let left = smallest(all.into_iter().collect(), fails);
+            let left = minimize_faults(all.into_iter().collect(), fails);
             prop_assert!(fails(&left));
             for at in 0..left.len() {
                 let mut fewer = left.clone();

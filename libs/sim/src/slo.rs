@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::json;
 
-use crate::actors::{ANSWER_MAX, Actors};
+use crate::actors::{ClientActors, RESPONSE_TIMEOUT};
 use crate::ledger::{DeletionState, LedgerTrace, SpanAckState};
 
 const TENANT: usize = 0;
@@ -17,15 +17,16 @@ pub(crate) const fn has_slo(seed: u64) -> bool {
     seed.is_multiple_of(5)
 }
 
-impl Actors {
+impl ClientActors {
     /// Sets an SLO for root spans. It selects them by an attribute, so it needs a record.
     pub(crate) async fn set_slo(&self) {
         let slo = json!({"service": "shop", "filter": "{ span.at = 0 }", "target": 99});
         // A new cluster first has to reach the feature level.
         for _ in 0..ATTEMPTS {
             let (querier, body) = (self.pick(&self.queriers), Bytes::from(slo.to_string()));
-            let reply = self.client.put(querier, "/api/slos/roots", TENANT, body, ANSWER_MAX).await;
-            if reply.is_some_and(|reply| reply.status < 300) {
+            let response =
+                self.client.put(querier, "/api/slos/roots", TENANT, body, RESPONSE_TIMEOUT).await;
+            if response.is_some_and(|response| response.status < 300) {
                 return;
             }
             self.client.clock.sleep(Duration::from_secs(1)).await;
@@ -37,17 +38,17 @@ impl Actors {
     pub(crate) async fn check_slo(&self) {
         let traces = self.ledger.tenant_traces(TENANT);
         let is_stored = |trace: &&LedgerTrace| {
-            trace.fates[0] == SpanAckState::Acked && trace.deletion == DeletionState::None
+            trace.ack_states[0] == SpanAckState::Acked && trace.deletion == DeletionState::None
         };
         let least = traces.iter().filter(is_stored).count() as u64;
-        let most =
-            traces.iter().filter(|trace| trace.fates[0] != SpanAckState::Unsent).count() as u64;
+        let most = traces.iter().filter(|trace| trace.ack_states[0] != SpanAckState::Unsent).count()
+            as u64;
         let before = self.slo_requests(self.pick(&self.queriers)).await;
         if !before.is_some_and(|count| (least..=most).contains(&count)) {
             let message = format_args!("the SLO has {before:?} requests, not {least} to {most}");
             self.journal.violation("O1", message);
         }
-        self.delete_some(TENANT).await;
+        self.delete_settled_traces(TENANT).await;
         for querier in &self.queriers {
             let after = self.slo_requests(querier).await;
             if after != before {
@@ -59,7 +60,8 @@ impl Actors {
 
     /// `None` unless the response is complete.
     async fn slo_requests(&self, querier: &str) -> Option<u64> {
-        let answer = self.client.get(querier, "/api/slos", TENANT, ANSWER_MAX).await?.json();
-        answer["slos"][0]["total"].as_u64().filter(|_| answer["status"] != "PARTIAL")
+        let response =
+            self.client.get(querier, "/api/slos", TENANT, RESPONSE_TIMEOUT).await?.json();
+        response["slos"][0]["total"].as_u64().filter(|_| response["status"] != "PARTIAL")
     }
 }

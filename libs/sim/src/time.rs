@@ -54,7 +54,7 @@ impl TimeSource for NodeTime {
     }
 }
 
-/// Processor time is real, so it has no place here.
+/// Reports no CPU time, which would not be deterministic.
 pub(crate) struct ZeroThreadClock;
 
 impl ThreadClock for ZeroThreadClock {

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use clew_runtime::StopToken;
 use serde_json::{Value, json};
 
-use super::{ANSWER_MAX, Actors, NAMES};
+use super::{ClientActors, NAMES, RESPONSE_TIMEOUT};
 use crate::counts::CountQuery;
-use crate::ledger::{DeletionState, LedgerTrace, SPANS, SpanAckState, TraceIndex};
-use crate::sampled::SAMPLED;
+use crate::ledger::{
+    DeletionState, LedgerTrace, SAMPLED_TENANT, SPANS_PER_TRACE, SpanAckState, TraceIndex,
+};
 
 /// Without faults, a span is in a block after this time.
 pub(crate) const FLUSHED: Duration = Duration::from_secs(16);
@@ -21,54 +22,62 @@ const LATE_RETRY: (u64, u64) = (40_000, 120_000);
 /// How often a writer sends the same bytes before it gives up.
 const ATTEMPTS: u64 = 6;
 
-/// Spans on their way in one request.
+/// The spans of one export request.
 struct SpanBatch {
     number: u64,
     tenant: usize,
-    pieces: Vec<(TraceIndex, usize)>,
+    span_refs: Vec<(TraceIndex, usize)>,
     body: Bytes,
 }
 
-impl Actors {
+impl ClientActors {
     /// Writes for a tenant until `stop`: new traces, and what is missing of earlier ones.
     pub(crate) async fn write(self, tenant: usize, pause_max: u64, stop: StopToken) {
         let clock = self.client.clock.clone();
         let mut number = self.rng.below(1_000) * 1_000_000;
         let mut open: Vec<(Duration, TraceIndex, Range<usize>)> = Vec::new();
-        while stop.run_until_stopped(clock.sleep(self.pause(20, pause_max))).await.is_some() {
+        while stop.run_until_stopped(clock.sleep(self.next_pause(20, pause_max))).await.is_some() {
             number += 1;
             let now = clock.monotonic();
-            let mut pieces = Vec::new();
+            let mut span_refs = Vec::new();
             // The halves and retries that are due, beside the first half of a new trace or two.
             open.retain(|(at, trace, spans)| {
                 let is_due = *at <= now;
                 if is_due {
-                    pieces.extend(spans.clone().map(|span| (*trace, span)));
+                    span_refs.extend(spans.clone().map(|span| (*trace, span)));
                 }
                 !is_due
             });
             for _ in 0..=self.rng.below(2) {
                 let trace = self.new_trace(tenant);
                 if self.rng.below(4) == 0 {
-                    pieces.extend((0..SPANS).map(|span| (trace, span)));
-                    if tenant != SAMPLED && self.rng.below(2) == 0 {
-                        open.push((now + self.millis(LATE_RETRY.0, LATE_RETRY.1), trace, 0..SPANS));
+                    span_refs.extend((0..SPANS_PER_TRACE).map(|span| (trace, span)));
+                    if tenant != SAMPLED_TENANT && self.rng.below(2) == 0 {
+                        open.push((
+                            now + self.random_millis(LATE_RETRY.0, LATE_RETRY.1),
+                            trace,
+                            0..SPANS_PER_TRACE,
+                        ));
                     }
                 } else {
-                    pieces.extend([(trace, 0), (trace, 1)]);
+                    span_refs.extend([(trace, 0), (trace, 1)]);
                     // Some second halves come very late.
-                    if tenant != SAMPLED || self.rng.below(2) == 0 {
-                        open.push((now + self.millis(500, 45_000), trace, 2..SPANS));
+                    if tenant != SAMPLED_TENANT || self.rng.below(2) == 0 {
+                        open.push((
+                            now + self.random_millis(500, 45_000),
+                            trace,
+                            2..SPANS_PER_TRACE,
+                        ));
                     }
                 }
             }
-            let body = self.encode(&pieces);
-            let batch = SpanBatch { number, tenant, pieces, body };
+            let body = self.encode(&span_refs);
+            let batch = SpanBatch { number, tenant, span_refs, body };
             if stop.run_until_stopped(self.send(&batch)).await.is_none() {
                 return;
             }
-            for (trace, span) in &batch.pieces {
-                if *span + 1 == SPANS && open.iter().all(|(_, other, _)| other != trace) {
+            for (trace, span) in &batch.span_refs {
+                if *span + 1 == SPANS_PER_TRACE && open.iter().all(|(_, other, _)| other != trace) {
                     self.ledger.record_ended(*trace, clock.now_unix().0);
                 }
             }
@@ -76,16 +85,18 @@ impl Actors {
     }
 
     /// Sends the second halves that no writer has sent.
-    pub(crate) async fn send_late(&self) {
+    pub(crate) async fn send_remaining_halves(&self) {
         let is_half = |index: &TraceIndex| {
-            let LedgerTrace { tenant, fates, .. } = self.ledger.trace(*index);
-            tenant == SAMPLED && fates[1] == SpanAckState::Acked && fates[2] == SpanAckState::Unsent
+            let LedgerTrace { tenant, ack_states, .. } = self.ledger.trace(*index);
+            tenant == SAMPLED_TENANT
+                && ack_states[1] == SpanAckState::Acked
+                && ack_states[2] == SpanAckState::Unsent
         };
         let late: Vec<TraceIndex> = (0..self.ledger.len()).filter(is_half).collect();
         for (number, traces) in (1..).zip(late.chunks(8)) {
-            let pieces: Vec<_> = traces.iter().flat_map(|at| [(*at, 2), (*at, 3)]).collect();
-            let body = self.encode(&pieces);
-            self.send(&SpanBatch { number, tenant: SAMPLED, pieces, body }).await;
+            let span_refs: Vec<_> = traces.iter().flat_map(|at| [(*at, 2), (*at, 3)]).collect();
+            let body = self.encode(&span_refs);
+            self.send(&SpanBatch { number, tenant: SAMPLED_TENANT, span_refs, body }).await;
             let now = self.client.clock.now_unix().0;
             traces.iter().for_each(|trace| self.ledger.record_ended(*trace, now));
         }
@@ -93,14 +104,14 @@ impl Actors {
 
     /// Sends a trace again after it was flushed, and counts its spans. The tenant must be new, so
     /// that the ledger knows the exact count.
-    pub(crate) async fn count_resent(&self, tenant: usize) {
+    pub(crate) async fn check_resent_counts_once(&self, tenant: usize) {
         let trace = self.new_trace(tenant);
-        let pieces: Vec<_> = (0..SPANS).map(|span| (trace, span)).collect();
-        let batch = SpanBatch { number: 0, tenant, body: self.encode(&pieces), pieces };
+        let span_refs: Vec<_> = (0..SPANS_PER_TRACE).map(|span| (trace, span)).collect();
+        let batch = SpanBatch { number: 0, tenant, body: self.encode(&span_refs), span_refs };
         self.send(&batch).await;
         self.client.clock.sleep(FLUSHED).await;
         self.send(&batch).await;
-        self.count_one(
+        self.check_count(
             self.ledger.trace_group(trace),
             CountQuery::Promql,
             self.pick(&self.queriers),
@@ -116,8 +127,8 @@ impl Actors {
         spans: Range<usize>,
     ) {
         let of_trace = |trace: &TraceIndex| std::iter::repeat(*trace).zip(spans.clone());
-        let pieces: Vec<_> = traces.iter().flat_map(of_trace).collect();
-        self.send(&SpanBatch { number: 0, tenant, body: self.encode(&pieces), pieces }).await;
+        let span_refs: Vec<_> = traces.iter().flat_map(of_trace).collect();
+        self.send(&SpanBatch { number: 0, tenant, body: self.encode(&span_refs), span_refs }).await;
     }
 
     pub(crate) fn new_trace(&self, tenant: usize) -> TraceIndex {
@@ -128,13 +139,13 @@ impl Actors {
             deletion: DeletionState::None,
             ended_unix_nanos: None,
             spans: std::array::from_fn(|_| self.rng.next_u64().max(1)),
-            fates: [SpanAckState::Unsent; SPANS],
+            ack_states: [SpanAckState::Unsent; SPANS_PER_TRACE],
             began_unix_nanos: self.client.clock.now_unix().0,
         })
     }
 
     /// OTLP/JSON of the spans.
-    fn encode(&self, pieces: &[(TraceIndex, usize)]) -> Bytes {
+    fn encode(&self, span_refs: &[(TraceIndex, usize)]) -> Bytes {
         let span = |(index, at): &(TraceIndex, usize)| {
             let trace = self.ledger.trace(*index);
             let start = trace.half_began_unix_nanos(*at) + 1_000_000 * *at as u64;
@@ -156,7 +167,7 @@ impl Actors {
             }
             span
         };
-        let spans: Vec<Value> = pieces.iter().map(span).collect();
+        let spans: Vec<Value> = span_refs.iter().map(span).collect();
         let resource = json!({"attributes": [
             {"key": "service.name", "value": {"stringValue": "shop"}},
         ]});
@@ -168,47 +179,48 @@ impl Actors {
 
     /// Sends a batch until it is acknowledged, or given up.
     async fn send(&self, batch: &SpanBatch) {
-        self.ledger.sent(&batch.pieces);
+        self.ledger.record_sent(&batch.span_refs);
         let attempts = if self.rng.below(20) == 0 { 1 } else { ATTEMPTS };
         for attempt in 1..=attempts {
             let to = self.pick(&self.distributors);
             let body = batch.body.clone();
-            let sent = self.client.post_json(to, "/v1/traces", batch.tenant, body, ANSWER_MAX);
-            let reply = sent.await;
-            let status = reply.as_ref().map_or(0, |reply| reply.status);
+            let sent =
+                self.client.post_json(to, "/v1/traces", batch.tenant, body, RESPONSE_TIMEOUT);
+            let response = sent.await;
+            let status = response.as_ref().map_or(0, |response| response.status);
             let number = batch.number;
             self.journal
                 .record(format_args!("write {number} via {to} attempt {attempt}: {status}"));
-            match reply {
-                Some(reply) if reply.status == 200 => {
-                    if reply.json()["partialSuccess"]["rejectedSpans"].is_string() {
-                        let text = reply.text();
+            match response {
+                Some(response) if response.status == 200 => {
+                    if response.json()["partialSuccess"]["rejectedSpans"].is_string() {
+                        let text = response.text();
                         self.journal.violation("P1", format_args!("good spans refused: {text}"));
                     }
-                    self.ledger.record_acked(&batch.pieces);
-                    self.tally.lock().batches_acked += 1;
+                    self.ledger.record_acked(&batch.span_refs);
+                    self.stats.lock().batches_acked += 1;
                     // A client that has not received the response sends everything again.
                     if self.rng.below(20) == 0 {
                         let to = self.pick(&self.distributors);
                         let body = batch.body.clone();
                         let tenant = batch.tenant;
                         let sent =
-                            self.client.post_json(to, "/v1/traces", tenant, body, ANSWER_MAX);
+                            self.client.post_json(to, "/v1/traces", tenant, body, RESPONSE_TIMEOUT);
                         drop(sent.await);
                     }
                     return;
                 }
-                Some(reply) if reply.status == 400 => {
-                    let text = reply.text();
+                Some(response) if response.status == 400 => {
+                    let text = response.text();
                     self.journal.violation("P1", format_args!("a good batch is bad: {text}"));
                     return;
                 }
-                reply => {
-                    reply.iter().for_each(|reply| self.check_refusal(reply));
-                    self.client.clock.sleep(self.pause(100, 1_500)).await;
+                response => {
+                    response.iter().for_each(|response| self.check_refusal(response));
+                    self.client.clock.sleep(self.next_pause(100, 1_500)).await;
                 }
             }
         }
-        self.tally.lock().batches_given_up += 1;
+        self.stats.lock().batches_given_up += 1;
     }
 }

@@ -3,7 +3,7 @@
 
 use clew_catalog::CatalogState;
 
-use super::Invariant;
+use super::invariant::Invariant;
 use crate::cluster::SimCluster;
 use crate::network::HostName;
 
@@ -25,11 +25,11 @@ impl Invariant for ListedObjectsExist {
         is_newest: bool,
         cluster: &SimCluster,
     ) -> Result<(), String> {
-        // One that is behind lists what others may have compacted and deleted since.
+        // A lagging member lists objects that may have been compacted and deleted since.
         if !is_newest {
             return Ok(());
         }
-        let store = &cluster.http_client.store;
+        let store = &cluster.env.store;
         for object in state.objects() {
             let size = store.size_of(&object.key.to_string());
             if size != Some(object.size) {

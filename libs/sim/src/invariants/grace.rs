@@ -3,7 +3,7 @@
 use clew_catalog::CatalogState;
 use clew_wiring::Role;
 
-use super::Invariant;
+use super::invariant::Invariant;
 use crate::cluster::SimCluster;
 use crate::network::HostName;
 
@@ -25,8 +25,8 @@ impl Invariant for ReadObjectsExist {
         _: bool,
         cluster: &SimCluster,
     ) -> Result<(), String> {
-        let missed = cluster.http_client.store.take_missed();
-        // Compactors whose job was given to another may look for what that one has replaced.
+        let missed = cluster.env.store.take_missed();
+        // A compactor that lost its job may read objects that its successor has replaced.
         let queriers = |name: &str| {
             cluster
                 .nodes_with_role(Role::Querier)

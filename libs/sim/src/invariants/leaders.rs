@@ -1,12 +1,11 @@
-//! I10: a term of a log has one leader. Whoever votes twice in a term, because it forgot that it
-//! had, makes two.
+//! I10: each term of a log has one leader. A replica that forgets its vote could elect a second.
 
 use std::collections::BTreeMap;
 
 use clew_catalog::CatalogState;
 use clew_wiring::Role;
 
-use super::Invariant;
+use super::invariant::Invariant;
 use crate::cluster::SimCluster;
 use crate::network::HostName;
 

@@ -1,10 +1,10 @@
-//! I4: no replica forgets an entry that is not in a registered object: what it takes for flushed is
-//! at or below the catalog's watermark.
+//! I4: no replica purges an entry that is not in a registered object. Its watermark is at or below
+//! that of the catalog.
 
 use clew_catalog::CatalogState;
 use clew_wiring::Role;
 
-use super::Invariant;
+use super::invariant::Invariant;
 use crate::cluster::SimCluster;
 use crate::network::HostName;
 
@@ -26,7 +26,7 @@ impl Invariant for PurgeAfterFlush {
         is_newest: bool,
         cluster: &SimCluster,
     ) -> Result<(), String> {
-        // Members that are away may have applied more than those that can be seen.
+        // Members that are down may have a higher revision than the running ones.
         let all_here = cluster.members().len() == cluster.nodes_with_role(Role::Metastore).count();
         if !is_newest || !all_here {
             return Ok(());

@@ -1,12 +1,12 @@
-//! I8: nobody keeps the catalog busy. Failed work is retried after a pause, so even with the bucket
-//! down or half of the nodes gone, the metastore is not flooded with commands.
+//! I8: the command rate of the catalog is bounded. Failed work is retried after a pause, so even
+//! with the bucket down or half of the nodes gone, the metastore is not flooded.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
 use clew_catalog::CatalogState;
 
-use super::Invariant;
+use super::invariant::Invariant;
 use crate::cluster::SimCluster;
 use crate::network::HostName;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use clew_catalog::{CatalogState, ObjectKey};
 
-use super::Invariant;
+use super::invariant::Invariant;
 use crate::cluster::SimCluster;
 use crate::network::HostName;
 

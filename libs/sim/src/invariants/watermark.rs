@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use clew_catalog::CatalogState;
 
-use super::Invariant;
+use super::invariant::Invariant;
 use crate::cluster::SimCluster;
 use crate::network::HostName;
 

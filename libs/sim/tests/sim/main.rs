@@ -1,11 +1,10 @@
-//! A few seeds, and what makes a seed worth something: that it gives one course. Built with the
-//! feature `simulation` only.
+//! Runs a seed for each layout, and checks determinism. Needs the feature `simulation`.
 
 use std::time::Duration;
 
 use clew_sim::{ClusterLayout, SimOptions, run};
 
-// As in production; a sixth of the time is spent on memory.
+// The allocator of production. Allocation takes a sixth of the time.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -44,9 +43,9 @@ fn a_single_node_survives_early_faults() {
 }
 
 /// One seed gives one order of events, one next random number and one end, however often it is run.
-#[cfg_attr(not(tokio_unstable), ignore = "tokio's dice are seeded with --cfg tokio_unstable only")]
+#[cfg_attr(not(tokio_unstable), ignore = "tokio's RNG is seeded with --cfg tokio_unstable only")]
 #[test]
-fn a_seed_gives_one_course() {
+fn a_seed_is_deterministic() {
     let options =
         SimOptions { chaos: Duration::from_secs(60), shards: 4, ..SimOptions::for_seed(3) };
     let first = run(&options).unwrap();

@@ -1,4 +1,4 @@
-//! A cluster that changes on purpose: nodes that join and leave for good, more shards.
+//! Planned changes to a cluster: nodes join and leave, and shards are added.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,33 +16,33 @@ use clew_wiring::Role;
 use crate::chaos::FaultInjector;
 use crate::node::SimNode;
 
-/// Ingesters that stay: a shard needs three.
+/// The minimum number of ingesters, since a shard has three replicas.
 const INGESTERS_MIN: usize = 3;
 
 /// Shards that come with a new map.
 const MORE_SHARDS: u32 = 2;
 
-/// How often an order is given again.
+/// How many times a command is attempted.
 const ATTEMPTS: usize = 40;
 
-/// Between two attempts, and two looks.
-const LOOK: Duration = Duration::from_millis(500);
+/// The delay between attempts, and between polls.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How often it is looked whether a node that is drained is empty.
-const LOOKS_MAX: usize = 120;
+/// How many times to poll whether a draining node is empty.
+const POLLS_MAX: usize = 120;
 
 impl FaultInjector {
-    pub(crate) async fn change(&self) {
+    pub(crate) async fn change_membership(&self) {
         match self.rng.below(5) {
             0 | 1 => self.join().await,
             2 | 3 => self.leave().await,
-            _ => self.grow().await,
+            _ => self.add_shards().await,
         }
     }
 
     /// A node joins that was not there, with an empty disk.
     async fn join(&self) {
-        let Some(node) = self.pick_node(self.cluster.absent()) else { return };
+        let Some(node) = self.pick_node(self.cluster.absent_nodes()) else { return };
         self.journal.record(format_args!("{} joins", node.name));
         self.cluster.set_absent(&node, false);
         self.cluster.start(&node);
@@ -64,17 +64,17 @@ impl FaultInjector {
         able.retain(|node| !node.runs(Role::Metastore));
         let Some(node) = self.pick_node(able) else { return };
         // One at a time, and never when others are in trouble: a drain needs all that stay.
-        if self.down() > 0 || self.is_any_draining() {
+        if self.down_count() > 0 || self.is_any_draining() {
             return;
         }
         let Ok(id) = NodeId::parse(&node.name) else { return };
         self.journal.record(format_args!("{} is drained", node.name));
         let drain = || SetNodeState { node: id.clone(), state: NodeState::Draining };
-        if self.order(drain).await.is_none() {
+        if self.apply_command(drain).await.is_none() {
             return;
         }
-        for _ in 0..LOOKS_MAX {
-            self.sleep(LOOK).await;
+        for _ in 0..POLLS_MAX {
+            self.sleep(POLL_INTERVAL).await;
             if self.is_empty(&node) {
                 break;
             }
@@ -82,11 +82,11 @@ impl FaultInjector {
         let stays = || SetNodeState { node: id.clone(), state: NodeState::Active };
         if !self.is_empty(&node) {
             self.journal.record(format_args!("{} stays", node.name));
-            self.order(stays).await;
+            self.apply_command(stays).await;
             return;
         }
         self.cluster.stop(&node).await;
-        match self.order(|| ForgetNode { node: id.clone() }).await {
+        match self.apply_command(|| ForgetNode { node: id.clone() }).await {
             Some(ForgetOutcome::Forgotten) => {
                 // Its supervisor may have seen it end, and started it again.
                 self.cluster.crash(&node).await;
@@ -96,19 +96,19 @@ impl FaultInjector {
             }
             Some(ForgetOutcome::HoldsReplicas) | None => {
                 self.cluster.start(&node);
-                self.order(stays).await;
+                self.apply_command(stays).await;
             }
         }
     }
 
     fn is_any_draining(&self) -> bool {
         let draining = |state: &CatalogState| state.nodes().any(|n| n.state == NodeState::Draining);
-        self.cluster.newest(draining).unwrap_or(true)
+        self.cluster.with_newest_catalog(draining).unwrap_or(true)
     }
 
-    /// Whether nothing is on a node, nor shall be.
+    /// Whether a node has no replicas, and none are assigned to it.
     fn is_empty(&self, node: &SimNode) -> bool {
-        let looked = self.cluster.newest(|state| {
+        let looked = self.cluster.with_newest_catalog(|state| {
             let own: BTreeSet<ReplicaId> = state
                 .replicas()
                 .filter(|known| *known.node.as_str() == *node.name)
@@ -123,44 +123,45 @@ impl FaultInjector {
         looked.unwrap_or(false)
     }
 
-    /// The shards become more, once in a run.
-    async fn grow(&self) {
-        if std::mem::replace(&mut *self.has_grown.lock(), true) {
+    /// Adds shards, at most once in a run.
+    async fn add_shards(&self) {
+        if std::mem::replace(&mut *self.has_added_shards.lock(), true) {
             return;
         }
         let newest = |state: &CatalogState| state.generations().last().map(|last| last.map.clone());
-        let Some(map) = self.cluster.newest(newest).flatten() else { return };
+        let Some(map) = self.cluster.with_newest_catalog(newest).flatten() else { return };
         let count = u32::try_from(map.shards().len()).unwrap_or(u32::MAX);
         let (after, shard_count) = (map.generation(), count.saturating_add(MORE_SHARDS));
         self.journal.record(format_args!("{shard_count} shards"));
-        self.order(|| AddGeneration { after, shard_count }).await;
+        self.apply_command(|| AddGeneration { after, shard_count }).await;
     }
 
-    /// Has the metastore do something, however often it must be asked.
-    async fn order<R: CatalogRequest>(&self, request: impl Fn() -> R) -> Option<R::Answer> {
+    /// Applies a command to the catalog, with retries.
+    async fn apply_command<R: CatalogRequest>(&self, request: impl Fn() -> R) -> Option<R::Answer> {
         for _ in 0..ATTEMPTS {
             let catalog = MetastoreClient::new(self.metastore.clone(), self.cluster.clock.clone());
             let asked = async { catalog.apply(request()).await.map_err(ServiceError::from) };
-            match self.cluster.clock.timeout(LOOK * 10, asked).await {
-                Some(Ok(answer)) => return Some(answer),
+            match self.cluster.clock.timeout(POLL_INTERVAL * 10, asked).await {
+                Some(Ok(response)) => return Some(response),
                 Some(Err(ServiceError { kind: ErrorKind::Unavailable, .. })) | None => {}
-                Some(Err(problem)) => {
-                    self.journal.record(format_args!("an order was refused: {problem}"));
+                Some(Err(error)) => {
+                    self.journal.record(format_args!("an order was refused: {error}"));
                 }
             }
-            self.sleep(LOOK).await;
+            self.sleep(POLL_INTERVAL).await;
         }
         None
     }
 
-    /// Who is being drained stays.
+    /// Cancels all drains.
     pub(crate) async fn end_drains(&self) {
         let draining = |state: &CatalogState| {
             let draining = state.nodes().filter(|node| node.state == NodeState::Draining);
             draining.map(|node| node.node.clone()).collect::<Vec<NodeId>>()
         };
-        for node in self.cluster.newest(draining).unwrap_or_default() {
-            self.order(|| SetNodeState { node: node.clone(), state: NodeState::Active }).await;
+        for node in self.cluster.with_newest_catalog(draining).unwrap_or_default() {
+            self.apply_command(|| SetNodeState { node: node.clone(), state: NodeState::Active })
+                .await;
         }
     }
 }

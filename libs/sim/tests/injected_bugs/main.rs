@@ -1,12 +1,12 @@
-//! A test that cannot fail tests nothing: a defect that is planted is noticed.
+//! Checks that the simulation detects every injected bug.
 
 use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use clew_sim::{PLANTED, WITHIN};
+use clew_sim::{DETECTION_SEEDS_MAX, INJECTED_BUGS};
 
-/// The cheapest run that is known to notice a defect. A single node costs a fifth of a cluster.
-fn shortcut(name: &str) -> &'static str {
+/// The cheapest run that is known to detect a bug. A single node costs a fifth of a cluster.
+fn cheapest_options(name: &str) -> &'static str {
     match name.trim_start_matches("bug::") {
         "ack_before_commit" | "any_bucket" | "forget_removed" | "purge_first" | "seal_too_far"
         | "trust_own_clock" | "uploads_in_queue" => "--layout single",
@@ -23,22 +23,22 @@ fn shortcut(name: &str) -> &'static str {
     }
 }
 
-/// In a process of its own, since what is planted is planted for all of it.
-fn is_noticed(name: &str, options: &str) -> bool {
+/// Runs in its own process, because failpoints are global.
+fn is_detected(name: &str, options: &str) -> bool {
     let mut run = Command::new(env!("CARGO_BIN_EXE_clew-sim"));
-    run.args(["--small", "--planted", name]).args(options.split(' '));
+    run.args(["--small", "--inject-bug", name]).args(options.split(' '));
     run.output().is_ok_and(|output| output.status.success())
 }
 
 #[test]
-fn planted_defects_are_noticed() {
+fn injected_bugs_are_detected() {
     let next = AtomicUsize::new(0);
     let notice = || {
-        while let Some((name, what)) = PLANTED.get(next.fetch_add(1, Ordering::Relaxed)) {
-            if !is_noticed(name, &format!("--seeds 1 {}", shortcut(name))) {
+        while let Some((name, what)) = INJECTED_BUGS.get(next.fetch_add(1, Ordering::Relaxed)) {
+            if !is_detected(name, &format!("--seeds 1 {}", cheapest_options(name))) {
                 eprintln!("the shortcut for {name} is out of date");
-                let seeds = format!("--layout separate --seeds {WITHIN}");
-                assert!(is_noticed(name, &seeds), "{name} is not noticed: {what}");
+                let seeds = format!("--layout separate --seeds {DETECTION_SEEDS_MAX}");
+                assert!(is_detected(name, &seeds), "{name} is not noticed: {what}");
             }
         }
     };
