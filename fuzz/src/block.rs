@@ -99,7 +99,7 @@ pub(crate) fn rollup_sections() -> Vec<Vec<u8>> {
     let content = |kind| {
         block.verify_section(kind, &extract_sections(&SMALL, &[kind]).into()).unwrap().to_vec()
     };
-    [SectionKind::Rollup, SectionKind::Skeletons].map(content).into()
+    [SectionKind::Rollup, SectionKind::SpanTrees].map(content).into()
 }
 
 fn to_usize(range: &Range<u64>) -> Range<usize> {

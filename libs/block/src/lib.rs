@@ -53,7 +53,7 @@ pub use format::trace_table::{TraceEntry, TraceExtent, TraceTable};
 pub use index::{BlockSearcher, IndexPart, OpenIndexPart, PartCache};
 pub use lookup::row_values::{BorrowedValue, ValueRowsVisitor, ValueVisitor};
 pub use lookup::tags::{IndexedTagValue, TagName, TagValueSink, TagValuesEnd};
-pub use memtable::{NEWEST_STEP, ROWS_MAX, RowSummary, SpanTable, TablePushStats};
+pub use memtable::{ROWS_MAX, RowSummary, SpanTable, TRACES_PER_START_BOUND, TablePushStats};
 pub use merge::{BlockMerger, MergeInputError, MergeStep, MergedTrace, PageRequest};
 pub use page::{BlockRecords, PageDirectory, PageEntry, SpanPage};
 pub use reader::{Block, KeyCost, SearchSections, SplitIds};

@@ -135,7 +135,7 @@ fn probe_rare(
         (code::STRING, ProbeValues::Between(..)) => {
             let rows = source.rare_text_rows(key)?;
             found.exact &= rows.is_empty();
-            found.rows.unite(&rows);
+            found.rows.union_with(&rows);
         }
         (code::INT | code::FLOAT, values) => {
             let Some((low, high)) = word_bounds(values) else { return Ok(()) };
@@ -198,7 +198,7 @@ fn lookup_records(
         let passed =
             passes(source.record_message(kind, ordinal), &plan).unwrap_or(RecordMatch::Maybe);
         if passed != RecordMatch::No {
-            found.rows.unite(&source.record_rows(kind, ordinal)?);
+            found.rows.union_with(&source.record_rows(kind, ordinal)?);
             found.exact &= passed == RecordMatch::Yes;
         }
     }

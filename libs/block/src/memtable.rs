@@ -39,7 +39,7 @@ const NO_ROW: u32 = u32::MAX;
 pub const ROWS_MAX: u64 = 1 << 31;
 
 /// The number of consecutive traces that share one entry of [`SpanTable::newest_starts`].
-pub const NEWEST_STEP: u32 = 128;
+pub const TRACES_PER_START_BOUND: u32 = 128;
 
 /// The result of one [`SpanTable::push`].
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -79,7 +79,7 @@ pub(crate) struct MetricsColumns {
     /// Whether any of them is zero.
     pub(crate) lacks_seconds: bool,
     pub(crate) durations: Vec<u64>,
-    pub(crate) rough_durations: Vec<u16>,
+    pub(crate) quantized_durations: Vec<u16>,
     pub(crate) resources: Vec<u32>,
     pub(crate) kinds: Vec<u8>,
     pub(crate) statuses: Vec<u8>,
@@ -94,7 +94,7 @@ impl MetricsColumns {
         self.seconds.push(second);
         self.lacks_seconds |= second == 0;
         self.durations.push(period.nanos());
-        self.rough_durations.push(QuantizedDuration::from_nanos(period.nanos()).0);
+        self.quantized_durations.push(QuantizedDuration::from_nanos(period.nanos()).0);
         self.resources.push(resource);
         self.kinds.push(kind_byte(kind));
         self.statuses.push(status_byte(status));
@@ -279,7 +279,7 @@ impl SpanTable {
 
     /// Records the first known start of a trace. Later spans can only move it earlier.
     fn record_start(&mut self, trace: u32, start: u64) {
-        match self.newest_starts.get_mut((trace / NEWEST_STEP) as usize) {
+        match self.newest_starts.get_mut((trace / TRACES_PER_START_BOUND) as usize) {
             Some(newest) => *newest = start.max(*newest),
             None => self.newest_starts.push(start),
         }
@@ -369,7 +369,7 @@ impl SpanTable {
         to_u32(self.traces.len())
     }
 
-    /// For each group of [`NEWEST_STEP`] consecutive traces, an upper bound of their start times,
+    /// For each group of [`TRACES_PER_START_BOUND`] consecutive traces, an upper bound of their start times,
     /// in nanoseconds since the epoch.
     pub fn newest_starts(&self) -> &[u64] {
         &self.newest_starts

@@ -43,7 +43,7 @@ pub struct MergedTrace {
     pub duplicates: u64,
     /// The fragment from each input, with the input's index. Empty unless there are several and
     /// [`BlockMerger::with_fragment_reports`] was called.
-    pub pieces: Vec<(usize, Trace)>,
+    pub input_fragments: Vec<(usize, Trace)>,
     pub(crate) content: MergedSpans,
 }
 
@@ -268,8 +268,16 @@ impl BlockMerger {
         let spans = page.part_len(part);
         let records = Arc::clone(self.inputs[input].block.records());
         let content = MergedSpans::Stored(StoredTrace { input, page, part, records });
-        let pieces = Vec::new();
-        Ok(Some(MergedTrace { id, spans, split, fragments: 1, duplicates: 0, pieces, content }))
+        let input_fragments = Vec::new();
+        Ok(Some(MergedTrace {
+            id,
+            spans,
+            split,
+            fragments: 1,
+            duplicates: 0,
+            input_fragments,
+            content,
+        }))
     }
 
     /// Decodes and merges the fragments.
@@ -283,7 +291,7 @@ impl BlockMerger {
         inputs.sort_unstable();
         inputs.dedup();
         let mut traces = Vec::with_capacity(fragments.len());
-        let mut pieces: Vec<(usize, Trace)> = Vec::new();
+        let mut input_fragments: Vec<(usize, Trace)> = Vec::new();
         let mut input_spans = 0;
         for PageFragment { input: at, page, part } in fragments {
             let MergeInput { block, cursor, .. } = &mut self.inputs[at];
@@ -291,9 +299,9 @@ impl BlockMerger {
             let spans = spans.map_err(|error| MergeInputError { input: at, error })?;
             input_spans += spans.len();
             if self.reports_fragments && inputs.len() > 1 {
-                match pieces.iter_mut().find(|(other, _)| *other == at) {
+                match input_fragments.iter_mut().find(|(other, _)| *other == at) {
                     Some((_, earlier)) => earlier.spans.extend_from_slice(&spans),
-                    None => pieces.push((at, Trace { id, spans: spans.clone() })),
+                    None => input_fragments.push((at, Trace { id, spans: spans.clone() })),
                 }
             }
             traces.push(Trace { id, spans });
@@ -305,7 +313,7 @@ impl BlockMerger {
             split,
             fragments: inputs.len(),
             duplicates: (input_spans - trace.spans.len()) as u64,
-            pieces,
+            input_fragments,
             content: MergedSpans::Joined(trace),
         }))
     }

@@ -47,14 +47,14 @@ pub trait RowColumns {
     fn durations(&self, rows: &[u32]) -> Vec<u64>;
 
     /// Quantized durations, for which a block has to read much less.
-    fn rough_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration>;
+    fn quantized_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration>;
 
     /// The ordinals of resources.
     fn resources(&self, rows: &[u32]) -> Vec<u32>;
 
     /// Uses each row's resource ordinal as an index into `entries`. Gives `u32::MAX` if it is out
     /// of range.
-    fn by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32>;
+    fn map_by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32>;
 
     /// Kinds as OTLP numbers them.
     fn kinds(&self, rows: &[u32]) -> Vec<u32>;
@@ -126,7 +126,7 @@ pub trait RowColumns {
     /// Requests the narrow columns of a block, without reading a value.
     fn require_narrow(&self, _grid: &StepGrid, _resources: bool, _durations: bool) {}
 
-    /// Requests all index parts that [`RowColumns::each_value`] may need.
+    /// Requests all index parts that [`RowColumns::visit_every_value`] may need.
     fn require_values(&self) {}
 
     /// Whether any of the rows may have an attribute. Returns true if there is no cheap way to
@@ -134,7 +134,7 @@ pub trait RowColumns {
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
-    fn may_have(&self, _name: &str, _rows: &RowSet) -> Result<bool, BlockError> {
+    fn may_have_attribute(&self, _name: &str, _rows: &RowSet) -> Result<bool, BlockError> {
         Ok(true)
     }
 
@@ -143,7 +143,7 @@ pub trait RowColumns {
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
-    fn each_value(
+    fn visit_every_value(
         &self,
         field: &ScopedField,
         visit: &mut ValueRowsVisitor<'_>,
@@ -256,7 +256,7 @@ impl RowColumns for &BlockSearcher {
         self.columns().durations(rows)
     }
 
-    fn rough_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration> {
+    fn quantized_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration> {
         self.columns().quantized_durations(rows)
     }
 
@@ -264,7 +264,7 @@ impl RowColumns for &BlockSearcher {
         self.columns().resources(rows)
     }
 
-    fn by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
+    fn map_by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
         self.columns().map_by_resource(rows, entries)
     }
 
@@ -359,7 +359,7 @@ impl RowColumns for &BlockSearcher {
             parts.seconds();
         }
         if parts.has_narrow_columns && durations {
-            parts.rough_durations();
+            parts.quantized_durations();
         }
         if parts.has_narrow_columns && resources {
             parts.row_resources();
@@ -370,13 +370,13 @@ impl RowColumns for &BlockSearcher {
         self.parts().require_values();
     }
 
-    fn may_have(&self, name: &str, rows: &RowSet) -> Result<bool, BlockError> {
+    fn may_have_attribute(&self, name: &str, rows: &RowSet) -> Result<bool, BlockError> {
         let Some(key) = self.key(KeyScope::Span, name.as_bytes()) else { return Ok(false) };
         Ok(!self.has_key_postings(key.handle)
             || self.key_rows(key.handle)?.intersection_len(rows) > 0)
     }
 
-    fn each_value(
+    fn visit_every_value(
         &self,
         field: &ScopedField,
         visit: &mut ValueRowsVisitor<'_>,
@@ -439,15 +439,15 @@ impl RowColumns for TableView<'_> {
         gather(&self.table().metrics_columns().durations, rows, u64::from)
     }
 
-    fn rough_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration> {
-        gather(&self.table().metrics_columns().rough_durations, rows, QuantizedDuration)
+    fn quantized_durations(&self, rows: &[u32]) -> Vec<QuantizedDuration> {
+        gather(&self.table().metrics_columns().quantized_durations, rows, QuantizedDuration)
     }
 
     fn resources(&self, rows: &[u32]) -> Vec<u32> {
         gather(&self.table().metrics_columns().resources, rows, u32::from)
     }
 
-    fn by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
+    fn map_by_resource(&self, rows: &[u32], entries: &[u32]) -> Vec<u32> {
         gather(&self.table().metrics_columns().resources, rows, move |resource| {
             entry_or_max(entries, resource)
         })
@@ -503,7 +503,7 @@ impl RowColumns for TableView<'_> {
         attribute_names(self)
     }
 
-    fn each_value(
+    fn visit_every_value(
         &self,
         field: &ScopedField,
         visit: &mut ValueRowsVisitor<'_>,

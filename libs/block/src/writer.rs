@@ -138,8 +138,8 @@ impl BlockWriter {
     }
 
     /// Records the traces that sampling removed from the blocks that this one replaces.
-    pub fn keep_removed(&mut self, removed: RemovedTraces) {
-        self.assembler.keep_removed(removed);
+    pub fn set_removed_traces(&mut self, removed: RemovedTraces) {
+        self.assembler.set_removed_traces(removed);
     }
 
     /// The finished block.

@@ -22,7 +22,7 @@ impl BucketMarker {
     pub const KEY: &'static str = "cluster/owner";
 
     /// The prefix of temporary objects with which nodes probe the capabilities of the store.
-    pub const TRIALS: &'static str = "cluster/trial";
+    pub const PROBE_PREFIX: &'static str = "cluster/trial";
 
     /// Number of leading bytes that are enough to decode the marker.
     pub const HEAD_BYTES: u64 = 47;
@@ -39,8 +39,8 @@ impl BucketMarker {
     }
 
     /// Whether `name` is the marker or a probe object.
-    pub fn is_about_bucket(name: &str) -> bool {
-        let trial = name.strip_prefix(BucketMarker::TRIALS);
+    pub fn is_marker_or_probe(name: &str) -> bool {
+        let trial = name.strip_prefix(BucketMarker::PROBE_PREFIX);
         name == BucketMarker::KEY || trial.is_some_and(|rest| rest.starts_with('/'))
     }
 }
@@ -78,10 +78,10 @@ mod tests {
 
     #[test]
     fn names_of_the_buckets_own_objects_are_known() {
-        assert!(BucketMarker::is_about_bucket("cluster/owner"));
-        assert!(BucketMarker::is_about_bucket("cluster/trial/00ff"));
+        assert!(BucketMarker::is_marker_or_probe("cluster/owner"));
+        assert!(BucketMarker::is_marker_or_probe("cluster/trial/00ff"));
         for other in ["cluster/owners", "cluster/trial", "cluster/trials/1", "flush/1"] {
-            assert!(!BucketMarker::is_about_bucket(other), "{other}");
+            assert!(!BucketMarker::is_marker_or_probe(other), "{other}");
         }
     }
 }

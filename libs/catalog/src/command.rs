@@ -15,9 +15,9 @@ use crate::limits::TenantLimits;
 use crate::member::{NodeState, RoleSet};
 use crate::object::{ObjectMeta, ROLLUP_LEVEL};
 use crate::outcome::{
-    ClaimOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, DutyOutcome,
-    FlushOutcome, ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome,
-    LiftOutcome, OpenOutcome, PlacementOutcome, QuarantineOutcome,
+    ClaimLogOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, FlushOutcome,
+    ForgetNodeOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadershipOutcome, LeaseOutcome,
+    LiftQuarantineOutcome, OpenLogOutcome, PlacementOutcome, QuarantineOutcome,
 };
 use crate::sampling::TenantSampling;
 use crate::shard::ShardLeadership;
@@ -33,7 +33,7 @@ pub const COMMAND_BYTES_MAX: usize = 16 << 20;
 /// A request with a typed response, shared by all ways to propose a command.
 pub trait CatalogRequest {
     /// The response that the caller gets.
-    type Answer;
+    type Response;
 
     /// The command to propose.
     fn into_command(self) -> CatalogCommand;
@@ -43,7 +43,7 @@ pub trait CatalogRequest {
     /// # Errors
     /// The [`CommandError`] in the outcome, or [`CommandError::Mismatched`] for the outcome of
     /// another kind of command.
-    fn answer(outcome: CommandOutcome) -> Result<Self::Answer, CommandError>;
+    fn response(outcome: CommandOutcome) -> Result<Self::Response, CommandError>;
 }
 
 /// Creates the cluster with its first map generation. Repeating it changes nothing.
@@ -129,7 +129,7 @@ pub struct LiftQuarantine {
 /// Reports who leads the log of a shard and who its members are, according to the leader itself.
 /// Older reports have no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NoteLead {
+pub struct ReportLeadership {
     pub shard: ShardId,
     /// The incarnation of its log.
     pub incarnation: Incarnation,
@@ -258,7 +258,7 @@ pub struct InputFailure {
 pub struct AbandonJob {
     pub job: JobId,
     /// The inputs that caused the failure.
-    pub strikes: Vec<InputFailure>,
+    pub failures: Vec<InputFailure>,
 }
 
 /// Lets compaction try objects again that it skips because of earlier failures.
@@ -324,7 +324,7 @@ pub struct SetTenant {
 
 /// Sets the limit overrides of a tenant, or removes them if no field is set.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct LimitTenant {
+pub struct SetTenantLimits {
     pub tenant: TenantId,
     pub limits: TenantLimits,
 }
@@ -360,9 +360,9 @@ pub struct ForgetNode {
 
 /// Acquires a lease that no other node holds, or renews it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HoldDuty {
+pub struct AcquireLease {
     /// The name of the lease.
-    pub duty: String,
+    pub name: String,
     /// The node that requests it.
     pub node: NodeId,
     /// The duration from now; zero releases the lease.
@@ -396,7 +396,7 @@ pub enum CatalogCommand {
     OpenShardLog(OpenShardLog),
     CommitFlush(CommitFlush),
     QuarantineBlock(QuarantineBlock),
-    NoteLead(NoteLead),
+    ReportLeadership(ReportLeadership),
     PlaceShard(PlaceShard),
     SetNodeState(SetNodeState),
     AddGeneration(AddGeneration),
@@ -416,8 +416,8 @@ pub enum CatalogCommand {
     ForgetGaps(ForgetGaps),
     Unpark(Unpark),
     LiftQuarantine(LiftQuarantine),
-    HoldDuty(HoldDuty),
-    LimitTenant(LimitTenant),
+    AcquireLease(AcquireLease),
+    SetTenantLimits(SetTenantLimits),
     SetSlo(SetSlo),
     SetSampling(SetSampling),
     RecordSlo(RecordSlo),
@@ -434,7 +434,7 @@ impl CatalogCommand {
                 | CatalogCommand::RegisterNode(_)
                 | CatalogCommand::IssueReplicaId(_)
                 | CatalogCommand::OpenShardLog(_)
-                | CatalogCommand::NoteLead(_)
+                | CatalogCommand::ReportLeadership(_)
                 | CatalogCommand::PlaceShard(_)
                 | CatalogCommand::SetNodeState(_)
                 | CatalogCommand::AddGeneration(_)
@@ -443,7 +443,7 @@ impl CatalogCommand {
                 | CatalogCommand::ClaimLog(_)
                 | CatalogCommand::AcceptGap(_)
                 | CatalogCommand::RemoveTenant(_)
-                | CatalogCommand::LimitTenant(_)
+                | CatalogCommand::SetTenantLimits(_)
         )
     }
 
@@ -451,21 +451,21 @@ impl CatalogCommand {
     pub fn feature_level(&self) -> FeatureLevel {
         match self {
             CatalogCommand::ForgetNode(_) | CatalogCommand::Unpark(_) => {
-                FeatureLevel::LEVELS_ARE_KEPT
+                FeatureLevel::LEVEL_ENFORCEMENT
             }
-            CatalogCommand::LiftQuarantine(_) => FeatureLevel::QUARANTINES_MOVE,
+            CatalogCommand::LiftQuarantine(_) => FeatureLevel::QUARANTINE_LIFTING,
             CatalogCommand::BeginJob(begin) if begin.level == ROLLUP_LEVEL => {
-                FeatureLevel::ROLLUPS_STAY
+                FeatureLevel::ROLLUP_RETENTION
             }
-            CatalogCommand::HoldDuty(_) => FeatureLevel::DUTIES_ARE_HELD,
-            CatalogCommand::LimitTenant(_) => FeatureLevel::TENANTS_ARE_LIMITED,
-            CatalogCommand::SetSlo(_) => FeatureLevel::SLOS_ARE_SET,
-            CatalogCommand::RecordSlo(_) => FeatureLevel::SLOS_ARE_RECORDED,
-            CatalogCommand::SetSampling(_) => FeatureLevel::SAMPLING_IS_SET,
+            CatalogCommand::AcquireLease(_) => FeatureLevel::LEASES,
+            CatalogCommand::SetTenantLimits(_) => FeatureLevel::TENANT_LIMITS,
+            CatalogCommand::SetSlo(_) => FeatureLevel::SLO_API,
+            CatalogCommand::RecordSlo(_) => FeatureLevel::SLO_RECORDS,
+            CatalogCommand::SetSampling(_) => FeatureLevel::SAMPLING_API,
             CatalogCommand::ResumeRetention(_) => FeatureLevel::RETENTION_PAUSE,
             CatalogCommand::DeleteSeries(_) => FeatureLevel::SERIES_DELETION,
             CatalogCommand::CommitJob(commit) if !commit.sampled.is_zero() => {
-                FeatureLevel::TRACES_ARE_SAMPLED
+                FeatureLevel::AGE_SAMPLING
             }
             // Raising the level cannot depend on the level itself: the proposer has asked every
             // member.
@@ -475,15 +475,15 @@ impl CatalogCommand {
 }
 
 macro_rules! requests {
-    ($($request:ident => $answer:ty, $pattern:pat => $value:expr;)*) => {$(
+    ($($request:ident => $response:ty, $pattern:pat => $value:expr;)*) => {$(
         impl CatalogRequest for $request {
-            type Answer = $answer;
+            type Response = $response;
 
             fn into_command(self) -> CatalogCommand {
                 CatalogCommand::$request(self)
             }
 
-            fn answer(outcome: CommandOutcome) -> Result<$answer, CommandError> {
+            fn response(outcome: CommandOutcome) -> Result<$response, CommandError> {
                 match outcome {
                     $pattern => Ok($value),
                     CommandOutcome::Refused(error) => Err(error),
@@ -497,14 +497,14 @@ requests! {
     CreateCluster => ClusterOutcome, CommandOutcome::Cluster(outcome) => outcome;
     RegisterNode => (), CommandOutcome::NodeRegistered => ();
     IssueReplicaId => ReplicaId, CommandOutcome::Replica(replica) => replica;
-    OpenShardLog => OpenOutcome, CommandOutcome::Open(outcome) => outcome;
+    OpenShardLog => OpenLogOutcome, CommandOutcome::Open(outcome) => outcome;
     CommitFlush => FlushOutcome, CommandOutcome::Flush(outcome) => outcome;
     QuarantineBlock => QuarantineOutcome, CommandOutcome::Quarantine(outcome) => outcome;
-    NoteLead => LeadOutcome, CommandOutcome::Lead(outcome) => outcome;
+    ReportLeadership => LeadershipOutcome, CommandOutcome::Lead(outcome) => outcome;
     PlaceShard => PlacementOutcome, CommandOutcome::Place(outcome) => outcome;
     SetNodeState => (), CommandOutcome::NodeStateSet => ();
     AddGeneration => GenerationOutcome, CommandOutcome::Generation(outcome) => outcome;
-    ClaimLog => ClaimOutcome, CommandOutcome::Claim(outcome) => outcome;
+    ClaimLog => ClaimLogOutcome, CommandOutcome::Claim(outcome) => outcome;
     AcceptGap => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
     ForgetGaps => GapOutcome, CommandOutcome::Gap(outcome) => outcome;
     BeginJob => JobOutcome, CommandOutcome::Job(outcome) => outcome;
@@ -517,11 +517,11 @@ requests! {
     RemoveTenant => DeletionOutcome, CommandOutcome::Deletion(outcome) => outcome;
     SetTenant => (), CommandOutcome::TenantSet => ();
     RaiseFeatureLevel => FeatureLevel, CommandOutcome::FeatureLevel(level) => level;
-    ForgetNode => ForgetOutcome, CommandOutcome::Forget(outcome) => outcome;
+    ForgetNode => ForgetNodeOutcome, CommandOutcome::Forget(outcome) => outcome;
     Unpark => u64, CommandOutcome::Unparked(count) => count;
-    LiftQuarantine => LiftOutcome, CommandOutcome::Lift(outcome) => outcome;
-    HoldDuty => DutyOutcome, CommandOutcome::Duty(outcome) => outcome;
-    LimitTenant => (), CommandOutcome::TenantSet => ();
+    LiftQuarantine => LiftQuarantineOutcome, CommandOutcome::Lift(outcome) => outcome;
+    AcquireLease => LeaseOutcome, CommandOutcome::Lease(outcome) => outcome;
+    SetTenantLimits => (), CommandOutcome::TenantSet => ();
     SetSlo => (), CommandOutcome::TenantSet => ();
     RecordSlo => (), CommandOutcome::TenantSet => ();
     SetSampling => (), CommandOutcome::TenantSet => ();

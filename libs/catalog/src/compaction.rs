@@ -26,7 +26,7 @@ pub const JOB_LEASE_MAX: Duration = Duration::from_secs(3_600);
 pub const FAILURE_COUNT_MAX: u32 = 12;
 
 /// Added to the failure count of an object that caused a merge to fail.
-pub const STRIKES_OF_FAILURE: u32 = 4;
+pub const FAILURE_WEIGHT_ERROR: u32 = 4;
 
 /// Added to the failure count of every input when a compactor stops responding, because any of them
 /// may be the cause.

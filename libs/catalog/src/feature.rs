@@ -11,7 +11,7 @@
 //! | 1 | what there was before there were levels |
 //! | 2 | nodes that do not support the cluster's level are refused; [`crate::ForgetNode`], [`crate::Unpark`] |
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
-//! | 4 | one request foreverything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::HoldDuty`]; traces that are sampled by age; [`crate::LimitTenant`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
+//! | 4 | one request foreverything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::AcquireLease`]; traces that are sampled by age; [`crate::SetTenantLimits`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
 //! | 5 | sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased |
 
 /// A feature level, starting at 1.
@@ -22,29 +22,29 @@ impl FeatureLevel {
     /// The initial level of every cluster.
     pub const FIRST: FeatureLevel = FeatureLevel(1);
     /// Nodes of other levels are refused, and nodes can be forgotten.
-    pub const LEVELS_ARE_KEPT: FeatureLevel = FeatureLevel(2);
+    pub const LEVEL_ENFORCEMENT: FeatureLevel = FeatureLevel(2);
     /// Quarantines can be lifted, and compactions carry quarantined blocks over as they are.
-    pub const QUARANTINES_MOVE: FeatureLevel = FeatureLevel(3);
+    pub const QUARANTINE_LIFTING: FeatureLevel = FeatureLevel(3);
     /// Every node answers `LeafRequest`.
-    pub const LEAVES_ARE_ASKED_ALIKE: FeatureLevel = FeatureLevel(4);
+    pub const UNIFIED_LEAF_REQUEST: FeatureLevel = FeatureLevel(4);
     /// Rollups are kept after their spans have expired.
-    pub const ROLLUPS_STAY: FeatureLevel = FeatureLevel(4);
-    /// Nodes can hold [leases](crate::HoldDuty).
-    pub const DUTIES_ARE_HELD: FeatureLevel = FeatureLevel(4);
+    pub const ROLLUP_RETENTION: FeatureLevel = FeatureLevel(4);
+    /// Nodes can hold [leases](crate::AcquireLease).
+    pub const LEASES: FeatureLevel = FeatureLevel(4);
     /// Compactions sample traces by age.
-    pub const TRACES_ARE_SAMPLED: FeatureLevel = FeatureLevel(4);
+    pub const AGE_SAMPLING: FeatureLevel = FeatureLevel(4);
     /// Every compactor removes the rest of a trace of which another job has removed a part.
     pub const SAMPLING_ACROSS_BLOCKS: FeatureLevel = FeatureLevel(5);
     /// Tenants can have limit overrides.
-    pub const TENANTS_ARE_LIMITED: FeatureLevel = FeatureLevel(4);
+    pub const TENANT_LIMITS: FeatureLevel = FeatureLevel(4);
     /// SLOs can be set by API.
-    pub const SLOS_ARE_SET: FeatureLevel = FeatureLevel(4);
+    pub const SLO_API: FeatureLevel = FeatureLevel(4);
     /// The catalog stores the request counts of SLOs.
-    pub const SLOS_ARE_RECORDED: FeatureLevel = FeatureLevel(4);
+    pub const SLO_RECORDS: FeatureLevel = FeatureLevel(4);
     /// Sampling rules can be set by API.
-    pub const SAMPLING_IS_SET: FeatureLevel = FeatureLevel(4);
+    pub const SAMPLING_API: FeatureLevel = FeatureLevel(4);
     /// A gap is cleared when its missing entries are flushed again.
-    pub const FLUSHES_FILL_GAPS: FeatureLevel = FeatureLevel(4);
+    pub const GAP_FILLING: FeatureLevel = FeatureLevel(4);
     /// Members of the metastore honour a [`crate::RetentionPause`].
     pub const RETENTION_PAUSE: FeatureLevel = FeatureLevel(5);
     /// Series of rollups can be deleted by name.
@@ -74,7 +74,7 @@ pub struct FeatureRange {
 
 impl FeatureRange {
     /// What this release supports.
-    pub const OURS: FeatureRange =
+    pub const SUPPORTED: FeatureRange =
         FeatureRange { oldest: FeatureLevel::FIRST, newest: FeatureLevel(5) };
 
     /// Whether a node with this range can be part of a cluster of that level.

@@ -63,17 +63,17 @@ pub use changes::{CatalogChange, ChangeKind};
 pub use clew_ring::{MapGeneration, MapShard, NodeId, ShardId, ShardMap};
 pub use clocks::{CLOCKS_APART_MAX, agreed_time};
 pub use command::{
-    AbandonJob, AcceptGap, AddGeneration, BeginJob, COMMAND_BYTES_MAX, COMMAND_VERSION,
-    CatalogCommand, CatalogRequest, ClaimLog, CommitFlush, CommitJob, ConfirmDeleted,
-    CreateCluster, DeleteSeries, DeleteTraces, DeletionCounts, DropBlocks, ForgetGaps, ForgetNode,
-    HoldDuty, InputFailure, IssueReplicaId, LiftQuarantine, LimitTenant, NoteLead, OpenShardLog,
-    PlaceShard, QuarantineBlock, RaiseFeatureLevel, RecordSlo, RegisterNode, RemoveTenant,
-    RenewJob, ResumeRetention, SetNodeState, SetSampling, SetSlo, SetTenant, Unpark,
+    AbandonJob, AcceptGap, AcquireLease, AddGeneration, BeginJob, COMMAND_BYTES_MAX,
+    COMMAND_VERSION, CatalogCommand, CatalogRequest, ClaimLog, CommitFlush, CommitJob,
+    ConfirmDeleted, CreateCluster, DeleteSeries, DeleteTraces, DeletionCounts, DropBlocks,
+    ForgetGaps, ForgetNode, InputFailure, IssueReplicaId, LiftQuarantine, OpenShardLog, PlaceShard,
+    QuarantineBlock, RaiseFeatureLevel, RecordSlo, RegisterNode, RemoveTenant, RenewJob,
+    ReportLeadership, ResumeRetention, SetNodeState, SetSampling, SetSlo, SetTenant,
+    SetTenantLimits, Unpark,
 };
 pub use compaction::{
-    CompactionJob, DeadObject, FAILURE_COUNT_MAX, FAILURE_WEIGHT_TIMEOUT, FailureCount,
-    JOB_INPUTS_MAX, JOB_LEASE_MAX, JobSpec, Retention, STRIKES_OF_FAILURE, TenantJobSpec,
-    TenantSettings,
+    CompactionJob, DeadObject, FAILURE_COUNT_MAX, FAILURE_WEIGHT_ERROR, FAILURE_WEIGHT_TIMEOUT,
+    FailureCount, JOB_INPUTS_MAX, JOB_LEASE_MAX, JobSpec, Retention, TenantJobSpec, TenantSettings,
 };
 pub use deletion::{
     DELETION_NAMES_MAX, DELETION_QUERY_BYTES_MAX, DELETION_TRACES_MAX, Deletion, DeletionScope,
@@ -96,9 +96,9 @@ pub use object::{
     ROLLUP_LEVEL, TenantBlock,
 };
 pub use outcome::{
-    ClaimOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, DutyOutcome,
-    FlushOutcome, ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome,
-    LiftOutcome, OpenOutcome, PlacementOutcome, QuarantineOutcome,
+    ClaimLogOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, FlushOutcome,
+    ForgetNodeOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadershipOutcome, LeaseOutcome,
+    LiftQuarantineOutcome, OpenLogOutcome, PlacementOutcome, QuarantineOutcome,
 };
 pub use planner::{
     CompactionOptions, FeatureLevelPlan, NodeLiveness, PlannedJob, SamplingAges,

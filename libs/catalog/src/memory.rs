@@ -19,7 +19,7 @@ pub struct MemoryCatalog {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RevisionedResponse<T> {
     pub revision: u64,
-    pub answer: T,
+    pub response: T,
 }
 
 impl MemoryCatalog {
@@ -41,12 +41,12 @@ impl MemoryCatalog {
         &self,
         request: R,
         at: UnixNanos,
-    ) -> Result<RevisionedResponse<R::Answer>, CommandError> {
+    ) -> Result<RevisionedResponse<R::Response>, CommandError> {
         let command = request.into_command().encode(at);
         let mut state = self.state.lock();
         let revision = state.revision() + 1;
-        let answer = R::answer(state.apply(revision, &command))?;
-        Ok(RevisionedResponse { revision, answer })
+        let response = R::response(state.apply(revision, &command))?;
+        Ok(RevisionedResponse { revision, response })
     }
 
     pub fn read<T>(&self, inspect: impl FnOnce(&CatalogState) -> T) -> T {

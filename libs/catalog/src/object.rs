@@ -136,7 +136,7 @@ impl ObjectMeta {
     }
 
     /// Whether it contains only the rollups of expired spans.
-    pub const fn keeps_rollups(&self) -> bool {
+    pub const fn is_rollup_only(&self) -> bool {
         self.level == ROLLUP_LEVEL
     }
 

@@ -21,7 +21,7 @@ pub enum ClusterOutcome {
 
 /// The outcome of [`crate::OpenShardLog`].
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OpenOutcome {
+pub enum OpenLogOutcome {
     /// The log is open under this incarnation; a previous one is closed.
     Opened {
         /// The incarnation issued.
@@ -81,16 +81,16 @@ pub enum QuarantineOutcome {
 
 /// The outcome of [`crate::LiftQuarantine`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LiftOutcome {
+pub enum LiftQuarantineOutcome {
     /// Queries read the block again from now on.
     Lifted,
     /// The catalog has no such block, or queries read it anyway.
     NotQuarantined,
 }
 
-/// The outcome of [`crate::NoteLead`].
+/// The outcome of [`crate::ReportLeadership`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum LeadOutcome {
+pub enum LeadershipOutcome {
     /// The leadership is recorded, or already was.
     Noted,
     /// The catalog has a more recent report.
@@ -112,7 +112,7 @@ pub enum PlacementOutcome {
 
 /// The outcome of [`crate::ClaimLog`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ClaimOutcome {
+pub enum ClaimLogOutcome {
     /// The log is now the open log of the shard, or already was.
     Claimed,
     /// The shard has moved on to another incarnation.
@@ -169,16 +169,16 @@ pub enum GenerationOutcome {
 
 /// The outcome of [`crate::ForgetNode`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ForgetOutcome {
+pub enum ForgetNodeOutcome {
     /// The node was removed from the catalog.
     Forgotten,
     /// A shard has a replica there, or may still need it.
     HoldsReplicas,
 }
 
-/// The outcome of [`crate::HoldDuty`].
+/// The outcome of [`crate::AcquireLease`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum DutyOutcome {
+pub enum LeaseOutcome {
     /// The requesting node holds the lease.
     Held {
         /// The highest progress reported so far.
@@ -264,13 +264,13 @@ pub enum CommandOutcome {
     /// For [`crate::IssueReplicaId`]: the one replica ID of the disk.
     Replica(ReplicaId),
     /// For [`crate::OpenShardLog`].
-    Open(OpenOutcome),
+    Open(OpenLogOutcome),
     /// For [`crate::CommitFlush`].
     Flush(FlushOutcome),
     /// For [`crate::QuarantineBlock`].
     Quarantine(QuarantineOutcome),
-    /// For [`crate::NoteLead`].
-    Lead(LeadOutcome),
+    /// For [`crate::ReportLeadership`].
+    Lead(LeadershipOutcome),
     /// For [`crate::PlaceShard`].
     Place(PlacementOutcome),
     /// For [`crate::SetNodeState`].
@@ -283,23 +283,23 @@ pub enum CommandOutcome {
     Dropped,
     /// For [`crate::DeleteTraces`] and [`crate::RemoveTenant`].
     Deletion(DeletionOutcome),
-    /// For [`crate::SetTenant`], [`crate::LimitTenant`], [`crate::SetSlo`], [`crate::RecordSlo`]
+    /// For [`crate::SetTenant`], [`crate::SetTenantLimits`], [`crate::SetSlo`], [`crate::RecordSlo`]
     /// and [`crate::SetSampling`].
     TenantSet,
     /// For [`crate::RaiseFeatureLevel`]: the level that the cluster has.
     FeatureLevel(FeatureLevel),
     /// For [`crate::ForgetNode`].
-    Forget(ForgetOutcome),
+    Forget(ForgetNodeOutcome),
     /// For [`crate::ClaimLog`].
-    Claim(ClaimOutcome),
+    Claim(ClaimLogOutcome),
     /// For [`crate::AcceptGap`] and [`crate::ForgetGaps`].
     Gap(GapOutcome),
     /// For [`crate::Unpark`]: the number of objects whose failure count was reset.
     Unparked(u64),
     /// For [`crate::LiftQuarantine`].
-    Lift(LiftOutcome),
-    /// For [`crate::HoldDuty`].
-    Duty(DutyOutcome),
+    Lift(LiftQuarantineOutcome),
+    /// For [`crate::AcquireLease`].
+    Lease(LeaseOutcome),
     /// Retention and sampling run.
     RetentionResumed,
     /// For any command: nothing changed.

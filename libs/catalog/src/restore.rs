@@ -8,7 +8,7 @@
 //!
 //! All numbers (revisions, and with them jobs and deletions, incarnations, and replica IDs) jump
 //! ahead of everything that the lost catalog may have issued. The new catalog does not know where
-//! the logs of the shards are. Each shard waits ([`crate::ShardPlacement::awaits`]) for the leader
+//! the logs of the shards are. Each shard waits ([`crate::ShardPlacement::awaits_leader`]) for the leader
 //! of its log, and stops if that log was purged beyond the watermark.
 //!
 //! The bucket does not show which settings have changed since the backup, so the restored catalog
@@ -349,7 +349,7 @@ impl<'a> CatalogRestorer<'a> {
                 opened_by: kept.map_or(RequestId([0; 16]), |log| log.opened_by),
                 placed: Vec::new(),
                 lead: None,
-                awaits: true,
+                awaits_leader: true,
                 ahead: None,
             };
             self.state.shards.insert(shard, log);

@@ -21,7 +21,7 @@ pub struct ShardLog {
     /// The last reported leader and members; `None` before the first report.
     pub lead: Option<ShardLeadership>,
     /// Nobody has led it since the catalog was restored, so its location is unknown.
-    pub awaits: bool,
+    pub awaits_leader: bool,
     /// The log was purged up to here, beyond the watermark: the catalog is an old backup. The shard
     /// has stopped until an operator decides.
     pub ahead: Option<LogPosition>,
@@ -61,7 +61,7 @@ pub struct ShardPlacement {
     pub lead: Option<ShardLeadership>,
     /// The catalog was restored, and nobody has led the log since. Every node with a replica opens
     /// it, nobody creates a new one, and nobody removes one.
-    pub awaits: bool,
+    pub awaits_leader: bool,
 }
 
 impl ShardPlacement {

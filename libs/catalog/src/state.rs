@@ -37,7 +37,7 @@ use crate::lease::Lease;
 use crate::limits::TenantLimits;
 use crate::member::{NodeInfo, ReplicaInfo};
 use crate::object::{ObjectMeta, QuarantinedBlock};
-use crate::outcome::{CommandError, CommandOutcome, LeadOutcome};
+use crate::outcome::{CommandError, CommandOutcome, LeadershipOutcome};
 use crate::sampling::VersionedSampling;
 use crate::shard::{ShardLog, ShardPlacement};
 use crate::topology::Topology;
@@ -179,7 +179,7 @@ impl CatalogState {
             CatalogCommand::OpenShardLog(command) => self.open_shard_log(command),
             CatalogCommand::CommitFlush(command) => self.commit_flush(command),
             CatalogCommand::QuarantineBlock(command) => self.quarantine_block(command),
-            CatalogCommand::NoteLead(command) => self.record_leadership(command),
+            CatalogCommand::ReportLeadership(command) => self.record_leadership(command),
             CatalogCommand::PlaceShard(command) => self.place_shard(command),
             CatalogCommand::SetNodeState(command) => self.set_node_state(command),
             CatalogCommand::AddGeneration(command) => self.add_generation(&command),
@@ -199,8 +199,8 @@ impl CatalogState {
             CatalogCommand::ForgetGaps(command) => Ok(self.forget_gaps(command)),
             CatalogCommand::Unpark(command) => Ok(self.unpark(&command)),
             CatalogCommand::LiftQuarantine(command) => Ok(self.lift_quarantine(command)),
-            CatalogCommand::HoldDuty(command) => self.acquire_lease(command),
-            CatalogCommand::LimitTenant(command) => self.limit_tenant(command),
+            CatalogCommand::AcquireLease(command) => self.acquire_lease(command),
+            CatalogCommand::SetTenantLimits(command) => self.limit_tenant(command),
             CatalogCommand::SetSlo(command) => self.set_slo(command),
             CatalogCommand::RecordSlo(command) => self.record_slo(command),
             CatalogCommand::SetSampling(command) => self.set_sampling(command),
@@ -208,8 +208,10 @@ impl CatalogState {
             CatalogCommand::DeleteSeries(command) => self.delete_series(command),
         };
         // Reports from a deposed leader must not wake every watcher of the topology.
-        let is_stale_report =
-            matches!(result, Ok(CommandOutcome::Lead(LeadOutcome::Stale | LeadOutcome::Closed)));
+        let is_stale_report = matches!(
+            result,
+            Ok(CommandOutcome::Lead(LeadershipOutcome::Stale | LeadershipOutcome::Closed))
+        );
         if moves && result.is_ok() && !is_stale_report {
             self.topology_revision = self.revision;
         }
@@ -230,8 +232,12 @@ impl CatalogState {
     /// Nodes, shards and who leads them, and the limits of tenants.
     pub fn topology(&self) -> Topology {
         let placement = |(shard, log): (&ShardId, &ShardLog)| {
-            let ShardLog { incarnation, replicas: first, placed, lead, awaits, .. } = log.clone();
-            (*shard, ShardPlacement { shard: *shard, incarnation, first, placed, lead, awaits })
+            let ShardLog { incarnation, replicas: first, placed, lead, awaits_leader, .. } =
+                log.clone();
+            (
+                *shard,
+                ShardPlacement { shard: *shard, incarnation, first, placed, lead, awaits_leader },
+            )
         };
         Topology {
             revision: self.topology_revision,
@@ -449,7 +455,7 @@ impl CatalogState {
     /// Why nothing in the bucket may be deleted now, even if the catalog does not know it: the
     /// catalog was restored, and may still be incomplete.
     pub fn deletion_blocker(&self) -> Option<String> {
-        let waits = self.shards.iter().find(|(_, log)| log.awaits || log.ahead.is_some());
+        let waits = self.shards.iter().find(|(_, log)| log.awaits_leader || log.ahead.is_some());
         if let Some((shard, log)) = waits {
             let incarnation = log.incarnation;
             return Some(match log.ahead {

@@ -100,7 +100,7 @@ impl CompactionModel {
         }
     }
 
-    fn apply<R: CatalogRequest>(&mut self, request: R) -> R::Answer {
+    fn apply<R: CatalogRequest>(&mut self, request: R) -> R::Response {
         let index = self.state.revision() + 1;
         let bytes = request.into_command().encode(UnixNanos(self.time));
         let before = self.state.encode();
@@ -108,7 +108,7 @@ impl CompactionModel {
         let mut restored = CatalogState::decode(&before).unwrap();
         assert_eq!(restored.apply(index, &bytes), outcome);
         assert_eq!(restored.encode(), self.state.encode(), "a snapshot goes on alike");
-        R::answer(outcome).unwrap()
+        R::response(outcome).unwrap()
     }
 
     fn flush(&mut self, shard: u32, members: u8) {
@@ -221,7 +221,7 @@ impl CompactionModel {
             return;
         }
         let spec = self.jobs.remove(which % self.jobs.len());
-        self.apply(AbandonJob { job: spec.job, strikes: vec![] });
+        self.apply(AbandonJob { job: spec.job, failures: vec![] });
     }
 
     fn drop_expired(&mut self) {
@@ -325,7 +325,7 @@ proptest! {
                 CompactionStep::Wait(seconds) => model.time += seconds * SECOND,
                 CompactionStep::Silent => {
                     for job in model.state.expired_jobs(&options(), UnixNanos(model.time)) {
-                        model.apply(AbandonJob { job, strikes: vec![] });
+                        model.apply(AbandonJob { job, failures: vec![] });
                     }
                 }
             }
@@ -430,26 +430,26 @@ fn an_object_that_keeps_failing_is_parked() {
         let spec = model.jobs.pop().unwrap();
         assert!(spec.inputs.iter().any(|input| input.key == poison));
         let reason = "checksum mismatch".to_owned();
-        let strike = InputFailure { object: poison, count: STRIKES_OF_FAILURE, reason };
-        let abandon = AbandonJob { job: spec.job, strikes: vec![strike] };
+        let strike = InputFailure { object: poison, count: FAILURE_WEIGHT_ERROR, reason };
+        let abandon = AbandonJob { job: spec.job, failures: vec![strike] };
         assert_eq!(model.apply(abandon), JobOutcome::Abandoned);
     }
     model.begin(9);
     assert!(model.jobs.is_empty(), "too few are left to merge");
-    let (key, strikes) = model.state.failure_counts().next().unwrap();
-    assert_eq!((*key, strikes.is_parked()), (poison, true));
+    let (key, failures) = model.state.failure_counts().next().unwrap();
+    assert_eq!((*key, failures.is_parked()), (poison, true));
     model.flush(0, 7);
     model.begin(10);
     assert!(model.jobs[0].inputs.iter().all(|input| input.key != poison));
     model.check();
     // After a repair, the object is merged again and its failure count starts at zero.
-    model.apply(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT });
+    model.apply(RaiseFeatureLevel { to: FeatureLevel::LEVEL_ENFORCEMENT });
     let unpark = Unpark { objects: vec![poison] };
     assert_eq!(model.apply(unpark.clone()), 1);
     assert_eq!(model.state.failure_counts().count(), 0);
     assert_eq!(model.apply(unpark), 0, "once is enough");
     let job = model.jobs.remove(0);
-    model.apply(AbandonJob { job: job.job, strikes: vec![] });
+    model.apply(AbandonJob { job: job.job, failures: vec![] });
     model.begin(11);
     assert!(model.jobs[0].inputs.iter().any(|input| input.key == poison));
     model.check();
@@ -563,7 +563,7 @@ fn rollups_replace_expired_spans() {
         drops.map_or(0, |drops| drops.objects.len())
     };
     assert_eq!(drops(&model, 0), 2, "there may be nodes that do not know such objects");
-    model.apply(RaiseFeatureLevel { to: FeatureLevel::ROLLUPS_STAY });
+    model.apply(RaiseFeatureLevel { to: FeatureLevel::ROLLUP_RETENTION });
     assert_eq!(drops(&model, 0), 0, "a job comes first");
     assert_eq!(drops(&model, 3_700), 2, "if one comes");
     let PlannedJob { inputs, level } =
@@ -612,7 +612,7 @@ fn merged_objects_are_sampled_once_for_each_age() {
         model.state.plan_job(&options, now).map(|plan| plan.inputs)
     };
     assert_eq!(plan(&model, 100), None, "there may be nodes that cannot do that");
-    model.apply(RaiseFeatureLevel { to: FeatureLevel::TRACES_ARE_SAMPLED });
+    model.apply(RaiseFeatureLevel { to: FeatureLevel::AGE_SAMPLING });
     assert_eq!((plan(&model, 1), plan(&model, 3)), (None, Some(vec![merged.key])));
     // Parts of its traces may be in flushes of any shard.
     model.flush(0, 7);

@@ -52,13 +52,13 @@ fn apply<R: CatalogRequest>(
     state: &mut CatalogState,
     at: UnixNanos,
     request: R,
-) -> Result<R::Answer, CommandError> {
+) -> Result<R::Response, CommandError> {
     let outcome = state.apply(state.revision() + 1, &request.into_command().encode(at));
     // Whatever matters has to survive a snapshot.
     let reopened = CatalogState::decode(&state.encode()).unwrap();
     assert_eq!(reopened.retention_pause(), state.retention_pause());
     assert!(reopened.deletions().eq(state.deletions()));
-    R::answer(outcome)
+    R::response(outcome)
 }
 
 fn object() -> ObjectMeta {
@@ -95,7 +95,7 @@ fn catalog(level: u32) -> CatalogState {
         zone: String::new(),
         capacity: 1,
         roles: RoleSet::ALL,
-        features: FeatureRange::OURS,
+        features: FeatureRange::SUPPORTED,
     };
     let (replicas, request) = (vec![ReplicaId(1)], RequestId([1; 16]));
     let commands = [
@@ -211,8 +211,8 @@ fn only_a_setting_that_changes_asks_for_a_backup() {
         SetTenant { tenant: tenant(), settings: TenantSettings::default() }.into_command(),
         SetSampling { tenant: tenant(), sampling: Some(TenantSampling::default()) }.into_command(),
         SetSampling { tenant: tenant(), sampling: None }.into_command(),
-        LimitTenant { tenant: tenant(), limits }.into_command(),
-        LimitTenant { tenant: tenant(), limits: TenantLimits::default() }.into_command(),
+        SetTenantLimits { tenant: tenant(), limits }.into_command(),
+        SetTenantLimits { tenant: tenant(), limits: TenantLimits::default() }.into_command(),
         slo("{}").into_command(),
         slo("").into_command(),
     ] {

@@ -221,8 +221,11 @@ fn a_node_is_forgotten_unless_a_shard_needs_it() {
         "{error}"
     );
     apply(&mut state, &raise(2));
-    assert_eq!(apply(&mut state, &forget(0)), CommandOutcome::Forget(ForgetOutcome::HoldsReplicas));
-    assert_eq!(apply(&mut state, &forget(1)), CommandOutcome::Forget(ForgetOutcome::Forgotten));
+    assert_eq!(
+        apply(&mut state, &forget(0)),
+        CommandOutcome::Forget(ForgetNodeOutcome::HoldsReplicas)
+    );
+    assert_eq!(apply(&mut state, &forget(1)), CommandOutcome::Forget(ForgetNodeOutcome::Forgotten));
     assert_eq!(apply(&mut state, &forget(1)), CommandOutcome::Refused(CommandError::UnknownNode));
     let left: Vec<_> = state.nodes().map(|info| info.node.clone()).collect();
     assert_eq!(left, [node(0)]);
@@ -233,8 +236,8 @@ fn a_lease_has_one_holder_at_a_time() {
     let mut state = new_cluster();
     apply(&mut state, &raise(4));
     let mut hold = |at: u64, number: u8, seconds: u64, progress: u64| {
-        let command = CatalogCommand::HoldDuty(HoldDuty {
-            duty: "slo".to_owned(),
+        let command = CatalogCommand::AcquireLease(AcquireLease {
+            name: "slo".to_owned(),
             node: node(number),
             time: std::time::Duration::from_secs(seconds),
             progress,
@@ -242,8 +245,8 @@ fn a_lease_has_one_holder_at_a_time() {
         let index = state.revision() + 1;
         state.apply(index, &command.encode(UnixNanos::from_seconds(at)))
     };
-    let held = |progress: u64| CommandOutcome::Duty(DutyOutcome::Held { progress });
-    let taken = CommandOutcome::Duty(DutyOutcome::Taken);
+    let held = |progress: u64| CommandOutcome::Lease(LeaseOutcome::Held { progress });
+    let taken = CommandOutcome::Lease(LeaseOutcome::Taken);
     assert_eq!(hold(100, 1, 45, 7), held(7));
     assert_eq!(hold(120, 2, 45, 0), taken);
     // The holder can renew the lease, and progress never decreases.
@@ -260,8 +263,9 @@ fn a_lease_has_one_holder_at_a_time() {
 fn every_process_learns_the_limits_of_tenants() {
     let mut state = new_cluster();
     let tenant = clew_model::TenantId::parse("anvil").unwrap();
-    let limit =
-        |limits| CatalogCommand::LimitTenant(LimitTenant { tenant: tenant.clone(), limits });
+    let limit = |limits| {
+        CatalogCommand::SetTenantLimits(SetTenantLimits { tenant: tenant.clone(), limits })
+    };
     let limits = TenantLimits { rate_spans: Some(10), ..TenantLimits::default() };
     let too_early = apply(&mut state, &limit(limits));
     assert!(

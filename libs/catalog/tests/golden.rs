@@ -66,7 +66,7 @@ fn history() -> Vec<(UnixNanos, CatalogCommand)> {
             tenant: TenantId::parse("bellows").unwrap(),
             reason: "footer checksum differs".to_owned(),
         }),
-        CatalogCommand::NoteLead(NoteLead {
+        CatalogCommand::ReportLeadership(ReportLeadership {
             shard: ShardId(1),
             incarnation: Incarnation(1),
             lead: ShardLeadership {
@@ -146,9 +146,9 @@ fn object_lifecycle(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Catalog
         begin(vec![third], 0xf3),
         CatalogCommand::AbandonJob(AbandonJob {
             job: JobId(19),
-            strikes: vec![InputFailure {
+            failures: vec![InputFailure {
                 object: third,
-                count: STRIKES_OF_FAILURE,
+                count: FAILURE_WEIGHT_ERROR,
                 reason: "checksum mismatch".to_owned(),
             }],
         }),
@@ -170,7 +170,7 @@ fn object_lifecycle(object: &dyn Fn(u64, u64, u64) -> ObjectMeta) -> Vec<Catalog
             node: NodeId::parse("ingester-0").unwrap(),
             holds: Some(ReplicaId(77)),
         }),
-        CatalogCommand::NoteLead(NoteLead {
+        CatalogCommand::ReportLeadership(ReportLeadership {
             shard: ShardId(1),
             incarnation: Incarnation(1),
             lead: ShardLeadership {
@@ -204,13 +204,15 @@ fn since_level_2() -> Vec<(UnixNanos, CatalogCommand)> {
             roles,
             features: FeatureRange {
                 oldest: FeatureLevel::FIRST,
-                newest: FeatureLevel::LEVELS_ARE_KEPT,
+                newest: FeatureLevel::LEVEL_ENFORCEMENT,
             },
         })
     };
     let commands = vec![
         register(kept, RoleSet::ALL),
-        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT }),
+        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel {
+            to: FeatureLevel::LEVEL_ENFORCEMENT,
+        }),
         register(gone, RoleSet::QUERIER),
         CatalogCommand::ForgetNode(ForgetNode { node: NodeId::parse(gone).unwrap() }),
         CatalogCommand::Unpark(Unpark {
@@ -226,7 +228,9 @@ fn since_level_3() -> Vec<(UnixNanos, CatalogCommand)> {
     let damaged = ObjectKey::flush(ShardId(1), Incarnation(1), 1_800, 0xbeef);
     let tenant = TenantId::parse("anvil").unwrap();
     let commands = vec![
-        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel::QUARANTINES_MOVE }),
+        CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel {
+            to: FeatureLevel::QUARANTINE_LIFTING,
+        }),
         CatalogCommand::QuarantineBlock(QuarantineBlock {
             object: damaged,
             tenant: tenant.clone(),
@@ -240,16 +244,16 @@ fn since_level_3() -> Vec<(UnixNanos, CatalogCommand)> {
 
 /// The commands of feature level 4.
 fn since_level_4() -> Vec<(UnixNanos, CatalogCommand)> {
-    let to = FeatureLevel::LEAVES_ARE_ASKED_ALIKE;
+    let to = FeatureLevel::UNIFIED_LEAF_REQUEST;
     let commands = vec![
         CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }),
-        CatalogCommand::HoldDuty(HoldDuty {
-            duty: "remote-write/anvil".to_owned(),
+        CatalogCommand::AcquireLease(AcquireLease {
+            name: "remote-write/anvil".to_owned(),
             node: NodeId::parse("querier-1").unwrap(),
             time: Duration::from_secs(45),
             progress: 29_000_000,
         }),
-        CatalogCommand::LimitTenant(LimitTenant {
+        CatalogCommand::SetTenantLimits(SetTenantLimits {
             tenant: TenantId::parse("anvil").unwrap(),
             limits: TenantLimits {
                 rate_bytes: Some(5 << 20),

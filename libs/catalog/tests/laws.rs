@@ -61,7 +61,7 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
                 zone: String::new(),
                 capacity,
                 roles: RoleSet::ALL,
-                features: FeatureRange::OURS,
+                features: FeatureRange::SUPPORTED,
             })
         }),
         2 => (0..4u8, node.clone()).prop_map(|(disk, node)| {
@@ -81,7 +81,7 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
         }),
         3 => (0..3u32, 0..6u64, 0..4u64, 0..4u64, prop::collection::vec(1..5u64, 0..4)).prop_map(
             |(shard, incarnation, term, members_index, voters)| {
-                CatalogCommand::NoteLead(NoteLead {
+                CatalogCommand::ReportLeadership(ReportLeadership {
                     shard: ShardId(shard),
                     incarnation: Incarnation(incarnation),
                     lead: ShardLeadership {
@@ -122,9 +122,9 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
                 }
             }
         }),
-        1 => (0..3u8, 0..2u8, 0..400u64, 0..9u64).prop_map(|(duty, node, nanos, progress)| {
-            CatalogCommand::HoldDuty(HoldDuty {
-                duty: format!("duty-{duty}"),
+        1 => (0..3u8, 0..2u8, 0..400u64, 0..9u64).prop_map(|(lease, node, nanos, progress)| {
+            CatalogCommand::AcquireLease(AcquireLease {
+                name: format!("duty-{lease}"),
                 node: NodeId::parse(&format!("node-{node}")).unwrap(),
                 time: std::time::Duration::from_nanos(nanos),
                 progress,
@@ -132,7 +132,7 @@ fn any_command() -> impl Strategy<Value = CatalogCommand> {
         }),
         1 => (0..3usize, prop::option::of(0..3u64)).prop_map(|(owner, burst_spans)| {
             let limits = TenantLimits { burst_spans, ..TenantLimits::default() };
-            CatalogCommand::LimitTenant(LimitTenant { tenant: tenant(owner), limits })
+            CatalogCommand::SetTenantLimits(SetTenantLimits { tenant: tenant(owner), limits })
         }),
         1 => (0..3usize, "[ab]", "[{}]{0,2}").prop_map(|(owner, name, document)| {
             CatalogCommand::SetSlo(SetSlo { tenant: tenant(owner), name, document })
@@ -173,10 +173,10 @@ fn catalog_with_open_logs() -> CatalogState {
             zone: "a".to_owned(),
             capacity: 1,
             roles: RoleSet::ALL,
-            features: FeatureRange::OURS,
+            features: FeatureRange::SUPPORTED,
         }),
         CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel {
-            to: FeatureLevel::LEAVES_ARE_ASKED_ALIKE,
+            to: FeatureLevel::UNIFIED_LEAF_REQUEST,
         }),
         CatalogCommand::IssueReplicaId(IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }),
     ];
@@ -290,9 +290,9 @@ proptest! {
                 (CommandOutcome::Flush(FlushOutcome::Applied), second) => {
                     prop_assert_eq!(second, &CommandOutcome::Flush(FlushOutcome::AlreadyApplied));
                 }
-                (CommandOutcome::Open(OpenOutcome::Opened { incarnation }), second) => {
+                (CommandOutcome::Open(OpenLogOutcome::Opened { incarnation }), second) => {
                     let incarnation = *incarnation;
-                    prop_assert_eq!(second, &CommandOutcome::Open(OpenOutcome::AlreadyOpened { incarnation }));
+                    prop_assert_eq!(second, &CommandOutcome::Open(OpenLogOutcome::AlreadyOpened { incarnation }));
                 }
                 (CommandOutcome::Cluster(ClusterOutcome::Created), second) => {
                     prop_assert_eq!(second, &CommandOutcome::Cluster(ClusterOutcome::AlreadyCreated));
@@ -301,8 +301,8 @@ proptest! {
                     let again = QuarantineOutcome::AlreadyQuarantined;
                     prop_assert_eq!(second, &CommandOutcome::Quarantine(again));
                 }
-                (CommandOutcome::Lift(LiftOutcome::Lifted), second) => {
-                    prop_assert_eq!(second, &CommandOutcome::Lift(LiftOutcome::NotQuarantined));
+                (CommandOutcome::Lift(LiftQuarantineOutcome::Lifted), second) => {
+                    prop_assert_eq!(second, &CommandOutcome::Lift(LiftQuarantineOutcome::NotQuarantined));
                 }
                 (CommandOutcome::Gap(GapOutcome::Done), second) => {
                     prop_assert_eq!(second, &CommandOutcome::Gap(GapOutcome::None));

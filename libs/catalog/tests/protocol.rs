@@ -8,8 +8,8 @@ const AT: UnixNanos = UnixNanos(1_700_000_000_000_000_000);
 
 fn create(catalog: &MemoryCatalog) {
     let request = CreateCluster { cluster: ClusterId([1; 16]), shard_count: 4 };
-    let answer = catalog.propose(request, AT).unwrap().answer;
-    assert_eq!(answer, ClusterOutcome::Created);
+    let response = catalog.propose(request, AT).unwrap().response;
+    assert_eq!(response, ClusterOutcome::Created);
 }
 
 fn register(catalog: &MemoryCatalog, node: &str) -> NodeId {
@@ -50,14 +50,14 @@ fn pods_that_come_and_go_under_new_names_do_not_fill_the_catalog() {
     assert!(names.contains(&"querier-4999".to_owned()) && !names.contains(&"querier-0".to_owned()));
 }
 
-fn open(catalog: &MemoryCatalog, replaces: Option<u64>, request: u8) -> OpenOutcome {
+fn open(catalog: &MemoryCatalog, replaces: Option<u64>, request: u8) -> OpenLogOutcome {
     let request = OpenShardLog {
         shard: ShardId(2),
         replicas: vec![ReplicaId(1)],
         replaces: replaces.map(Incarnation),
         request: RequestId([request; 16]),
     };
-    catalog.propose(request, AT).unwrap().answer
+    catalog.propose(request, AT).unwrap().response
 }
 
 /// A catalog with one node, one replica and shard 2 open as incarnation 1.
@@ -66,9 +66,9 @@ fn catalog_with_open_shard() -> MemoryCatalog {
     create(&catalog);
     let node = register(&catalog, "ingester-0");
     let disk = DiskId([5; 16]);
-    let replica = catalog.propose(IssueReplicaId { disk, node, holds: None }, AT).unwrap().answer;
+    let replica = catalog.propose(IssueReplicaId { disk, node, holds: None }, AT).unwrap().response;
     assert_eq!(replica, ReplicaId(1));
-    assert_eq!(open(&catalog, None, 1), OpenOutcome::Opened { incarnation: Incarnation(1) });
+    assert_eq!(open(&catalog, None, 1), OpenLogOutcome::Opened { incarnation: Incarnation(1) });
     catalog
 }
 
@@ -105,7 +105,7 @@ fn position(index: u64) -> LogPosition {
 }
 
 fn commit(catalog: &MemoryCatalog, flush: CommitFlush) -> FlushOutcome {
-    catalog.propose(flush, AT).unwrap().answer
+    catalog.propose(flush, AT).unwrap().response
 }
 
 #[test]
@@ -117,8 +117,8 @@ fn nothing_works_before_the_cluster_exists() {
     create(&catalog);
     assert_eq!(catalog.read(|s| s.shard_map().newest().unwrap().shards().len()), 4);
     let other = CreateCluster { cluster: ClusterId([2; 16]), shard_count: 9 };
-    let answer = catalog.propose(other, AT).unwrap().answer;
-    assert_eq!(answer, ClusterOutcome::Different { cluster: ClusterId([1; 16]) });
+    let response = catalog.propose(other, AT).unwrap().response;
+    assert_eq!(response, ClusterOutcome::Different { cluster: ClusterId([1; 16]) });
     assert_eq!(catalog.read(|s| s.shard_map().newest().unwrap().shards().len()), 4);
 }
 
@@ -153,10 +153,10 @@ fn a_flush_moves_the_watermark_to_its_end() {
 fn a_new_incarnation_fences_the_old_one() {
     let catalog = catalog_with_open_shard();
     assert_eq!(commit(&catalog, flush(1, 0, 10, 1)), FlushOutcome::Applied);
-    assert_eq!(open(&catalog, None, 2), OpenOutcome::Conflict { current: Some(Incarnation(1)) });
-    assert_eq!(open(&catalog, Some(1), 2), OpenOutcome::Opened { incarnation: Incarnation(2) });
+    assert_eq!(open(&catalog, None, 2), OpenLogOutcome::Conflict { current: Some(Incarnation(1)) });
+    assert_eq!(open(&catalog, Some(1), 2), OpenLogOutcome::Opened { incarnation: Incarnation(2) });
     let again = open(&catalog, Some(1), 2);
-    assert_eq!(again, OpenOutcome::AlreadyOpened { incarnation: Incarnation(2) });
+    assert_eq!(again, OpenLogOutcome::AlreadyOpened { incarnation: Incarnation(2) });
     let closed = FlushOutcome::IncarnationClosed { current: Incarnation(2) };
     assert_eq!(commit(&catalog, flush(1, 10, 20, 1)), closed);
     assert_eq!(commit(&catalog, flush(1, 0, 10, 1)), FlushOutcome::AlreadyApplied);
@@ -176,8 +176,8 @@ fn logs_open_only_on_issued_replicas_of_known_shards() {
         replaces: None,
         request: RequestId([9; 16]),
     };
-    let answer = catalog.propose(request(4, &[1]), AT).unwrap().answer;
-    assert_eq!(answer, OpenOutcome::UnknownShard);
+    let response = catalog.propose(request(4, &[1]), AT).unwrap().response;
+    assert_eq!(response, OpenLogOutcome::UnknownShard);
     let refused = |replicas| catalog.propose(request(0, replicas), AT).unwrap_err();
     assert_eq!(refused(&[1, 2]), CommandError::UnknownReplica { replica: ReplicaId(2) });
     assert_eq!(refused(&[]).kind(), ErrorKind::Invalid);
@@ -189,7 +189,7 @@ fn a_replica_id_stays_with_its_disk() {
     let catalog = catalog_with_open_shard();
     let other = register(&catalog, "ingester-1");
     let issue = |disk, node| {
-        catalog.propose(IssueReplicaId { disk, node, holds: None }, AT).unwrap().answer
+        catalog.propose(IssueReplicaId { disk, node, holds: None }, AT).unwrap().response
     };
     assert_eq!(issue(DiskId([5; 16]), other.clone()), ReplicaId(1));
     assert_eq!(issue(DiskId([6; 16]), other.clone()), ReplicaId(2));
@@ -210,13 +210,13 @@ fn a_damaged_block_is_listed_and_left_out() {
     let object = ObjectKey::flush(ShardId(2), Incarnation(1), 10, 1);
     let request =
         |object| QuarantineBlock { object, tenant: TenantId::single(), reason: "é".repeat(600) };
-    let answer = catalog.propose(request(object), AT).unwrap().answer;
-    assert_eq!(answer, QuarantineOutcome::Quarantined);
-    let answer = catalog.propose(request(object), AT).unwrap().answer;
-    assert_eq!(answer, QuarantineOutcome::AlreadyQuarantined);
+    let response = catalog.propose(request(object), AT).unwrap().response;
+    assert_eq!(response, QuarantineOutcome::Quarantined);
+    let response = catalog.propose(request(object), AT).unwrap().response;
+    assert_eq!(response, QuarantineOutcome::AlreadyQuarantined);
     let unknown = ObjectKey::flush(ShardId(2), Incarnation(1), 11, 1);
-    let answer = catalog.propose(request(unknown), AT).unwrap().answer;
-    assert_eq!(answer, QuarantineOutcome::UnknownBlock);
+    let response = catalog.propose(request(unknown), AT).unwrap().response;
+    assert_eq!(response, QuarantineOutcome::UnknownBlock);
     let view = catalog.read(|state| state.view(std::slice::from_ref(&tenant)));
     assert_eq!(view.blocks(&tenant).count(), 0);
     let damaged: Vec<_> = view.quarantined(&tenant).collect();
@@ -238,14 +238,17 @@ fn a_lifted_quarantine_is_forgotten_by_the_catalog_and_its_readers() {
     let mut reader = catalog.read(|state| state.view(&[]));
     let refused = catalog.propose(lift(), AT).unwrap_err();
     assert!(matches!(refused, CommandError::NotYet { .. }), "older releases would misread it");
-    catalog.propose(RaiseFeatureLevel { to: FeatureLevel::QUARANTINES_MOVE }, AT).unwrap();
+    catalog.propose(RaiseFeatureLevel { to: FeatureLevel::QUARANTINE_LIFTING }, AT).unwrap();
     let listed: Vec<_> = catalog.read(|state| {
         let listed = state.quarantined();
         listed.map(|(q, object)| (q.reason.clone(), object.key)).collect()
     });
     assert_eq!(listed, [("checksum".to_owned(), object)]);
-    assert_eq!(catalog.propose(lift(), AT).unwrap().answer, LiftOutcome::Lifted);
-    assert_eq!(catalog.propose(lift(), AT).unwrap().answer, LiftOutcome::NotQuarantined);
+    assert_eq!(catalog.propose(lift(), AT).unwrap().response, LiftQuarantineOutcome::Lifted);
+    assert_eq!(
+        catalog.propose(lift(), AT).unwrap().response,
+        LiftQuarantineOutcome::NotQuarantined
+    );
     assert_eq!(catalog.read(|state| state.quarantined().count()), 0);
     let (revision, changes) =
         catalog.read(|state| (state.revision(), state.changes_since(reader.revision).unwrap()));
@@ -255,8 +258,8 @@ fn a_lifted_quarantine_is_forgotten_by_the_catalog_and_its_readers() {
     assert_eq!(reader, catalog.read(|state| state.view(&[])));
     assert_eq!(reader.blocks(&tenant).map(|(object, _)| object.key).collect::<Vec<_>>(), [object]);
     // Damaged again, it is quarantined again.
-    let answer = catalog.propose(quarantine(), AT).unwrap().answer;
-    assert_eq!(answer, QuarantineOutcome::Quarantined);
+    let response = catalog.propose(quarantine(), AT).unwrap().response;
+    assert_eq!(response, QuarantineOutcome::Quarantined);
 }
 
 #[test]

@@ -51,7 +51,7 @@ impl RestoreModel {
             zone: String::new(),
             capacity: 1,
             roles: RoleSet::ALL,
-            features: FeatureRange::OURS,
+            features: FeatureRange::SUPPORTED,
         }));
         let disk = DiskId([1; 16]);
         model.apply(CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node, holds: None }));
@@ -77,7 +77,10 @@ impl RestoreModel {
         let replicas = vec![ReplicaId(1)];
         let open = OpenShardLog { shard, replicas, replaces, request };
         let outcome = self.apply(CatalogCommand::OpenShardLog(open));
-        assert!(matches!(outcome, CommandOutcome::Open(OpenOutcome::Opened { .. })), "{outcome:?}");
+        assert!(
+            matches!(outcome, CommandOutcome::Open(OpenLogOutcome::Opened { .. })),
+            "{outcome:?}"
+        );
     }
 
     fn store(
@@ -347,7 +350,7 @@ fn check_reads(model: &RestoreModel, restored: &RestoredCatalog) -> Result<(), T
 fn check_watermarks(model: &RestoreModel, restored: &RestoredCatalog) -> Result<(), TestCaseError> {
     for (shard, log) in restored.state.shard_logs() {
         let lost = model.state.shard_log(shard).unwrap();
-        prop_assert!(log.awaits && log.lead.is_none());
+        prop_assert!(log.awaits_leader && log.lead.is_none());
         if log.incarnation == lost.incarnation {
             prop_assert!(log.watermark.index >= lost.watermark.index);
         } else {
@@ -670,7 +673,10 @@ fn report_leadership(
         voters: vec![ReplicaId(1)],
         learners: vec![],
     };
-    propose(state, CatalogCommand::NoteLead(NoteLead { shard, incarnation, lead, flushed }))
+    propose(
+        state,
+        CatalogCommand::ReportLeadership(ReportLeadership { shard, incarnation, lead, flushed }),
+    )
 }
 
 #[test]
@@ -688,10 +694,10 @@ fn a_log_purged_beyond_the_backup_waits_until_the_gap_is_accepted() {
     let flushed = LogPosition { term: 1, leader: 1, index: 12 };
     assert_eq!(
         report_leadership(&mut state, shard, flushed),
-        CommandOutcome::Lead(LeadOutcome::Noted)
+        CommandOutcome::Lead(LeadershipOutcome::Noted)
     );
     let log = state.shard_log(shard).unwrap();
-    assert_eq!((log.ahead, log.watermark.index, log.awaits), (Some(flushed), 5, false));
+    assert_eq!((log.ahead, log.watermark.index, log.awaits_leader), (Some(flushed), 5, false));
     assert_eq!(log.placed, [ReplicaId(1)]);
     // Nothing that the catalog does not know may be called dead now.
     assert!(state.deletion_blocker().is_some());
@@ -720,7 +726,7 @@ fn a_log_purged_beyond_the_backup_waits_until_the_gap_is_accepted() {
 #[test]
 fn entries_that_are_flushed_again_are_not_lost() {
     let (shard, incarnation) = (ShardId(0), Incarnation(1));
-    let to = FeatureLevel::FLUSHES_FILL_GAPS;
+    let to = FeatureLevel::GAP_FILLING;
     for is_raised_before in [true, false] {
         let mut model = RestoreModel::new();
         if is_raised_before {
@@ -779,24 +785,24 @@ fn logs_disks_and_shards_newer_than_the_backup_are_adopted() {
         let (shard, incarnation) = (ShardId(shard), Incarnation(incarnation));
         CatalogCommand::ClaimLog(ClaimLog { shard, incarnation, replica: ReplicaId(2) })
     };
-    let claimed = CommandOutcome::Claim(ClaimOutcome::Claimed);
+    let claimed = CommandOutcome::Claim(ClaimLogOutcome::Claimed);
     assert_eq!(propose(&mut state, claim(1, 3)), claimed);
     assert_eq!(propose(&mut state, claim(1, 3)), claimed);
     assert_eq!(state.shard_log(ShardId(1)).unwrap().incarnation, Incarnation(3));
-    let closed = CommandOutcome::Claim(ClaimOutcome::Closed { current: Incarnation(3) });
+    let closed = CommandOutcome::Claim(ClaimLogOutcome::Closed { current: Incarnation(3) });
     assert_eq!(propose(&mut state, claim(1, 2)), closed);
-    let unknown = CommandOutcome::Claim(ClaimOutcome::UnknownShard);
+    let unknown = CommandOutcome::Claim(ClaimLogOutcome::UnknownShard);
     assert_eq!(propose(&mut state, claim(1, u64::MAX)), unknown);
     assert_eq!(propose(&mut state, claim(9, 1)), unknown);
     // Once the shard has a leader, its log can no longer be replaced by a claim.
     report_leadership(&mut state, ShardId(1), LogPosition::default());
     let closed = propose(&mut state, claim(1, 5));
-    assert!(matches!(closed, CommandOutcome::Claim(ClaimOutcome::Closed { .. })), "{closed:?}");
+    assert!(matches!(closed, CommandOutcome::Claim(ClaimLogOutcome::Closed { .. })), "{closed:?}");
     // New incarnations are beyond all that the lost catalog can have issued.
     let replaces = Some(Incarnation(3));
     let (shard, replicas, request) = (ShardId(1), vec![ReplicaId(2)], RequestId([77; 16]));
     let open = OpenShardLog { shard, replicas, replaces, request };
-    let CommandOutcome::Open(OpenOutcome::Opened { incarnation }) =
+    let CommandOutcome::Open(OpenLogOutcome::Opened { incarnation }) =
         propose(&mut state, CatalogCommand::OpenShardLog(open))
     else {
         panic!("not opened")

@@ -35,7 +35,7 @@ impl ApplyError {
     }
 
     /// Converts to a service error, with the reason `refused` if the catalog refused the command.
-    pub fn into_problem(self, refused: &'static str) -> ServiceError {
+    pub fn into_service_error(self, refused: &'static str) -> ServiceError {
         match self {
             ApplyError::Metastore(error) => error,
             ApplyError::Refused(refusal) => {
@@ -47,7 +47,7 @@ impl ApplyError {
 
 impl From<ApplyError> for ServiceError {
     fn from(error: ApplyError) -> ServiceError {
-        error.into_problem("refused")
+        error.into_service_error("refused")
     }
 }
 
@@ -78,7 +78,7 @@ impl MetastoreClient {
     ///
     /// # Errors
     /// [`ApplyError`], which says whether the command may have been applied.
-    pub async fn apply<R: CatalogRequest>(&self, request: R) -> Result<R::Answer, ApplyError> {
+    pub async fn apply<R: CatalogRequest>(&self, request: R) -> Result<R::Response, ApplyError> {
         Ok(self.apply_at(request).await?.1)
     }
 
@@ -89,12 +89,12 @@ impl MetastoreClient {
     pub async fn apply_at<R: CatalogRequest>(
         &self,
         request: R,
-    ) -> Result<(u64, R::Answer), ApplyError> {
+    ) -> Result<(u64, R::Response), ApplyError> {
         let command = Bytes::from(request.into_command().encode(self.clock.now_unix()));
         let mut client = self.client.clone();
         let response = self.call(Box::pin(client.apply(ApplyRequest { command }))).await?;
         let outcome = CommandOutcome::decode(&response.outcome).map_err(decode_error)?;
-        Ok((response.revision, R::answer(outcome)?))
+        Ok((response.revision, R::response(outcome)?))
     }
 
     /// Reads a part of the catalog.

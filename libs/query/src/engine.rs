@@ -130,7 +130,7 @@ impl<'a> QueryMeter<'a> {
     /// Records decoded traces.
     ///
     /// # Errors
-    /// [`QueryError::TooMuch`].
+    /// [`QueryError::LimitExceeded`].
     pub(crate) fn record_decoded(&mut self, traces: &[Trace]) -> Result<(), QueryError> {
         self.inspected.traces += traces.len() as u64;
         for trace in traces {
@@ -140,10 +140,13 @@ impl<'a> QueryMeter<'a> {
         let limits = self.limits;
         if self.inspected.bytes > limits.inspected_bytes_max {
             let limit = limits.inspected_bytes_max;
-            return Err(QueryError::TooMuch { what: "bytes of spans", limit });
+            return Err(QueryError::LimitExceeded { what: "bytes of spans", limit });
         }
         if self.inspected.spans > limits.inspected_spans_max {
-            return Err(QueryError::TooMuch { what: "spans", limit: limits.inspected_spans_max });
+            return Err(QueryError::LimitExceeded {
+                what: "spans",
+                limit: limits.inspected_spans_max,
+            });
         }
         Ok(())
     }

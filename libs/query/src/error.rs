@@ -25,7 +25,7 @@ pub enum QueryError {
     #[error(
         "the query reads more than {limit} {what}; use a shorter time range or a narrower filter"
     )]
-    TooMuch {
+    LimitExceeded {
         /// What the limit applies to, as a plural.
         what: &'static str,
         limit: u64,
@@ -77,7 +77,7 @@ impl QueryError {
             QueryError::Parse(_)
             | QueryError::BadRequest { .. }
             | QueryError::Evaluate(_)
-            | QueryError::TooMuch { .. }
+            | QueryError::LimitExceeded { .. }
             | QueryError::TooManySeries { .. }
             | QueryError::TooManySamples { .. } => ErrorKind::Invalid,
             QueryError::Memory(refused) => refused.kind(),
@@ -98,11 +98,11 @@ impl QueryError {
     }
 
     /// Whether the error fails the whole query, as opposed to one of its sources.
-    pub fn is_of_query(&self) -> bool {
+    pub fn fails_whole_query(&self) -> bool {
         matches!(
             self,
             QueryError::Evaluate(_)
-                | QueryError::TooMuch { .. }
+                | QueryError::LimitExceeded { .. }
                 | QueryError::TooManySeries { .. }
                 | QueryError::TooManySamples { .. }
                 | QueryError::Memory(_)
@@ -114,7 +114,7 @@ impl QueryError {
     /// # Errors
     /// The error, if it ends the query.
     pub(crate) fn into_source_error(self) -> Result<QueryError, QueryError> {
-        if self.is_of_query() { Err(self) } else { Ok(self) }
+        if self.fails_whole_query() { Err(self) } else { Ok(self) }
     }
 
     pub(crate) fn bad_request(field: &'static str, reason: impl Into<String>) -> QueryError {

@@ -58,7 +58,7 @@ pub struct PartialMetrics {
     counts: SpanAggregates,
     /// Split traces that may count.
     pub split: Vec<TraceId>,
-    told: CountedSpanIds,
+    counted_spans: CountedSpanIds,
     pub inspected: Inspected,
 }
 
@@ -68,7 +68,7 @@ impl PartialMetrics {
             plan: plan.clone(),
             counts: SpanAggregates::empty(plan),
             split: Vec::new(),
-            told: CountedSpanIds::default(),
+            counted_spans: CountedSpanIds::default(),
             inspected: Inspected::default(),
         }
     }
@@ -76,13 +76,13 @@ impl PartialMetrics {
     /// The traces with a span that was counted twice. The query has to be repeated
     /// [without](MetricsPlan::with_split) them.
     pub fn double_counted_traces(&self) -> Vec<TraceId> {
-        self.told.double_counted_traces()
+        self.counted_spans.double_counted_traces()
     }
 
     /// Approximate size in memory.
     pub fn bytes(&self) -> u64 {
         let split = size_of_val::<[TraceId]>(&self.split);
-        (self.counts.bytes() + self.told.bytes() + split) as u64
+        (self.counts.bytes() + self.counted_spans.bytes() + split) as u64
     }
 
     /// Merges another partial result into this one.
@@ -91,7 +91,7 @@ impl PartialMetrics {
     /// [`QueryError`] if there are too many series or values.
     pub fn merge(&mut self, other: PartialMetrics) -> Result<(), QueryError> {
         self.split.extend(other.split);
-        self.told.merge(other.told);
+        self.counted_spans.merge(other.counted_spans);
         add_inspected(&mut self.inspected, &other.inspected);
         self.counts.merge(&self.plan, other.counts)
     }
@@ -129,9 +129,9 @@ impl QueryEngine {
             .buffer_unordered(self.limits.sources_at_once.max(1));
         while let Some((at, result)) = responses.next().await {
             match result {
-                Ok(SourceMetrics { counts, split, told, .. }) => {
+                Ok(SourceMetrics { counts, split, counted_spans, .. }) => {
                     partial.split.extend(split);
-                    partial.told.merge(told);
+                    partial.counted_spans.merge(counted_spans);
                     partial.counts.merge(plan, counts)?;
                     reservation.set(partial.bytes()).await?;
                 }

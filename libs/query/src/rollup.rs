@@ -2,7 +2,7 @@
 //!
 //! As with [metrics](crate::metrics), a leaf counts the traces that are stored entirely with it,
 //! and returns the IDs of traces in F that may count. The root counts each of these as a whole,
-//! from its [skeletons](count_skeletons) or else from its [spans](QueryEngine::rollup_from_traces). Only
+//! from its [skeletons](count_span_trees) or else from its [spans](QueryEngine::rollup_from_traces). Only
 //! `clew_rollup` decides how a trace counts, whether its spans come from an index or are decoded.
 
 mod deleted_names;
@@ -26,8 +26,8 @@ pub use self::deleted_names::{DELETED_NAME, DeletedNames};
 pub use self::plan::RollupPlan;
 pub use self::rows::IndexRollup;
 pub(crate) use self::rows::roll_up;
-pub(crate) use self::span_trees::find_skeletons;
-pub use self::span_trees::{SourceSpanTrees, count_skeletons};
+pub(crate) use self::span_trees::find_span_trees;
+pub use self::span_trees::{SourceSpanTrees, count_span_trees};
 pub use self::spans::count_trace;
 pub use self::sum::RollupSum;
 use crate::QueryError;

@@ -40,7 +40,7 @@ pub(crate) fn select(
             OrdinalSet::Some(rows) if may_decide && found.exact => {
                 return select_exactly(index, selection, rows);
             }
-            OrdinalSet::Some(rows) => OrdinalSet::Some(index.traces_of(&rows)),
+            OrdinalSet::Some(rows) => OrdinalSet::Some(index.traces_with_rows(&rows)),
         };
         whole = whole.intersect(traces);
         if whole.is_empty() {
@@ -64,7 +64,7 @@ fn select_exactly(
     let (whole, cut) = match newest::newest_traces(index, selection, &rows) {
         Some(newest) => newest,
         None => {
-            let traces = OrdinalSet::Some(index.traces_of(&rows));
+            let traces = OrdinalSet::Some(index.traces_with_rows(&rows));
             let mut whole = whole_traces(index, selection, traces);
             let cut = whole.len() > selection.limit;
             if cut {
@@ -80,7 +80,7 @@ fn select_exactly(
     // Look up the shorter list in the longer one.
     let split = if rows.len() < ids.ids().len() as u64 {
         index
-            .traces_of(&rows)
+            .traces_with_rows(&rows)
             .iter()
             .filter_map(candidate)
             .filter(|trace| ids.contains(&trace.id))
@@ -140,7 +140,7 @@ pub(crate) fn exact_rows(
 /// outside of it. Contains no span that overlaps the range.
 fn rows_outside_range(index: &impl RowIndex, rows: &RowSet, range: TimeRange) -> RowSet {
     let (mut outside, mut partly) = (RowSet::new(), RowSet::new());
-    for trace in index.traces_of(rows).iter() {
+    for trace in index.traces_with_rows(rows).iter() {
         match index.candidate(trace) {
             Some(candidate) if range.start <= candidate.start && candidate.end <= range.end => {}
             Some(candidate) if range.overlaps(candidate.start, candidate.end) => {

@@ -99,7 +99,7 @@ pub trait SpanSource: Send + Sync {
     async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError>;
 
     /// The span trees of the traces with these IDs, for rollups.
-    async fn skeletons(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError>;
+    async fn span_trees(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError>;
 
     /// The traces with these ordinals in no particular order, each merged from all its spans here.
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError>;

@@ -60,7 +60,7 @@ pub struct GroupStatus {
     pub leadership: Leadership,
     /// On the leader: whether a majority has acknowledged it recently. A partitioned leader does
     /// not learn that it was deposed.
-    pub is_heard: bool,
+    pub has_quorum_ack: bool,
     /// The last entry in this replica's log.
     pub last_index: Option<u64>,
     /// The last entry that is committed and applied here.
@@ -388,7 +388,7 @@ impl Replica {
             group: self.group,
             replica: self.replica,
             leadership: *self.leadership.borrow(),
-            is_heard: metrics
+            has_quorum_ack: metrics
                 .millis_since_quorum_ack
                 .is_some_and(|millis| u128::from(millis) <= QUORUM_ACK_TIMEOUT.as_millis()),
             last_index: metrics.last_log_index,

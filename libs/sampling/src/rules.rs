@@ -81,15 +81,15 @@ impl SamplingRuleSet {
 
     /// The rules that name the tenant or, if there are none, those that name no tenant.
     pub fn for_tenant(&self, tenant: &TenantId) -> TenantSamplingRules {
-        let TenantSamplingRules(named) = self.naming(Some(tenant));
+        let TenantSamplingRules(named) = self.declared_for(Some(tenant));
         if named.is_empty() {
-            return self.naming(None);
+            return self.declared_for(None);
         }
         TenantSamplingRules(self.rules.iter().take(self.shared).cloned().chain(named).collect())
     }
 
     /// The rules that name exactly this tenant; for `None`, those that name no tenant.
-    pub fn naming(&self, tenant: Option<&TenantId>) -> TenantSamplingRules {
+    pub fn declared_for(&self, tenant: Option<&TenantId>) -> TenantSamplingRules {
         let rules = self.rules.iter().filter(|rule| rule.tenant.as_ref() == tenant);
         TenantSamplingRules(rules.cloned().collect())
     }

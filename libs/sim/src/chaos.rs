@@ -206,9 +206,9 @@ impl FaultInjector {
             truncates: self.rng.below(100),
         };
         self.journal.record(format_args!("bucket: {rates:?}"));
-        self.cluster.env.store.set_weather(rates);
+        self.cluster.env.store.set_fault_rates(rates);
         self.sleep(self.random_millis(2_000, 20_000)).await;
-        self.cluster.env.store.set_weather(StorageFaultRates::FINE);
+        self.cluster.env.store.set_fault_rates(StorageFaultRates::NONE);
         self.journal.record(format_args!("bucket: fine"));
     }
 
@@ -221,7 +221,7 @@ impl FaultInjector {
         let node = &nodes[at];
         let (store, other) = (&self.cluster.env.store, SimulatedStore::default());
         // A new cluster cannot know that the first bucket it sees is the wrong one.
-        let is_empty = self.rng.below(2) == 0 && store.size_of(BucketMarker::KEY).is_some();
+        let is_empty = self.rng.below(2) == 0 && store.object_size(BucketMarker::KEY).is_some();
         if !is_empty {
             let mark = BucketMarker { cluster: ClusterId([7; 16]) };
             other.insert(BucketMarker::KEY, mark.encode().into());
@@ -234,7 +234,7 @@ impl FaultInjector {
         }
         self.sleep(BETWEEN_BUCKETS).await;
         self.journal.record(format_args!("{} finds another one, empty: {is_empty}", node.name));
-        store.mislead(&node.name, &other);
+        store.redirect(&node.name, &other);
         if restarts {
             self.cluster.start(node);
         }
@@ -327,7 +327,7 @@ impl FaultInjector {
         self.speed_up.set(false);
         self.cluster.env.network.restore_links();
         self.cluster.env.network.set_fault_rates(NetworkFaultRates::HEALTHY);
-        self.cluster.env.store.set_weather(StorageFaultRates::FINE);
+        self.cluster.env.store.set_fault_rates(StorageFaultRates::NONE);
         self.cluster.env.store.show_to_all();
         let present: Vec<SimNode> = self.cluster.present_nodes().cloned().collect();
         for node in &present {

@@ -184,7 +184,7 @@ impl RestoreScenario<'_> {
         self.apply(SetTenant { tenant: tenant_id(RETAINED)?, settings }).await
     }
 
-    async fn apply<R: CatalogRequest + Clone>(&self, request: R) -> Result<R::Answer, String> {
+    async fn apply<R: CatalogRequest + Clone>(&self, request: R) -> Result<R::Response, String> {
         let catalog = MetastoreClient::new(self.metastore.clone(), self.cluster.clock.clone());
         self.retry("a change of the catalog", async || catalog.apply(request.clone()).await.ok())
             .await

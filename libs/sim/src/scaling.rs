@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clew_catalog::{
-    AddGeneration, CatalogRequest, CatalogState, ForgetNode, ForgetOutcome, NodeState, ReplicaId,
-    SetNodeState,
+    AddGeneration, CatalogRequest, CatalogState, ForgetNode, ForgetNodeOutcome, NodeState,
+    ReplicaId, SetNodeState,
 };
 use clew_metastore_client::MetastoreClient;
 use clew_model::ErrorKind;
@@ -87,14 +87,14 @@ impl FaultInjector {
         }
         self.cluster.stop(&node).await;
         match self.apply_command(|| ForgetNode { node: id.clone() }).await {
-            Some(ForgetOutcome::Forgotten) => {
+            Some(ForgetNodeOutcome::Forgotten) => {
                 // Its supervisor may have seen it end, and started it again.
                 self.cluster.crash(&node).await;
                 self.cluster.wipe(&node);
                 self.cluster.set_absent(&node, true);
                 self.journal.record(format_args!("{} has left", node.name));
             }
-            Some(ForgetOutcome::HoldsReplicas) | None => {
+            Some(ForgetNodeOutcome::HoldsReplicas) | None => {
                 self.cluster.start(&node);
                 self.apply_command(stays).await;
             }
@@ -137,7 +137,10 @@ impl FaultInjector {
     }
 
     /// Applies a command to the catalog, with retries.
-    async fn apply_command<R: CatalogRequest>(&self, request: impl Fn() -> R) -> Option<R::Answer> {
+    async fn apply_command<R: CatalogRequest>(
+        &self,
+        request: impl Fn() -> R,
+    ) -> Option<R::Response> {
         for _ in 0..ATTEMPTS {
             let catalog = MetastoreClient::new(self.metastore.clone(), self.cluster.clock.clone());
             let asked = async { catalog.apply(request()).await.map_err(ServiceError::from) };

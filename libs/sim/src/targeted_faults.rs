@@ -258,9 +258,9 @@ impl FaultInjector {
         let slow = StorageFaultRates {
             delay_min: Duration::from_millis(200),
             delay_max: Duration::from_millis(1_500),
-            ..StorageFaultRates::FINE
+            ..StorageFaultRates::NONE
         };
-        self.cluster.env.store.set_weather(slow);
+        self.cluster.env.store.set_fault_rates(slow);
         let worker = || {
             let worker = |state: &CatalogState| state.jobs().next().map(|job| job.worker.clone());
             let name = self.cluster.with_newest_catalog(worker).flatten()?;
@@ -269,11 +269,11 @@ impl FaultInjector {
         if let Some(node) = self.poll_until(worker).await {
             self.sleep(self.random_millis(0, 2_000)).await;
             self.pause_now(&node);
-            self.cluster.env.store.set_weather(StorageFaultRates::FINE);
+            self.cluster.env.store.set_fault_rates(StorageFaultRates::NONE);
             self.sleep(self.random_millis(16_000, 30_000)).await;
             self.resume_now(&node);
         }
-        self.cluster.env.store.set_weather(StorageFaultRates::FINE);
+        self.cluster.env.store.set_fault_rates(StorageFaultRates::NONE);
     }
 
     /// A leader is cut off only from its followers. It does not know that it has been replaced, and
@@ -294,11 +294,11 @@ impl FaultInjector {
 
     /// The bucket is down until several segments of each head are waiting to be flushed.
     async fn block_flushes(&self) {
-        let away = StorageFaultRates { fails_before: 1_000, ..StorageFaultRates::FINE };
+        let away = StorageFaultRates { fails_before: 1_000, ..StorageFaultRates::NONE };
         self.journal.record(format_args!("the bucket is away for long"));
-        self.cluster.env.store.set_weather(away);
+        self.cluster.env.store.set_fault_rates(away);
         self.sleep(self.random_millis(25_000, 45_000)).await;
-        self.cluster.env.store.set_weather(StorageFaultRates::FINE);
+        self.cluster.env.store.set_fault_rates(StorageFaultRates::NONE);
         self.journal.record(format_args!("the bucket is back"));
     }
 }

@@ -313,7 +313,7 @@ impl Bucket {
     ) -> Result<Vec<Bytes>, BucketError> {
         key::check(key)?;
         ranges.iter().try_for_each(check_range)?;
-        let reads = self.reads_for(ranges);
+        let reads = self.plan_reads(ranges);
         let fetched = self.get_each(key, &reads).await?;
         let slice = |range: &Range<u64>| {
             let Some(index) = ranges::containing_read(&reads, range) else {
@@ -331,7 +331,7 @@ impl Bucket {
     }
 
     /// The reads that [`Bucket::get_ranges`] makes.
-    pub fn reads_for(&self, wanted: &[Range<u64>]) -> Vec<Range<u64>> {
+    pub fn plan_reads(&self, wanted: &[Range<u64>]) -> Vec<Range<u64>> {
         let is_local = self.backend.is_local();
         ranges::coalesce_ranges(
             if is_local { ranges::LOCAL_GAP_MAX } else { ranges::GAP_MAX },

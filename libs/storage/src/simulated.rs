@@ -38,7 +38,7 @@ pub struct StorageFaultRates {
 
 impl StorageFaultRates {
     /// No faults.
-    pub const FINE: StorageFaultRates = StorageFaultRates {
+    pub const NONE: StorageFaultRates = StorageFaultRates {
         delay_min: Duration::from_millis(2),
         delay_max: Duration::from_millis(30),
         fails_before: 0,
@@ -82,14 +82,14 @@ impl Default for SimulatedStore {
             deleted: BTreeSet::new(),
             missed: Vec::new(),
             created: watch::Sender::default(),
-            fault_rates: StorageFaultRates::FINE,
+            fault_rates: StorageFaultRates::NONE,
             overrides: BTreeMap::new(),
         })))
     }
 }
 
 impl SimulatedStore {
-    pub fn set_weather(&self, fault_rates: StorageFaultRates) {
+    pub fn set_fault_rates(&self, fault_rates: StorageFaultRates) {
         self.0.lock().fault_rates = fault_rates;
     }
 
@@ -100,7 +100,7 @@ impl SimulatedStore {
 
     /// Redirects the process `name` to `other`. Requests in flight end up there too, so hide the
     /// store first.
-    pub fn mislead(&self, name: &str, other: &SimulatedStore) {
+    pub fn redirect(&self, name: &str, other: &SimulatedStore) {
         self.0.lock().overrides.insert(name.to_owned(), BucketOverride::Other(other.clone()));
     }
 
@@ -126,7 +126,7 @@ impl SimulatedStore {
     }
 
     /// The size of an object, if it is there.
-    pub fn size_of(&self, key: &str) -> Option<u64> {
+    pub fn object_size(&self, key: &str) -> Option<u64> {
         self.0.lock().objects.get(key).map(|(body, _)| body.len() as u64)
     }
 
@@ -137,7 +137,7 @@ impl SimulatedStore {
     }
 
     /// The reads of deleted objects since the last call: process name and key.
-    pub fn take_missed(&self) -> Vec<(String, String)> {
+    pub fn take_reads_of_deleted(&self) -> Vec<(String, String)> {
         std::mem::take(&mut self.0.lock().missed)
     }
 }

@@ -90,7 +90,7 @@ fn serve(config: Config, warnings: &[String]) -> ExitCode {
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(error) if error.is_usage() => usage_error(&error.to_string()),
+        Err(error) if error.is_config_error() => usage_error(&error.to_string()),
         Err(error) => {
             print_error(&error.to_string());
             ExitCode::FAILURE

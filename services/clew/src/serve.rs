@@ -53,10 +53,10 @@ pub(crate) enum ServeError {
 
 impl ServeError {
     /// Whether the cause is an invalid setting.
-    pub(crate) fn is_usage(&self) -> bool {
+    pub(crate) fn is_config_error(&self) -> bool {
         match self {
             ServeError::Config(_) => true,
-            ServeError::Roles(error) => error.is_usage(),
+            ServeError::Roles(error) => error.is_config_error(),
             _ => false,
         }
     }
@@ -216,7 +216,7 @@ fn publish_cluster_metrics(
 ) {
     if config.runs(Role::Metastore) {
         let PublicServices { metastore, topology, .. } = started.clone();
-        let view = ClusterGaugeUpdater::new(config.advertised(), metastore, topology);
+        let view = ClusterGaugeUpdater::new(config.advertised_addr(), metastore, topology);
         let gauges = ClusterGauges::new(&deps.metrics);
         stage.spawn(|stop| view.publish(gauges, deps.clock.clone(), stop));
     }
@@ -274,7 +274,7 @@ fn log_startup(config: &Config) {
         otlp_grpc = config.otlp_grpc_addr,
         otlp_http = config.otlp_http_addr,
         rpc = config.rpc_addr,
-        bucket = config.bucket_shown(),
+        bucket = config.redacted_bucket_url(),
         "ready"
     );
 }

@@ -112,7 +112,7 @@ async fn status(State(status): State<ProcessStatus>) -> Response {
             "otlp_http": config.otlp_http_addr,
             "rpc": config.rpc_addr,
         },
-        "bucket": config.bucket_shown(),
+        "bucket": config.redacted_bucket_url(),
         "multitenancy_enabled": config.multitenancy_enabled,
     });
     ([(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
@@ -184,9 +184,9 @@ async fn flush(State(status): State<ProcessStatus>) -> Response {
 
 /// Why a node did not flush its shards.
 fn flush_error(node: &NodeId, status: tonic::Status) -> ServiceError {
-    let is_answer = clew_runtime::error::is_answer(&status);
+    let is_service_status = clew_runtime::error::is_service_status(&status);
     let mut error = ServiceError::from(status);
-    if is_answer {
+    if is_service_status {
         error.message = format!("node {node}: {}", error.message);
     } else {
         error.kind = ErrorKind::Unavailable;

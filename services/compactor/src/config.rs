@@ -227,7 +227,7 @@ impl CompactorConfig {
         let ages = |tenant: Option<&TenantId>| SamplingAges {
             tenant: tenant.map(ToString::to_string).unwrap_or_default(),
             ages: rules
-                .naming(tenant)
+                .declared_for(tenant)
                 .ages()
                 .into_iter()
                 .map(|age| nanos(HumanDuration(age)))

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use clew_block::{CompactionMeta, ShardLogRange};
 use clew_catalog::{
-    AbandonJob, CommitJob, DeletionCounts, DeletionId, Incarnation, InputFailure, JobOutcome,
-    JobSpec, ObjectKey, ObjectMeta, ROLLUP_LEVEL, RenewJob, STRIKES_OF_FAILURE, SharedTopology,
-    TenantBlock, TenantJobSpec,
+    AbandonJob, CommitJob, DeletionCounts, DeletionId, FAILURE_WEIGHT_ERROR, Incarnation,
+    InputFailure, JobOutcome, JobSpec, ObjectKey, ObjectMeta, ROLLUP_LEVEL, RenewJob,
+    SharedTopology, TenantBlock, TenantJobSpec,
 };
 use clew_model::{ErrorKind, UnixNanos};
 use clew_runtime::{Backoff, StopToken};
@@ -122,7 +122,7 @@ impl CompactionWorker {
         self.metrics.input_objects.inc_by(replaced.len() as u64);
         self.metrics.input_bytes.inc_by(replaced.iter().sum());
         if spec.level == ROLLUP_LEVEL {
-            let expired = spec.inputs.iter().filter(|input| !input.keeps_rollups());
+            let expired = spec.inputs.iter().filter(|input| !input.is_rollup_only());
             self.metrics.dropped_blocks.inc_by(expired.count() as u64);
         }
         tracing::info!(
@@ -235,7 +235,7 @@ impl CompactionWorker {
 
     /// Returns a job to the catalog, with the inputs that may have caused its failure.
     async fn abandon_job(&self, spec: &JobSpec, error: &CompactorError) {
-        let mut strikes = Vec::new();
+        let mut failures = Vec::new();
         match error {
             CompactorError::Superseded => {
                 tracing::info!(job = %spec.job, "a compaction was discarded: {error}");
@@ -245,21 +245,21 @@ impl CompactionWorker {
             CompactorError::Input { object, .. } => {
                 tracing::warn!(job = %spec.job, %object, %error, "cannot merge a block");
                 let (object, reason) = (*object, error.to_string());
-                strikes.push(InputFailure { object, count: STRIKES_OF_FAILURE, reason });
+                failures.push(InputFailure { object, count: FAILURE_WEIGHT_ERROR, reason });
             }
             // The cause is unknown, but the job must not repeat for ever, so blame every input.
             error if !error.kind().is_retryable() => {
                 tracing::warn!(job = %spec.job, %error, "a compaction failed");
-                strikes.extend(spec.inputs.iter().map(|input| InputFailure {
+                failures.extend(spec.inputs.iter().map(|input| InputFailure {
                     object: input.key,
-                    count: STRIKES_OF_FAILURE,
+                    count: FAILURE_WEIGHT_ERROR,
                     reason: error.to_string(),
                 }));
             }
             // Nothing is wrong with the inputs.
             _ => {}
         }
-        let abandoned = self.metastore.apply(AbandonJob { job: spec.job, strikes }).await;
+        let abandoned = self.metastore.apply(AbandonJob { job: spec.job, failures }).await;
         if let Err(error) = abandoned {
             tracing::info!(job = %spec.job, %error, "the lease of a failed job is expiring");
         }

@@ -144,7 +144,7 @@ impl TenantMerge {
                         let names = deleted_names(spec, &self.tenant);
                         let rollup = names.erase(rollup, context.config.replace_ids);
                         is_empty &= rollup.is_empty() && removed.is_empty();
-                        writer.keep_removed(removed);
+                        writer.set_removed_traces(removed);
                         writer.keep_rollup(&rollup, period);
                     }
                     if is_empty {
@@ -184,7 +184,8 @@ fn new_writer(
         ..BlockOptions::default()
     };
     let origin = BlockOrigin { shard: u64::from(spec.shard.0), ..BlockOrigin::default() };
-    let compaction_meta = CompactionMeta { thinned: is_sampled, ..context.compaction_meta.clone() };
+    let compaction_meta =
+        CompactionMeta { is_downsampled: is_sampled, ..context.compaction_meta.clone() };
     let meta =
         BlockMeta { tenant: tenant.clone(), origin, lineage: lineage.to_vec(), compaction_meta };
     Ok(BlockWriter::new(&options, meta, context.deps.rng.next_u64())?)

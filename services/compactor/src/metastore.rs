@@ -31,7 +31,7 @@ impl CompactionClient {
     pub(crate) async fn apply<R: CatalogRequest>(
         &self,
         request: R,
-    ) -> Result<R::Answer, CompactorError> {
+    ) -> Result<R::Response, CompactorError> {
         Ok(self.catalog.apply(request).await?)
     }
 

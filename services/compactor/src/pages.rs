@@ -59,7 +59,7 @@ impl InputBlock {
 
     /// Whether sampling has been applied to the block.
     pub(crate) fn is_sampled(&self) -> bool {
-        self.block.footer().compaction_meta.thinned
+        self.block.footer().compaction_meta.is_downsampled
     }
 
     pub(crate) async fn trace_table(&self, bucket: &Bucket) -> Result<TraceTable, CompactorError> {
@@ -137,7 +137,7 @@ impl InputBlock {
 /// The identity that the block's footer must have, according to the catalog.
 pub fn block_identity(object: ObjectKey, entry: &TenantBlock) -> BlockIdentity<'_> {
     BlockIdentity {
-        place: entry,
+        block: entry,
         shard: u64::from(object.shard().0),
         flush: object.flushed().map(|(incarnation, through)| (incarnation.0, through)),
     }

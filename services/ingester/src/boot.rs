@@ -166,7 +166,7 @@ impl IngesterHandle {
 
 /// Whether the catalog was restored and no shard has been led since.
 fn is_leaderless(topology: &Topology) -> bool {
-    !topology.shards.is_empty() && topology.shards.values().all(|placement| placement.awaits)
+    !topology.shards.is_empty() && topology.shards.values().all(|placement| placement.awaits_leader)
 }
 
 fn node_registration(deps: &Deps, parts: &IngesterDeps) -> Result<NodeRegistration, IngesterError> {
@@ -176,7 +176,7 @@ fn node_registration(deps: &Deps, parts: &IngesterDeps) -> Result<NodeRegistrati
         zone: parts.zone.clone(),
         capacity: u32::try_from(parts.cores).unwrap_or(1).max(1),
         roles: parts.roles,
-        features: FeatureRange::OURS,
+        features: FeatureRange::SUPPORTED,
     };
     let disk = disk_id(deps, &parts.data_dir)?;
     let groups = parts.host.store().groups_on_disk()?;

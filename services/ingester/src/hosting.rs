@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use clew_catalog::{
-    ClaimLog, ClaimOutcome, Incarnation, ReplicaId, ShardLeadership, ShardPlacement,
+    ClaimLog, ClaimLogOutcome, Incarnation, ReplicaId, ShardLeadership, ShardPlacement,
     SharedTopology, Topology,
 };
 use clew_metastore_client::MetastoreClient;
@@ -72,7 +72,7 @@ impl HostedShards {
                 shard: id.0,
                 incarnation: shard.incarnation.0,
                 replica: status.replica.0,
-                leads: status.leadership.is_leader && status.is_heard,
+                leads: status.leadership.is_leader && status.has_quorum_ack,
                 term: status.leadership.term,
                 last_index: status.last_index.unwrap_or(0),
                 applied_index: status.applied_index,
@@ -181,7 +181,7 @@ impl ShardHost {
         self.close_ended(topology).await;
         let unopened = self.open_strays(topology, &on_disk).await;
         is_done &= unopened.is_empty();
-        let belongs = |placement: &&ShardPlacement| match placement.awaits {
+        let belongs = |placement: &&ShardPlacement| match placement.awaits_leader {
             true => on_disk.contains(&(placement.shard, placement.incarnation)),
             false => placement.involves_replica(self.replica),
         };
@@ -257,7 +257,7 @@ impl ShardHost {
         for (shard, incarnation) in on_disk {
             let Some(placement) = topology.shards.get(shard) else { continue };
             let is_stray = placement.incarnation == *incarnation
-                && !placement.awaits
+                && !placement.awaits_leader
                 && !placement.involves_replica(self.replica);
             if !is_stray || self.running.contains_key(shard) {
                 continue;
@@ -285,7 +285,7 @@ impl ShardHost {
         topology: &Topology,
         placement: &ShardPlacement,
     ) -> Result<(), IngesterError> {
-        let is_new = placement.lead.is_none() && !placement.awaits;
+        let is_new = placement.lead.is_none() && !placement.awaits_leader;
         let begins = is_new && placement.first.contains(&self.replica);
         let voters =
             placement.first.iter().map(|replica| (raft_replica(*replica), replica_addr(*replica)));
@@ -422,17 +422,17 @@ impl ShardHost {
         let mut is_done = true;
         for (shard, incarnation) in on_disk {
             let (shard, incarnation) = (*shard, *incarnation);
-            let placement = topology.shards.get(&shard).filter(|placement| placement.awaits);
+            let placement = topology.shards.get(&shard).filter(|placement| placement.awaits_leader);
             if placement.is_none_or(|placement| placement.incarnation >= incarnation) {
                 continue;
             }
             let claim = ClaimLog { shard, incarnation, replica: self.replica };
             match self.metastore.apply(claim).await {
-                Ok(ClaimOutcome::Claimed) => {
+                Ok(ClaimLogOutcome::Claimed) => {
                     tracing::warn!(%shard, %incarnation, "reported a log that the catalog did not \
                                                           know");
                 }
-                Ok(ClaimOutcome::Closed { current }) if current > incarnation => {
+                Ok(ClaimLogOutcome::Closed { current }) if current > incarnation => {
                     tracing::info!(%shard, %incarnation, %current, "a log was closed for good");
                 }
                 Ok(outcome) => tracing::error!(
@@ -467,7 +467,8 @@ impl ShardHost {
         for (shard, incarnation) in on_disk {
             let is_wanted = desired.get(shard).is_some_and(|p| p.incarnation == *incarnation);
             let placement = topology.shards.get(shard);
-            let known = placement.is_some_and(|p| p.incarnation == *incarnation && !p.awaits);
+            let known =
+                placement.is_some_and(|p| p.incarnation == *incarnation && !p.awaits_leader);
             if is_wanted || !known || unopened.contains(shard) {
                 continue;
             }

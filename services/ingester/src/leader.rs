@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::{
-    LeadOutcome, NoteLead, ReplicaId, ShardLeadership, ShardPlacement, SharedTopology,
+    LeadershipOutcome, ReplicaId, ReportLeadership, ShardLeadership, ShardPlacement, SharedTopology,
 };
 use clew_raft::GroupMembers;
 use clew_runtime::StopToken;
@@ -119,13 +119,13 @@ impl Shard {
         placement: Option<&ShardPlacement>,
         progress: &mut LeaderProgress,
     ) -> Result<(), IngesterError> {
-        if placement.is_some_and(|placement| placement.awaits) {
+        if placement.is_some_and(|placement| placement.awaits_leader) {
             // The catalog was restored, so report again.
             progress.reported = None;
         }
         self.report_leadership(progress).await?;
         // A restored catalog has no placement until it has learned the current members.
-        let Some(placement) = placement.filter(|placement| !placement.awaits) else {
+        let Some(placement) = placement.filter(|placement| !placement.awaits_leader) else {
             return Ok(());
         };
         let desired: BTreeSet<_> = placement.placed.iter().copied().map(raft_replica).collect();
@@ -204,10 +204,10 @@ impl Shard {
         self.group.wait_applied(members_index).await?;
         let (shard, incarnation) = (self.shard, self.incarnation);
         let flushed = self.group.watermark().map(log_position).unwrap_or_default();
-        let note = NoteLead { shard, incarnation, lead: lead.clone(), flushed };
+        let note = ReportLeadership { shard, incarnation, lead: lead.clone(), flushed };
         match self.metastore.apply(note).await? {
-            LeadOutcome::Noted => progress.reported = Some(lead),
-            LeadOutcome::Stale | LeadOutcome::Closed => {
+            LeadershipOutcome::Noted => progress.reported = Some(lead),
+            LeadershipOutcome::Stale | LeadershipOutcome::Closed => {
                 tracing::debug!(shard = shard.0, "the catalog no longer accepts this leader");
                 progress.refused = Some(RejectedReport::after(progress.refused.take(), lead, now));
             }

@@ -32,7 +32,7 @@ impl Shard {
         let is_own = |object: &ObjectMeta| {
             object.incarnation() == Some(self.incarnation) && object.through.index > watermark
         };
-        objects.retain(|object| !is_own(object) && !object.keeps_rollups());
+        objects.retain(|object| !is_own(object) && !object.is_rollup_only());
         let (recent, older): (Vec<_>, Vec<_>) = objects.into_iter().partition(|object| {
             young.contains(&object.key) || latest.since(object.data_at) <= retention
         });

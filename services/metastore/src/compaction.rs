@@ -94,7 +94,7 @@ impl Metastore {
         Ok(self.inspect(|state| proto::LeaseResponse {
             job,
             dropped,
-            parked: state.failure_counts().filter(|(_, strikes)| strikes.is_parked()).count()
+            parked: state.failure_counts().filter(|(_, failures)| failures.is_parked()).count()
                 as u64,
             live: state.objects().len() as u64,
             dead: state.dead().len() as u64,
@@ -124,8 +124,8 @@ impl Metastore {
                 count: FAILURE_WEIGHT_TIMEOUT,
                 reason: format!("{worker} stopped responding during a compaction"),
             };
-            let strikes = inputs.into_iter().map(strike).collect();
-            self.propose(AbandonJob { job, strikes }).await?;
+            let failures = inputs.into_iter().map(strike).collect();
+            self.propose(AbandonJob { job, failures }).await?;
         }
         Ok(())
     }
@@ -177,11 +177,11 @@ impl Metastore {
     async fn propose<R: clew_catalog::CatalogRequest>(
         &self,
         request: R,
-    ) -> Result<R::Answer, MetastoreError> {
+    ) -> Result<R::Response, MetastoreError> {
         let command: CatalogCommand = request.into_command();
         let command = Bytes::from(command.encode(self.0.deps.clock.now_unix()));
         let (_, outcome) = self.0.apply(command, true).await?;
-        Ok(R::answer(outcome)?)
+        Ok(R::response(outcome)?)
     }
 
     async fn check(
@@ -251,7 +251,7 @@ impl Metastore {
     async fn parked(&self) -> Result<proto::ParkedResponse, MetastoreError> {
         self.0.read_barrier().await?;
         let objects = self.inspect(|state| {
-            let parked = state.failure_counts().filter(|(_, strikes)| strikes.is_parked());
+            let parked = state.failure_counts().filter(|(_, failures)| failures.is_parked());
             parked.take(KEYS_MAX).map(parked_object).collect()
         });
         Ok(proto::ParkedResponse { objects })
@@ -337,11 +337,11 @@ fn quarantined_block(
     }
 }
 
-fn parked_object((key, strikes): (&ObjectKey, &FailureCount)) -> proto::ParkedObject {
+fn parked_object((key, failures): (&ObjectKey, &FailureCount)) -> proto::ParkedObject {
     proto::ParkedObject {
         object: key.to_string(),
-        reason: strikes.reason.clone(),
-        at_unix_nanos: strikes.at.0,
+        reason: failures.reason.clone(),
+        at_unix_nanos: failures.at.0,
     }
 }
 

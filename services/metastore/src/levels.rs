@@ -90,7 +90,7 @@ impl Metastore {
         let command = RaiseFeatureLevel { to: level }.into_command();
         let encoded = Bytes::from(command.encode(self.0.deps.clock.now_unix()));
         let (_, outcome) = self.0.apply(encoded, true).await?;
-        let level = RaiseFeatureLevel::answer(outcome)?;
+        let level = RaiseFeatureLevel::response(outcome)?;
         tracing::info!(from = topology.feature_level.0, to = level.0, "raised the feature level");
         Ok(())
     }

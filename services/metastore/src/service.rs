@@ -100,7 +100,7 @@ impl Metastore {
         let encoded = Bytes::from(command.encode(self.0.deps.clock.now_unix()));
         let applied = self.0.deps.clock.timeout(self.0.timeout, self.0.apply(encoded, false)).await;
         let (_, outcome) = applied.unwrap_or(Err(MetastoreError::NoLeader))?;
-        match CreateCluster::answer(outcome)? {
+        match CreateCluster::response(outcome)? {
             ClusterOutcome::Created => {
                 tracing::info!(cluster = %ClusterId(id), shards = shard_count, "cluster created");
                 Ok(())

@@ -43,7 +43,7 @@ fn open(dir: &Path, bucket: &Bucket) -> MemberDisk {
         addr: ADDR.to_owned(),
         members: vec![ADDR.to_owned()],
         cores: 9,
-        features: FeatureRange::OURS,
+        features: FeatureRange::SUPPORTED,
         stop: StopToken::new(),
         bucket: bucket.clone(),
         data_dir: dir.to_path_buf(),
@@ -74,7 +74,7 @@ async fn register(metastore: &Metastore, name: &str) {
         zone: String::new(),
         capacity: 1,
         roles: RoleSet::ALL,
-        features: FeatureRange::OURS,
+        features: FeatureRange::SUPPORTED,
     });
     let command = Bytes::from(command.encode(clew_model::UnixNanos(5)));
     let mut client = MetastoreServiceClient::new(Channel::local(metastore.server()));

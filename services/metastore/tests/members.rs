@@ -40,7 +40,7 @@ struct TestMember {
 }
 
 async fn open(dir: &Path, addr: &str, members: &[String]) -> TestMember {
-    open_as(dir, addr, members, FeatureRange::OURS).await.unwrap()
+    open_as(dir, addr, members, FeatureRange::SUPPORTED).await.unwrap()
 }
 
 /// Opens a member of a release that supports these feature levels.

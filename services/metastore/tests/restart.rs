@@ -35,7 +35,7 @@ async fn start(dir: &Path, config: MetastoreConfig) -> RunningMetastore {
         addr: "localhost:1".to_owned(),
         members: vec!["localhost:1".to_owned()],
         cores: 9,
-        features: FeatureRange::OURS,
+        features: FeatureRange::SUPPORTED,
         stop: StopToken::new(),
         bucket: Bucket::memory(&deps),
         data_dir: dir.to_path_buf(),

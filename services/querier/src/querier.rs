@@ -97,7 +97,7 @@ impl QuerierConfig {
             return Ok(None);
         }
         let options =
-            DiskCacheOptions { folder: path.into(), bytes_max: bytes.0, age_max: age_max.0 };
+            DiskCacheOptions { directory: path.into(), bytes_max: bytes.0, age_max: age_max.0 };
         let opened = DiskCache::open(options, deps);
         opened.map(Some).map_err(|error| QuerierBuildError::DiskCache {
             path: path.clone(),

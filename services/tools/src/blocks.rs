@@ -212,7 +212,7 @@ pub(crate) fn bucket(config: &Config) -> Result<Bucket, String> {
     let deps = Deps::system(COMPUTE_THREADS);
     Bucket::open_existing(&config.bucket(), &deps).map_err(|error| match error {
         clew_storage::BucketError::Config(_) if config.bucket.url.is_empty() => {
-            format!("no bucket at {}: use --config or --data-dir", config.bucket_shown())
+            format!("no bucket at {}: use --config or --data-dir", config.redacted_bucket_url())
         }
         other => other.to_string(),
     })

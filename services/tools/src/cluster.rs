@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use clew_catalog::{
-    AddGeneration, ForgetNode, ForgetOutcome, GenerationOutcome, NodeState, OpenOutcome,
+    AddGeneration, ForgetNode, ForgetNodeOutcome, GenerationOutcome, NodeState, OpenLogOutcome,
     OpenShardLog, ReplicaId, RequestId, RoleSet, ShardId, ShardPlacement, Topology,
 };
 use clew_model::time::format_rfc3339;
@@ -62,8 +62,8 @@ async fn forget(channel: &Channel, name: &str) -> Result<String, ServiceError> {
         return refuse(format!("{name} is a member of the metastore"));
     }
     match apply(channel, ForgetNode { node }).await? {
-        ForgetOutcome::Forgotten => Ok(format!("removed {name}\n")),
-        ForgetOutcome::HoldsReplicas => refuse(format!(
+        ForgetNodeOutcome::Forgotten => Ok(format!("removed {name}\n")),
+        ForgetNodeOutcome::HoldsReplicas => refuse(format!(
             "{name} still has replicas: drain it, or wait until they have been moved"
         )),
     }
@@ -108,7 +108,7 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
         request: RequestId(request),
     };
     match apply(channel, open).await? {
-        OpenOutcome::Opened { incarnation } | OpenOutcome::AlreadyOpened { incarnation } => {
+        OpenLogOutcome::Opened { incarnation } | OpenLogOutcome::AlreadyOpened { incarnation } => {
             Ok(format!(
                 "shard {shard} has a new log, incarnation {incarnation}; incarnation {} lost all \
                  entries after {} that were not flushed\n",
@@ -116,7 +116,7 @@ async fn recover(channel: &Channel, shard: ShardId, force: bool) -> Result<Strin
                 watermark(&cluster_status, placement)
             ))
         }
-        OpenOutcome::Conflict { .. } | OpenOutcome::UnknownShard => {
+        OpenLogOutcome::Conflict { .. } | OpenLogOutcome::UnknownShard => {
             let message = "the shard was changed at the same time: try again";
             Err(ServiceError::new(ErrorKind::Conflict, "shard", message))
         }

@@ -44,7 +44,7 @@ pub async fn run(fsck: FsckArgs, print: &mut dyn FnMut(&str)) -> Result<(), Stri
     let listed: Vec<_> = bucket.list("").try_collect().await.map_err(|e| e.to_string())?;
     let mut listed: BTreeMap<String, u64> =
         listed.into_iter().map(|object| (object.key, object.size)).collect();
-    listed.retain(|name, _| !BucketMarker::is_about_bucket(name));
+    listed.retain(|name, _| !BucketMarker::is_marker_or_probe(name));
     report.listed = listed.len();
     let seen = fetch_view(&metastore, None).await?;
     let objects = all_objects(&seen);

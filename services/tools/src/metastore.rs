@@ -107,7 +107,7 @@ pub(crate) async fn fetch_topology(channel: &Channel) -> Result<SharedTopology, 
 pub(crate) async fn apply<R: CatalogRequest>(
     channel: &Channel,
     request: R,
-) -> Result<R::Answer, ServiceError> {
+) -> Result<R::Response, ServiceError> {
     catalog(channel).apply(request).await.map_err(ServiceError::from)
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use clew_catalog::{CatalogView, LimitTenant, SetTenant, TenantLimits, TenantSettings};
+use clew_catalog::{CatalogView, SetTenant, SetTenantLimits, TenantLimits, TenantSettings};
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
@@ -71,7 +71,7 @@ pub async fn run(tenant: TenantArgs) -> Result<String, String> {
             let tenant = TenantId::parse(&name).map_err(|error| error.to_string())?;
             let MetastoreConnection { addr, channel } =
                 member.connect(MutualTlsConfig::default())?;
-            let set = apply(&channel, LimitTenant { tenant, limits: limits.into() }).await;
+            let set = apply(&channel, SetTenantLimits { tenant, limits: limits.into() }).await;
             set.map_err(|error| format!("{addr}: {error}"))?;
             Ok(String::new())
         }

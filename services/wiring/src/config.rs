@@ -205,7 +205,7 @@ impl Config {
     }
 
     /// The address at which other nodes reach this one.
-    pub fn advertised(&self) -> &str {
+    pub fn advertised_addr(&self) -> &str {
         let given = &self.node.advertise_addr;
         if given.is_empty() { &self.rpc_addr } else { given }
     }
@@ -226,14 +226,14 @@ impl Config {
             members.extend(found.map(|addr| addr.to_string()));
         }
         if members.is_empty() {
-            members.push(self.advertised().to_owned());
+            members.push(self.advertised_addr().to_owned());
         }
         members.sort();
         members.dedup();
-        if self.runs(Role::Metastore) && !members.iter().any(|m| m == self.advertised()) {
+        if self.runs(Role::Metastore) && !members.iter().any(|m| m == self.advertised_addr()) {
             let message = format!(
                 "the address of this node, {}, is not one of {}",
-                self.advertised(),
+                self.advertised_addr(),
                 members.join(", ")
             );
             return Err(config_error("metastore.members", &message));
@@ -244,7 +244,7 @@ impl Config {
     /// The name of this node.
     pub fn node_name(&self) -> &str {
         let given = &self.node.name;
-        if given.is_empty() { self.advertised() } else { given }
+        if given.is_empty() { self.advertised_addr() } else { given }
     }
 
     /// The bucket. By default, it is a directory in `data_dir`.
@@ -257,7 +257,7 @@ impl Config {
     }
 
     /// The URL of the bucket, without its password.
-    pub fn bucket_shown(&self) -> String {
+    pub fn redacted_bucket_url(&self) -> String {
         clew_config::hide_password(&self.bucket().url)
     }
 
@@ -269,7 +269,7 @@ impl Config {
                 "no roles: use some of distributor, ingester, metastore, compactor and querier",
             ));
         }
-        if self.read_memory_max.bytes_or(u64::MAX) < clew_runtime::memory_budget::LEAST {
+        if self.read_memory_max.bytes_or(u64::MAX) < clew_runtime::memory_budget::BUDGET_MIN {
             let message =
                 format!("invalid value {}: use auto or at least 32MiB", self.read_memory_max);
             return Err(config_error("read_memory_max", &message));
@@ -306,7 +306,7 @@ impl Config {
             ));
         }
         let has_names = members.iter().any(|member| member.starts_with(DNS));
-        let own = self.advertised().to_owned();
+        let own = self.advertised_addr().to_owned();
         if !self.node.advertise_addr.is_empty() && !is_address(&own) {
             return Err(config_error(
                 "node.advertise_addr",

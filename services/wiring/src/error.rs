@@ -31,7 +31,7 @@ pub enum StartupError {
 
 impl StartupError {
     /// Whether the cause is an invalid setting.
-    pub fn is_usage(&self) -> bool {
+    pub fn is_config_error(&self) -> bool {
         matches!(
             self,
             StartupError::Config(_)

@@ -190,7 +190,7 @@ impl OwnershipCheck for BucketOwnership {
                 done.has_copied_marker = true;
             }
             if inner.usage.writes && !done.has_probed_store {
-                Box::pin(inner.bucket.probe(BucketMarker::TRIALS)).await?;
+                Box::pin(inner.bucket.probe(BucketMarker::PROBE_PREFIX)).await?;
                 done.has_probed_store = true;
             }
             Ok(())

@@ -61,11 +61,11 @@ impl Server {
         if let Some(ingester) = &ingester {
             routes.add_service(ingester.server());
         }
-        platform.pool.set_here(config.advertised(), Channel::local(routes.clone().routes()));
+        platform.pool.set_local(config.advertised_addr(), Channel::local(routes.clone().routes()));
         let router = Arc::new(ClusterRouter::new(
             self.topology.subscribe(),
             platform.pool.clone(),
-            config.advertised(),
+            config.advertised_addr(),
             ingester.as_ref().map(Ingester::service),
             config.ingester.trace_horizon.0,
             self.deps.clock.clone(),
@@ -94,10 +94,10 @@ impl Server {
         let parts = clew_metastore::MetastoreDeps {
             host: host.clone(),
             pool: platform.pool.clone(),
-            addr: config.advertised().to_owned(),
+            addr: config.advertised_addr().to_owned(),
             members: self.members.clone(),
             cores: platform.cores,
-            features: FeatureRange::OURS,
+            features: FeatureRange::SUPPORTED,
             stop: platform.stages.background.stop.clone(),
             bucket: platform.bucket.clone(),
             data_dir: config.data_dir.clone().into(),
@@ -271,11 +271,11 @@ impl Server {
         let config = &self.config;
         Ok(RegisterNode {
             node: node_id(config)?,
-            addr: config.advertised().to_owned(),
+            addr: config.advertised_addr().to_owned(),
             zone: config.node.zone.clone(),
             capacity: u32::try_from(self.platform.cores).unwrap_or(1).max(1),
             roles: role_set(config),
-            features: FeatureRange::OURS,
+            features: FeatureRange::SUPPORTED,
         })
     }
 }

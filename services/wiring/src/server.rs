@@ -113,7 +113,7 @@ fn ownership_check(
 ) -> Option<BucketOwnership> {
     let writes = config.has_log() || config.runs(Role::Compactor);
     let is_used = writes || config.runs(Role::Querier);
-    let is_first = members.first().is_some_and(|first| first == config.advertised());
+    let is_first = members.first().is_some_and(|first| first == config.advertised_addr());
     let usage = BucketAccess {
         writes,
         claims_new_bucket: config.runs(Role::Metastore) && is_first,

@@ -38,7 +38,7 @@ pub struct CompactionMeta {
     pub covers: Vec<ShardLogRange>,
     /// Sampling has removed traces. The remaining ones are weighted, and the rollup still counts
     /// all.
-    pub thinned: bool,
+    pub is_downsampled: bool,
 }
 
 impl CompactionMeta {
@@ -74,7 +74,7 @@ impl CompactionMeta {
                 put_varint(out, number);
             }
         }
-        if self.thinned {
+        if self.is_downsampled {
             put_varint(out, 1);
         }
     }
@@ -101,8 +101,8 @@ impl CompactionMeta {
             covers.push(ShardLogRange { incarnation, from, through });
         }
         let level = u32::try_from(level).unwrap_or(u32::MAX);
-        let thinned = reader.remaining() > 0 && reader.short_varint()? == 1;
-        Ok(CompactionMeta { level, arrived, objects, covers, thinned })
+        let is_downsampled = reader.remaining() > 0 && reader.short_varint()? == 1;
+        Ok(CompactionMeta { level, arrived, objects, covers, is_downsampled })
     }
 }
 
@@ -134,17 +134,17 @@ mod tests {
         fn compaction_meta_round_trips(
             (level, arrived, objects) in (0..9u32, any::<u64>(), any::<u32>()),
             covers in prop::collection::vec((any::<u64>(), 0..u64::MAX / 2, 1..1_000u64), 0..5),
-            thinned in any::<bool>(),
+            is_downsampled in any::<bool>(),
             rest in prop::collection::vec(any::<u8>(), 0..5),
         ) {
             let covers = covers.into_iter().map(|(i, from, n)| log_range(i, from, from + n)).collect();
-            let compaction_meta = CompactionMeta { level, arrived, objects, covers, thinned };
+            let compaction_meta = CompactionMeta { level, arrived, objects, covers, is_downsampled };
             let mut bytes = Vec::new();
             compaction_meta.encode_into(&mut bytes);
             if !bytes.is_empty() {
                 // Fields that a later release appends are ignored. It always writes all earlier
                 // fields.
-                bytes.extend((!thinned).then_some(0));
+                bytes.extend((!is_downsampled).then_some(0));
                 bytes.extend(rest);
             }
             prop_assert_eq!(CompactionMeta::read(&mut SectionReader::new("footer", &bytes)).unwrap(), compaction_meta);

@@ -77,12 +77,12 @@ pub enum SectionKind {
     /// The resource of each span. Earlier writers left it out.
     RowResources = 20,
     /// The quantized duration of each span. Earlier writers left it out.
-    RoughDurations = 21,
+    QuantizedDurations = 21,
     /// Makes the trace ID filter more precise. Earlier writers left it out.
     SecondFilter = 22,
     /// The span trees that rollups need for traces that are probably split. Only flushed blocks
     /// have it.
-    Skeletons = 23,
+    SpanTrees = 23,
 }
 
 impl SectionKind {
@@ -108,9 +108,9 @@ impl SectionKind {
         SectionKind::Removed,
         SectionKind::Seconds,
         SectionKind::RowResources,
-        SectionKind::RoughDurations,
+        SectionKind::QuantizedDurations,
         SectionKind::SecondFilter,
-        SectionKind::Skeletons,
+        SectionKind::SpanTrees,
     ];
 
     /// The name of the section that a footer lists as `kind`, if this release knows it.
@@ -141,9 +141,9 @@ impl SectionKind {
             SectionKind::Removed => "removed traces",
             SectionKind::Seconds => "seconds",
             SectionKind::RowResources => "row resources",
-            SectionKind::RoughDurations => "rough durations",
+            SectionKind::QuantizedDurations => "rough durations",
             SectionKind::SecondFilter => "second filter",
-            SectionKind::Skeletons => "skeletons",
+            SectionKind::SpanTrees => "skeletons",
         }
     }
 }

@@ -9,7 +9,7 @@ use crate::error::BlockError;
 /// What the catalog expects in the footer of a block.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct BlockIdentity<'a> {
-    pub place: &'a TenantBlock,
+    pub block: &'a TenantBlock,
     /// The shard that its object's key names.
     pub shard: u64,
     /// The incarnation and last log index from the key of a flushed object. `None` for a merged
@@ -23,32 +23,32 @@ impl BlockIdentity<'_> {
     /// # Errors
     /// [`BlockError::Corrupt`] naming the first mismatch.
     pub fn check(&self, footer: &BlockFooter) -> Result<(), BlockError> {
-        let (origin, place) = (footer.origin, self.place);
+        let (origin, block) = (footer.origin, self.block);
         let is_same_flush =
             self.flush.is_none_or(|flush| flush == (origin.incarnation, origin.through));
-        let later = |end: u64| end.max(place.min_time.0);
+        let later = |end: u64| end.max(block.min_time.0);
         let checks = [
-            (footer.tenant == place.tenant, "the block belongs to another tenant"),
+            (footer.tenant == block.tenant, "the block belongs to another tenant"),
             (origin.shard == self.shard, "the block belongs to another shard"),
             (is_same_flush, "the block belongs to another flush"),
             (
-                footer.spans == place.spans,
+                footer.spans == block.spans,
                 "the block has a different number of spans than the catalog says",
             ),
             (
-                footer.traces == place.traces,
+                footer.traces == block.traces,
                 "the block has a different number of traces than the catalog says",
             ),
             (
-                footer.split == place.splits,
+                footer.split == block.splits,
                 "the block has a different number of split traces than the catalog says",
             ),
             (
-                footer.min_start == place.min_time.0,
+                footer.min_start == block.min_time.0,
                 "the spans of the block start at a different time than the catalog says",
             ),
             (
-                later(footer.max_end) == later(place.max_time.0),
+                later(footer.max_end) == later(block.max_time.0),
                 "the spans of the block end at a different time than the catalog says",
             ),
         ];
@@ -100,8 +100,8 @@ mod tests {
             |footer| footer.min_start = 101,
             |footer| footer.max_end = 199,
         ];
-        let place = footer().block_range(0).unwrap();
-        let identity = BlockIdentity { place: &place, shard: 3, flush: Some((2, 20)) };
+        let block = footer().block_range(0).unwrap();
+        let identity = BlockIdentity { block: &block, shard: 3, flush: Some((2, 20)) };
         assert!(identity.check(&footer()).is_ok());
         for change in changes {
             let mut other = footer();
@@ -120,8 +120,8 @@ mod tests {
                 })
                 .is_ok()
         );
-        let place = TenantBlock { max_time: UnixNanos(100), ..place.clone() };
-        let raised = BlockIdentity { place: &place, ..identity };
+        let block = TenantBlock { max_time: UnixNanos(100), ..block.clone() };
+        let raised = BlockIdentity { block: &block, ..identity };
         assert!(raised.check(&BlockFooter { max_end: 50, ..footer() }).is_ok());
     }
 }

@@ -13,7 +13,7 @@ pub struct ServiceDictionary {
     /// Without duplicates.
     pub names: Vec<Arc<str>>,
     /// For each resource, the position of its name.
-    pub of_resources: Vec<u32>,
+    pub per_resource: Vec<u32>,
 }
 
 impl ServiceDictionary {
@@ -28,11 +28,11 @@ impl ServiceDictionary {
                 _ => None,
             }
         };
-        let of_resources = resources.iter().map(number).collect::<Option<_>>()?;
-        Some(ServiceDictionary { names: names.into_all(), of_resources })
+        let per_resource = resources.iter().map(number).collect::<Option<_>>()?;
+        Some(ServiceDictionary { names: names.into_all(), per_resource })
     }
 
     pub fn service_name(&self, resource: u32) -> Option<&Arc<str>> {
-        self.names.get(*self.of_resources.get(resource as usize)? as usize)
+        self.names.get(*self.per_resource.get(resource as usize)? as usize)
     }
 }

@@ -174,7 +174,9 @@ impl<'a> BlockColumns<'a> {
             return self.read_values(rows, |chunk| &chunk.durations, QuantizedDuration::from_nanos);
         }
         #[allow(clippy::cast_possible_truncation, reason = "15 bits were stored")]
-        narrow_values(self.parts.rough_durations(), rows, |number| QuantizedDuration(number as u16))
+        narrow_values(self.parts.quantized_durations(), rows, |number| {
+            QuantizedDuration(number as u16)
+        })
     }
 
     /// Those of the ascending rows whose duration is in a range. Exact durations are only read if

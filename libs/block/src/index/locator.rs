@@ -441,7 +441,7 @@ mod tests {
         let mut read = 0;
         loop {
             let pages = locator.candidate_pages(hash, &parts);
-            let missing = parts.take_absent();
+            let missing = parts.take_missing_parts();
             if missing.is_empty() {
                 return (pages, read);
             }

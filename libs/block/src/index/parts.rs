@@ -40,7 +40,7 @@ pub enum IndexPart {
     /// The resource of each span.
     RowResources,
     /// The quantized duration of each span.
-    RoughDurations,
+    QuantizedDurations,
     /// A frame of posting lists, by its number.
     Postings(u32),
     /// The columns of a page, by its number.
@@ -61,7 +61,7 @@ pub(crate) enum IndexPartContent {
     Links(Arc<SpanLinkIndex>),
     Seconds(Arc<StartSecondsColumn>),
     RowResources(NarrowColumn),
-    RoughDurations(NarrowColumn),
+    QuantizedDurations(NarrowColumn),
     Postings(Bytes),
     Columns(Arc<ColumnChunk>),
 }
@@ -75,9 +75,8 @@ impl OpenIndexPart {
             IndexPartContent::Locator(locator) => locator.memory_bytes(),
             IndexPartContent::Links(links) => links.memory_bytes(),
             IndexPartContent::Seconds(seconds) => seconds.memory_bytes(),
-            IndexPartContent::RowResources(column) | IndexPartContent::RoughDurations(column) => {
-                column.memory_bytes()
-            }
+            IndexPartContent::RowResources(column)
+            | IndexPartContent::QuantizedDurations(column) => column.memory_bytes(),
             IndexPartContent::Numbers(bytes)
             | IndexPartContent::Postings(bytes)
             | IndexPartContent::Slots(bytes) => bytes.len(),
@@ -115,7 +114,7 @@ pub(crate) struct LoadedIndexParts {
     pub(crate) has_narrow_columns: bool,
     seconds: OnceLock<Arc<StartSecondsColumn>>,
     row_resources: OnceLock<NarrowColumn>,
-    rough_durations: OnceLock<NarrowColumn>,
+    quantized_durations: OnceLock<NarrowColumn>,
     slots: Box<[OnceLock<Bytes>]>,
     postings: Box<[OnceLock<Bytes>]>,
     columns: Box<[OnceLock<Arc<ColumnChunk>>]>,
@@ -162,7 +161,7 @@ impl LoadedIndexParts {
         links as Links -> Arc<SpanLinkIndex>;
         seconds as Seconds -> Arc<StartSecondsColumn>;
         row_resources as RowResources -> NarrowColumn;
-        rough_durations as RoughDurations -> NarrowColumn;
+        quantized_durations as QuantizedDurations -> NarrowColumn;
     }
 
     /// Requests all parts that hold attribute values.
@@ -245,8 +244,8 @@ impl LoadedIndexParts {
             (_, IndexPartContent::RowResources(resources)) => {
                 drop(self.row_resources.set(resources))
             }
-            (_, IndexPartContent::RoughDurations(durations)) => {
-                drop(self.rough_durations.set(durations))
+            (_, IndexPartContent::QuantizedDurations(durations)) => {
+                drop(self.quantized_durations.set(durations))
             }
             (IndexPart::Slots(chunk), IndexPartContent::Slots(slots)) => {
                 self.slots.get(chunk as usize).map(|cell| cell.set(slots));
@@ -266,7 +265,7 @@ impl LoadedIndexParts {
     }
 
     /// Returns and clears the parts that were requested but not loaded.
-    pub(crate) fn take_absent(&self) -> BTreeSet<IndexPart> {
+    pub(crate) fn take_missing_parts(&self) -> BTreeSet<IndexPart> {
         self.has_missing.store(false, Relaxed);
         std::mem::take(&mut self.missing.lock().unwrap_or_else(PoisonError::into_inner))
     }

@@ -354,7 +354,7 @@ mod tests {
                 let (lazy_parts, mut same) = (LoadedIndexParts::new(counts(&lazy_postings), None), RowSet::new());
                 lazy_postings.add(&byte_range, count, rows, &mut same, &lazy_parts).unwrap();
                 assert!(same.is_empty());
-                let missing: Vec<IndexPart> = lazy_parts.take_absent().into_iter().collect();
+                let missing: Vec<IndexPart> = lazy_parts.take_missing_parts().into_iter().collect();
                 let [IndexPart::Postings(frame)] = missing[..] else { panic!("{missing:?}") };
                 let bytes = lazy_postings.frame_range(frame).unwrap();
                 let at = |at: u64| usize::try_from(at).unwrap();

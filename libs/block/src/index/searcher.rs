@@ -27,8 +27,8 @@ use crate::term::{KeyScope, STRING_BYTES_MAX, code, intrinsic};
 /// Evaluates conditions and tag requests on a block. Opened by
 /// [`Block::search`](crate::Block::search).
 ///
-/// A [lazy](crate::Block::search_in_parts) searcher loads what it needs from a
-/// [`PartCache`](crate::PartCache). After each operation, [`BlockSearcher::take_absent`] returns
+/// A [lazy](crate::Block::search_lazily) searcher loads what it needs from a
+/// [`PartCache`](crate::PartCache). After each operation, [`BlockSearcher::take_missing_parts`] returns
 /// the cache misses. If there are any, the result is invalid: [supply](BlockSearcher::supply) the
 /// parts and repeat the operation.
 #[derive(Debug, Clone)]
@@ -64,8 +64,8 @@ impl BlockSearcher {
     }
 
     /// Returns and clears the parts that were needed but not loaded.
-    pub fn take_absent(&self) -> BTreeSet<IndexPart> {
-        self.parts.take_absent()
+    pub fn take_missing_parts(&self) -> BTreeSet<IndexPart> {
+        self.parts.take_missing_parts()
     }
 
     /// Whether a needed part was not loaded. The operation will be repeated, so it may stop early.
@@ -123,7 +123,7 @@ impl BlockSearcher {
         if let Some(key) = self.key(KeyScope::Span, name.as_bytes()) {
             // A row has only one value, so no row with a rare string also matched a term.
             found.rows.subtract(&self.index.rare_text_rows(key.handle)?);
-            found.rows.unite(&RowSet::from_ascending(verified));
+            found.rows.union_with(&RowSet::from_ascending(verified));
             found.exact = true;
         }
         Ok(found)

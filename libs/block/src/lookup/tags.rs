@@ -199,7 +199,7 @@ fn visit_term_values(
         if let Some(within) = within {
             rows.intersect(within);
         }
-        end.long_values.unite(&rows);
+        end.long_values.union_with(&rows);
     }
     Ok(end)
 }

@@ -4,7 +4,7 @@
 //! size, the members of a message in the usual order); anything else is kept as raw bytes. Since
 //! the canonical encoding of given members has a known length, comparing lengths is enough.
 
-use clew_model::otlp::view::{ScalarValueView, plain_pair, plain_value};
+use clew_model::otlp::view::{ScalarValueView, parse_short_key_value, parse_short_scalar};
 use clew_model::wire::{ProtobufReader, WireError, WireValue, bytes_field_len, varint_len};
 
 use super::shapes::{FieldEncoding, SpanShapesBuilder};
@@ -299,8 +299,8 @@ fn recognise_status<'a>(
 /// Recognises an attribute, with a fast path for short scalars.
 #[inline]
 fn recognise_attribute(pair: &[u8]) -> Option<RecognisedField<'_>> {
-    if let Some((key, value)) = plain_pair(pair)
-        && let Some(value) = plain_value(value)
+    if let Some((key, value)) = parse_short_key_value(pair)
+        && let Some(value) = parse_short_scalar(value)
     {
         return Some(match value {
             ScalarValueView::Text(text) => (FieldEncoding::Text, key, ShreddedValue::Bytes(text)),

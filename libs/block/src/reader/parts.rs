@@ -20,12 +20,12 @@ use crate::index::{
 impl Block {
     /// Opens a searcher that loads index parts lazily from `cache`. Returns `None` for blocks of
     /// earlier releases, which have no index directory.
-    pub fn search_in_parts(&self, cache: Arc<dyn PartCache>) -> Option<BlockSearcher> {
+    pub fn search_lazily(&self, cache: Arc<dyn PartCache>) -> Option<BlockSearcher> {
         let IndexDirectory { postings, locator } = self.directory.clone()?;
         let pages = self.pages.entries().len();
         let counts = IndexPartCounts { frames: postings.len(), pages, slots: locator.len() };
         let mut parts = LoadedIndexParts::new(counts, Some(cache));
-        parts.has_narrow_columns = self.footer.has_section(SectionKind::RoughDurations);
+        parts.has_narrow_columns = self.footer.has_section(SectionKind::QuantizedDurations);
         self.new_searcher(postings, parts).ok()
     }
 
@@ -59,7 +59,9 @@ impl Block {
             IndexPart::Numbers => self.footer.section_range(SectionKind::Numbers),
             IndexPart::Seconds => self.footer.section_range(SectionKind::Seconds),
             IndexPart::RowResources => self.footer.section_range(SectionKind::RowResources),
-            IndexPart::RoughDurations => self.footer.section_range(SectionKind::RoughDurations),
+            IndexPart::QuantizedDurations => {
+                self.footer.section_range(SectionKind::QuantizedDurations)
+            }
             IndexPart::Links => self.footer.section_range(SectionKind::Links),
         }
     }
@@ -98,9 +100,9 @@ impl Block {
                 let section = self.verify_section(SectionKind::RowResources, bytes)?;
                 IndexPartContent::RowResources(NarrowColumn::parse(section, self.rows()?)?)
             }
-            IndexPart::RoughDurations => {
-                let section = self.verify_section(SectionKind::RoughDurations, bytes)?;
-                IndexPartContent::RoughDurations(NarrowColumn::parse(section, self.rows()?)?)
+            IndexPart::QuantizedDurations => {
+                let section = self.verify_section(SectionKind::QuantizedDurations, bytes)?;
+                IndexPartContent::QuantizedDurations(NarrowColumn::parse(section, self.rows()?)?)
             }
             IndexPart::Links => {
                 let section = self.verify_section(SectionKind::Links, bytes)?;

@@ -59,7 +59,7 @@ impl RowSet {
     }
 
     /// Adds the rows of `other`.
-    pub fn unite(&mut self, other: &RowSet) {
+    pub fn union_with(&mut self, other: &RowSet) {
         self.0 |= &other.0;
     }
 

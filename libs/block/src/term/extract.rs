@@ -3,7 +3,7 @@
 //! There are two steps, so that a damaged span leaves no postings behind. First, all terms are read
 //! into a reused list. Then the list is applied, which cannot fail.
 
-use clew_model::otlp::view::{is_utf8, messages, plain_pair, plain_value};
+use clew_model::otlp::view::{is_utf8, messages, parse_short_key_value, parse_short_scalar};
 use clew_model::otlp::{
     AnyValueView, EventView, KeyValueView, LinkView, SpanView, weight_from_trace_state,
 };
@@ -233,8 +233,8 @@ fn extract_attribute<'a>(
     scope: KeyScope,
     raw: &'a [u8],
 ) -> Result<(), WireError> {
-    if let Some((key, value)) = plain_pair(raw)
-        && let Some((code, value)) = plain_value(value).and_then(plain_term)
+    if let Some((key, value)) = parse_short_key_value(raw)
+        && let Some((code, value)) = parse_short_scalar(value).and_then(plain_term)
         && is_utf8(key)
     {
         let key = predictor.resolve_key(store, scope, key);

@@ -92,7 +92,7 @@ impl BlockAssembler {
     }
 
     /// Records the traces that sampling removed from the blocks that this one replaces.
-    pub(super) fn keep_removed(&mut self, removed: RemovedTraces) {
+    pub(super) fn set_removed_traces(&mut self, removed: RemovedTraces) {
         self.removed = removed;
     }
 
@@ -338,12 +338,12 @@ impl BlockAssembler {
         )?;
         out.append_section(SectionKind::Seconds, SectionCodec::Raw, &narrow.seconds)?;
         out.append_section(SectionKind::RowResources, SectionCodec::Raw, &narrow.resources)?;
-        out.append_section(SectionKind::RoughDurations, SectionCodec::Raw, &narrow.durations)?;
+        out.append_section(SectionKind::QuantizedDurations, SectionCodec::Raw, &narrow.durations)?;
         if let Some(rollup) = rollup {
             out.append_section(SectionKind::Rollup, SectionCodec::Zstd, &rollup)?;
         }
         if let Some(skeletons) = skeletons {
-            out.append_section(SectionKind::Skeletons, SectionCodec::Raw, &skeletons)?;
+            out.append_section(SectionKind::SpanTrees, SectionCodec::Raw, &skeletons)?;
         }
         if !self.removed.is_empty() {
             out.append_section(

@@ -30,7 +30,7 @@ fn build_block(table: &SpanTable) -> Bytes {
 }
 
 fn lazy_searcher(block: &Block) -> BlockSearcher {
-    block.search_in_parts(Arc::new(EmptyPartCache)).unwrap()
+    block.search_lazily(Arc::new(EmptyPartCache)).unwrap()
 }
 
 /// Repeats `work` until no index part is missing. Returns its output and the parts that were
@@ -42,7 +42,7 @@ fn run_until_loaded<R>(
     let (search, mut needed) = (lazy_searcher(block), Vec::new());
     loop {
         let output = work(&search);
-        let absent = search.take_absent();
+        let absent = search.take_missing_parts();
         if absent.is_empty() {
             return (output, needed);
         }

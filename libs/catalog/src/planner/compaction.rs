@@ -184,7 +184,7 @@ impl CatalogState {
                 continue;
             };
             // Rollups are small, and the oldest of all: they would always be the first to go.
-            let with_spans = objects.values().filter(|object| !object.keeps_rollups());
+            let with_spans = objects.values().filter(|object| !object.is_rollup_only());
             let blocks = with_spans.filter_map(|object| Some((object, object.block(tenant)?)));
             let mut blocks: Vec<_> = blocks.collect();
             blocks.sort_by_key(|(object, _)| (std::cmp::Reverse(object.data_at), object.key));
@@ -287,7 +287,7 @@ impl CatalogState {
                 let is_input = inputs.iter().any(|input| input.key == object.key);
                 let Some(block) = object.block(tenant) else { continue };
                 let is_near = block.min_time <= high && block.max_time >= low;
-                let may_have_it = object.shard() == shard && is_near && !object.keeps_rollups();
+                let may_have_it = object.shard() == shard && is_near && !object.is_rollup_only();
                 if may_have_it && !is_input {
                     found.insert(object.key, Arc::clone(object));
                 }

@@ -56,7 +56,7 @@ impl CatalogState {
             let reach = last.max(DAY).saturating_add(options.window);
             for object in self.by_tenant.get(tenant).into_iter().flat_map(|o| o.values()) {
                 let Some(block) = object.block(tenant) else { continue };
-                if object.keeps_rollups() || inputs.iter().any(|input| input.key == object.key) {
+                if object.is_rollup_only() || inputs.iter().any(|input| input.key == object.key) {
                     continue;
                 }
                 let its_age = now.age(object.data_at);

@@ -41,7 +41,7 @@ impl CatalogState {
         now: impl AgeSource,
     ) -> bool {
         let age = now.age(object.data_at);
-        if object.keeps_rollups() {
+        if object.is_rollup_only() {
             return options.rollups.is_some_and(|kept| age >= kept);
         }
         let retention = self.settings(&block.tenant).retention(options.retention);
@@ -65,9 +65,9 @@ impl CatalogState {
                 age >= kept && (has_just_resumed || age < kept.saturating_add(ROLLUP_WAIT_MAX))
             })
         };
-        self.feature_level >= FeatureLevel::ROLLUPS_STAY
+        self.feature_level >= FeatureLevel::ROLLUP_RETENTION
             && options.rollups.is_some_and(|kept| age < kept)
-            && !object.keeps_rollups()
+            && !object.is_rollup_only()
             && object.tenants.iter().all(is_in_time)
             && !self.is_parked(&object.key)
             && !self.has_quarantined_block(object)
@@ -88,7 +88,7 @@ impl CatalogState {
                 windows.entry((object.shard(), object.data_at.0 / window)).or_default();
             let is_available =
                 self.is_available(object, options, now) && !self.has_pending_deletion(object);
-            match object.keeps_rollups() {
+            match object.is_rollup_only() {
                 true if is_available => rollup_window.kept.push(object.key),
                 false if is_available && self.awaits_rollup_job(object, options, now) => {
                     rollup_window.expired.push(object.key);

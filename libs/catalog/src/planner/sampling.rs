@@ -28,7 +28,7 @@ impl CatalogState {
     }
 
     fn may_sample(&self, options: &CompactionOptions) -> bool {
-        self.feature_level >= FeatureLevel::TRACES_ARE_SAMPLED
+        self.feature_level >= FeatureLevel::AGE_SAMPLING
             && !options.sampling.is_empty()
             && self.retention_pause.is_none()
     }
@@ -40,7 +40,7 @@ impl CatalogState {
         options: &CompactionOptions,
         now: impl AgeSource,
     ) -> bool {
-        if !self.may_sample(options) || object.keeps_rollups() {
+        if !self.may_sample(options) || object.is_rollup_only() {
             return false;
         }
         // Flushes are merged first, as long as others may come. That joins most of the traces that

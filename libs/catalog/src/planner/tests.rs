@@ -92,7 +92,7 @@ impl TestCluster {
                 learners: Vec::new(),
             };
             let (shard, incarnation) = (placement.shard, placement.incarnation);
-            self.apply(CatalogCommand::NoteLead(NoteLead {
+            self.apply(CatalogCommand::ReportLeadership(ReportLeadership {
                 shard,
                 incarnation,
                 lead,

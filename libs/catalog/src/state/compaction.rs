@@ -254,7 +254,7 @@ impl CatalogState {
         let Some(job) = self.end_job(command.job) else {
             return CommandOutcome::Job(JobOutcome::Superseded);
         };
-        for InputFailure { object, count, reason } in command.strikes {
+        for InputFailure { object, count, reason } in command.failures {
             if job.inputs.contains(&object) {
                 self.record_failure(object, count, reason);
             }

@@ -3,7 +3,7 @@
 use super::CatalogState;
 use crate::command::{CatalogCommand, ForgetNode, RaiseFeatureLevel};
 use crate::feature::{FeatureLevel, FeatureRange};
-use crate::outcome::{CommandError, CommandOutcome, ForgetOutcome};
+use crate::outcome::{CommandError, CommandOutcome, ForgetNodeOutcome};
 
 impl CatalogState {
     /// Refuses a command that needs a higher feature level than the cluster has.
@@ -24,7 +24,7 @@ impl CatalogState {
     /// levels at which every replica does this.
     pub(super) fn check_release(&self, features: FeatureRange) -> Result<(), CommandError> {
         let level = self.feature_level;
-        if level < FeatureLevel::LEVELS_ARE_KEPT || features.contains(level) {
+        if level < FeatureLevel::LEVEL_ENFORCEMENT || features.contains(level) {
             return Ok(());
         }
         // Uses the generic error, because the refused release may not know a dedicated one.
@@ -54,9 +54,9 @@ impl CatalogState {
             topology.shards.values().any(|placement| placement.involves_replica(replica))
         };
         if info.replica.is_some_and(holds) {
-            return Ok(CommandOutcome::Forget(ForgetOutcome::HoldsReplicas));
+            return Ok(CommandOutcome::Forget(ForgetNodeOutcome::HoldsReplicas));
         }
         self.nodes.remove(&command.node);
-        Ok(CommandOutcome::Forget(ForgetOutcome::Forgotten))
+        Ok(CommandOutcome::Forget(ForgetNodeOutcome::Forgotten))
     }
 }

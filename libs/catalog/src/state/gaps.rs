@@ -8,7 +8,7 @@ use crate::command::{AcceptGap, ClaimLog, ForgetGaps};
 use crate::feature::FeatureLevel;
 use crate::gap::{DataGap, GAPS_MAX};
 use crate::ids::LogPosition;
-use crate::outcome::{ClaimOutcome, CommandError, CommandOutcome, GapOutcome};
+use crate::outcome::{ClaimLogOutcome, CommandError, CommandOutcome, GapOutcome};
 use crate::shard::{ShardLog, ShardView};
 
 impl CatalogState {
@@ -20,20 +20,20 @@ impl CatalogState {
         // An incarnation that was never issued cannot belong to this cluster.
         let is_possible = incarnation.0 > 0 && incarnation.0 <= self.last_incarnation;
         let Some(log) = self.shards.get_mut(&shard).filter(|_| is_possible) else {
-            return Ok(CommandOutcome::Claim(ClaimOutcome::UnknownShard));
+            return Ok(CommandOutcome::Claim(ClaimLogOutcome::UnknownShard));
         };
         if log.incarnation == incarnation {
-            return Ok(CommandOutcome::Claim(ClaimOutcome::Claimed));
+            return Ok(CommandOutcome::Claim(ClaimLogOutcome::Claimed));
         }
-        if !log.awaits || incarnation < log.incarnation {
+        if !log.awaits_leader || incarnation < log.incarnation {
             let current = log.incarnation;
-            return Ok(CommandOutcome::Claim(ClaimOutcome::Closed { current }));
+            return Ok(CommandOutcome::Claim(ClaimLogOutcome::Closed { current }));
         }
         // When the catalog was restored, the bucket had no objects of a later incarnation.
         *log = ShardLog { incarnation, watermark: LogPosition::default(), ..log.clone() };
         let view = ShardView::new(shard, log);
         self.record_change(ChangeKind::ShardOpened(view));
-        Ok(CommandOutcome::Claim(ClaimOutcome::Claimed))
+        Ok(CommandOutcome::Claim(ClaimLogOutcome::Claimed))
     }
 
     pub(super) fn accept_gap(&mut self, command: AcceptGap) -> CommandOutcome {
@@ -56,7 +56,7 @@ impl CatalogState {
     /// A replica that still had the purged entries may have flushed them again. Then nothing is
     /// lost, and accepting the gap would move the watermark back.
     pub(super) fn forget_filled_gap(&mut self, shard: ShardId) {
-        if self.feature_level >= FeatureLevel::FLUSHES_FILL_GAPS
+        if self.feature_level >= FeatureLevel::GAP_FILLING
             && let Some(log) = self.shards.get_mut(&shard)
         {
             log.ahead = log.ahead.filter(|ahead| ahead.index > log.watermark.index);

@@ -4,16 +4,16 @@ use clew_model::UnixNanos;
 
 use super::CatalogState;
 use super::members::limit_error;
-use crate::command::HoldDuty;
+use crate::command::AcquireLease;
 use crate::lease::{LEASE_DURATION_MAX, LEASE_NAME_BYTES_MAX, LEASES_MAX, Lease};
-use crate::outcome::{CommandError, CommandOutcome, DutyOutcome};
+use crate::outcome::{CommandError, CommandOutcome, LeaseOutcome};
 
 impl CatalogState {
     pub(super) fn acquire_lease(
         &mut self,
-        command: HoldDuty,
+        command: AcquireLease,
     ) -> Result<CommandOutcome, CommandError> {
-        let HoldDuty { duty: name, node, time, progress } = command;
+        let AcquireLease { name, node, time, progress } = command;
         if name.is_empty() || name.len() > LEASE_NAME_BYTES_MAX || time > LEASE_DURATION_MAX {
             return Err(CommandError::Invalid { reason: format!("no such duty: {name:.20}") });
         }
@@ -22,17 +22,17 @@ impl CatalogState {
         let until = UnixNanos(now.0.saturating_add(nanos));
         if let Some(lease) = self.leases.get_mut(&name) {
             if lease.holder != node && lease.until > now {
-                return Ok(CommandOutcome::Duty(DutyOutcome::Taken));
+                return Ok(CommandOutcome::Lease(LeaseOutcome::Taken));
             }
             let progress = lease.progress.max(progress);
             *lease = Lease { holder: node, until, progress };
-            return Ok(CommandOutcome::Duty(DutyOutcome::Held { progress }));
+            return Ok(CommandOutcome::Lease(LeaseOutcome::Held { progress }));
         }
         if self.leases.len() >= LEASES_MAX {
             return Err(limit_error("duties", LEASES_MAX as u64));
         }
         self.leases.insert(name, Lease { holder: node, until, progress });
-        Ok(CommandOutcome::Duty(DutyOutcome::Held { progress }))
+        Ok(CommandOutcome::Lease(LeaseOutcome::Held { progress }))
     }
 
     /// Every lease that was ever acquired, by name.

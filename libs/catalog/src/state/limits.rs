@@ -2,16 +2,16 @@
 
 use super::CatalogState;
 use super::members::limit_error;
-use crate::command::LimitTenant;
+use crate::command::SetTenantLimits;
 use crate::limits::{LIMITED_TENANTS_MAX, TenantLimits};
 use crate::outcome::{CommandError, CommandOutcome};
 
 impl CatalogState {
     pub(super) fn limit_tenant(
         &mut self,
-        command: LimitTenant,
+        command: SetTenantLimits,
     ) -> Result<CommandOutcome, CommandError> {
-        let LimitTenant { tenant, limits } = command;
+        let SetTenantLimits { tenant, limits } = command;
         validate_limits(&limits)?;
         if limits == TenantLimits::default() {
             let removed = self.limits.remove(&tenant);

@@ -14,7 +14,8 @@ use crate::ids::{Incarnation, LogPosition};
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, QuarantinedBlock};
 use crate::outcome::{
-    CommandError, CommandOutcome, FlushOutcome, LiftOutcome, OpenOutcome, QuarantineOutcome,
+    CommandError, CommandOutcome, FlushOutcome, LiftQuarantineOutcome, OpenLogOutcome,
+    QuarantineOutcome,
 };
 use crate::shard::{ShardLog, ShardView};
 
@@ -31,16 +32,16 @@ impl CatalogState {
     ) -> Result<CommandOutcome, CommandError> {
         let OpenShardLog { shard, replicas, replaces, request } = command;
         if !self.generations.iter().any(|generation| generation.map.contains(shard)) {
-            return Ok(CommandOutcome::Open(OpenOutcome::UnknownShard));
+            return Ok(CommandOutcome::Open(OpenLogOutcome::UnknownShard));
         }
         let current = self.shards.get(&shard);
         if let Some(log) = current.filter(|log| log.opened_by == request) {
             let incarnation = log.incarnation;
-            return Ok(CommandOutcome::Open(OpenOutcome::AlreadyOpened { incarnation }));
+            return Ok(CommandOutcome::Open(OpenLogOutcome::AlreadyOpened { incarnation }));
         }
         let current = current.map(|log| log.incarnation);
         if current != replaces {
-            return Ok(CommandOutcome::Open(OpenOutcome::Conflict { current }));
+            return Ok(CommandOutcome::Open(OpenLogOutcome::Conflict { current }));
         }
         let unique: BTreeSet<_> = replicas.iter().collect();
         if replicas.is_empty() || replicas.len() > LOG_REPLICAS_MAX || unique.len() < replicas.len()
@@ -61,7 +62,7 @@ impl CatalogState {
             watermark: LogPosition::default(),
             placed: replicas.clone(),
             lead: None,
-            awaits: false,
+            awaits_leader: false,
             ahead: None,
             replicas,
             opened_at: self.now,
@@ -69,7 +70,7 @@ impl CatalogState {
         };
         self.record_change(ChangeKind::ShardOpened(ShardView::new(shard, &log)));
         self.shards.insert(shard, log);
-        Ok(CommandOutcome::Open(OpenOutcome::Opened { incarnation }))
+        Ok(CommandOutcome::Open(OpenLogOutcome::Opened { incarnation }))
     }
 
     pub(super) fn commit_flush(
@@ -176,11 +177,13 @@ impl CatalogState {
         let block_key = (tenant, key);
         let known =
             self.quarantined.remove(&block_key).and_then(|_| self.objects.get(&key).cloned());
-        let Some(object) = known else { return CommandOutcome::Lift(LiftOutcome::NotQuarantined) };
+        let Some(object) = known else {
+            return CommandOutcome::Lift(LiftQuarantineOutcome::NotQuarantined);
+        };
         let (tenant, _) = block_key;
         index_object(&mut self.by_tenant, &object, |owner| *owner == tenant);
         self.record_change(ChangeKind::QuarantineLifted { object, tenant });
-        CommandOutcome::Lift(LiftOutcome::Lifted)
+        CommandOutcome::Lift(LiftQuarantineOutcome::Lifted)
     }
 
     /// The shard view of every open log.

@@ -9,11 +9,11 @@ use super::CatalogState;
 use super::logs::LOG_REPLICAS_MAX;
 use super::members::limit_error;
 use crate::changes::ChangeKind;
-use crate::command::{AddGeneration, NoteLead, PlaceShard};
+use crate::command::{AddGeneration, PlaceShard, ReportLeadership};
 use crate::generation::Generation;
 use crate::ids::{LogPosition, ReplicaId};
 use crate::outcome::{
-    CommandError, CommandOutcome, GenerationOutcome, LeadOutcome, PlacementOutcome,
+    CommandError, CommandOutcome, GenerationOutcome, LeadershipOutcome, PlacementOutcome,
 };
 
 /// Maximum number of map generations that live at the same time.
@@ -22,19 +22,19 @@ const GENERATIONS_MAX: usize = 64;
 impl CatalogState {
     pub(super) fn record_leadership(
         &mut self,
-        command: NoteLead,
+        command: ReportLeadership,
     ) -> Result<CommandOutcome, CommandError> {
-        let NoteLead { shard, incarnation, lead, flushed } = command;
+        let ReportLeadership { shard, incarnation, lead, flushed } = command;
         let members = lead.voters.len() + lead.learners.len();
         if members > 2 * LOG_REPLICAS_MAX {
             return Err(CommandError::Invalid { reason: format!("too many members: {members}") });
         }
         let log = self.shards.get_mut(&shard).filter(|log| log.incarnation == incarnation);
-        let Some(log) = log else { return Ok(CommandOutcome::Lead(LeadOutcome::Closed)) };
+        let Some(log) = log else { return Ok(CommandOutcome::Lead(LeadershipOutcome::Closed)) };
         if log.lead.as_ref().is_some_and(|known| known.recency() > lead.recency()) {
-            return Ok(CommandOutcome::Lead(LeadOutcome::Stale));
+            return Ok(CommandOutcome::Lead(LeadershipOutcome::Stale));
         }
-        if std::mem::take(&mut log.awaits) {
+        if std::mem::take(&mut log.awaits_leader) {
             // The actual members replace the placement in the backup.
             log.placed = lead.voters.clone();
             log.replicas = lead.voters.clone();
@@ -44,7 +44,7 @@ impl CatalogState {
         let ahead = log.ahead.into_iter().chain([flushed]).filter(beyond);
         log.ahead = ahead.max_by_key(|point| point.index);
         log.lead = Some(lead);
-        Ok(CommandOutcome::Lead(LeadOutcome::Noted))
+        Ok(CommandOutcome::Lead(LeadershipOutcome::Noted))
     }
 
     pub(super) fn place_shard(

@@ -7,11 +7,12 @@ use super::{
     MessageFields, MessageWriter, Result, WireMessage, decode, encode, get, messages, put,
 };
 use crate::command::{
-    AbandonJob, AcceptGap, AddGeneration, BeginJob, COMMAND_BYTES_MAX, COMMAND_VERSION,
-    CatalogCommand, ClaimLog, CommitFlush, CommitJob, ConfirmDeleted, CreateCluster, DeleteSeries,
-    DeleteTraces, DeletionCounts, DropBlocks, ForgetGaps, ForgetNode, HoldDuty, InputFailure,
-    IssueReplicaId, LiftQuarantine, NoteLead, OpenShardLog, PlaceShard, QuarantineBlock,
-    RaiseFeatureLevel, RegisterNode, RemoveTenant, RenewJob, ResumeRetention, SetNodeState, Unpark,
+    AbandonJob, AcceptGap, AcquireLease, AddGeneration, BeginJob, COMMAND_BYTES_MAX,
+    COMMAND_VERSION, CatalogCommand, ClaimLog, CommitFlush, CommitJob, ConfirmDeleted,
+    CreateCluster, DeleteSeries, DeleteTraces, DeletionCounts, DropBlocks, ForgetGaps, ForgetNode,
+    InputFailure, IssueReplicaId, LiftQuarantine, OpenShardLog, PlaceShard, QuarantineBlock,
+    RaiseFeatureLevel, RegisterNode, RemoveTenant, RenewJob, ReportLeadership, ResumeRetention,
+    SetNodeState, Unpark,
 };
 use crate::error::CatalogDecodeError;
 use crate::feature::FeatureRange;
@@ -47,7 +48,7 @@ commands! {
     13: OpenShardLog,
     14: CommitFlush,
     15: QuarantineBlock,
-    16: NoteLead,
+    16: ReportLeadership,
     17: PlaceShard,
     18: SetNodeState,
     19: AddGeneration,
@@ -67,8 +68,8 @@ commands! {
     33: ForgetGaps,
     34: Unpark,
     35: LiftQuarantine,
-    36: HoldDuty,
-    37: LimitTenant,
+    36: AcquireLease,
+    37: SetTenantLimits,
     38: SetSlo,
     39: SetSampling,
     40: RecordSlo,
@@ -91,7 +92,7 @@ messages! {
     OpenShardLog { 1: shard, 2: replicas with packed, 3: replaces, 4: request }
     CommitFlush { 1: object }
     QuarantineBlock { 1: object, 2: tenant, 3: reason }
-    NoteLead { 1: shard, 2: incarnation, 3: lead, 4: flushed with unless_default }
+    ReportLeadership { 1: shard, 2: incarnation, 3: lead, 4: flushed with unless_default }
     PlaceShard { 1: shard, 2: incarnation, 3: from with packed, 4: to with packed }
     SetNodeState { 1: node, 2: state }
     AddGeneration { 1: after, 2: shard_count }
@@ -99,7 +100,7 @@ messages! {
     RenewJob { 1: job, 2: expires_at }
     CommitJob { 1: job, 2: outputs, 3: kept, 4: removed, 5: sampled }
     DeletionCounts { 1: deletion, 2: traces, 3: spans }
-    AbandonJob { 1: job, 2: strikes }
+    AbandonJob { 1: job, 2: failures }
     InputFailure { 1: object, 2: count, 3: reason }
     DropBlocks { 1: objects, 2: blocks }
     ConfirmDeleted { 1: objects }
@@ -112,7 +113,7 @@ messages! {
     ForgetGaps { 1: shard }
     Unpark { 1: objects }
     LiftQuarantine { 1: object, 2: tenant }
-    HoldDuty { 1: duty, 2: node, 3: time, 4: progress }
+    AcquireLease { 1: name, 2: node, 3: time, 4: progress }
     DeleteSeries { 1: tenant, 2: name_hashes, 3: request }
 }
 

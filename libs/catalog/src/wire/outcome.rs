@@ -3,9 +3,9 @@
 use super::{MessageFields, MessageWriter, Result, WireField, WireMessage, get};
 use crate::error::CatalogDecodeError;
 use crate::outcome::{
-    ClaimOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, DutyOutcome,
-    FlushOutcome, ForgetOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadOutcome,
-    LiftOutcome, OpenOutcome, PlacementOutcome, QuarantineOutcome,
+    ClaimLogOutcome, ClusterOutcome, CommandError, CommandOutcome, DeletionOutcome, FlushOutcome,
+    ForgetNodeOutcome, GapOutcome, GenerationOutcome, JobOutcome, LeadershipOutcome, LeaseOutcome,
+    LiftQuarantineOutcome, OpenLogOutcome, PlacementOutcome, QuarantineOutcome,
 };
 
 /// Each row has a code, which is field 1, the outcome, and the fields for what it carries. Earlier
@@ -41,10 +41,10 @@ outcomes! {
     3 => Cluster(ClusterOutcome::Different { cluster }), 5: cluster;
     10 => NodeRegistered;
     20 => Replica(replica), 2: replica;
-    30 => Open(OpenOutcome::Opened { incarnation }), 2: incarnation;
-    31 => Open(OpenOutcome::AlreadyOpened { incarnation }), 2: incarnation;
-    32 => Open(OpenOutcome::Conflict { current }), 2: current;
-    33 => Open(OpenOutcome::UnknownShard);
+    30 => Open(OpenLogOutcome::Opened { incarnation }), 2: incarnation;
+    31 => Open(OpenLogOutcome::AlreadyOpened { incarnation }), 2: incarnation;
+    32 => Open(OpenLogOutcome::Conflict { current }), 2: current;
+    33 => Open(OpenLogOutcome::UnknownShard);
     40 => Flush(FlushOutcome::Applied);
     41 => Flush(FlushOutcome::AlreadyApplied);
     42 => Flush(FlushOutcome::Superseded { watermark }), 3: watermark;
@@ -54,9 +54,9 @@ outcomes! {
     50 => Quarantine(QuarantineOutcome::Quarantined);
     51 => Quarantine(QuarantineOutcome::AlreadyQuarantined);
     52 => Quarantine(QuarantineOutcome::UnknownBlock);
-    60 => Lead(LeadOutcome::Noted);
-    61 => Lead(LeadOutcome::Stale);
-    62 => Lead(LeadOutcome::Closed);
+    60 => Lead(LeadershipOutcome::Noted);
+    61 => Lead(LeadershipOutcome::Stale);
+    62 => Lead(LeadershipOutcome::Closed);
     70 => Place(PlacementOutcome::Placed);
     71 => Place(PlacementOutcome::Conflict);
     72 => Place(PlacementOutcome::Closed);
@@ -83,18 +83,18 @@ outcomes! {
     130 => Deletion(DeletionOutcome::Accepted { deletion }), 2: deletion;
     140 => TenantSet;
     150 => FeatureLevel(level), 2: level;
-    160 => Forget(ForgetOutcome::Forgotten);
-    161 => Forget(ForgetOutcome::HoldsReplicas);
-    170 => Claim(ClaimOutcome::Claimed);
-    171 => Claim(ClaimOutcome::Closed { current }), 2: current;
-    172 => Claim(ClaimOutcome::UnknownShard);
+    160 => Forget(ForgetNodeOutcome::Forgotten);
+    161 => Forget(ForgetNodeOutcome::HoldsReplicas);
+    170 => Claim(ClaimLogOutcome::Claimed);
+    171 => Claim(ClaimLogOutcome::Closed { current }), 2: current;
+    172 => Claim(ClaimLogOutcome::UnknownShard);
     180 => Gap(GapOutcome::Done);
     181 => Gap(GapOutcome::None);
     190 => Unparked(count), 2: count;
-    200 => Lift(LiftOutcome::Lifted);
-    201 => Lift(LiftOutcome::NotQuarantined);
-    210 => Duty(DutyOutcome::Held { progress }), 2: progress;
-    211 => Duty(DutyOutcome::Taken);
+    200 => Lift(LiftQuarantineOutcome::Lifted);
+    201 => Lift(LiftQuarantineOutcome::NotQuarantined);
+    210 => Lease(LeaseOutcome::Held { progress }), 2: progress;
+    211 => Lease(LeaseOutcome::Taken);
     220 => RetentionResumed;
 }
 
@@ -143,11 +143,11 @@ mod tests {
             CommandOutcome::Cluster(ClusterOutcome::Different { cluster: ClusterId([7; 16]) }),
             CommandOutcome::NodeRegistered,
             CommandOutcome::Replica(ReplicaId(8)),
-            CommandOutcome::Open(OpenOutcome::Opened { incarnation }),
-            CommandOutcome::Open(OpenOutcome::AlreadyOpened { incarnation }),
-            CommandOutcome::Open(OpenOutcome::Conflict { current: None }),
-            CommandOutcome::Open(OpenOutcome::Conflict { current: Some(incarnation) }),
-            CommandOutcome::Open(OpenOutcome::UnknownShard),
+            CommandOutcome::Open(OpenLogOutcome::Opened { incarnation }),
+            CommandOutcome::Open(OpenLogOutcome::AlreadyOpened { incarnation }),
+            CommandOutcome::Open(OpenLogOutcome::Conflict { current: None }),
+            CommandOutcome::Open(OpenLogOutcome::Conflict { current: Some(incarnation) }),
+            CommandOutcome::Open(OpenLogOutcome::UnknownShard),
             CommandOutcome::Flush(FlushOutcome::Applied),
             CommandOutcome::Flush(FlushOutcome::AlreadyApplied),
             CommandOutcome::Flush(FlushOutcome::Superseded { watermark }),
@@ -157,9 +157,9 @@ mod tests {
             CommandOutcome::Quarantine(QuarantineOutcome::Quarantined),
             CommandOutcome::Quarantine(QuarantineOutcome::AlreadyQuarantined),
             CommandOutcome::Quarantine(QuarantineOutcome::UnknownBlock),
-            CommandOutcome::Lead(LeadOutcome::Noted),
-            CommandOutcome::Lead(LeadOutcome::Stale),
-            CommandOutcome::Lead(LeadOutcome::Closed),
+            CommandOutcome::Lead(LeadershipOutcome::Noted),
+            CommandOutcome::Lead(LeadershipOutcome::Stale),
+            CommandOutcome::Lead(LeadershipOutcome::Closed),
             CommandOutcome::Place(PlacementOutcome::Placed),
             CommandOutcome::Place(PlacementOutcome::Conflict),
             CommandOutcome::Place(PlacementOutcome::Closed),
@@ -176,13 +176,13 @@ mod tests {
             CommandOutcome::Deletion(DeletionOutcome::Accepted { deletion: DeletionId(10) }),
             CommandOutcome::TenantSet,
             CommandOutcome::FeatureLevel(FeatureLevel(2)),
-            CommandOutcome::Forget(ForgetOutcome::Forgotten),
-            CommandOutcome::Forget(ForgetOutcome::HoldsReplicas),
+            CommandOutcome::Forget(ForgetNodeOutcome::Forgotten),
+            CommandOutcome::Forget(ForgetNodeOutcome::HoldsReplicas),
             CommandOutcome::Unparked(11),
-            CommandOutcome::Lift(LiftOutcome::Lifted),
-            CommandOutcome::Lift(LiftOutcome::NotQuarantined),
-            CommandOutcome::Duty(DutyOutcome::Held { progress: 12 }),
-            CommandOutcome::Duty(DutyOutcome::Taken),
+            CommandOutcome::Lift(LiftQuarantineOutcome::Lifted),
+            CommandOutcome::Lift(LiftQuarantineOutcome::NotQuarantined),
+            CommandOutcome::Lease(LeaseOutcome::Held { progress: 12 }),
+            CommandOutcome::Lease(LeaseOutcome::Taken),
             CommandOutcome::RetentionResumed,
         ];
         for outcome in outcomes.into_iter().chain(refusals.map(CommandOutcome::Refused)) {

@@ -65,7 +65,7 @@ messages! {
         3: opened_by,
         4: moved with packed,
         5: lead,
-        6: awaits,
+        6: awaits_leader,
         7: ahead,
     }
 }
@@ -163,7 +163,7 @@ struct StoredShardLog {
     /// The assigned replicas, if they differ from the initial ones.
     moved: Vec<ReplicaId>,
     lead: Option<ShardLeadership>,
-    awaits: bool,
+    awaits_leader: bool,
     ahead: Option<LogPosition>,
 }
 
@@ -174,9 +174,10 @@ mod logs {
     pub(super) fn put(out: &mut MessageWriter, number: u32, logs: &BTreeMap<ShardId, ShardLog>) {
         for (shard, log) in logs {
             let view = ShardView::new(*shard, log);
-            let ShardLog { opened_at, opened_by, placed, lead, awaits, ahead, .. } = log.clone();
+            let ShardLog { opened_at, opened_by, placed, lead, awaits_leader, ahead, .. } =
+                log.clone();
             let moved = if placed == log.replicas { Vec::new() } else { placed };
-            StoredShardLog { view, opened_at, opened_by, moved, lead, awaits, ahead }
+            StoredShardLog { view, opened_at, opened_by, moved, lead, awaits_leader, ahead }
                 .put(out, number);
         }
     }
@@ -185,22 +186,23 @@ mod logs {
         fields: MessageFields<'_>,
         number: u32,
     ) -> Result<BTreeMap<ShardId, ShardLog>> {
-        let log = |StoredShardLog { view, opened_at, opened_by, moved, lead, awaits, ahead }| {
-            let ShardView { shard, incarnation, watermark, replicas } = view;
-            let placed = if moved.is_empty() { replicas.clone() } else { moved };
-            let log = ShardLog {
-                incarnation,
-                watermark,
-                replicas,
-                opened_at,
-                opened_by,
-                placed,
-                lead,
-                awaits,
-                ahead,
+        let log =
+            |StoredShardLog { view, opened_at, opened_by, moved, lead, awaits_leader, ahead }| {
+                let ShardView { shard, incarnation, watermark, replicas } = view;
+                let placed = if moved.is_empty() { replicas.clone() } else { moved };
+                let log = ShardLog {
+                    incarnation,
+                    watermark,
+                    replicas,
+                    opened_at,
+                    opened_by,
+                    placed,
+                    lead,
+                    awaits_leader,
+                    ahead,
+                };
+                (shard, log)
             };
-            (shard, log)
-        };
         sorted_map(
             super::get::<Vec<StoredShardLog>>(fields, number)?.into_iter().map(log).collect(),
         )

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::adapters::{fixed, inline, packed};
 use super::{MessageFields, MessageWriter, Result, WireMessage, ensure, get, messages, put};
-use crate::command::{LimitTenant, RecordSlo, SetSampling, SetSlo, SetTenant};
+use crate::command::{RecordSlo, SetSampling, SetSlo, SetTenant, SetTenantLimits};
 use crate::compaction::TenantSettings;
 use crate::limits::TenantLimits;
 use crate::sampling::{TenantSampling, VersionedSampling};
@@ -23,7 +23,7 @@ messages! {
         8: series_max,
         9: queries_percent,
     }
-    LimitTenant { 1: tenant, 2: limits with inline }
+    SetTenantLimits { 1: tenant, 2: limits with inline }
     SetSlo { 1: tenant, 2: name, 3: document }
     RecordSlo { 1: tenant, 2: key with fixed, 3: record, 4: revision }
     SloRecord { 3: bytes, 5: written_at }

@@ -55,7 +55,7 @@ messages! {
         3: first with packed,
         4: placed with packed,
         5: lead,
-        6: awaits,
+        6: awaits_leader,
     }
 }
 

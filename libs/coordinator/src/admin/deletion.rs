@@ -143,7 +143,7 @@ impl QueryCoordinator {
 
     pub(crate) async fn propose_deletion<R>(&self, request: R) -> Result<u64, ServiceError>
     where
-        R: CatalogRequest<Answer = DeletionOutcome>,
+        R: CatalogRequest<Response = DeletionOutcome>,
     {
         let DeletionOutcome::Accepted { deletion } =
             self.propose(request, "deletion_refused").await?;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use clew_catalog::{CatalogRequest, DutyOutcome, HoldDuty};
+use clew_catalog::{AcquireLease, CatalogRequest, LeaseOutcome};
 use clew_runtime::ServiceError;
 
 use crate::coordinator::QueryCoordinator;
@@ -24,10 +24,11 @@ impl QueryCoordinator {
         let own = queriers.iter().find(|peer| peer.channel.is_none());
         // A node that is being drained acquires no leases.
         let Some(own) = own else { return Ok(None) };
-        let request = HoldDuty { duty: lease.to_owned(), node: own.node.clone(), time, progress };
+        let request =
+            AcquireLease { name: lease.to_owned(), node: own.node.clone(), time, progress };
         match self.propose(request, "duty_refused").await? {
-            DutyOutcome::Held { progress } => Ok(Some(progress)),
-            DutyOutcome::Taken => Ok(None),
+            LeaseOutcome::Held { progress } => Ok(Some(progress)),
+            LeaseOutcome::Taken => Ok(None),
         }
     }
 
@@ -37,8 +38,8 @@ impl QueryCoordinator {
         &self,
         request: R,
         refused: &'static str,
-    ) -> Result<R::Answer, ServiceError> {
+    ) -> Result<R::Response, ServiceError> {
         let applied = self.catalog.apply(request).await;
-        applied.map_err(|error| error.into_problem(refused))
+        applied.map_err(|error| error.into_service_error(refused))
     }
 }

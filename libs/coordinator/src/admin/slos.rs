@@ -42,7 +42,7 @@ impl QueryCoordinator {
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable.
     pub async fn stored_slos(&self) -> Result<Vec<StoredSlo>, ServiceError> {
-        if self.router.feature_level() < FeatureLevel::SLOS_ARE_SET {
+        if self.router.feature_level() < FeatureLevel::SLO_API {
             return Ok(Vec::new());
         }
         Ok(self.fetch_slos(SlosRequest::default()).await?.slos)
@@ -50,7 +50,7 @@ impl QueryCoordinator {
 
     /// Whether every node of the cluster supports SLO records.
     pub fn supports_slo_records(&self) -> bool {
-        self.router.feature_level() >= FeatureLevel::SLOS_ARE_RECORDED
+        self.router.feature_level() >= FeatureLevel::SLO_RECORDS
     }
 
     /// # Errors

@@ -61,7 +61,7 @@ impl QueryCoordinator {
 
     /// Whether every node supports the RPC `Ask`, which takes any [`LeafRequest`].
     pub(crate) fn supports_leaf_requests(&self) -> bool {
-        self.router.feature_level() >= FeatureLevel::LEAVES_ARE_ASKED_ALIKE
+        self.router.feature_level() >= FeatureLevel::UNIFIED_LEAF_REQUEST
     }
 
     fn update_cache_gauge(&self) {

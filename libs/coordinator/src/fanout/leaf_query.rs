@@ -279,7 +279,7 @@ pub(crate) fn decode_leaf_response<Q: LeafQuery>(
             answer.flatten().ok_or_else(|| unreadable("it does not match the request".to_owned()))
         }
         // The sum of all responses exceeds a limit.
-        Err(error) if error.is_of_query() => Err(to_service_error(error)),
+        Err(error) if error.fails_whole_query() => Err(to_service_error(error)),
         Err(error) => Err(unreadable(error.to_string())),
     }
 }

@@ -52,7 +52,7 @@ pub trait ReadRouter: Send + Sync + 'static {
 
     /// The feature level that all nodes of the cluster support.
     fn feature_level(&self) -> FeatureLevel {
-        FeatureRange::OURS.newest
+        FeatureRange::SUPPORTED.newest
     }
 
     /// The limits that are set for `tenant`.

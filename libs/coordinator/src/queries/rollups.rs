@@ -4,7 +4,7 @@
 use async_trait::async_trait;
 use clew_model::{TenantId, Trace, TraceId};
 use clew_proto::query::v1::Inspected;
-use clew_query::{PartialRollup, RollupPlan, SplitSet, count_skeletons};
+use clew_query::{PartialRollup, RollupPlan, SplitSet, count_span_trees};
 use clew_rollup::{Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -137,7 +137,7 @@ impl SplitRollupRun<'_> {
         let (rest, plan) = (SplitSet::from_iter(decoded.chain(found.unevaluated)), plan.clone());
         let count = move || {
             let is_wanted = |id: &TraceId| !rest.contains(id);
-            let (rollup, mut split) = count_skeletons(&found.span_trees, &plan, is_wanted);
+            let (rollup, mut split) = count_span_trees(&found.span_trees, &plan, is_wanted);
             split.extend(rest.ids());
             PartialRollup { rollup, split, inspected: found.inspected }
         };

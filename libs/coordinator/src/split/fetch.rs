@@ -88,7 +88,10 @@ impl QueryCoordinator {
         }
         let limit = self.config.query.fetched_bytes_max.0;
         if fragments.inspected.bytes.saturating_add(fragments.partial_match_bytes) > limit {
-            return Err(to_service_error(QueryError::TooMuch { what: "bytes of traces", limit }));
+            return Err(to_service_error(QueryError::LimitExceeded {
+                what: "bytes of traces",
+                limit,
+            }));
         }
         Ok(fragments)
     }

@@ -224,7 +224,8 @@ impl QueryCoordinator {
     /// Checks the limits of the whole query, towards which fetched traces count as well.
     pub(crate) fn check_cost(&self, inspected: &Inspected) -> Result<(), ServiceError> {
         let limits = &self.config.query;
-        let limit_error = |what, limit| Err(to_service_error(QueryError::TooMuch { what, limit }));
+        let limit_error =
+            |what, limit| Err(to_service_error(QueryError::LimitExceeded { what, limit }));
         if inspected.bytes > limits.inspected_bytes_max.0 {
             return limit_error("bytes of spans", limits.inspected_bytes_max.0);
         }

@@ -12,7 +12,7 @@ use super::envelope::{CHILDREN, put_schema_url};
 use super::request::VALUE_DEPTH_MAX;
 use super::schema::{FieldKind, KEY_VALUE, MessageDef, RESOURCE, SCOPE, SPAN};
 use super::to_json::is_zero;
-use super::view::{plain_pair, plain_value};
+use super::view::{parse_short_key_value, parse_short_scalar};
 use crate::ModelError;
 use crate::trace::{ScopeGroup, Trace, group_spans};
 use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue, put_bytes_field};
@@ -71,7 +71,7 @@ fn normalize_message<'a>(
     depth_left: u32,
 ) -> Result<Cow<'a, [u8]>, WireError> {
     if std::ptr::eq(def, &KEY_VALUE)
-        && plain_pair(raw).is_some_and(|(_, value)| plain_value(value).is_some())
+        && parse_short_key_value(raw).is_some_and(|(_, value)| parse_short_scalar(value).is_some())
     {
         return Ok(Cow::Borrowed(raw));
     }

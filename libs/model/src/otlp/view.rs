@@ -214,7 +214,7 @@ impl<'a> KeyValueView<'a> {
     /// [`WireError`] when the bytes are not such a message.
     #[inline]
     pub fn parse(raw: &'a [u8]) -> Result<KeyValueView<'a>, WireError> {
-        if let Some((key, value)) = plain_pair(raw)
+        if let Some((key, value)) = parse_short_key_value(raw)
             && let Some(value) = AnyValueView::plain(value)
             && let Ok(key) = std::str::from_utf8(key)
         {
@@ -258,7 +258,7 @@ pub enum AnyValueView<'a> {
 /// both shorter than 128 bytes and in their shortest encoding. Attributes make up most of a span,
 /// so this form has a fast path. `None` means that the general parser is needed.
 #[inline]
-pub fn plain_pair(raw: &[u8]) -> Option<(&[u8], &[u8])> {
+pub fn parse_short_key_value(raw: &[u8]) -> Option<(&[u8], &[u8])> {
     let [0x0a, key_length @ ..0x80, rest @ ..] = raw else { return None };
     let (key, rest) = rest.split_at_checked(usize::from(*key_length))?;
     let [0x12, value_length @ ..0x80, value @ ..] = rest else { return None };
@@ -279,7 +279,7 @@ pub enum ScalarValueView<'a> {
 /// The value of an encoded `AnyValue`, if it is one scalar shorter than 128 bytes in the encoding
 /// of least size, as nearly all are.
 #[inline]
-pub fn plain_value(raw: &[u8]) -> Option<ScalarValueView<'_>> {
+pub fn parse_short_scalar(raw: &[u8]) -> Option<ScalarValueView<'_>> {
     match raw {
         [0x0a, length @ ..0x80, text @ ..] if text.len() == usize::from(*length) => {
             Some(ScalarValueView::Text(text))
@@ -313,7 +313,7 @@ impl<'a> AnyValueView<'a> {
     /// The fast path for a short scalar in its canonical encoding.
     #[inline]
     fn plain(raw: &'a [u8]) -> Option<AnyValueView<'a>> {
-        Some(match plain_value(raw)? {
+        Some(match parse_short_scalar(raw)? {
             ScalarValueView::Text(text) => AnyValueView::String(std::str::from_utf8(text).ok()?),
             ScalarValueView::Bool(truth) => AnyValueView::Bool(truth),
             ScalarValueView::Int(number) => AnyValueView::Int(number),

@@ -45,7 +45,7 @@ impl<T> WatchedFile<T> {
             key: key.to_owned(),
             message: format!("{path}: {message}"),
         };
-        let text = read_small(path).map_err(invalid)?;
+        let text = read_small_file(path).map_err(invalid)?;
         let value = RwLock::new(Arc::new(parse(&text).map_err(invalid)?));
         let (path, last_read) = (path.to_owned(), Mutex::new(Ok(text)));
         Ok(WatchedFile { path, parse: Box::new(parse), value, last_read, failed })
@@ -65,7 +65,7 @@ impl<T> WatchedFile<T> {
 
     /// Reloads the file if it has changed and is valid.
     pub fn reload(&self) {
-        let (found, mut last_read) = (read_small(&self.path), self.last_read.lock());
+        let (found, mut last_read) = (read_small_file(&self.path), self.last_read.lock());
         if *last_read == found {
             return;
         }
@@ -93,7 +93,7 @@ impl<T> WatchedFile<T> {
 ///
 /// # Errors
 /// A message for the operator.
-pub fn read_small(path: &str) -> Result<String, String> {
+pub fn read_small_file(path: &str) -> Result<String, String> {
     let unreadable = |error: std::io::Error| format!("cannot read it: {error}");
     let file = std::fs::File::open(path).map_err(unreadable)?;
     let mut text = String::new();
@@ -136,6 +136,6 @@ mod tests {
         file.reload();
         assert_eq!((*file.current(), failed.get()), (3, 1));
         std::fs::write(&path, " ".repeat(17 << 20)).unwrap();
-        assert!(read_small(&shown).unwrap_err().contains("larger than 16 MiB"));
+        assert!(read_small_file(&shown).unwrap_err().contains("larger than 16 MiB"));
     }
 }

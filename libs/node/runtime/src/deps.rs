@@ -34,7 +34,7 @@ impl Deps {
     pub fn system_with(compute_max: usize, read_memory: AutoBytes) -> Deps {
         let (clock, metrics) = (Clock::system(), MetricsRegistry::new());
         let memory = memory_limit::memory_limit();
-        let read_memory = read_memory.bytes_or(memory / memory_budget::SHARE);
+        let read_memory = read_memory.bytes_or(memory / memory_budget::DEFAULT_BUDGET_DIVISOR);
         Deps {
             cpu: CpuTime::system(&metrics),
             reads: MemoryBudget::new(read_memory, compute_max.saturating_mul(2), &clock, &metrics),

@@ -76,7 +76,7 @@ pub fn grpc_code(kind: ErrorKind) -> Code {
 }
 
 /// The kind a foreign gRPC code stands for.
-pub fn kind_of_code(code: Code) -> ErrorKind {
+pub fn error_kind_from_code(code: Code) -> ErrorKind {
     match code {
         Code::InvalidArgument | Code::OutOfRange | Code::Unimplemented => ErrorKind::Invalid,
         Code::NotFound => ErrorKind::NotFound,
@@ -111,7 +111,7 @@ impl From<Status> for ServiceError {
         let text = |key: &str| status.metadata().get(key).and_then(|value| value.to_str().ok());
         let kind = text(KIND_KEY)
             .and_then(ErrorKind::from_name)
-            .unwrap_or_else(|| kind_of_code(status.code()));
+            .unwrap_or_else(|| error_kind_from_code(status.code()));
         ServiceError {
             kind,
             reason: text(REASON_KEY).unwrap_or("remote").to_owned(),
@@ -122,7 +122,7 @@ impl From<Status> for ServiceError {
 }
 
 /// Whether the status came from a Clew service, and not from the transport.
-pub fn is_answer(status: &Status) -> bool {
+pub fn is_service_status(status: &Status) -> bool {
     status.metadata().contains_key(KIND_KEY)
 }
 

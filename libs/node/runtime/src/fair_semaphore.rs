@@ -23,7 +23,7 @@ pub struct FairPermit {
     semaphore: FairSemaphore,
     tenant: Arc<str>,
     number: u64,
-    has_come: watch::Receiver<bool>,
+    is_granted: watch::Receiver<bool>,
 }
 
 struct FairSemaphoreState {
@@ -81,7 +81,7 @@ impl FairSemaphore {
             return None;
         }
         let tenant: Arc<str> = Arc::from(tenant);
-        let (sender, has_come) = watch::channel(false);
+        let (sender, is_granted) = watch::channel(false);
         state.number += 1;
         state.waiting += 1;
         let number = state.number;
@@ -90,7 +90,7 @@ impl FairSemaphore {
         queue.waiting.push_back((number, sender));
         state.grant_permits();
         drop(state);
-        Some(FairPermit { semaphore: self.clone(), tenant, number, has_come })
+        Some(FairPermit { semaphore: self.clone(), tenant, number, is_granted })
     }
 
     /// Estimates when all running and queued requests of one tenant, or of all, will have finished.
@@ -147,30 +147,30 @@ impl TenantQueue {
 impl FairPermit {
     /// Whether this permit is waiting because its tenant is at its limit.
     pub fn is_at_tenant_limit(&self) -> bool {
-        !self.has_come()
+        !self.is_granted()
             && self.semaphore.0.lock().by_tenant.get(&self.tenant).is_some_and(TenantQueue::is_full)
     }
 
     /// Whether the permit has been granted.
-    pub fn has_come(&self) -> bool {
-        *self.has_come.borrow()
+    pub fn is_granted(&self) -> bool {
+        *self.is_granted.borrow()
     }
 
     /// Completes when the permit is granted.
     pub async fn granted(&self) {
         // The sender stays in the queue until then.
-        let _ = self.has_come.clone().wait_for(|has_come| *has_come).await;
+        let _ = self.is_granted.clone().wait_for(|is_granted| *is_granted).await;
     }
 }
 
 impl Drop for FairPermit {
     fn drop(&mut self) {
         let mut state = self.semaphore.0.lock();
-        let has_come = self.has_come();
+        let is_granted = self.is_granted();
         let mut began = None;
         if let Some(queue) = state.by_tenant.get_mut(&self.tenant) {
             began = queue.running.remove(&self.number);
-            if !has_come {
+            if !is_granted {
                 queue.waiting.retain(|(number, _)| *number != self.number);
             }
             if queue.running.is_empty() && queue.waiting.is_empty() {
@@ -182,7 +182,7 @@ impl Drop for FairPermit {
             state.mean_hold_time = state.mean_hold_time.mul_f64(1.0 - SMOOTHING_FACTOR)
                 + mean_hold_time.mul_f64(SMOOTHING_FACTOR);
         }
-        if has_come {
+        if is_granted {
             state.free += 1;
             state.grant_permits();
         } else {
@@ -201,7 +201,7 @@ mod tests {
     }
 
     fn granted_flags(semaphore: &[FairPermit]) -> Vec<bool> {
-        semaphore.iter().map(FairPermit::has_come).collect()
+        semaphore.iter().map(FairPermit::is_granted).collect()
     }
 
     #[tokio::test]
@@ -214,9 +214,9 @@ mod tests {
         let other = enqueue("other");
         // Tenants without a running request go first, in the order of arrival.
         drop(much.remove(0));
-        assert_eq!((granted_flags(&little), other.has_come()), (vec![true, false], false));
+        assert_eq!((granted_flags(&little), other.is_granted()), (vec![true, false], false));
         drop(much.remove(0));
-        assert_eq!((granted_flags(&little), other.has_come()), (vec![true, false], true));
+        assert_eq!((granted_flags(&little), other.is_granted()), (vec![true, false], true));
         assert_eq!(granted_flags(&much), [false, false, false]);
         drop(other);
         assert_eq!(granted_flags(&much), [true, false, false]);
@@ -274,9 +274,9 @@ mod tests {
         assert!(semaphore.enqueue("b").is_none());
         drop(second);
         let third = semaphore.enqueue("b").unwrap();
-        assert!(first.has_come() && !third.has_come());
+        assert!(first.is_granted() && !third.is_granted());
         drop(first);
-        assert!(third.has_come());
+        assert!(third.is_granted());
         drop(third);
         let state = semaphore.0.lock();
         assert_eq!((state.free, state.waiting, state.by_tenant.len()), (1, 0, 0));

@@ -24,10 +24,10 @@ use crate::units::ByteSize;
 use crate::{Clock, MetricsRegistry, ServiceError};
 
 /// By default, reads may use the memory of the process divided by this.
-pub const SHARE: u64 = 4;
+pub const DEFAULT_BUDGET_DIVISOR: u64 = 4;
 
 /// The minimum budget, in bytes, so that some queries fit.
-pub const LEAST: u64 = 32 << 20;
+pub const BUDGET_MIN: u64 = 32 << 20;
 
 /// How long a large query waits for a permit.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -139,7 +139,7 @@ impl MemoryBudget {
         clock: &Clock,
         metrics: &MetricsRegistry,
     ) -> MemoryBudget {
-        let limit = limit.max(LEAST);
+        let limit = limit.max(BUDGET_MIN);
         let fitting = usize::try_from(limit / LARGE).unwrap_or(usize::MAX);
         let large = fitting.clamp(1, large_max.max(1));
         let limits = metrics.gauge(
@@ -332,7 +332,7 @@ impl QueryMemoryAccountInner {
                 }
             }
         };
-        if permit.has_come() {
+        if permit.is_granted() {
             return Ok(());
         }
         self.budget

@@ -150,9 +150,9 @@ impl SelectedRows<'_> {
 
     /// The distinct values of a resource attribute, and the position of each resource's value.
     pub(super) fn resource_values(&self, name: &str) -> (Vec<LabelValue>, Vec<u32>) {
-        if let Some(ServiceDictionary { names, of_resources }) = self.services(name) {
+        if let Some(ServiceDictionary { names, per_resource }) = self.services(name) {
             let values = names.iter().map(|name| LabelValue(Static::String(Arc::clone(name))));
-            return (values.collect(), of_resources.clone());
+            return (values.collect(), per_resource.clone());
         }
         let (mut names, all) = (ValueInterner::default(), 0..self.columns.resource_count());
         let numbers = all.map(|at| names.intern(&self.resource_value(at, name))).collect();

@@ -117,7 +117,7 @@ pub(super) fn compare_span(
     span: &SpanRef<'_, '_>,
     selected: &CompareSelection,
     step: u32,
-    tally: &mut SeriesAccumulator,
+    accumulator: &mut SeriesAccumulator,
 ) -> Result<(), MetricsEvalError> {
     let start = span.period().start;
     let inside = selected.window.is_none_or(|(from, to)| (from..=to).contains(&start));
@@ -155,7 +155,8 @@ pub(super) fn compare_span(
         let countable =
             values.into_iter().map(|value| value.0).filter(|value| is_countable(&value.into()));
         for value in std::iter::once(Static::Nil).chain(countable) {
-            let counted = tally.add(&value_group(&attribute, value, is_selected), step, 0.0, 1);
+            let counted =
+                accumulator.add(&value_group(&attribute, value, is_selected), step, 0.0, 1);
             counted.map_err(MetricsEvalError::Query)?;
         }
     }

@@ -12,7 +12,7 @@ const PENDING_BYTES_MAX: usize = 16 << 20;
 /// Aggregated spans and their exemplars.
 #[derive(Debug, Clone)]
 pub(super) struct SpanAggregates {
-    pub(super) tally: SeriesAccumulator,
+    pub(super) accumulator: SeriesAccumulator,
     /// Counts of a comparison that are not in the accumulator yet.
     pub(super) pending: PendingComparisons,
     pub(super) exemplars: ExemplarSampler,
@@ -21,7 +21,7 @@ pub(super) struct SpanAggregates {
 impl SpanAggregates {
     pub(super) fn empty(plan: &MetricsPlan) -> SpanAggregates {
         SpanAggregates {
-            tally: plan.new_accumulator(),
+            accumulator: plan.new_accumulator(),
             pending: PendingComparisons::default(),
             exemplars: ExemplarSampler::empty(),
         }
@@ -33,7 +33,7 @@ impl SpanAggregates {
         other: SpanAggregates,
     ) -> Result<(), QueryError> {
         self.exemplars.merge(other.exemplars);
-        self.tally.merge(other.tally)?;
+        self.accumulator.merge(other.accumulator)?;
         self.pending.merge(other.pending);
         if self.pending.bytes() > PENDING_BYTES_MAX {
             return self.add_pending(plan);
@@ -45,7 +45,7 @@ impl SpanAggregates {
     /// Moves all pending counts into the accumulator.
     pub(super) fn add_pending(&mut self, plan: &MetricsPlan) -> Result<(), QueryError> {
         for source in std::mem::take(&mut self.pending).into_sources() {
-            source.add_to(&mut self.tally)?;
+            source.add_to(&mut self.accumulator)?;
             self.prune(plan);
         }
         Ok(())
@@ -53,12 +53,13 @@ impl SpanAggregates {
 
     fn prune(&mut self, plan: &MetricsPlan) {
         if plan.compare_selection().is_some() {
-            self.tally = prune(std::mem::replace(&mut self.tally, plan.new_accumulator()));
+            self.accumulator =
+                prune(std::mem::replace(&mut self.accumulator, plan.new_accumulator()));
         }
     }
 
     /// Approximate size in memory.
     pub(super) fn bytes(&self) -> usize {
-        self.tally.bytes() + self.pending.bytes()
+        self.accumulator.bytes() + self.pending.bytes()
     }
 }

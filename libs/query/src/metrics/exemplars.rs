@@ -259,7 +259,7 @@ fn shortlist_by_traces(
 fn shortlist_by_spans(plan: &MetricsPlan, rows: SelectedRows<'_>, sample: &[usize]) -> Vec<usize> {
     let sampled: Vec<u32> = sample.iter().map(|at| rows.rows[*at]).collect();
     let steps = rows.columns.steps(&sampled, plan.grid()).into_iter();
-    let ranked = steps.zip(rows.columns.rough_durations(&sampled)).zip(sample);
+    let ranked = steps.zip(rows.columns.quantized_durations(&sampled)).zip(sample);
     pick_first_and_slowest(plan, ranked.map(|((step, duration), at)| (step, duration, *at)))
 }
 

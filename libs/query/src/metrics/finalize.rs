@@ -27,18 +27,18 @@ impl PartialMetrics {
     /// # Errors
     /// [`QueryError`] if that exceeds the limit of a query.
     pub fn values(&self) -> Result<u64, QueryError> {
-        let tally = &self.counts.tally;
+        let accumulator = &self.counts.accumulator;
         if self.plan.compare_selection().is_some() {
             // A comparison shows only a few of its groups.
-            return Ok(tally.len() as u64);
+            return Ok(accumulator.len() as u64);
         }
         let for_each = match &self.plan.query().function {
             MetricsFunction::QuantileOverTime(_, shares) => shares.len(),
             _ => 1,
         };
-        let series = tally.len().saturating_mul(for_each);
+        let series = accumulator.len().saturating_mul(for_each);
         let values = series.saturating_mul(self.plan.grid().count() as usize);
-        let limit = tally.bounds().cells;
+        let limit = accumulator.bounds().cells;
         // A single series is always allowed: the number of steps has its own limit.
         if series > 1 && values > limit {
             return Err(QueryError::TooManySamples { limit: limit as u64 });
@@ -53,19 +53,19 @@ impl PartialMetrics {
     pub fn finish(self, window: u64) -> Result<Vec<StepSeries>, QueryError> {
         let PartialMetrics {
             plan,
-            counts: SpanAggregates { mut tally, pending, exemplars: chosen },
+            counts: SpanAggregates { mut accumulator, pending, exemplars: chosen },
             ..
         } = self;
         let plan = &plan;
         if let Some(selected) = plan.compare_selection() {
-            pending.add_top_values(selected, &mut tally)?;
-            return Ok(compare::finish(tally, selected, plan.grid().count()));
+            pending.add_top_values(selected, &mut accumulator)?;
+            return Ok(compare::finish(accumulator, selected, plan.grid().count()));
         }
         let mut exemplars: BTreeMap<GroupKey, Vec<ExemplarCandidate>> = BTreeMap::new();
         for exemplar in chosen.into_exemplars().take(plan.exemplars()) {
             exemplars.entry(Arc::clone(&exemplar.group)).or_default().push(exemplar);
         }
-        let mut groups: BTreeMap<GroupKey, GroupSeries> = tally.into_groups().collect();
+        let mut groups: BTreeMap<GroupKey, GroupSeries> = accumulator.into_groups().collect();
         let query = plan.query();
         let counts =
             matches!(query.function, MetricsFunction::Rate | MetricsFunction::CountOverTime);

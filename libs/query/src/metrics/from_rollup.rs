@@ -22,7 +22,7 @@ use crate::eval::trace_view::{kind_from_code, status_from_code};
 pub(crate) fn aggregate_rollup(
     rollup: &Rollup,
     plan: &MetricsPlan,
-    told: CountedSpanIds,
+    counted_spans: CountedSpanIds,
 ) -> Option<Result<SourceMetrics, QueryError>> {
     let filter = &plan.pipeline().filters().first()?.filter;
     let (mut counts, mut rows) = (SpanAggregates::empty(plan), 0usize);
@@ -48,13 +48,19 @@ pub(crate) fn aggregate_rollup(
             }
             if matches {
                 rows = rows.saturating_add(usize::try_from(stats.count).unwrap_or(usize::MAX));
-                if let Err(error) = counts.tally.add_counts(&group, &[(step, stats.count)]) {
+                if let Err(error) = counts.accumulator.add_counts(&group, &[(step, stats.count)]) {
                     return Some(Err(error));
                 }
             }
         }
     }
-    Some(Ok(SourceMetrics { counts, undecided: Vec::new(), split: Vec::new(), told, rows }))
+    Some(Ok(SourceMetrics {
+        counts,
+        undecided: Vec::new(),
+        split: Vec::new(),
+        counted_spans,
+        rows,
+    }))
 }
 
 /// The spans of one operation, which are the same as far as the query can tell.

@@ -40,7 +40,7 @@ pub struct SourceMetrics {
     pub(super) undecided: Vec<u32>,
     /// Split traces with spans that may count.
     pub(super) split: Vec<TraceId>,
-    pub(super) told: CountedSpanIds,
+    pub(super) counted_spans: CountedSpanIds,
     /// Number of spans that were looked at.
     pub(super) rows: usize,
 }
@@ -49,7 +49,7 @@ pub struct SourceMetrics {
 pub(crate) fn aggregate_source(
     index: &impl RowIndex,
     plan: &MetricsPlan,
-    told: CountedSpanIds,
+    counted_spans: CountedSpanIds,
 ) -> Result<Result<SourceMetrics, QueryError>, BlockError> {
     let found = matching_rows(index, plan.selection(), plan.pipeline(), plan.is_single_filter())?;
     let MatchingRows { rows, set, all, mut undecided, split } = found;
@@ -71,7 +71,7 @@ pub(crate) fn aggregate_source(
             plan.uses_quantized_durations(),
         );
     }
-    if !rows.is_empty() && !index.lacks_parts() {
+    if !rows.is_empty() && !index.is_missing_index_parts() {
         let columns = index.columns();
         let needs_set = !all && !plan.needs_only_columns();
         let within = needs_set.then(|| set.unwrap_or_else(|| RowSet::from_ascending(&rows)));
@@ -81,15 +81,15 @@ pub(crate) fn aggregate_source(
             Some(Err(error)) => return Ok(Err(error)),
             // The index does not have a field that the query groups by or measures.
             None => {
-                let traces = index.traces_of(&RowSet::from_ascending(rows.rows));
+                let traces = index.traces_with_rows(&RowSet::from_ascending(rows.rows));
                 undecided.extend(traces.iter());
             }
         }
     }
-    if index.lacks_parts() {
+    if index.is_missing_index_parts() {
         prefetch_postings(index, plan)?;
     }
-    Ok(Ok(SourceMetrics { counts, undecided, split, told, rows: count }))
+    Ok(Ok(SourceMetrics { counts, undecided, split, counted_spans, rows: count }))
 }
 
 /// Requests the postings that the next pass will need, so that they are read together.
@@ -133,7 +133,7 @@ fn count_rows(
     }
     let positions = sample_rows(index, plan, rows);
     index.require(&Vec::from_iter(positions.iter().map(|at| rows.rows[*at])));
-    if index.lacks_parts() {
+    if index.is_missing_index_parts() {
         return Ok(Some(Ok(())));
     }
     let Some(metrics_batch) = MetricsBatch::new(index, plan, rows)? else { return Ok(None) };
@@ -145,7 +145,7 @@ fn count_rows(
         let value_and_group = |at: usize| metrics_batch.value_and_group(positions[at]);
         counts.exemplars = choose_exemplars(index, plan, sample, &steps, value_and_group);
     }
-    Ok(Some(metrics_batch.count(&mut counts.tally)))
+    Ok(Some(metrics_batch.count(&mut counts.accumulator)))
 }
 
 /// Columns have every value here, so no trace remains undecided.
@@ -158,19 +158,19 @@ fn count_in_batches(
     let sample: Vec<u32> =
         sample_rows(index, plan, rows).into_iter().map(|at| rows.rows[at]).collect();
     index.require(&sample);
-    if index.lacks_parts() {
+    if index.is_missing_index_parts() {
         return Ok(Some(Ok(())));
     }
     let sample = SelectedRows { rows: &sample, ..rows };
     let Some(of_sample) = MetricsBatch::new(index, plan, sample)? else { return Ok(None) };
     counts.exemplars =
         choose_exemplars(index, plan, sample, &of_sample.steps, |at| of_sample.value_and_group(at));
-    if let Some(scan) = NarrowColumnScan::try_new(plan, rows, &counts.tally) {
-        return Ok(Some(scan.count(&mut counts.tally)));
+    if let Some(scan) = NarrowColumnScan::try_new(plan, rows, &counts.accumulator) {
+        return Ok(Some(scan.count(&mut counts.accumulator)));
     }
     for batch in rows.rows.chunks(BATCH_ROWS) {
         let metrics_batch = MetricsBatch::new(index, plan, SelectedRows { rows: batch, ..rows })?;
-        match metrics_batch.map(|metrics_batch| metrics_batch.count(&mut counts.tally)) {
+        match metrics_batch.map(|metrics_batch| metrics_batch.count(&mut counts.accumulator)) {
             Some(Ok(())) => {}
             failed => return Ok(failed),
         }
@@ -202,7 +202,7 @@ impl MetricsBatch {
         let mut values = Vec::new();
         if let Some(measured) = plan.value_field() {
             let Some((numbers, more)) = rows.numbers(&measured.field)? else { return Ok(None) };
-            unknown.unite(&more);
+            unknown.union_with(&more);
             for (step, number) in steps.iter_mut().zip(&numbers) {
                 *step = if number.is_nan() { NO_STEP } else { *step };
             }
@@ -211,29 +211,29 @@ impl MetricsBatch {
         let mut groups = RowGroups::default();
         for by in plan.by() {
             let Some(mut column) = rows.dictionary_column(&by.field)? else { return Ok(None) };
-            unknown.unite(&std::mem::take(&mut column.unknown));
+            unknown.union_with(&std::mem::take(&mut column.unknown));
             groups.split_by(column);
         }
         if plan.has_buckets() {
             groups.split_by(bucket_column(&values));
         }
         let (weights, unknown_weights) = plan.weights(rows.columns, rows.rows)?;
-        unknown.unite(&unknown_weights);
+        unknown.union_with(&unknown_weights);
         let undecided = exclude_undecided(index, rows.rows, &unknown, &mut steps);
         Ok(Some(MetricsBatch { steps, values, groups, weights, undecided }))
     }
 
-    fn count(mut self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
+    fn count(mut self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
         let Some(steps) = step_extent(&self.steps) else { return Ok(()) };
         let size = steps.len().saturating_mul(self.groups.len());
-        if size > self.steps.len().saturating_mul(CELLS_PER_ROW).min(tally.bounds().cells) {
-            return self.add_row_by_row(tally);
+        if size > self.steps.len().saturating_mul(CELLS_PER_ROW).min(accumulator.bounds().cells) {
+            return self.add_row_by_row(accumulator);
         }
         let cells =
             GroupStepCells::new(std::mem::take(&mut self.steps), &self.groups.codes, steps, size);
-        match tally.fold() {
-            FoldOp::Sketch => self.add_distributions(&cells, tally),
-            fold => self.fold(&cells, fold, tally),
+        match accumulator.fold() {
+            FoldOp::Sketch => self.add_distributions(&cells, accumulator),
+            fold => self.fold(&cells, fold, accumulator),
         }
     }
 
@@ -245,7 +245,7 @@ impl MetricsBatch {
         &self,
         cells: &GroupStepCells,
         fold: FoldOp,
-        tally: &mut SeriesAccumulator,
+        accumulator: &mut SeriesAccumulator,
     ) -> Result<(), QueryError> {
         let counts = match &*self.weights {
             [] => cells.fold(0u64, |count, _| *count += 1),
@@ -260,7 +260,7 @@ impl MetricsBatch {
         let mut values = values.chunks(cells.steps.len());
         for (group, counts) in counts.chunks(cells.steps.len()).enumerate() {
             let values = values.next().unwrap_or_default();
-            tally.add_steps(&self.groups.values(group), cells.steps.start, counts, values)?;
+            accumulator.add_steps(&self.groups.values(group), cells.steps.start, counts, values)?;
         }
         Ok(())
     }
@@ -268,7 +268,7 @@ impl MetricsBatch {
     fn add_distributions(
         &self,
         cells: &GroupStepCells,
-        tally: &mut SeriesAccumulator,
+        accumulator: &mut SeriesAccumulator,
     ) -> Result<(), QueryError> {
         let sizes = cells.fold(0usize, |size, _| *size += 1);
         let empty =
@@ -280,7 +280,7 @@ impl MetricsBatch {
         for group in 0..self.groups.len() {
             let steps = cells.steps.clone().zip(&mut table);
             let used = steps.filter_map(|(step, (cell, size))| (size > 0).then_some((step, cell)));
-            tally.add_distributions(&self.groups.values(group), used)?;
+            accumulator.add_distributions(&self.groups.values(group), used)?;
         }
         Ok(())
     }
@@ -293,11 +293,11 @@ impl MetricsBatch {
     }
 
     /// Used if there are many groups with few spans each.
-    fn add_row_by_row(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
+    fn add_row_by_row(&self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
         let inside = self.steps.iter().enumerate().filter(|(_, step)| **step != NO_STEP);
         for (at, step) in inside {
             let (value, group) = self.value_and_group(at);
-            tally.add(&group, *step, value, self.weight(at))?;
+            accumulator.add(&group, *step, value, self.weight(at))?;
         }
         Ok(())
     }
@@ -381,7 +381,7 @@ fn exclude_undecided(
     if unknown.is_empty() {
         return Vec::new();
     }
-    let traces = index.traces_of(&unknown);
+    let traces = index.traces_with_rows(&unknown);
     let mut gone = RowSet::new();
     traces.iter().for_each(|trace| index.add_rows(trace, &mut gone));
     for (row, step) in rows.iter().zip(steps) {

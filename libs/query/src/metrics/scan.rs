@@ -37,7 +37,7 @@ pub(super) struct NarrowColumnScan<'a> {
     first: u32,
     groups: Vec<Vec<LabelValue>>,
     /// For each resource, the first cell of its group. Empty if there is only one group.
-    of_resources: Vec<u32>,
+    per_resource: Vec<u32>,
     has_buckets: bool,
 }
 
@@ -46,7 +46,7 @@ impl<'a> NarrowColumnScan<'a> {
     pub(super) fn try_new(
         plan: &MetricsPlan,
         rows: SelectedRows<'a>,
-        tally: &SeriesAccumulator,
+        accumulator: &SeriesAccumulator,
     ) -> Option<NarrowColumnScan<'a>> {
         if plan.value_field().is_some() && !plan.uses_quantized_durations()
             || rows.rows.len() < rows.columns.resource_count() as usize
@@ -69,13 +69,16 @@ impl<'a> NarrowColumnScan<'a> {
         let (first, end) = (steps.start, steps.end.max(steps.start + 1));
         let (grid, has_buckets) = (plan.grid().subgrid(first..end)?, plan.has_buckets());
         let mut scan =
-            NarrowColumnScan { rows, grid, first, groups, of_resources: numbers, has_buckets };
+            NarrowColumnScan { rows, grid, first, groups, per_resource: numbers, has_buckets };
         let size = scan.size().saturating_mul(if has_buckets { POWERS } else { 1 });
-        if size > (rows.rows.len() * CELLS_PER_ROW).min(tally.bounds().cells).min(NO_STEP as usize)
+        if size
+            > (rows.rows.len() * CELLS_PER_ROW)
+                .min(accumulator.bounds().cells)
+                .min(NO_STEP as usize)
         {
             return None;
         }
-        scan.of_resources.iter_mut().for_each(|group| *group = group.saturating_mul(grid.count()));
+        scan.per_resource.iter_mut().for_each(|group| *group = group.saturating_mul(grid.count()));
         Some(scan)
     }
 
@@ -87,20 +90,20 @@ impl<'a> NarrowColumnScan<'a> {
         self.groups.len().saturating_mul(self.steps())
     }
 
-    pub(super) fn count(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
-        tally.reserve(self.groups.len().min(tally.bounds().series));
-        match tally.fold() {
+    pub(super) fn count(&self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
+        accumulator.reserve(self.groups.len().min(accumulator.bounds().series));
+        match accumulator.fold() {
             FoldOp::Sketch => {
                 let mut parts = self.rows.rows.chunks(SORTED_ROWS.max(self.size() * CELLS_PER_ROW));
-                parts.try_for_each(|rows| self.count_distributions(rows, tally))
+                parts.try_for_each(|rows| self.count_distributions(rows, accumulator))
             }
-            _ if self.has_buckets => self.add_histograms(tally),
+            _ if self.has_buckets => self.add_histograms(accumulator),
             _ => {
                 let mut table = vec![LaneCounts::default(); self.size()];
                 for rows in self.rows.rows.chunks(BATCH_ROWS) {
                     count_cells(&self.cells(rows), &mut table);
                 }
-                self.add_counts(&table, None, tally)
+                self.add_counts(&table, None, accumulator)
             }
         }
     }
@@ -108,8 +111,8 @@ impl<'a> NarrowColumnScan<'a> {
     /// The cell of each row. It is outside of the table if the row does not count.
     fn cells(&self, rows: &[u32]) -> Vec<u32> {
         let mut cells = self.rows.columns.steps(rows, &self.grid);
-        if !self.of_resources.is_empty() {
-            let firsts = self.rows.columns.by_resource(rows, &self.of_resources);
+        if !self.per_resource.is_empty() {
+            let firsts = self.rows.columns.map_by_resource(rows, &self.per_resource);
             shift_cells(&mut cells, &firsts, |first| first);
         }
         cells
@@ -119,7 +122,7 @@ impl<'a> NarrowColumnScan<'a> {
         &self,
         table: &[LaneCounts],
         bucket: Option<f64>,
-        tally: &mut SeriesAccumulator,
+        accumulator: &mut SeriesAccumulator,
     ) -> Result<(), QueryError> {
         let bucket = bucket.map(|bucket| LabelValue(Static::Float(bucket)));
         let total = |lanes: &LaneCounts| u64::from(lanes.iter().sum::<u32>());
@@ -130,12 +133,12 @@ impl<'a> NarrowColumnScan<'a> {
             |(group, counts)| {
                 values.clear();
                 values.extend(group.iter().chain(&bucket).cloned());
-                tally.add_steps(&values, self.first, counts, &[])
+                accumulator.add_steps(&values, self.first, counts, &[])
             },
         )
     }
 
-    fn add_histograms(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
+    fn add_histograms(&self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
         let size = self.size();
         let mut table = vec![LaneCounts::default(); size * POWERS];
         #[allow(clippy::cast_possible_truncation, reason = "the size of the table is bounded")]
@@ -143,21 +146,21 @@ impl<'a> NarrowColumnScan<'a> {
             move |duration: QuantizedDuration| (duration.power() as u32).wrapping_mul(size as u32);
         for rows in self.rows.rows.chunks(BATCH_ROWS) {
             let mut cells = self.cells(rows);
-            shift_cells(&mut cells, &self.rows.columns.rough_durations(rows), first);
+            shift_cells(&mut cells, &self.rows.columns.quantized_durations(rows), first);
             count_cells(&cells, &mut table);
         }
         let bounds = std::iter::once(0.0).chain((0..).map(|power| 2f64.powi(power)));
         table
             .chunks(size)
             .zip(bounds)
-            .try_for_each(|(of, bound)| self.add_counts(of, Some(bound), tally))
+            .try_for_each(|(of, bound)| self.add_counts(of, Some(bound), accumulator))
     }
 
     /// Sorts the durations by cell, with a counting sort.
     fn count_distributions(
         &self,
         rows: &[u32],
-        tally: &mut SeriesAccumulator,
+        accumulator: &mut SeriesAccumulator,
     ) -> Result<(), QueryError> {
         let mut table = vec![LaneCounts::default(); self.size()];
         let count = |rows| {
@@ -172,7 +175,7 @@ impl<'a> NarrowColumnScan<'a> {
         let mut sorted = vec![EncodedSample::default(); total as usize];
         for (rows, cells) in rows.chunks(BATCH_ROWS).zip(cells) {
             let values =
-                self.rows.columns.rough_durations(rows).into_iter().map(compact_from_duration);
+                self.rows.columns.quantized_durations(rows).into_iter().map(compact_from_duration);
             let values = pad_to_lanes(values.collect(), 0);
             scatter(cells.as_chunks().0, values.as_chunks().0, &mut table, &mut sorted);
         }
@@ -185,7 +188,7 @@ impl<'a> NarrowColumnScan<'a> {
             let used = used.map(|(step, all)| {
                 (step, Distribution::new(Vec::new(), SampleBuffer::from_encoded(all)))
             });
-            tally.add_distributions(group, used)
+            accumulator.add_distributions(group, used)
         })
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn aggregate_trace(
             continue;
         }
         if let Some(selected) = plan.compare_selection() {
-            compare_span(&span, selected, step, &mut counts.tally)?;
+            compare_span(&span, selected, step, &mut counts.accumulator)?;
             continue;
         }
         let value = match plan.value_field() {
@@ -52,7 +52,7 @@ pub(super) fn aggregate_trace(
             group.push(LabelValue(Static::Float(histogram_bucket(value))));
         }
         let weight = plan.span_weight(&span, weight);
-        counts.tally.add(&group, step, value, weight).map_err(MetricsEvalError::Query)?;
+        counts.accumulator.add(&group, step, value, weight).map_err(MetricsEvalError::Query)?;
         if plan.exemplars() > 0 {
             let exemplar = ExemplarCandidate {
                 trace: trace.id,

@@ -30,13 +30,13 @@ impl PartialMetrics {
     pub fn encode(mut self) -> Result<MetricsResponse, QueryError> {
         self.counts.add_pending(&self.plan)?;
         let PartialMetrics {
-            counts: SpanAggregates { tally, exemplars, .. },
+            counts: SpanAggregates { accumulator, exemplars, .. },
             split,
-            told,
+            counted_spans,
             inspected,
             ..
         } = self;
-        let series = tally.into_groups().map(|(group, line)| {
+        let series = accumulator.into_groups().map(|(group, line)| {
             let GroupSeries { first, counts, values, sketch } = line;
             MetricsSeries {
                 group: group.iter().map(|value| encode_value(&value.0)).collect(),
@@ -49,7 +49,7 @@ impl PartialMetrics {
         Ok(MetricsResponse {
             series: series.collect(),
             split_candidates: encode_ids(&split).into(),
-            split_spans: told.encode(),
+            split_spans: counted_spans.encode(),
             inspected: Some(inspected),
             exemplars: exemplars.into_exemplars().map(encode_exemplar).collect(),
         })
@@ -67,11 +67,11 @@ impl PartialMetrics {
             response;
         let mut measured = PartialMetrics::empty(plan);
         measured.split = decode_ids(&split_candidates)?;
-        measured.told = CountedSpanIds::decode(split_spans)?;
+        measured.counted_spans = CountedSpanIds::decode(split_spans)?;
         measured.inspected = inspected.unwrap_or_default();
         let steps = u64::from(plan.grid().count());
         let has_values =
-            matches!(measured.counts.tally.fold(), FoldOp::Min | FoldOp::Max | FoldOp::Sum);
+            matches!(measured.counts.accumulator.fold(), FoldOp::Min | FoldOp::Max | FoldOp::Sum);
         let width = plan.group_width();
         for series in series {
             let MetricsSeries { group, first_step, counts, values, distributions } = series;
@@ -87,8 +87,8 @@ impl PartialMetrics {
             }
             let group: Vec<LabelValue> =
                 group.into_iter().map(|value| LabelValue(decode_value(value, 0))).collect();
-            measured.counts.tally.add_steps(&group, first_step, &counts, &values)?;
-            measured.counts.tally.add_distributions(&group, distributions)?;
+            measured.counts.accumulator.add_steps(&group, first_step, &counts, &values)?;
+            measured.counts.accumulator.add_distributions(&group, distributions)?;
         }
         for exemplar in exemplars {
             let exemplar =

@@ -64,7 +64,7 @@ fn count(
     }
     let mut counter = plan.new_builder();
     let known = RollupColumns::from_index(index, rows, plan.selection().families, &mut counter)?;
-    let unknown = index.traces_of(&known.unknown);
+    let unknown = index.traces_with_rows(&known.unknown);
     let (mut spans, mut rollup) = (Vec::new(), Rollup::default());
     for trace in traces.iter().copied() {
         let of_trace = index.trace_rows(trace).filter(|_| !unknown.contains(trace));
@@ -193,9 +193,9 @@ impl RollupColumns {
                 }
             })?;
             unknown.subtract(&told);
-            unknown.unite(&more);
+            unknown.union_with(&more);
         }
-        self.unknown.unite(&unknown);
+        self.unknown.union_with(&unknown);
         Ok(())
     }
 

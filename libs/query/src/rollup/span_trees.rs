@@ -34,7 +34,7 @@ impl SourceSpanTrees {
     }
 }
 
-pub(crate) fn find_skeletons(
+pub(crate) fn find_span_trees(
     index: &impl RowIndex,
     ids: &[TraceId],
 ) -> Result<SourceSpanTrees, BlockError> {
@@ -42,12 +42,12 @@ pub(crate) fn find_skeletons(
     let mut rows = RowSet::new();
     here.iter().for_each(|(_, ordinal)| index.add_rows(*ordinal, &mut rows));
     index.require(&rows.to_vec());
-    if here.is_empty() || index.lacks_parts() {
+    if here.is_empty() || index.is_missing_index_parts() {
         return Ok(SourceSpanTrees::default());
     }
     let mut names = RollupBuilder::new(RollupSelection::ALL);
     let known = RollupColumns::from_index(index, rows, FamilySet::ALL, &mut names)?;
-    let unknown = index.traces_of(&known.unknown);
+    let unknown = index.traces_with_rows(&known.unknown);
     let (mut traces, mut undecided) = (Vec::new(), Vec::new());
     for (id, ordinal) in here {
         let rows = index.trace_rows(ordinal).filter(|_| !unknown.contains(ordinal));
@@ -75,7 +75,7 @@ fn linked_spans(known: &RollupColumns, rows: &dyn TraceRows) -> Option<Vec<Linke
 
 /// Counts the traces that `is_wanted`, given their skeletons from all places. Also returns those
 /// that have to be decoded instead.
-pub fn count_skeletons(
+pub fn count_span_trees(
     skeletons: &[Arc<SpanTrees>],
     plan: &RollupPlan,
     is_wanted: impl Fn(&TraceId) -> bool,
@@ -91,7 +91,7 @@ impl QueryEngine {
     /// Reads the skeletons of the traces with these IDs.
     ///
     /// # Errors
-    /// [`QueryError::TooMuch`] if the limit on fetched bytes is exceeded. Sources that cannot be
+    /// [`QueryError::LimitExceeded`] if the limit on fetched bytes is exceeded. Sources that cannot be
     /// read are reported in the outcome.
     pub async fn span_trees(
         &self,
@@ -103,7 +103,7 @@ impl QueryEngine {
         let (mut fetched, mut failed) = (FetchedTraces::default(), BTreeMap::new());
         let (mut reservation, mut bytes) = (clew_runtime::memory_budget::new_reservation(), 0);
         let mut answers = stream::iter(0..sources.len())
-            .map(|at| async move { (at, sources[at].skeletons(ids).await) })
+            .map(|at| async move { (at, sources[at].span_trees(ids).await) })
             .buffer_unordered(self.limits.sources_at_once.max(1));
         while let Some((at, answer)) = answers.next().await {
             match answer {
@@ -116,7 +116,7 @@ impl QueryEngine {
             }
             let limit = self.limits.fetched_bytes_max;
             if bytes > limit {
-                return Err(QueryError::TooMuch { what: "bytes of traces", limit });
+                return Err(QueryError::LimitExceeded { what: "bytes of traces", limit });
             }
             reservation.set(bytes).await?;
         }

@@ -19,7 +19,7 @@ pub(crate) trait RowIndex {
     fn trace_count(&self) -> u32;
 
     /// The ordinals of the traces with any of the rows.
-    fn traces_of(&self, rows: &RowSet) -> RowSet;
+    fn traces_with_rows(&self, rows: &RowSet) -> RowSet;
 
     /// The trace with an ordinal, or `None` if this query sees no span of it.
     fn candidate(&self, ordinal: u32) -> Option<CandidateTrace>;
@@ -52,7 +52,7 @@ pub(crate) trait RowIndex {
 
     /// Whether a part of the index has to be loaded first. The current result will be discarded, so
     /// the only useful work is to [declare](RowIndex::require) what else is needed.
-    fn lacks_parts(&self) -> bool {
+    fn is_missing_index_parts(&self) -> bool {
         false
     }
 

@@ -4,7 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use clew_block::{NEWEST_STEP, RowSet};
+use clew_block::{RowSet, TRACES_PER_START_BOUND};
 
 use super::candidates::{CandidateTrace, TraceRank, TraceSelection};
 use super::index::RowIndex;
@@ -43,8 +43,8 @@ pub(super) fn newest_traces(
         if threshold.is_some_and(|(Reverse(start), _)| start.0 > *bound) {
             return Some((best.into_values().collect(), true));
         }
-        let first = u32::try_from(step).ok()?.checked_mul(NEWEST_STEP)?;
-        let end = first.saturating_add(NEWEST_STEP).min(index.trace_count());
+        let first = u32::try_from(step).ok()?.checked_mul(TRACES_PER_START_BOUND)?;
+        let end = first.saturating_add(TRACES_PER_START_BOUND).min(index.trace_count());
         for ordinal in (first..end).rev() {
             let Some(candidate) = index.candidate(ordinal) else { continue };
             let rank = (Reverse(candidate.start), candidate.id);
@@ -100,7 +100,7 @@ mod tests {
             u32::try_from(self.traces.len()).unwrap()
         }
 
-        fn traces_of(&self, _: &RowSet) -> RowSet {
+        fn traces_with_rows(&self, _: &RowSet) -> RowSet {
             unreachable!("not all rows are looked at")
         }
 
@@ -172,7 +172,7 @@ mod tests {
                 .map(|(at, (jitter, matches))| (at * 10 + jitter / 10 * 10, matches))
                 .collect();
             let newest_starts = traces
-                .chunks(NEWEST_STEP as usize)
+                .chunks(TRACES_PER_START_BOUND as usize)
                 .map(|step| step.iter().map(|(start, _)| *start).max().unwrap())
                 .collect();
             let matching = (0u32..).zip(&traces).filter(|(_, (_, matches))| *matches);

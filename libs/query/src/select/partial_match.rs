@@ -48,7 +48,7 @@ pub(crate) fn build_drafts(
     let rows = within.to_vec();
     let filters = if found.is_empty() { None } else { filter_rows(index, plan, within)? };
     index.require(&rows);
-    if index.lacks_parts() {
+    if index.is_missing_index_parts() {
         return Ok(drafts);
     }
     let Some(filters) = filters else {

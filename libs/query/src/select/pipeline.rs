@@ -29,7 +29,7 @@ pub(super) fn select(
     let whole = whole_traces(index, selection, traces);
     let split = split_traces(index, selection)?;
     let filters = if selection.decisive && !whole.is_empty() { lookups.all()? } else { None };
-    let Some(filters) = filters.filter(|_| !index.lacks_parts()) else {
+    let Some(filters) = filters.filter(|_| !index.is_missing_index_parts()) else {
         return Ok(SelectedTraces { whole, split, ..SelectedTraces::default() });
     };
     let mut decided = CandidateVerdicts::default();
@@ -43,7 +43,7 @@ pub(super) fn select(
             // The error occurs again when the traces are decoded, and is reported then.
             return Ok(SelectedTraces { whole, split, ..SelectedTraces::default() });
         }
-        if index.lacks_parts() {
+        if index.is_missing_index_parts() {
             // Each pass gets at least four times as far as the one before.
             let ahead = (whole.len() - candidates.len()).max(selection.limit).saturating_mul(3);
             let traces = candidates.take(ahead).filter_map(|next| index.trace_rows(next.ordinal));
@@ -144,7 +144,7 @@ impl<'a, I: RowIndex> FilterLookups<'a, I> {
                 for part in parts {
                     match self.traces(part)? {
                         OrdinalSet::All => return Ok(OrdinalSet::All),
-                        OrdinalSet::Some(more) => traces.unite(&more),
+                        OrdinalSet::Some(more) => traces.union_with(&more),
                     }
                 }
                 Ok(OrdinalSet::Some(traces))
@@ -168,7 +168,7 @@ impl<'a, I: RowIndex> FilterLookups<'a, I> {
 fn rows_to_traces(index: &impl RowIndex, rows: &OrdinalSet) -> OrdinalSet {
     match rows {
         OrdinalSet::All => OrdinalSet::All,
-        OrdinalSet::Some(rows) => OrdinalSet::Some(index.traces_of(rows)),
+        OrdinalSet::Some(rows) => OrdinalSet::Some(index.traces_with_rows(rows)),
     }
 }
 

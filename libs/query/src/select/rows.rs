@@ -68,7 +68,7 @@ pub(super) fn split_traces(
     }
     let traces = match condition_rows(index, &selection.fragment)?.set {
         OrdinalSet::All => None,
-        OrdinalSet::Some(rows) => Some(index.traces_of(&rows)),
+        OrdinalSet::Some(rows) => Some(index.traces_with_rows(&rows)),
     };
     let count = traces.as_ref().map_or_else(|| u64::from(index.trace_count()), RowSet::len);
     // Look up the shorter list in the longer one.
@@ -120,7 +120,7 @@ pub(super) fn condition_rows(
                         // does not count.
                         exact &=
                             !before.is_some_and(|span| is_unscoped(span, part)) || more.is_empty();
-                        rows.unite(&more);
+                        rows.union_with(&more);
                     }
                 }
                 before = Some(part);
@@ -150,7 +150,7 @@ pub(super) fn rows_for_all_conditions(
         all.set = all.set.intersect(found.set);
         all.exact &= found.exact;
         // While index parts are missing, continue so that the other conditions request theirs.
-        if all.set.is_empty() && !index.lacks_parts() {
+        if all.set.is_empty() && !index.is_missing_index_parts() {
             all.exact = true;
             break;
         }

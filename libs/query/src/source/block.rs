@@ -141,7 +141,7 @@ impl SpanSource for BlockSource {
         self.look_up(&index, counted).await
     }
 
-    async fn skeletons(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
+    async fn span_trees(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
         let block = self.open_block().await?;
         let ids = Vec::from_iter(ids.ids().iter().filter(|id| !self.is_deleted(id)));
         self.read_span_trees(&self.find_fragments(&block, ids, None).await?).await
@@ -152,7 +152,7 @@ impl SpanSource for BlockSource {
     }
 
     async fn weights(&self, ids: &[TraceId]) -> Result<Vec<u64>, QueryError> {
-        if ids.is_empty() || !self.open_block().await?.footer().compaction_meta.thinned {
+        if ids.is_empty() || !self.open_block().await?.footer().compaction_meta.is_downsampled {
             return Ok(Vec::new());
         }
         let (index, ids) = (self.borrow_index().await?, ids.to_vec());

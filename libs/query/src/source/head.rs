@@ -17,7 +17,9 @@ use parking_lot::RwLock;
 use crate::eval::structure::{ParentLink, SpanParent, parents};
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, aggregate_source};
 use crate::plan::SearchPlan;
-use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_skeletons, roll_up};
+use crate::rollup::{
+    IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_span_trees, roll_up,
+};
 use crate::search::evaluate_traces;
 use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
 use crate::select::{FilterRows, RowIndex, TraceRows, build_drafts, exact_rows, select};
@@ -124,7 +126,7 @@ impl RowIndex for TableSnapshot<'_> {
         self.table.trace_count()
     }
 
-    fn traces_of(&self, rows: &RowSet) -> RowSet {
+    fn traces_with_rows(&self, rows: &RowSet) -> RowSet {
         RowSet::from_ascending(&self.table.traces_of_rows(rows.iter()))
     }
 
@@ -351,10 +353,10 @@ impl SpanSource for TableSource {
             .await
     }
 
-    async fn skeletons(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
+    async fn span_trees(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
         let ids = ids.clone();
         self.compute(move |table, rows_max| {
-            find_skeletons(&TableSnapshot { table, rows_max }, ids.ids())
+            find_span_trees(&TableSnapshot { table, rows_max }, ids.ids())
         })
         .await
     }

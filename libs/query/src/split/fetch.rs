@@ -99,7 +99,7 @@ impl QueryEngine {
     /// Fetches the traces with these IDs from the sources.
     ///
     /// # Errors
-    /// [`QueryError::TooMuch`] if the limit on fetched bytes is exceeded. Sources that cannot be
+    /// [`QueryError::LimitExceeded`] if the limit on fetched bytes is exceeded. Sources that cannot be
     /// read are reported in the outcome.
     pub async fn fetch_traces(
         &self,
@@ -133,7 +133,7 @@ impl QueryEngine {
                 }
                 let limit = self.limits.fetched_bytes_max;
                 if bytes > limit {
-                    return Err(QueryError::TooMuch { what: "bytes of traces", limit });
+                    return Err(QueryError::LimitExceeded { what: "bytes of traces", limit });
                 }
             }
         }

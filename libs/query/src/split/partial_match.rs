@@ -35,7 +35,7 @@ impl QueryEngine {
     /// them](SearchPlan::supports_partial_matches).
     ///
     /// # Errors
-    /// [`QueryError::TooMuch`] if the limit on fetched bytes is exceeded. Sources that cannot be
+    /// [`QueryError::LimitExceeded`] if the limit on fetched bytes is exceeded. Sources that cannot be
     /// read are reported in the outcome.
     pub async fn partial_matches(
         &self,
@@ -68,7 +68,7 @@ impl QueryEngine {
                     }
                 }
                 if bytes as u64 > limit {
-                    return Err(QueryError::TooMuch { what: "bytes of traces", limit });
+                    return Err(QueryError::LimitExceeded { what: "bytes of traces", limit });
                 }
             }
         }

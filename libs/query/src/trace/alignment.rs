@@ -13,9 +13,9 @@ use super::outline::TraceOutline;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SpanAlignment {
     /// For each span of the first trace, the matching one in the second.
-    pub of_base: Vec<Option<usize>>,
+    pub base_to_compare: Vec<Option<usize>>,
     /// For each span of the second trace, the matching one in the first.
-    pub of_compare: Vec<Option<usize>>,
+    pub compare_to_base: Vec<Option<usize>>,
 }
 
 /// Identifies a combination of service, name and kind, across both traces.
@@ -27,28 +27,28 @@ const TOP: usize = usize::MAX;
 impl SpanAlignment {
     pub fn new(base: &TraceOutline, compare: &TraceOutline) -> SpanAlignment {
         let mut operation_ids = HashMap::new();
-        let (of_base, of_compare) = (
+        let (base_to_compare, compare_to_base) = (
             operation_ids_by_span(base, &mut operation_ids),
             operation_ids_by_span(compare, &mut operation_ids),
         );
         let mut below: HashMap<(usize, OperationId), VecDeque<usize>> = HashMap::new();
         let mut anywhere: HashMap<OperationId, VecDeque<usize>> = HashMap::new();
-        for (at, identity) in of_base.iter().enumerate() {
+        for (at, identity) in base_to_compare.iter().enumerate() {
             below.entry((parent(base, at), *identity)).or_default().push_back(at);
             anywhere.entry(*identity).or_default().push_back(at);
         }
         let mut matches = SpanAlignment {
-            of_base: vec![None; of_base.len()],
-            of_compare: vec![None; of_compare.len()],
+            base_to_compare: vec![None; base_to_compare.len()],
+            compare_to_base: vec![None; compare_to_base.len()],
         };
         for is_anywhere in [false, true] {
-            for (at, identity) in of_compare.iter().enumerate() {
-                if matches.of_compare[at].is_some() {
+            for (at, identity) in compare_to_base.iter().enumerate() {
+                if matches.compare_to_base[at].is_some() {
                     continue;
                 }
                 let base_parent = match parent(compare, at) {
                     TOP => Some(TOP),
-                    parent => matches.of_compare[parent],
+                    parent => matches.compare_to_base[parent],
                 };
                 let near =
                     base_parent.and_then(|base_parent| below.get_mut(&(base_parent, *identity)));
@@ -58,8 +58,8 @@ impl SpanAlignment {
                         anywhere.get_mut(identity).and_then(|found| matches.pop_unmatched(found));
                 }
                 if let Some(found) = found {
-                    matches.of_compare[at] = Some(found);
-                    matches.of_base[found] = Some(at);
+                    matches.compare_to_base[at] = Some(found);
+                    matches.base_to_compare[found] = Some(at);
                 }
             }
         }
@@ -69,7 +69,7 @@ impl SpanAlignment {
     /// The next candidate without a match.
     fn pop_unmatched(&self, candidates: &mut VecDeque<usize>) -> Option<usize> {
         while let Some(at) = candidates.pop_front() {
-            if self.of_base[at].is_none() {
+            if self.base_to_compare[at].is_none() {
                 return Some(at);
             }
         }
@@ -115,10 +115,10 @@ mod tests {
 
     fn matched(base: &[(&str, i64)], compare: &[(&str, i64)]) -> Vec<Option<usize>> {
         let matches = SpanAlignment::new(&outline(base), &outline(compare));
-        for (at, found) in matches.of_base.iter().enumerate() {
-            assert!(found.is_none_or(|found| matches.of_compare[found] == Some(at)));
+        for (at, found) in matches.base_to_compare.iter().enumerate() {
+            assert!(found.is_none_or(|found| matches.compare_to_base[found] == Some(at)));
         }
-        matches.of_compare
+        matches.compare_to_base
     }
 
     #[test]

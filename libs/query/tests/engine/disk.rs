@@ -19,7 +19,7 @@ use super::failures::{ids, plan, table};
 use super::world::put_block;
 
 struct DiskFixture {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     deps: Deps,
     faults: FaultPlan,
     bucket: Bucket,
@@ -40,13 +40,13 @@ impl DiskFixture {
         let faults = FaultPlan::new();
         let bucket = Bucket::memory(&deps).with_faults(&faults, &deps.clock);
         let block = put_block(&bucket, "block", table).await;
-        DiskFixture { folder: tempfile::tempdir().unwrap(), deps, faults, bucket, block }
+        DiskFixture { directory: tempfile::tempdir().unwrap(), deps, faults, bucket, block }
     }
 
     /// Opens the source like a process that has just started.
     fn start(&self) -> Arc<dyn SpanSource> {
         let options = DiskCacheOptions {
-            folder: self.folder.path().to_owned(),
+            directory: self.directory.path().to_owned(),
             bytes_max: 1 << 20,
             age_max: Duration::from_secs(3_600),
         };
@@ -78,9 +78,9 @@ impl DiskFixture {
     }
 }
 
-fn files(folder: &Path) -> Vec<std::path::PathBuf> {
+fn files(directory: &Path) -> Vec<std::path::PathBuf> {
     let mut files = Vec::new();
-    for entry in std::fs::read_dir(folder).unwrap() {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             files.extend(std::fs::read_dir(path).unwrap().map(|file| file.unwrap().path()));
@@ -104,7 +104,7 @@ async fn a_restarted_process_reads_from_the_disk_cache() {
 async fn a_corrupt_disk_cache_costs_reads_but_changes_no_result() {
     let fixture = DiskFixture::with(&table(1..120, false)).await;
     let first = fixture.run_queries().await;
-    for file in files(fixture.folder.path()) {
+    for file in files(fixture.directory.path()) {
         let mut bytes = std::fs::read(&file).unwrap();
         let last = bytes.len() - 1;
         bytes[last] ^= 0x55;

@@ -71,8 +71,8 @@ impl SpanSource for CountingSource {
         self.inner.roll_up(plan, sum).await
     }
 
-    async fn skeletons(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
-        self.inner.skeletons(ids).await
+    async fn span_trees(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
+        self.inner.span_trees(ids).await
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
@@ -347,7 +347,7 @@ fn a_corrupt_block_is_reported_and_the_others_are_searched() {
         // A search in a small block does not read the narrow columns.
         let footer = BlockFooter::parse(&object).unwrap();
         let range = |kind| footer.section_range(kind).unwrap();
-        let narrow = range(SectionKind::Seconds).start..range(SectionKind::RoughDurations).end;
+        let narrow = range(SectionKind::Seconds).start..range(SectionKind::QuantizedDurations).end;
         for at in (0..block.place.length).filter(|at| !narrow.contains(at)) {
             let mut damaged = object.to_vec();
             damaged[usize::try_from(block.place.offset + at).unwrap()] ^= 0x10;
@@ -471,7 +471,7 @@ fn a_fetch_is_bounded() {
         let block = put_block(&bucket, "block", &table(1..9, true)).await;
         let sources: Vec<Arc<dyn SpanSource>> = vec![Arc::new(reader.source(block))];
         let error = engine.fetch_traces(&sources, &[TraceId([1; 16])]).await.unwrap_err();
-        assert!(matches!(error, QueryError::TooMuch { limit: 10, .. }), "{error}");
+        assert!(matches!(error, QueryError::LimitExceeded { limit: 10, .. }), "{error}");
     });
 }
 

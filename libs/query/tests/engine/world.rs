@@ -17,7 +17,7 @@ use clew_proto::query::v1::{
 use clew_query::{
     BlockCache, BlockLocation, BlockReader, FetchedTraces, MetricsPlan, PartialMetrics,
     PartialRollup, QueryEngine, QueryError, QueryLimits, RollupPlan, SearchPlan, SpanSource,
-    TableSource, count_skeletons, decode_ids, encode_ids, evaluate_split_traces, merge_search,
+    TableSource, count_span_trees, decode_ids, encode_ids, evaluate_split_traces, merge_search,
 };
 use clew_rollup::{Rollup, RollupSelection};
 use clew_runtime::Deps;
@@ -287,7 +287,7 @@ impl World {
         let request = FetchRequest { trace_ids, skeletons: true, ..FetchRequest::default() };
         let found = self.engine.fetch(&self.all, &request).await.unwrap().response;
         let FetchedTraces { skeletons, unjudged, .. } = FetchedTraces::decode(found).unwrap();
-        let (joined, unjoined) = count_skeletons(&skeletons, &plan, |id| !unjudged.contains(id));
+        let (joined, unjoined) = count_span_trees(&skeletons, &plan, |id| !unjudged.contains(id));
         sum.rollup.merge(joined);
         let traces = self.gather(&encode_ids(unjudged.iter().chain(&unjoined))).await;
         sum.merge(self.engine.rollup_from_traces(traces, &plan).await.unwrap());

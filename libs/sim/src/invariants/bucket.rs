@@ -31,7 +31,7 @@ impl Invariant for ListedObjectsExist {
         }
         let store = &cluster.env.store;
         for object in state.objects() {
-            let size = store.size_of(&object.key.to_string());
+            let size = store.object_size(&object.key.to_string());
             if size != Some(object.size) {
                 let wanted = object.size;
                 return Err(format!("{} has {wanted} bytes, in the bucket {size:?}", object.key));

@@ -25,7 +25,7 @@ impl Invariant for ReadObjectsExist {
         _: bool,
         cluster: &SimCluster,
     ) -> Result<(), String> {
-        let missed = cluster.env.store.take_missed();
+        let missed = cluster.env.store.take_reads_of_deleted();
         // A compactor that lost its job may read objects that its successor has replaced.
         let queriers = |name: &str| {
             cluster

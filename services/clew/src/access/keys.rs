@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use clew_access::{JwtConfig, SigningKeys, discovery_url, parse_jwks_uri};
 use clew_config::ConfigError;
-use clew_config::watched_file::read_small;
+use clew_config::watched_file::read_small_file;
 use clew_runtime::{Clock, Deps, StopToken};
 use parking_lot::RwLock;
 use prometheus::IntGauge;
@@ -71,7 +71,7 @@ impl JwksSource {
         let location = JwksLocation::parse(config, http_client).map_err(config_error)?;
         let keys = match &location {
             JwksLocation::File(path) => {
-                let keys = read_small(path).and_then(|text| parse_jwks(text.as_bytes()));
+                let keys = read_small_file(path).and_then(|text| parse_jwks(text.as_bytes()));
                 keys.map_err(|message| config_error(format!("{path}: {message}")))?
             }
             JwksLocation::Address(..) | JwksLocation::Discovery { .. } => SigningKeys::default(),
@@ -137,7 +137,7 @@ impl JwksSource {
 
     async fn read(&self) -> Result<(), String> {
         let text = match &self.location {
-            JwksLocation::File(path) => read_small(path)?.into_bytes(),
+            JwksLocation::File(path) => read_small_file(path)?.into_bytes(),
             JwksLocation::Address(address, http_client) => {
                 self.fetch(http_client.as_ref(), address).await?
             }

@@ -64,14 +64,14 @@ impl SampledRollups {
     /// Counts what the sum does not have right of a trace.
     pub(super) fn count(&mut self, merged: &MergedTrace) -> Result<(), BlockError> {
         self.settle(FIGURES_MAX);
-        if merged.pieces.is_empty() {
+        if merged.input_fragments.is_empty() {
             if merged.only_input().is_some_and(|input| !self.is_summed(input)) {
                 count_trace(&merged.trace()?, &mut self.more)?;
             }
             return Ok(());
         }
         count_trace(&merged.trace()?, &mut self.more)?;
-        for (input, piece) in &merged.pieces {
+        for (input, piece) in &merged.input_fragments {
             if self.is_summed(*input) {
                 count_trace(piece, &mut self.less)?;
             }

@@ -56,10 +56,10 @@ impl AgeRules {
 /// Whether sampling keeps a trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SamplingDecision {
-    Stays,
-    Goes,
+    Keep,
+    Drop,
     /// The trace is dropped if the budget requires it.
-    Depends,
+    DependsOnBudget,
 }
 
 /// Applies the rules of a tenant to single traces of one age.
@@ -81,15 +81,15 @@ impl RuleEvaluator {
             root: summary.root_service.as_deref().zip(summary.root_name.as_deref()),
         };
         let RuleVerdict::Rule(rule) = self.0.evaluate_spans(&facts, trace) else {
-            return (None, SamplingDecision::Stays);
+            return (None, SamplingDecision::Keep);
         };
         let Some(rule) = rule.and_then(|at| self.0.rules.get(at)) else {
-            return (None, SamplingDecision::Stays);
+            return (None, SamplingDecision::Keep);
         };
         let decision = match rule.keep_ratio.keeps(TraceHash::from_trace_id(&trace.id)) {
-            _ if rule.is_budgeted => SamplingDecision::Depends,
-            true => SamplingDecision::Stays,
-            false => SamplingDecision::Goes,
+            _ if rule.is_budgeted => SamplingDecision::DependsOnBudget,
+            true => SamplingDecision::Keep,
+            false => SamplingDecision::Drop,
         };
         (Some(rule.text().to_owned()), decision)
     }

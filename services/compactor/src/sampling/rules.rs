@@ -33,6 +33,6 @@ impl ConfiguredRules {
             SamplingRuleSet::default()
         });
         let bytes_per_day = own.bytes_per_day.unwrap_or_default();
-        TenantRules { rules: rules.naming(None), bytes_per_day }
+        TenantRules { rules: rules.declared_for(None), bytes_per_day }
     }
 }

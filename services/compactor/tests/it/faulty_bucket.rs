@@ -48,9 +48,9 @@ impl FakeMetastore {
         UnixNanos(self.clock.now_unix().0 + self.ahead.load(Ordering::Relaxed))
     }
 
-    pub(crate) fn propose<R: CatalogRequest>(&self, request: R) -> R::Answer {
+    pub(crate) fn propose<R: CatalogRequest>(&self, request: R) -> R::Response {
         let bytes = request.into_command().encode(self.clock.now_unix());
-        R::answer(self.apply_bytes(&bytes)).unwrap()
+        R::response(self.apply_bytes(&bytes)).unwrap()
     }
 
     fn apply_bytes(&self, command: &[u8]) -> CommandOutcome {
@@ -430,12 +430,12 @@ async fn a_faulty_bucket_causes_no_loss_or_duplicates() {
     let parked: Vec<ObjectKey> = {
         let state = fixture.metastore.state.lock();
         assert!(state.objects().any(|object| object.level > 0));
-        let parked = state.failure_counts().filter(|(_, strikes)| strikes.is_parked());
+        let parked = state.failure_counts().filter(|(_, failures)| failures.is_parked());
         parked.map(|(key, _)| *key).collect()
     };
     assert!(parked.len() < 20, "some of the objects were merged");
     // Once unparked, they are merged like all others.
-    fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::LEVELS_ARE_KEPT });
+    fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::LEVEL_ENFORCEMENT });
     fixture.metastore.propose(Unpark { objects: parked });
     fixture.settle().await;
     fixture.check().await;

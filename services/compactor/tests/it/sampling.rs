@@ -247,12 +247,8 @@ async fn every_trace_is_kept_or_dropped_whole() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_trace_is_torn_during_an_upgrade() {
     for seed in 0..2 {
-        check_traces_are_kept_or_dropped_whole(
-            seed,
-            FeatureLevel::TRACES_ARE_SAMPLED,
-            seed % 2 == 0,
-        )
-        .await;
+        check_traces_are_kept_or_dropped_whole(seed, FeatureLevel::AGE_SAMPLING, seed % 2 == 0)
+            .await;
     }
 }
 
@@ -261,7 +257,7 @@ async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
     let retention = Retention { age: Some(HOUR), bytes: None };
     let rollups = Some(48 * HOUR);
     let mut fixture = Fixture::with(CompactionOptions { retention, rollups, ..options() });
-    fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::ROLLUPS_STAY });
+    fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::ROLLUP_RETENTION });
     // Most traces take several pages.
     fixture.blocks = BlockOptions { rollup: false, page_bytes: 100, ..BlockOptions::default() };
     let rng = Rng::seeded(1);

@@ -118,7 +118,7 @@ fn validate_rules(
         SearchPlan::for_single_traces(query)
             .map_err(|error| ApiError::bad_request(format!("rules: {:?}: {error}", rule.text())))?;
     }
-    let ages = rules.naming(None).ages();
+    let ages = rules.declared_for(None).ages();
     Ok(TenantSampling { rules: document.rules.clone(), ages, bytes_per_day })
 }
 

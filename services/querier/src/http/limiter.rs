@@ -50,7 +50,7 @@ impl QueryLimiter {
             );
             self.busy_error(None, message)
         })?;
-        if !permit.has_come() {
+        if !permit.is_granted() {
             let _queued = GaugeGuard::new(&metrics.queued);
             let come = clock.timeout(self.queue_timeout, permit.granted()).await;
             come.ok_or_else(|| self.queue_full_error(&permit, tenant, at_once))?;

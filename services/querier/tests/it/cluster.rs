@@ -132,7 +132,7 @@ impl TestCluster {
         let shards: Vec<FakeShard> = (0..shards).map(shard).collect();
         let (tasks, metrics) = (deps.tasks.clone(), deps.metrics.clone());
         let queriers = Arc::default();
-        let level = Arc::new(Mutex::new(FeatureRange::OURS.newest));
+        let level = Arc::new(Mutex::new(FeatureRange::SUPPORTED.newest));
         let router = FakeRouter {
             shards: shards.clone(),
             queriers: Arc::clone(&queriers),

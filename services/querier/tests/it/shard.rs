@@ -148,7 +148,7 @@ impl FakeShard {
         self.bucket.put_new(&object.key.to_string(), Bytes::from(bytes)).await.unwrap();
         let command = CommitFlush { object: object.clone() }.into_command().encode(UnixNanos(1));
         let (_, outcome) = self.metastore.apply_bytes(&command);
-        assert_eq!(CommitFlush::answer(outcome), Ok(FlushOutcome::Applied));
+        assert_eq!(CommitFlush::response(outcome), Ok(FlushOutcome::Applied));
         let mut log = self.state.lock();
         log.watermark = object.through.index;
         log.flushed.push(object.clone());

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use clew_catalog::{LiftOutcome, LiftQuarantine, ObjectKey, ObjectMeta, TenantBlock};
+use clew_catalog::{LiftQuarantine, LiftQuarantineOutcome, ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_net::rpc::MESSAGE_BYTES_MAX;
@@ -115,5 +115,5 @@ pub(crate) async fn lift_one(
     let (object, tenant) = (row.object, row.block.tenant.clone());
     let outcome = apply(channel, LiftQuarantine { object, tenant }).await;
     let outcome = outcome.map_err(|error| format!("{addr}: {error}"))?;
-    Ok(outcome == LiftOutcome::Lifted)
+    Ok(outcome == LiftQuarantineOutcome::Lifted)
 }

@@ -13,9 +13,9 @@ use clew_storage::Bucket;
 const OPTIONAL_SECTIONS: [SectionKind; 6] = [
     SectionKind::Seconds,
     SectionKind::RowResources,
-    SectionKind::RoughDurations,
+    SectionKind::QuantizedDurations,
     SectionKind::Rollup,
-    SectionKind::Skeletons,
+    SectionKind::SpanTrees,
     SectionKind::Removed,
 ];
 

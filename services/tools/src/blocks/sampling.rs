@@ -164,13 +164,13 @@ fn explain_decisions(trace: &Trace, rules: &TenantSamplingRules) -> String {
     for age in std::iter::once(Duration::ZERO).chain(ages) {
         let (rule, decision) = RuleEvaluator::new(rules, age).evaluate(trace);
         let outcome = match decision {
-            SamplingDecision::Stays => "stays",
-            SamplingDecision::Goes => "goes",
-            SamplingDecision::Depends => "may go",
+            SamplingDecision::Keep => "stays",
+            SamplingDecision::Drop => "goes",
+            SamplingDecision::DependsOnBudget => "may go",
         };
         let rule = rule.as_deref().unwrap_or("-");
         let _ = writeln!(text, "{}\t{outcome}\t{rule}", HumanDuration(age));
-        if decision == SamplingDecision::Goes {
+        if decision == SamplingDecision::Drop {
             break;
         }
     }
@@ -192,7 +192,7 @@ impl SamplingPreview {
         self.all.add(trace);
         let mut stays = true;
         for (_, evaluator, kept) in &mut self.evaluators {
-            stays = evaluator.evaluate(trace).1 != SamplingDecision::Goes;
+            stays = evaluator.evaluate(trace).1 != SamplingDecision::Drop;
             if stays {
                 kept.add(trace);
             }

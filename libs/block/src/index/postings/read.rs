@@ -41,7 +41,7 @@ impl StoredPostingList<'_> {
     pub(crate) fn add_to(self, set: &mut RowSet) -> Result<(), BlockError> {
         match is_dense(self.count, self.rows) {
             true if set.is_empty() => *set = self.decode_dense()?,
-            true => set.unite(&self.decode_dense()?),
+            true => set.union_with(&self.decode_dense()?),
             false => self.decode_sparse(|rows| set.extend_sorted(rows))?,
         }
         Ok(())

@@ -7,7 +7,7 @@ use std::fmt::{Display, Formatter};
 use super::{RejectReason, ScanLimits, VALUE_DEPTH_MAX};
 use crate::TraceId;
 use crate::otlp::schema::{FieldKind, MessageDef, SPAN, span_field};
-use crate::otlp::view::{ScalarValueView, is_utf8, plain_pair, plain_value};
+use crate::otlp::view::{ScalarValueView, is_utf8, parse_short_key_value, parse_short_scalar};
 use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue};
 
 /// What is wrong with a span.
@@ -130,9 +130,9 @@ pub(super) fn check_span(raw: &[u8], limits: &ScanLimits) -> Result<TraceId, Spa
 #[inline]
 fn is_plain_attribute(field: &ProtobufField<'_>) -> bool {
     let WireValue::Bytes(raw) = field.value else { return false };
-    let Some((key, value)) = plain_pair(raw) else { return false };
+    let Some((key, value)) = parse_short_key_value(raw) else { return false };
     is_utf8(key)
-        && match plain_value(value) {
+        && match parse_short_scalar(value) {
             Some(ScalarValueView::Text(text)) => is_utf8(text),
             Some(
                 ScalarValueView::Bool(_) | ScalarValueView::Int(_) | ScalarValueView::Double(_),

@@ -46,7 +46,7 @@ impl ChannelPool {
     }
 
     /// Keeps calls to this process's own address inside it.
-    pub fn set_here(&self, addr: &str, channel: Channel) {
+    pub fn set_local(&self, addr: &str, channel: Channel) {
         self.channels.write().local.insert(addr.to_owned(), channel);
     }
 

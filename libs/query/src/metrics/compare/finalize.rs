@@ -62,12 +62,12 @@ fn keep_top(values: &mut Vec<(GroupKey, GroupSeries)>, count: usize) -> bool {
 }
 
 /// Drops rare values if there are too many groups.
-pub(crate) fn prune(tally: SeriesAccumulator) -> SeriesAccumulator {
-    if tally.len() <= GROUPS_MAX {
-        return tally;
+pub(crate) fn prune(accumulator: SeriesAccumulator) -> SeriesAccumulator {
+    if accumulator.len() <= GROUPS_MAX {
+        return accumulator;
     }
-    let mut pruned = tally.empty_clone();
-    let (values, mut kept) = partition_values(tally.into_groups());
+    let mut pruned = accumulator.empty_clone();
+    let (values, mut kept) = partition_values(accumulator.into_groups());
     for ((attribute, _), mut values) in values {
         if keep_top(&mut values, VALUES_MAX) {
             let group = super::overflow_group(&attribute.0);
@@ -81,11 +81,11 @@ pub(crate) fn prune(tally: SeriesAccumulator) -> SeriesAccumulator {
 }
 
 pub(crate) fn finish(
-    tally: SeriesAccumulator,
+    accumulator: SeriesAccumulator,
     selected: &CompareSelection,
     steps: u32,
 ) -> Vec<StepSeries> {
-    let (values, others) = partition_values(tally.into_groups());
+    let (values, others) = partition_values(accumulator.into_groups());
     let mut too_many: BTreeSet<LabelValue> = BTreeSet::new();
     let mut series = Vec::new();
     let mut show =

@@ -93,13 +93,14 @@ impl PendingComparisons {
     pub(crate) fn add_top_values(
         &self,
         selected: &CompareSelection,
-        tally: &mut SeriesAccumulator,
+        accumulator: &mut SeriesAccumulator,
     ) -> Result<(), QueryError> {
         if self.sources.is_empty() {
             return Ok(());
         }
-        let group_totals =
-            Vec::from_iter(tally.groups().map(|(of, line)| (Arc::clone(of), span_count(line))));
+        let group_totals = Vec::from_iter(
+            accumulator.groups().map(|(of, line)| (Arc::clone(of), span_count(line))),
+        );
         let mut steps = Vec::new();
         for ((name, side), ValueCandidates { by_value, counts }) in self.candidates(&group_totals) {
             let mut ranked = Vec::from_iter(by_value);
@@ -108,16 +109,17 @@ impl PendingComparisons {
                     (Reverse(candidate.spans), *value)
                 });
                 ranked.truncate(selected.top);
-                tally.add_counts(&overflow_group(&name.0), &[(0, 1)])?;
+                accumulator.add_counts(&overflow_group(&name.0), &[(0, 1)])?;
             }
             for (value, ValueCandidate { last, .. }) in ranked {
                 let parts = std::iter::successors(last, |at| counts[*at].2).map(|at| counts[at]);
                 steps.clear();
                 parts.for_each(|(layout, counts, _)| steps.extend(layout.steps(counts, side)));
-                tally.add_counts(&value_group(&name.0, value.to_static(), side == 1), &steps)?;
+                accumulator
+                    .add_counts(&value_group(&name.0, value.to_static(), side == 1), &steps)?;
             }
         }
-        self.sources.iter().try_for_each(|source| source.add_totals(tally))
+        self.sources.iter().try_for_each(|source| source.add_totals(accumulator))
     }
 
     /// All values by attribute and side. `group_totals` has the groups of the accumulator, with
@@ -156,28 +158,29 @@ impl PendingComparisons {
 
 impl SourceComparison {
     /// Adds everything to the accumulator.
-    pub(crate) fn add_to(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
+    pub(crate) fn add_to(&self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
         for (name, attribute) in &self.attributes {
             for side in 0..SIDES {
                 for (value, _, counts) in attribute.values(side) {
                     let group = value_group(&name.0, value.to_static(), side == 1);
-                    tally.add_counts(&group, &Vec::from_iter(self.layout.steps(counts, side)))?;
+                    accumulator
+                        .add_counts(&group, &Vec::from_iter(self.layout.steps(counts, side)))?;
                 }
             }
         }
-        self.add_totals(tally)
+        self.add_totals(accumulator)
     }
 
     /// Adds the number of spans with each attribute, and marks those with too many values.
-    fn add_totals(&self, tally: &mut SeriesAccumulator) -> Result<(), QueryError> {
+    fn add_totals(&self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
         for (LabelValue(name), attribute) in &self.attributes {
             if attribute.has_too_many {
-                tally.add_counts(&overflow_group(name), &[(0, 1)])?;
+                accumulator.add_counts(&overflow_group(name), &[(0, 1)])?;
             }
             for side in 0..SIDES {
                 let steps = Vec::from_iter(self.layout.steps(&attribute.all, side));
                 if !steps.is_empty() {
-                    tally.add_counts(&value_group(name, Static::Nil, side == 1), &steps)?;
+                    accumulator.add_counts(&value_group(name, Static::Nil, side == 1), &steps)?;
                 }
             }
         }

@@ -36,7 +36,7 @@ pub(crate) fn compare_rows(
     let Some(chosen) = selected_rows(index, selected, rows)? else { return Ok(None) };
     rows.columns.require_values();
     rows.columns.require_narrow(grid, true, false);
-    if index.lacks_parts() {
+    if index.is_missing_index_parts() {
         return Ok(Some(PendingComparisons::default()));
     }
     let Some(mut cells) = CompareCells::new(rows, steps, &chosen) else { return Ok(None) };
@@ -45,7 +45,7 @@ pub(crate) fn compare_rows(
     let within = rows.within.map(RowBitmap::from);
     let mut count = |field| count_field(&mut cells, rows, within.as_ref(), &field, found);
     for name in rows.columns.attribute_names() {
-        if rows.within.map_or(Ok(true), |within| rows.columns.may_have(&name, within))? {
+        if rows.within.map_or(Ok(true), |within| rows.columns.may_have_attribute(&name, within))? {
             let label = attribute_label(AttributeScope::Span, &name);
             attributes.push((label, count(ScopedField::Attribute(AttributeScope::Span, name))?));
         }
@@ -90,18 +90,19 @@ fn count_field(
     let is_intrinsic = matches!(field, ScopedField::Intrinsic(_));
     // In a head, the spans of a short time range are close to each other.
     let extent = rows.within.map_or(0..0, RowSet::extent);
-    let several = rows.columns.each_value(field, &mut |value, rows| match (rows, within) {
-        _ if is_intrinsic && value().is_some_and(|value| !is_intrinsic_set(&value)) => {}
-        (ValueRows::Bits(rows), Some(within)) => {
-            cells.add(value, ValueRows::Bits(&rows.intersection(within)), found);
-        }
-        (_, Some(_)) => cells.add(value, rows.trim_to_range(&extent), found),
-        (_, None) => cells.add(value, rows, found),
-    })?;
+    let several =
+        rows.columns.visit_every_value(field, &mut |value, rows| match (rows, within) {
+            _ if is_intrinsic && value().is_some_and(|value| !is_intrinsic_set(&value)) => {}
+            (ValueRows::Bits(rows), Some(within)) => {
+                cells.add(value, ValueRows::Bits(&rows.intersection(within)), found);
+            }
+            (_, Some(_)) => cells.add(value, rows.trim_to_range(&extent), found),
+            (_, None) => cells.add(value, rows, found),
+        })?;
     let mut all = cells.take_all();
     if several {
         let mut has = vec![false; rows.columns.row_count() as usize];
-        rows.columns.each_value(field, &mut |_, rows| {
+        rows.columns.visit_every_value(field, &mut |_, rows| {
             rows.for_each(|row| has.get_mut(row as usize).into_iter().for_each(|has| *has = true));
         })?;
         let having: Vec<u32> = (0..).zip(has).filter_map(|(row, has)| has.then_some(row)).collect();

@@ -40,9 +40,9 @@ pub(super) enum CachedPartKind {
     /// The span IDs of some traces, by a hash of their IDs.
     CountedSpans(u64),
     /// The span trees of some traces, by a hash of their IDs.
-    Skeletons(u64),
+    SpanTrees(u64),
     /// Those of the block's stored span trees that queries have requested.
-    OpenSkeletons,
+    OpenSpanTrees,
     /// The rows of a rare string, by a hash of it and its attribute.
     Text(u64),
 }
@@ -54,11 +54,11 @@ impl CachedPartKind {
         let factor = match self {
             CachedPartKind::Index(IndexPart::Columns(_) | IndexPart::Numbers) => 1,
             CachedPartKind::Page(_)
-            | CachedPartKind::Skeletons(_)
-            | CachedPartKind::OpenSkeletons
+            | CachedPartKind::SpanTrees(_)
+            | CachedPartKind::OpenSpanTrees
             | CachedPartKind::Rollup
             | CachedPartKind::Index(
-                IndexPart::Postings(_) | IndexPart::RowResources | IndexPart::RoughDurations,
+                IndexPart::Postings(_) | IndexPart::RowResources | IndexPart::QuantizedDurations,
             ) => 8,
             CachedPartKind::Search
             | CachedPartKind::Traces
@@ -73,8 +73,8 @@ impl CachedPartKind {
             is_expendable: matches!(
                 self,
                 CachedPartKind::Page(_)
-                    | CachedPartKind::Skeletons(_)
-                    | CachedPartKind::OpenSkeletons
+                    | CachedPartKind::SpanTrees(_)
+                    | CachedPartKind::OpenSpanTrees
             ),
         }
     }
@@ -100,8 +100,8 @@ pub(super) enum CachedPart {
     Section(Bytes),
     CountedSpans(Arc<[TraceId]>, CountedSpanIds),
     Text(VerifiedRows),
-    OpenSkeletons(SplitSet, Arc<SpanTrees>),
-    Skeletons(Arc<[TraceId]>, SourceSpanTrees),
+    OpenSpanTrees(SplitSet, Arc<SpanTrees>),
+    SpanTrees(Arc<[TraceId]>, SourceSpanTrees),
 }
 
 /// An entry with its size, which is fixed once it is created.

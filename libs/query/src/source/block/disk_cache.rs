@@ -65,7 +65,7 @@ const SECTION_SHARE: u64 = 8;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskCacheOptions {
     /// The cache directory, which no other process uses.
-    pub folder: PathBuf,
+    pub directory: PathBuf,
     /// Maximum total size of the files.
     pub bytes_max: u64,
     /// How long a section is kept after it was read from the bucket.
@@ -150,7 +150,7 @@ impl DiskCache {
     /// # Errors
     /// Errors of the file system, or if another process uses the directory.
     pub fn open(options: DiskCacheOptions, deps: &Deps) -> io::Result<DiskCache> {
-        let files = CacheDirectory::open(&options.folder)?;
+        let files = CacheDirectory::open(&options.directory)?;
         let evicted_files = Arc::<Mutex<Vec<Arc<str>>>>::default();
         let on_eviction = {
             let evicted_files = Arc::clone(&evicted_files);

@@ -53,8 +53,7 @@ impl BlockSource {
             offset: self.block.place.offset,
         };
         let is_large = index_length(&block) > self.reader.whole_max;
-        let search = match is_large.then(|| block.search_in_parts(Arc::new(part_cache()))).flatten()
-        {
+        let search = match is_large.then(|| block.search_lazily(Arc::new(part_cache()))).flatten() {
             Some(search) => Arc::new(search),
             None => self.whole_index(&block).await?,
         };
@@ -72,7 +71,7 @@ impl BlockSource {
             let (search, job) = (Arc::clone(&index.search), Arc::clone(&work));
             let done = move || {
                 let output = job(&search);
-                (output, search.take_absent())
+                (output, search.take_missing_parts())
             };
             let (output, absent) = self.reader.tasks.compute(done).await?;
             if absent.is_empty() {
@@ -90,10 +89,10 @@ impl BlockSource {
     ) -> Result<(), QueryError> {
         // These are quick to open, and adjacent ones are read together.
         let is_small = |part: &IndexPart| {
-            use IndexPart::{Columns, Postings, RoughDurations, RowResources, Seconds, Slots};
+            use IndexPart::{Columns, Postings, QuantizedDurations, RowResources, Seconds, Slots};
             matches!(
                 part,
-                Slots(_) | Postings(_) | Columns(_) | Seconds | RowResources | RoughDurations
+                Slots(_) | Postings(_) | Columns(_) | Seconds | RowResources | QuantizedDurations
             )
         };
         let (small, large): (Vec<_>, Vec<_>) = absent.into_iter().partition(is_small);

@@ -31,7 +31,7 @@ pub struct BlockLocation {
 
 impl BlockLocation {
     pub(super) fn identity(&self) -> BlockIdentity<'_> {
-        BlockIdentity { place: &self.place, shard: self.shard, flush: self.flush }
+        BlockIdentity { block: &self.place, shard: self.shard, flush: self.flush }
     }
 }
 

@@ -100,7 +100,7 @@ impl BlockSource {
 
     /// Reads ranges of the object.
     async fn fetch_ranges(&self, object_ranges: &[Range<u64>]) -> Result<Vec<Bytes>, QueryError> {
-        for read in self.reader.bucket.reads_for(object_ranges) {
+        for read in self.reader.bucket.plan_reads(object_ranges) {
             self.reads.fetch_add(1, Ordering::Relaxed);
             self.read_bytes.fetch_add(read.end - read.start, Ordering::Relaxed);
         }

@@ -15,7 +15,7 @@ use super::reads::ReadPath;
 use super::span_trees::BlockSpanTrees;
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, aggregate_rollup};
 use crate::rollup::{
-    IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, count_skeletons, count_traces,
+    IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_traces,
 };
 use crate::{CandidateTrace, QueryError};
 
@@ -57,7 +57,7 @@ impl BlockSource {
         inject_bug!("bug::rollup_of_deleted", let has_deleted = false);
         let is_apart = has_deleted || plan.split().ids().iter().any(is_here);
         // The traces that were thinned out with age are only in the rollup.
-        if is_apart && !block.footer().compaction_meta.thinned {
+        if is_apart && !block.footer().compaction_meta.is_downsampled {
             return Ok(None);
         }
         let split = plan.split().ids().iter().copied();
@@ -66,13 +66,15 @@ impl BlockSource {
             true => self.excluded_traces(&block, &counting).await?,
             false => BlockSpanTrees::default(),
         };
-        let mut told = CountedSpanIds::default();
+        let mut counted_spans = CountedSpanIds::default();
         if plan.reported_traces().ids().iter().any(is_here) {
-            told = self.counted_span_ids(&self.borrow_index().await?, plan).await?;
+            counted_spans = self.counted_span_ids(&self.borrow_index().await?, plan).await?;
         }
         let plan = plan.clone();
         let measure = move |rollup: Rollup| {
-            (!rollup.is_without_ids()).then(|| aggregate_rollup(&rollup, &plan, told)).flatten()
+            (!rollup.is_without_ids())
+                .then(|| aggregate_rollup(&rollup, &plan, counted_spans))
+                .flatten()
         };
         self.rollup_without(&block, &apart, &counting, measure).await?.transpose()
     }
@@ -106,7 +108,7 @@ impl BlockSource {
             if !skeletons.is_empty() || !decoded.is_empty() {
                 let alike = plan.replacing_ids(rollup.is_without_ids());
                 // With one skeleton for each trace, nothing can be ambiguous.
-                let (mut apart, _) = count_skeletons(&skeletons, &alike, |_| true);
+                let (mut apart, _) = count_span_trees(&skeletons, &alike, |_| true);
                 apart.merge(count_traces(&decoded, &alike)?);
                 rollup.subtract(&apart);
             }

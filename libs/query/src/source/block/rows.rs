@@ -23,7 +23,7 @@ impl RowIndex for BlockSearcher {
         u32::try_from(self.traces().entries().len()).unwrap_or(u32::MAX)
     }
 
-    fn traces_of(&self, rows: &RowSet) -> RowSet {
+    fn traces_with_rows(&self, rows: &RowSet) -> RowSet {
         // Without a match, the trace table need not be read.
         if rows.is_empty() {
             return RowSet::new();
@@ -64,7 +64,7 @@ impl RowIndex for BlockSearcher {
         BlockSearcher::columns(self).require(rows);
     }
 
-    fn lacks_parts(&self) -> bool {
+    fn is_missing_index_parts(&self) -> bool {
         BlockSearcher::is_missing_parts(self)
     }
 

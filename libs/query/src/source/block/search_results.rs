@@ -272,7 +272,7 @@ impl ShownFieldValues {
                 (name, false, true)
             }
             FieldRef::Attribute { .. } => {
-                unknown.unite(set);
+                unknown.union_with(set);
                 return Ok(ShownFieldValues::Nothing);
             }
             FieldRef::Intrinsic { intrinsic, .. } => {
@@ -321,7 +321,7 @@ impl ShownFieldValues {
                 Ok(ShownFieldValues::Attributes(rows.iter().map(word).collect()))
             }
             _ => {
-                unknown.unite(set);
+                unknown.union_with(set);
                 Ok(ShownFieldValues::Nothing)
             }
         }
@@ -356,8 +356,8 @@ fn look_up(
             values[at] = Some(to_any_value(value));
         }
     })?;
-    unknown.unite(&others);
-    unknown.unite(&zeros);
+    unknown.union_with(&others);
+    unknown.union_with(&zeros);
     Ok(())
 }
 

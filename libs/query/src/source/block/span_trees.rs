@@ -13,7 +13,7 @@ use rustc_hash::FxBuildHasher;
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
 use super::reader::BlockSource;
 use super::reads::ReadPath;
-use crate::rollup::{SourceSpanTrees, find_skeletons};
+use crate::rollup::{SourceSpanTrees, find_span_trees};
 use crate::select::RowIndex;
 use crate::{CandidateTrace, QueryError, SplitSet, TimeRange};
 
@@ -83,21 +83,21 @@ impl BlockSource {
         block: &Arc<Block>,
         ids: &[TraceId],
     ) -> Result<Arc<SpanTrees>, QueryError> {
-        let earlier = match self.cached(CachedPartKind::OpenSkeletons) {
-            Some(CachedPart::OpenSkeletons(of, known)) if ids.iter().all(|id| of.contains(id)) => {
+        let earlier = match self.cached(CachedPartKind::OpenSpanTrees) {
+            Some(CachedPart::OpenSpanTrees(of, known)) if ids.iter().all(|id| of.contains(id)) => {
                 return Ok(known);
             }
-            Some(CachedPart::OpenSkeletons(of, _)) => of,
+            Some(CachedPart::OpenSpanTrees(of, _)) => of,
             _ => SplitSet::default(),
         };
         let wanted: SplitSet = ids.iter().chain(earlier.ids()).copied().collect();
         let skeletons =
             self.retry_if_corrupt(|via| self.read_skeletons(block, &wanted, via)).await?;
         let bytes = skeletons.bytes() + size_of_val(wanted.ids());
-        let cached = CachedPart::OpenSkeletons(wanted, Arc::clone(&skeletons));
+        let cached = CachedPart::OpenSpanTrees(wanted, Arc::clone(&skeletons));
         self.reader
             .cache
-            .replace(self.key(CachedPartKind::OpenSkeletons), BlockCacheEntry { cached, bytes });
+            .replace(self.key(CachedPartKind::OpenSpanTrees), BlockCacheEntry { cached, bytes });
         Ok(skeletons)
     }
 
@@ -128,19 +128,19 @@ impl BlockSource {
             return Ok(SourceSpanTrees::default());
         }
         let ids: Arc<[TraceId]> = traces.iter().map(|trace| trace.id).collect();
-        let part = CachedPartKind::Skeletons(FxBuildHasher.hash_one(&ids));
-        if let Some(CachedPart::Skeletons(of, found)) = self.cached(part)
+        let part = CachedPartKind::SpanTrees(FxBuildHasher.hash_one(&ids));
+        if let Some(CachedPart::SpanTrees(of, found)) = self.cached(part)
             && of == ids
         {
             return Ok(found);
         }
         let wanted = Arc::clone(&ids);
-        let find = move |index: &BlockSearcher| find_skeletons(index, &wanted);
+        let find = move |index: &BlockSearcher| find_span_trees(index, &wanted);
         let found = self.look_up(&self.borrow_index().await?, find).await?;
         let bytes = found.bytes() + size_of_val(&*ids);
         self.cache_part(
             part,
-            BlockCacheEntry { cached: CachedPart::Skeletons(ids, found.clone()), bytes },
+            BlockCacheEntry { cached: CachedPart::SpanTrees(ids, found.clone()), bytes },
         );
         Ok(found)
     }

@@ -59,7 +59,7 @@ impl BlockSource {
     ) -> Result<VerifiedRowsCache, QueryError> {
         let mut to_verify = loop {
             let to_verify = texts_to_verify(&index.search, selection);
-            let absent = index.search.take_absent();
+            let absent = index.search.take_missing_parts();
             if absent.is_empty() {
                 break to_verify;
             }
@@ -200,8 +200,8 @@ impl RowIndex for VerifiedIndex<'_> {
         RowIndex::trace_count(self.index)
     }
 
-    fn traces_of(&self, rows: &RowSet) -> RowSet {
-        RowIndex::traces_of(self.index, rows)
+    fn traces_with_rows(&self, rows: &RowSet) -> RowSet {
+        RowIndex::traces_with_rows(self.index, rows)
     }
 
     fn candidate(&self, ordinal: u32) -> Option<CandidateTrace> {
@@ -238,7 +238,7 @@ impl RowIndex for VerifiedIndex<'_> {
         BlockSearcher::columns(self.index).require(rows);
     }
 
-    fn lacks_parts(&self) -> bool {
+    fn is_missing_index_parts(&self) -> bool {
         BlockSearcher::is_missing_parts(self.index)
     }
 

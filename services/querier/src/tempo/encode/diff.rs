@@ -127,7 +127,7 @@ pub(crate) fn diff_json(base: &DiffSide, compare: &DiffSide) -> Result<Value, Wi
     let mut patch = PatchBuilder { room: PATH_NUMBERS_MAX, is_cut: false };
     let (mut modified, mut added, mut removed) = (Vec::new(), Vec::new(), Vec::new());
     let (mut fields, mut attributes) = (0, 0);
-    for (at, found) in matches.of_compare.iter().enumerate() {
+    for (at, found) in matches.compare_to_base.iter().enumerate() {
         let Some(found) = found else {
             let Some(path) = patch.path(compare, at) else { break };
             let (index, parent) =
@@ -146,24 +146,25 @@ pub(crate) fn diff_json(base: &DiffSide, compare: &DiffSide) -> Result<Value, Wi
             modified.push(json!({ "span": compare.reference(at, &path), "changes": changes }));
         }
     }
-    for at in (0..matches.of_base.len()).filter(|at| matches.of_base[*at].is_none()) {
+    for at in (0..matches.base_to_compare.len()).filter(|at| matches.base_to_compare[*at].is_none())
+    {
         let Some(path) = patch.path(base, at) else { break };
         let target = json!({ "type": "span", "path": path });
         removed.push(json!({ "target": target, "span": base.snapshot(at, &path) }));
     }
     let meta = |side: &DiffSide| json!({ "traceId": side.trace.id.to_string(), "spanCount": side.trace.spans.len() });
-    let matched = matches.of_base.iter().flatten().count();
+    let matched = matches.base_to_compare.iter().flatten().count();
     Ok(json!({
         "version": "trace-patch-v0",
         "base": meta(base),
         "compare": meta(compare),
         "stats": {
-            "spanCountA": matches.of_base.len(),
-            "spanCountB": matches.of_compare.len(),
+            "spanCountA": matches.base_to_compare.len(),
+            "spanCountB": matches.compare_to_base.len(),
             "matchedSpans": matched,
             "modifiedSpans": modified.len(),
-            "addedSpans": matches.of_compare.len() - matched,
-            "removedSpans": matches.of_base.len() - matched,
+            "addedSpans": matches.compare_to_base.len() - matched,
+            "removedSpans": matches.base_to_compare.len() - matched,
             "fieldChanges": fields,
             "attributeChanges": attributes,
             "eventChanges": 0,

@@ -10,7 +10,7 @@ use super::*;
 const OBJECT: &str = "compacted/00001/7-00ff.clew";
 
 struct Fixture {
-    folder: tempfile::TempDir,
+    directory: tempfile::TempDir,
     time: ManualTime,
 }
 
@@ -23,14 +23,14 @@ struct OpenedCache {
 impl Fixture {
     fn new() -> Fixture {
         let time = ManualTime::at(UnixNanos::from_seconds(1));
-        Fixture { folder: tempfile::tempdir().unwrap(), time }
+        Fixture { directory: tempfile::tempdir().unwrap(), time }
     }
 
     /// Opens the cache like a process that has just started.
     fn open(&self, bytes_max: u64) -> OpenedCache {
         let deps = Deps { clock: self.time.clock(), ..Deps::system(2) };
         let options = DiskCacheOptions {
-            folder: self.folder.path().join("cache"),
+            directory: self.directory.path().join("cache"),
             bytes_max,
             age_max: Duration::from_secs(3_600),
         };
@@ -41,12 +41,12 @@ impl Fixture {
     /// The files of sections with their sizes.
     fn files(&self) -> Vec<(std::path::PathBuf, u64)> {
         let mut files = Vec::new();
-        for folder in std::fs::read_dir(self.folder.path().join("cache")).unwrap() {
-            let folder = folder.unwrap().path();
-            if !folder.is_dir() {
+        for directory in std::fs::read_dir(self.directory.path().join("cache")).unwrap() {
+            let directory = directory.unwrap().path();
+            if !directory.is_dir() {
                 continue;
             }
-            for file in std::fs::read_dir(folder).unwrap() {
+            for file in std::fs::read_dir(directory).unwrap() {
                 let file = file.unwrap();
                 match file.metadata() {
                     Ok(metadata) => files.push((file.path(), metadata.len())),
@@ -158,7 +158,7 @@ fn refuse_writes(root: &Path) {
 async fn a_failed_write_pauses_the_cache() {
     let fixture = Fixture::new();
     let opened = fixture.open(1 << 20);
-    refuse_writes(&fixture.folder.path().join("cache"));
+    refuse_writes(&fixture.directory.path().join("cache"));
     opened.put(0..5, Bytes::from_static(b"spans")).await;
     assert!(
         opened.has_metric("unwritten_total{reason=\"failed\"} 1") && opened.has_metric("files 0")
@@ -168,7 +168,7 @@ async fn a_failed_write_pauses_the_cache() {
     opened.put(0..5, Bytes::from_static(b"spans")).await;
     assert!(opened.has_metric("unwritten_total{reason=\"paused\"} 1"));
     for number in 0..=0xff {
-        std::fs::remove_file(fixture.folder.path().join(format!("cache/{number:02x}"))).unwrap();
+        std::fs::remove_file(fixture.directory.path().join(format!("cache/{number:02x}"))).unwrap();
     }
     fixture.time.advance(PAUSE);
     opened.put(0..5, Bytes::from_static(b"spans")).await;
