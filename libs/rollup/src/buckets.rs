@@ -1,9 +1,67 @@
-//! The buckets of histograms of durations, which are less than 1 % wide.
+//! The buckets of histograms of durations, which are less than 2 % wide.
+//!
+//! They are [logarithmic buckets](clew_model::log_buckets), except that 1, 2, 2.5, 3 and 5 times a
+//! power of ten each have a bucket to themselves. Timeouts cluster at such numbers, so an SLO must
+//! know exactly on which side of one a request is. The legacy format lacks these extra buckets.
 
 use std::hint::select_unpredictable;
 
-/// Each power of two is divided into 2 to the power of this many buckets of equal width.
-const FRACTION_BITS: u32 = 6;
+use clew_model::log_buckets::{integer_bounds, integer_bucket};
+
+/// More than there are buckets, and a power of two, so that indexing needs no check.
+const TABLE_LENGTH: usize = 4096;
+
+const LEGACY_BUCKET_MAX: u16 = integer_bucket(u64::MAX);
+
+/// The round durations, in tenths of a power of ten.
+const ROUND_TENTHS: [u64; 5] = [10, 20, 25, 30, 50];
+
+/// The longest round durations are some days.
+const ROUND_POWER_MAX: u64 = 100_000_000_000_000;
+
+struct BucketTables {
+    /// For each logarithmic bucket, the first one that it is divided into.
+    first: [u16; TABLE_LENGTH],
+    /// For each bucket, its highest duration.
+    high: [u64; TABLE_LENGTH],
+    middle: [u64; TABLE_LENGTH],
+    count: u16,
+}
+
+static TABLES: BucketTables = {
+    let (zeros, highest) = ([0; TABLE_LENGTH], [u64::MAX; TABLE_LENGTH]);
+    let mut tables =
+        BucketTables { first: [0; TABLE_LENGTH], high: highest, middle: zeros, count: 0 };
+    let (mut legacy, mut power, mut tenths) = (0, 1, 0);
+    while legacy <= LEGACY_BUCKET_MAX {
+        let (mut low, high) = integer_bounds(legacy);
+        tables.first[legacy as usize] = tables.count;
+        let round = power * ROUND_TENTHS[tenths];
+        if power * 10 <= ROUND_POWER_MAX && round <= high {
+            if round > low {
+                tables.push(low, round - 1);
+            }
+            low = round;
+            if round < high {
+                tables.push(round, round);
+                low += 1;
+            }
+            tenths = (tenths + 1) % ROUND_TENTHS.len();
+            power *= if tenths == 0 { 10 } else { 1 };
+        }
+        tables.push(low, high);
+        legacy += 1;
+    }
+    tables
+};
+
+impl BucketTables {
+    const fn push(&mut self, low: u64, high: u64) {
+        self.high[self.count as usize] = high;
+        self.middle[self.count as usize] = low + (high - low) / 2;
+        self.count += 1;
+    }
+}
 
 /// A bucket and its count in one word.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -37,50 +95,60 @@ impl PackedBucket {
     }
 }
 
-/// The bucket of a duration: its exponent, followed by the leading bits of the fraction.
 #[inline]
-#[allow(clippy::cast_possible_truncation, reason = "there are fewer than 4,096 buckets")]
-pub(crate) const fn duration_bucket(nanos: u64) -> u16 {
-    let bits = u64::BITS - nanos.leading_zeros();
-    let shift = bits.saturating_sub(FRACTION_BITS + 1);
-    (((shift as u64) << FRACTION_BITS) + (nanos >> shift)) as u16
+pub(crate) fn duration_bucket(nanos: u64) -> u16 {
+    let mut bucket = from_legacy_bucket(integer_bucket(nanos));
+    while nanos > TABLES.high[usize::from(bucket) % TABLE_LENGTH] {
+        bucket += 1;
+    }
+    bucket
+}
+
+/// The lowest of the buckets that a legacy bucket is divided into. So a request never seems slower
+/// than it was.
+#[inline]
+pub(crate) fn from_legacy_bucket(legacy: u16) -> u16 {
+    TABLES.first[usize::from(legacy.min(LEGACY_BUCKET_MAX))]
+}
+
+pub(crate) fn to_legacy_bucket(bucket: u16) -> u16 {
+    integer_bucket(bounds(bucket).1)
 }
 
 /// The lowest and the highest duration in a bucket.
 #[inline]
-pub(crate) const fn bounds(bucket: u16) -> (u64, u64) {
-    let number = bucket as u64;
-    // The shortest durations have a bucket each.
-    let shift = (number >> FRACTION_BITS).saturating_sub(1);
-    let low = (number - (shift << FRACTION_BITS)) << shift;
-    (low, low + ((1 << shift) - 1))
+pub(crate) fn bounds(bucket: u16) -> (u64, u64) {
+    let high = |bucket: u16| TABLES.high[usize::from(bucket) % TABLE_LENGTH];
+    (bucket.checked_sub(1).map_or(0, |below| high(below).saturating_add(1)), high(bucket))
+}
+
+/// The threshold that `duration <= nanos` really has in a rollup. It is never lower, and equal for 1,
+/// 2, 2.5, 3 and 5 times a power of ten.
+pub fn effective_threshold(nanos: u64) -> u64 {
+    bounds(duration_bucket(nanos)).1
 }
 
 /// The duration in the middle of a bucket. Decoding a rollup needs this for every value.
 #[inline]
 pub(crate) fn bucket_midpoint(bucket: u16) -> u64 {
-    static MIDDLES: [u64; 4096] = {
-        let (mut middles, mut bucket) = ([0; 4096], 0);
-        while bucket <= duration_bucket(u64::MAX) {
-            let (low, high) = bounds(bucket);
-            middles[bucket as usize] = low + (high - low) / 2;
-            bucket += 1;
-        }
-        middles
-    };
-    MIDDLES[usize::from(bucket) % MIDDLES.len()]
+    TABLES.middle[usize::from(bucket) % TABLE_LENGTH]
+}
+
+pub(crate) fn legacy_midpoint(legacy: u16) -> u64 {
+    let (low, high) = integer_bounds(legacy.min(LEGACY_BUCKET_MAX));
+    low + (high - low) / 2
 }
 
 /// Approximate sum of all durations in some buckets. Wraps on overflow.
-pub(crate) fn approximate_sum(bins: &[PackedBucket]) -> u64 {
-    let nanos = bins.iter().map(|bin| bucket_midpoint(bin.bucket()).wrapping_mul(bin.count()));
+pub(crate) fn approximate_sum(bins: &[PackedBucket], midpoint: impl Fn(u16) -> u64) -> u64 {
+    let nanos = bins.iter().map(|bin| midpoint(bin.bucket()).wrapping_mul(bin.count()));
     nanos.fold(0, u64::wrapping_add)
 }
 
 /// The bucket with this number, if it exists.
 #[inline]
 pub(crate) fn bucket_numbered(number: u64) -> Option<u16> {
-    u16::try_from(number).ok().filter(|bucket| *bucket <= duration_bucket(u64::MAX))
+    u16::try_from(number).ok().filter(|bucket| *bucket < TABLES.count)
 }
 
 /// Adds two lists of bins in ascending order.
@@ -129,5 +197,16 @@ mod tests {
             next = high + 1;
         }
         assert_eq!(bounds(duration_bucket(u64::MAX)), (next, u64::MAX));
+    }
+
+    #[test]
+    fn round_durations_have_a_bucket_to_themselves() {
+        for power in (0..14).map(|exponent| 10u64.pow(exponent)) {
+            for round in ROUND_TENTHS.map(|tenths| tenths * power) {
+                assert_eq!(bounds(duration_bucket(round)), (round, round));
+                assert_eq!(to_legacy_bucket(duration_bucket(round)), integer_bucket(round));
+            }
+        }
+        assert_eq!(effective_threshold(750_000_000), 754_974_719);
     }
 }

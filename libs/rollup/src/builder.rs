@@ -2,56 +2,32 @@
 //!
 //! Names are numbers here, so the name of a service with a million spans is hashed only once.
 
+pub(crate) mod attributes;
+mod peer;
+pub(crate) mod trace;
+
 use std::hash::{Hash, Hasher};
-use std::ops::Range;
 use std::sync::Arc;
 
-use clew_model::otlp::AnyValueView;
-use clew_model::otlp::view::resource_attributes;
+use clew_model::log_buckets::integer_bucket;
 
-use crate::buckets::duration_bucket;
+use self::attributes::DimensionCache;
+use self::trace::{TraceWalker, USER_SERVICE};
+use crate::buckets::{duration_bucket, from_legacy_bucket};
+use crate::families::SeriesFamily;
 use crate::histogram::DurationHistogram;
+use crate::ids::without_ids;
 use crate::interner::Interner;
 use crate::keys::{SeriesKey, SeriesShape};
-use crate::trace::TraceWalker;
-use crate::{
-    CallSide, ConnectionType, FamilySet, Minute, Rollup, SeriesFamily, SeriesStats, to_minute,
-    without_ids,
+use crate::minute::{Minute, to_minute};
+use crate::options::RollupOptions;
+use crate::rollup::Rollup;
+use crate::selection::{RollupSelection, ServiceSet};
+use crate::series::{
+    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, SeriesTiming, TEXT_BYTES_MAX,
 };
-
-/// What to count.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub struct RollupSelection {
-    /// Only spans that start in these minutes count.
-    pub minutes: Range<Minute>,
-    /// Number of minutes that are combined into one, under the first of them. All of these are
-    /// multiples of this number.
-    pub step: u32,
-    pub families: FamilySet,
-    /// The families whose histograms are needed, which are most of the work. In the others, all
-    /// durations are in the lowest bucket, but their sums are right.
-    pub histograms: FamilySet,
-}
-
-impl RollupSelection {
-    pub const ALL: RollupSelection = RollupSelection {
-        minutes: 0..Minute::MAX,
-        step: 1,
-        families: FamilySet::ALL,
-        histograms: FamilySet::ALL,
-    };
-
-    /// The first of the combined minutes, or `None` if the minute does not count.
-    #[inline]
-    pub fn aligned_minute(&self, minute: Minute) -> Option<Minute> {
-        // A division is slow, and this runs several times for every span.
-        let first = || if self.step <= 1 { minute } else { minute - minute % self.step };
-        self.minutes.contains(&minute).then(first)
-    }
-}
-
-/// Names are truncated to this many bytes, as in indexes.
-pub const TEXT_BYTES_MAX: usize = 256;
+use crate::span::{RollupSpan, ServiceId, StringId};
+use crate::stats::SeriesStats;
 
 /// Truncates between two characters.
 fn truncate_text(text: &str) -> &str {
@@ -62,25 +38,40 @@ fn truncate_text(text: &str) -> &str {
     &text[..end.unwrap_or(0)]
 }
 
-/// The number that a [`RollupBuilder`] gives to a string.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct StringId(pub(crate) u32);
-
-/// The number that a [`RollupBuilder`] gives to a service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct ServiceId(pub(crate) u32);
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct RequestClassId(u32);
 
 /// A series with numbers instead of names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum InternedSeries {
-    Operation { service: ServiceId, name: StringId, kind: u8, status: u8 },
-    Call { client: ServiceId, server: ServiceId, connection: ConnectionType, side: CallSide },
+    Operation {
+        service: ServiceId,
+        name: StringId,
+        kind: u8,
+        status: u8,
+        dimensions: StringId,
+        timing: SeriesTiming,
+    },
+    Call {
+        client: ServiceId,
+        server: ServiceId,
+        connection: ConnectionType,
+        side: CallSide,
+        dimensions: StringId,
+        timing: SeriesTiming,
+    },
     Request(RequestClassId),
-    Own { class: RequestClassId, service: ServiceId, operation: StringId },
-    Gap { class: RequestClassId, client: ServiceId, server: ServiceId, operation: StringId },
+    Own {
+        class: RequestClassId,
+        service: ServiceId,
+        operation: StringId,
+    },
+    Gap {
+        class: RequestClassId,
+        client: ServiceId,
+        server: ServiceId,
+        operation: StringId,
+    },
 }
 
 /// This runs several times for every span, and one write is quicker than one for each field.
@@ -88,12 +79,18 @@ impl Hash for InternedSeries {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
         let fields = match *self {
-            InternedSeries::Operation { service, name, kind, status } => {
-                [service.0, name.0, u32::from_le_bytes([kind, status, 0, 0]), u32::MAX]
-            }
-            InternedSeries::Call { client, server, connection, side } => {
-                [client.0, server.0, (connection as u32) << 1 | side as u32, u32::MAX - 1]
-            }
+            InternedSeries::Operation { service, name, kind, status, dimensions, timing } => [
+                service.0,
+                name.0,
+                dimensions.0,
+                u32::from_le_bytes([kind, status, timing as u8, 0xf0]),
+            ],
+            InternedSeries::Call { client, server, connection, side, dimensions, timing } => [
+                client.0,
+                server.0,
+                dimensions.0,
+                u32::from_le_bytes([connection as u8, side as u8, timing as u8, 0xf1]),
+            ],
             InternedSeries::Request(class) => [class.0, 0, 0, u32::MAX - 2],
             InternedSeries::Own { class, service, operation } => {
                 [class.0, service.0, operation.0, u32::MAX - 3]
@@ -132,15 +129,19 @@ struct SeriesMinute {
 
 #[derive(Debug)]
 pub struct RollupBuilder {
-    wanted: RollupSelection,
-    pub(crate) replaces_ids: bool,
+    selection: RollupSelection,
+    pub(crate) options: RollupOptions,
     pub(crate) texts: Interner<Arc<str>>,
     pub(crate) services: Interner<(StringId, StringId)>,
     /// Caches the services that have no namespace, indexed by name number.
     plain_services: Vec<Option<ServiceId>>,
+    /// Whether each service is selected. Empty if all are.
+    selected: Vec<bool>,
+    user: Option<ServiceId>,
+    dimensions: DimensionCache,
     classes: Interner<(StringId, StringId)>,
     /// Numbers the cells.
-    places: Interner<(Minute, InternedSeries)>,
+    cell_keys: Interner<(Minute, InternedSeries)>,
     cells: Vec<SeriesMinute>,
     /// Cell and bucket of the durations that are not in histograms yet.
     waiting: Vec<(u32, u16)>,
@@ -150,15 +151,18 @@ pub struct RollupBuilder {
 }
 
 impl RollupBuilder {
-    pub fn new(wanted: RollupSelection) -> RollupBuilder {
+    pub fn new(selection: RollupSelection) -> RollupBuilder {
         RollupBuilder {
-            wanted,
-            replaces_ids: false,
+            selection,
+            options: RollupOptions::DEFAULT,
+            selected: Vec::new(),
+            user: None,
+            dimensions: DimensionCache::default(),
             texts: Interner::default(),
             services: Interner::default(),
             plain_services: Vec::new(),
             classes: Interner::default(),
-            places: Interner::default(),
+            cell_keys: Interner::default(),
             cells: Vec::new(),
             waiting: Vec::new(),
             trace: 0,
@@ -166,17 +170,16 @@ impl RollupBuilder {
         }
     }
 
-    /// Sets whether IDs in the names of operations are [replaced](without_ids).
     #[must_use]
-    pub fn replacing_ids(self, replaces_ids: bool) -> RollupBuilder {
-        RollupBuilder { replaces_ids, ..self }
+    pub fn with_options(self, options: RollupOptions) -> RollupBuilder {
+        RollupBuilder { options, ..self }
     }
 
     /// The number for the name of a span.
     pub fn operation(&mut self, name: &str) -> StringId {
         // Truncate the name first, because an index has no more than that.
         let name = truncate_text(name);
-        if self.replaces_ids {
+        if self.options.replace_ids {
             self.intern_text(&without_ids(name))
         } else {
             self.intern_text(name)
@@ -185,27 +188,30 @@ impl RollupBuilder {
 
     /// The number for a string, of which only the first [`TEXT_BYTES_MAX`] bytes count.
     pub fn intern_text(&mut self, text: &str) -> StringId {
-        let text = truncate_text(text);
+        self.intern_whole(truncate_text(text))
+    }
+
+    pub(crate) fn intern_whole(&mut self, text: &str) -> StringId {
         let known = self.texts.find(text);
         StringId(known.unwrap_or_else(|| self.texts.add(Arc::from(text))))
     }
 
     pub fn service(&mut self, name: &str, namespace: &str) -> ServiceId {
         let names = (self.intern_text(name), self.intern_text(namespace));
-        ServiceId(self.services.intern(names))
+        self.intern_service(names)
     }
 
-    /// The number for the service of a resource, given as an encoded message. If a key is repeated,
-    /// the first one counts.
-    pub fn service_of_resource(&mut self, message: &[u8]) -> ServiceId {
-        let text = |key: &str| {
-            let mut pairs = resource_attributes(message).filter_map(Result::ok);
-            match pairs.find(|pair| pair.key == key).map(|pair| pair.value) {
-                Some(AnyValueView::String(text)) => text,
-                _ => "",
-            }
-        };
-        self.service(text("service.name"), text("service.namespace"))
+    fn intern_service(&mut self, names: (StringId, StringId)) -> ServiceId {
+        let number = self.services.intern(names);
+        if self.selection.services != ServiceSet::All && number as usize == self.selected.len() {
+            self.selected.push(self.selection.services.contains(&self.texts[names.0.0]));
+        }
+        ServiceId(number)
+    }
+
+    fn user_service(&mut self) -> ServiceId {
+        let user = self.user.unwrap_or_else(|| self.service(USER_SERVICE, ""));
+        *self.user.insert(user)
     }
 
     /// The number for a service without a namespace.
@@ -216,7 +222,8 @@ impl RollupBuilder {
         }
         let names = (name, self.intern_text(""));
         self.plain_services.resize(self.plain_services.len().max(at + 1), None);
-        *self.plain_services[at].insert(ServiceId(self.services.intern(names)))
+        let service = self.intern_service(names);
+        *self.plain_services[at].insert(service)
     }
 
     pub fn len(&self) -> usize {
@@ -230,18 +237,19 @@ impl RollupBuilder {
     /// Returns and resets what was counted. Numbers of names stay valid.
     pub fn take(&mut self) -> Rollup {
         self.fill_histograms();
-        let places = std::mem::take(&mut self.places).into_all();
-        let mut rollup = Rollup { without_ids: self.replaces_ids, ..Rollup::default() };
-        let keys = places.iter().map(|(_, series)| self.key(*series));
+        let cell_keys = std::mem::take(&mut self.cell_keys).into_all();
+        let mut rollup = Rollup { without_ids: self.options.replace_ids, ..Rollup::default() };
+        let keys = cell_keys.iter().map(|(_, series)| self.key(*series));
         let numbers = rollup.keys.import(self.texts.all(), keys);
         for (((minute, series), number), SeriesMinute { mut stats, .. }) in
-            places.into_iter().zip(numbers).zip(std::mem::take(&mut self.cells))
+            cell_keys.into_iter().zip(numbers).zip(std::mem::take(&mut self.cells))
         {
-            if !self.wanted.histograms.contains(series.family()) {
+            if !self.selection.histograms.contains(series.family()) {
                 stats.durations = DurationHistogram::count_only(stats.count);
             }
             rollup.minutes.entry(minute).or_default().push(number, stats);
         }
+        rollup.project(&self.selection);
         rollup
     }
 
@@ -254,45 +262,107 @@ impl RollupBuilder {
         self.waiting.clear();
     }
 
-    pub(crate) fn is_wanted(&self, family: SeriesFamily) -> bool {
-        self.wanted.families.contains(family)
+    pub(crate) fn is_selected(&self, family: SeriesFamily) -> bool {
+        self.selection.families.contains(family)
     }
 
-    /// Counts one event of a series. `start` is in nanoseconds since 1970.
+    /// The minute in which an event of a service counts, if it does. `time` is in nanoseconds since
+    /// 1970.
     #[inline(always)]
-    pub(crate) fn count(
+    fn selected_minute(&self, time: u64, service: ServiceId) -> Option<Minute> {
+        let is_selected = self.selected.get(service.0 as usize).is_none_or(|selected| *selected);
+        self.selection.aligned_minute(to_minute(time)).filter(|_| is_selected)
+    }
+
+    /// Counts one event of a series that is stored under `service`.
+    #[inline(always)]
+    fn count(
         &mut self,
-        start: u64,
+        time: u64,
+        service: ServiceId,
         series: InternedSeries,
         nanos: u64,
         failed: bool,
         bytes: u64,
     ) {
-        if let Some(minute) = self.wanted.aligned_minute(to_minute(start)) {
-            let number = self.places.intern((minute, series));
+        if let Some(minute) = self.selected_minute(time, service) {
+            let number = self.cell_keys.intern((minute, series));
             self.count_in(number, series.family(), nanos, failed, bytes);
         }
     }
 
-    /// Counts both sides of a call, each with its own duration.
-    pub(crate) fn count_call(
+    /// Calls `count` with the times at which an event counts.
+    #[inline(always)]
+    fn for_each_timing(
         &mut self,
         start: u64,
+        nanos: u64,
+        count: impl Fn(&mut RollupBuilder, u64, SeriesTiming),
+    ) {
+        let is_long = nanos > LONG_SPAN_NANOS && !self.options.is_legacy();
+        let long =
+            [(start, SeriesTiming::AtStart), (start.saturating_add(nanos), SeriesTiming::AtEnd)];
+        let short = [(start, SeriesTiming::Once)];
+        for (time, timing) in if is_long { &long[..] } else { &short } {
+            count(self, *time, *timing);
+        }
+    }
+
+    #[inline]
+    fn count_operation(&mut self, span: &RollupSpan) {
+        let RollupSpan { service, name, kind, status, start, nanos, bytes, .. } = *span;
+        let dimensions = self.operation_dimensions(span);
+        self.for_each_timing(start, nanos, |builder, time, timing| {
+            let series =
+                InternedSeries::Operation { service, name, kind, status, dimensions, timing };
+            builder.count(time, service, series, nanos, span.failed(), bytes);
+        });
+    }
+
+    /// Counts both sides of a call, each with the duration of its span.
+    fn count_call(
+        &mut self,
         (client, server): (ServiceId, ServiceId),
         connection: ConnectionType,
-        (of_client, of_server): (u64, u64),
-        failed: bool,
+        call: &RollupSpan,
+        served: &RollupSpan,
     ) {
-        let minute = self.wanted.aligned_minute(to_minute(start));
-        let Some(minute) = minute.filter(|_| self.is_wanted(SeriesFamily::Calls)) else { return };
-        let place = |side| (minute, InternedSeries::Call { client, server, connection, side });
-        // The cell of the server's side is always the next one, which saves a search.
-        let number = self.places.intern(place(CallSide::Client));
-        if number as usize == self.cells.len() {
-            self.places.add(place(CallSide::Server));
+        if !self.is_selected(SeriesFamily::Calls) {
+            return;
         }
-        self.count_in(number, SeriesFamily::Calls, of_client, failed, 0);
-        self.count_in(number + 1, SeriesFamily::Calls, of_server, failed, 0);
+        let (dimensions, failed) = (self.call_dimensions(served), call.failed() || served.failed());
+        self.for_each_timing(call.start, call.nanos.max(served.nanos), |builder, time, timing| {
+            let Some(minute) = builder.selected_minute(time, client) else { return };
+            let cell = |side| {
+                (
+                    minute,
+                    InternedSeries::Call { client, server, connection, side, dimensions, timing },
+                )
+            };
+            // The cell of the server's side is always the next one, which saves a search.
+            let number = builder.cell_keys.intern(cell(CallSide::Client));
+            if number as usize == builder.cells.len() {
+                builder.cell_keys.add(cell(CallSide::Server));
+            }
+            builder.count_in(number, SeriesFamily::Calls, call.nanos, failed, 0);
+            builder.count_in(number + 1, SeriesFamily::Calls, served.nanos, failed, 0);
+        });
+    }
+
+    /// Counts how long a message waited for its consumer.
+    fn count_queue_time(&mut self, producer: &RollupSpan, consumer: &RollupSpan) {
+        if self.is_selected(SeriesFamily::Calls) {
+            let series = InternedSeries::Call {
+                client: producer.service,
+                server: consumer.service,
+                connection: ConnectionType::Messaging,
+                side: CallSide::Queue,
+                dimensions: self.call_dimensions(consumer),
+                timing: SeriesTiming::Once,
+            };
+            let waited = consumer.start.saturating_sub(producer.end());
+            self.count(consumer.start, producer.service, series, waited, false, 0);
+        }
     }
 
     /// Counts an event in a cell, which may be the next new one.
@@ -313,8 +383,12 @@ impl RollupBuilder {
         if matches!(family, SeriesFamily::OwnTimes | SeriesFamily::Gaps) {
             stats.repeated += u64::from(std::mem::replace(trace, self.trace) == self.trace);
         }
-        if self.wanted.histograms.contains(family) {
-            self.waiting.push((number, duration_bucket(nanos)));
+        if self.selection.histograms.contains(family) {
+            let bucket = match self.options.is_legacy() {
+                true => from_legacy_bucket(integer_bucket(nanos)),
+                false => duration_bucket(nanos),
+            };
+            self.waiting.push((number, bucket));
             if self.waiting.len() >= WAITING_MAX {
                 self.fill_histograms();
             }
@@ -349,12 +423,24 @@ impl RollupBuilder {
         let (of, class) =
             (|service| self.service_names(service), |of: RequestClassId| self.classes[of.0]);
         match series {
-            InternedSeries::Operation { service, name, kind, status } => {
-                key(SeriesShape::Operation { kind, status }, &[of(service)], Some(name))
+            InternedSeries::Operation { service, name, kind, status, dimensions, timing } => {
+                let shape = SeriesShape::Operation {
+                    kind,
+                    status,
+                    precision: NamePrecision::Exact,
+                    timing,
+                };
+                let mut key = key(shape, &[of(service), (name, dimensions)], None);
+                if self.options.replace_ids {
+                    key.mark_pattern(self.texts.all());
+                }
+                key
             }
-            InternedSeries::Call { client, server, connection, side } => {
-                key(SeriesShape::Call { connection, side }, &[of(client), of(server)], None)
-            }
+            InternedSeries::Call { client, server, connection, side, dimensions, timing } => key(
+                SeriesShape::Call { connection, side, timing },
+                &[of(client), of(server)],
+                Some(dimensions),
+            ),
             InternedSeries::Request(request) => key(SeriesShape::Request, &[class(request)], None),
             InternedSeries::Own { class: request, service, operation } => {
                 key(SeriesShape::Own, &[class(request), of(service)], Some(operation))

@@ -1,7 +1,7 @@
-//! The figures of one minute, by the numbers of their series.
+//! The stats of one minute, by the numbers of their series.
 
-use crate::SeriesStats;
 use crate::interner::Interner;
+use crate::stats::SeriesStats;
 
 /// Two parallel lists. Cells that are only read in order are never hashed.
 #[derive(Debug, Clone, Default)]
@@ -11,11 +11,6 @@ pub(crate) struct SeriesCells {
 }
 
 impl SeriesCells {
-    pub(crate) fn with_capacity(count: usize) -> SeriesCells {
-        let series = Interner::from_distinct(Vec::with_capacity(count));
-        SeriesCells { series, stats: Vec::with_capacity(count) }
-    }
-
     pub(crate) const fn len(&self) -> usize {
         self.stats.len()
     }
@@ -32,6 +27,10 @@ impl SeriesCells {
         self.series().iter().copied().zip(&self.stats)
     }
 
+    pub(crate) fn all_stats_mut(&mut self) -> &mut [SeriesStats] {
+        &mut self.stats
+    }
+
     pub(crate) fn into_each(self) -> impl Iterator<Item = (u32, SeriesStats)> {
         self.series.into_all().into_iter().zip(self.stats)
     }
@@ -40,7 +39,7 @@ impl SeriesCells {
         self.stats.get_mut(self.series.find(&series)? as usize)
     }
 
-    /// The figures of a series, created if necessary.
+    /// The stats of a series, created if necessary.
     pub(crate) fn stats_mut(&mut self, series: u32) -> &mut SeriesStats {
         let at = self.series.intern(series) as usize;
         if at == self.stats.len() {
@@ -56,13 +55,14 @@ impl SeriesCells {
         &mut self.stats[self.series.add(series) as usize]
     }
 
-    /// Adds all figures of other cells, whose series have the same numbers.
+    /// Adds all stats of other cells, whose series have the same numbers.
     pub(crate) fn merge(&mut self, other: SeriesCells) {
         // In a loop of their own, the cache misses of several lookups overlap.
-        let places = other.series.into_all().into_iter().map(|series| self.series.intern(series));
-        let places = Vec::from_iter(places);
+        let positions =
+            other.series.into_all().into_iter().map(|series| self.series.intern(series));
+        let positions = Vec::from_iter(positions);
         self.stats.reserve(self.series.all().len() - self.stats.len());
-        for (at, stats) in places.into_iter().zip(other.stats) {
+        for (at, stats) in positions.into_iter().zip(other.stats) {
             match self.stats.get_mut(at as usize) {
                 Some(known) => known.merge(&stats),
                 None => self.stats.push(stats),

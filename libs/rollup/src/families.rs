@@ -1,19 +1,17 @@
 //! Families of series, to select some of them.
 
-use crate::series::RollupSeries;
-
 /// What a series is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum SeriesFamily {
-    /// [`RollupSeries::Operation`].
+    /// [`crate::RollupSeries::Operation`].
     Operations,
-    /// [`RollupSeries::Call`].
+    /// [`crate::RollupSeries::Call`].
     Calls,
-    /// [`RollupSeries::Request`].
+    /// [`crate::RollupSeries::Request`].
     Requests,
-    /// [`RollupSeries::Own`].
+    /// [`crate::RollupSeries::Own`].
     OwnTimes,
-    /// [`RollupSeries::Gap`].
+    /// [`crate::RollupSeries::Gap`].
     Gaps,
 }
 
@@ -38,19 +36,6 @@ impl SeriesFamily {
     }
 }
 
-impl RollupSeries {
-    pub const fn family(&self) -> SeriesFamily {
-        match self {
-            RollupSeries::Operation { .. } => SeriesFamily::Operations,
-            RollupSeries::Call { .. } => SeriesFamily::Calls,
-            RollupSeries::Request(_) => SeriesFamily::Requests,
-            RollupSeries::Own { .. } => SeriesFamily::OwnTimes,
-            RollupSeries::Gap { .. } => SeriesFamily::Gaps,
-            RollupSeries::Other(family) => *family,
-        }
-    }
-}
-
 /// A set of families.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub struct FamilySet(u32);
@@ -71,6 +56,10 @@ impl FamilySet {
 
     pub const fn contains(self, family: SeriesFamily) -> bool {
         self.0 & (1 << family.number()) != 0
+    }
+
+    pub fn iter(self) -> impl Iterator<Item = SeriesFamily> {
+        SeriesFamily::ALL.into_iter().filter(move |family| self.contains(*family))
     }
 
     /// The set as a number, with one bit per family.

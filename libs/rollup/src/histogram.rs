@@ -13,7 +13,7 @@ use crate::buckets::{
 };
 
 /// Above this many, durations are counted by bucket.
-const LOOSE_MAX: usize = 1024;
+const UNSORTED_MAX: usize = 1024;
 
 /// Up to this many durations are subtracted by searching for each.
 const SEARCHED_MAX: usize = 32;
@@ -27,7 +27,7 @@ type UnsortedBuckets = SmallVec<[u16; INLINE]>;
 /// The sum of both lists.
 #[derive(Debug, Clone, Default)]
 pub struct DurationHistogram {
-    loose: UnsortedBuckets,
+    unsorted: UnsortedBuckets,
     /// Buckets that are not empty, in ascending order.
     counted: Box<[PackedBucket]>,
 }
@@ -64,7 +64,7 @@ impl DurationHistogram {
         let mut all = vec![DurationHistogram::default(); count];
         for of_one in by_number.chunk_by(|a, b| a.0 == b.0) {
             let one = &mut all[of_one[0].0 as usize];
-            one.loose.extend(of_one.iter().map(|(_, bucket)| *bucket));
+            one.unsorted.extend(of_one.iter().map(|(_, bucket)| *bucket));
             one.count_if_crowded();
         }
         all
@@ -73,18 +73,18 @@ impl DurationHistogram {
     /// Makes room for this many durations in an empty histogram. The caller fills in their buckets,
     /// which must be [valid](crate::buckets::bucket_numbered).
     #[inline]
-    pub(crate) fn make_loose(&mut self, count: usize) -> &mut [u16] {
+    pub(crate) fn make_unsorted(&mut self, count: usize) -> &mut [u16] {
         match count <= INLINE {
-            true => self.loose = UnsortedBuckets::from_buf_and_len([0; INLINE], count),
-            false => self.loose = UnsortedBuckets::from_vec(vec![0; count]),
+            true => self.unsorted = UnsortedBuckets::from_buf_and_len([0; INLINE], count),
+            false => self.unsorted = UnsortedBuckets::from_vec(vec![0; count]),
         }
-        &mut self.loose
+        &mut self.unsorted
     }
 
     /// The buckets must be valid and in ascending order, and none may be empty.
     #[inline]
     pub(crate) fn from_bins(bins: impl Into<Box<[PackedBucket]>>) -> DurationHistogram {
-        DurationHistogram { loose: UnsortedBuckets::new(), counted: bins.into() }
+        DurationHistogram { unsorted: UnsortedBuckets::new(), counted: bins.into() }
     }
 
     /// This many durations in the lowest bucket, for a histogram that is not wanted.
@@ -96,12 +96,12 @@ impl DurationHistogram {
 
     /// Adds a duration.
     pub fn count(&mut self, nanos: u64) {
-        self.loose.push(duration_bucket(nanos));
+        self.unsorted.push(duration_bucket(nanos));
         self.count_if_crowded();
     }
 
     pub fn merge(&mut self, other: &DurationHistogram) {
-        self.loose.extend_from_slice(&other.loose);
+        self.unsorted.extend_from_slice(&other.unsorted);
         match (&mut *self.counted, &*other.counted) {
             (_, []) => {}
             ([own], [more]) if own.bucket() == more.bucket() => {
@@ -114,7 +114,7 @@ impl DurationHistogram {
 
     #[inline]
     fn count_if_crowded(&mut self) {
-        if self.loose.len() > LOOSE_MAX {
+        if self.unsorted.len() > UNSORTED_MAX {
             *self = DurationHistogram::sum(std::iter::once(&*self));
         }
     }
@@ -126,7 +126,8 @@ impl DurationHistogram {
         let Some((first, last)) = DurationHistogram::bucket_extent(parts.clone()) else {
             return DurationHistogram::default();
         };
-        let entries: usize = parts.clone().map(|part| part.loose.len() + part.counted.len()).sum();
+        let entries: usize =
+            parts.clone().map(|part| part.unsorted.len() + part.counted.len()).sum();
         if entries * 8 < usize::from(last - first) {
             let mut sum = DurationHistogram::default();
             parts.for_each(|part| sum.merge(part));
@@ -148,31 +149,54 @@ impl DurationHistogram {
         DurationHistogram::from_bins(&bins[..used])
     }
 
-    /// Subtracts another histogram that is part of this one.
-    pub(crate) fn subtract(&mut self, other: &DurationHistogram) {
-        let are_loose = self.counted.is_empty() && other.counted.is_empty();
-        if are_loose && other.loose.len() <= SEARCHED_MAX {
-            for bucket in &other.loose {
-                if let Some(at) = self.loose.iter().position(|own| own == bucket) {
-                    self.loose.remove(at);
-                }
-            }
-            return;
+    /// Removes the durations that both have from both, and returns their number.
+    pub(crate) fn cancel(&mut self, other: &mut DurationHistogram) -> u64 {
+        let are_unsorted = self.counted.is_empty() && other.counted.is_empty();
+        if are_unsorted && other.unsorted.len() <= SEARCHED_MAX {
+            let before = other.unsorted.len();
+            other.unsorted.retain(|bucket| {
+                let at = self.unsorted.iter().position(|own| own == bucket);
+                at.map(|at| self.unsorted.remove(at)).is_none()
+            });
+            return (before - other.unsorted.len()) as u64;
         }
-        let mut bins = self.bins().into_owned();
-        other.for_each(|bucket, count| {
-            if let Ok(at) = bins.binary_search_by_key(&bucket, |bin| bin.bucket()) {
-                bins[at] = PackedBucket::new(bucket, bins[at].count().saturating_sub(count));
+        let (mut own, mut others) = (self.bins().into_owned(), other.bins().into_owned());
+        let mut total = 0u64;
+        for bin in &mut others {
+            if let Ok(at) = own.binary_search_by_key(&bin.bucket(), |own| own.bucket()) {
+                let common = own[at].count().min(bin.count());
+                own[at] = PackedBucket::new(bin.bucket(), own[at].count() - common);
+                *bin = PackedBucket::new(bin.bucket(), bin.count() - common);
+                total = total.saturating_add(common);
             }
+        }
+        for (histogram, mut bins) in [(self, own), (other, others)] {
+            bins.retain(|bin| bin.count() > 0);
+            *histogram = DurationHistogram::from_bins(bins);
+        }
+        total
+    }
+
+    /// Moves durations to other buckets. `renumber` must keep their order.
+    pub(crate) fn renumber(&mut self, renumber: impl Fn(u16) -> u16) {
+        self.unsorted.iter_mut().for_each(|bucket| *bucket = renumber(*bucket));
+        let mut bins = std::mem::take(&mut self.counted).into_vec();
+        bins.iter_mut()
+            .for_each(|bin| *bin = PackedBucket::new(renumber(bin.bucket()), bin.count()));
+        bins.dedup_by(|next, bin| {
+            let is_same = next.bucket() == bin.bucket();
+            if is_same {
+                *bin = PackedBucket::new(bin.bucket(), bin.count() + next.count());
+            }
+            is_same
         });
-        bins.retain(|bin| bin.count() > 0);
-        *self = DurationHistogram::from_bins(bins);
+        self.counted = bins.into();
     }
 
     /// Visits numbers of buckets with counts, in any order. A bucket may occur repeatedly.
     #[inline]
     pub fn for_each(&self, mut visit: impl FnMut(u16, u64)) {
-        self.loose.iter().for_each(|bucket| visit(*bucket, 1));
+        self.unsorted.iter().for_each(|bucket| visit(*bucket, 1));
         self.counted.iter().for_each(|bin| visit(bin.bucket(), bin.count()));
     }
 
@@ -185,8 +209,8 @@ impl DurationHistogram {
         let mut include = |bucket: u16| {
             (first, last) = (first.min(bucket.cast_signed()), last.max(bucket.cast_signed()));
         };
-        for DurationHistogram { loose, counted } in all {
-            loose.iter().copied().for_each(&mut include);
+        for DurationHistogram { unsorted, counted } in all {
+            unsorted.iter().copied().for_each(&mut include);
             counted.first().into_iter().chain(counted.last()).for_each(|bin| include(bin.bucket()));
         }
         (first <= last).then_some((first.cast_unsigned(), last.cast_unsigned()))
@@ -194,23 +218,23 @@ impl DurationHistogram {
 
     /// The buckets that are not empty, in ascending order.
     pub(crate) fn bins(&self) -> Cow<'_, [PackedBucket]> {
-        if self.loose.is_empty() {
+        if self.unsorted.is_empty() {
             return Cow::Borrowed(&self.counted);
         }
-        let mut loose = Cow::Borrowed(&*self.loose);
-        if !loose.is_sorted() {
+        let mut unsorted = Cow::Borrowed(&*self.unsorted);
+        if !unsorted.is_sorted() {
             // A stable sort merges runs that are already sorted.
-            loose.to_mut().sort();
+            unsorted.to_mut().sort();
         }
-        let bins = run_length_encode(&loose);
+        let bins = run_length_encode(&unsorted);
         Cow::Owned(if self.counted.is_empty() { bins } else { merge_bins(&self.counted, &bins) })
     }
 
     /// Size in memory, without the struct itself.
     #[inline]
     pub(crate) fn bytes(&self) -> usize {
-        let loose = if self.loose.spilled() { self.loose.capacity() } else { 0 };
-        loose * size_of::<u16>() + size_of_val(&*self.counted)
+        let unsorted = if self.unsorted.spilled() { self.unsorted.capacity() } else { 0 };
+        unsorted * size_of::<u16>() + size_of_val(&*self.counted)
     }
 
     /// The lowest and highest duration and the count of each bucket that is not empty, in ascending
@@ -227,7 +251,7 @@ impl DurationHistogram {
     pub fn total(&self) -> u64 {
         self.counted
             .iter()
-            .fold(self.loose.len() as u64, |sum, bin| sum.saturating_add(bin.count()))
+            .fold(self.unsorted.len() as u64, |sum, bin| sum.saturating_add(bin.count()))
     }
 
     /// The quantile in nanoseconds, or `None` if there are no durations.
@@ -284,8 +308,8 @@ mod tests {
             prop_assert_eq!(sum.bins(), expected(&parts.concat()));
             prop_assert_eq!(sum.total(), parts.concat().len() as u64);
             prop_assert_eq!(&DurationHistogram::sum(each.iter()), &sum);
-            prop_assert!(sum.loose.len() <= LOOSE_MAX);
-            sum.subtract(&each[0]);
+            prop_assert!(sum.unsorted.len() <= UNSORTED_MAX);
+            prop_assert_eq!(sum.cancel(&mut each[0].clone()), parts[0].len() as u64);
             prop_assert_eq!(sum.bins(), expected(&parts[1..].concat()));
         }
     }

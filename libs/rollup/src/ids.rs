@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use crate::Rollup;
+use crate::keys::{SeriesKey, SeriesNames};
 
 /// Replaces each part of an operation's name that looks like an ID with `*`: `GET /user/8123`
 /// becomes `GET /user/*`.
@@ -48,34 +48,28 @@ fn is_id(word: &str) -> bool {
     digits > 0 && (digits == word.len() || digits >= 4 || (is_hex && word.len() >= 8))
 }
 
-impl Rollup {
-    /// Replaces IDs in the names of operations with `*`, and adds up series that become equal. The
-    /// same happens to everything that is added later.
-    pub fn replace_ids(&mut self) {
-        if std::mem::replace(&mut self.without_ids, true) {
-            return;
-        }
-        let numbers = self.keys.rename_operations(|name| match without_ids(name) {
-            Cow::Borrowed(_) => Arc::clone(name),
-            Cow::Owned(plain) => Arc::from(plain),
-        });
-        for cells in self.minutes.values_mut() {
-            for (series, stats) in std::mem::take(cells).into_each() {
-                cells.add(numbers[series as usize], stats);
+/// Replaces IDs in the operations of the selected services, which are given by the numbers of their
+/// names.
+pub(crate) fn replace_ids_in(
+    mut key: SeriesKey,
+    names: &mut SeriesNames,
+    is_selected: impl Fn(u32) -> bool,
+) -> SeriesKey {
+    for (operation, service) in key.shape.operations() {
+        if is_selected(key.names[*service]) {
+            if let Cow::Owned(pattern) = without_ids(&names[key.names[*operation]]) {
+                key.names[*operation] = names.intern(Arc::from(pattern));
             }
+            key.mark_pattern(names.all());
         }
     }
-
-    /// Whether IDs were [replaced](Rollup::replace_ids), so that names differ from those of spans.
-    pub const fn is_without_ids(&self) -> bool {
-        self.without_ids
-    }
+    key
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{RollupParent, RollupSpan};
+    use crate::{Rollup, RollupOptions, RollupParent, RollupSpan};
 
     #[test]
     fn words_that_look_like_ids_are_replaced() {
@@ -97,17 +91,27 @@ mod tests {
 
     /// Two requests of different users.
     fn counted(replaces_ids: bool) -> Rollup {
-        let mut counter =
-            crate::RollupBuilder::new(crate::RollupSelection::ALL).replacing_ids(replaces_ids);
+        let mut builder = crate::RollupBuilder::new(crate::RollupSelection::ALL)
+            .with_options(RollupOptions { replace_ids: replaces_ids, ..RollupOptions::DEFAULT });
         for name in ["GET /user/8123", "GET /user/77"] {
-            let (service, name) = (counter.service("shop 24", ""), counter.operation(name));
+            let (service, name) = (builder.service("shop 24", ""), builder.operation(name));
             let (kind, status, parent) = (2, 0, RollupParent::Root);
             let (start, nanos, bytes, peer) = (7, 1000, 100, None);
-            let span =
-                RollupSpan { service, name, kind, status, start, nanos, bytes, parent, peer };
-            counter.add_trace(&[span]);
+            let span = RollupSpan {
+                service,
+                name,
+                kind,
+                status,
+                start,
+                nanos,
+                bytes,
+                parent,
+                peer,
+                dimensions: None,
+            };
+            builder.add_trace(&[span]);
         }
-        counter.take()
+        builder.take()
     }
 
     #[test]
@@ -115,7 +119,7 @@ mod tests {
         let (raw, plain) = (counted(false), counted(true));
         let names =
             |rollup: &Rollup| rollup.minutes().map(|(_, series)| series.len()).sum::<usize>();
-        assert_eq!((names(&raw), names(&plain)), (6, 3));
+        assert_eq!((names(&raw), names(&plain)), (8, 5));
         let mut later = raw.clone();
         later.replace_ids();
         assert_eq!(later, plain);
@@ -124,9 +128,9 @@ mod tests {
         sums[0].merge(plain.clone());
         sums[1].merge(raw.clone());
         assert_eq!(sums[0], sums[1]);
-        sums[0].subtract(&raw);
+        sums[0].subtract(raw);
         assert_eq!(sums[0], plain);
-        let stored = Rollup::decode(&plain.encode(&[1]), &crate::RollupSelection::ALL).unwrap();
+        let stored = Rollup::decode(&plain.encode(), &crate::RollupSelection::ALL).unwrap();
         assert_eq!((&stored, stored.is_without_ids()), (&plain, true));
     }
 }

@@ -4,14 +4,22 @@
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
+use crate::dimensions::Dimensions;
+use crate::families::SeriesFamily;
 use crate::interner::Interner;
-use crate::{CallSide, ConnectionType, RequestClass, RollupSeries, SeriesFamily, ServiceIdentity};
+use crate::series::{
+    CallSide, ConnectionType, NamePrecision, RequestClass, RollupSeries, SeriesDetail,
+    SeriesTiming, ServiceIdentity,
+};
+
+/// The strings of a rollup.
+pub(crate) type SeriesNames = Interner<Arc<str>>;
 
 /// What a series has apart from its names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SeriesShape {
-    Operation { kind: u8, status: u8 },
-    Call { connection: ConnectionType, side: CallSide },
+    Operation { kind: u8, status: u8, precision: NamePrecision, timing: SeriesTiming },
+    Call { connection: ConnectionType, side: CallSide, timing: SeriesTiming },
     Request,
     Own,
     Gap,
@@ -34,8 +42,12 @@ impl SeriesShape {
     #[inline]
     const fn number(self) -> u32 {
         match self {
-            SeriesShape::Operation { kind, status } => u32::from_le_bytes([kind, status, 0, 0]),
-            SeriesShape::Call { connection, side } => (connection as u32) << 1 | side as u32,
+            SeriesShape::Operation { kind, status, precision, timing } => {
+                u32::from_le_bytes([kind, status, precision as u8, timing as u8])
+            }
+            SeriesShape::Call { connection, side, timing } => {
+                u32::from_le_bytes([connection as u8, side as u8, timing as u8, 1])
+            }
             _ => 0,
         }
     }
@@ -43,8 +55,8 @@ impl SeriesShape {
     #[inline]
     const fn count_names(self) -> usize {
         match self {
-            SeriesShape::Operation { .. } => 3,
-            SeriesShape::Call { .. } => 4,
+            SeriesShape::Operation { .. } => 4,
+            SeriesShape::Call { .. } => 5,
             SeriesShape::Request => 2,
             SeriesShape::Own => 5,
             SeriesShape::Gap => 7,
@@ -52,14 +64,26 @@ impl SeriesShape {
         }
     }
 
-    /// The positions of the names of operations among all names.
-    const fn operations(self) -> &'static [usize] {
+    /// The positions of the names of operations among all names, each with that of its service. A gap
+    /// is named after the span of its server or of its client.
+    pub(crate) const fn operations(self) -> &'static [(usize, usize)] {
         match self {
-            SeriesShape::Operation { .. } => &[2],
-            SeriesShape::Request => &[1],
-            SeriesShape::Own => &[1, 4],
-            SeriesShape::Gap => &[1, 6],
+            SeriesShape::Operation { .. } => &[(2, 0)],
+            SeriesShape::Request => &[(1, 0)],
+            SeriesShape::Own => &[(1, 0), (4, 2)],
+            SeriesShape::Gap => &[(1, 0), (6, 2), (6, 4)],
             SeriesShape::Call { .. } | SeriesShape::Other(_) => &[],
+        }
+    }
+
+    /// The position of the dimensions, which are the last name.
+    #[inline]
+    pub(crate) const fn dimensions(self) -> Option<usize> {
+        match self {
+            SeriesShape::Operation { .. } | SeriesShape::Call { .. } => {
+                Some(self.count_names() - 1)
+            }
+            _ => None,
         }
     }
 }
@@ -69,7 +93,7 @@ impl SeriesShape {
 pub(crate) struct SeriesKey {
     pub(crate) shape: SeriesShape,
     /// Unused entries are zero.
-    names: [u32; 7],
+    pub(crate) names: [u32; 7],
 }
 
 impl Hash for SeriesKey {
@@ -108,17 +132,57 @@ impl SeriesKey {
         &self.names[..self.shape.count_names()]
     }
 
+    /// The key of [`RollupSeries::Other`].
+    pub(crate) fn overflow(family: SeriesFamily) -> SeriesKey {
+        SeriesKey::new(SeriesShape::Other(family), [])
+    }
+
+    /// The name of the service under which the series is stored and limited.
+    #[inline]
+    pub(crate) const fn service(&self) -> Option<u32> {
+        match self.shape {
+            SeriesShape::Other(_) => None,
+            SeriesShape::Own | SeriesShape::Gap => Some(self.names[2]),
+            _ => Some(self.names[0]),
+        }
+    }
+
+    /// The name of the server of a call.
+    #[inline]
+    pub(crate) const fn server(&self) -> Option<u32> {
+        if matches!(self.shape, SeriesShape::Call { .. }) { Some(self.names[2]) } else { None }
+    }
+
+    /// Marks an operation as a pattern if it has a `*`, after IDs were replaced.
+    pub(crate) fn mark_pattern(&mut self, names: &[Arc<str>]) {
+        if let SeriesShape::Operation { precision: precision @ NamePrecision::Exact, .. } =
+            &mut self.shape
+            && names[self.names[2] as usize].contains('*')
+        {
+            *precision = NamePrecision::Pattern;
+        }
+    }
+
     fn from_series(series: &RollupSeries, number: impl FnMut(&Arc<str>) -> u32) -> SeriesKey {
         let key =
             |shape, names: &[&Arc<str>]| SeriesKey::new(shape, names.iter().copied().map(number));
         match series {
-            &RollupSeries::Operation { ref service, ref name, kind, status } => key(
-                SeriesShape::Operation { kind, status },
-                &[&service.name, &service.namespace, name],
-            ),
-            &RollupSeries::Call { ref client, ref server, connection, side } => key(
-                SeriesShape::Call { connection, side },
-                &[&client.name, &client.namespace, &server.name, &server.namespace],
+            &RollupSeries::Operation { ref service, ref name, kind, status, ref detail } => {
+                let SeriesDetail { ref dimensions, precision, timing } = *detail;
+                key(
+                    SeriesShape::Operation { kind, status, precision, timing },
+                    &[&service.name, &service.namespace, name, &dimensions.0],
+                )
+            }
+            &RollupSeries::Call { ref client, ref server, connection, side, ref detail } => key(
+                SeriesShape::Call { connection, side, timing: detail.timing },
+                &[
+                    &client.name,
+                    &client.namespace,
+                    &server.name,
+                    &server.namespace,
+                    &detail.dimensions.0,
+                ],
             ),
             RollupSeries::Request(class) => {
                 key(SeriesShape::Request, &[&class.service, &class.operation])
@@ -148,11 +212,23 @@ impl SeriesKey {
         let service = |at: usize| ServiceIdentity { name: name(at), namespace: name(at + 1) };
         let class = || RequestClass { service: name(0), operation: name(1) };
         match self.shape {
-            SeriesShape::Operation { kind, status } => {
-                RollupSeries::Operation { service: service(0), name: name(2), kind, status }
+            SeriesShape::Operation { kind, status, precision, timing } => {
+                let detail = SeriesDetail { dimensions: Dimensions(name(3)), precision, timing };
+                RollupSeries::Operation { service: service(0), name: name(2), kind, status, detail }
             }
-            SeriesShape::Call { connection, side } => {
-                RollupSeries::Call { client: service(0), server: service(2), connection, side }
+            SeriesShape::Call { connection, side, timing } => {
+                let detail = SeriesDetail {
+                    dimensions: Dimensions(name(4)),
+                    precision: NamePrecision::Exact,
+                    timing,
+                };
+                RollupSeries::Call {
+                    client: service(0),
+                    server: service(2),
+                    connection,
+                    side,
+                    detail,
+                }
             }
             SeriesShape::Request => RollupSeries::Request(class()),
             SeriesShape::Own => {
@@ -177,9 +253,8 @@ pub(crate) struct SeriesKeys {
 }
 
 impl SeriesKeys {
-    /// Both lists must be free of duplicates, and the keys may only refer to these names.
-    pub(crate) fn from_distinct(names: Vec<Arc<str>>, keys: Vec<SeriesKey>) -> SeriesKeys {
-        let (names, keys) = (Interner::from_distinct(names), Interner::from_distinct(keys));
+    /// The keys may only refer to these names.
+    pub(crate) fn from_interners(names: SeriesNames, keys: Interner<SeriesKey>) -> SeriesKeys {
         SeriesKeys { names, keys, series: OnceLock::new() }
     }
 
@@ -226,18 +301,20 @@ impl SeriesKeys {
         self.import(other.names(), other.all().iter().copied())
     }
 
-    /// The numbers that the series of another rollup have here, if any.
-    pub(crate) fn find_all(&mut self, other: &SeriesKeys) -> Vec<Option<u32>> {
-        // No key has this number.
-        let own = |name| self.names.find::<Arc<str>>(name).unwrap_or(u32::MAX);
+    /// The keys of another rollup with the numbers that their names have here.
+    pub(crate) fn translate(&mut self, other: &SeriesKeys) -> Vec<SeriesKey> {
+        let own = |name| self.names.intern(Arc::clone(name));
         let names: Vec<u32> = other.names().iter().map(own).collect();
-        let own = |key: &SeriesKey| key.renumbered(|name| names[name as usize]);
-        other.all().iter().map(|key| self.keys.find(&own(key))).collect()
+        other.all().iter().map(|key| key.renumbered(|name| names[name as usize])).collect()
     }
 
-    /// The number of the overflow series of a family.
-    pub(crate) fn find_other(&mut self, family: SeriesFamily) -> Option<u32> {
-        self.keys.find(&SeriesKey::new(SeriesShape::Other(family), []))
+    pub(crate) fn find(&mut self, key: &SeriesKey) -> Option<u32> {
+        self.keys.find(key)
+    }
+
+    /// For adding names. Existing ones keep their numbers.
+    pub(crate) const fn names_mut(&mut self) -> &mut SeriesNames {
+        &mut self.names
     }
 
     /// Removes unused series. Returns a map from old to new series numbers.
@@ -260,18 +337,20 @@ impl SeriesKeys {
         self.import_all(&all);
     }
 
-    /// Changes the names of operations, and returns the new numbers of all series. Series that
-    /// become equal get the same number.
-    pub(crate) fn rename_operations(&mut self, rename: impl Fn(&Arc<str>) -> Arc<str>) -> Vec<u32> {
-        let old = std::mem::take(self);
-        let renamed = old.names().iter().map(rename);
-        let names: Vec<Arc<str>> = old.names().iter().cloned().chain(renamed).collect();
-        let offset = u32::try_from(old.names().len()).unwrap_or(u32::MAX);
-        let renamed = |mut key: SeriesKey| {
-            key.shape.operations().iter().for_each(|at| key.names[*at] += offset);
-            key
-        };
-        self.import(&names, old.all().iter().copied().map(renamed))
+    /// Replaces each key, or removes it. Returns the new number of each series, or `None` if nothing
+    /// has changed. Series that become equal get the same number.
+    pub(crate) fn remap(
+        &mut self,
+        mut replace: impl FnMut(SeriesKey, &mut SeriesNames) -> Option<SeriesKey>,
+    ) -> Option<Vec<Option<u32>>> {
+        let replaced =
+            Vec::from_iter(self.keys.all().iter().map(|key| replace(*key, &mut self.names)));
+        if replaced.iter().zip(self.all()).all(|(new, old)| new.as_ref() == Some(old)) {
+            return None;
+        }
+        self.series.take();
+        self.keys = Interner::default();
+        Some(replaced.into_iter().map(|key| Some(self.keys.intern(key?))).collect())
     }
 
     /// Approximate size in memory, once the series have their names.

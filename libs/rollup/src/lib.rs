@@ -1,51 +1,65 @@
 //! Rollups: the number of spans, calls and requests in each minute, how long they took and how many
-//! failed, without the spans themselves.
+//! failed, without the spans themselves. `docs/design/rollups.md` explains the design.
 //!
 //! - [`RollupBuilder`] computes a rollup from the spans of traces. It sees each trace as a whole, and
 //!   decides what is a call, a request, or a visit to a service. The spans may come from an index
 //!   or be decoded.
-//! - [`Rollup`] has the figures. The rollup of two sets of traces is the sum of their rollups. So
-//!   places can be asked one by one. A trace with spans in several places is left out everywhere,
+//! - [`Rollup`] has the stats. The rollup of two sets of traces is the sum of their rollups, so
+//!   sources can be read one by one. A trace with spans in several sources is left out everywhere,
 //!   and counted once as a whole, from its [`SpanTrees`].
-//! - [`Rollup::encode`] converts it for storage and messages.
+//! - [`Rollup::limit_cardinality`] gives up detail where a service has too many series.
+//! - [`RollupSelection`] says which minutes, services and details a query needs.
+//! - [`RollupFilter`] and [`RollupSeries::field`] decide what a rollup knows exactly.
+//! - [`RollupWriter`] stores a rollup in chunks, and [`RollupDirectory`] finds those that a query
+//!   needs. [`Rollup::encode`] is for messages.
 
-mod bound;
 mod buckets;
 mod builder;
+mod cardinality;
 mod cells;
 mod codec;
+mod dimensions;
 mod families;
+mod filter;
 mod histogram;
 mod ids;
 mod interner;
 mod keys;
+mod minute;
+mod options;
+mod projection;
 mod rollup;
+mod selection;
 mod series;
+mod span;
 mod span_trees;
 mod stats;
-mod trace;
+mod store;
+mod subtract;
 
-pub use self::bound::SERIES_MAX;
-pub use self::codec::RollupDecodeError;
-pub use self::families::{FamilySet, SeriesFamily};
-pub use self::ids::{id_pattern, without_ids};
-pub use self::rollup::Rollup;
-pub use self::series::{CallSide, ConnectionType, RequestClass, RollupSeries, ServiceIdentity};
-pub use self::trace::{PEER_ATTRIBUTES, RollupParent, RollupSpan, UninstrumentedPeer};
-pub use builder::{RollupBuilder, RollupSelection, ServiceId, StringId, TEXT_BYTES_MAX};
+pub use buckets::effective_threshold;
+pub use builder::RollupBuilder;
+pub use builder::attributes::{AttributeColumns, AttributeValue, RollupField, RollupResource};
+pub use builder::trace::USER_SERVICE;
+pub use cardinality::{CardinalityLimits, ServiceOverflow};
+pub use codec::input::RollupDecodeError;
+pub use dimensions::{DEFAULT_DIMENSIONS, DIMENSIONS_MAX, Dimensions, ENVIRONMENT_ATTRIBUTES};
+pub use families::{FamilySet, SeriesFamily};
+pub use filter::{MatchCount, RollupFilter};
 pub use histogram::DurationHistogram;
+pub use ids::{id_pattern, without_ids};
 pub use interner::Interner;
+pub use minute::{MINUTE_NANOS, Minute, to_minute};
+pub use options::{RollupFormat, RollupOptions};
+pub use rollup::Rollup;
+pub use selection::{RollupSelection, ServiceSet, SpanClock, service_hash};
+pub use series::{
+    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, OVERFLOW_NAME, RequestClass,
+    RollupSeries, SeriesDetail, SeriesTiming, ServiceIdentity, TEXT_BYTES_MAX,
+};
+pub use span::{RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
 pub use span_trees::{LinkedSpan, SpanTrees};
 pub use stats::SeriesStats;
-
-/// Minutes since 1970. Like the steps of TraceQL metrics, they include their end but not their
-/// beginning.
-pub type Minute = u32;
-
-/// The minute of a time in nanoseconds since 1970.
-#[inline]
-pub fn to_minute(nanos: u64) -> Minute {
-    Minute::try_from(nanos.saturating_sub(1) / MINUTE_NANOS).unwrap_or(Minute::MAX)
-}
-
-pub const MINUTE_NANOS: u64 = 60_000_000_000;
+pub use store::chunk::decode_chunks;
+pub use store::directory::{DIRECTORY_READ_BYTES, RollupDirectory};
+pub use store::writer::RollupWriter;

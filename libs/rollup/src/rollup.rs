@@ -1,16 +1,22 @@
-//! The figures of series by minute.
+//! The stats of series by minute.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 
 use crate::cells::SeriesCells;
-use crate::keys::SeriesKeys;
-use crate::{Minute, RollupSeries, SeriesFamily, SeriesStats};
+use crate::families::SeriesFamily;
+use crate::ids::replace_ids_in;
+use crate::keys::{SeriesKey, SeriesKeys, SeriesNames};
+use crate::minute::Minute;
+use crate::projection::Projection;
+use crate::selection::RollupSelection;
+use crate::series::RollupSeries;
+use crate::stats::SeriesStats;
 
 /// Most series occur in many minutes, so their names are stored once.
 #[derive(Debug, Clone, Default)]
 pub struct Rollup {
-    /// Each has figures in some minute.
+    /// Each has stats in some minute.
     pub(crate) keys: SeriesKeys,
     pub(crate) minutes: BTreeMap<Minute, SeriesCells>,
     /// Whether IDs in the names of operations were replaced with `*`.
@@ -18,7 +24,7 @@ pub struct Rollup {
 }
 
 impl Rollup {
-    /// The figures of a series in a minute, created if necessary.
+    /// The stats of a series in a minute, created if necessary.
     pub fn stats_mut(&mut self, minute: Minute, series: &RollupSeries) -> &mut SeriesStats {
         self.minutes.entry(minute).or_default().stats_mut(self.keys.intern(series))
     }
@@ -52,31 +58,75 @@ impl Rollup {
         }
     }
 
-    /// Subtracts a rollup that is part of this one. Whatever exceeded the [limit](Rollup::bound) is
-    /// subtracted from the sum of the others.
-    pub fn subtract(&mut self, part: &Rollup) {
-        if self.without_ids && !part.without_ids {
-            let mut part = part.clone();
-            part.replace_ids();
-            return self.subtract(&part);
-        }
-        let numbers = self.keys.find_all(&part.keys);
-        for (minute, cells) in &part.minutes {
-            let Some(known) = self.minutes.get_mut(minute) else { continue };
-            for (series, stats) in cells.iter() {
-                let own = numbers[series as usize].filter(|own| known.get_mut(*own).is_some());
-                let family = || part.keys.all()[series as usize].shape.family();
-                let from = own.or_else(|| self.keys.find_other(family()));
-                if let Some(left) = from.and_then(|from| known.get_mut(from)) {
-                    left.subtract(stats);
+    /// Replaces the key of each series, or removes the series. Those that become equal are added up.
+    pub(crate) fn remap(
+        &mut self,
+        replace: impl FnMut(SeriesKey, &mut SeriesNames) -> Option<SeriesKey>,
+    ) {
+        let Some(numbers) = self.keys.remap(replace) else { return };
+        for cells in self.minutes.values_mut() {
+            for (series, stats) in std::mem::take(cells).into_each() {
+                if let Some(series) = numbers[series as usize] {
+                    cells.add(series, stats);
                 }
             }
-            known.remove_empty();
         }
-        self.forget_unused();
+        self.minutes.retain(|_, cells| !cells.is_empty());
+        self.keys.shrink();
     }
 
-    /// Removes minutes and series without figures.
+    /// Replaces IDs in the names of operations with `*`, and adds up series that become equal. The
+    /// same happens to everything that is added later.
+    pub fn replace_ids(&mut self) {
+        if !std::mem::replace(&mut self.without_ids, true) {
+            self.remap(|key, names| Some(replace_ids_in(key, names, |_| true)));
+        }
+    }
+
+    /// Whether IDs were [replaced](Rollup::replace_ids) in the names of all services.
+    pub const fn is_without_ids(&self) -> bool {
+        self.without_ids
+    }
+
+    /// Keeps the selected series, and adds up those that differ only in what is not selected.
+    /// Minutes stay as they are.
+    pub fn project(&mut self, selection: &RollupSelection) {
+        let mut projection = Projection::new(selection);
+        self.remap(|key, names| projection.apply(key, names));
+    }
+
+    /// The cells of a family, by ascending minute.
+    pub(crate) fn family_cells(
+        &self,
+        family: SeriesFamily,
+    ) -> impl Iterator<Item = (Minute, u32, &SeriesStats)> {
+        let keys = self.keys.all();
+        let all = self.minutes.iter().flat_map(|(minute, cells)| {
+            cells.iter().map(|(series, stats)| (*minute, series, stats))
+        });
+        all.filter(move |(_, series, _)| keys[*series as usize].shape.family() == family)
+    }
+
+    /// The stats of a family, with this many minutes combined into one. Series keep their numbers, so
+    /// the result has some without stats.
+    pub(crate) fn downsample(&self, family: SeriesFamily, step: u32) -> Rollup {
+        let mut minutes: BTreeMap<Minute, SeriesCells> = BTreeMap::new();
+        for (minute, series, stats) in self.family_cells(family) {
+            minutes
+                .entry(minute - minute % step.max(1))
+                .or_default()
+                .stats_mut(series)
+                .merge(stats);
+        }
+        Rollup { keys: self.keys.clone(), minutes, without_ids: self.without_ids }
+    }
+
+    /// Number of pairs of a series and a minute.
+    pub fn cell_count(&self) -> usize {
+        self.minutes.values().map(SeriesCells::len).sum()
+    }
+
+    /// Removes minutes and series without stats.
     pub(crate) fn forget_unused(&mut self) {
         self.minutes.retain(|_, cells| !cells.is_empty());
         let mut is_used = vec![false; self.keys.all().len()];
@@ -114,9 +164,7 @@ impl Rollup {
 
     /// The count of all series of a family.
     pub fn count(&self, family: SeriesFamily) -> u64 {
-        let (keys, all) = (self.keys.all(), self.minutes.values().flat_map(SeriesCells::iter));
-        let own = all.filter(|(series, _)| keys[*series as usize].shape.family() == family);
-        own.map(|(_, stats)| stats.count).fold(0, u64::saturating_add)
+        self.family_cells(family).map(|(.., stats)| stats.count).fold(0, u64::saturating_add)
     }
 
     pub fn is_empty(&self) -> bool {

@@ -1,8 +1,18 @@
-//! The series that figures are recorded for.
+//! The series that stats are recorded for.
 
 use std::sync::Arc;
 
+use crate::dimensions::Dimensions;
 use crate::families::SeriesFamily;
+
+/// Names are truncated to this many bytes, as in indexes.
+pub const TEXT_BYTES_MAX: usize = 256;
+
+/// Stands for all names that were dropped to limit cardinality.
+pub const OVERFLOW_NAME: &str = "<other>";
+
+/// Spans and calls that take longer are counted at their start and at their end.
+pub const LONG_SPAN_NANOS: u64 = crate::minute::MINUTE_NANOS;
 
 /// A service, identified by attributes of its resource.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -60,6 +70,58 @@ pub enum CallSide {
     Client,
     /// The called service.
     Server,
+    /// Neither: the time from the end of a producer's span to the start of its consumer's. It counts
+    /// when the consumer starts.
+    Queue,
+}
+
+impl CallSide {
+    /// In the order of their numbers in storage and messages.
+    pub(crate) const ALL: [CallSide; 3] = [CallSide::Client, CallSide::Server, CallSide::Queue];
+}
+
+/// How the name of an operation relates to the names of its spans.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum NamePrecision {
+    /// They are equal, up to [`TEXT_BYTES_MAX`].
+    #[default]
+    Exact,
+    /// Each `*` may stand for an [ID](crate::without_ids).
+    Pattern,
+    /// The name is [`OVERFLOW_NAME`], and the spans may have any name.
+    Overflow,
+}
+
+impl NamePrecision {
+    /// In the order of their numbers in storage and messages.
+    pub(crate) const ALL: [NamePrecision; 3] =
+        [NamePrecision::Exact, NamePrecision::Pattern, NamePrecision::Overflow];
+}
+
+/// Tells apart the two series in which a [long](LONG_SPAN_NANOS) span is stored. Readers choose one
+/// with a [`SpanClock`](crate::SpanClock), and then only see [`SeriesTiming::Once`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub enum SeriesTiming {
+    #[default]
+    Once,
+    AtStart,
+    AtEnd,
+}
+
+impl SeriesTiming {
+    /// In the order of their numbers in storage and messages.
+    pub(crate) const ALL: [SeriesTiming; 3] =
+        [SeriesTiming::Once, SeriesTiming::AtStart, SeriesTiming::AtEnd];
+}
+
+/// What splits a series of operations or calls further.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub struct SeriesDetail {
+    /// For calls, those of the server's span or, if there is none, of the client's.
+    pub dimensions: Dimensions,
+    /// Always exact for calls, which have no name.
+    pub precision: NamePrecision,
+    pub timing: SeriesTiming,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -72,6 +134,7 @@ pub enum RollupSeries {
         kind: u8,
         /// The status code, as a number of OTLP.
         status: u8,
+        detail: SeriesDetail,
     },
     /// Calls from one service to another, once per side. They count when they start. A call failed
     /// if it did on either side. If only one side has a span, it counts for both.
@@ -81,6 +144,7 @@ pub enum RollupSeries {
         connection: ConnectionType,
         /// The side that measured the durations.
         side: CallSide,
+        detail: SeriesDetail,
     },
     /// Whole requests, from the start to the end of their root span.
     Request(RequestClass),
@@ -104,6 +168,20 @@ pub enum RollupSeries {
         /// The name of the server's span or, if there is none, of the client's.
         operation: Arc<str>,
     },
-    /// The sum of all series of a family that exceeded the limit of a minute.
+    /// The sum of all series of a family whose services or edges exceeded the
+    /// [limits](crate::CardinalityLimits).
     Other(SeriesFamily),
+}
+
+impl RollupSeries {
+    pub const fn family(&self) -> SeriesFamily {
+        match self {
+            RollupSeries::Operation { .. } => SeriesFamily::Operations,
+            RollupSeries::Call { .. } => SeriesFamily::Calls,
+            RollupSeries::Request(_) => SeriesFamily::Requests,
+            RollupSeries::Own { .. } => SeriesFamily::OwnTimes,
+            RollupSeries::Gap { .. } => SeriesFamily::Gaps,
+            RollupSeries::Other(family) => *family,
+        }
+    }
 }

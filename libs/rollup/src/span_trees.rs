@@ -1,7 +1,7 @@
-//! Counts traces that are stored in several places, without decoding their spans.
+//! Counts traces that are stored in several sources, without decoding their spans.
 //!
-//! A **skeleton** is what rollups need of the spans that one place has of a trace. It comes from
-//! the index, or is stored with the block. Parents in other places are found by their IDs.
+//! A **span tree** is what rollups need of the spans that one source has of a trace. It comes from
+//! the index, or is stored with the block. Parents in other sources are found by their IDs.
 
 mod wire;
 
@@ -11,7 +11,9 @@ use clew_model::{TraceId, inject_bug};
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 
-use crate::{RollupBuilder, RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
+use crate::builder::RollupBuilder;
+use crate::options::RollupFormat;
+use crate::span::{RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
 
 /// A span with the IDs that connect it to spans elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,16 +24,18 @@ pub struct LinkedSpan {
     pub parent_id: u64,
 }
 
-/// The skeletons of some traces in one place.
+/// The span trees of some traces in one source.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SpanTrees {
     /// What the numbers in the spans stand for.
     texts: Vec<Arc<str>>,
     services: Vec<(StringId, StringId)>,
     traces: Vec<SpanTreeFragment>,
+    /// The rules by which the peers of the spans were named.
+    format: RollupFormat,
 }
 
-/// The skeleton of one trace. Cheap to clone.
+/// The span tree of one trace. Cheap to clone.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct SpanTreeFragment {
     id: TraceId,
@@ -60,7 +64,12 @@ impl SpanTrees {
     pub fn new(names: RollupBuilder, traces: Vec<(TraceId, Vec<LinkedSpan>)>) -> SpanTrees {
         let traces =
             traces.into_iter().map(|(id, spans)| SpanTreeFragment::new(id, &spans)).collect();
-        SpanTrees { texts: names.texts.into_all(), services: names.services.into_all(), traces }
+        SpanTrees {
+            texts: names.texts.into_all(),
+            services: names.services.into_all(),
+            traces,
+            format: names.options.format,
+        }
     }
 
     /// The IDs of the traces, in the order in which they were given.
@@ -68,15 +77,20 @@ impl SpanTrees {
         self.traces.iter().map(|trace| &trace.id)
     }
 
-    /// The traces that `is_wanted`, given their IDs, starts and ends. `None` if there are none.
+    /// The traces that `is_selected`, given their IDs, starts and ends. `None` if there are none.
     pub fn filter_traces(
         &self,
-        is_wanted: impl Fn(&TraceId, (u64, u64)) -> bool,
+        is_selected: impl Fn(&TraceId, (u64, u64)) -> bool,
     ) -> Option<SpanTrees> {
-        let wanted = self.traces.iter().filter(|trace| is_wanted(&trace.id, trace.period));
+        let wanted = self.traces.iter().filter(|trace| is_selected(&trace.id, trace.period));
         let traces: Vec<SpanTreeFragment> = wanted.cloned().collect();
         let SpanTrees { texts, services, .. } = (!traces.is_empty()).then_some(self)?;
-        Some(SpanTrees { texts: texts.clone(), services: services.clone(), traces })
+        Some(SpanTrees {
+            texts: texts.clone(),
+            services: services.clone(),
+            traces,
+            format: self.format,
+        })
     }
 
     /// The earliest start and the latest end of all traces that have a time.
@@ -99,29 +113,34 @@ impl SpanTrees {
 }
 
 impl RollupBuilder {
-    /// Joins the skeletons of each trace that `is_wanted`, and counts it. Returns the traces whose
-    /// skeletons are not sufficient. These are not counted.
+    /// Joins the span trees of each trace that `is_selected`, and counts it. Returns the traces whose
+    /// span trees are not sufficient. These are not counted.
     pub fn add_span_trees(
         &mut self,
-        places: &[Arc<SpanTrees>],
-        is_wanted: impl Fn(&TraceId) -> bool,
+        sources: &[Arc<SpanTrees>],
+        is_selected: impl Fn(&TraceId) -> bool,
     ) -> Vec<TraceId> {
         let names: Vec<NameRemapping> =
-            places.iter().map(|place| NameRemapping::from_span_trees(place, self)).collect();
+            sources.iter().map(|source| NameRemapping::from_span_trees(source, self)).collect();
         let mut all = Vec::new();
-        for (place, names) in places.iter().zip(&names) {
-            let wanted = place.traces.iter().filter(|trace| is_wanted(&trace.id));
+        for (source, names) in sources.iter().zip(&names) {
+            let wanted = source.traces.iter().filter(|trace| is_selected(&trace.id));
             all.extend(wanted.map(|SpanTreeFragment { id, spans, .. }| SpanTree {
                 id: *id,
                 names,
                 spans,
             }));
         }
-        all.sort_by_key(|skeleton| skeleton.id);
+        all.sort_by_key(|tree| tree.id);
         let (mut joined, mut unjoined) = (JoinedSpanTree::default(), Vec::new());
         for of_trace in all.chunk_by(|a, b| a.id == b.id) {
             match joined.join(of_trace) {
-                Some(spans) => self.add_trace(spans),
+                Some(spans) => {
+                    // A trace in blocks of the legacy format counts like the others in them.
+                    let is_legacy =
+                        of_trace.iter().all(|tree| tree.names.format == RollupFormat::Legacy);
+                    self.add_trace_by_rules(spans, is_legacy || self.options.is_legacy());
+                }
                 None => unjoined.push(of_trace[0].id),
             }
         }
@@ -135,27 +154,28 @@ struct SpanTree<'a> {
     spans: &'a [LinkedSpan],
 }
 
-/// The numbers that a counter has for the names of one place.
+/// The numbers that a builder has for the names of one source.
 struct NameRemapping {
     texts: Vec<StringId>,
     operations: Vec<StringId>,
     services: Vec<ServiceId>,
+    format: RollupFormat,
 }
 
 impl NameRemapping {
-    fn from_span_trees(place: &SpanTrees, counter: &mut RollupBuilder) -> NameRemapping {
-        let text = |number: &StringId| &*place.texts[number.0 as usize];
-        let texts: Vec<_> = place.texts.iter().map(|text| counter.intern_text(text)).collect();
-        let operations = match counter.replaces_ids {
-            true => place.texts.iter().map(|text| counter.operation(text)).collect(),
+    fn from_span_trees(source: &SpanTrees, builder: &mut RollupBuilder) -> NameRemapping {
+        let text = |number: &StringId| &*source.texts[number.0 as usize];
+        let texts: Vec<_> = source.texts.iter().map(|text| builder.intern_whole(text)).collect();
+        let operations = match builder.options.replace_ids {
+            true => source.texts.iter().map(|text| builder.operation(text)).collect(),
             false => texts.clone(),
         };
-        let services = place.services.iter();
-        let services = services.map(|(name, of)| counter.service(text(name), text(of))).collect();
-        NameRemapping { texts, operations, services }
+        let services = source.services.iter();
+        let services = services.map(|(name, of)| builder.service(text(name), text(of))).collect();
+        NameRemapping { texts, operations, services, format: source.format }
     }
 
-    /// The span in a trace in which its skeleton begins at the position `first`.
+    /// The span in a trace in which its span tree begins at the position `first`.
     fn translate(&self, span: &RollupSpan, first: u32) -> RollupSpan {
         RollupSpan {
             service: self.services[span.service.0 as usize],
@@ -163,6 +183,7 @@ impl NameRemapping {
             peer: span
                 .peer
                 .map(|peer| UninstrumentedPeer { name: self.texts[peer.name.0 as usize], ..peer }),
+            dimensions: span.dimensions.map(|dimensions| self.texts[dimensions.0 as usize]),
             parent: match span.parent {
                 RollupParent::Span(at) => RollupParent::Span(at.saturating_add(first)),
                 other => other,
@@ -181,33 +202,33 @@ struct JoinedSpanTree {
 }
 
 impl JoinedSpanTree {
-    fn join(&mut self, skeletons: &[SpanTree<'_>]) -> Option<&[RollupSpan]> {
+    fn join(&mut self, trees: &[SpanTree<'_>]) -> Option<&[RollupSpan]> {
         self.spans.clear();
-        for SpanTree { names, spans, .. } in skeletons {
+        for SpanTree { names, spans, .. } in trees {
             let first = u32::try_from(self.spans.len()).ok()?;
             self.spans.extend(spans.iter().map(|linked| names.translate(&linked.span, first)));
         }
-        if skeletons.len() > 1 {
-            if has_uncertain_times(skeletons) {
+        if trees.len() > 1 {
+            if has_uncertain_times(trees) {
                 return None;
             }
-            self.find_positions(skeletons)?;
-            self.find_parents(skeletons)?;
+            self.find_positions(trees)?;
+            self.find_parents(trees)?;
         }
         Some(&self.spans)
     }
 
-    /// `None` if two places have the same ID: a span that was sent twice, or both sides of a call.
-    fn find_positions(&mut self, skeletons: &[SpanTree<'_>]) -> Option<()> {
+    /// `None` if two sources have the same ID: a span that was sent twice, or both sides of a call.
+    fn find_positions(&mut self, trees: &[SpanTree<'_>]) -> Option<()> {
         self.positions.clear();
         // After a huge trace, clearing would be slow for all the others.
         self.positions.shrink_to(1024);
         let mut next = 0..;
-        for skeleton in skeletons {
+        for tree in trees {
             let first = next.start;
-            for (linked, at) in skeleton.spans.iter().zip(&mut next) {
+            for (linked, at) in tree.spans.iter().zip(&mut next) {
                 match self.positions.entry(linked.id) {
-                    Entry::Vacant(place) => drop(place.insert((at, false))),
+                    Entry::Vacant(entry) => drop(entry.insert((at, false))),
                     Entry::Occupied(known) if known.get().0 >= first => known.into_mut().1 = true,
                     Entry::Occupied(_) => {
                         inject_bug!("bug::skeletons_overlap", continue);
@@ -220,8 +241,8 @@ impl JoinedSpanTree {
     }
 
     /// `None` if a parent has a shared ID: which side it is depends on who reported the child.
-    fn find_parents(&mut self, skeletons: &[SpanTree<'_>]) -> Option<()> {
-        let all = skeletons.iter().flat_map(|skeleton| skeleton.spans);
+    fn find_parents(&mut self, trees: &[SpanTree<'_>]) -> Option<()> {
+        let all = trees.iter().flat_map(|tree| tree.spans);
         for (span, linked) in self.spans.iter_mut().zip(all) {
             if span.parent == RollupParent::Missing && linked.parent_id != linked.id {
                 match self.positions.get(&linked.parent_id) {
@@ -237,11 +258,11 @@ impl JoinedSpanTree {
 
 /// An index lets a span without timestamps start with the first span that it has of the trace. That
 /// is wrong if the trace starts elsewhere.
-fn has_uncertain_times(skeletons: &[SpanTree<'_>]) -> bool {
+fn has_uncertain_times(trees: &[SpanTree<'_>]) -> bool {
     let first = |of: &SpanTree<'_>| {
         of.spans.iter().map(|linked| (linked.span.start, linked.span.nanos)).min()
     };
-    let firsts: Vec<(u64, u64)> = skeletons.iter().filter_map(first).collect();
+    let firsts: Vec<(u64, u64)> = trees.iter().filter_map(first).collect();
     let of_trace = firsts.iter().map(|(start, _)| *start).filter(|start| *start > 0).min();
     firsts.iter().any(|(start, nanos)| *nanos == 0 && Some(*start) != of_trace)
 }

@@ -1,4 +1,4 @@
-//! The figures of a series in one minute.
+//! The stats of a series in one minute.
 
 use crate::histogram::DurationHistogram;
 
@@ -41,13 +41,30 @@ impl SeriesStats {
         self.nanos = self.nanos.saturating_add(other.nanos);
     }
 
-    /// Subtracts figures that are part of these.
-    pub(crate) fn subtract(&mut self, other: &SeriesStats) {
-        self.count = self.count.saturating_sub(other.count);
-        self.errors = self.errors.saturating_sub(other.errors);
-        self.bytes = self.bytes.saturating_sub(other.bytes);
-        self.repeated = self.repeated.saturating_sub(other.repeated);
-        self.nanos = self.nanos.saturating_sub(other.nanos);
-        self.durations.subtract(&other.durations);
+    /// Removes from both what they have in common, going by the buckets of their durations. The rest
+    /// of `part` was counted in another series.
+    pub(crate) fn cancel(&mut self, part: &mut SeriesStats) {
+        let common = self.durations.cancel(&mut part.durations);
+        if common == 0 {
+            return;
+        }
+        let is_all = common >= part.count;
+        let share = |sum: u64| {
+            let share = u128::from(sum) * u128::from(common) / u128::from(part.count.max(1));
+            if is_all { sum } else { u64::try_from(share).unwrap_or(sum) }
+        };
+        let amounts = [
+            common,
+            share(part.errors),
+            share(part.bytes),
+            share(part.repeated),
+            share(part.nanos),
+        ];
+        for stats in [self, part] {
+            let SeriesStats { count, errors, bytes, repeated, nanos, .. } = stats;
+            for (sum, amount) in [count, errors, bytes, repeated, nanos].into_iter().zip(amounts) {
+                *sum = sum.saturating_sub(amount);
+            }
+        }
     }
 }

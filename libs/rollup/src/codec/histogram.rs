@@ -9,7 +9,7 @@
 //!   the possible range are the most likely, so they have shorter codes.
 
 use super::bits::{BitReader, BitWriter};
-use super::{OUT_OF_RANGE, RollupDecodeError, SHORT};
+use super::input::{OUT_OF_RANGE, RollupDecodeError, SHORT};
 use crate::buckets::{PackedBucket, approximate_sum, bucket_midpoint};
 use crate::histogram::DurationHistogram;
 
@@ -141,7 +141,7 @@ impl BitReader<'_> {
             return Err(RollupDecodeError("a histogram has a wrong total"));
         }
         if total == 1 {
-            found.make_loose(1)[0] = ends.0;
+            found.make_unsorted(1)[0] = ends.0;
             return Ok(bucket_midpoint(ends.0));
         }
         let range = BucketRange::new(ends, total);
@@ -151,7 +151,7 @@ impl BitReader<'_> {
                 let most = u16::try_from(total).unwrap_or(u16::MAX).min(ends.1 - ends.0 + 1);
                 let mut bins = Vec::with_capacity(most.into());
                 self.range(range, &mut bins);
-                let nanos = approximate_sum(&bins);
+                let nanos = approximate_sum(&bins, bucket_midpoint);
                 *found = DurationHistogram::from_bins(bins);
                 nanos
             }
@@ -168,7 +168,7 @@ impl BitReader<'_> {
         bits: u32,
         found: &mut DurationHistogram,
     ) -> Result<u64, RollupDecodeError> {
-        let [first, between @ .., last] = found.make_loose(range.total as usize) else {
+        let [first, between @ .., last] = found.make_unsorted(range.total as usize) else {
             return Err(OUT_OF_RANGE);
         };
         (*first, *last) = (range.first, range.last);
@@ -241,7 +241,7 @@ mod tests {
             let mut writer = BitWriter::default();
             writer.put_histogram(&bins, total);
             let ends = (bins[0].bucket(), bins[bins.len() - 1].bucket());
-            let expected = Ok((bins.clone(), approximate_sum(&bins)));
+            let expected = Ok((bins.clone(), approximate_sum(&bins, bucket_midpoint)));
             let found = read(&mut BitReader::new(&writer.finish()), ends, total, true);
             prop_assert_eq!(&found, &expected);
 

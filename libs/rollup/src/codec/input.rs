@@ -1,8 +1,39 @@
-//! Reads numbers and strings from encoded rollups and skeletons.
+//! Reads and writes the numbers and strings of encoded rollups and span trees.
 
 use std::sync::Arc;
 
-use super::{RollupDecodeError, SHORT};
+use clew_model::byte_reader::{ByteReader, DecodeContext};
+use clew_model::wire::put_varint;
+
+/// A rollup that cannot be read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the rollup is damaged: {0}")]
+pub struct RollupDecodeError(pub(crate) &'static str);
+
+pub(crate) const SHORT: RollupDecodeError = RollupDecodeError("unexpected end");
+pub(crate) const OUT_OF_RANGE: RollupDecodeError = RollupDecodeError("a number is out of range");
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RollupContext;
+
+impl DecodeContext for RollupContext {
+    type Error = RollupDecodeError;
+
+    fn truncated(self) -> RollupDecodeError {
+        SHORT
+    }
+
+    fn corrupt(self, reason: &'static str) -> RollupDecodeError {
+        RollupDecodeError(reason)
+    }
+}
+
+pub(crate) type RollupInput<'a> = ByteReader<'a, RollupContext>;
+
+#[inline]
+pub(crate) fn reader(bytes: &[u8]) -> RollupInput<'_> {
+    RollupInput::new(RollupContext, bytes)
+}
 
 /// Maps small positive and negative differences to small numbers (zigzag encoding).
 pub(crate) const fn zigzag(difference: u64) -> u64 {
@@ -14,120 +45,51 @@ pub(crate) const fn unzigzag(number: u64) -> u64 {
     (number >> 1) ^ (number & 1).wrapping_neg()
 }
 
-/// The remaining input.
-pub(crate) struct RollupInput<'a>(pub(crate) &'a [u8]);
-
-impl<'a> RollupInput<'a> {
-    #[inline]
-    pub(crate) fn byte(&mut self) -> Result<u8, RollupDecodeError> {
-        let (byte, rest) = self.0.split_first().ok_or(SHORT)?;
-        self.0 = rest;
-        Ok(*byte)
+/// Reads `count` varints.
+pub(super) fn read_column(
+    input: &mut RollupInput<'_>,
+    count: usize,
+) -> Result<Vec<u64>, RollupDecodeError> {
+    if input.rest().get(..count).ok_or(SHORT)?.is_ascii() {
+        return Ok(input.take(count)?.iter().copied().map(u64::from).collect());
     }
-
-    #[inline(always)]
-    pub(crate) fn varint(&mut self) -> Result<u64, RollupDecodeError> {
-        if let [byte @ ..0x80, rest @ ..] = self.0 {
-            self.0 = rest;
-            return Ok((*byte).into());
-        }
-        self.long_varint()
+    // A copy stays in registers.
+    let (mut column, mut copy) = (vec![0; count], *input);
+    for value in &mut column {
+        *value = copy.long_varint()?;
     }
+    *input = copy;
+    Ok(column)
+}
 
-    #[inline(always)]
-    fn long_varint(&mut self) -> Result<u64, RollupDecodeError> {
-        // Written without a branch on the length, because it would be unpredictable.
-        if let Some(word) = self.0.first_chunk().copied().map(u64::from_le_bytes)
-            && let ends @ 1.. = !word & 0x8080_8080_8080_8080
-        {
-            self.0 = &self.0[ends.trailing_zeros() as usize / 8 + 1..];
-            let word = word & (ends ^ (ends - 1));
-            let word = (word & 0x007f_007f_007f_007f) | (word & 0x7f00_7f00_7f00_7f00) >> 1;
-            let word = (word & 0x0000_3fff_0000_3fff) | (word & 0x3fff_0000_3fff_0000) >> 2;
-            return Ok((word & 0x0fff_ffff) | (word & 0x0fff_ffff_0000_0000) >> 4);
-        }
-        // A copy lets the input stay in registers.
-        let mut copy = RollupInput(self.0);
-        let number = copy.varint_by_bytes();
-        self.0 = copy.0;
-        number
-    }
+pub(crate) fn put_text(out: &mut Vec<u8>, text: &str) {
+    put_varint(out, text.len() as u64);
+    out.extend_from_slice(text.as_bytes());
+}
 
-    #[cold]
-    fn varint_by_bytes(&mut self) -> Result<u64, RollupDecodeError> {
-        let mut number = 0u64;
-        for at in 0..10 {
-            let byte = self.byte()?;
-            number |= u64::from(byte & 0x7f) << (7 * at);
-            if byte & 0x80 == 0 {
-                return Ok(number);
-            }
-        }
-        Err(RollupDecodeError("a number is too long"))
-    }
+pub(crate) fn put_texts(out: &mut Vec<u8>, texts: &[Arc<str>]) {
+    put_varint(out, texts.len() as u64);
+    texts.iter().for_each(|text| put_text(out, text));
+}
 
-    /// Reads a number of elements that take up at least one byte each.
-    pub(crate) fn count(&mut self) -> Result<usize, RollupDecodeError> {
-        let count = usize::try_from(self.varint()?).map_err(|_| SHORT)?;
-        if count > self.0.len() { Err(SHORT) } else { Ok(count) }
-    }
-
-    pub(super) fn column(&mut self, count: usize) -> Result<Vec<u64>, RollupDecodeError> {
-        let (short, rest) = self.0.split_at_checked(count).ok_or(SHORT)?;
-        if short.iter().fold(0, |all, byte| all | byte) < 0x80 {
-            self.0 = rest;
-            return Ok(short.iter().copied().map(u64::from).collect());
-        }
-        let (mut column, mut input) = (vec![0; count], RollupInput(self.0));
-        for value in &mut column {
-            *value = input.long_varint()?;
-        }
-        *self = input;
-        Ok(column)
-    }
-
-    pub(crate) fn take(&mut self, length: u64) -> Result<&'a [u8], RollupDecodeError> {
-        let length = usize::try_from(length).map_err(|_| SHORT)?;
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(SHORT)?;
-        self.0 = rest;
-        Ok(taken)
-    }
-
-    #[inline]
-    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], RollupDecodeError> {
-        let (bytes, rest) = self.0.split_first_chunk().ok_or(SHORT)?;
-        self.0 = rest;
-        Ok(*bytes)
-    }
-
-    pub(crate) fn text(&mut self) -> Result<Arc<str>, RollupDecodeError> {
-        let length = self.varint()?;
-        let text = std::str::from_utf8(self.take(length)?);
-        text.map(Arc::from).map_err(|_| RollupDecodeError("a string is not valid UTF-8"))
-    }
+pub(crate) fn read_texts(input: &mut RollupInput<'_>) -> Result<Vec<Arc<str>>, RollupDecodeError> {
+    (0..input.count(1)?).map(|_| input.text().map(Arc::from)).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use clew_model::wire::put_varint;
     use proptest::prelude::*;
 
     use super::*;
 
     proptest! {
         #[test]
-        fn numbers_of_every_length_come_back(
-            numbers in prop::collection::vec((any::<u64>(), 0u32..64), 0..20),
-        ) {
+        fn columns_round_trip(numbers in prop::collection::vec((any::<u64>(), 0u32..64), 0..20)) {
             let numbers = Vec::from_iter(numbers.into_iter().map(|(bits, shift)| bits >> shift));
             let mut bytes = Vec::new();
             numbers.iter().for_each(|number| put_varint(&mut bytes, *number));
-            let mut input = RollupInput(&bytes);
-            for number in &numbers {
-                prop_assert_eq!(input.varint(), Ok(*number));
-            }
-            prop_assert_eq!(RollupInput(&bytes).column(numbers.len() + 1), Err(SHORT));
-            prop_assert_eq!(RollupInput(&bytes).column(numbers.len()), Ok(numbers));
+            prop_assert_eq!(read_column(&mut reader(&bytes), numbers.len() + 1), Err(SHORT));
+            prop_assert_eq!(read_column(&mut reader(&bytes), numbers.len()), Ok(numbers));
         }
     }
 }

@@ -3,26 +3,44 @@
 
 use std::collections::HashSet;
 use std::hash::Hash;
+use std::sync::Arc;
 
 use clew_model::wire::put_varint;
+use hashbrown::HashMap;
 
-use super::{RollupDecodeError, RollupInput};
-use crate::keys::{SeriesKey, SeriesKeys, SeriesShape};
-use crate::{CallSide, ConnectionType, SeriesFamily};
+use super::input::{RollupDecodeError, RollupInput, put_text, read_texts};
+use crate::families::SeriesFamily;
+use crate::keys::{SeriesKey, SeriesShape};
+use crate::options::RollupFormat;
+use crate::series::{CallSide, ConnectionType, NamePrecision, SeriesTiming};
 
 /// Written instead of the number of a family for [`RollupSeries::Other`](crate::RollupSeries::Other).
 const OTHER: u64 = 255;
 
 const UNKNOWN: RollupDecodeError = RollupDecodeError("unknown kind of series");
 
-/// A series as numbers: its family, its strings, and what else its shape has.
-type EncodedSeriesKey = [u64; 8];
+/// A series as numbers: its family, its strings, and the other fields of its shape. The legacy
+/// format lacks the dimensions, the precision and the timing.
+type EncodedSeriesKey = [u64; 9];
 
-/// Adds the strings, and then the series with numbers for their strings, both sorted. Returns the
-/// position of each series.
-pub(super) fn put_names(out: &mut Vec<u8>, keys: &SeriesKeys) -> Vec<u64> {
-    let names = put_strings(out, keys);
-    let fields = keys.all().iter().map(|key| encode_key(key, &names));
+/// Appends the strings that `keys` use, and then the series with numbers for their strings, both
+/// sorted. Returns the position of each series.
+pub(super) fn put_series(
+    out: &mut Vec<u8>,
+    names: &[Arc<str>],
+    keys: &[SeriesKey],
+    format: RollupFormat,
+) -> Vec<u64> {
+    let used = keys.iter().flat_map(|key| stored_names(key, format));
+    let mut numbers: HashMap<u32, u64> = used.map(|name| (*name, 0)).collect();
+    let mut used: Vec<u32> = numbers.keys().copied().collect();
+    used.sort_unstable_by_key(|name| &names[*name as usize]);
+    put_varint(out, used.len() as u64);
+    for (name, position) in used.into_iter().zip(0..) {
+        put_text(out, &names[name as usize]);
+        numbers.insert(name, position);
+    }
+    let fields = keys.iter().map(|key| encode_key(key, &numbers, format));
     let mut sorted: Vec<((EncodedSeriesKey, usize), usize)> = fields.zip(0..).collect();
     sorted.sort_unstable();
     put_varint(out, sorted.len() as u64);
@@ -37,46 +55,53 @@ pub(super) fn put_names(out: &mut Vec<u8>, keys: &SeriesKeys) -> Vec<u64> {
     positions
 }
 
-/// Adds the names that series have, and returns the position of each.
-fn put_strings(out: &mut Vec<u8>, keys: &SeriesKeys) -> Vec<u64> {
-    let mut is_used = vec![false; keys.names().len()];
-    keys.all().iter().flat_map(SeriesKey::names).for_each(|name| is_used[*name as usize] = true);
-    let mut used: Vec<usize> = (0..is_used.len()).filter(|at| is_used[*at]).collect();
-    used.sort_unstable_by_key(|at| &keys.names()[*at]);
-    put_varint(out, used.len() as u64);
-    let mut positions = vec![0; is_used.len()];
-    for (at, position) in used.into_iter().zip(0..) {
-        let text = &keys.names()[at];
-        put_varint(out, text.len() as u64);
-        out.extend_from_slice(text.as_bytes());
-        positions[at] = position;
+fn stored_names(key: &SeriesKey, format: RollupFormat) -> &[u32] {
+    match key.shape.dimensions() {
+        Some(last) if format == RollupFormat::Legacy => &key.names()[..last],
+        _ => key.names(),
     }
-    positions
 }
 
 /// The fields of a series, and how many they are.
-fn encode_key(key: &SeriesKey, names: &[u64]) -> (EncodedSeriesKey, usize) {
+fn encode_key(
+    key: &SeriesKey,
+    numbers: &HashMap<u32, u64>,
+    format: RollupFormat,
+) -> (EncodedSeriesKey, usize) {
     let family = u64::from(key.shape.family().number());
     let (first, details): (u64, &[u64]) = match key.shape {
-        SeriesShape::Operation { kind, status } => (family, &[kind.into(), status.into()]),
-        SeriesShape::Call { connection, side } => {
-            (family, &[connection.number(), u64::from(side == CallSide::Server)])
+        SeriesShape::Operation { kind, status, precision, timing } => {
+            (family, &[kind.into(), status.into(), (precision as u64) << 2 | timing as u64])
+        }
+        SeriesShape::Call { connection, side, timing } => {
+            (family, &[connection.number(), side as u64, timing as u64])
         }
         SeriesShape::Request | SeriesShape::Own | SeriesShape::Gap => (family, &[]),
         SeriesShape::Other(_) => (OTHER, &[family]),
     };
-    let mut fields = [first, 0, 0, 0, 0, 0, 0, 0];
-    let rest = key.names().iter().map(|name| names[*name as usize]).chain(details.iter().copied());
-    fields[1..].iter_mut().zip(rest).for_each(|(field, value)| *field = value);
-    (fields, 1 + key.names().len() + details.len())
+    let details =
+        if format == RollupFormat::Legacy { &details[..details.len().min(2)] } else { details };
+    let (names, mut fields) = (stored_names(key, format), EncodedSeriesKey::default());
+    let all = names.iter().map(|name| numbers[name]).chain(details.iter().copied());
+    fields.iter_mut().zip([first].into_iter().chain(all)).for_each(|(field, value)| *field = value);
+    (fields, 1 + names.len() + details.len())
 }
 
-/// Reads the series of [`put_names`], which has written this many `strings`.
+/// Reads the strings and the series of [`put_series`].
 pub(super) fn read_series(
     input: &mut RollupInput<'_>,
-    strings: usize,
-) -> Result<Vec<SeriesKey>, RollupDecodeError> {
-    let count = input.count()?;
+    format: RollupFormat,
+) -> Result<(Vec<Arc<str>>, Vec<SeriesKey>), RollupDecodeError> {
+    let mut names = read_texts(input)?;
+    if !names.is_sorted_by(|a, b| a < b) && has_duplicates(&names) {
+        return Err(RollupDecodeError("duplicate string"));
+    }
+    let (strings, is_legacy) = (names.len() as u64, format == RollupFormat::Legacy);
+    let empty = names.iter().position(|name| name.is_empty()).unwrap_or(names.len());
+    if empty == names.len() {
+        names.push(Arc::default());
+    }
+    let count = input.count(1)?;
     let (mut keys, mut fields, mut length) =
         (Vec::with_capacity(count), EncodedSeriesKey::default(), 0);
     let mut is_sorted = true;
@@ -88,63 +113,73 @@ pub(super) fn read_series(
         } else if same >= length {
             return Err(RollupDecodeError("duplicate series"));
         }
-        length = count_fields(fields[0])?;
+        length = count_fields(fields[0], is_legacy)?;
         for field in &mut fields[same.max(1)..length] {
             *field = input.varint()?;
         }
         is_sorted &= keys.is_empty() || fields[same] > before[same];
-        let mut highest = 0;
-        keys.push(SeriesKey::from_fn(decode_shape(&fields)?, |at| {
+        let (shape, mut highest) = (decode_shape(&fields[..length], is_legacy)?, 0);
+        keys.push(SeriesKey::from_fn(shape, |at| {
+            if is_legacy && shape.dimensions() == Some(at) {
+                return u32::try_from(empty).unwrap_or(u32::MAX);
+            }
             highest = highest.max(fields[at + 1].saturating_add(1));
             u32::try_from(fields[at + 1]).unwrap_or(u32::MAX)
         }));
-        if highest > strings as u64 {
+        if highest > strings {
             return Err(RollupDecodeError("it refers to a missing string"));
         }
     }
     if !is_sorted && has_duplicates(&keys) {
         return Err(RollupDecodeError("duplicate series"));
     }
-    Ok(keys)
+    Ok((names, keys))
 }
 
 /// Only needed for lists that are not in ascending order.
-pub(super) fn has_duplicates<T: Eq + Hash>(items: &[T]) -> bool {
+fn has_duplicates<T: Eq + Hash>(items: &[T]) -> bool {
     HashSet::<&T>::from_iter(items).len() < items.len()
 }
 
 /// Number of fields of a series, including the first.
-const fn count_fields(kind: u64) -> Result<usize, RollupDecodeError> {
-    Ok(match kind {
-        0 | 3 => 6,
-        1 => 7,
-        2 => 3,
-        4 => 8,
-        OTHER => 2,
+const fn count_fields(kind: u64, is_legacy: bool) -> Result<usize, RollupDecodeError> {
+    Ok(match (kind, is_legacy) {
+        (0, true) | (3, _) => 6,
+        (1, true) => 7,
+        (0, false) | (4, _) => 8,
+        (1, false) => 9,
+        (2, _) => 3,
+        (OTHER, _) => 2,
         _ => return Err(UNKNOWN),
     })
 }
 
 #[inline]
-fn decode_shape(fields: &EncodedSeriesKey) -> Result<SeriesShape, RollupDecodeError> {
-    let byte =
-        |field: u64| u8::try_from(field).map_err(|_| RollupDecodeError("unknown kind of span"));
+fn decode_shape(fields: &[u64], is_legacy: bool) -> Result<SeriesShape, RollupDecodeError> {
+    fn pick<T: Copy>(all: &[T], number: u64) -> Result<T, RollupDecodeError> {
+        usize::try_from(number).ok().and_then(|at| all.get(at)).copied().ok_or(UNKNOWN)
+    }
+    let byte = |field: u64| u8::try_from(field).map_err(|_| UNKNOWN);
+    let (flags, fields) = match fields {
+        [0 | 1, .., flags] if !is_legacy => (*flags, &fields[..fields.len() - 1]),
+        _ => (0, fields),
+    };
     Ok(match *fields {
-        [0, _, _, _, kind, status, ..] => {
-            SeriesShape::Operation { kind: byte(kind)?, status: byte(status)? }
-        }
-        [1, .., (2..), _] => return Err(RollupDecodeError("unknown side of a call")),
-        [1, .., connection, side, _] => SeriesShape::Call {
-            connection: ConnectionType::from_number(connection)
-                .ok_or(RollupDecodeError("unknown kind of connection"))?,
-            side: if side == 0 { CallSide::Client } else { CallSide::Server },
+        [0, .., kind, status] => SeriesShape::Operation {
+            kind: byte(kind)?,
+            status: byte(status)?,
+            precision: pick(&NamePrecision::ALL, flags >> 2)?,
+            timing: pick(&SeriesTiming::ALL, flags & 3)?,
+        },
+        [1, .., connection, side] => SeriesShape::Call {
+            connection: ConnectionType::from_number(connection).ok_or(UNKNOWN)?,
+            side: pick(&CallSide::ALL, side)?,
+            timing: pick(&SeriesTiming::ALL, flags)?,
         },
         [2, ..] => SeriesShape::Request,
         [3, ..] => SeriesShape::Own,
         [4, ..] => SeriesShape::Gap,
-        [_, number, ..] => {
-            let is_it = |family: &SeriesFamily| u64::from(family.number()) == number;
-            SeriesShape::Other(SeriesFamily::ALL.into_iter().find(is_it).ok_or(UNKNOWN)?)
-        }
+        [_, family] => SeriesShape::Other(pick(&SeriesFamily::ALL, family)?),
+        _ => return Err(UNKNOWN),
     })
 }

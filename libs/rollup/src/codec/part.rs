@@ -8,25 +8,76 @@ use std::collections::BTreeMap;
 use clew_model::wire::put_varint;
 
 use super::bits::{BitReader, BitWriter};
-use super::{
-    OUT_OF_RANGE, RollupDecodeError, RollupInput, SHORT, SeriesRenumbering, unzigzag, zigzag,
+use super::input::{
+    OUT_OF_RANGE, RollupDecodeError, RollupInput, SHORT, read_column, reader, unzigzag, zigzag,
 };
-use crate::buckets::{PackedBucket, approximate_sum, bucket_numbered};
+use crate::buckets::{
+    PackedBucket, approximate_sum, bucket_midpoint, bucket_numbered, from_legacy_bucket,
+    legacy_midpoint,
+};
 use crate::cells::SeriesCells;
+use crate::families::SeriesFamily;
 use crate::histogram::DurationHistogram;
-use crate::{Minute, RollupSelection, SeriesFamily, SeriesStats};
+use crate::interner::Interner;
+use crate::keys::SeriesKey;
+use crate::minute::Minute;
+use crate::options::RollupFormat;
+use crate::selection::RollupSelection;
+use crate::stats::SeriesStats;
+
+/// A part ends with the minute that brings it to this many cells, so that a few minutes can be
+/// decoded without the others.
+const PART_CELLS: usize = 2048;
 
 /// Flags that are added to the number of the family.
 const PLAIN_SUMS: u8 = 0x80;
 const DISTANCES: u8 = 0x40;
 
-/// The figures of one family and length of step, by column.
-#[derive(Default)]
-pub(super) struct StatsColumns<'a> {
+#[derive(Clone, Copy)]
+pub(super) struct PartEncoding {
+    pub(super) format: RollupFormat,
+    pub(super) family: SeriesFamily,
+    pub(super) step: u32,
     /// Whether sums are written as they are, so that they can be read without histograms.
-    has_plain_sums: bool,
-    /// Number of figures, and the last minute.
-    pub(super) cells: usize,
+    pub(super) has_plain_sums: bool,
+}
+
+impl PartEncoding {
+    pub(super) fn new(format: RollupFormat, family: SeriesFamily, step: u32) -> PartEncoding {
+        PartEncoding {
+            format,
+            family,
+            step,
+            has_plain_sums: step > 1 || family == SeriesFamily::Calls,
+        }
+    }
+}
+
+/// Appends the parts for some cells. `position` has the encoded number of each series.
+pub(super) fn put_parts<'a>(
+    out: &mut Vec<u8>,
+    cells: impl Iterator<Item = (Minute, u32, &'a SeriesStats)>,
+    position: impl Fn(u32) -> u64,
+    encoding: PartEncoding,
+) {
+    let mut cells =
+        Vec::from_iter(cells.map(|(minute, series, stats)| (minute, position(series), stats)));
+    cells.sort_unstable_by_key(|(minute, position, _)| (*minute, *position));
+    let mut columns = StatsColumns::default();
+    for of_minute in cells.chunk_by(|a, b| a.0 == b.0) {
+        columns.put_minute(of_minute, encoding);
+        if columns.cells >= PART_CELLS {
+            std::mem::take(&mut columns).finish(encoding, out);
+        }
+    }
+    columns.finish(encoding, out);
+}
+
+/// The stats of a part, by column.
+#[derive(Default)]
+struct StatsColumns<'a> {
+    cells: usize,
+    /// The last minute.
     minute: Minute,
     minutes: Vec<u8>,
     series: Vec<u8>,
@@ -48,35 +99,31 @@ pub(super) struct StatsColumns<'a> {
 }
 
 impl<'a> StatsColumns<'a> {
-    pub(super) fn new(has_plain_sums: bool) -> StatsColumns<'a> {
-        StatsColumns { has_plain_sums, ..StatsColumns::default() }
-    }
-
-    /// Adds a minute, with its figures in the order of their series.
-    pub(super) fn put_minute(
-        &mut self,
-        minute: Minute,
-        cells: &[(u64, &'a SeriesStats)],
-        family: SeriesFamily,
-    ) {
+    /// Adds the cells of a minute, in the order of their series.
+    fn put_minute(&mut self, cells: &[(Minute, u64, &'a SeriesStats)], encoding: PartEncoding) {
+        let minute = cells[0].0;
         let distance = minute - std::mem::replace(&mut self.minute, minute);
         put_varint(&mut self.minutes, u64::from(distance));
         put_varint(&mut self.minutes, cells.len() as u64);
         let mut before = 0;
-        for (number, stats) in cells {
+        for (_, number, stats) in cells {
             put_varint(&mut self.series, number - std::mem::replace(&mut before, *number));
-            self.put(stats, family);
+            self.put(stats, encoding);
         }
         self.cells += cells.len();
     }
 
-    /// Appends the part, unless it is empty, and begins the next one.
-    pub(super) fn finish(&mut self, family: SeriesFamily, step: u32, out: &mut Vec<u8>) {
+    /// Appends the part, unless it is empty.
+    fn finish(
+        self,
+        PartEncoding { family, step, has_plain_sums, .. }: PartEncoding,
+        out: &mut Vec<u8>,
+    ) {
         if self.cells == 0 {
             return;
         }
-        let columns = std::mem::replace(self, StatsColumns::new(self.has_plain_sums)).in_order();
-        out.push(family.number() | DISTANCES | if self.has_plain_sums { PLAIN_SUMS } else { 0 });
+        let columns = self.in_order();
+        out.push(family.number() | DISTANCES | if has_plain_sums { PLAIN_SUMS } else { 0 });
         put_varint(out, u64::from(step));
         put_varint(out, columns.iter().map(|column| column.len() as u64).sum());
         // The first column says how many values the others have.
@@ -84,19 +131,23 @@ impl<'a> StatsColumns<'a> {
         columns.iter().for_each(|column| out.extend_from_slice(column));
     }
 
-    fn put(&mut self, stats: &'a SeriesStats, family: SeriesFamily) {
+    fn put(&mut self, stats: &'a SeriesStats, encoding: PartEncoding) {
         let durations = &stats.durations;
         let (buckets, total) = (durations.bins(), durations.total());
         put_varint(&mut self.counts, total);
         put_varint(&mut self.errors, stats.errors);
-        match family {
+        match encoding.family {
             SeriesFamily::Operations => put_varint(&mut self.more, stats.bytes),
             SeriesFamily::OwnTimes | SeriesFamily::Gaps => {
                 put_varint(&mut self.more, stats.repeated)
             }
             _ => {}
         }
-        let estimate = if self.has_plain_sums { 0 } else { approximate_sum(&buckets) };
+        let estimate = match encoding.format {
+            _ if encoding.has_plain_sums => 0,
+            RollupFormat::Legacy => approximate_sum(&buckets, legacy_midpoint),
+            RollupFormat::Current => approximate_sum(&buckets, bucket_midpoint),
+        };
         put_varint(&mut self.nanos, zigzag(stats.nanos.wrapping_sub(estimate)));
         let is_known = self.before.take().is_some_and(|before| before == buckets);
         let (lowest, width) = match (buckets.first(), buckets.last()) {
@@ -123,72 +174,71 @@ impl<'a> StatsColumns<'a> {
 pub(super) struct RollupPart<'a> {
     pub(super) family: u8,
     pub(super) step: u64,
-    /// Flags for how the figures are written.
+    /// Flags for how the stats are written.
     kind: u8,
+    format: RollupFormat,
     /// The first column, and the others.
     minutes: &'a [u8],
     stats: &'a [u8],
 }
 
 impl<'a> RollupPart<'a> {
-    pub(super) fn take(input: &mut RollupInput<'a>) -> Result<RollupPart<'a>, RollupDecodeError> {
-        let (kind, step) = (input.byte()?, input.varint()?);
-        let (length, first) = (input.varint()?, input.varint()?);
-        let mut body = RollupInput(input.take(length)?);
+    pub(super) fn take(
+        input: &mut RollupInput<'a>,
+        format: RollupFormat,
+    ) -> Result<RollupPart<'a>, RollupDecodeError> {
+        let (kind, step) = (input.u8()?, input.varint()?);
+        let (length, first) = (input.count(1)?, input.count(1)?);
+        let (minutes, stats) = input.take(length)?.split_at_checked(first).ok_or(SHORT)?;
         let family = kind & !(PLAIN_SUMS | DISTANCES);
-        Ok(RollupPart { family, step, kind, minutes: body.take(first)?, stats: body.0 })
+        Ok(RollupPart { family, step, kind, format, minutes, stats })
     }
 
-    /// Whether steps of this length are precise enough for the request.
-    pub(super) fn fits(&self, wanted: &RollupSelection) -> bool {
-        let divides = |number: u32| u64::from(number).is_multiple_of(self.step.max(1));
-        let is_end = wanted.minutes.end == Minute::MAX || divides(wanted.minutes.end);
-        divides(wanted.step) && divides(wanted.minutes.start) && is_end
-    }
-
-    /// Where each minute counts, if it does, and how many figures it has.
+    /// Where each minute counts, if it does, and how many stats it has.
     fn minute_targets(
         &self,
-        wanted: &RollupSelection,
+        selection: &RollupSelection,
     ) -> Result<Vec<(Option<Minute>, usize)>, RollupDecodeError> {
-        let (mut input, mut places, mut minute) = (RollupInput(self.minutes), Vec::new(), 0u64);
-        while !input.0.is_empty() {
+        let (mut input, mut targets, mut minute) = (reader(self.minutes), Vec::new(), 0u64);
+        while input.remaining() > 0 {
             minute = minute.saturating_add(input.varint()?);
             let minute = Minute::try_from(minute)
                 .map_err(|_| RollupDecodeError("a minute is out of range"))?;
             let count = usize::try_from(input.varint()?).map_err(|_| SHORT)?;
-            places.push((wanted.aligned_minute(minute), count));
+            targets.push((selection.aligned_minute(minute), count));
         }
-        Ok(places)
+        Ok(targets)
     }
 
-    /// Adds the figures of the minutes that are wanted.
+    /// Adds the stats of the minutes that are wanted.
     pub(super) fn read(
         &self,
         family: SeriesFamily,
-        wanted: &RollupSelection,
-        found: &mut SeriesRenumbering,
+        selection: &RollupSelection,
+        numbering: &SeriesRenumbering,
         minutes: &mut BTreeMap<Minute, SeriesCells>,
     ) -> Result<(), RollupDecodeError> {
-        let places = self.minute_targets(wanted)?;
-        let Some(last) = places.iter().rposition(|(place, _)| place.is_some()) else {
+        let targets = self.minute_targets(selection)?;
+        let Some(last) = targets.iter().rposition(|(target, _)| target.is_some()) else {
             return Ok(());
         };
-        let total = places.iter().map(|(_, count)| *count).fold(0, usize::saturating_add);
-        let (mut columns, mut rest) = (UnpackedPart::new(self, family, wanted, total)?, 0..total);
-        for (place, count) in &places[..=last] {
+        let total = targets.iter().map(|(_, count)| *count).fold(0, usize::saturating_add);
+        let (mut columns, mut rest) =
+            (UnpackedPart::new(self, family, selection, total)?, 0..total);
+        for (target, count) in &targets[..=last] {
             let mut of_minute = rest.by_ref().take(*count);
-            let Some(place) = place.filter(|_| *count > 0) else {
-                of_minute.try_for_each(|at| columns.read(at, &mut SeriesStats::default()))?;
+            let Some(target) = target.filter(|_| *count > 0) else {
+                of_minute.try_for_each(|at| columns.skip(at))?;
                 continue;
             };
-            let (cells, mut position) = (minutes.entry(place).or_default(), 0u64);
+            let (cells, mut position) = (minutes.entry(target).or_default(), 0u64);
             for at in of_minute {
                 position = position.saturating_add(columns.series[at]);
-                let series = found
-                    .number(position, family)
-                    .ok_or(RollupDecodeError("a series is missing"))?;
-                if wanted.step <= 1 {
+                let Some(series) = numbering.number(position, family)? else {
+                    columns.skip(at)?;
+                    continue;
+                };
+                if selection.step <= 1 && !numbering.joins_series {
                     columns.read(at, cells.push(series, SeriesStats::default()))?;
                 } else {
                     let mut stats = SeriesStats::default();
@@ -201,26 +251,43 @@ impl<'a> RollupPart<'a> {
     }
 }
 
-/// Empty minutes with room for the figures of all these parts, unless minutes are combined.
-pub(super) fn preallocate_minutes<'a>(
-    parts: impl Iterator<Item = &'a RollupPart<'a>>,
-    wanted: &RollupSelection,
-) -> Result<BTreeMap<Minute, SeriesCells>, RollupDecodeError> {
-    let mut counts: BTreeMap<Minute, usize> = BTreeMap::new();
-    for part in parts.filter(|_| wanted.step <= 1) {
-        // Every figure takes several bytes.
-        let mut left = part.stats.len();
-        for (place, count) in part.minute_targets(wanted)? {
-            left = left.checked_sub(count).ok_or(SHORT)?;
-            if let Some(place) = place.filter(|_| count > 0) {
-                *counts.entry(place).or_default() += count;
-            }
+/// The numbers that encoded series have in the decoded rollup.
+pub(super) struct SeriesRenumbering {
+    /// The family of each encoded series, and its number if it is selected.
+    numbers: Vec<(SeriesFamily, Option<u32>)>,
+    keys: Interner<SeriesKey>,
+    /// Whether several encoded series have the same number.
+    joins_series: bool,
+}
+
+impl SeriesRenumbering {
+    pub(super) fn new(
+        encoded: &[SeriesKey],
+        mut project: impl FnMut(SeriesKey) -> Option<SeriesKey>,
+    ) -> SeriesRenumbering {
+        let mut keys = Interner::default();
+        let number =
+            |key: &SeriesKey| (key.shape.family(), project(*key).map(|key| keys.intern(key)));
+        let numbers: Vec<_> = encoded.iter().map(number).collect();
+        let selected = numbers.iter().filter(|(_, number)| number.is_some()).count();
+        SeriesRenumbering { numbers, joins_series: keys.all().len() < selected, keys }
+    }
+
+    #[inline]
+    fn number(
+        &self,
+        position: u64,
+        family: SeriesFamily,
+    ) -> Result<Option<u32>, RollupDecodeError> {
+        match usize::try_from(position).ok().and_then(|at| self.numbers.get(at)) {
+            Some((encoded, number)) if *encoded == family => Ok(*number),
+            _ => Err(RollupDecodeError("a series is missing")),
         }
     }
-    Ok(counts
-        .into_iter()
-        .map(|(minute, count)| (minute, SeriesCells::with_capacity(count)))
-        .collect())
+
+    pub(super) fn into_keys(self) -> Interner<SeriesKey> {
+        self.keys
+    }
 }
 
 /// The columns of a part. Histograms have to be read in order.
@@ -235,34 +302,46 @@ struct UnpackedPart<'a> {
     histograms: Option<HistogramReader<'a>>,
     has_plain_sums: bool,
     wants_histograms: bool,
+    format: RollupFormat,
 }
 
 impl<'a> UnpackedPart<'a> {
     fn new(
         part: &RollupPart<'a>,
         family: SeriesFamily,
-        wanted: &RollupSelection,
+        selection: &RollupSelection,
         count: usize,
     ) -> Result<UnpackedPart<'a>, RollupDecodeError> {
-        let (mut input, has_plain_sums) = (RollupInput(part.stats), part.kind & PLAIN_SUMS != 0);
+        let (mut input, has_plain_sums) = (reader(part.stats), part.kind & PLAIN_SUMS != 0);
         let has_repeated = matches!(family, SeriesFamily::OwnTimes | SeriesFamily::Gaps);
-        let wants_histograms = wanted.histograms.contains(family);
+        let wants_histograms = selection.histograms.contains(family);
         Ok(UnpackedPart {
-            series: input.column(count)?,
-            counts: input.column(count)?,
-            errors: input.column(count)?,
-            bytes: input.column(if family == SeriesFamily::Operations { count } else { 0 })?,
-            repeated: input.column(if has_repeated { count } else { 0 })?,
-            nanos: input.column(count)?,
+            series: read_column(&mut input, count)?,
+            counts: read_column(&mut input, count)?,
+            errors: read_column(&mut input, count)?,
+            bytes: read_column(
+                &mut input,
+                if family == SeriesFamily::Operations { count } else { 0 },
+            )?,
+            repeated: read_column(&mut input, if has_repeated { count } else { 0 })?,
+            nanos: read_column(&mut input, count)?,
             histograms: (wants_histograms || !has_plain_sums)
                 .then(|| HistogramReader::new(input, count, part.kind & DISTANCES != 0))
                 .transpose()?,
             has_plain_sums,
             wants_histograms,
+            format: part.format,
         })
     }
 
-    /// Fills in empty figures. Returning them would copy them several times.
+    fn skip(&mut self, at: usize) -> Result<(), RollupDecodeError> {
+        if let Some(histograms) = &mut self.histograms {
+            histograms.read(at, self.counts[at], &mut DurationHistogram::default())?;
+        }
+        Ok(())
+    }
+
+    /// Fills in empty stats. Returning them would copy them several times.
     #[inline]
     fn read(&mut self, at: usize, stats: &mut SeriesStats) -> Result<(), RollupDecodeError> {
         let count = self.counts[at];
@@ -271,7 +350,11 @@ impl<'a> UnpackedPart<'a> {
         stats.repeated = self.repeated.get(at).copied().unwrap_or(0);
         stats.nanos = unzigzag(self.nanos[at]);
         if let Some(histograms) = &mut self.histograms {
-            let estimate = histograms.read(at, count, &mut stats.durations)?;
+            let mut estimate = histograms.read(at, count, &mut stats.durations)?;
+            if self.format == RollupFormat::Legacy {
+                estimate = approximate_sum(&stats.durations.bins(), legacy_midpoint);
+                stats.durations.renumber(from_legacy_bucket);
+            }
             if !self.has_plain_sums {
                 stats.nanos = stats.nanos.wrapping_add(estimate);
             }
@@ -299,8 +382,8 @@ impl<'a> HistogramReader<'a> {
         count: usize,
         has_distances: bool,
     ) -> Result<HistogramReader<'a>, RollupDecodeError> {
-        let (lowest, widths) = (input.column(count)?, input.column(count)?);
-        let bits = BitReader::new(input.0);
+        let (lowest, widths) = (read_column(&mut input, count)?, read_column(&mut input, count)?);
+        let bits = BitReader::new(input.rest());
         Ok(HistogramReader { lowest, widths, bits, repeated: None, has_distances })
     }
 

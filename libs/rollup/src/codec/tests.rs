@@ -1,9 +1,13 @@
 //! Every rollup is decoded as it was encoded, and any other bytes are an error.
 
+use clew_traceql::{AttributeScope, Static};
 use proptest::prelude::*;
 
 use super::*;
-use crate::{CallSide, ConnectionType, FamilySet, RequestClass, ServiceIdentity};
+use crate::{
+    CallSide, ConnectionType, Dimensions, FamilySet, NamePrecision, RequestClass, RollupSeries,
+    SeriesDetail, SeriesTiming, ServiceIdentity, ServiceSet, SpanClock,
+};
 
 fn text() -> impl Strategy<Value = Arc<str>> {
     prop::sample::select(vec!["", "a", "GET /", "ü"]).prop_map(Arc::from)
@@ -17,6 +21,19 @@ fn class() -> impl Strategy<Value = RequestClass> {
     (text(), text()).prop_map(|(service, operation)| RequestClass { service, operation })
 }
 
+fn detail() -> impl Strategy<Value = SeriesDetail> {
+    (text(), 1u8..3, prop::sample::select(&SeriesTiming::ALL)).prop_map(
+        |(version, weight, timing)| {
+            let version = (AttributeScope::Resource, "service.version", Static::String(version));
+            SeriesDetail {
+                dimensions: Dimensions::new([version], weight.into()),
+                timing,
+                ..SeriesDetail::default()
+            }
+        },
+    )
+}
+
 fn series() -> impl Strategy<Value = RollupSeries> {
     let connections = vec![
         ConnectionType::Direct,
@@ -24,15 +41,20 @@ fn series() -> impl Strategy<Value = RollupSeries> {
         ConnectionType::Database,
         ConnectionType::Virtual,
     ];
-    let how = (prop::sample::select(connections), any::<bool>());
+    let how = (prop::sample::select(connections), prop::sample::select(&CallSide::ALL));
+    let precision = prop::sample::select(&NamePrecision::ALL);
     prop_oneof![
-        (service(), text(), 0u8..6, 0u8..3).prop_map(|(service, name, kind, status)| {
-            RollupSeries::Operation { service, name, kind, status }
-        }),
-        (service(), service(), how).prop_map(|(client, server, (connection, is_client))| {
-            let side = if is_client { CallSide::Client } else { CallSide::Server };
-            RollupSeries::Call { client, server, connection, side }
-        }),
+        (service(), text(), 0u8..6, 0u8..3, detail(), precision).prop_map(
+            |(service, name, kind, status, detail, precision)| {
+                let detail = SeriesDetail { precision, ..detail };
+                RollupSeries::Operation { service, name, kind, status, detail }
+            }
+        ),
+        (service(), service(), how, detail()).prop_map(
+            |(client, server, (connection, side), detail)| {
+                RollupSeries::Call { client, server, connection, side, detail }
+            }
+        ),
         class().prop_map(RollupSeries::Request),
         (class(), service(), text()).prop_map(|(class, service, operation)| {
             RollupSeries::Own { class, service, operation }
@@ -45,7 +67,7 @@ fn series() -> impl Strategy<Value = RollupSeries> {
 }
 
 prop_compose! {
-    fn rollups()(
+    pub(crate) fn rollups()(
         counted in prop::collection::vec(
             (series(), 0u32..200, any::<u64>(), 0u32..64, any::<bool>(), 0u64..1000), 0..40,
         ),
@@ -62,39 +84,77 @@ prop_compose! {
     }
 }
 
-proptest! {
-    #[test]
-    fn what_is_wanted_comes_back(
-        rollup in rollups(),
-        from in 0u32..4,
-        until in 0u32..4,
-        families in 0u32..64,
-        hours: bool,
-        histograms: bool,
-    ) {
-        let (bytes, families) = (rollup.encode(&[1, 60]), FamilySet::from_bits(families));
-        prop_assert_eq!(&Rollup::decode(&bytes, &RollupSelection::ALL).unwrap(), &rollup);
-        let step = if hours { 60 } else { 1 };
-        let minutes = from * 60..until * 60;
-        let with_histograms = if histograms { families } else { FamilySet::NONE };
-        let wanted = RollupSelection { minutes, step, families, histograms: with_histograms };
-        let mut expected = Rollup::default();
-        for (minute, series) in rollup.minutes() {
-            let Some(place) = wanted.aligned_minute(minute) else { continue };
-            for (series, stats) in series.filter(|(s, _)| families.contains(s.family())) {
-                let sum = expected.stats_mut(place, series);
-                sum.merge(stats);
-                if !histograms {
-                    sum.durations = crate::DurationHistogram::count_only(sum.count);
-                }
+fn service_sets() -> impl Strategy<Value = ServiceSet> {
+    prop_oneof![
+        Just(ServiceSet::All),
+        prop::collection::vec(text(), 0..3).prop_map(ServiceSet::Named)
+    ]
+}
+
+prop_compose! {
+    pub(crate) fn selections()(
+        (from, until) in (0u32..4, 0u32..4),
+        step in prop::sample::select(&[1, 60, RollupSelection::WHOLE_RANGE]),
+        families in (0u32..64).prop_map(FamilySet::from_bits),
+        (services, servers) in (service_sets(), service_sets()),
+        [histograms, names, dimensions, weights]: [bool; 4],
+        clock in prop::sample::select(&[SpanClock::Start, SpanClock::End, SpanClock::Both]),
+    ) -> RollupSelection {
+        let histograms = if histograms { families } else { FamilySet::NONE };
+        let (minutes, dimensions) = (from * 60..until * 60, dimensions.then(Vec::new));
+        RollupSelection {
+            minutes, step, families, histograms, services, servers, names, dimensions, weights, clock,
+        }
+    }
+}
+
+/// What decoding must return.
+pub(crate) fn selected(rollup: &Rollup, selection: &RollupSelection) -> Rollup {
+    let (mut projected, mut expected) = (rollup.clone(), Rollup::default());
+    projected.project(selection);
+    for (minute, cells) in projected.minutes() {
+        let Some(step) = selection.aligned_minute(minute) else { continue };
+        for (series, stats) in cells {
+            let sum = expected.stats_mut(step, series);
+            sum.merge(stats);
+            if !selection.histograms.contains(series.family()) {
+                sum.durations = crate::DurationHistogram::count_only(sum.count);
             }
         }
-        prop_assert_eq!(Rollup::decode(&bytes, &wanted).unwrap(), expected);
+    }
+    expected
+}
+
+proptest! {
+    #[test]
+    fn the_selected_cells_are_decoded(rollup in rollups(), selection in selections()) {
+        let bytes = rollup.encode();
+        prop_assert_eq!(&Rollup::decode(&bytes, &RollupSelection::STORED).unwrap(), &rollup);
+        prop_assert_eq!(Rollup::decode(&bytes, &selection).unwrap(), selected(&rollup, &selection));
+    }
+
+    #[test]
+    fn selections_round_trip(selection in selections()) {
+        let RollupSelection { minutes, step, families, histograms, .. } = selection.clone();
+        let mut decoded = RollupSelection { minutes, step, families, histograms, ..RollupSelection::ALL };
+        decoded.decode_detail(&selection.encode_detail()).unwrap();
+        prop_assert_eq!(decoded, selection);
+    }
+
+    #[test]
+    fn the_legacy_format_keeps_the_totals_of_spans(rollup in rollups(), hours: bool) {
+        let selection = RollupSelection { step: if hours { 60 } else { 1 }, ..RollupSelection::ALL };
+        let decoded = Rollup::decode(&rollup.encode_legacy(&[1, 60]), &selection).unwrap();
+        let totals = |rollup: &Rollup| {
+            let cells = rollup.family_cells(SeriesFamily::Operations);
+            cells.fold((0, 0), |(spans, errors), (.., stats)| (spans + stats.count, errors + stats.errors))
+        };
+        prop_assert_eq!(totals(&decoded), totals(&selected(&rollup, &selection)));
     }
 
     #[test]
     fn damage_is_an_error_and_no_panic(rollup in rollups(), at: prop::sample::Index, with: u8) {
-        let mut bytes = rollup.encode(&[1]);
+        let mut bytes = rollup.encode();
         let at = at.index(bytes.len());
         let _ = Rollup::decode(&bytes[..at], &RollupSelection::ALL);
         bytes[at] = with;
@@ -111,7 +171,7 @@ fn some_minutes_are_read_without_the_others() {
         minutes.for_each(|minute| rollup.stats_mut(minute, &series).count(minute.into(), false, 0));
         rollup
     };
-    let mut bytes = of_minutes(0..5_000).encode(&[1]);
+    let mut bytes = of_minutes(0..5_000).encode();
     assert_eq!(Rollup::decode(&bytes, &RollupSelection::ALL).unwrap(), of_minutes(0..5_000));
     *bytes.last_mut().unwrap() = 0xff;
     assert!(Rollup::decode(&bytes, &RollupSelection::ALL).is_err());
@@ -126,7 +186,7 @@ fn a_histogram_is_repeated_once_at_most() {
         let class = RequestClass { service: "shop".into(), operation: operation.into() };
         rollup.stats_mut(7, &RollupSeries::Request(class)).count(1, false, 0);
     }
-    let mut bytes = rollup.encode(&[1]);
+    let mut bytes = rollup.encode();
     assert_eq!(Rollup::decode(&bytes, &RollupSelection::ALL).unwrap(), rollup);
     // The last columns are the lowest buckets and the widths, with a byte for each series.
     let lowest = bytes.len() - 6..bytes.len() - 3;

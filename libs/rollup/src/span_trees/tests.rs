@@ -10,7 +10,7 @@ const SERVER: u8 = 2;
 const CLIENT: u8 = 3;
 
 /// Spans of one service, given by ID, parent ID, kind and duration. Later IDs start later.
-fn place(service: &str, spans: &[(u64, u64, u8, u64)]) -> Arc<SpanTrees> {
+fn span_trees(service: &str, spans: &[(u64, u64, u8, u64)]) -> Arc<SpanTrees> {
     let mut names = RollupBuilder::new(RollupSelection::ALL);
     let linked = |&(id, parent_id, kind, nanos): &(u64, u64, u8, u64)| {
         let span = RollupSpan {
@@ -21,6 +21,7 @@ fn place(service: &str, spans: &[(u64, u64, u8, u64)]) -> Arc<SpanTrees> {
             start: 100 + id,
             nanos,
             bytes: 1,
+            dimensions: Some(names.intern_text("")),
             parent: if parent_id == 0 { RollupParent::Root } else { RollupParent::Missing },
             peer: Some(UninstrumentedPeer {
                 connection: ConnectionType::Virtual,
@@ -33,15 +34,16 @@ fn place(service: &str, spans: &[(u64, u64, u8, u64)]) -> Arc<SpanTrees> {
     Arc::new(SpanTrees::new(names, vec![(TRACE, spans)]))
 }
 
-fn count(places: &[Arc<SpanTrees>]) -> (Vec<TraceId>, Rollup) {
-    let mut counter = RollupBuilder::new(RollupSelection::ALL);
-    (counter.add_span_trees(places, |_| true), counter.take())
+fn count(sources: &[Arc<SpanTrees>]) -> (Vec<TraceId>, Rollup) {
+    let mut builder = RollupBuilder::new(RollupSelection::ALL);
+    (builder.add_span_trees(sources, |_| true), builder.take())
 }
 
 #[test]
-fn a_call_between_two_places_is_found() {
-    let places = [place("cart", &[(2, 1, SERVER, 5)]), place("shop", &[(1, 0, CLIENT, 9)])];
-    let (unjoined, rollup) = count(&places);
+fn a_call_between_two_sources_is_found() {
+    let sources =
+        [span_trees("cart", &[(2, 1, SERVER, 5)]), span_trees("shop", &[(1, 0, CLIENT, 9)])];
+    let (unjoined, rollup) = count(&sources);
     assert_eq!(unjoined, []);
     let calls = rollup.series().iter().filter_map(|series| match series {
         RollupSeries::Call { client, server, side: CallSide::Client, .. } => {
@@ -55,25 +57,25 @@ fn a_call_between_two_places_is_found() {
 #[test]
 fn ambiguous_traces_are_returned_and_not_counted() {
     let root = (1, 0, CLIENT, 9);
-    let sent_twice = [place("shop", &[root]), place("shop", &[root])];
+    let sent_twice = [span_trees("shop", &[root]), span_trees("shop", &[root])];
     let shared_parent =
-        [place("shop", &[root, (1, 0, SERVER, 8)]), place("cart", &[(2, 1, SERVER, 5)])];
-    let without_time = [place("shop", &[root]), place("cart", &[(2, 1, SERVER, 0)])];
-    for places in [sent_twice, shared_parent, without_time] {
-        assert_eq!(count(&places), (vec![TRACE], Rollup::default()));
+        [span_trees("shop", &[root, (1, 0, SERVER, 8)]), span_trees("cart", &[(2, 1, SERVER, 5)])];
+    let without_time = [span_trees("shop", &[root]), span_trees("cart", &[(2, 1, SERVER, 0)])];
+    for sources in [sent_twice, shared_parent, without_time] {
+        assert_eq!(count(&sources), (vec![TRACE], Rollup::default()));
     }
 }
 
 proptest! {
     #[test]
     fn a_damaged_message_is_refused_or_can_be_counted(at: prop::sample::Index, byte: u8) {
-        let sound = place("shop", &[(1, 0, CLIENT, 9), (2, 1, SERVER, 5)]);
+        let sound = span_trees("shop", &[(1, 0, CLIENT, 9), (2, 1, SERVER, 5)]);
         let mut bytes = sound.encode();
         prop_assert_eq!(&SpanTrees::decode(&bytes).unwrap(), &*sound);
         prop_assert!(SpanTrees::decode(&bytes[..at.index(bytes.len())]).is_err());
         *at.get_mut(&mut bytes) = byte;
         if let Ok(damaged) = SpanTrees::decode(&bytes) {
-            count(&[Arc::new(damaged), place("cart", &[(3, 2, SERVER, 1)])]);
+            count(&[Arc::new(damaged), span_trees("cart", &[(3, 2, SERVER, 1)])]);
         }
     }
 }

@@ -1,25 +1,30 @@
-//! Skeletons in messages and in blocks: the strings, the services, and the traces. Each list is
+//! Span trees in messages and in blocks: the strings, the services, and the traces. Each list is
 //! preceded by its length. A trace has its ID, the number of its spans, their size in bytes, and
 //! the spans. IDs are plain bytes, all other numbers are varints, and the start of a span is the
-//! difference to the previous one of its trace.
+//! difference to the previous one of its trace. The current format has a prefix, and the dimensions of
+//! each span.
 
 use clew_model::TraceId;
 use clew_model::wire::put_varint;
 
 use super::{LinkedSpan, SpanTreeFragment, SpanTrees};
-use crate::codec::{RollupDecodeError, RollupInput, unzigzag, zigzag};
-use crate::{ConnectionType, RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
+use crate::codec::input::{
+    OUT_OF_RANGE, RollupDecodeError, RollupInput, put_texts, read_texts, reader, unzigzag, zigzag,
+};
+use crate::options::RollupFormat;
+use crate::series::ConnectionType;
+use crate::span::{RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
 
-const OUT_OF_RANGE: RollupDecodeError = RollupDecodeError("a number is out of range");
+/// In the legacy format this would be a service without strings, so older readers refuse it.
+const PREFIX: [u8; 2] = [0, 1];
 
 impl SpanTrees {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        put_varint(&mut out, self.texts.len() as u64);
-        for text in &self.texts {
-            put_varint(&mut out, text.len() as u64);
-            out.extend_from_slice(text.as_bytes());
+        if self.format == RollupFormat::Current {
+            out.extend(PREFIX);
         }
+        put_texts(&mut out, &self.texts);
         put_varint(&mut out, self.services.len() as u64);
         for text in self.services.iter().flat_map(|(name, namespace)| [name, namespace]) {
             put_varint(&mut out, text.0.into());
@@ -30,6 +35,12 @@ impl SpanTrees {
             let mut before = 0;
             for linked in spans.iter() {
                 put_span(&mut body, linked, std::mem::replace(&mut before, linked.span.start));
+                if self.format == RollupFormat::Current {
+                    put_varint(
+                        &mut body,
+                        linked.span.dimensions.map_or(0, |text| u64::from(text.0) + 1),
+                    );
+                }
             }
             out.extend_from_slice(&id.0);
             put_varint(&mut out, spans.len() as u64);
@@ -45,26 +56,27 @@ impl SpanTrees {
         SpanTrees::decode_only(bytes, |_| true)
     }
 
-    /// Decodes the traces that `is_wanted`, and skips the others.
+    /// Decodes the traces that `is_selected`, and skips the others.
     ///
     /// # Errors
     /// [`RollupDecodeError`].
     pub fn decode_only(
         bytes: &[u8],
-        is_wanted: impl Fn(&TraceId) -> bool,
+        is_selected: impl Fn(&TraceId) -> bool,
     ) -> Result<SpanTrees, RollupDecodeError> {
-        let (mut input, mut all) = (RollupInput(bytes), SpanTrees::default());
-        for _ in 0..input.count()? {
-            all.texts.push(input.text()?);
-        }
-        for _ in 0..input.count()? {
+        let (format, mut input) = match bytes.strip_prefix(&PREFIX) {
+            Some(rest) => (RollupFormat::Current, reader(rest)),
+            None => (RollupFormat::Legacy, reader(bytes)),
+        };
+        let mut all = SpanTrees { texts: read_texts(&mut input)?, format, ..SpanTrees::default() };
+        for _ in 0..input.count(1)? {
             all.services.push((all.read_text(&mut input)?, all.read_text(&mut input)?));
         }
         let mut spans = Vec::new();
-        for _ in 0..input.count()? {
-            let (id, count, length) = (TraceId(input.array()?), input.count()?, input.varint()?);
-            let body = RollupInput(input.take(length)?);
-            if is_wanted(&id) {
+        for _ in 0..input.count(1)? {
+            let (id, count, length) = (TraceId(input.array()?), input.count(1)?, input.count(1)?);
+            let body = reader(input.take(length)?);
+            if is_selected(&id) {
                 all.read_spans(body, count, &mut spans)?;
                 all.traces.push(SpanTreeFragment::new(id, &spans));
             }
@@ -98,9 +110,10 @@ impl SpanTrees {
         spans: usize,
         before: u64,
     ) -> Result<LinkedSpan, RollupDecodeError> {
-        let span = RollupSpan {
-            kind: input.byte()?,
-            status: input.byte()?,
+        let mut span = RollupSpan {
+            dimensions: None,
+            kind: input.u8()?,
+            status: input.u8()?,
             service: ServiceId(below(input.varint()?, self.services.len())?),
             name: self.read_text(input)?,
             start: before.wrapping_add(unzigzag(input.varint()?)),
@@ -120,11 +133,13 @@ impl SpanTrees {
             },
         };
         let mut id = || input.array().map(u64::from_be_bytes);
-        Ok(LinkedSpan {
-            span,
-            id: id()?,
-            parent_id: if span.parent == RollupParent::Missing { id()? } else { 0 },
-        })
+        let (id, parent_id) = (id()?, if span.parent == RollupParent::Missing { id()? } else { 0 });
+        if self.format == RollupFormat::Current
+            && let Some(text) = input.varint()?.checked_sub(1)
+        {
+            span.dimensions = Some(StringId(below(text, self.texts.len())?));
+        }
+        Ok(LinkedSpan { span, id, parent_id })
     }
 }
 

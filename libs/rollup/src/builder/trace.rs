@@ -4,98 +4,13 @@
 //! that it makes. Own time is computed per visit and not per span, because gateways report the
 //! handler's span and that of the outgoing call as overlapping siblings.
 
-use clew_model::otlp::view::{kind, status};
+use super::{InternedSeries, RequestClassId, RollupBuilder};
+use crate::families::SeriesFamily;
+use crate::series::ConnectionType;
+use crate::span::{CONSUMER, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId, StringId};
 
-use crate::builder::{InternedSeries, RequestClassId};
-use crate::{ConnectionType, RollupBuilder, SeriesFamily, ServiceId, StringId};
-
-/// Attributes of a client's span that may name a server which is not instrumented. The first one
-/// with a string that is not empty counts. If a span has the same attribute several times, the
-/// smallest value counts.
-pub const PEER_ATTRIBUTES: [(&str, ConnectionType); 8] = [
-    ("db.namespace", ConnectionType::Database),
-    ("db.name", ConnectionType::Database),
-    ("db.system.name", ConnectionType::Database),
-    ("db.system", ConnectionType::Database),
-    ("messaging.destination.name", ConnectionType::Messaging),
-    ("messaging.system", ConnectionType::Messaging),
-    ("peer.service", ConnectionType::Virtual),
-    ("server.address", ConnectionType::Virtual),
-];
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RollupParent {
-    /// The span has no parent.
-    Root,
-    /// The parent did not arrive.
-    Missing,
-    /// The position of the parent among the spans.
-    Span(u32),
-}
-
-/// A server that is not instrumented, as described by the client's span.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct UninstrumentedPeer {
-    pub connection: ConnectionType,
-    pub name: StringId,
-}
-
-/// The properties of a span that rollups depend on.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RollupSpan {
-    pub service: ServiceId,
-    pub name: StringId,
-    /// The kind, as a number of OTLP.
-    pub kind: u8,
-    /// The status code, as a number of OTLP.
-    pub status: u8,
-    /// Nanoseconds since 1970.
-    pub start: u64,
-    /// Duration in nanoseconds.
-    pub nanos: u64,
-    /// Size encoded as OTLP.
-    pub bytes: u64,
-    pub parent: RollupParent,
-    /// Only for spans that [call](RollupSpan::is_call) a service.
-    pub peer: Option<UninstrumentedPeer>,
-}
-
-impl RollupSpan {
-    /// Whether the span stands for a call to another service, or for sending a message.
-    pub const fn is_call(&self) -> bool {
-        RollupSpan::is_call_kind(self.kind as u32)
-    }
-
-    /// The same for a span kind as a number of OTLP.
-    pub const fn is_call_kind(kind: u32) -> bool {
-        kind == CLIENT as u32 || kind == PRODUCER as u32
-    }
-
-    const fn failed(&self) -> bool {
-        self.status == ERROR
-    }
-
-    pub(crate) const fn end(&self) -> u64 {
-        self.start.saturating_add(self.nanos)
-    }
-
-    /// Whether `child` begins another visit.
-    fn starts_new_visit(&self, child: &RollupSpan) -> bool {
-        let is_served = child.kind == SERVER || child.kind == CONSUMER;
-        self.service != child.service || (self.is_call() && is_served)
-    }
-}
-
-const SERVER: u8 = number(kind::SERVER);
-const CLIENT: u8 = number(kind::CLIENT);
-const PRODUCER: u8 = number(kind::PRODUCER);
-const CONSUMER: u8 = number(kind::CONSUMER);
-const ERROR: u8 = number(status::ERROR);
-
-#[allow(clippy::cast_possible_truncation, reason = "OTLP's numbers are below ten")]
-const fn number(number: i32) -> u8 {
-    number.cast_unsigned() as u8
-}
+/// The client of requests that enter the system, as in Tempo's service graph.
+pub const USER_SERVICE: &str = "user";
 
 /// Working memory for the current trace. It is reused, because most traces are small.
 #[derive(Debug, Default)]
@@ -108,6 +23,7 @@ pub(crate) struct TraceWalker {
     /// When visits waited for calls: the number of the visit, start and end.
     waits: Vec<(u32, u64, u64)>,
     path: Vec<usize>,
+    is_legacy: bool,
 }
 
 /// Not visited yet.
@@ -130,8 +46,26 @@ struct CallerState {
     servers: u32,
     /// Total duration of those that the caller waited for.
     served: u64,
-    /// Whether there is another call further down in the same visit.
-    covers: bool,
+    /// What there is further down in the same visit: some of the flags below.
+    below: u8,
+    /// Whether this span or one above it in the same visit is a call to a database.
+    in_database_call: bool,
+}
+
+/// Any call, whether or not its server is instrumented.
+const CALL_BELOW: u8 = 1;
+/// A call that is counted even within a call to a database: to an instrumented server, or to a
+/// database again.
+const DISTINCT_CALL_BELOW: u8 = 2;
+/// A consumer's span, such as one that processes what the span above it has received.
+const CONSUMER_BELOW: u8 = 4;
+
+fn has_connection(span: &RollupSpan, connection: ConnectionType) -> bool {
+    span.peer.is_some_and(|peer| peer.connection == connection)
+}
+
+fn calls_database(span: &RollupSpan) -> bool {
+    span.is_call() && has_connection(span, ConnectionType::Database)
 }
 
 impl TraceWalker {
@@ -140,10 +74,11 @@ impl TraceWalker {
         self.visit_of.get(at).copied().filter(|visit| *visit < ASTRAY)
     }
 
-    /// Marks a span and its ancestors in the same visit as having a call below them.
-    fn cover(&mut self, spans: &[RollupSpan], from: usize) {
+    /// Marks a span and its ancestors in the same visit with what is below them.
+    fn mark_ancestors(&mut self, spans: &[RollupSpan], from: usize, flags: u8) {
         let mut at = from;
-        while !std::mem::replace(&mut self.callers[at].covers, true) {
+        while self.callers[at].below & flags != flags {
+            self.callers[at].below |= flags;
             match spans[at].parent {
                 RollupParent::Span(above) if self.visit(above as usize) == self.visit(from) => {
                     at = above as usize;
@@ -157,13 +92,14 @@ impl TraceWalker {
 impl RollupBuilder {
     /// Counts a whole trace. The spans may be in any order, but there must be no duplicates.
     pub fn add_trace(&mut self, spans: &[RollupSpan]) {
+        self.add_trace_by_rules(spans, self.options.is_legacy());
+    }
+
+    /// With `is_legacy`, only the calls count that rollups of version 3 have.
+    pub(crate) fn add_trace_by_rules(&mut self, spans: &[RollupSpan], is_legacy: bool) {
         self.trace += 1;
-        if self.is_wanted(SeriesFamily::Operations) {
-            for span in spans {
-                let RollupSpan { service, name, kind, status, start, nanos, bytes, .. } = *span;
-                let series = InternedSeries::Operation { service, name, kind, status };
-                self.count(start, series, nanos, span.failed(), bytes);
-            }
+        if self.is_selected(SeriesFamily::Operations) {
+            spans.iter().for_each(|span| self.count_operation(span));
         }
         let more = [
             SeriesFamily::Calls,
@@ -171,10 +107,11 @@ impl RollupBuilder {
             SeriesFamily::OwnTimes,
             SeriesFamily::Gaps,
         ];
-        if !more.into_iter().any(|family| self.is_wanted(family)) {
+        if !more.into_iter().any(|family| self.is_selected(family)) {
             return;
         }
         let mut walk = std::mem::take(&mut self.walk);
+        walk.is_legacy = is_legacy;
         self.find_visits(spans, &mut walk);
         self.count_calls(spans, &mut walk);
         self.count_gaps(spans, &walk);
@@ -187,6 +124,8 @@ impl RollupBuilder {
         walk.visits.clear();
         walk.visit_of.clear();
         walk.visit_of.resize(spans.len(), UNSEEN);
+        walk.callers.clear();
+        walk.callers.resize(spans.len(), CallerState::default());
         let orphans = self.main_class(spans);
         for first in 0..spans.len() {
             let (mut at, mut above) = (first, None);
@@ -229,6 +168,11 @@ impl RollupBuilder {
                         Some(visit) => visit,
                     },
                 };
+                let inherits = above.is_some_and(|above| {
+                    walk.callers[above].in_database_call
+                        && walk.visit_of[above] == walk.visit_of[at]
+                });
+                walk.callers[at].in_database_call = inherits || calls_database(&spans[at]);
                 above = Some(at);
             }
         }
@@ -254,21 +198,33 @@ impl RollupBuilder {
     /// Counts requests and calls, and records how long visits waited.
     fn count_calls(&mut self, spans: &[RollupSpan], walk: &mut TraceWalker) {
         walk.waits.clear();
-        walk.callers.clear();
-        walk.callers.resize(spans.len(), CallerState::default());
         for (at, span) in spans.iter().enumerate() {
             let Some(visit) = walk.visit(at) else { continue };
             let is_entry = walk.visits[visit as usize].entry == at;
             match span.parent {
-                RollupParent::Root if self.is_wanted(SeriesFamily::Requests) => {
-                    let series = InternedSeries::Request(walk.visits[visit as usize].class);
-                    self.count(span.start, series, span.nanos, span.failed(), 0);
+                RollupParent::Root => {
+                    if self.is_selected(SeriesFamily::Requests) {
+                        let series = InternedSeries::Request(walk.visits[visit as usize].class);
+                        self.count(span.start, span.service, series, span.nanos, span.failed(), 0);
+                    }
+                    if span.kind == SERVER && !walk.is_legacy {
+                        let user = self.user_service();
+                        self.count_call((user, span.service), ConnectionType::Virtual, span, span);
+                    }
                 }
                 RollupParent::Span(caller) if is_entry && (caller as usize) < spans.len() => {
                     self.count_served_call(spans, caller as usize, at, walk);
                 }
                 RollupParent::Span(above) if !is_entry && span.is_call() => {
-                    walk.cover(spans, above as usize);
+                    let distinct = if calls_database(span) { DISTINCT_CALL_BELOW } else { 0 };
+                    walk.mark_ancestors(spans, above as usize, CALL_BELOW | distinct);
+                }
+                RollupParent::Span(above)
+                    if !is_entry
+                        && span.kind == CONSUMER
+                        && has_connection(span, ConnectionType::Messaging) =>
+                {
+                    walk.mark_ancestors(spans, above as usize, CONSUMER_BELOW);
                 }
                 _ => {}
             }
@@ -304,18 +260,19 @@ impl RollupBuilder {
         if !is_message {
             walk.visits[visit as usize].call_failed |= served.failed();
         }
-        walk.cover(spans, caller);
+        walk.mark_ancestors(spans, caller, CALL_BELOW | DISTINCT_CALL_BELOW);
         let connection =
             if is_message { ConnectionType::Messaging } else { ConnectionType::Direct };
-        let failed = call.failed() || served.failed();
-        let between = (client.service, served.service);
-        self.count_call(call.start, between, connection, (call.nanos, served.nanos), failed);
+        self.count_call((client.service, served.service), connection, call, served);
+        if client.kind == PRODUCER && !walk.is_legacy {
+            self.count_queue_time(client, served);
+        }
     }
 
     /// Counts the part of calls that is not spent in the servers, and calls to servers that are not
     /// instrumented.
     fn count_gaps(&mut self, spans: &[RollupSpan], walk: &TraceWalker) {
-        if !self.is_wanted(SeriesFamily::Calls) && !self.is_wanted(SeriesFamily::Gaps) {
+        if !self.is_selected(SeriesFamily::Calls) && !self.is_selected(SeriesFamily::Gaps) {
             return;
         }
         for (at, span) in spans.iter().enumerate() {
@@ -333,12 +290,30 @@ impl RollupBuilder {
                 let class = walk.visits[visit as usize].class;
                 self.count_gap(client, class, span.service, span.name, gap, failed);
             }
-            let CallerState { servers, covers, .. } = walk.callers[at];
-            if span.is_call() && servers == 0 && !covers {
+            let CallerState { servers, below, in_database_call, .. } = walk.callers[at];
+            if let Some(queue) = span.peer.filter(|_| span.kind == CONSUMER && !walk.is_legacy) {
+                // If the producer is in this trace, the message was counted as a call from it.
+                let entry = &spans[entry];
+                let has_producer =
+                    entry.kind == CONSUMER && matches!(entry.parent, RollupParent::Span(_));
+                if queue.connection == ConnectionType::Messaging
+                    && !has_producer
+                    && below & CONSUMER_BELOW == 0
+                {
+                    let between = (self.service_named(queue.name), span.service);
+                    self.count_call(between, ConnectionType::Messaging, span, span);
+                }
+            }
+            // Of nested spans for one call, the innermost counts. But the HTTP request by which a
+            // driver reaches its database is part of the call to the database.
+            let stands_for_call = match in_database_call && !walk.is_legacy {
+                true => calls_database(span) && below & DISTINCT_CALL_BELOW == 0,
+                false => below & CALL_BELOW == 0,
+            };
+            if span.is_call() && servers == 0 && stands_for_call {
                 let peer = span.peer.map(|peer| (peer, self.service_named(peer.name)));
                 if let Some((peer, server)) = peer {
-                    let (between, sides) = ((span.service, server), (span.nanos, span.nanos));
-                    self.count_call(span.start, between, peer.connection, sides, span.failed());
+                    self.count_call((span.service, server), peer.connection, span, span);
                 }
                 let server = peer.map(|(_, server)| server);
                 let server = server.unwrap_or_else(|| self.service("", ""));
@@ -357,15 +332,15 @@ impl RollupBuilder {
         nanos: u64,
         failed: bool,
     ) {
-        if self.is_wanted(SeriesFamily::Gaps) {
+        if self.is_selected(SeriesFamily::Gaps) {
             let series = InternedSeries::Gap { class, client: client.service, server, operation };
-            self.count(client.start, series, nanos, failed, 0);
+            self.count(client.start, client.service, series, nanos, failed, 0);
         }
     }
 
     /// Counts the time of each visit during which it did not wait for a call.
     fn count_own_times(&mut self, spans: &[RollupSpan], walk: &mut TraceWalker) {
-        if !self.is_wanted(SeriesFamily::OwnTimes) {
+        if !self.is_selected(SeriesFamily::OwnTimes) {
             return;
         }
         walk.waits.sort_unstable();
@@ -389,7 +364,14 @@ impl RollupBuilder {
                 operation: entry.name,
             };
             let failed = entry.failed() && !visit.call_failed;
-            self.count(entry.start, series, entry.nanos.saturating_sub(waited), failed, 0);
+            self.count(
+                entry.start,
+                entry.service,
+                series,
+                entry.nanos.saturating_sub(waited),
+                failed,
+                0,
+            );
         }
     }
 }

@@ -1,19 +1,22 @@
-//! Realistic traces, with the figures that a human would expect.
+//! Realistic traces, with the stats that a human would expect.
 
 use std::collections::BTreeMap;
 
+use clew_model::otlp::view::kind;
+
 use super::*;
-use crate::{Rollup, RollupSelection, RollupSeries};
+use crate::span::{ERROR, number};
+use crate::{Rollup, RollupSelection, RollupSeries, UninstrumentedPeer};
 
 /// Service, name, kind, position of the parent, start and end in milliseconds.
 type Row = (&'static str, &'static str, i32, Option<u32>, u64, u64);
 
 const MILLI: u64 = 1_000_000;
 
-fn spans(counter: &mut RollupBuilder, rows: &[Row]) -> Vec<RollupSpan> {
+fn spans(builder: &mut RollupBuilder, rows: &[Row]) -> Vec<RollupSpan> {
     let span = |(service, name, kind, parent, start, end): &Row| RollupSpan {
-        service: counter.service(service, ""),
-        name: counter.intern_text(name),
+        service: builder.service(service, ""),
+        name: builder.intern_text(name),
         kind: number(*kind),
         status: 0,
         start: start * MILLI,
@@ -21,6 +24,7 @@ fn spans(counter: &mut RollupBuilder, rows: &[Row]) -> Vec<RollupSpan> {
         bytes: 10,
         parent: parent.map_or(RollupParent::Root, RollupParent::Span),
         peer: None,
+        dimensions: None,
     };
     rows.iter().map(span).collect()
 }
@@ -29,7 +33,7 @@ fn spans(counter: &mut RollupBuilder, rows: &[Row]) -> Vec<RollupSpan> {
 fn shown(rollup: &Rollup) -> BTreeMap<String, (u64, u64, u64)> {
     let named = |series: &RollupSeries| match series {
         RollupSeries::Operation { service, name, .. } => format!("{}: {name}", service.name),
-        RollupSeries::Call { client, server, connection, side } => {
+        RollupSeries::Call { client, server, connection, side, .. } => {
             format!("{} to {} {connection:?} {side:?}", client.name, server.name)
         }
         RollupSeries::Request(class) => format!("request {}", class.operation),
@@ -49,11 +53,11 @@ fn count(
     rows: &[Row],
     change: impl Fn(&mut RollupBuilder, &mut [RollupSpan]),
 ) -> BTreeMap<String, (u64, u64, u64)> {
-    let mut counter = RollupBuilder::new(RollupSelection::ALL);
-    let mut spans = spans(&mut counter, rows);
-    change(&mut counter, &mut spans);
-    counter.add_trace(&spans);
-    let found = shown(&counter.take());
+    let mut builder = RollupBuilder::new(RollupSelection::ALL);
+    let mut spans = spans(&mut builder, rows);
+    change(&mut builder, &mut spans);
+    builder.add_trace(&spans);
+    let found = shown(&builder.take());
     // The order of the spans does not matter.
     let last = u32::try_from(spans.len() - 1).unwrap();
     let mut turned: Vec<RollupSpan> = spans.iter().rev().copied().collect();
@@ -62,8 +66,8 @@ fn count(
             *parent = last - *parent;
         }
     }
-    counter.add_trace(&turned);
-    assert_eq!(shown(&counter.take()), found);
+    builder.add_trace(&turned);
+    assert_eq!(shown(&builder.take()), found);
     found
 }
 
@@ -99,9 +103,11 @@ fn a_gateway_whose_spans_overlap_is_charged_for_its_own_time_only() {
         ("gate to shop Direct Client", (1, 0, 80)),
         ("gate to shop Direct Server", (1, 0, 60)),
         ("request GET /", (1, 0, 100)),
+        ("user to gate Virtual Client", (1, 0, 100)),
+        ("user to gate Virtual Server", (1, 0, 100)),
     ]);
     assert_eq!(without_spans(found.clone(), &["gate", "shop"]), expected);
-    assert_eq!((found["gate: handler"], found.len()), ((1, 0, 100), 10));
+    assert_eq!((found["gate: handler"], found.len()), ((1, 0, 100), 12));
 }
 
 #[test]
@@ -115,9 +121,9 @@ fn servers_without_spans_are_known_by_their_clients() {
             ("shop", "send", kind::PRODUCER, Some(0), 50, 60),
             ("shop", "unknown", kind::CLIENT, Some(0), 55, 70),
         ],
-        |counter, spans| {
+        |builder, spans| {
             let peer = |connection, name| Some(UninstrumentedPeer { connection, name });
-            let (orders, mails) = (counter.intern_text("orders"), counter.intern_text("mails"));
+            let (orders, mails) = (builder.intern_text("orders"), builder.intern_text("mails"));
             spans[1].peer = peer(ConnectionType::Database, orders);
             spans[2].peer = peer(ConnectionType::Database, orders);
             spans[2].status = ERROR;
@@ -130,6 +136,8 @@ fn servers_without_spans_are_known_by_their_clients() {
         ("buy: shop to mails send", (1, 0, 10)),
         ("buy: shop to  unknown", (1, 0, 15)),
         ("request buy", (1, 0, 100)),
+        ("user to shop Virtual Client", (1, 0, 100)),
+        ("user to shop Virtual Server", (1, 0, 100)),
         ("shop to mails Messaging Client", (1, 0, 10)),
         ("shop to mails Messaging Server", (1, 0, 10)),
         ("shop to orders Database Client", (1, 1, 28)),
@@ -193,4 +201,75 @@ fn odd_parents_lose_no_span() {
     let found = count(&orphan, |_, spans| spans[0].parent = RollupParent::Missing);
     assert_eq!(found[": shop in lost"], (1, 0, 5));
     assert_eq!(found.len(), 2);
+}
+
+fn edges(found: &BTreeMap<String, (u64, u64, u64)>) -> Vec<(&str, u64)> {
+    let edges =
+        found.iter().filter_map(|(name, stats)| Some((name.strip_suffix(" Server")?, stats.0)));
+    edges.filter(|(name, _)| !name.starts_with(USER_SERVICE)).collect()
+}
+
+fn set_peer(
+    builder: &mut RollupBuilder,
+    span: &mut RollupSpan,
+    connection: ConnectionType,
+    name: &str,
+) {
+    span.peer = Some(UninstrumentedPeer { connection, name: builder.intern_text(name) });
+}
+
+#[test]
+fn http_requests_below_a_database_span_are_one_database_call() {
+    let rows = [
+        ("shop", "find", kind::SERVER, None, 0, 100),
+        ("shop", "search", kind::CLIENT, Some(0), 10, 40),
+        ("shop", "POST", kind::CLIENT, Some(1), 12, 20),
+        ("shop", "POST", kind::CLIENT, Some(1), 22, 38),
+    ];
+    let found = count(&rows, |builder, spans| {
+        set_peer(builder, &mut spans[1], ConnectionType::Database, "elasticsearch");
+        set_peer(builder, &mut spans[2], ConnectionType::Virtual, "es-1");
+    });
+    assert_eq!(edges(&found), [("shop to elasticsearch Database", 1)]);
+    assert_eq!(found["find: shop to elasticsearch search"], (1, 0, 30));
+}
+
+#[test]
+fn a_consumer_in_a_trace_of_its_own_is_called_by_its_queue() {
+    let rows = [
+        ("mail", "receive", kind::CONSUMER, None, 0, 100),
+        ("mail", "process", kind::CONSUMER, Some(0), 10, 40),
+        ("mail", "process", kind::CONSUMER, Some(0), 40, 90),
+    ];
+    let in_queue = |builder: &mut RollupBuilder, spans: &mut [RollupSpan]| {
+        for span in spans {
+            set_peer(builder, span, ConnectionType::Messaging, "orders");
+        }
+    };
+    assert_eq!(edges(&count(&rows, in_queue)), [("orders to mail Messaging", 2)]);
+    let below_producer = [
+        ("shop", "send", kind::PRODUCER, None, 0, 10),
+        ("mail", "receive", kind::CONSUMER, Some(0), 250, 300),
+        ("mail", "process", kind::CONSUMER, Some(1), 260, 290),
+    ];
+    let found = count(&below_producer, in_queue);
+    assert_eq!(edges(&found), [("shop to mail Messaging", 1)]);
+    assert_eq!(found["shop to mail Messaging Queue"], (1, 0, 240));
+}
+
+#[test]
+fn a_long_span_counts_once_by_either_clock() {
+    let mut builder = RollupBuilder::new(RollupSelection::STORED);
+    let spans = spans(&mut builder, &[("shop", "hang", kind::SERVER, None, 1, 40 * 60_000 + 1)]);
+    builder.add_trace(&spans);
+    let stored = builder.take().encode();
+    for (clock, minute) in [(crate::SpanClock::Start, 0), (crate::SpanClock::End, 40)] {
+        let families =
+            crate::FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]);
+        let rollup =
+            Rollup::decode(&stored, &RollupSelection { clock, families, ..RollupSelection::ALL })
+                .unwrap();
+        let cells = Vec::from_iter(rollup.minutes().map(|(minute, cells)| (minute, cells.len())));
+        assert_eq!(cells, [(minute, 3)]);
+    }
 }

@@ -1,0 +1,322 @@
+//! Turns the attributes of spans and resources into peers and dimensions.
+//!
+//! A block writer, an index and a decoded trace each have their own way to read attributes. All of
+//! them fill [`AttributeColumns`] with the [fields](RollupBuilder::fields) that the builder lists,
+//! so a span counts the same wherever it comes from.
+
+use std::sync::Arc;
+
+use clew_model::otlp::view::resource_attributes;
+use clew_model::otlp::{AnyValueView, sender_weight};
+use clew_traceql::{AttributeScope, Static};
+use hashbrown::HashMap;
+
+use super::RollupBuilder;
+use super::peer::{PEER_ATTRIBUTES, PeerName, TEMPORARY_FLAGS, TEMPORARY_QUEUE, choose_peer};
+use crate::dimensions::{self, DEFAULT_DIMENSIONS, encode_value, put_entry, put_weight};
+use crate::families::SeriesFamily;
+use crate::span::{RollupSpan, ServiceId, StringId, UninstrumentedPeer};
+
+/// The columns after those for peers. The dimensions come last.
+const TRACE_STATE_WEIGHT: usize = PEER_ATTRIBUTES.len();
+const ATTRIBUTE_WEIGHT: usize = TRACE_STATE_WEIGHT + 1;
+const FIRST_DIMENSION: usize = ATTRIBUTE_WEIGHT + 1;
+
+/// Something that the builder needs to know of each span.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RollupField {
+    column: usize,
+    /// The name of the span attribute, or `None` for the sampling weight in the trace state.
+    pub attribute: Option<Arc<str>>,
+}
+
+impl RollupField {
+    /// Whether it only matters for spans that [can have a peer](RollupSpan::kind_has_peer).
+    pub const fn names_peer(&self) -> bool {
+        self.column < TRACE_STATE_WEIGHT
+    }
+}
+
+/// The value of a [`RollupField`], as far as it matters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct AttributeValue(u32);
+
+impl AttributeValue {
+    const ABSENT: AttributeValue = AttributeValue(u32::MAX);
+    /// It cannot be a dimension, such as an array or one of several values.
+    const UNKNOWN: AttributeValue = AttributeValue(u32::MAX - 1);
+
+    const fn text(self) -> Option<StringId> {
+        if self.0 < AttributeValue::UNKNOWN.0 { Some(StringId(self.0)) } else { None }
+    }
+}
+
+/// The values of fields for some spans, which are numbered from zero.
+#[derive(Debug, Default)]
+pub struct AttributeColumns {
+    spans: usize,
+    /// Empty for fields that no span has.
+    columns: Vec<Vec<AttributeValue>>,
+}
+
+impl AttributeColumns {
+    pub const fn new(spans: usize) -> AttributeColumns {
+        AttributeColumns { spans, columns: Vec::new() }
+    }
+
+    /// Records a value. Of several strings for a peer or weight, the smallest counts.
+    #[inline]
+    pub fn set(
+        &mut self,
+        field: &RollupField,
+        span: usize,
+        value: AttributeValue,
+        builder: &RollupBuilder,
+    ) {
+        if self.columns.len() <= field.column {
+            self.columns.resize(field.column + 1, Vec::new());
+        }
+        let column = &mut self.columns[field.column];
+        column.resize(self.spans, AttributeValue::ABSENT);
+        let Some(cell) = column.get_mut(span) else { return };
+        let text = |value: &AttributeValue| value.text().map(|text| builder.resolve_text(text));
+        *cell = match *cell {
+            AttributeValue::ABSENT => value,
+            earlier if earlier == value => value,
+            _ if field.column >= FIRST_DIMENSION => AttributeValue::UNKNOWN,
+            earlier => std::cmp::min_by_key(earlier, value, text),
+        };
+    }
+
+    #[inline]
+    fn get(&self, column: usize, span: usize) -> AttributeValue {
+        let value = self.columns.get(column).and_then(|column| column.get(span));
+        value.copied().unwrap_or(AttributeValue::ABSENT)
+    }
+}
+
+/// What the spans of one resource have in common.
+#[derive(Debug, Clone, Copy)]
+pub struct RollupResource {
+    pub service: ServiceId,
+    /// The dimensions of the resource alone, and of a span that has no attributes.
+    dimensions: Option<(StringId, StringId)>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct DimensionCache {
+    /// By the dimensions of the resource, followed by the weight and the values of the span.
+    of_spans: HashMap<Vec<AttributeValue>, StringId>,
+    key: Vec<AttributeValue>,
+    /// The same dimensions without a weight, by their number.
+    unweighted: Vec<Option<StringId>>,
+    empty: Option<StringId>,
+}
+
+impl RollupBuilder {
+    /// The fields that [`RollupBuilder::complete_span`] reads.
+    pub fn fields(&self) -> Vec<RollupField> {
+        let field = |column, name: &str| RollupField { column, attribute: Some(name.into()) };
+        let mut fields = Vec::new();
+        if self.is_selected(SeriesFamily::Calls) || self.is_selected(SeriesFamily::Gaps) {
+            fields
+                .extend(PEER_ATTRIBUTES.into_iter().enumerate().map(|(at, name)| field(at, name)));
+        }
+        if self.selection.weights && !self.options.is_legacy() {
+            fields.push(RollupField { column: TRACE_STATE_WEIGHT, attribute: None });
+            fields.extend(
+                self.options.weight_attribute.iter().map(|name| field(ATTRIBUTE_WEIGHT, name)),
+            );
+        }
+        fields.extend(self.span_dimensions().map(|(column, name)| field(column, name)));
+        fields
+    }
+
+    fn is_selected_dimension(&self, name: &str) -> bool {
+        let selected = self.selection.dimensions.as_ref();
+        selected.is_none_or(|names| names.iter().any(|selected| **selected == *name))
+    }
+
+    fn span_dimensions(&self) -> impl Iterator<Item = (usize, &str)> {
+        let all = (FIRST_DIMENSION..).zip(self.options.dimensions.iter().map(|name| &**name));
+        all.filter(|(_, name)| self.is_selected_dimension(name))
+    }
+
+    /// Prepares a value for [`AttributeColumns::set`], or returns `None` if it is of no use. `value`
+    /// is `None` if it is not a scalar.
+    pub fn attribute_value(
+        &mut self,
+        field: &RollupField,
+        value: Option<&Static>,
+    ) -> Option<AttributeValue> {
+        let weight = |weight: f64| sender_weight(weight).unwrap_or(1.0).to_string();
+        let text = match (field.column, value) {
+            (FIRST_DIMENSION.., _) => match value.and_then(encode_value) {
+                Some(text) => self.intern_whole(&text),
+                None => return Some(AttributeValue::UNKNOWN),
+            },
+            (TRACE_STATE_WEIGHT.., Some(Static::Int(number))) => {
+                self.intern_whole(&weight(*number as f64))
+            }
+            (TRACE_STATE_WEIGHT.., Some(Static::Float(number))) if number.is_finite() => {
+                self.intern_whole(&weight(*number))
+            }
+            (TRACE_STATE_WEIGHT.., _) => return None,
+            (column, Some(value)) if TEMPORARY_FLAGS.contains(&column) => {
+                let is_true = *value == Static::Bool(true) || *value == Static::string("true");
+                is_true.then(|| self.intern_text(TEMPORARY_QUEUE))?
+            }
+            (_, Some(Static::String(text))) if !text.is_empty() => self.intern_text(text),
+            _ => return None,
+        };
+        Some(AttributeValue(text.0))
+    }
+
+    /// Reads an encoded resource. If a key is repeated, the first one counts.
+    pub fn resource(&mut self, message: &[u8]) -> RollupResource {
+        let pairs = Vec::from_iter(resource_attributes(message).filter_map(Result::ok));
+        let find = |key: &str| pairs.iter().find(|pair| pair.key == key).map(|pair| pair.value);
+        let text = |key: &str| match find(key) {
+            Some(AnyValueView::String(text)) => text,
+            _ => "",
+        };
+        let service = self.service(text("service.name"), text("service.namespace"));
+        if self.options.is_legacy() {
+            return RollupResource { service, dimensions: None };
+        }
+        let listed = self.options.dimensions.iter().map(|name| &**name);
+        let listed = listed.filter(|name| !DEFAULT_DIMENSIONS.contains(name));
+        let mut entries = String::new();
+        for name in DEFAULT_DIMENSIONS.into_iter().chain(listed) {
+            let value = find(name).map_or(Some(Static::Nil), RollupBuilder::scalar);
+            if let Some(value) = value.as_ref().and_then(encode_value)
+                && self.is_selected_dimension(name)
+            {
+                put_entry(&mut entries, AttributeScope::Resource, name, &value);
+            }
+        }
+        let own = self.intern_whole(&entries);
+        let plain = self.compose_dimensions(own, &AttributeColumns::default(), 0);
+        RollupResource { service, dimensions: Some((own, plain)) }
+    }
+
+    /// The value for [`RollupBuilder::attribute_value`] of a decoded attribute.
+    pub fn scalar(value: AnyValueView<'_>) -> Option<Static> {
+        match value {
+            AnyValueView::String(text) => Some(Static::string(text)),
+            AnyValueView::Bool(truth) => Some(Static::Bool(truth)),
+            AnyValueView::Int(number) => Some(Static::Int(number)),
+            AnyValueView::Double(number) => Some(Static::Float(number)),
+            _ => None,
+        }
+    }
+
+    /// Sets the peer and the dimensions of the span with this number in `attributes`.
+    #[inline]
+    pub fn complete_span(
+        &mut self,
+        span: &mut RollupSpan,
+        resource: RollupResource,
+        attributes: &AttributeColumns,
+        number: usize,
+    ) {
+        let has_peer = match self.options.is_legacy() {
+            true => span.is_call(),
+            false => RollupSpan::kind_has_peer(span.kind.into()),
+        };
+        if has_peer && !attributes.columns.is_empty() {
+            span.peer = self.peer(span.service, attributes, number);
+        }
+        span.dimensions = resource.dimensions.map(|(own, plain)| match attributes.columns.len() {
+            ..=TRACE_STATE_WEIGHT => plain,
+            _ => self.cached_dimensions(own, attributes, number),
+        });
+    }
+
+    fn peer(
+        &mut self,
+        service: ServiceId,
+        attributes: &AttributeColumns,
+        span: usize,
+    ) -> Option<UninstrumentedPeer> {
+        let value = |column: usize| attributes.get(column, span).text();
+        let text = |column: usize| value(column).map(|text| &**self.resolve_text(text));
+        let service = self.resolve_text(self.service_names(service).0);
+        let (connection, name) = choose_peer(text, service, &self.options)?;
+        let name = match name {
+            PeerName::Attribute(column) => value(column)?,
+            PeerName::TemporaryQueue => self.intern_text(TEMPORARY_QUEUE),
+        };
+        Some(UninstrumentedPeer { connection, name })
+    }
+
+    fn cached_dimensions(
+        &mut self,
+        of_resource: StringId,
+        attributes: &AttributeColumns,
+        span: usize,
+    ) -> StringId {
+        let DimensionCache { of_spans, key, .. } = &mut self.dimensions;
+        key.clear();
+        key.push(AttributeValue(of_resource.0));
+        key.extend(
+            (TRACE_STATE_WEIGHT..attributes.columns.len()).map(|at| attributes.get(at, span)),
+        );
+        if let Some(known) = of_spans.get(&*key) {
+            return *known;
+        }
+        let key = key.clone();
+        let dimensions = self.compose_dimensions(of_resource, attributes, span);
+        self.dimensions.of_spans.insert(key, dimensions);
+        dimensions
+    }
+
+    fn compose_dimensions(
+        &mut self,
+        of_resource: StringId,
+        attributes: &AttributeColumns,
+        span: usize,
+    ) -> StringId {
+        let text =
+            |column| attributes.get(column, span).text().map(|text| &**self.resolve_text(text));
+        let mut entries = self.resolve_text(of_resource).to_string();
+        for (column, name) in self.span_dimensions() {
+            if attributes.get(column, span) != AttributeValue::UNKNOWN {
+                put_entry(
+                    &mut entries,
+                    AttributeScope::Span,
+                    name,
+                    text(column).unwrap_or_default(),
+                );
+            }
+        }
+        if let Some(weight) = text(ATTRIBUTE_WEIGHT).or(text(TRACE_STATE_WEIGHT))
+            && weight != "1"
+        {
+            put_weight(&mut entries, weight);
+        }
+        self.intern_whole(&entries)
+    }
+
+    #[inline]
+    pub(super) fn operation_dimensions(&mut self, span: &RollupSpan) -> StringId {
+        span.dimensions.or(self.dimensions.empty).unwrap_or_else(|| {
+            let empty = self.intern_whole("");
+            *self.dimensions.empty.insert(empty)
+        })
+    }
+
+    /// Only SLOs use weights, and they do not count calls.
+    #[inline]
+    pub(super) fn call_dimensions(&mut self, span: &RollupSpan) -> StringId {
+        let weighted = self.operation_dimensions(span);
+        let at = weighted.0 as usize;
+        if let Some(Some(known)) = self.dimensions.unweighted.get(at) {
+            return *known;
+        }
+        let unweighted = dimensions::retain(self.resolve_text(weighted), |_| true, false);
+        let (unweighted, cache) = (self.intern_whole(&unweighted), &mut self.dimensions.unweighted);
+        cache.resize(cache.len().max(at + 1), None);
+        *cache[at].insert(unweighted)
+    }
+}

@@ -1,0 +1,311 @@
+//! Limits the number of series by giving up detail, level by level and service by service.
+//!
+//! Nothing is ever dropped: the least frequent series are added to a coarser one. A service with
+//! too many span names or dimensions only loses its own, and its totals stay exact.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use hashbrown::{HashMap, HashSet};
+
+use crate::dimensions;
+use crate::families::SeriesFamily::{self, Calls, Gaps, Operations, OwnTimes, Requests};
+use crate::ids::replace_ids_in;
+use crate::keys::{SeriesKey, SeriesNames, SeriesShape};
+use crate::projection::{overflow_name, without_names};
+use crate::rollup::Rollup;
+use crate::series::{CallSide, NamePrecision, SeriesTiming};
+
+/// How many distinct values a rollup keeps, over all of its minutes.
+#[derive(Debug, Clone, Copy)]
+pub struct CardinalityLimits {
+    /// Span names of a service. The same goes for its kinds of visits and gaps.
+    pub names_per_service: usize,
+    /// Combinations of the values of dimensions in a service.
+    pub dimensions_per_service: usize,
+    /// Services in all, and the servers of one client.
+    pub services: usize,
+    pub edges: usize,
+    /// Series of operations, and of calls.
+    pub series: usize,
+    /// Series of each of the families for diagnoses, which multiply with the classes of requests.
+    pub diagnosis_series: usize,
+}
+
+impl CardinalityLimits {
+    pub const DEFAULT: CardinalityLimits = CardinalityLimits {
+        names_per_service: 1_000,
+        dimensions_per_service: 100,
+        services: 10_000,
+        edges: 200_000,
+        series: 2_000_000,
+        diagnosis_series: 100_000,
+    };
+}
+
+/// The spans of a service that has more names than a rollup keeps.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct ServiceOverflow {
+    /// Those in whose names IDs were replaced.
+    pub replaced: u64,
+    /// Those whose names were dropped.
+    pub dropped: u64,
+}
+
+/// Some names of a series. Unused entries are zero.
+type NameTuple = [u32; 7];
+
+/// Whether a limit is for each service, or for all together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum LimitScope {
+    Service,
+    Family,
+}
+
+/// Selects the names at some positions.
+fn names_at(positions: &'static [usize]) -> impl Fn(&SeriesKey) -> NameTuple + Copy {
+    |key| std::array::from_fn(|at| positions.get(at).map_or(0, |position| key.names[*position]))
+}
+
+/// What tells the operations of a service apart.
+fn operation_names(family: SeriesFamily) -> impl Fn(&SeriesKey) -> NameTuple + Copy {
+    names_at(match family {
+        Operations => &[2],
+        Requests => &[1],
+        _ => &[0, 1, 4, 6],
+    })
+}
+
+impl Rollup {
+    /// Applies the [default limits](CardinalityLimits::DEFAULT).
+    pub fn limit_cardinality(&mut self) {
+        self.limit_cardinality_to(&CardinalityLimits::DEFAULT);
+    }
+
+    pub fn limit_cardinality_to(&mut self, limits: &CardinalityLimits) {
+        use LimitScope::{Family, Service};
+        let named = [Operations, Requests, OwnTimes, Gaps];
+        self.replace_ids_where_needed(limits.names_per_service);
+        for family in named {
+            let value = operation_names(family);
+            self.limit(family, Service, limits.names_per_service, value, |key, names| {
+                Some(without_names(key, names))
+            });
+        }
+        for (family, position) in [(Operations, &[3]), (Calls, &[4])] {
+            for reduce in [dimensions::essential, dimensions::unknown] {
+                let limit = limits.dimensions_per_service;
+                self.limit(family, Service, limit, names_at(position), |key, names| {
+                    Some(reduce_dimensions(key, names, reduce))
+                });
+            }
+        }
+        self.limit(Calls, Service, limits.services, names_at(&[2, 3]), |key, names| {
+            Some(without_server(key, names))
+        });
+        for family in SeriesFamily::ALL {
+            let limit = if matches!(family, Operations | Calls) {
+                limits.series
+            } else {
+                limits.diagnosis_series
+            };
+            self.limit(
+                family,
+                Family,
+                limit,
+                |key| key.names,
+                |key, names| {
+                    Some(reduce_dimensions(without_names(key, names), names, dimensions::unknown))
+                },
+            );
+            let (limit, positions): (usize, &[usize]) = match family {
+                Operations => (limits.services, &[0, 1]),
+                Requests => (limits.services, &[0]),
+                OwnTimes => (limits.services, &[2, 3]),
+                Calls => (limits.edges, &[0, 1, 2, 3]),
+                Gaps => (limits.edges, &[2, 3, 4, 5]),
+            };
+            self.limit(family, Family, limit, names_at(positions), |key, _| to_family_sum(key));
+        }
+    }
+
+    /// Replaces IDs in the names of services that have too many, or had too many in some part of this
+    /// rollup. The latter keeps the names of a sum consistent.
+    fn replace_ids_where_needed(&mut self, names_max: usize) {
+        let is_reduced = |key: &&SeriesKey| matches!(key.shape, SeriesShape::Operation { precision, .. } if precision != NamePrecision::Exact);
+        let mut services: HashSet<u32> =
+            self.keys.all().iter().filter(is_reduced).filter_map(SeriesKey::service).collect();
+        let crowded = |family| {
+            self.crowded_groups(family, LimitScope::Service, names_max, operation_names(family))
+        };
+        services.extend(
+            [Operations, Requests].into_iter().flat_map(|family| crowded(family).into_keys()),
+        );
+        // Visits and gaps also have the names of requests, whose service may be in another partition.
+        let downstream: HashSet<u32> =
+            [OwnTimes, Gaps].into_iter().flat_map(|family| crowded(family).into_keys()).collect();
+        if self.without_ids || services.is_empty() && downstream.is_empty() {
+            return;
+        }
+        self.remap(|key, names| {
+            let is_downstream = matches!(key.shape, SeriesShape::Own | SeriesShape::Gap)
+                && key.service().is_some_and(|service| downstream.contains(&service));
+            Some(replace_ids_in(key, names, |service| is_downstream || services.contains(&service)))
+        });
+    }
+
+    /// The distinct values of each group that has more than `limit` of them.
+    fn crowded_groups(
+        &self,
+        family: SeriesFamily,
+        scope: LimitScope,
+        limit: usize,
+        value: impl Fn(&SeriesKey) -> NameTuple,
+    ) -> HashMap<u32, HashSet<NameTuple>> {
+        let mut groups: HashMap<u32, HashSet<NameTuple>> = HashMap::new();
+        if self.keys.all().len() <= limit {
+            return groups;
+        }
+        let members = || {
+            self.keys.all().iter().filter_map(|key| Some((limit_group(key, family, scope)?, key)))
+        };
+        // Counting series is much cheaper than finding distinct values, and nearly always enough.
+        let mut series = vec![0usize; self.keys.names().len()];
+        members().for_each(|(group, _)| series[group as usize] += 1);
+        for (group, key) in members().filter(|(group, _)| series[*group as usize] > limit) {
+            groups.entry(group).or_default().insert(value(key));
+        }
+        groups.retain(|_, values| values.len() > limit);
+        groups
+    }
+
+    /// Keeps the `limit` most frequent values in each group, and degrades the series with other ones.
+    /// Series that are degraded already do not count.
+    fn limit(
+        &mut self,
+        family: SeriesFamily,
+        scope: LimitScope,
+        limit: usize,
+        value: impl Fn(&SeriesKey) -> NameTuple + Copy,
+        degrade: impl Fn(SeriesKey, &mut SeriesNames) -> Option<SeriesKey>,
+    ) {
+        let crowded = self.crowded_groups(family, scope, limit, value);
+        if crowded.is_empty() {
+            return;
+        }
+        let mut totals = vec![0u64; self.keys.all().len()];
+        for (_, series, stats) in self.family_cells(family) {
+            totals[series as usize] = totals[series as usize].saturating_add(stats.count);
+        }
+        let group = |key: &SeriesKey| {
+            limit_group(key, family, scope).filter(|group| crowded.contains_key(group))
+        };
+        let mut frequencies: HashMap<(u32, NameTuple), u64> = HashMap::new();
+        for (key, total) in self.keys.all().to_vec().into_iter().zip(totals) {
+            if let Some(group) = group(&key)
+                && degrade(key, self.keys.names_mut()) != Some(key)
+            {
+                let frequency = frequencies.entry((group, value(&key))).or_default();
+                *frequency = frequency.saturating_add(total);
+            }
+        }
+        let (mut ranked, names) = (Vec::from_iter(frequencies), self.keys.names());
+        ranked.sort_by_cached_key(|((group, value), frequency)| {
+            (*group, Reverse(*frequency), value.map(|name| &*names[name as usize]))
+        });
+        let groups = ranked.chunk_by(|a, b| a.0.0 == b.0.0);
+        let excess: HashSet<_> =
+            groups.flat_map(|values| values.iter().skip(limit)).map(|(value, _)| *value).collect();
+        self.remap(|key, names| match group(&key) {
+            Some(group) if excess.contains(&(group, value(&key))) => degrade(key, names),
+            _ => Some(key),
+        });
+    }
+
+    /// The services that have lost span names to the limits, by name. This is only meaningful if
+    /// names were [selected](crate::RollupSelection::names).
+    pub fn overflowing_services(&self) -> BTreeMap<Arc<str>, ServiceOverflow> {
+        let mut services: BTreeMap<Arc<str>, ServiceOverflow> = BTreeMap::new();
+        for (_, series, stats) in self.family_cells(Operations) {
+            let key = &self.keys.all()[series as usize];
+            let SeriesShape::Operation { precision, timing, .. } = key.shape else { continue };
+            let is_requested = precision == NamePrecision::Pattern && self.without_ids;
+            if precision != NamePrecision::Exact && !is_requested && timing != SeriesTiming::AtEnd {
+                let name = Arc::clone(&self.keys.names()[key.names[0] as usize]);
+                let ServiceOverflow { replaced, dropped } = services.entry(name).or_default();
+                let spans = if precision == NamePrecision::Pattern { replaced } else { dropped };
+                *spans = spans.saturating_add(stats.count);
+            }
+        }
+        services
+    }
+
+    /// The count of the series of a family that belong to no single service or edge, because there
+    /// were too many.
+    pub fn unattributed(&self, family: SeriesFamily) -> u64 {
+        let is_sum = |series: u32| self.keys.all()[series as usize].service().is_none();
+        let cells = self.family_cells(family).filter(|(_, series, _)| is_sum(*series));
+        cells.map(|(.., stats)| stats.count).fold(0, u64::saturating_add)
+    }
+}
+
+/// The group in which a series of `family` is limited.
+fn limit_group(key: &SeriesKey, family: SeriesFamily, scope: LimitScope) -> Option<u32> {
+    let service = key.service().filter(|_| key.shape.family() == family)?;
+    Some(if scope == LimitScope::Service { service } else { 0 })
+}
+
+fn reduce_dimensions(
+    mut key: SeriesKey,
+    names: &mut SeriesNames,
+    reduce: fn(&str) -> String,
+) -> SeriesKey {
+    if let Some(at) = key.shape.dimensions() {
+        key.names[at] = names.intern(Arc::from(reduce(&names[key.names[at]])));
+    }
+    key
+}
+
+fn without_server(mut key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
+    if key.server().is_some() {
+        (key.names[2], key.names[3]) = (overflow_name(names), names.intern(Arc::default()));
+    }
+    key
+}
+
+/// The sum of a family has every span once, and every call once per side.
+fn to_family_sum(key: SeriesKey) -> Option<SeriesKey> {
+    match key.shape {
+        SeriesShape::Call { side: CallSide::Queue, .. }
+        | SeriesShape::Call { timing: SeriesTiming::AtEnd, .. }
+        | SeriesShape::Operation { timing: SeriesTiming::AtEnd, .. } => None,
+        shape => Some(SeriesKey::overflow(shape.family())),
+    }
+}
+
+/// The series to which the limits may have added one, from the finest to the coarsest.
+pub(crate) fn coarser_keys(key: SeriesKey, names: &mut SeriesNames) -> Vec<SeriesKey> {
+    let mut by_name = vec![key];
+    for (_, service) in key.shape.operations() {
+        by_name.push(replace_ids_in(key, names, |name| name == key.names[*service]));
+    }
+    by_name.extend([
+        replace_ids_in(key, names, |_| true),
+        without_names(key, names),
+        without_server(key, names),
+    ]);
+    by_name.dedup();
+    let mut keys = Vec::new();
+    for key in by_name {
+        let reduced = [dimensions::essential, dimensions::unknown]
+            .map(|reduce| reduce_dimensions(key, names, reduce));
+        keys.extend([key].into_iter().chain(reduced));
+    }
+    keys.extend(to_family_sum(key));
+    keys.dedup();
+    keys
+}
+
+#[cfg(test)]
+mod tests;

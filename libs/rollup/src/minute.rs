@@ -1,0 +1,13 @@
+//! The unit of time in rollups.
+
+/// Minutes since 1970. Like the steps of TraceQL metrics, they include their end but not their
+/// beginning.
+pub type Minute = u32;
+
+pub const MINUTE_NANOS: u64 = 60_000_000_000;
+
+/// The minute of a time in nanoseconds since 1970.
+#[inline]
+pub fn to_minute(nanos: u64) -> Minute {
+    Minute::try_from(nanos.saturating_sub(1) / MINUTE_NANOS).unwrap_or(Minute::MAX)
+}

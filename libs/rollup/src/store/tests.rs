@@ -1,0 +1,87 @@
+//! A stored rollup gives the same cells as one in memory, and a query reads little more than it needs.
+
+use proptest::prelude::*;
+
+use crate::codec::tests::{rollups, selected, selections};
+use crate::{
+    FamilySet, Rollup, RollupDirectory, RollupOptions, RollupSelection, RollupSeries, RollupWriter,
+    SeriesDetail, SeriesFamily, ServiceIdentity, ServiceSet,
+};
+
+fn write(rollup: &Rollup, partitions: u32, has_all_tables: bool) -> Vec<u8> {
+    let mut writer = RollupWriter::new(RollupOptions::DEFAULT, &[1, 60]).unwrap();
+    if has_all_tables {
+        writer = writer.with_all_tables();
+    }
+    for number in 0..partitions {
+        let (set, [mut by_client, mut by_server]) =
+            (ServiceSet::partition(number, partitions), [(); 2].map(|()| rollup.clone()));
+        by_client.project(&RollupSelection { services: set.clone(), ..RollupSelection::STORED });
+        writer.add(&by_client).unwrap();
+        if has_all_tables {
+            by_server.project(&RollupSelection { servers: set, ..RollupSelection::STORED });
+            writer.add_calls_by_server(&by_server).unwrap();
+        }
+    }
+    writer.finish()
+}
+
+proptest! {
+    #[test]
+    fn every_table_gives_the_selected_cells(
+        rollup in rollups(),
+        selection in selections(),
+        partitions in 1u32..4,
+        has_all_tables: bool,
+    ) {
+        let stored = write(&rollup, partitions, has_all_tables);
+        let directory = RollupDirectory::parse(&stored).unwrap();
+        prop_assert_eq!(&directory.decode(&stored, &RollupSelection::STORED).unwrap(), &rollup);
+        prop_assert_eq!(directory.decode(&stored, &selection).unwrap(), selected(&rollup, &selection));
+    }
+
+    #[test]
+    fn damage_never_changes_the_result(rollup in rollups(), at: prop::sample::Index, bit in 0u8..8) {
+        let mut stored = write(&rollup, 1, false);
+        *at.get_mut(&mut stored) ^= 1 << bit;
+        let read = RollupDirectory::parse(&stored).and_then(|directory| directory.decode(&stored, &RollupSelection::STORED));
+        prop_assert!(read.is_err() || read == Ok(rollup));
+    }
+}
+
+/// An hour of services with ten operations each.
+fn fleet(services: u64) -> Rollup {
+    let mut rollup = Rollup::default();
+    for (number, operation) in (0..services).flat_map(|number| (0..10).map(move |at| (number, at)))
+    {
+        let service =
+            ServiceIdentity { name: format!("service-{number}").into(), namespace: "".into() };
+        let (name, detail) = (format!("GET /{operation}").into(), SeriesDetail::default());
+        let series = RollupSeries::Operation { service, name, kind: 2, status: 0, detail };
+        for minute in 0..60 {
+            let nanos =
+                clew_ring::hash::hash(number * 10 + operation, &u32::to_le_bytes(minute)) >> 36;
+            rollup.stats_mut(minute, &series).count(nanos, false, 100);
+        }
+    }
+    rollup
+}
+
+#[test]
+fn a_query_reads_only_the_services_and_the_level_that_it_needs() {
+    let bytes = |directory: &RollupDirectory, selection: &RollupSelection| -> u64 {
+        directory.ranges(selection).iter().map(|range| range.end - range.start).sum()
+    };
+    let [few, many] = [20, 200]
+        .map(|services| RollupDirectory::parse(&write(&fleet(services), 1, true)).unwrap());
+    let families = FamilySet::from_slice(&[SeriesFamily::Operations]);
+    let all = RollupSelection { families, ..RollupSelection::ALL };
+    let one =
+        RollupSelection { services: ServiceSet::Named(vec!["service-7".into()]), ..all.clone() };
+    assert!(
+        bytes(&many, &one) <= 2 * bytes(&few, &one) && bytes(&many, &one) * 20 < bytes(&many, &all)
+    );
+    let totals = RollupSelection { names: false, step: 60, ..all.clone() };
+    assert!(bytes(&many, &totals) * 10 < bytes(&many, &all));
+    assert_eq!(bytes(&many, &RollupSelection { minutes: 60..120, ..all }), 0);
+}

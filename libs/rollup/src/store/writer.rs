@@ -1,0 +1,235 @@
+//! Divides a rollup into chunks, and chooses the tables to store.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use zstd::bulk::Compressor;
+
+use super::chunk::put_chunk;
+use super::directory::{ChunkEntry, RollupDirectory, RollupTable};
+use crate::codec::RollupCell;
+use crate::families::SeriesFamily;
+use crate::histogram::DurationHistogram;
+use crate::minute::Minute;
+use crate::options::RollupOptions;
+use crate::rollup::Rollup;
+use crate::selection::{RollupSelection, service_hash};
+
+/// A chunk ends with the service that brings it to this many cells, unless that has more itself.
+const CHUNK_CELLS: usize = 4096;
+
+/// In a block, a further table is only stored if it is this many times smaller than the plain one.
+const SAVING_MIN: usize = 4;
+
+/// A block with fewer cells of operations is read quickly enough without a table of totals.
+const TOTALS_CELLS_MIN: usize = 16 * CHUNK_CELLS;
+
+const OVERFLOWING_SERVICES_MAX: usize = 16;
+
+const ZSTD_LEVEL: i32 = 1;
+
+/// Writes a stored rollup. It may be added in [partitions](crate::ServiceSet::partition), so that it
+/// never has to be in memory as a whole.
+pub struct RollupWriter {
+    directory: RollupDirectory,
+    steps: Vec<u32>,
+    /// Whether all tables are written, however little they save.
+    is_exhaustive: bool,
+    /// Whether each table is stored. The first partition decides that for all.
+    is_stored: BTreeMap<RollupTable, bool>,
+    chunks: BTreeMap<(RollupTable, Minute), Vec<u8>>,
+    compressor: Compressor<'static>,
+}
+
+/// Chunks that may be added to the rollup, each with the start of its period.
+type TableChunks = Vec<(Minute, ChunkEntry, Vec<u8>)>;
+
+impl RollupWriter {
+    /// Each of `steps` is a number of minutes that are combined into one. The first is always
+    /// written, and longer ones if they make long ranges much quicker to read.
+    ///
+    /// # Errors
+    /// If the compressor cannot be created.
+    pub fn new(options: RollupOptions, steps: &[u32]) -> io::Result<RollupWriter> {
+        Ok(RollupWriter {
+            directory: RollupDirectory { options, ..RollupDirectory::default() },
+            steps: steps.to_vec(),
+            is_exhaustive: false,
+            is_stored: BTreeMap::new(),
+            chunks: BTreeMap::new(),
+            compressor: Compressor::new(ZSTD_LEVEL)?,
+        })
+    }
+
+    /// Writes all steps, the totals of services, and calls without histograms. This is for a rollup
+    /// that exists only to make queries cheap.
+    #[must_use]
+    pub fn with_all_tables(self) -> RollupWriter {
+        RollupWriter { is_exhaustive: true, ..self }
+    }
+
+    /// Adds the next partition of services, in ascending order.
+    ///
+    /// # Errors
+    /// If the compressor fails.
+    pub fn add(&mut self, rollup: &Rollup) -> io::Result<()> {
+        self.record_overflow(rollup);
+        for family in SeriesFamily::ALL {
+            let plain = RollupTable {
+                family,
+                has_names: true,
+                has_histograms: true,
+                by_server: false,
+                step: 1,
+            };
+            let Some(plain_bytes) = self.add_steps(rollup, plain, None)? else { continue };
+            if family == SeriesFamily::Operations {
+                let table = RollupTable { has_names: false, ..plain };
+                let is_large = rollup.family_cells(family).count() >= TOTALS_CELLS_MIN;
+                if self.may_store(RollupTable { step: self.first_step(), ..table }, is_large) {
+                    let mut totals = rollup.downsample(family, 1);
+                    totals.project(&RollupSelection { names: false, ..RollupSelection::STORED });
+                    self.add_steps(&totals, table, Some(plain_bytes))?;
+                }
+            } else if family == SeriesFamily::Calls && self.is_exhaustive {
+                let mut counts = rollup.downsample(family, 1);
+                for stats in counts.minutes.values_mut().flat_map(|cells| cells.all_stats_mut()) {
+                    stats.durations = DurationHistogram::count_only(stats.count);
+                }
+                self.add_steps(&counts, RollupTable { has_histograms: false, ..plain }, None)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the next partition of a second copy of the calls, in which those to one server are
+    /// adjacent. If this is used, it must get all calls.
+    ///
+    /// # Errors
+    /// If the compressor fails.
+    pub fn add_calls_by_server(&mut self, rollup: &Rollup) -> io::Result<()> {
+        let family = SeriesFamily::Calls;
+        let table =
+            RollupTable { family, has_names: true, has_histograms: true, by_server: true, step: 1 };
+        self.add_steps(rollup, table, None).map(drop)
+    }
+
+    /// The directory and the chunks.
+    pub fn finish(self) -> Vec<u8> {
+        let mut out = self.directory.encode();
+        self.chunks.into_values().for_each(|chunks| out.extend(chunks));
+        out
+    }
+
+    fn first_step(&self) -> u32 {
+        self.steps.first().copied().unwrap_or(1)
+    }
+
+    fn record_overflow(&mut self, rollup: &Rollup) {
+        let directory = &mut self.directory;
+        let unattributed = SeriesFamily::ALL.map(|family| rollup.unattributed(family));
+        directory.has_family_sums |= unattributed.iter().any(|count| *count > 0);
+        let services = rollup.overflowing_services();
+        let counts = services.values().map(|overflow| overflow.dropped).chain(unattributed);
+        directory.overflow = counts.fold(directory.overflow, u64::saturating_add);
+        let room = OVERFLOWING_SERVICES_MAX.saturating_sub(directory.overflowing_services.len());
+        directory.overflowing_services.extend(services.into_iter().take(room));
+    }
+
+    /// Whether a table is worth encoding. If it is not, that holds for later partitions as well.
+    fn may_store(&mut self, table: RollupTable, is_promising: bool) -> bool {
+        if !is_promising && !self.is_exhaustive {
+            self.is_stored.entry(table).or_insert(false);
+        }
+        self.is_stored.get(&table) != Some(&false)
+    }
+
+    /// Adds a table in all steps that are worth it. `plain_bytes` is the size of the table that makes
+    /// this one optional, if there is one. Returns the size in the first step, unless there are no
+    /// cells.
+    fn add_steps(
+        &mut self,
+        rollup: &Rollup,
+        table: RollupTable,
+        plain_bytes: Option<usize>,
+    ) -> io::Result<Option<usize>> {
+        let minutes =
+            BTreeSet::from_iter(rollup.family_cells(table.family).map(|(minute, ..)| minute));
+        if minutes.is_empty() {
+            return Ok(None);
+        }
+        let (mut first_bytes, mut shorter_steps) = (None, usize::MAX);
+        for step in self.steps.clone() {
+            let table = RollupTable { step, ..table };
+            let steps =
+                BTreeSet::from_iter(minutes.iter().map(|minute| minute / step.max(1))).len();
+            if !self.may_store(table, steps * SAVING_MIN <= shorter_steps) {
+                continue;
+            }
+            shorter_steps = steps;
+            let coarser = (step > 1).then(|| rollup.downsample(table.family, step));
+            let chunks = self.encode_table(coarser.as_ref().unwrap_or(rollup), table)?;
+            let bytes: usize = chunks.iter().map(|(.., bytes)| bytes.len()).sum();
+            // Calls are a small part of a rollup, and maps read them for days at a time.
+            let is_worth_it = self.is_exhaustive
+                || table.family == SeriesFamily::Calls
+                || first_bytes.or(plain_bytes).is_none_or(|larger| bytes * SAVING_MIN <= larger);
+            first_bytes.get_or_insert(bytes);
+            if *self.is_stored.entry(table).or_insert(is_worth_it) {
+                for (start, entry, bytes) in chunks {
+                    self.directory.groups.entry((table, start)).or_default().push(entry);
+                    self.chunks.entry((table, start)).or_default().extend(bytes);
+                }
+            } else if step == self.first_step() {
+                break;
+            }
+        }
+        Ok(first_bytes)
+    }
+
+    fn encode_table(&mut self, rollup: &Rollup, table: RollupTable) -> io::Result<TableChunks> {
+        let mut hashes = vec![None; rollup.keys.names().len()];
+        let mut hash = |series: u32| {
+            let key = &rollup.keys.all()[series as usize];
+            let Some(name) = (if table.by_server { key.server() } else { key.service() }) else {
+                return 0;
+            };
+            *hashes[name as usize]
+                .get_or_insert_with(|| service_hash(&rollup.keys.names()[name as usize]))
+        };
+        let mut cells: Vec<(Minute, u32, RollupCell<'_>)> = rollup
+            .family_cells(table.family)
+            .map(|cell| (cell.0 - cell.0 % table.period(), hash(cell.1), cell))
+            .collect();
+        cells.sort_unstable_by_key(|(start, hash, _)| (*start, *hash));
+        let mut chunks = Vec::new();
+        for of_period in cells.chunk_by_mut(|a, b| a.0 == b.0) {
+            let (start, mut pending, mut hashes) = (of_period[0].0, Vec::new(), (0, 0));
+            let mut services = of_period.chunk_by_mut(|a, b| a.1 == b.1).peekable();
+            while let Some(of_service) = services.next() {
+                if of_service.len() > CHUNK_CELLS {
+                    // Chunks end within this service, so its order must not depend on the numbering.
+                    of_service.sort_unstable_by_key(|(.., (minute, series, _))| {
+                        (&rollup.series()[*series as usize], *minute)
+                    });
+                }
+                let mut slices = of_service.chunks(CHUNK_CELLS).peekable();
+                while let Some(slice) = slices.next() {
+                    hashes = (if pending.is_empty() { slice[0].1 } else { hashes.0 }, slice[0].1);
+                    pending.extend(slice.iter().map(|(.., cell)| *cell));
+                    if pending.len() >= CHUNK_CELLS
+                        || slices.peek().is_none() && services.peek().is_none()
+                    {
+                        let (content, mut bytes) =
+                            (rollup.encode_cells(&pending, table.family, table.step), Vec::new());
+                        put_chunk(&mut bytes, &content, &mut self.compressor)?;
+                        let length = u32::try_from(bytes.len()).map_err(io::Error::other)?;
+                        chunks.push((start, ChunkEntry { hashes, length }, bytes));
+                        pending.clear();
+                    }
+                }
+            }
+        }
+        Ok(chunks)
+    }
+}

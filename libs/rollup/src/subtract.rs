@@ -1,0 +1,41 @@
+//! Subtracts traces from a stored rollup, because they were deleted or are counted elsewhere.
+
+use hashbrown::HashMap;
+
+use crate::cardinality::coarser_keys;
+use crate::rollup::Rollup;
+
+impl Rollup {
+    /// Subtracts a rollup that is part of this one, and was counted with the same options. Where this
+    /// one has [lost detail](Rollup::limit_cardinality), the coarser series is reduced instead.
+    pub fn subtract(&mut self, mut part: Rollup) {
+        if self.without_ids {
+            part.replace_ids();
+        }
+        let keys = self.keys.translate(&part.keys);
+        let same: Vec<Option<u32>> = keys.iter().map(|key| self.keys.find(key)).collect();
+        let mut coarser: HashMap<u32, Vec<u32>> = HashMap::new();
+        for (minute, cells) in part.minutes {
+            let Some(own) = self.minutes.get_mut(&minute) else { continue };
+            for (series, mut rest) in cells.into_each() {
+                if let Some(stats) = same[series as usize].and_then(|same| own.get_mut(same)) {
+                    stats.cancel(&mut rest);
+                }
+                if rest.count == 0 {
+                    continue;
+                }
+                let candidates = coarser.entry(series).or_insert_with(|| {
+                    let keys = coarser_keys(keys[series as usize], self.keys.names_mut());
+                    keys.iter().filter_map(|key| self.keys.find(key)).collect()
+                });
+                for candidate in candidates {
+                    if let Some(stats) = own.get_mut(*candidate) {
+                        stats.cancel(&mut rest);
+                    }
+                }
+            }
+            own.remove_empty();
+        }
+        self.forget_unused();
+    }
+}
