@@ -5,6 +5,7 @@
 
 mod index_directory;
 mod parts;
+mod rollup;
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -12,7 +13,6 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use clew_model::TraceId;
 use clew_model::trace::{ResourceRecord, ScopeRecord, Trace};
-use clew_rollup::Rollup;
 
 use self::index_directory::IndexDirectory;
 use crate::columns::open_chunks;
@@ -192,32 +192,6 @@ impl Block {
                 0..0
             },
         })
-    }
-
-    /// The byte range of the block that [`Block::rollup`] takes; `None` if it has no rollup.
-    pub fn rollup_range(&self) -> Option<Range<u64>> {
-        self.footer.section_range(SectionKind::Rollup).ok()
-    }
-
-    /// The rollup from the bytes of its section, as `clew_rollup` reads it.
-    ///
-    /// # Errors
-    /// [`BlockError::Corrupt`].
-    pub fn rollup(&self, section: &Bytes) -> Result<Bytes, BlockError> {
-        self.verify_section(SectionKind::Rollup, section)
-    }
-
-    /// How many spans, calls and requests of `block`, which is all of its bytes, have no series of
-    /// their own in its rollup, because a minute had too many.
-    ///
-    /// # Errors
-    /// [`BlockError::Corrupt`].
-    pub fn rollup_overflow(&self, block: &Bytes) -> Result<u64, BlockError> {
-        let Some(range) = self.rollup_range() else { return Ok(0) };
-        let place = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
-        let section = block.get(place(range.start)..place(range.end)).unwrap_or_default();
-        let rollup = self.rollup(&block.slice_ref(section))?;
-        Rollup::overflow(&rollup).map_err(|_| BlockError::corrupt("rollup", "it cannot be read"))
     }
 
     /// The byte range of the block that [`Block::read_span_trees`] takes, or `None` if it has none.

@@ -18,12 +18,11 @@ use clew_model::TimeInterval;
 use clew_model::otlp::SpanView;
 use clew_model::trace::{ResourceRecord, ScopeRecord, Trace};
 use clew_model::wire::WireError;
-use clew_rollup::Rollup;
+use clew_rollup::{Rollup, RollupOptions};
 
 use self::assemble::BlockAssembler;
 pub use self::options::{BlockMeta, BlockOptions, TraceFlags};
 use self::parents::PositionedSpan;
-pub use self::rollup::write_rollup;
 pub use self::tables::{TablePrefix, write_block};
 use crate::error::BlockError;
 use crate::format::removed_traces::RemovedTraces;
@@ -131,10 +130,13 @@ impl BlockWriter {
         self.assembler.add_trace(trace.id, flags, &spans)
     }
 
-    /// Gives the block another rollup than that of its spans: one that also has traces of a period,
-    /// in nanoseconds since the epoch, that are not in the block any more.
-    pub fn keep_rollup(&mut self, rollup: &Rollup, period: TimeInterval) {
-        self.assembler.keep_rollup(rollup.encode(&rollup::STEPS), period.start, period.end);
+    /// Replaces the rollup of the block's spans with one that also has traces of `period` which were
+    /// removed.
+    ///
+    /// # Errors
+    /// [`BlockError::Engine`] if the compressor fails.
+    pub fn keep_rollup(&mut self, rollup: &Rollup, period: TimeInterval) -> Result<(), BlockError> {
+        self.assembler.keep_rollup(rollup, &rollup::STEPS, (period.start, period.end))
     }
 
     /// Records the traces that sampling removed from the blocks that this one replaces.
@@ -154,4 +156,21 @@ impl BlockWriter {
         };
         self.assembler.finish(&[rows])
     }
+}
+
+/// Writes a block without spans, which keeps the hourly and daily rollup of those that have expired.
+/// `period` is in nanoseconds since 1970.
+///
+/// # Errors
+/// [`BlockError::Engine`] if the index or the compressor fails.
+pub fn write_rollup(
+    rollup: &Rollup,
+    options: RollupOptions,
+    period: (u64, u64),
+    meta: BlockMeta,
+) -> Result<Vec<u8>, BlockError> {
+    let options = BlockOptions { rollup: Some(options), ..BlockOptions::default() };
+    let mut assembler = BlockAssembler::new(&options, meta, 0)?;
+    assembler.keep_rollup(rollup, &rollup::STEPS[1..], period)?;
+    assembler.finish(&[])
 }

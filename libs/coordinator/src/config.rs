@@ -1,5 +1,8 @@
 //! The settings of the coordinator. Users set them in the section `querier`.
 
+use std::time::Duration;
+
+use clew_rollup::RollupOptions;
 use clew_runtime::units::{AutoBytes, ByteSize, HumanDuration};
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +21,10 @@ pub struct CoordinatorConfig {
     pub cache_bytes: AutoBytes,
     pub filter_cache_bytes: ByteSize,
     pub trace_horizon: HumanDuration,
-    pub replace_ids: bool,
+    pub rollups: RollupOptions,
+    /// The bounds of the Prometheus histograms of spans and of calls. Empty for the defaults.
+    pub span_buckets: Vec<Duration>,
+    pub call_buckets: Vec<Duration>,
 }
 
 /// Limits of one request.

@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use clew_catalog::FeatureLevel;
 use clew_metastore_client::MetastoreClient;
 use clew_net::rpc::Channel;
 use clew_query::DiskCache;
+use clew_rollup::RollupOptions;
 use clew_runtime::{Clock, Deps, MemoryBudget, Rng, ServiceError};
 use clew_storage::Bucket;
 
@@ -79,6 +81,13 @@ impl QueryCoordinator {
     /// The limits of a request, unless its tenant has its own.
     pub fn query_limits(&self) -> &QueryConfig {
         &self.config.query
+    }
+
+    /// How spans are counted in rollups at the present feature level of the cluster.
+    pub fn rollup_options(&self) -> RollupOptions {
+        self.config
+            .rollups
+            .compatible(self.router.feature_level() >= FeatureLevel::PARTITIONED_ROLLUPS)
     }
 
     /// Runs CPU-heavy work, such as encoding a large response, outside of the async threads.

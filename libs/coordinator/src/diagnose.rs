@@ -55,7 +55,19 @@ pub async fn run_diagnosis(
         quantile: request.quantile,
         service: request.service.clone(),
     };
+    let families =
+        [SeriesFamily::Calls, SeriesFamily::Requests, SeriesFamily::OwnTimes, SeriesFamily::Gaps];
+    if families.into_iter().any(|family| rollup.unattributed(family) > 0) {
+        missing.add(
+            "overflow",
+            "the rarest services".to_owned(),
+            "there are more services or edges than rollups keep",
+        );
+    }
     let compare = move || {
+        // The window and the baseline must agree on the names in which IDs are replaced.
+        let mut rollup = rollup;
+        rollup.limit_cardinality();
         let diagnosis = diagnose(&rollup, &query);
         (rollup, diagnosis)
     };

@@ -75,7 +75,7 @@ pub struct DiagnosisQuery {
 pub fn rollup_selection(minutes: Range<Minute>, has_service: bool) -> RollupSelection {
     let families = FamilySet::ALL.without(SeriesFamily::Operations);
     let histograms = if has_service { families } else { families.without(SeriesFamily::Calls) };
-    RollupSelection { minutes, step: 1, families, histograms }
+    RollupSelection { minutes, step: 1, families, histograms, ..RollupSelection::ALL }
 }
 
 /// Diagnoses a fault from the rollup of its window and of the minutes before it.

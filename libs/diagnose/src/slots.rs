@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_rollup::{CallSide, Interner, RequestClass, RollupSeries, ServiceIdentity, without_ids};
+use clew_rollup::{
+    CallSide, ConnectionType, Interner, RequestClass, RollupSeries, ServiceIdentity, USER_SERVICE,
+    without_ids,
+};
 
 use crate::component::{ANY_CLASS, ComponentEndpoints, LatencyComponent};
 
@@ -95,6 +98,12 @@ impl<'a> SeriesNameInterner<'a> {
     ) -> Option<SeriesSlot> {
         let is_within = |of: &ServiceIdentity| within.is_none_or(|within| within.contains(of));
         match series {
+            // These calls repeat requests and visits, and their clients are no services.
+            RollupSeries::Call { client, connection: ConnectionType::Virtual, .. }
+                if *client.name == *USER_SERVICE =>
+            {
+                None
+            }
             RollupSeries::Request(class) => match service {
                 None => Some(SeriesSlot::Request(self.classes.intern(class))),
                 Some(service) if *class.service == *service => Some(SeriesSlot::Request(ANY_CLASS)),

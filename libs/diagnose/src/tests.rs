@@ -84,8 +84,13 @@ impl ShopTraffic {
             request += ms * times;
             for side in [CallSide::Client, CallSide::Server] {
                 let (client, server) = (service(from), service(to));
-                let series =
-                    RollupSeries::Call { client, server, connection: ConnectionType::Direct, side };
+                let series = RollupSeries::Call {
+                    client,
+                    server,
+                    connection: ConnectionType::Direct,
+                    side,
+                    detail: Default::default(),
+                };
                 count(series, *ms + 20, VISITS * times, 0);
             }
         }

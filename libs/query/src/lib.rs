@@ -44,7 +44,7 @@ pub use metrics::{MetricsPlan, PartialMetrics, SourceMetrics};
 pub use plan::SearchPlan;
 pub use rollup::{
     DELETED_NAME, DeletedNames, IndexRollup, PartialRollup, RollupPlan, RollupSum, SourceSpanTrees,
-    count_span_trees, count_trace,
+    count_span_trees, count_trace, encode_rollup_options,
 };
 pub use search::merge::{merge_search, merge_traces};
 pub use search::search_traces;

@@ -1,14 +1,14 @@
 //! Rollups: the number of spans, calls and requests in each minute, computed from indexes.
 //!
 //! As with [metrics](crate::metrics), a leaf counts the traces that are stored entirely with it,
-//! and returns the IDs of traces in F that may count. The root counts each of these as a whole,
-//! from its [skeletons](count_span_trees) or else from its [spans](QueryEngine::rollup_from_traces). Only
-//! `clew_rollup` decides how a trace counts, whether its spans come from an index or are decoded.
+//! and returns the IDs of split traces that may count. The root counts each of these as a whole,
+//! from its [span trees](count_span_trees) or else from its [spans](QueryEngine::rollup_from_traces).
+//! Only `clew_rollup` decides how a trace counts, whether its spans come from an index or are decoded.
 
 mod deleted_names;
 mod plan;
 mod rows;
-mod span_trees;
+mod source_trees;
 mod spans;
 mod sum;
 
@@ -18,29 +18,31 @@ use std::sync::Arc;
 use clew_model::wire::WireError;
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::{Inspected, RollupResponse};
-use clew_rollup::{Rollup, RollupSelection, SERIES_MAX};
+use clew_rollup::{Rollup, RollupFormat, RollupOptions, RollupSelection};
 use clew_runtime::memory_budget;
 use futures::stream::{self, StreamExt};
 
 pub use self::deleted_names::{DELETED_NAME, DeletedNames};
-pub use self::plan::RollupPlan;
+pub(crate) use self::plan::decode_rollup_options;
+pub use self::plan::{RollupPlan, encode_rollup_options};
 pub use self::rows::IndexRollup;
 pub(crate) use self::rows::roll_up;
-pub(crate) use self::span_trees::find_span_trees;
-pub use self::span_trees::{SourceSpanTrees, count_span_trees};
+pub(crate) use self::source_trees::find_span_trees;
+pub use self::source_trees::{SourceSpanTrees, count_span_trees};
 pub use self::spans::count_trace;
 pub use self::sum::RollupSum;
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures};
 use crate::memory_size::traces_bytes;
 use crate::source::SpanSource;
-use crate::split::split_set::{decode_ids, encode_ids};
+use crate::split::fetch::FetchedTraces;
+use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
 /// A partial result.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PartialRollup {
     pub rollup: Rollup,
-    /// Traces in F that may count.
+    /// Split traces that may count.
     pub split: Vec<TraceId>,
     pub inspected: Inspected,
 }
@@ -51,16 +53,20 @@ impl PartialRollup {
         (self.rollup.bytes() + size_of_val::<[TraceId]>(&self.split)) as u64
     }
 
+    /// The caller [limits](Rollup::limit_cardinality) the sum once it is complete.
     pub fn merge(&mut self, other: PartialRollup) {
         self.rollup.merge(other.rollup);
-        self.rollup.bound(SERIES_MAX);
         self.split.extend(other.split);
         add_inspected(&mut self.inspected, &other.inspected);
     }
 
-    pub fn encode(&self) -> RollupResponse {
+    pub fn encode(&self, format: RollupFormat) -> RollupResponse {
+        let rollup = match format {
+            RollupFormat::Legacy => self.rollup.encode_legacy(&[1]),
+            RollupFormat::Current => self.rollup.encode(),
+        };
         RollupResponse {
-            rollup: self.rollup.encode(&[1]).into(),
+            rollup: rollup.into(),
             split_candidates: encode_ids(&self.split).into(),
             inspected: Some(self.inspected),
         }
@@ -71,7 +77,7 @@ impl PartialRollup {
     /// # Errors
     /// [`QueryError`] if the response is malformed.
     pub fn decode(response: &RollupResponse) -> Result<PartialRollup, QueryError> {
-        let rollup = Rollup::decode(&response.rollup, &RollupSelection::ALL);
+        let rollup = Rollup::decode(&response.rollup, &RollupSelection::STORED);
         Ok(PartialRollup {
             rollup: rollup
                 .map_err(|e| QueryError::bad_request("the response of a leaf", e.to_string()))?,
@@ -123,8 +129,46 @@ impl QueryEngine {
             }
         }
         drop(answers);
-        (rolled_up.rollup, rolled_up.inspected) = (sum.take(), meter.finish());
+        rolled_up.inspected = meter.finish();
+        rolled_up.rollup = self.tasks.compute(move || sum.take()).await?;
         Ok(LeafOutcome { response: rolled_up, failed: failures(sources, failed) })
+    }
+
+    /// Reads the span trees of the traces with these IDs.
+    ///
+    /// # Errors
+    /// [`QueryError::LimitExceeded`] if the limit on fetched bytes is exceeded. Sources that cannot be
+    /// read are reported in the outcome.
+    pub async fn span_trees(
+        &self,
+        sources: &[Arc<dyn SpanSource>],
+        ids: &[TraceId],
+        options: &RollupOptions,
+    ) -> Result<LeafOutcome<FetchedTraces>, QueryError> {
+        let ids: &SplitSet = &ids.iter().copied().collect();
+        let meter = QueryMeter::new(&self.limits, sources);
+        let (mut fetched, mut failed) = (FetchedTraces::default(), BTreeMap::new());
+        let (mut reservation, mut bytes) = (memory_budget::new_reservation(), 0);
+        let mut answers = stream::iter(0..sources.len())
+            .map(|at| async move { (at, sources[at].span_trees(ids, options).await) })
+            .buffer_unordered(self.limits.sources_at_once.max(1));
+        while let Some((at, answer)) = answers.next().await {
+            match answer {
+                Ok(found) => {
+                    bytes += found.bytes() as u64;
+                    fetched.skeletons.extend(found.trees);
+                    fetched.unjudged.extend(found.undecided);
+                }
+                Err(error) => drop(failed.insert(at, error.into_source_error()?)),
+            }
+            let limit = self.limits.fetched_bytes_max;
+            if bytes > limit {
+                return Err(QueryError::LimitExceeded { what: "bytes of traces", limit });
+            }
+            reservation.set(bytes).await?;
+        }
+        fetched.inspected = meter.finish();
+        Ok(LeafOutcome { response: fetched, failed: failures(sources, failed) })
     }
 
     /// Decodes the traces of a source for which its index is not sufficient, and adds them to the
@@ -151,7 +195,7 @@ impl QueryEngine {
         Ok(part)
     }
 
-    /// Counts whole, merged traces: the last step, for the traces in F that the root has gathered.
+    /// Counts whole, merged traces: the last step, for the split traces that the root has gathered.
     ///
     /// # Errors
     /// [`QueryError`] if a trace is damaged or a limit is exceeded.
@@ -188,6 +232,6 @@ pub(crate) fn count_traces(traces: &[Trace], plan: &RollupPlan) -> Result<Rollup
         count_trace(trace, &mut counter)?;
     }
     let mut rollup = counter.take();
-    rollup.bound(SERIES_MAX);
+    rollup.limit_cardinality();
     Ok(rollup)
 }

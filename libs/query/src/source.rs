@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use clew_block::RowSet;
 use clew_model::{Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::{FoundTrace, Piece};
+use clew_rollup::RollupOptions;
 use clew_traceql::plan::AttributeScope;
 use clew_traceql::value::Static;
 
@@ -98,8 +99,13 @@ pub trait SpanSource: Send + Sync {
     /// else can fail, the source may add its rollup to `sum` instead of returning it.
     async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError>;
 
-    /// The span trees of the traces with these IDs, for rollups.
-    async fn span_trees(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError>;
+    /// The span trees of the traces with these IDs. A source with a stored rollup follows the options of
+    /// that, so that these traces count like its others.
+    async fn span_trees(
+        &self,
+        ids: &SplitSet,
+        options: &RollupOptions,
+    ) -> Result<SourceSpanTrees, QueryError>;
 
     /// The traces with these ordinals in no particular order, each merged from all its spans here.
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError>;

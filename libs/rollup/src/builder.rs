@@ -3,7 +3,7 @@
 //! Names are numbers here, so the name of a service with a million spans is hashed only once.
 
 pub(crate) mod attributes;
-mod peer;
+pub(crate) mod peer;
 pub(crate) mod trace;
 
 use std::hash::{Hash, Hasher};

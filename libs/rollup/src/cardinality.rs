@@ -94,8 +94,11 @@ impl Rollup {
             });
         }
         for (family, position) in [(Operations, &[3]), (Calls, &[4])] {
-            for reduce in [dimensions::essential, dimensions::unknown] {
-                let limit = limits.dimensions_per_service;
+            // The results of the first step need room in the second.
+            for (reduce, factor) in
+                [dimensions::essential, dimensions::unknown].into_iter().zip([1, 2])
+            {
+                let limit = factor * limits.dimensions_per_service;
                 self.limit(family, Service, limit, names_at(position), |key, names| {
                     Some(reduce_dimensions(key, names, reduce))
                 });

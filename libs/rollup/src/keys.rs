@@ -163,7 +163,10 @@ impl SeriesKey {
         }
     }
 
-    fn from_series(series: &RollupSeries, number: impl FnMut(&Arc<str>) -> u32) -> SeriesKey {
+    pub(crate) fn from_series(
+        series: &RollupSeries,
+        number: impl FnMut(&Arc<str>) -> u32,
+    ) -> SeriesKey {
         let key =
             |shape, names: &[&Arc<str>]| SeriesKey::new(shape, names.iter().copied().map(number));
         match series {

@@ -40,6 +40,7 @@ mod subtract;
 pub use buckets::effective_threshold;
 pub use builder::RollupBuilder;
 pub use builder::attributes::{AttributeColumns, AttributeValue, RollupField, RollupResource};
+pub use builder::peer::PEER_ATTRIBUTES;
 pub use builder::trace::USER_SERVICE;
 pub use cardinality::{CardinalityLimits, ServiceOverflow};
 pub use codec::input::RollupDecodeError;
@@ -60,6 +61,6 @@ pub use series::{
 pub use span::{RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
 pub use span_trees::{LinkedSpan, SpanTrees};
 pub use stats::SeriesStats;
-pub use store::chunk::decode_chunks;
+pub use store::chunk::{decode_chunks, verify_chunks};
 pub use store::directory::{DIRECTORY_READ_BYTES, RollupDirectory};
 pub use store::writer::RollupWriter;

@@ -121,6 +121,14 @@ impl Rollup {
         Rollup { keys: self.keys.clone(), minutes, without_ids: self.without_ids }
     }
 
+    /// Replaces each series, and adds up those that become equal.
+    pub fn rename(&mut self, rename: impl Fn(&RollupSeries) -> RollupSeries) {
+        let mut renamed = Vec::from_iter(self.series().iter().map(rename)).into_iter();
+        self.remap(|_, names| {
+            Some(SeriesKey::from_series(&renamed.next()?, |name| names.intern(name.clone())))
+        });
+    }
+
     /// Number of pairs of a series and a minute.
     pub fn cell_count(&self) -> usize {
         self.minutes.values().map(SeriesCells::len).sum()

@@ -7,6 +7,7 @@ use std::time::Duration;
 use clew_config::hide_password;
 use clew_coordinator::{CoordinatorConfig, QueryConfig};
 use clew_model::{ErrorKind, TenantId};
+use clew_rollup::RollupOptions;
 use clew_ruler::{RemoteWriteConfig, RulerConfig, SloConfig};
 use clew_runtime::units::{AutoBytes, ByteSize, HumanDuration};
 use serde::{Deserialize, Serialize};
@@ -69,9 +70,13 @@ pub struct QuerierConfig {
     pub remote_write: RemoteWriteConfig,
     /// Service level objectives (SLOs) of the services that send spans.
     pub slo: SloConfig,
-    /// Whether IDs in span names are replaced in metrics. Copied from the setting of the ingester.
+    /// How spans are counted in rollups. This and the buckets come from other sections.
     #[serde(skip)]
-    pub replace_ids: bool,
+    pub rollups: RollupOptions,
+    #[serde(skip)]
+    pub span_buckets: Vec<Duration>,
+    #[serde(skip)]
+    pub call_buckets: Vec<Duration>,
 }
 
 /// Local disk for sections of blocks, below the cache in memory.
@@ -113,7 +118,9 @@ impl Default for QuerierConfig {
             trace_horizon: HumanDuration::seconds(3_600),
             remote_write: RemoteWriteConfig::default(),
             slo: SloConfig::default(),
-            replace_ids: false,
+            rollups: RollupOptions::DEFAULT,
+            span_buckets: Vec::new(),
+            call_buckets: Vec::new(),
         }
     }
 }
@@ -168,7 +175,9 @@ impl QuerierConfig {
             cache_bytes: self.cache_bytes,
             filter_cache_bytes: self.filter_cache_bytes,
             trace_horizon: self.trace_horizon,
-            replace_ids: self.replace_ids,
+            rollups: self.rollups.clone(),
+            span_buckets: self.span_buckets.clone(),
+            call_buckets: self.call_buckets.clone(),
         }
     }
 

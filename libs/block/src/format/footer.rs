@@ -83,11 +83,13 @@ pub enum SectionKind {
     /// The span trees that rollups need for traces that are probably split. Only flushed blocks
     /// have it.
     SpanTrees = 23,
+    /// The rollup in chunks that are read on their own. It replaces [`SectionKind::Rollup`].
+    PartitionedRollup = 24,
 }
 
 impl SectionKind {
     /// Every kind that this release knows.
-    pub const ALL: [SectionKind; 23] = [
+    pub const ALL: [SectionKind; 24] = [
         SectionKind::Pages,
         SectionKind::PageDirectory,
         SectionKind::Traces,
@@ -111,6 +113,7 @@ impl SectionKind {
         SectionKind::QuantizedDurations,
         SectionKind::SecondFilter,
         SectionKind::SpanTrees,
+        SectionKind::PartitionedRollup,
     ];
 
     /// The name of the section that a footer lists as `kind`, if this release knows it.
@@ -144,6 +147,7 @@ impl SectionKind {
             SectionKind::QuantizedDurations => "rough durations",
             SectionKind::SecondFilter => "second filter",
             SectionKind::SpanTrees => "skeletons",
+            SectionKind::PartitionedRollup => "partitioned rollup",
         }
     }
 }

@@ -228,7 +228,7 @@ impl TermStore {
             return *key;
         }
         let ordinal = to_u32(self.keys.len());
-        let names_peers = PEER_ATTRIBUTES.iter().any(|(key, _)| key.as_bytes() == name);
+        let names_peers = PEER_ATTRIBUTES.iter().any(|key| key.as_bytes() == name);
         self.keys.push(KeyEntry {
             scope,
             interns_all_values: scope == KeyScope::Intrinsic

@@ -9,10 +9,11 @@ use clew_model::otlp::view::status;
 use clew_model::trace::{ResourceRecord, RootRank, ScopeRecord};
 use clew_model::wire::put_varint;
 use clew_model::{TimeInterval, TraceId};
+use clew_rollup::{Rollup, RollupOptions};
 
 use super::narrow::NarrowColumns;
 use super::parents::{ParentResolver, PositionedSpan};
-use super::rollup::BlockRollupInput;
+use super::rollup::{BlockRollupInput, EncodedRollup};
 use super::{BlockMeta, BlockOptions, TraceFlags};
 use crate::columns::{ColumnRow, ParentLocation};
 use crate::encoding::codec::{Compressor, put_bytes, to_u32};
@@ -36,10 +37,9 @@ const SECTION_LEVEL: i32 = 3;
 /// Builds the sections of a block, trace by trace.
 pub(super) struct BlockAssembler {
     meta: BlockMeta,
-    has_rollup: bool,
-    replaces_ids: bool,
+    rollup_options: Option<RollupOptions>,
     /// A rollup that also has spans that are not in the block.
-    kept_rollup: Option<Vec<u8>>,
+    kept_rollup: Option<EncodedRollup>,
     removed: RemovedTraces,
     /// The ordinals of the traces whose span trees are stored.
     open: Vec<usize>,
@@ -67,8 +67,7 @@ impl BlockAssembler {
     ) -> Result<BlockAssembler, BlockError> {
         Ok(BlockAssembler {
             meta,
-            has_rollup: options.rollup,
-            replaces_ids: options.replace_ids,
+            rollup_options: options.rollup.clone(),
             kept_rollup: None,
             removed: RemovedTraces::default(),
             open: Vec::new(),
@@ -85,10 +84,17 @@ impl BlockAssembler {
         })
     }
 
-    /// Gives the block a rollup of spans between two times, whether they are in it or not.
-    pub(super) fn keep_rollup(&mut self, rollup: Vec<u8>, start: u64, end: u64) {
+    /// Gives the block a rollup of the spans in a period, whether they are in it or not.
+    pub(super) fn keep_rollup(
+        &mut self,
+        rollup: &Rollup,
+        steps: &[u32],
+        (start, end): (u64, u64),
+    ) -> Result<(), BlockError> {
         (self.min_start, self.max_end) = (self.min_start.min(start), self.max_end.max(end));
-        self.kept_rollup = Some(rollup);
+        let options = self.rollup_options.clone().unwrap_or_default();
+        self.kept_rollup = Some(EncodedRollup::new(rollup, options, steps)?);
+        Ok(())
     }
 
     /// Records the traces that sampling removed from the blocks that this one replaces.
@@ -308,16 +314,16 @@ impl BlockAssembler {
         }
         let PageSections { pages, columns, directory, shapes, entries } = self.pages.finish()?;
         let columns = Bytes::from(columns);
-        let of_block =
+        let input =
             BlockRollupInput { stores, resources, traces, pages: &entries, columns: &columns };
-        let rollup = if self.kept_rollup.is_some() {
-            self.kept_rollup
-        } else if self.has_rollup {
-            of_block.rollup(self.replaces_ids)?
-        } else {
-            None
+        let rollup = match (self.kept_rollup, &self.rollup_options) {
+            (None, Some(options)) => input.rollup(options)?,
+            (kept, _) => kept,
         };
-        let skeletons = of_block.span_trees(if rollup.is_some() { &self.open } else { &[] })?;
+        let span_trees = match &rollup {
+            Some(rollup) => input.span_trees(&self.open, &rollup.options)?,
+            None => None,
+        };
         let index = write_index(stores, resources, scopes, &entries)?;
         let IndexSections { dictionary, postings, locator, numbers, links, .. } = index;
         let mut out = SectionBuffer::default();
@@ -340,10 +346,14 @@ impl BlockAssembler {
         out.append_section(SectionKind::RowResources, SectionCodec::Raw, &narrow.resources)?;
         out.append_section(SectionKind::QuantizedDurations, SectionCodec::Raw, &narrow.durations)?;
         if let Some(rollup) = rollup {
-            out.append_section(SectionKind::Rollup, SectionCodec::Zstd, &rollup)?;
+            let (kind, codec) = match rollup.options.is_legacy() {
+                true => (SectionKind::Rollup, SectionCodec::Zstd),
+                false => (SectionKind::PartitionedRollup, SectionCodec::Raw),
+            };
+            out.append_section(kind, codec, &rollup.bytes)?;
         }
-        if let Some(skeletons) = skeletons {
-            out.append_section(SectionKind::SpanTrees, SectionCodec::Raw, &skeletons)?;
+        if let Some(span_trees) = span_trees {
+            out.append_section(SectionKind::SpanTrees, SectionCodec::Raw, &span_trees)?;
         }
         if !self.removed.is_empty() {
             out.append_section(

@@ -1,21 +1,20 @@
 //! The inputs of a block writer other than spans: options, block metadata and per-trace flags.
 
 use clew_model::TenantId;
+use clew_rollup::RollupOptions;
 
 use crate::format::compaction_meta::CompactionMeta;
 use crate::format::footer::BlockOrigin;
 
 /// How a block is written. The defaults are measured, see `docs/design/block-format.md`.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct BlockOptions {
     /// The zstd level of pages.
     pub page_level: i32,
     /// How many bytes the spans of a page should have, at most 16 MiB.
     pub page_bytes: usize,
-    /// Whether the block gets a rollup. Those of earlier writers have none.
-    pub rollup: bool,
-    /// Whether the rollup replaces IDs in span names with `*`.
-    pub replace_ids: bool,
+    /// How the rollup is counted, or `None` for a block without one.
+    pub rollup: Option<RollupOptions>,
     /// A flush stores the span trees of its open traces if they have at most this percentage of its
     /// spans. They take about 25 bytes per span.
     pub open_percent_max: u8,
@@ -26,8 +25,7 @@ impl Default for BlockOptions {
         BlockOptions {
             page_level: 1,
             page_bytes: 512 << 10,
-            rollup: true,
-            replace_ids: false,
+            rollup: Some(RollupOptions::DEFAULT),
             open_percent_max: 25,
         }
     }

@@ -1,50 +1,62 @@
-//! Computes the rollup and the skeletons of a block from its columns and from the terms of its
+//! Computes the rollup and the span trees of a block from its columns and from the terms of its
 //! index, so that no span is read again.
 
 use bytes::Bytes;
 use clew_model::trace::ResourceRecord;
 use clew_rollup::{
-    LinkedSpan, PEER_ATTRIBUTES, Rollup, RollupBuilder, RollupParent, RollupSelection, RollupSpan,
-    SERIES_MAX, ServiceId, SpanTrees, StringId, UninstrumentedPeer,
+    AttributeColumns, LinkedSpan, Rollup, RollupBuilder, RollupField, RollupOptions, RollupParent,
+    RollupResource, RollupSelection, RollupSpan, RollupWriter, ServiceSet, SpanTrees, StringId,
 };
+use clew_traceql::Static;
 
-use super::assemble::BlockAssembler;
-use super::{BlockMeta, BlockOptions};
-use crate::columns::{self, ColumnChunk, ColumnRow, UnpackedRows};
+use crate::columns::{ColumnChunk, ColumnRow, ParentLocation, UnpackedRows};
 use crate::error::BlockError;
 use crate::format::records::RecordInterner;
 use crate::format::trace_table::TraceTableInput;
 use crate::index::MappedTermStore;
 use crate::page::PageEntry;
 use crate::term::store::{KeyEntry, TermStore};
-use crate::term::{KeyScope, STRING_BYTES_MAX, code, intrinsic};
+use crate::term::{
+    DecodedTerm, KeyScope, SENDER_WEIGHT, STRING_BYTES_MAX, code, decode, intrinsic,
+};
 
-/// With more figures than this, which take as many hundred bytes of memory, a block has no rollup
-/// and is counted whenever somebody asks. That takes spans of several days.
-const FIGURES_MAX: usize = 1 << 20;
+/// At most this many cells are in memory, at a few hundred bytes each. If there are more, the
+/// services are counted in several passes.
+const CELLS_MAX: usize = 1 << 20;
 
-/// The minutes that count as one: as they are, by the hour, and by the day.
+/// The builder is emptied at this size, so that a service with too many names is limited early.
+const BUILDER_CELLS_MAX: usize = CELLS_MAX / 2;
+
+/// If a partition is still too large, the block has no rollup, and queries count its spans.
+const PARTITIONS_MAX: u32 = 64;
+
+/// The minutes in a cell: rollups are stored by minute, by hour and by day.
 pub(super) const STEPS: [u32; 3] = [1, 60, 24 * 60];
 
-/// The same where a rollup is all that is left.
-const STEPS_ALONE: [u32; 2] = [60, 24 * 60];
-
-/// Writes a block that has a rollup and no spans: what stays of spans between two times, in
-/// nanoseconds since the epoch, when they go.
-///
-/// # Errors
-/// [`BlockError::Engine`] when the index or the compressor fails.
-pub fn write_rollup(
-    rollup: &Rollup,
-    (start, end): (u64, u64),
-    meta: BlockMeta,
-) -> Result<Vec<u8>, BlockError> {
-    let mut assembler = BlockAssembler::new(&BlockOptions::default(), meta, 0)?;
-    assembler.keep_rollup(rollup.encode(&STEPS_ALONE), start, end);
-    assembler.finish(&[])
+/// The content of a block's rollup section.
+pub(super) struct EncodedRollup {
+    pub(super) bytes: Vec<u8>,
+    pub(super) options: RollupOptions,
 }
 
-/// What a block is made of.
+impl EncodedRollup {
+    pub(super) fn new(
+        rollup: &Rollup,
+        options: RollupOptions,
+        steps: &[u32],
+    ) -> Result<EncodedRollup, BlockError> {
+        if options.is_legacy() {
+            return Ok(EncodedRollup { bytes: rollup.encode_legacy(steps), options });
+        }
+        let options = RollupOptions { replace_ids: rollup.is_without_ids(), ..options };
+        let mut writer =
+            RollupWriter::new(options.clone(), steps).map_err(BlockError::engine("compression"))?;
+        writer.add(rollup).map_err(BlockError::engine("compression"))?;
+        Ok(EncodedRollup { bytes: writer.finish(), options })
+    }
+}
+
+/// The parts of a block from which its rollup is computed.
 pub(super) struct BlockRollupInput<'a> {
     pub(super) stores: &'a [MappedTermStore<'a>],
     pub(super) resources: &'a RecordInterner<ResourceRecord>,
@@ -54,12 +66,12 @@ pub(super) struct BlockRollupInput<'a> {
     pub(super) columns: &'a Bytes,
 }
 
-/// What is known of rows beside their columns, an entry for each.
-struct RowNames {
-    services: Vec<ServiceId>,
+/// What rollups need of the rows, apart from their columns.
+struct RowValues {
+    /// By the ordinal of the resource.
+    resources: Vec<RollupResource>,
     names: Vec<StringId>,
-    /// Empty if no span has an attribute that names one.
-    peers: Vec<Option<UninstrumentedPeer>>,
+    attributes: AttributeColumns,
 }
 
 /// The ID of a span, and that of its parent if that is elsewhere.
@@ -75,67 +87,155 @@ struct UnpackedPage {
 }
 
 impl BlockRollupInput<'_> {
-    /// The content of the section; `None` if there is no span, or too many figures.
-    pub(super) fn rollup(&self, replaces_ids: bool) -> Result<Option<Vec<u8>>, BlockError> {
-        let mut counter = RollupBuilder::new(RollupSelection::ALL).replacing_ids(replaces_ids);
-        let names = self.names(&mut counter);
-        self.visit_traces(&names, 0..self.traces.len(), |_, spans, _| {
-            counter.add_trace(spans);
-            counter.len() <= FIGURES_MAX
-        })?;
-        if counter.len() > FIGURES_MAX {
-            return Ok(None);
+    /// `None` if there are no spans, or too many cells.
+    pub(super) fn rollup(
+        &self,
+        options: &RollupOptions,
+    ) -> Result<Option<EncodedRollup>, BlockError> {
+        let mut options = options.clone();
+        options.dimensions.retain(|name| self.has_terms_for(name));
+        let traces = match self.count(&options, ServiceSet::All)? {
+            Ok(rollup) if rollup.is_empty() => return Ok(None),
+            Ok(rollup) => return EncodedRollup::new(&rollup, options, &STEPS).map(Some),
+            Err(_) if options.is_legacy() => return Ok(None),
+            Err(traces) => traces,
+        };
+        let estimate = u32::try_from(self.traces.len() / traces.max(1)).unwrap_or(u32::MAX);
+        let mut partitions = estimate.saturating_add(1).min(PARTITIONS_MAX).next_power_of_two();
+        while partitions <= PARTITIONS_MAX {
+            if let Some(bytes) = self.write_partitions(&options, partitions)? {
+                return Ok(Some(EncodedRollup { bytes, options }));
+            }
+            partitions *= 2;
         }
-        let mut rollup = counter.take();
-        rollup.bound(SERIES_MAX);
-        Ok((!rollup.is_empty()).then(|| rollup.encode(&STEPS)))
+        Ok(None)
     }
 
-    /// The section with the skeletons of some traces, or `None` if there are none. Unlike the
+    /// Whether all values of a span attribute are terms. Of one with very many, the index only has
+    /// hashes, and it would not make a useful dimension.
+    fn has_terms_for(&self, attribute: &str) -> bool {
+        let mut keys =
+            self.stores.iter().filter_map(|store| find_key(store, KeyScope::Span, attribute));
+        keys.all(|key| {
+            [&key.rare_texts, &key.rare_ints, &key.rare_floats]
+                .iter()
+                .all(|rare| rare.rows.is_empty())
+        })
+    }
+
+    /// `None` if a partition has too many cells.
+    fn write_partitions(
+        &self,
+        options: &RollupOptions,
+        partitions: u32,
+    ) -> Result<Option<Vec<u8>>, BlockError> {
+        let failed = BlockError::engine("compression");
+        let mut writer = RollupWriter::new(options.clone(), &STEPS).map_err(&failed)?;
+        for number in 0..partitions {
+            let Ok(rollup) = self.count(options, ServiceSet::partition(number, partitions))? else {
+                return Ok(None);
+            };
+            writer.add(&rollup).map_err(&failed)?;
+        }
+        Ok(Some(writer.finish()))
+    }
+
+    /// The rollup of some services, or the number of traces after which it had too many cells.
+    fn count(
+        &self,
+        options: &RollupOptions,
+        services: ServiceSet,
+    ) -> Result<Result<Rollup, usize>, BlockError> {
+        let selection = RollupSelection { services, ..RollupSelection::STORED };
+        let mut builder = RollupBuilder::new(selection).with_options(options.clone());
+        let rows = self.read_rows(&mut builder);
+        let (mut sum, mut traces, mut fits) = (Rollup::default(), 0, true);
+        self.visit_traces(&rows, &mut builder, 0..self.traces.len(), |builder, _, spans, _| {
+            builder.add_trace(spans);
+            traces += 1;
+            if builder.len() > BUILDER_CELLS_MAX {
+                sum.merge(builder.take());
+                sum.limit_cardinality();
+                fits = sum.cell_count() <= CELLS_MAX;
+            }
+            fits
+        })?;
+        if !fits {
+            return Ok(Err(traces));
+        }
+        sum.merge(builder.take());
+        sum.limit_cardinality();
+        Ok(Ok(sum))
+    }
+
+    /// The section with the span trees of some traces, or `None` if there are none. Unlike the
     /// rollup, they always keep the IDs in names.
-    pub(super) fn span_trees(&self, ordinals: &[usize]) -> Result<Option<Vec<u8>>, BlockError> {
+    pub(super) fn span_trees(
+        &self,
+        ordinals: &[usize],
+        options: &RollupOptions,
+    ) -> Result<Option<Vec<u8>>, BlockError> {
         if ordinals.is_empty() {
             return Ok(None);
         }
-        let (mut counter, mut traces) = (RollupBuilder::new(RollupSelection::ALL), Vec::new());
-        let names = self.names(&mut counter);
-        self.visit_traces(&names, ordinals.iter().copied(), |trace, spans, links| {
-            let linked = |(span, (id, parent_id)): (&RollupSpan, &SpanIdPair)| LinkedSpan {
-                span: RollupSpan { peer: span.peer.filter(|_| span.is_call()), ..*span },
-                id: *id,
-                parent_id: *parent_id,
-            };
-            traces.push((trace.id, spans.iter().zip(links).map(linked).collect()));
-            true
-        })?;
-        Ok(Some(SpanTrees::new(counter, traces).encode()))
+        let options = RollupOptions { replace_ids: false, ..options.clone() };
+        let mut builder = RollupBuilder::new(RollupSelection::STORED).with_options(options);
+        let (rows, mut traces) = (self.read_rows(&mut builder), Vec::new());
+        self.visit_traces(
+            &rows,
+            &mut builder,
+            ordinals.iter().copied(),
+            |_, trace, spans, ids| {
+                let linked = |(span, (id, parent_id)): (&RollupSpan, &SpanIdPair)| LinkedSpan {
+                    span: *span,
+                    id: *id,
+                    parent_id: *parent_id,
+                };
+                traces.push((trace.id, spans.iter().zip(ids).map(linked).collect()));
+                true
+            },
+        )?;
+        Ok(Some(SpanTrees::new(builder, traces).encode()))
     }
 
     /// Visits the spans of traces, given by ascending ordinals, as long as `visit` returns true.
     fn visit_traces(
         &self,
-        names: &RowNames,
+        rows: &RowValues,
+        builder: &mut RollupBuilder,
         ordinals: impl Iterator<Item = usize>,
-        mut visit: impl FnMut(&TraceTableInput, &[RollupSpan], &[SpanIdPair]) -> bool,
+        mut visit: impl FnMut(
+            &mut RollupBuilder,
+            &TraceTableInput,
+            &[RollupSpan],
+            &[SpanIdPair],
+        ) -> bool,
     ) -> Result<(), BlockError> {
-        let (mut spans, mut links, mut page) = (Vec::new(), Vec::new(), UnpackedPage::default());
+        let (mut spans, mut ids, mut page) = (Vec::new(), Vec::new(), UnpackedPage::default());
         let (mut next, mut first_row) = (0, 0);
         for ordinal in ordinals {
             first_row += self.traces[next..ordinal].iter().map(|trace| trace.spans).sum::<u32>();
             let trace = &self.traces[ordinal];
             next = ordinal;
             spans.clear();
-            links.clear();
+            ids.clear();
             for row in first_row..first_row + trace.spans {
                 if row >= page.end {
                     self.unpack(row, &mut page)?;
                 }
                 let Some(columns) = page.rows.row(row) else { break };
-                spans.push(names.span(row, &columns, trace.start, first_row, page.span_bytes));
+                spans.push(rows.span(
+                    builder,
+                    row,
+                    &columns,
+                    trace.start,
+                    first_row,
+                    page.span_bytes,
+                ));
                 let parent_id = columns.absent_parent.map_or(0, u64::from_be_bytes);
-                links.push((u64::from_be_bytes(columns.span_id), parent_id));
+                ids.push((u64::from_be_bytes(columns.span_id), parent_id));
             }
-            if !visit(trace, &spans, &links) {
+            if !visit(builder, trace, &spans, &ids) {
                 break;
             }
         }
@@ -156,92 +256,111 @@ impl BlockRollupInput<'_> {
         Ok(())
     }
 
-    fn names(&self, counter: &mut RollupBuilder) -> RowNames {
+    fn read_rows(&self, builder: &mut RollupBuilder) -> RowValues {
         let rows = self.traces.iter().map(|trace| trace.spans as usize).sum();
         let records = self.resources.entries().iter();
-        let services = records.map(|entry| counter.service_of_resource(&entry.record.bytes));
-        let services = services.collect();
-        let mut names = vec![counter.intern_text(""); rows];
+        let resources = records.map(|entry| builder.resource(&entry.record.bytes)).collect();
+        let (mut names, mut attributes) =
+            (vec![builder.intern_text(""); rows], AttributeColumns::new(rows));
+        let fields = builder.fields();
         for store in self.stores {
-            let Some(key) = store.terms.keys().get(intrinsic::NAME as usize) else { continue };
-            let number = |text: &str| counter.operation(text);
-            for_each_text(store, key, number, |row, name| names[row] = name);
-        }
-        let mut peers = Vec::new();
-        // What comes first in the list has the last word.
-        for (key, connection) in PEER_ATTRIBUTES.into_iter().rev() {
-            for store in self.stores {
-                let Some(key) = store.terms.find_key(KeyScope::Span, key.as_bytes()) else {
-                    continue;
-                };
-                peers.resize(rows, None);
-                let key = &store.terms.keys()[key as usize];
-                for_each_text(
-                    store,
-                    key,
-                    |text| counter.intern_text(text),
-                    |row, name| {
-                        peers[row] = Some(UninstrumentedPeer { connection, name });
-                    },
-                );
+            let name_terms = store.terms.keys().get(intrinsic::NAME as usize).map(|key| &key.terms);
+            for term in name_terms.into_iter().flatten() {
+                if let Some(text) = term_text(store.terms, *term) {
+                    let name = builder.operation(text);
+                    term_rows(store, *term).for_each(|row| names[row] = name);
+                }
             }
+            fields.iter().for_each(|field| read_field(store, field, builder, &mut attributes));
         }
-        RowNames { services, names, peers }
+        RowValues { resources, names, attributes }
     }
 }
 
-impl RowNames {
+impl RowValues {
+    #[inline]
     fn span(
         &self,
+        builder: &mut RollupBuilder,
         row: u32,
         columns: &ColumnRow,
         trace_start: u64,
         first_row: u32,
         bytes: u64,
     ) -> RollupSpan {
-        let at = row as usize;
-        RollupSpan {
-            service: self.services[columns.resource as usize],
-            name: self.names[at],
+        let resource = self.resources[columns.resource as usize];
+        let mut span = RollupSpan {
+            service: resource.service,
+            name: self.names[row as usize],
             kind: columns.kind,
             status: columns.status,
             start: trace_start.saturating_add(columns.start_in_trace),
             nanos: columns.duration,
             bytes,
             parent: match columns.parent {
-                columns::ParentLocation::Root => RollupParent::Root,
-                columns::ParentLocation::Elsewhere => RollupParent::Missing,
-                columns::ParentLocation::Row(parent) => {
-                    RollupParent::Span(parent.wrapping_sub(first_row))
-                }
+                ParentLocation::Root => RollupParent::Root,
+                ParentLocation::Elsewhere => RollupParent::Missing,
+                ParentLocation::Row(parent) => RollupParent::Span(parent.wrapping_sub(first_row)),
             },
-            peer: self.peers.get(at).copied().flatten(),
+            peer: None,
+            dimensions: None,
+        };
+        builder.complete_span(&mut span, resource, &self.attributes, row as usize);
+        span
+    }
+}
+
+fn find_key<'a>(store: &MappedTermStore<'a>, scope: KeyScope, name: &str) -> Option<&'a KeyEntry> {
+    store.terms.keys().get(store.terms.find_key(scope, name.as_bytes())? as usize)
+}
+
+fn read_field(
+    store: &MappedTermStore<'_>,
+    field: &RollupField,
+    builder: &mut RollupBuilder,
+    attributes: &mut AttributeColumns,
+) {
+    let key = match &field.attribute {
+        Some(name) => find_key(store, KeyScope::Span, name),
+        None => find_key(store, KeyScope::Intrinsic, SENDER_WEIGHT),
+    };
+    let Some(key) = key else { return };
+    for term in &key.terms {
+        let entry = store.terms.term(*term);
+        let text = term_text(store.terms, *term).map(Static::string);
+        let value = text.or_else(|| scalar(entry.code, store.terms.value(entry)));
+        if let Some(value) = builder.attribute_value(field, value.as_ref()) {
+            term_rows(store, *term).for_each(|row| attributes.set(field, row, value, builder));
+        }
+    }
+    // A weight attribute may have so many values that they are not terms.
+    for (code, rare) in [(code::INT, &key.rare_ints), (code::FLOAT, &key.rare_floats)] {
+        for (row, number) in rare.rows.iter().zip(&rare.values) {
+            let row = store.block_row(*row).filter(|_| *row < store.rows_max);
+            let value =
+                builder.attribute_value(field, scalar(code, &number.to_be_bytes()).as_ref());
+            if let Some((row, value)) = row.zip(value) {
+                attributes.set(field, row as usize, value, builder);
+            }
         }
     }
 }
 
-/// Calls `visit` with every row of the block that has a text under a key, and the `number` of the
-/// text; the least text last, if a row has several. Empty ones are left out.
-fn for_each_text(
-    store: &MappedTermStore<'_>,
-    key: &KeyEntry,
-    mut number: impl FnMut(&str) -> StringId,
-    mut visit: impl FnMut(usize, StringId),
-) {
-    let text = |term: &u32| Some((term_text(store.terms, *term)?, *term));
-    let mut texts: Vec<(&str, u32)> = key.terms.iter().filter_map(text).collect();
-    if key.repeated {
-        texts.sort_unstable();
-        texts.reverse();
-    }
-    for (text, term) in texts.into_iter().filter(|(text, _)| !text.is_empty()) {
-        let text = number(text);
-        let rows = store.terms.term(term).rows(store.rows_max).iter();
-        rows.filter_map(|row| store.block_row(*row)).for_each(|row| visit(row as usize, text));
+/// The rows of the block that have a term.
+fn term_rows<'a>(store: &'a MappedTermStore<'_>, term: u32) -> impl Iterator<Item = usize> + 'a {
+    let rows = store.terms.term(term).rows(store.rows_max).iter();
+    rows.filter_map(|row| store.block_row(*row)).map(|row| row as usize)
+}
+
+/// The value of a term, unless it is an element of an array.
+fn scalar(code: u8, bytes: &[u8]) -> Option<Static> {
+    match decode(code, bytes) {
+        Some(DecodedTerm::Value(value)) if code & code::ARRAY == 0 => Some(value),
+        _ => None,
     }
 }
 
-/// The text that a term stands for, or its beginning.
+/// The string of a term, or its beginning if it is long.
 fn term_text(store: &TermStore, term: u32) -> Option<&str> {
     let entry = store.term(term);
     let value = store.value(entry);

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clew_block::{BlockOptions, ParentLocation, SpanTable, TablePrefix, write_block};
 use clew_model::trace::Trace;
-use clew_rollup::{Rollup, RollupBuilder, RollupSelection, RollupSeries, SpanTrees};
+use clew_rollup::{Rollup, RollupBuilder, RollupOptions, RollupSelection, RollupSeries, SpanTrees};
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::{SpanStatus, Static};
 
@@ -86,7 +86,12 @@ fn write_golden_block() -> Vec<u8> {
     table.push(&traces_data(&small_batches())).unwrap();
     table.mark_split(1);
     let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
-    write_block(&rows, &BlockOptions { open_percent_max: 100, ..OPTIONS }, meta()).unwrap()
+    write_block(
+        &rows,
+        &BlockOptions { open_percent_max: 100, rollup: Some(rollup), ..OPTIONS },
+        meta(),
+    )
+    .unwrap()
 }
 
 #[test]
@@ -117,8 +122,7 @@ fn section(golden: &'static [u8], range: Option<Range<u64>>) -> Bytes {
 
 fn read_rollup(golden: &'static [u8]) -> Rollup {
     let block = open(&Bytes::from_static(golden)).unwrap().block;
-    let stored = block.rollup(&section(golden, block.rollup_range())).unwrap();
-    Rollup::decode(&stored, &RollupSelection::ALL).unwrap()
+    block.read_rollup(&section(golden, block.rollup_range()), &RollupSelection::ALL).unwrap().0
 }
 
 #[test]
@@ -135,10 +139,11 @@ fn stored_span_trees_give_the_same_rollup_as_spans() {
     let stored = block.read_span_trees(&section(GOLDEN[7], block.span_trees_range())).unwrap();
     let span_trees = Arc::new(SpanTrees::decode(&stored).unwrap());
     assert!(span_trees.ids().eq(block.split_ids().ids()));
-    let mut builder = RollupBuilder::new(RollupSelection::ALL);
+    let mut builder =
+        RollupBuilder::new(RollupSelection::ALL).with_options(RollupOptions::legacy(false));
     assert_eq!(builder.add_span_trees(&[span_trees], |_| true), []);
     let mut rest = read_rollup(GOLDEN[7]);
-    rest.subtract(&builder.take());
+    rest.subtract(builder.take());
     let spans = rest.minutes().flat_map(|(_, series)| series).filter_map(|(series, stats)| {
         let RollupSeries::Operation { name, .. } = series else { return None };
         Some((&**name, stats.count))

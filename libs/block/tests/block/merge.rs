@@ -18,8 +18,7 @@ use crate::spans::{Batch, batches, traces_data};
 const WIDE: BlockOptions = BlockOptions {
     page_level: 1,
     page_bytes: 6_000,
-    rollup: true,
-    replace_ids: false,
+    rollup: Some(clew_rollup::RollupOptions::DEFAULT),
     open_percent_max: 0,
 };
 

@@ -25,8 +25,7 @@ use crate::spans::{Batch, batches, traces_data};
 pub(crate) const OPTIONS: BlockOptions = BlockOptions {
     page_level: 1,
     page_bytes: 700,
-    rollup: true,
-    replace_ids: false,
+    rollup: Some(clew_rollup::RollupOptions::DEFAULT),
     open_percent_max: 0,
 };
 

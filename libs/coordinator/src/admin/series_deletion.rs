@@ -9,17 +9,16 @@ use std::collections::BTreeSet;
 use clew_catalog::{DeleteSeries, FeatureLevel};
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_query::DeletedNames;
-use clew_rollup::{FamilySet, PEER_ATTRIBUTES, RollupSelection, RollupSeries, TEXT_BYTES_MAX};
+use clew_rollup::{
+    DEFAULT_DIMENSIONS, FamilySet, PEER_ATTRIBUTES, RollupOptions, RollupSelection, RollupSeries,
+    TEXT_BYTES_MAX,
+};
 use clew_runtime::ServiceError;
-use clew_traceql::Static;
+use clew_traceql::{FieldRef, Static};
 
 use super::deletion::{BATCH_TRACES, DeletionResult, RESPONSE_IDS_MAX, require_complete};
 use crate::coordinator::QueryCoordinator;
 use crate::request::{DeletionRequest, SearchRequest};
-
-/// Selects every series, with as few cells as possible.
-const ALL_SERIES: RollupSelection =
-    RollupSelection { step: 24 * 60, histograms: FamilySet::NONE, ..RollupSelection::ALL };
 
 /// What [`clew_rollup::without_ids`] replaces with `*`, and `*` itself, as a regular expression.
 const ID_PATTERN: &str = r"(?:\*|[0-9]+|(?:[A-Za-z-]*[0-9]){4}[0-9A-Za-z-]*|[0-9A-Fa-f-]{8,})";
@@ -102,12 +101,19 @@ impl QueryCoordinator {
         names: &[String],
     ) -> Result<SeriesCount, ServiceError> {
         let names: DeletedNames = names.iter().map(|name| DeletedNames::hash_name(name)).collect();
-        let found = self.rollups(std::slice::from_ref(tenant), &ALL_SERIES).await?;
+        let all_series = RollupSelection {
+            step: 24 * 60,
+            histograms: FamilySet::NONE,
+            dimensions: None,
+            ..RollupSelection::ALL
+        };
+        let found = self.rollups(std::slice::from_ref(tenant), &all_series).await?;
         require_complete(&found.missing)?;
         let all = found.value.rollup.series();
         Ok(SeriesCount {
             count: all.iter().filter(|series| names.matches(series, false)).count(),
-            is_lower_bound: all.iter().any(|series| matches!(series, RollupSeries::Other(_))),
+            is_lower_bound: all.iter().any(|series| matches!(series, RollupSeries::Other(_)))
+                || !found.value.rollup.overflowing_services().is_empty(),
         })
     }
 
@@ -119,7 +125,7 @@ impl QueryCoordinator {
     ) -> Result<Vec<TraceId>, ServiceError> {
         let mut ids = BTreeSet::new();
         for name in names {
-            let query = query_for_name(name, self.config.replace_ids);
+            let query = query_for_name(name, &self.config.rollups);
             ids.extend(
                 self.find_all(tenant, &SearchRequest { query, ..SearchRequest::default() }).await?,
             );
@@ -132,7 +138,7 @@ impl QueryCoordinator {
 }
 
 /// A TraceQL query for the spans that can bring a name into a rollup.
-fn query_for_name(name: &str, replaces_ids: bool) -> String {
+fn query_for_name(name: &str, options: &RollupOptions) -> String {
     let name = DeletedNames::truncate_name(name);
     // Rollups truncate a longer name before the first character that does not fit completely.
     let rest = match TEXT_BYTES_MAX - name.len() {
@@ -157,10 +163,15 @@ fn query_for_name(name: &str, replaces_ids: bool) -> String {
         format!("{field} =~ {}", Static::string(&(pattern + rest)))
     };
     let mut conditions = vec![
-        condition("name", replaces_ids && name.contains('*')),
+        condition("name", options.replace_ids && name.contains('*')),
         condition("resource.service.name", false),
         condition("resource.service.namespace", false),
     ];
-    conditions.extend(PEER_ATTRIBUTES.map(|(key, _)| condition(&format!("span.{key}"), false)));
+    conditions.extend(PEER_ATTRIBUTES.map(|key| condition(&format!("span.{key}"), false)));
+    let dimensions =
+        DEFAULT_DIMENSIONS.into_iter().chain(options.dimensions.iter().map(|key| &**key));
+    conditions.extend(
+        dimensions.map(|key| condition(&FieldRef::attribute(None, key).to_string(), false)),
+    );
     format!("{{ {} }}", conditions.join(" || "))
 }

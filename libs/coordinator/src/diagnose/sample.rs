@@ -7,7 +7,7 @@ use std::ops::Range;
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_query::{PartialRollup, RollupPlan};
-use clew_rollup::{MINUTE_NANOS, Minute, Rollup, RollupSelection};
+use clew_rollup::{MINUTE_NANOS, Minute, Rollup, RollupOptions, RollupSelection};
 use clew_runtime::ServiceError;
 use futures::future::try_join_all;
 
@@ -54,7 +54,8 @@ impl<'a> TraceSampler<'a> {
         query: &'a str,
         minutes: Range<Minute>,
     ) -> TraceSampler<'a> {
-        let plan = RollupPlan::new(RollupSelection { minutes, ..RollupSelection::ALL });
+        let plan = RollupPlan::new(RollupSelection { minutes, ..RollupSelection::ALL })
+            .with_options(RollupOptions { replace_ids: false, ..coordinator.rollup_options() });
         TraceSampler {
             coordinator,
             tenants,

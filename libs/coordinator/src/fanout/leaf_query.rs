@@ -13,6 +13,7 @@ use clew_query::{
     FetchedTraces, LeafOutcome, MetricsPlan, PartialMetrics, PartialRollup, QueryEngine,
     QueryError, RollupPlan, SearchPlan, SpanSource, decode_ids, encode_ids,
 };
+use clew_rollup::RollupOptions;
 use clew_runtime::ServiceError;
 
 use crate::error::to_service_error;
@@ -66,7 +67,7 @@ pub(crate) enum FetchDetail<'a> {
     /// The partial matches of a search.
     PartialMatches(SearchLeafQuery<'a>),
     /// Span trees, from which rollups are computed.
-    SpanTrees,
+    SpanTrees(&'a RollupOptions),
 }
 
 /// Lists attribute names.
@@ -120,7 +121,11 @@ impl LeafQuery for FetchLeafQuery<'_> {
                 FetchDetail::PartialMatches(search) => Some(search.request.clone()),
                 _ => None,
             },
-            skeletons: matches!(self.detail, FetchDetail::SpanTrees),
+            skeletons: matches!(self.detail, FetchDetail::SpanTrees(_)),
+            rollup_options: match self.detail {
+                FetchDetail::SpanTrees(options) => clew_query::encode_rollup_options(options),
+                _ => bytes::Bytes::new(),
+            },
         })
     }
 
@@ -138,7 +143,7 @@ impl LeafQuery for FetchLeafQuery<'_> {
             FetchDetail::PartialMatches(search) => {
                 engine.partial_matches(sources, search.plan, self.ids).await
             }
-            FetchDetail::SpanTrees => engine.span_trees(sources, self.ids).await,
+            FetchDetail::SpanTrees(options) => engine.span_trees(sources, self.ids, options).await,
             FetchDetail::Spans => engine.fetch_traces(sources, self.ids).await,
         }
     }

@@ -118,8 +118,10 @@ impl SplitRollupRun<'_> {
         missing: &mut MissingSources,
     ) -> Result<ReadStep<PartialRollup>, ServiceError> {
         let SplitRollupRun { root, snapshot, range, last, plan } = self;
-        let (wanted, mut lacks) =
-            (FetchLeafQuery { ids, detail: FetchDetail::SpanTrees }, MissingSources::default());
+        let (wanted, mut lacks) = (
+            FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(plan.options()) },
+            MissingSources::default(),
+        );
         let found = match root.gather_fragments(snapshot, wanted, range, last, &mut lacks).await {
             Ok(ReadStep::Done(found)) => found,
             Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
@@ -183,7 +185,7 @@ impl QueryCoordinator {
         tenants: &[TenantId],
         wanted: &RollupSelection,
     ) -> Result<PartialResult<TenantRollups>, ServiceError> {
-        let plan = RollupPlan::new(wanted.clone()).replacing_ids(self.config.replace_ids);
+        let plan = RollupPlan::new(wanted.clone()).with_options(self.rollup_options());
         let clew_query::TimeRange { start, end } = plan.range();
         let rolling_up = RollupRead { plan, range: RequestRange { start, end } };
         let (of_tenants, missing) = self.run(tenants, &rolling_up).await?;

@@ -114,7 +114,17 @@ fn simulate_minute(
                     false,
                 );
                 let (connection, side) = (ConnectionType::Direct, CallSide::Client);
-                count(RollupSeries::Call { client, server, connection, side }, gap + own, fails);
+                count(
+                    RollupSeries::Call {
+                        client,
+                        server,
+                        connection,
+                        side,
+                        detail: Default::default(),
+                    },
+                    gap + own,
+                    fails,
+                );
             }
         }
         let own = RollupSeries::Own {

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use clew_block::{BlockError, RowColumns, RowSet, StepGrid};
 use clew_model::otlp::round_weight;
-use clew_model::trace::SERVICE_NAME;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::MetricsRequest;
-use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupSelection, SeriesFamily};
+use clew_rollup::{
+    FamilySet, MINUTE_NANOS, Minute, RollupFilter, RollupOptions, RollupSelection, SeriesFamily,
+};
 use clew_traceql::ast::{MetricsExpr, MetricsFunction, MetricsQuery, QueryBody};
 use clew_traceql::eval::SpanExpression;
 use clew_traceql::plan::{AttributeScope, Intrinsic};
@@ -74,7 +75,7 @@ struct CompiledMetricsQuery {
     measured: Option<MetricsField>,
     selected: Option<CompareSelection>,
     /// The part of a block's rollup that answers the query, if one does.
-    rollup_selection: Option<RollupSelection>,
+    rollup_selection: Option<(RollupSelection, RollupFilter)>,
     /// Whether the filter is just `status = error`.
     selects_errors: bool,
     grid: StepGrid,
@@ -186,7 +187,11 @@ impl MetricsPlan {
 
     /// The part of a block's rollup that answers the query, if one does.
     pub(crate) fn rollup_selection(&self) -> Option<&RollupSelection> {
-        self.compiled.rollup_selection.as_ref()
+        self.compiled.rollup_selection.as_ref().map(|(selection, _)| selection)
+    }
+
+    pub(super) fn rollup_filter(&self) -> Option<&RollupFilter> {
+        self.compiled.rollup_selection.as_ref().map(|(_, filter)| filter)
     }
 
     pub(super) fn selects_errors(&self) -> bool {
@@ -419,7 +424,7 @@ fn select_rollup(
     by: &[FieldRef],
     function: &MetricsFunction,
     grid: StepGrid,
-) -> Option<RollupSelection> {
+) -> Option<(RollupSelection, RollupFilter)> {
     let counts = matches!(function, MetricsFunction::Rate | MetricsFunction::CountOverTime);
     let is_rollup_field =
         filter?.fields().iter().all(is_rollup_field) && by.iter().all(is_rollup_field);
@@ -431,23 +436,23 @@ fn select_rollup(
         return None;
     }
     let minute = |nanos: u64| Minute::try_from(nanos / MINUTE_NANOS).unwrap_or(Minute::MAX);
-    Some(RollupSelection {
+    let filter = RollupFilter::new(filter?);
+    let mut selection = RollupSelection {
         minutes: minute(grid.after())..minute(grid.until()),
         step: if fits(HOUR) { HOUR } else { 1 },
         families: FamilySet::from_slice(&[SeriesFamily::Operations]),
         histograms: FamilySet::NONE,
-    })
+        services: filter.services(),
+        names: false,
+        ..RollupSelection::ALL
+    };
+    filter.add_fields_to(&mut selection);
+    by.iter().for_each(|field| selection.add_field(field));
+    Some((selection, filter))
 }
 
-/// Whether rollups have this field.
+/// Whether all rollups have this field exactly. Durations are only known by their buckets.
 fn is_rollup_field(field: &FieldRef) -> bool {
-    match field {
-        FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {
-            &**name == SERVICE_NAME
-        }
-        FieldRef::Intrinsic { intrinsic, .. } => {
-            matches!(intrinsic, Intrinsic::Name | Intrinsic::Kind | Intrinsic::Status)
-        }
-        _ => false,
-    }
+    RollupOptions::DEFAULT.has_field(field)
+        && !matches!(field, FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
 }

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use clew_rollup::{
-    RequestClass, Rollup, RollupSeries, ServiceIdentity, TEXT_BYTES_MAX, without_ids,
+    RequestClass, Rollup, RollupSeries, SeriesDetail, ServiceIdentity, TEXT_BYTES_MAX, without_ids,
 };
 
 /// What takes the place of a deleted name.
@@ -13,7 +13,7 @@ pub const DELETED_NAME: &str = "<deleted>";
 /// The catalog stores hashes with this seed, so it can never change.
 const SEED: u64 = 0;
 
-/// Names of spans, services, namespaces and servers, known only by their hashes. Cheap to clone.
+/// Names of spans, services, namespaces and servers, and values of dimensions, known only by their hashes. Cheap to clone.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeletedNames(Arc<[u64]>);
 
@@ -54,25 +54,11 @@ impl DeletedNames {
 
     /// The rollup with [`DELETED_NAME`] in the place of the names. Series that become equal are
     /// added up.
-    pub fn erase(&self, rollup: Rollup, replaces_ids: bool) -> Rollup {
-        if self.is_empty() {
-            return rollup;
+    pub fn erase(&self, mut rollup: Rollup, replaces_ids: bool) -> Rollup {
+        if !self.is_empty() {
+            rollup.rename(|series| self.rename(series, replaces_ids));
         }
-        let renamed = rollup.series().iter().map(|series| self.rename(series, replaces_ids));
-        let renamed: Vec<RollupSeries> = renamed.collect();
-        if renamed == rollup.series() {
-            return rollup;
-        }
-        let mut erased = Rollup::default();
-        if rollup.is_without_ids() {
-            erased.replace_ids();
-        }
-        for (minute, cells) in rollup.indexed() {
-            for (at, stats) in cells {
-                erased.stats_mut(minute, &renamed[at]).merge(stats);
-            }
-        }
-        erased
+        rollup
     }
 
     fn contains(&self, name: &str) -> bool {
@@ -96,21 +82,31 @@ impl DeletedNames {
             service: text(&of.service),
             operation: operation(&of.operation),
         };
+        let detail = |of: &SeriesDetail| SeriesDetail {
+            dimensions: of
+                .dimensions
+                .replace_values(|value| self.contains(value).then_some(DELETED_NAME)),
+            ..*of
+        };
         match series {
-            RollupSeries::Operation { service: of, name, kind, status } => {
+            RollupSeries::Operation { service: of, name, kind, status, detail: own } => {
                 RollupSeries::Operation {
                     service: service(of),
                     name: operation(name),
                     kind: *kind,
                     status: *status,
+                    detail: detail(own),
                 }
             }
-            RollupSeries::Call { client, server, connection, side } => RollupSeries::Call {
-                client: service(client),
-                server: service(server),
-                connection: *connection,
-                side: *side,
-            },
+            RollupSeries::Call { client, server, connection, side, detail: own } => {
+                RollupSeries::Call {
+                    detail: detail(own),
+                    client: service(client),
+                    server: service(server),
+                    connection: *connection,
+                    side: *side,
+                }
+            }
             RollupSeries::Request(of) => RollupSeries::Request(class(of)),
             RollupSeries::Own { class: of, service: visited, operation: name } => {
                 RollupSeries::Own {
@@ -146,12 +142,19 @@ mod tests {
             let (connection, side) = (ConnectionType::Database, CallSide::Client);
             for series in [
                 RollupSeries::Operation {
+                    detail: SeriesDetail::default(),
                     service: service(),
                     name: name.clone(),
                     kind: 2,
                     status: 0,
                 },
-                RollupSeries::Call { client: service(), server: service(), connection, side },
+                RollupSeries::Call {
+                    client: service(),
+                    server: service(),
+                    connection,
+                    side,
+                    detail: SeriesDetail::default(),
+                },
                 RollupSeries::Request(class()),
                 RollupSeries::Own { class: class(), service: service(), operation: name.clone() },
                 RollupSeries::Gap {
@@ -174,9 +177,8 @@ mod tests {
     #[test]
     fn names_leave_the_stored_rollup_and_their_figures_stay() {
         let rollup = rollup_of(&["jo@example.org", "kim@example.org", "shop"]);
-        let stores_an_address = |rollup: &Rollup| {
-            String::from_utf8_lossy(&rollup.encode(&[1])).contains("@example.org")
-        };
+        let stores_an_address =
+            |rollup: &Rollup| String::from_utf8_lossy(&rollup.encode()).contains("@example.org");
         assert!(stores_an_address(&rollup));
         let erased = deleted(&["kim@example.org", "jo@example.org"]).erase(rollup, false);
         assert_eq!(erased, rollup_of(&[DELETED_NAME, DELETED_NAME, "shop"]));

@@ -1,47 +1,49 @@
 //! What a rollup counts, and for which traces.
 
+use bytes::Bytes;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::RollupRequest;
-use clew_rollup::{FamilySet, MINUTE_NANOS, RollupBuilder, RollupSelection};
+use clew_rollup::{FamilySet, MINUTE_NANOS, RollupBuilder, RollupOptions, RollupSelection};
 
-use crate::QueryError;
+use crate::error::QueryError;
 use crate::select::candidates::TimeRange;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
-/// What to count, and for which traces. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct RollupPlan {
-    wanted: RollupSelection,
-    replaces_ids: bool,
+    selection: RollupSelection,
+    options: RollupOptions,
     split: SplitSet,
 }
 
+/// Encodes options for a request. Legacy options are empty, as in the requests of older nodes.
+pub fn encode_rollup_options(options: &RollupOptions) -> Bytes {
+    let mut bytes = Vec::new();
+    if !options.is_legacy() {
+        options.encode(&mut bytes);
+    }
+    bytes.into()
+}
+
+pub(crate) fn decode_rollup_options(
+    bytes: &[u8],
+    replace_ids: bool,
+) -> Result<RollupOptions, QueryError> {
+    if bytes.is_empty() {
+        return Ok(RollupOptions::legacy(replace_ids));
+    }
+    RollupOptions::decode(bytes).map_err(|error| QueryError::bad_request("options", error.reason()))
+}
+
 impl RollupPlan {
-    pub fn new(wanted: RollupSelection) -> RollupPlan {
-        RollupPlan { wanted, replaces_ids: false, split: SplitSet::default() }
+    pub fn new(selection: RollupSelection) -> RollupPlan {
+        RollupPlan { selection, options: RollupOptions::DEFAULT, split: SplitSet::default() }
     }
 
-    /// Sets whether IDs in names are replaced with `*`.
+    /// The same plan with other options for the spans that it counts.
     #[must_use]
-    pub fn replacing_ids(&self, replaces_ids: bool) -> RollupPlan {
-        RollupPlan { replaces_ids, ..self.clone() }
-    }
-
-    /// The plan of a request, including the set F.
-    ///
-    /// # Errors
-    /// [`QueryError`] if the request is invalid.
-    pub fn from_request(request: &RollupRequest) -> Result<RollupPlan, QueryError> {
-        let RollupRequest { from_minute, until_minute, step_minutes: step, .. } = *request;
-        if step == 0 {
-            return Err(QueryError::bad_request("step", "must be at least one minute"));
-        }
-        let families = FamilySet::from_bits(request.families);
-        let histograms = FamilySet::from_bits(request.histograms);
-        let wanted =
-            RollupSelection { minutes: from_minute..until_minute, step, families, histograms };
-        let split = decode_ids(&request.split_ids)?;
-        Ok(RollupPlan::new(wanted).replacing_ids(request.replace_ids).with_split(split))
+    pub fn with_options(&self, options: RollupOptions) -> RollupPlan {
+        RollupPlan { options, ..self.clone() }
     }
 
     /// The same plan without the traces in a set.
@@ -50,9 +52,34 @@ impl RollupPlan {
         RollupPlan { split: ids.into_iter().collect(), ..self.clone() }
     }
 
-    /// The request for this plan.
+    /// # Errors
+    /// If the request is invalid.
+    pub fn from_request(request: &RollupRequest) -> Result<RollupPlan, QueryError> {
+        let RollupRequest { from_minute, until_minute, step_minutes: step, .. } = *request;
+        if step == 0 {
+            return Err(QueryError::bad_request("step", "must be at least one minute"));
+        }
+        let mut selection = RollupSelection {
+            minutes: from_minute..until_minute,
+            step,
+            families: FamilySet::from_bits(request.families),
+            histograms: FamilySet::from_bits(request.histograms),
+            ..RollupSelection::ALL
+        };
+        if !request.detail.is_empty() {
+            let decoded = selection.decode_detail(&request.detail);
+            decoded.map_err(|error| QueryError::bad_request("detail", error.reason()))?;
+        }
+        let options = decode_rollup_options(&request.options, request.replace_ids)?;
+        let split = decode_ids(&request.split_ids)?.into_iter().collect();
+        Ok(RollupPlan { selection, options, split })
+    }
+
+    /// The request for this plan. With legacy options it lacks the details of the selection, so the
+    /// caller has to [project](clew_rollup::Rollup::project) the response.
     pub fn request(&self) -> RollupRequest {
-        let RollupSelection { minutes, step, families, histograms } = &self.wanted;
+        let RollupSelection { minutes, step, families, histograms, .. } = &self.selection;
+        let detail = (!self.options.is_legacy()).then(|| self.selection.encode_detail());
         RollupRequest {
             from_minute: minutes.start,
             until_minute: minutes.end,
@@ -60,21 +87,22 @@ impl RollupPlan {
             families: families.bits(),
             histograms: histograms.bits(),
             split_ids: encode_ids(self.split.ids()).into(),
-            replace_ids: self.replaces_ids,
+            replace_ids: self.options.replace_ids,
+            options: encode_rollup_options(&self.options),
+            detail: detail.unwrap_or_default().into(),
         }
     }
 
     pub(super) fn new_builder(&self) -> RollupBuilder {
-        RollupBuilder::new(self.wanted.clone()).replacing_ids(self.replaces_ids)
+        RollupBuilder::new(self.selection.clone()).with_options(self.options.clone())
     }
 
-    pub(crate) fn selection(&self) -> &RollupSelection {
-        &self.wanted
+    pub const fn selection(&self) -> &RollupSelection {
+        &self.selection
     }
 
-    /// Whether IDs in names are replaced with `*`.
-    pub(crate) const fn replaces_ids(&self) -> bool {
-        self.replaces_ids
+    pub const fn options(&self) -> &RollupOptions {
+        &self.options
     }
 
     /// The traces that are left out.
@@ -82,12 +110,12 @@ impl RollupPlan {
         &self.split
     }
 
-    /// The time range in which spans must start.
+    /// The time range of the selected minutes.
     pub fn range(&self) -> TimeRange {
         let begin = |minute: u32| u64::from(minute).saturating_mul(MINUTE_NANOS);
         TimeRange {
-            start: UnixNanos(begin(self.wanted.minutes.start).saturating_add(1)),
-            end: UnixNanos(begin(self.wanted.minutes.end)),
+            start: UnixNanos(begin(self.selection.minutes.start).saturating_add(1)),
+            end: UnixNanos(begin(self.selection.minutes.end)),
         }
     }
 }

@@ -3,8 +3,8 @@
 use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
 use clew_model::TraceId;
 use clew_rollup::{
-    FamilySet, PEER_ATTRIBUTES, Rollup, RollupBuilder, RollupSpan, SERIES_MAX, SeriesFamily,
-    ServiceId, StringId, UninstrumentedPeer,
+    AttributeColumns, FamilySet, Rollup, RollupBuilder, RollupResource, RollupSpan, SeriesFamily,
+    StringId,
 };
 use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::value::Static;
@@ -14,9 +14,8 @@ use super::spans::to_rollup_parent;
 use crate::select::candidates::CandidateTrace;
 use crate::select::{RowIndex, TraceRows};
 
-/// Above this number of figures, the series of each minute are limited, so that an attacker cannot
-/// exhaust the memory with random names.
-const FIGURES_MAX: usize = 200_000;
+/// The builder is emptied at this size, so that a service with too many names is limited early.
+const BUILDER_CELLS_MAX: usize = 200_000;
 
 /// The result from the index of one source.
 #[derive(Debug, Default)]
@@ -24,7 +23,7 @@ pub struct IndexRollup {
     pub(crate) rollup: Rollup,
     /// Ordinals of the traces that have to be decoded. They were not counted.
     pub(crate) undecided: Vec<u32>,
-    /// Traces in F with spans that may count.
+    /// Split traces with spans that may count.
     pub(crate) split: Vec<TraceId>,
     /// Number of spans that were looked at.
     pub(crate) spans: usize,
@@ -40,10 +39,14 @@ pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<IndexR
             false => traces.push(candidate.ordinal),
         }
     }
+    // Without families, the caller only wants to know whether there are spans.
+    if plan.selection().families == FamilySet::NONE {
+        return Ok(IndexRollup { split, spans: traces.len(), ..IndexRollup::default() });
+    }
     Ok(IndexRollup { split, ..count(index, plan, &traces)? })
 }
 
-/// Whether spans of the trace can count. Each counts by its own start, so their fragment must
+/// Whether spans of the trace can count. Each counts at its own start or end, so their fragment must
 /// overlap the time range.
 fn is_near(plan: &RollupPlan, candidate: &CandidateTrace) -> bool {
     plan.range().overlaps(candidate.start, candidate.end)
@@ -62,9 +65,9 @@ fn count(
     } else {
         traces.iter().for_each(|trace| index.add_rows(*trace, &mut rows));
     }
-    let mut counter = plan.new_builder();
-    let known = RollupColumns::from_index(index, rows, plan.selection().families, &mut counter)?;
-    let unknown = index.traces_with_rows(&known.unknown);
+    let mut builder = plan.new_builder();
+    let values = RollupColumns::from_index(index, rows, plan.selection().families, &mut builder)?;
+    let unknown = index.traces_with_rows(&values.unknown);
     let (mut spans, mut rollup) = (Vec::new(), Rollup::default());
     for trace in traces.iter().copied() {
         let of_trace = index.trace_rows(trace).filter(|_| !unknown.contains(trace));
@@ -73,16 +76,18 @@ fn count(
             continue;
         };
         spans.clear();
-        spans.extend((0..of_trace.count()).filter_map(|at| known.span(of_trace.as_ref(), at)));
+        spans.extend(
+            (0..of_trace.count()).filter_map(|at| values.span(&mut builder, of_trace.as_ref(), at)),
+        );
         found.spans += spans.len();
-        counter.add_trace(&spans);
-        if counter.len() > FIGURES_MAX {
-            rollup.merge(counter.take());
-            rollup.bound(SERIES_MAX);
+        builder.add_trace(&spans);
+        if builder.len() > BUILDER_CELLS_MAX {
+            rollup.merge(builder.take());
+            rollup.limit_cardinality();
         }
     }
-    rollup.merge(counter.take());
-    rollup.bound(SERIES_MAX);
+    rollup.merge(builder.take());
+    rollup.limit_cardinality();
     Ok(IndexRollup { rollup, ..found })
 }
 
@@ -91,7 +96,7 @@ pub(super) struct RollupColumns {
     /// In ascending order.
     rows: Vec<u32>,
     /// For every row of the source, its position in `rows`, or `u32::MAX`.
-    places: Vec<u32>,
+    positions: Vec<u32>,
     starts: Vec<u64>,
     durations: Vec<u64>,
     /// Empty unless operations are counted.
@@ -100,9 +105,9 @@ pub(super) struct RollupColumns {
     statuses: Vec<u32>,
     resources: Vec<u32>,
     names: Vec<StringId>,
-    peers: Vec<Option<UninstrumentedPeer>>,
+    attributes: AttributeColumns,
     /// Indexed by resource number.
-    services: Vec<ServiceId>,
+    services: Vec<RollupResource>,
     /// Rows with a string that is too long for the index.
     pub(super) unknown: RowSet,
 }
@@ -112,17 +117,17 @@ impl RollupColumns {
         index: &impl RowIndex,
         set: RowSet,
         families: FamilySet,
-        counter: &mut RollupBuilder,
+        builder: &mut RollupBuilder,
     ) -> Result<RollupColumns, BlockError> {
         let columns = index.columns();
         let rows = set.to_vec();
         let services = (0..columns.resource_count())
-            .map(|resource| counter.service_of_resource(columns.resource_message(resource)))
+            .map(|resource| builder.resource(columns.resource_message(resource)))
             .collect();
-        let mut places = vec![u32::MAX; rows.last().map_or(0, |last| *last as usize + 1)];
-        rows.iter().zip(0..).for_each(|(row, at)| places[*row as usize] = at);
-        let mut known = RollupColumns {
-            places,
+        let mut positions = vec![u32::MAX; rows.last().map_or(0, |last| *last as usize + 1)];
+        rows.iter().zip(0..).for_each(|(row, at)| positions[*row as usize] = at);
+        let mut values = RollupColumns {
+            positions,
             starts: columns.starts(&rows),
             durations: columns.durations(&rows),
             sizes: if families.contains(SeriesFamily::Operations) {
@@ -133,97 +138,110 @@ impl RollupColumns {
             kinds: columns.kinds(&rows),
             statuses: columns.statuses(&rows),
             resources: columns.resources(&rows),
-            names: vec![counter.intern_text(""); rows.len()],
-            peers: vec![None; rows.len()],
+            names: vec![builder.intern_text(""); rows.len()],
+            attributes: AttributeColumns::new(rows.len()),
             services,
             unknown: RowSet::new(),
             rows,
         };
         let within = (set.len() < u64::from(index.row_count())).then_some(&set);
-        known.read_names(columns.as_ref(), within, counter)?;
-        if families.contains(SeriesFamily::Calls) || families.contains(SeriesFamily::Gaps) {
-            known.read_peers(columns.as_ref(), counter)?;
-        }
-        Ok(known)
+        values.read_names(columns.as_ref(), within, builder)?;
+        values.read_attributes(columns.as_ref(), &set, builder)?;
+        Ok(values)
     }
 
     fn read_names(
         &mut self,
         columns: &dyn RowColumns,
         within: Option<&RowSet>,
-        counter: &mut RollupBuilder,
+        builder: &mut RollupBuilder,
     ) -> Result<(), BlockError> {
-        let (places, names) = (&self.places, &mut self.names);
+        let (positions, names) = (&self.positions, &mut self.names);
         let field = ScopedField::Intrinsic(Intrinsic::Name);
         self.unknown = columns.values(&field, within, &mut |value, having| {
             if let Static::String(text) = value {
-                let name = counter.operation(text);
-                for_each_position(places, having, |at| names[at] = name);
+                let name = builder.operation(text);
+                for_each_position(positions, having, |at| names[at] = name);
             }
         })?;
         Ok(())
     }
 
-    /// Reads the names that client spans give to servers which are not instrumented.
-    fn read_peers(
+    fn read_attributes(
         &mut self,
         columns: &dyn RowColumns,
-        counter: &mut RollupBuilder,
+        all: &RowSet,
+        builder: &mut RollupBuilder,
     ) -> Result<(), BlockError> {
-        let calls = |(row, kind): (&u32, &u32)| RollupSpan::is_call_kind(*kind).then_some(*row);
-        let callers = Vec::from_iter(self.rows.iter().zip(&self.kinds).filter_map(calls));
-        let callers = RowSet::from_ascending(&callers);
-        if callers.is_empty() {
-            return Ok(());
-        }
-        let (places, peers) = (&self.places, &mut self.peers);
-        let mut unknown = RowSet::new();
-        // The first attribute in the list has priority, so it is applied last.
-        for (key, connection) in PEER_ATTRIBUTES.into_iter().rev() {
-            let field = ScopedField::Attribute(AttributeScope::Span, key.into());
-            let mut told = RowSet::new();
-            let more = columns.values(&field, Some(&callers), &mut |value, having| {
-                let Static::String(text) = value else { return };
-                if !text.is_empty() {
-                    let peer = UninstrumentedPeer { connection, name: counter.intern_text(text) };
-                    for_each_position(places, having, |at| peers[at] = Some(peer));
-                    if !unknown.is_empty() {
-                        having.for_each(|row| told.insert(row));
-                    }
+        let has_peer = |(row, kind): (&u32, &u32)| RollupSpan::kind_has_peer(*kind).then_some(*row);
+        let with_peer = RowSet::from_ascending(&Vec::from_iter(
+            self.rows.iter().zip(&self.kinds).filter_map(has_peer),
+        ));
+        let (positions, attributes) = (&self.positions, &mut self.attributes);
+        for field in builder.fields() {
+            let within = if field.names_peer() { &with_peer } else { all };
+            if within.is_empty() {
+                continue;
+            }
+            let mut visit = |value: &Static, rows: ValueRows<'_>| {
+                if let Some(value) = builder.attribute_value(&field, Some(value)) {
+                    for_each_position(positions, rows, |at| {
+                        attributes.set(&field, at, value, builder)
+                    });
                 }
-            })?;
-            unknown.subtract(&told);
-            unknown.union_with(&more);
+            };
+            match &field.attribute {
+                Some(name) => {
+                    let attribute = ScopedField::Attribute(AttributeScope::Span, name.clone());
+                    self.unknown.union_with(&columns.values(
+                        &attribute,
+                        Some(within),
+                        &mut visit,
+                    )?);
+                }
+                None if columns.has_sender_weights(None) => {
+                    columns.sender_weights(Some(within), &mut visit)?
+                }
+                None => {}
+            }
         }
-        self.unknown.union_with(&unknown);
         Ok(())
     }
 
     /// The span at a position in a trace.
     #[inline]
-    pub(super) fn span(&self, of_trace: &dyn TraceRows, place: u32) -> Option<RollupSpan> {
-        let at = position_in(&self.places, of_trace.row(place))?;
-        Some(RollupSpan {
-            service: *self.services.get(*self.resources.get(at)? as usize)?,
+    pub(super) fn span(
+        &self,
+        builder: &mut RollupBuilder,
+        of_trace: &dyn TraceRows,
+        position: u32,
+    ) -> Option<RollupSpan> {
+        let at = position_in(&self.positions, of_trace.row(position))?;
+        let resource = *self.services.get(*self.resources.get(at)? as usize)?;
+        let mut span = RollupSpan {
+            service: resource.service,
             name: self.names[at],
             kind: u8::try_from(*self.kinds.get(at)?).ok()?,
             status: u8::try_from(*self.statuses.get(at)?).ok()?,
             start: self.starts[at],
             nanos: *self.durations.get(at)?,
             bytes: self.sizes.get(at).copied().unwrap_or(0),
-            parent: to_rollup_parent(of_trace.parent(place)),
-            peer: self.peers[at],
-        })
+            parent: to_rollup_parent(of_trace.parent(position)),
+            peer: None,
+            dimensions: None,
+        };
+        builder.complete_span(&mut span, resource, &self.attributes, at);
+        Some(span)
     }
 }
 
-fn position_in(places: &[u32], row: u32) -> Option<usize> {
-    places.get(row as usize).filter(|at| **at != u32::MAX).map(|at| *at as usize)
+fn position_in(positions: &[u32], row: u32) -> Option<usize> {
+    positions.get(row as usize).filter(|at| **at != u32::MAX).map(|at| *at as usize)
 }
 
-fn for_each_position(places: &[u32], having: ValueRows<'_>, mut visit: impl FnMut(usize)) {
+fn for_each_position(positions: &[u32], having: ValueRows<'_>, mut visit: impl FnMut(usize)) {
     having.for_each(|row| {
-        if let Some(at) = position_in(places, row) {
+        if let Some(at) = position_in(positions, row) {
             visit(at);
         }
     });

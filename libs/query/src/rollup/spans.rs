@@ -1,14 +1,14 @@
 //! Computes rollups from decoded traces: those for which an index is not sufficient, and those with
-//! spans in several places.
+//! spans in several sources.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::Trace;
-use clew_model::otlp::AnyValueView;
+use clew_model::otlp::weight_from_trace_state;
 use clew_model::wire::WireError;
-use clew_rollup::{PEER_ATTRIBUTES, RollupBuilder, RollupParent, RollupSpan, UninstrumentedPeer};
-use clew_traceql::plan::AttributeScope;
+use clew_rollup::{AttributeColumns, RollupBuilder, RollupField, RollupParent, RollupSpan};
+use clew_traceql::{AttributeScope, Static};
 
 use crate::eval::structure;
 use crate::eval::trace_view::{SpanRef, TraceView, span_values};
@@ -17,20 +17,21 @@ use crate::eval::trace_view::{SpanRef, TraceView, span_values};
 ///
 /// # Errors
 /// [`WireError`] if its bytes are damaged.
-pub fn count_trace(trace: &Trace, counter: &mut RollupBuilder) -> Result<(), WireError> {
+pub fn count_trace(trace: &Trace, builder: &mut RollupBuilder) -> Result<(), WireError> {
     let view = TraceView::new(trace)?;
     let mut spans = Vec::with_capacity(trace.spans.len());
     // Each resource is read once: it may have thousands of attributes.
-    let mut services = BTreeMap::new();
+    let mut resources = BTreeMap::new();
+    let (fields, mut attributes) = (builder.fields(), AttributeColumns::new(trace.spans.len()));
     for (at, record) in trace.spans.iter().enumerate() {
         let Some(values) = span_values(&view, at) else { continue };
-        let service = *services
+        let resource = *resources
             .entry(Arc::as_ptr(&record.resource))
-            .or_insert_with(|| counter.service_of_resource(&record.resource.bytes));
+            .or_insert_with(|| builder.resource(&record.resource.bytes));
         let (span, period) = (values.span(), values.period());
         let mut span = RollupSpan {
-            service,
-            name: counter.operation(span.name),
+            service: resource.service,
+            name: builder.operation(span.name),
             kind: known_or_zero(span.kind, KINDS),
             status: known_or_zero(span.status_code, STATUSES),
             start: period.start,
@@ -38,13 +39,13 @@ pub fn count_trace(trace: &Trace, counter: &mut RollupBuilder) -> Result<(), Wir
             bytes: record.bytes.len() as u64,
             parent: to_rollup_parent(view.structure().span_parent(at)),
             peer: None,
+            dimensions: None,
         };
-        if span.is_call() {
-            span.peer = uninstrumented_peer(&values, counter);
-        }
+        read_attributes(&values, at, &fields, &mut attributes, builder);
+        builder.complete_span(&mut span, resource, &attributes, at);
         spans.push(span);
     }
-    counter.add_trace(&spans);
+    builder.add_trace(&spans);
     view.check()
 }
 
@@ -65,22 +66,22 @@ pub(super) const fn to_rollup_parent(parent: structure::SpanParent) -> RollupPar
     }
 }
 
-fn uninstrumented_peer(
+fn read_attributes(
     span: &SpanRef<'_, '_>,
-    counter: &mut RollupBuilder,
-) -> Option<UninstrumentedPeer> {
-    let mut best: Option<(usize, String)> = None;
-    span.each_attribute(AttributeScope::Span, &mut |pair| {
-        let rank = PEER_ATTRIBUTES.iter().position(|(key, _)| *key == pair.key);
-        if let (Some(rank), AnyValueView::String(name)) = (rank, pair.value)
-            && !name.is_empty()
-            && best.as_ref().is_none_or(|(first, least)| (rank, name) < (*first, least.as_str()))
-        {
-            best = Some((rank, name.to_owned()));
+    number: usize,
+    fields: &[RollupField],
+    attributes: &mut AttributeColumns,
+    builder: &mut RollupBuilder,
+) {
+    let mut set = |attribute: Option<&str>, value: &dyn Fn() -> Option<Static>| {
+        for field in fields.iter().filter(|field| field.attribute.as_deref() == attribute) {
+            if let Some(value) = builder.attribute_value(field, value().as_ref()) {
+                attributes.set(field, number, value, builder);
+            }
         }
+    };
+    set(None, &|| weight_from_trace_state(span.span().trace_state).map(Static::Float));
+    span.each_attribute(AttributeScope::Span, &mut |pair| {
+        set(Some(pair.key), &|| RollupBuilder::scalar(pair.value))
     });
-    best.map(|(rank, name)| UninstrumentedPeer {
-        connection: PEER_ATTRIBUTES[rank].1,
-        name: counter.intern_text(&name),
-    })
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-use clew_rollup::{Rollup, SERIES_MAX};
+use clew_rollup::Rollup;
 use parking_lot::Mutex;
 
 /// Clones share the same sum.
@@ -26,20 +26,23 @@ impl RollupSum {
         let more = part.bytes();
         let (sum, measured) = &mut *self.0.sum.lock();
         sum.merge(part);
-        sum.bound(SERIES_MAX);
-        // Measuring the sum after each part would take quadratic time.
+        // Limiting and measuring the sum after each part would take quadratic time.
         if self.0.bytes.fetch_add(more, Relaxed) + more > 2 * *measured {
+            sum.limit_cardinality();
             *measured = sum.bytes();
             self.0.bytes.store(*measured, Relaxed);
         }
     }
 
     /// At least the size in memory, and up to twice as much.
-    pub(super) fn bytes(&self) -> u64 {
+    pub(crate) fn bytes(&self) -> u64 {
         self.0.bytes.load(Relaxed) as u64
     }
 
-    pub(super) fn take(self) -> Rollup {
-        std::mem::take(&mut self.0.sum.lock().0)
+    /// This takes too long for an async thread.
+    pub(crate) fn take(self) -> Rollup {
+        let mut sum = std::mem::take(&mut self.0.sum.lock().0);
+        sum.limit_cardinality();
+        sum
     }
 }

@@ -26,6 +26,7 @@ use async_trait::async_trait;
 use clew_block::{Block, BlockError, BlockSearcher, RowSet, SpanPage};
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::FoundTrace;
+use clew_rollup::RollupOptions;
 use clew_traceql::plan::{AttributeScope, ScopedField};
 use clew_traceql::value::Static;
 
@@ -141,10 +142,19 @@ impl SpanSource for BlockSource {
         self.look_up(&index, counted).await
     }
 
-    async fn span_trees(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
+    async fn span_trees(
+        &self,
+        ids: &SplitSet,
+        options: &RollupOptions,
+    ) -> Result<SourceSpanTrees, QueryError> {
         let block = self.open_block().await?;
         let ids = Vec::from_iter(ids.ids().iter().filter(|id| !self.is_deleted(id)));
-        self.read_span_trees(&self.find_fragments(&block, ids, None).await?).await
+        let fragments = self.find_fragments(&block, ids, None).await?;
+        let stored = match fragments.indexed.is_empty() {
+            true => None,
+            false => self.stored_rollup_options(&block).await?,
+        };
+        self.read_span_trees(&fragments, stored.as_ref().unwrap_or(options)).await
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use clew_block::{BlockError, LookupResult, RowColumns, RowSet, RowSummary, SpanTable};
 use clew_model::{Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::FoundTrace;
+use clew_rollup::RollupOptions;
 use clew_runtime::TaskSpawner;
 use clew_traceql::plan::{AttributeScope, FieldCondition};
 use clew_traceql::value::Static;
@@ -353,10 +354,14 @@ impl SpanSource for TableSource {
             .await
     }
 
-    async fn span_trees(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
-        let ids = ids.clone();
+    async fn span_trees(
+        &self,
+        ids: &SplitSet,
+        options: &RollupOptions,
+    ) -> Result<SourceSpanTrees, QueryError> {
+        let (ids, options) = (ids.clone(), options.clone());
         self.compute(move |table, rows_max| {
-            find_span_trees(&TableSnapshot { table, rows_max }, ids.ids())
+            find_span_trees(&TableSnapshot { table, rows_max }, ids.ids(), &options)
         })
         .await
     }

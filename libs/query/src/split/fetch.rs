@@ -165,7 +165,14 @@ impl QueryEngine {
             Some(search) => {
                 self.partial_matches(sources, &SearchPlan::from_request(search)?, &ids).await?
             }
-            None if request.skeletons => self.span_trees(sources, &ids).await?,
+            None if request.skeletons => {
+                self.span_trees(
+                    sources,
+                    &ids,
+                    &crate::rollup::decode_rollup_options(&request.rollup_options, false)?,
+                )
+                .await?
+            }
             None => self.fetch_traces(sources, &ids).await?,
         };
         let response = self.tasks.compute(move || response.encode()).await?;

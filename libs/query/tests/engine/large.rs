@@ -45,7 +45,7 @@ static STORED: LazyLock<(Arc<SpanTable>, Vec<u8>)> = LazyLock::new(|| {
     put_bytes_field(&mut request, 1, &resource);
     let mut table = SpanTable::new(1);
     table.push(&request.into()).unwrap();
-    let options = BlockOptions { page_bytes: 8 << 10, rollup: false, ..BlockOptions::default() };
+    let options = BlockOptions { page_bytes: 8 << 10, rollup: None, ..BlockOptions::default() };
     let block = write_block(&[TablePrefix { table: &table, rows_max: u32::MAX }], &options, meta());
     (Arc::new(table), block.unwrap())
 });

@@ -31,6 +31,10 @@ pub struct RollupField {
 }
 
 impl RollupField {
+    pub const fn is_dimension(&self) -> bool {
+        self.column >= FIRST_DIMENSION
+    }
+
     /// Whether it only matters for spans that [can have a peer](RollupSpan::kind_has_peer).
     pub const fn names_peer(&self) -> bool {
         self.column < TRACE_STATE_WEIGHT

@@ -5,7 +5,7 @@ use crate::options::RollupOptions;
 use crate::series::ConnectionType;
 
 /// The attributes that may name a peer, in the order of the constants below.
-pub(super) const PEER_ATTRIBUTES: [&str; 14] = [
+pub const PEER_ATTRIBUTES: [&str; 14] = [
     "service.peer.name",
     "peer.service",
     "db.namespace",

@@ -10,6 +10,12 @@ use clew_model::wire::put_varint;
 #[error("the rollup is damaged: {0}")]
 pub struct RollupDecodeError(pub(crate) &'static str);
 
+impl RollupDecodeError {
+    pub const fn reason(self) -> &'static str {
+        self.0
+    }
+}
+
 pub(crate) const SHORT: RollupDecodeError = RollupDecodeError("unexpected end");
 pub(crate) const OUT_OF_RANGE: RollupDecodeError = RollupDecodeError("a number is out of range");
 

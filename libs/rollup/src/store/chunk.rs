@@ -3,7 +3,7 @@
 
 use zstd::bulk::{Compressor, Decompressor};
 
-use crate::codec::input::{RollupDecodeError, reader};
+use crate::codec::input::{RollupDecodeError, RollupInput, reader};
 use crate::rollup::Rollup;
 use crate::selection::RollupSelection;
 
@@ -30,6 +30,28 @@ pub(super) fn put_chunk(
     Ok(())
 }
 
+/// The part of the next chunk that its checksum covers.
+fn next_chunk<'a>(input: &mut RollupInput<'a>) -> Result<RollupInput<'a>, RollupDecodeError> {
+    let (length, expected) = (input.u32()? as usize, input.u32()?);
+    let body = input.take(length)?;
+    if checksum(body) != expected {
+        return Err(RollupDecodeError("the checksum of a chunk is wrong"));
+    }
+    Ok(reader(body))
+}
+
+/// Checks consecutive chunks without decoding them, before they are cached.
+///
+/// # Errors
+/// If the bytes are damaged.
+pub fn verify_chunks(bytes: &[u8]) -> Result<(), RollupDecodeError> {
+    let mut input = reader(bytes);
+    while input.remaining() > 0 {
+        next_chunk(&mut input)?;
+    }
+    Ok(())
+}
+
 /// Decodes the selected part of consecutive chunks, such as those in one of the
 /// [ranges](crate::RollupDirectory::ranges) of a directory.
 ///
@@ -42,11 +64,7 @@ pub fn decode_chunks(
     let (mut input, mut sum) = (reader(bytes), Rollup::default());
     let mut decompressor = Decompressor::new().map_err(|_| UNREADABLE)?;
     while input.remaining() > 0 {
-        let (length, expected) = (input.u32()? as usize, input.u32()?);
-        let mut body = reader(input.take(length)?);
-        if checksum(body.rest()) != expected {
-            return Err(RollupDecodeError("the checksum of a chunk is wrong"));
-        }
+        let mut body = next_chunk(&mut input)?;
         let length = (body.u32()? as usize).min(CONTENT_BYTES_MAX);
         let content = decompressor.decompress(body.rest(), length).map_err(|_| UNREADABLE)?;
         sum.merge(Rollup::decode(&content, selection)?);

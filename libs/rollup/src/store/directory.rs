@@ -27,7 +27,7 @@ const PREFIX_BYTES: usize = 8;
 pub const DIRECTORY_READ_BYTES: u64 = 32 << 10;
 
 /// Adjacent chunks are read together up to this size.
-const READ_BYTES_MAX: u64 = 4 << 20;
+const READ_BYTES_MAX: u64 = 1 << 20;
 
 /// One way in which a family is stored. Every family has the plain table. Others make common queries
 /// cheaper.

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use bytes::Bytes;
 use clew_block::{Block, BlockSearcher, IndexPart, OpenIndexPart, SpanPage, TraceTable};
 use clew_model::TraceId;
-use clew_rollup::SpanTrees;
+use clew_rollup::{RollupDirectory, SpanTrees};
 use futures::lock::Mutex as WaitingMutex;
 use parking_lot::{Mutex, RwLock};
 
@@ -36,7 +36,11 @@ pub(super) enum CachedPartKind {
     Index(IndexPart),
     /// A page by its number.
     Page(u32),
+    /// A rollup in the legacy format.
     Rollup,
+    RollupDirectory,
+    /// Chunks of a rollup, by their byte range in it.
+    RollupChunks(u64, u64),
     /// The span IDs of some traces, by a hash of their IDs.
     CountedSpans(u64),
     /// The span trees of some traces, by a hash of their IDs.
@@ -57,11 +61,13 @@ impl CachedPartKind {
             | CachedPartKind::SpanTrees(_)
             | CachedPartKind::OpenSpanTrees
             | CachedPartKind::Rollup
+            | CachedPartKind::RollupChunks(..)
             | CachedPartKind::Index(
                 IndexPart::Postings(_) | IndexPart::RowResources | IndexPart::QuantizedDurations,
             ) => 8,
             CachedPartKind::Search
             | CachedPartKind::Traces
+            | CachedPartKind::RollupDirectory
             | CachedPartKind::CountedSpans(_)
             | CachedPartKind::Text(_)
             | CachedPartKind::Index(_) => 64,
@@ -96,8 +102,10 @@ pub(super) enum CachedPart {
     Search(Arc<BlockSearcher>),
     Index(OpenIndexPart),
     Page(Arc<SpanPage>),
-    /// Decompressed, but not parsed.
+    /// Verified, but not parsed.
     Section(Bytes),
+    /// The directory, and the bytes that were read with it.
+    RollupDirectory(Arc<RollupDirectory>, Bytes),
     CountedSpans(Arc<[TraceId]>, CountedSpanIds),
     Text(VerifiedRows),
     OpenSpanTrees(SplitSet, Arc<SpanTrees>),

@@ -1,52 +1,65 @@
 //! The rollup that is stored with a block. Some traces do not count there, because they are also
-//! stored elsewhere or have been deleted since. They are counted from their skeletons, and
+//! stored elsewhere or have been deleted since. They are counted from their span trees, and
 //! subtracted.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockError};
+use clew_block::{Block, SectionKind};
 use clew_model::{TraceId, inject_bug};
-use clew_rollup::Rollup;
+use clew_rollup::{
+    DIRECTORY_READ_BYTES, Rollup, RollupDirectory, RollupOptions, RollupSelection, decode_chunks,
+    verify_chunks,
+};
+use clew_runtime::memory_budget;
+use futures::stream::{self, StreamExt};
 
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
 use super::reader::BlockSource;
 use super::reads::ReadPath;
 use super::span_trees::BlockSpanTrees;
+use crate::error::QueryError;
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, aggregate_rollup};
 use crate::rollup::{
     IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_traces,
 };
-use crate::{CandidateTrace, QueryError};
+use crate::select::candidates::CandidateTrace;
+
+/// Number of ranges of one rollup that are read concurrently.
+const READS_AT_ONCE: usize = 4;
 
 impl BlockSource {
-    /// Adds the requested part of the block's rollup to `sum`, or returns `None` if it has none.
+    /// Adds the selected part of the block's rollup to `sum`. Returns `None` if the block has none, or
+    /// its spans have more of the selected details.
     pub(super) async fn add_stored_rollup(
         &self,
         plan: &RollupPlan,
         sum: &RollupSum,
     ) -> Result<Option<IndexRollup>, QueryError> {
         let block = self.open_block().await?;
-        if block.rollup_range().is_none() {
+        let Some(stored) = self.stored_rollup_options(&block).await? else { return Ok(None) };
+        let has_all_spans =
+            self.block.place.spans > 0 && !block.footer().compaction_meta.is_downsampled;
+        if has_all_spans && lacks_details(&block, &stored, plan) {
             return Ok(None);
         }
-        let apart = self.excluded_traces(&block, plan).await?;
-        let split = apart.ids().filter(|id| !self.is_deleted(id)).copied().collect();
+        let excluded = self.excluded_traces(&block, plan).await?;
+        let split = excluded.ids().filter(|id| !self.is_deleted(id)).copied().collect();
         let sum = sum.clone();
-        self.rollup_without(&block, &apart, plan, move |rollup| sum.add(rollup)).await?;
+        self.rollup_without(&block, &excluded, plan, move |rollup| sum.add(rollup)).await?;
         let spans = usize::try_from(self.block.place.spans).unwrap_or(usize::MAX);
         Ok(Some(IndexRollup { split, spans, ..IndexRollup::default() }))
     }
 
-    /// Answers a metrics query from the block's rollup, or returns `None` if that is not
-    /// sufficient.
+    /// Answers a metrics query from the block's rollup, or returns `None` if that is not exact.
     pub(super) async fn metrics_from_rollup(
         &self,
         plan: &MetricsPlan,
     ) -> Result<Option<SourceMetrics>, QueryError> {
-        let Some(wanted) = plan.rollup_selection() else { return Ok(None) };
+        let Some(selection) = plan.rollup_selection() else { return Ok(None) };
         let block = self.open_block().await?;
-        // Rollups count what arrived.
+        // Metrics queries count each span with its weight.
         if block.rollup_range().is_none()
             || block.has_sender_weights(plan.weight_source().attribute())
         {
@@ -55,66 +68,89 @@ impl BlockSource {
         let is_here = |id: &TraceId| block.filter().contains(id);
         let has_deleted = self.block.deleted.iter().any(is_here);
         inject_bug!("bug::rollup_of_deleted", let has_deleted = false);
-        let is_apart = has_deleted || plan.split().ids().iter().any(is_here);
-        // The traces that were thinned out with age are only in the rollup.
-        if is_apart && !block.footer().compaction_meta.is_downsampled {
+        let has_excluded = has_deleted || plan.split().ids().iter().any(is_here);
+        // The traces that sampling has removed are only in the rollup.
+        if has_excluded && !block.footer().compaction_meta.is_downsampled {
             return Ok(None);
         }
-        let split = plan.split().ids().iter().copied();
-        let counting = RollupPlan::new(wanted.clone()).with_split(split);
-        let apart = match is_apart {
-            true => self.excluded_traces(&block, &counting).await?,
+        let rollup_plan =
+            RollupPlan::new(selection.clone()).with_split(plan.split().ids().iter().copied());
+        let excluded = match has_excluded {
+            true => self.excluded_traces(&block, &rollup_plan).await?,
             false => BlockSpanTrees::default(),
         };
-        let mut counted_spans = CountedSpanIds::default();
+        let mut counted = CountedSpanIds::default();
         if plan.reported_traces().ids().iter().any(is_here) {
-            counted_spans = self.counted_span_ids(&self.borrow_index().await?, plan).await?;
+            counted = self.counted_span_ids(&self.borrow_index().await?, plan).await?;
         }
         let plan = plan.clone();
-        let measure = move |rollup: Rollup| {
-            (!rollup.is_without_ids())
-                .then(|| aggregate_rollup(&rollup, &plan, counted_spans))
-                .flatten()
-        };
-        self.rollup_without(&block, &apart, &counting, measure).await?.transpose()
+        let aggregate = move |rollup: Rollup| aggregate_rollup(&rollup, &plan, counted);
+        self.rollup_without(&block, &excluded, &rollup_plan, aggregate).await?.transpose()
     }
 
-    /// Decodes the requested part of the block's rollup, subtracts some traces, and passes the rest
+    /// How the block's rollup was counted, apart from IDs in names. `None` if it has none.
+    pub(super) async fn stored_rollup_options(
+        &self,
+        block: &Block,
+    ) -> Result<Option<RollupOptions>, QueryError> {
+        Ok(match block.partitioned_rollup_range() {
+            Some(section) => Some(self.rollup_directory(&section).await?.0.options.clone()),
+            None => block.rollup_range().map(|_| RollupOptions::legacy(false)),
+        })
+    }
+
+    /// Decodes the selected part of the block's rollup, subtracts some traces, and passes the rest
     /// to `then`.
     async fn rollup_without<R: Send + 'static>(
         &self,
         block: &Arc<Block>,
-        apart: &BlockSpanTrees,
+        excluded: &BlockSpanTrees,
         plan: &RollupPlan,
         then: impl FnOnce(Rollup) -> R + Send + 'static,
     ) -> Result<R, QueryError> {
-        let make = self.retry_if_corrupt(|via| self.read_rollup(block, via));
-        let CachedPart::Section(stored) =
-            Box::pin(self.get_or_load_part(CachedPartKind::Rollup, make)).await?
-        else {
-            return Err(self.wrong_part_error());
-        };
-        let SourceSpanTrees { skeletons, undecided } = self.read_span_trees(apart).await?;
+        let options = self.stored_rollup_options(block).await?.unwrap_or_default();
+        let SourceSpanTrees { trees, undecided } = self.read_span_trees(excluded, &options).await?;
         let is_undecided = |trace: &&CandidateTrace| undecided.binary_search(&trace.id).is_ok();
         let undecided: Vec<u32> =
-            apart.indexed.iter().filter(is_undecided).map(|trace| trace.ordinal).collect();
+            excluded.indexed.iter().filter(is_undecided).map(|trace| trace.ordinal).collect();
         let decoded =
             if undecided.is_empty() { Vec::new() } else { self.fetch_traces(&undecided).await? };
+        let (stored, mut reservation) = (RollupSum::default(), memory_budget::new_reservation());
+        match block.partitioned_rollup_range() {
+            Some(section) => {
+                let (directory, start) = self.rollup_directory(&section).await?;
+                let (section, start) = (&section, &start);
+                let mut reads = stream::iter(directory.ranges(plan.selection()))
+                    .map(|range| self.rollup_chunks(section, start, range))
+                    .buffered(READS_AT_ONCE);
+                while let Some(chunks) = reads.next().await {
+                    let (chunks, sum, selection) =
+                        (chunks?, stored.clone(), plan.selection().clone());
+                    self.compute(move || Ok(sum.add(decode_chunks(&chunks, &selection)?))).await?;
+                    reservation.set(stored.bytes()).await?;
+                }
+            }
+            None => {
+                let (bytes, sum, selection) =
+                    (self.legacy_rollup(block).await?, stored.clone(), plan.selection().clone());
+                self.compute(move || Ok(sum.add(Rollup::decode(&bytes, &selection)?))).await?;
+            }
+        }
         let (plan, deleted_names) = (plan.clone(), self.block.deleted_names.clone());
-        // One piece of work, so that the rollup stays in the caches of the CPU.
         self.compute(move || {
-            let damaged = BlockError::Corrupt { section: "rollup", reason: "it cannot be read" };
-            let mut rollup = Rollup::decode(&stored, plan.selection()).map_err(|_| damaged)?;
-            if !skeletons.is_empty() || !decoded.is_empty() {
-                let alike = plan.replacing_ids(rollup.is_without_ids());
-                // With one skeleton for each trace, nothing can be ambiguous.
-                let (mut apart, _) = count_span_trees(&skeletons, &alike, |_| true);
-                apart.merge(count_traces(&decoded, &alike)?);
-                rollup.subtract(&apart);
+            let mut rollup = stored.take();
+            if !trees.is_empty() || !decoded.is_empty() {
+                let alike = plan.with_options(RollupOptions {
+                    replace_ids: rollup.is_without_ids(),
+                    ..options
+                });
+                // With one span tree for each trace, nothing can be ambiguous.
+                rollup.subtract(count_span_trees(&trees, &alike, |_| true).0);
+                rollup.subtract(count_traces(&decoded, &alike)?);
             }
             // Only now, because traces are subtracted by their names.
-            let mut rollup = deleted_names.erase(rollup, plan.replaces_ids());
-            if plan.replaces_ids() {
+            let mut rollup = deleted_names.erase(rollup, plan.options().replace_ids);
+            if plan.options().replace_ids {
                 rollup.replace_ids();
             }
             Ok(then(rollup))
@@ -122,18 +158,83 @@ impl BlockSource {
         .await
     }
 
-    async fn read_rollup(
+    /// The directory of the rollup in `section`, and the first bytes of that section.
+    async fn rollup_directory(
         &self,
-        block: &Arc<Block>,
-        via: ReadPath,
-    ) -> Result<BlockCacheEntry, QueryError> {
-        let range = block.rollup_range().unwrap_or_default();
-        let section = self.read(range, via).await?;
-        let (block, packed) = (Arc::clone(block), section.bytes.clone());
-        let raw: Bytes = self.compute(move || block.rollup(&packed)).await?;
-        self.write_disk_cache([section]);
-        let bytes = raw.len();
-        Ok(BlockCacheEntry { cached: CachedPart::Section(raw), bytes })
+        section: &Range<u64>,
+    ) -> Result<(Arc<RollupDirectory>, Bytes), QueryError> {
+        let first =
+            |length: u64| section.start..section.end.min(section.start.saturating_add(length));
+        let load = self.retry_if_corrupt(|via| async move {
+            let mut start = self.read(first(DIRECTORY_READ_BYTES), via).await?;
+            let damaged =
+                |error: clew_rollup::RollupDecodeError| self.corrupt("rollup", error.reason());
+            let length = RollupDirectory::length(&start.bytes).map_err(damaged)?;
+            if length > DIRECTORY_READ_BYTES {
+                start = self.read(first(length), via).await?;
+            }
+            let (directory, bytes) =
+                (RollupDirectory::parse(&start.bytes).map_err(damaged)?, start.bytes.clone());
+            self.write_disk_cache([start]);
+            let size = directory.bytes() + bytes.len();
+            Ok(BlockCacheEntry {
+                cached: CachedPart::RollupDirectory(Arc::new(directory), bytes),
+                bytes: size,
+            })
+        });
+        match Box::pin(self.get_or_load_part(CachedPartKind::RollupDirectory, load)).await? {
+            CachedPart::RollupDirectory(directory, start) => Ok((directory, start)),
+            _ => Err(self.wrong_part_error()),
+        }
+    }
+
+    /// The chunks in a range of the rollup in `section`, which begins with the bytes `start`.
+    async fn rollup_chunks(
+        &self,
+        section: &Range<u64>,
+        start: &Bytes,
+        range: Range<u64>,
+    ) -> Result<Bytes, QueryError> {
+        let [from, to] =
+            [range.start, range.end].map(|at| usize::try_from(at).unwrap_or(usize::MAX));
+        if let Some(chunks) = start.get(from..to)
+            && verify_chunks(chunks).is_ok()
+        {
+            return Ok(start.slice_ref(chunks));
+        }
+        let in_block =
+            &(section.start.saturating_add(range.start)..section.start.saturating_add(range.end));
+        let load = self.retry_if_corrupt(|via| async move {
+            let chunks = self.read(in_block.clone(), via).await?;
+            verify_chunks(&chunks.bytes).map_err(|error| self.corrupt("rollup", error.reason()))?;
+            let bytes = chunks.bytes.clone();
+            self.write_disk_cache([chunks]);
+            Ok(BlockCacheEntry { bytes: bytes.len(), cached: CachedPart::Section(bytes) })
+        });
+        self.load_section(CachedPartKind::RollupChunks(range.start, range.end), load).await
+    }
+
+    async fn legacy_rollup(&self, block: &Arc<Block>) -> Result<Bytes, QueryError> {
+        let load = self.retry_if_corrupt(|via: ReadPath| async move {
+            let section = self.read(block.rollup_range().unwrap_or_default(), via).await?;
+            let (block, packed) = (Arc::clone(block), section.bytes.clone());
+            let raw =
+                self.compute(move || block.verify_section(SectionKind::Rollup, &packed)).await?;
+            self.write_disk_cache([section]);
+            Ok(BlockCacheEntry { bytes: raw.len(), cached: CachedPart::Section(raw) })
+        });
+        self.load_section(CachedPartKind::Rollup, load).await
+    }
+
+    async fn load_section(
+        &self,
+        part: CachedPartKind,
+        load: impl Future<Output = Result<BlockCacheEntry, QueryError>> + Send,
+    ) -> Result<Bytes, QueryError> {
+        match Box::pin(self.get_or_load_part(part, load)).await? {
+            CachedPart::Section(bytes) => Ok(bytes),
+            _ => Err(self.wrong_part_error()),
+        }
     }
 
     /// The traces that are in the rollup, but do not count here.
@@ -145,4 +246,23 @@ impl BlockSource {
         let ids = plan.split().ids().iter().chain(&*self.block.deleted);
         self.find_fragments(block, ids, Some(plan.range())).await
     }
+}
+
+/// Whether a rollup that was counted with the options `stored` lacks a dimension or weight that the
+/// plan selects, and would get from the spans.
+fn lacks_details(block: &Block, stored: &RollupOptions, plan: &RollupPlan) -> bool {
+    let (RollupSelection { dimensions, weights, .. }, current) = (plan.selection(), plan.options());
+    let is_lacking = |name: &Arc<str>| {
+        current.has_dimension(name) && !stored.has_dimension(name)
+            || current.lists(name) && !stored.lists(name)
+    };
+    let has_other_weights =
+        stored.is_legacy() || stored.weight_attribute != current.weight_attribute;
+    let has_weights =
+        |options: &RollupOptions| block.has_sender_weights(options.weight_attribute.as_deref());
+    dimensions.iter().flatten().any(is_lacking)
+        || *weights
+            && !current.is_legacy()
+            && has_other_weights
+            && (has_weights(current) || has_weights(stored))
 }

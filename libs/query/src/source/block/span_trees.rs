@@ -1,4 +1,4 @@
-//! The skeletons that a block has of split traces. A flush stores those of its open traces, and all
+//! The span trees that a block has of split traces. A flush stores those of its open traces, and all
 //! others are read from the index. A query needs them twice: to subtract them from the block's
 //! rollup, and to count the whole traces. So they are cached.
 
@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use clew_block::{Block, BlockError, BlockSearcher};
 use clew_model::{TraceId, UnixNanos};
-use clew_rollup::SpanTrees;
+use clew_rollup::{RollupOptions, SpanTrees};
 use rustc_hash::FxBuildHasher;
 
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
@@ -20,7 +20,7 @@ use crate::{CandidateTrace, QueryError, SplitSet, TimeRange};
 /// Some traces of a block.
 #[derive(Default)]
 pub(super) struct BlockSpanTrees {
-    /// Those whose skeletons are stored.
+    /// Those whose span trees are stored.
     stored: Option<Arc<SpanTrees>>,
     /// The others, ordered by ID.
     pub(super) indexed: Vec<CandidateTrace>,
@@ -49,7 +49,7 @@ impl BlockSource {
         let is_near = move |start, end| range.is_none_or(|range| range.overlaps(start, end));
         let mut found = BlockSpanTrees::default();
         if !ids.is_empty() && block.span_trees_range().is_some() {
-            let open = self.open_skeletons(block, &ids).await?;
+            let open = self.open_span_trees(block, &ids).await?;
             let is_wanted = |id: &TraceId, (start, end)| {
                 ids.binary_search(id).is_ok() && is_near(UnixNanos(start), UnixNanos(end))
             };
@@ -70,15 +70,16 @@ impl BlockSource {
     pub(super) async fn read_span_trees(
         &self,
         fragments: &BlockSpanTrees,
+        options: &RollupOptions,
     ) -> Result<SourceSpanTrees, QueryError> {
-        let mut found = self.span_trees_from_index(&fragments.indexed).await?;
-        found.skeletons.extend(fragments.stored.clone());
+        let mut found = self.span_trees_from_index(&fragments.indexed, options).await?;
+        found.trees.extend(fragments.stored.clone());
         Ok(found)
     }
 
-    /// Returns the stored skeletons of these traces, plus any that earlier queries asked for. Most
-    /// open traces are not split, so the cache keeps only the requested skeletons.
-    async fn open_skeletons(
+    /// Returns the stored span trees of these traces, plus any that earlier queries asked for. Most
+    /// open traces are not split, so the cache keeps only the requested span trees.
+    async fn open_span_trees(
         &self,
         block: &Arc<Block>,
         ids: &[TraceId],
@@ -91,17 +92,17 @@ impl BlockSource {
             _ => SplitSet::default(),
         };
         let wanted: SplitSet = ids.iter().chain(earlier.ids()).copied().collect();
-        let skeletons =
-            self.retry_if_corrupt(|via| self.read_skeletons(block, &wanted, via)).await?;
-        let bytes = skeletons.bytes() + size_of_val(wanted.ids());
-        let cached = CachedPart::OpenSpanTrees(wanted, Arc::clone(&skeletons));
+        let trees =
+            self.retry_if_corrupt(|via| self.read_open_span_trees(block, &wanted, via)).await?;
+        let bytes = trees.bytes() + size_of_val(wanted.ids());
+        let cached = CachedPart::OpenSpanTrees(wanted, Arc::clone(&trees));
         self.reader
             .cache
             .replace(self.key(CachedPartKind::OpenSpanTrees), BlockCacheEntry { cached, bytes });
-        Ok(skeletons)
+        Ok(trees)
     }
 
-    async fn read_skeletons(
+    async fn read_open_span_trees(
         &self,
         block: &Arc<Block>,
         wanted: &SplitSet,
@@ -115,27 +116,29 @@ impl BlockSource {
             let reason = "they cannot be read";
             decoded.map_err(|_| BlockError::Corrupt { section: "skeletons", reason })
         };
-        let skeletons = self.compute(decode).await?;
+        let trees = self.compute(decode).await?;
         self.write_disk_cache([section]);
-        Ok(Arc::new(skeletons))
+        Ok(Arc::new(trees))
     }
 
     async fn span_trees_from_index(
         &self,
         traces: &[CandidateTrace],
+        options: &RollupOptions,
     ) -> Result<SourceSpanTrees, QueryError> {
         if traces.is_empty() {
             return Ok(SourceSpanTrees::default());
         }
         let ids: Arc<[TraceId]> = traces.iter().map(|trace| trace.id).collect();
-        let part = CachedPartKind::SpanTrees(FxBuildHasher.hash_one(&ids));
+        let options = RollupOptions { replace_ids: false, ..options.clone() };
+        let part = CachedPartKind::SpanTrees(FxBuildHasher.hash_one((&ids, &options)));
         if let Some(CachedPart::SpanTrees(of, found)) = self.cached(part)
             && of == ids
         {
             return Ok(found);
         }
         let wanted = Arc::clone(&ids);
-        let find = move |index: &BlockSearcher| find_span_trees(index, &wanted);
+        let find = move |index: &BlockSearcher| find_span_trees(index, &wanted, &options);
         let found = self.look_up(&self.borrow_index().await?, find).await?;
         let bytes = found.bytes() + size_of_val(&*ids);
         self.cache_part(
