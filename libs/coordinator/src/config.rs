@@ -21,6 +21,7 @@ pub struct CoordinatorConfig {
     pub cache_bytes: AutoBytes,
     pub filter_cache_bytes: ByteSize,
     pub trace_horizon: HumanDuration,
+    pub merge_rollups_above: ByteSize,
     pub rollups: RollupOptions,
     /// The bounds of the Prometheus histograms of spans and of calls. Empty for the defaults.
     pub span_buckets: Vec<Duration>,

@@ -14,10 +14,14 @@ use crate::config::{CoordinatorConfig, QueryConfig};
 use crate::fanout::block_placer::BlockPlacer;
 use crate::fanout::local_blocks::BlockExecutor;
 use crate::fanout::shard_clients::{ReadRouter, ShardClients};
+use crate::merged_rollups::store::MergedRollupStore;
 use crate::metrics::CoordinatorMetrics;
 use crate::partial::quarantine::{DamageReporter, DamageReports};
 use crate::snapshot::catalog_view::CatalogViewCache;
 use crate::snapshot::rings::GenerationRings;
+
+/// The caches for merged rollups get the process's memory divided by this.
+const MERGED_ROLLUPS_CACHE_SHARE: u64 = 64;
 
 /// Runs queries over the whole cluster, and holds the caches and connections that they share.
 pub struct QueryCoordinator {
@@ -26,6 +30,7 @@ pub struct QueryCoordinator {
     pub(crate) router: Arc<dyn ReadRouter>,
     pub(crate) shards: ShardClients,
     pub(crate) blocks: BlockExecutor,
+    pub(crate) merged_rollups: MergedRollupStore,
     pub(crate) placer: BlockPlacer,
     pub(crate) rings: GenerationRings,
     pub(crate) reports: DamageReports,
@@ -63,6 +68,7 @@ impl QueryCoordinator {
                 config.leader_wait.0,
             ),
             router,
+            merged_rollups: MergedRollupStore::new(bucket.clone(), deps.clock.clone(), deps.memory / MERGED_ROLLUPS_CACHE_SHARE),
             blocks: BlockExecutor::new(bucket, disk, deps, &config),
             placer: BlockPlacer::new(deps.clock.clone(), config.hedge_after.0),
             rings: GenerationRings::default(),

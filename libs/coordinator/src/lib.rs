@@ -8,6 +8,7 @@
 //! - `fanout`: sends a leaf query to the leaders of shards, and to the queriers that cache the
 //!   blocks.
 //! - `split`: evaluates traces that have spans in several sources.
+//! - `merged_rollups`: keeps the sums of the rollups of all blocks, by hour and by day.
 //! - [`queries`]: one module per kind of query, which puts these steps together.
 //! - `partial`: records what could not be read, in [`MissingSources`]. So a response is either
 //!   complete, or says what is missing.
@@ -19,6 +20,7 @@ mod cost;
 pub mod diagnose;
 mod error;
 mod fanout;
+mod merged_rollups;
 mod metrics;
 mod partial;
 mod progress;
@@ -38,6 +40,7 @@ pub use error::{TenantLimit, is_evaluation_error, promql_error};
 pub use fanout::block_placer::PeerQuerier;
 pub use fanout::leaf_service::LeafService;
 pub use fanout::shard_clients::{LeaderConnection, ReadRouter};
+pub use merged_rollups::merger::RollupMerger;
 pub use partial::missing::{MissingSources, PartialResult};
 pub use partial::quarantine::DamageReporter;
 pub use progress::{ProgressUpdate, SearchProgress, SeriesProgress};

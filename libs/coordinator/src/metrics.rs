@@ -10,6 +10,9 @@ pub(crate) struct CoordinatorMetrics {
     pub(crate) block_calls: IntCounterVec,
     pub(crate) damaged_blocks: IntCounter,
     pub(crate) cache_bytes: IntGauge,
+    pub(crate) merged_rollup_reads: IntCounter,
+    pub(crate) merge_rounds: IntCounter,
+    pub(crate) unmerged_periods: IntGauge,
 }
 
 impl CoordinatorMetrics {
@@ -33,6 +36,19 @@ impl CoordinatorMetrics {
                 "Blocks that were searched, counted once per query.",
             ),
             block_calls,
+            merged_rollup_reads: metrics.counter(
+                "clew_querier_merged_rollup_reads_total",
+                "Hours and days that were read from merged rollups instead of blocks.",
+            ),
+            merge_rounds: metrics.counter(
+                "clew_querier_rollup_merge_rounds_total",
+                "Times that this querier has checked for rollups to merge.",
+            ),
+            unmerged_periods: metrics.gauge(
+                "clew_querier_unmerged_rollup_periods",
+                "Hours and days without a current merged rollup, including those that still receive \
+                 spans. 0 on all but the querier that merges.",
+            ),
             damaged_blocks: metrics
                 .counter("clew_querier_damaged_blocks_total", "Blocks that failed verification."),
             cache_bytes: metrics

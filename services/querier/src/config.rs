@@ -63,6 +63,9 @@ pub struct QuerierConfig {
     /// Memory for the trace ID filters of blocks. They take just over two bytes per trace in the
     /// bucket.
     pub filter_cache_bytes: ByteSize,
+    /// The rollups of an hour or a day are merged across blocks and shards if its blocks have at
+    /// least this size. The results are cached in the bucket. 0: never.
+    pub merge_rollups_above: ByteSize,
     /// Deprecated name of `trace_horizon`. It applies if neither that nor `ingester.trace_horizon`
     /// is set.
     pub trace_horizon: HumanDuration,
@@ -115,6 +118,7 @@ impl Default for QuerierConfig {
             cache_bytes: AutoBytes::Auto,
             disk_cache: DiskCacheConfig::default(),
             filter_cache_bytes: ByteSize::mebi(128),
+            merge_rollups_above: ByteSize::mebi(1),
             trace_horizon: HumanDuration::seconds(3_600),
             remote_write: RemoteWriteConfig::default(),
             slo: SloConfig::default(),
@@ -174,6 +178,7 @@ impl QuerierConfig {
             cached_objects_max: self.cached_objects_max,
             cache_bytes: self.cache_bytes,
             filter_cache_bytes: self.filter_cache_bytes,
+            merge_rollups_above: self.merge_rollups_above,
             trace_horizon: self.trace_horizon,
             rollups: self.rollups.clone(),
             span_buckets: self.span_buckets.clone(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::routing::any;
-use clew_coordinator::{DamageReporter, LeafService, QueryCoordinator, ReadRouter};
+use clew_coordinator::{RollupMerger, DamageReporter, LeafService, QueryCoordinator, ReadRouter};
 use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_server::BlockServiceServer;
 use clew_proto::tempopb::streaming_querier_server::{
@@ -135,7 +135,8 @@ impl Querier {
     }
 
     /// Runs background work until `stop`: reports damaged blocks to the metastore, removes old
-    /// files from the disk cache, and runs the ruler. Only the first call has an effect.
+    /// files from the disk cache, merges rollups, and runs the ruler. Only the first call has an
+    /// effect.
     pub async fn run(&self, stop: StopToken) {
         let background = self.background.lock().take();
         let Some(BackgroundTasks { http_client, reporter, disk }) = background else {
@@ -146,7 +147,8 @@ impl Querier {
                 disk.run(stop.clone()).await;
             }
         };
-        futures::join!(reporter.run(stop.clone()), upkeep, self.api.ruler.run(http_client, &stop));
+        let merger = RollupMerger::new(&self.api.coordinator).run(stop.clone());
+        futures::join!(reporter.run(stop.clone()), upkeep, merger, self.api.ruler.run(http_client, &stop));
     }
 }
 

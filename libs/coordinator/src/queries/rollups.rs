@@ -1,214 +1,153 @@
-//! Computes rollups. Leaves count the traces that are in one place, and the root counts split
+//! Computes rollups. Whole hours and days come from merged rollups, where these are up to date. For
+//! the other minutes, leaves count the traces that are in one source, and the root counts split
 //! traces.
 
+mod split_traces;
+
 use async_trait::async_trait;
-use clew_model::{TenantId, Trace, TraceId};
+use clew_model::TenantId;
 use clew_proto::query::v1::Inspected;
-use clew_query::{PartialRollup, RollupPlan, SplitSet, count_span_trees};
+use clew_query::{PartialRollup, RollupPlan, RollupSum, SplitSet};
 use clew_rollup::{Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
+use self::split_traces::SplitTraceCounter;
+use crate::coordinator::QueryCoordinator;
 use crate::fanout::heads::collect_head_responses;
-use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery, RollupLeafQuery};
+use crate::fanout::leaf_query::RollupLeafQuery;
 use crate::fanout::run::{ReadStep, SnapshotRead};
-use crate::partial::missing::MissingSources;
+use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::RequestRange;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
-use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
-use crate::split::fetch::exceeds_fetch_limit;
-use crate::{PartialResult, QueryCoordinator, StepCost};
 
-/// Number of traces whose skeletons are requested in one step. This is large, because each step
-/// reads the names of all spans in every place again.
-const SKELETONS_AT_ONCE: usize = 4096;
-
-/// Rollups of several tenants.
+/// The sum of the rollups of some tenants.
 #[derive(Debug)]
 pub struct TenantRollups {
     pub rollup: Rollup,
-    /// The memory reserved for them.
     pub reservation: MemoryReservation,
 }
 
-/// A question about rollups. All of its parts read the same cut.
-struct RollupRead {
-    plan: RollupPlan,
-    range: RequestRange,
-}
-
 #[async_trait]
-impl SnapshotRead for RollupRead {
-    type Value = (PartialRollup, MemoryReservation);
+impl SnapshotRead for RollupPlan {
+    type Value = TenantRollups;
 
     async fn read(
         &self,
-        root: &QueryCoordinator,
+        coordinator: &QueryCoordinator,
         snapshot: &TenantSnapshot,
         last: bool,
         missing: &mut MissingSources,
-    ) -> Result<ReadStep<Self::Value>, ServiceError> {
-        let range = self.range;
-        snapshot.report_known_missing(range, missing);
-        let split = root.split_set(snapshot, range, missing).await?;
-        let plan = self.plan.with_split(split.ids().iter().copied());
-        // Every span counts by its own start, so there are none in blocks outside of the range.
-        let mut blocks = snapshot.remaining_blocks(range, 0, false, missing);
-        let is_near = |kept: &&BlockRef| range.overlaps(kept.block.min_time, kept.block.max_time);
-        blocks.extend(snapshot.rollups.iter().filter(is_near).cloned());
-        let question = RollupLeafQuery(&plan);
-        let (of_blocks, heads) = futures::join!(
-            root.query_blocks(snapshot, &blocks, &question, missing),
-            root.query_heads(snapshot, &question)
-        );
-        let of_blocks = of_blocks?;
-        let ReadStep::Done(heads) = collect_head_responses(heads, last, missing)? else {
-            return Ok(ReadStep::Moved);
-        };
-        let parts: Vec<PartialRollup> =
-            of_blocks.into_iter().chain(heads.into_iter().map(|(_, part)| part)).collect();
-        let mut reservation = memory_budget::new_reservation();
-        reservation.set(parts.iter().map(PartialRollup::bytes).sum()).await?;
-        let mut rolled_up = PartialRollup::default();
-        parts.into_iter().for_each(|part| rolled_up.merge(part));
-        // There is no limit on spans that were counted by indexes.
-        root.check_cost(&Inspected { spans: 0, ..rolled_up.inspected })?;
-        let gathering = SplitRollupRun { root, snapshot, range, last, plan: &plan };
-        match gathering.run(&mut rolled_up, &mut reservation, missing).await? {
-            ReadStep::Done(()) => Ok(ReadStep::Done((rolled_up, reservation))),
-            ReadStep::Moved => Ok(ReadStep::Moved),
-        }
+    ) -> Result<ReadStep<TenantRollups>, ServiceError> {
+        coordinator.read_rollups(snapshot, self, last, missing).await
     }
 }
 
-/// The traces in F.
-#[derive(Clone, Copy)]
-struct SplitRollupRun<'a> {
-    root: &'a QueryCoordinator,
-    snapshot: &'a TenantSnapshot,
-    range: RequestRange,
-    last: bool,
-    plan: &'a RollupPlan,
-}
-
-impl SplitRollupRun<'_> {
-    /// Counts them from indexes or, if these are not sufficient, from their spans.
-    async fn run(
-        self,
-        rolled_up: &mut PartialRollup,
-        reservation: &mut MemoryReservation,
-        missing: &mut MissingSources,
-    ) -> Result<ReadStep<()>, ServiceError> {
-        let split: SplitSet = std::mem::take(&mut rolled_up.split).into_iter().collect();
-        for ids in split.ids().chunks(SKELETONS_AT_ONCE) {
-            let ReadStep::Done(part) = self.count_span_trees(ids, missing).await? else {
-                return Ok(ReadStep::Moved);
-            };
-            rolled_up.merge(part);
-            reservation.set(rolled_up.bytes()).await?;
-        }
-        self.count_spans(rolled_up, reservation, missing).await
-    }
-
-    /// The result lists the traces that could not be counted.
-    async fn count_span_trees(
-        self,
-        ids: &[TraceId],
-        missing: &mut MissingSources,
-    ) -> Result<ReadStep<PartialRollup>, ServiceError> {
-        let SplitRollupRun { root, snapshot, range, last, plan } = self;
-        let (wanted, mut lacks) = (
-            FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(plan.options()) },
-            MissingSources::default(),
-        );
-        let found = match root.gather_fragments(snapshot, wanted, range, last, &mut lacks).await {
-            Ok(ReadStep::Done(found)) => found,
-            Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
-            Err(problem) if exceeds_fetch_limit(&problem) => {
-                return Ok(ReadStep::Done(PartialRollup {
-                    split: ids.to_vec(),
-                    ..PartialRollup::default()
-                }));
-            }
-            Err(problem) => return Err(problem),
-        };
-        missing.merge(lacks);
-        // Places that run an earlier release respond with spans.
-        let decoded = found.traces.iter().map(|trace| trace.id);
-        let (rest, plan) = (SplitSet::from_iter(decoded.chain(found.unevaluated)), plan.clone());
-        let count = move || {
-            let is_wanted = |id: &TraceId| !rest.contains(id);
-            let (rollup, mut split) = count_span_trees(&found.span_trees, &plan, is_wanted);
-            split.extend(rest.ids());
-            PartialRollup { rollup, split, inspected: found.inspected }
-        };
-        root.compute(count).await.map(ReadStep::Done)
-    }
-
-    /// Gathers the remaining traces a few at a time, and counts them.
-    async fn count_spans(
-        self,
-        rolled_up: &mut PartialRollup,
-        reservation: &mut MemoryReservation,
-        missing: &mut MissingSources,
-    ) -> Result<ReadStep<()>, ServiceError> {
-        let SplitRollupRun { root, snapshot, range, last, plan } = self;
-        let mut ids = std::mem::take(&mut rolled_up.split);
-        ids.sort_unstable();
-        let mut cost = StepCost::new("gather split traces", ids.len());
-        let mut waiting = PendingSplitTraces::new(&ids);
-        loop {
-            let next = root.next_whole_traces(snapshot, &mut waiting, range, last, missing).await?;
-            let whole = match next {
-                ReadStep::Done(Some(whole)) => whole,
-                ReadStep::Done(None) => return Ok(ReadStep::Done(())),
-                ReadStep::Moved => return Ok(ReadStep::Moved),
-            };
-            for part in root.roll_up_traces(whole.traces, plan, missing).await? {
-                cost.add(0, Some(&part.inspected));
-                root.check_cost(&cost.inspected)?;
-                rolled_up.merge(part);
-            }
-            reservation.set(rolled_up.bytes()).await?;
-        }
-    }
+fn request_range(plan: &RollupPlan) -> RequestRange {
+    let clew_query::TimeRange { start, end } = plan.range();
+    RequestRange { start, end }
 }
 
 impl QueryCoordinator {
-    /// The rollups of `tenants`.
+    /// The selected part of the rollups of `tenants`.
     ///
     /// # Errors
     /// [`ServiceError`] if a limit is exceeded, or if nothing can be read.
     pub async fn rollups(
         &self,
         tenants: &[TenantId],
-        wanted: &RollupSelection,
+        selection: &RollupSelection,
     ) -> Result<PartialResult<TenantRollups>, ServiceError> {
-        let plan = RollupPlan::new(wanted.clone()).with_options(self.rollup_options());
-        let clew_query::TimeRange { start, end } = plan.range();
-        let rolling_up = RollupRead { plan, range: RequestRange { start, end } };
-        let (of_tenants, missing) = self.run(tenants, &rolling_up).await?;
-        let (mut sum, mut reservations) = (PartialRollup::default(), Vec::new());
-        for (rolled_up, reservation) in of_tenants {
-            sum.merge(rolled_up);
-            reservations.push(reservation);
+        let plan = RollupPlan::new(selection.clone()).with_options(self.rollup_options());
+        let (mut of_tenants, missing) = self.run(tenants, &plan).await?;
+        let mut value = of_tenants.pop().unwrap_or_else(|| TenantRollups {
+            rollup: Rollup::default(),
+            reservation: memory_budget::new_reservation(),
+        });
+        if !of_tenants.is_empty() {
+            let add = move || {
+                of_tenants.into_iter().for_each(|other| value.rollup.merge(other.rollup));
+                value.rollup.limit_cardinality();
+                value
+            };
+            value = self.compute(add).await?;
+            value.reservation.set(value.rollup.bytes() as u64).await?;
         }
-        let mut reservation = memory_budget::new_reservation();
-        reservation.grow(sum.bytes()).await?;
-        Ok(PartialResult { value: TenantRollups { rollup: sum.rollup, reservation }, missing })
+        Ok(PartialResult { value, missing })
     }
 
-    /// Counts whole traces. Damaged ones are reported as missing, and do not affect the others.
-    pub async fn roll_up_traces(
+    /// Computes the rollup of one snapshot.
+    pub(crate) async fn read_rollups(
         &self,
-        traces: Vec<Trace>,
+        snapshot: &TenantSnapshot,
         plan: &RollupPlan,
+        last: bool,
         missing: &mut MissingSources,
-    ) -> Result<Vec<PartialRollup>, ServiceError> {
-        count_skipping_damaged(traces, missing, |traces| {
-            self.blocks.engine().rollup_from_traces(traces, plan)
-        })
-        .await
+    ) -> Result<ReadStep<TenantRollups>, ServiceError> {
+        snapshot.report_known_missing(request_range(plan), missing);
+        let (sum, mut reservation) = (RollupSum::default(), memory_budget::new_reservation());
+        for minutes in self.add_merged_rollups(snapshot, plan, &sum, &mut reservation).await? {
+            let plan = plan.with_selection(RollupSelection { minutes, ..plan.selection().clone() });
+            let step = self.add_sources(snapshot, &plan, last, &sum, missing).await?;
+            let ReadStep::Done(()) = step else { return Ok(ReadStep::Moved) };
+            reservation.set(sum.bytes()).await?;
+        }
+        let plan = plan.clone();
+        let finish = move || {
+            let mut rollup = sum.take();
+            // Leaves of earlier releases respond with all series.
+            if plan.options().is_legacy() {
+                rollup.project(plan.selection());
+            }
+            rollup
+        };
+        let rollup = self.compute(finish).await?;
+        reservation.set(rollup.bytes() as u64).await?;
+        Ok(ReadStep::Done(TenantRollups { rollup, reservation }))
+    }
+
+    /// Adds the rollups of blocks and heads to `sum`.
+    async fn add_sources(
+        &self,
+        snapshot: &TenantSnapshot,
+        plan: &RollupPlan,
+        last: bool,
+        sum: &RollupSum,
+        missing: &mut MissingSources,
+    ) -> Result<ReadStep<()>, ServiceError> {
+        let range = request_range(plan);
+        let split = self.split_set(snapshot, range, missing).await?;
+        let plan = &plan.with_split(split.ids().iter().copied());
+        // Every span counts at its own start or end, so blocks outside of the range have none.
+        let mut blocks = snapshot.remaining_blocks(range, 0, false, missing);
+        let overlaps = |kept: &&BlockRef| range.overlaps(kept.block.min_time, kept.block.max_time);
+        blocks.extend(snapshot.rollups.iter().filter(overlaps).cloned());
+        let query = RollupLeafQuery(plan);
+        let (of_blocks, heads) = futures::join!(
+            self.query_blocks(snapshot, &blocks, &query, missing),
+            self.query_heads(snapshot, &query)
+        );
+        let mut parts = of_blocks?;
+        let ReadStep::Done(heads) = collect_head_responses(heads, last, missing)? else {
+            return Ok(ReadStep::Moved);
+        };
+        parts.extend(heads.into_iter().map(|(_, part)| part));
+        let mut reservation = memory_budget::new_reservation();
+        reservation.set(parts.iter().map(PartialRollup::bytes).sum()).await?;
+        let (mut rollups, mut rest) = (Vec::new(), PartialRollup::default());
+        for mut part in parts {
+            rollups.push(std::mem::take(&mut part.rollup));
+            rest.merge(part);
+        }
+        // There is no limit on spans that were counted by indexes.
+        self.check_cost(&Inspected { spans: 0, ..rest.inspected })?;
+        let counter = SplitTraceCounter { coordinator: self, snapshot, range, last, plan };
+        let counted = counter.count(&SplitSet::from_iter(rest.split), missing).await?;
+        let ReadStep::Done((of_split, _reservation)) = counted else { return Ok(ReadStep::Moved) };
+        rollups.push(of_split.rollup);
+        let sum = sum.clone();
+        self.compute(move || rollups.into_iter().for_each(|rollup| sum.add(rollup))).await?;
+        Ok(ReadStep::Done(()))
     }
 }

@@ -103,6 +103,22 @@ impl QueryCoordinator {
 }
 
 impl TenantSnapshot {
+    /// The blocks of a tenant in a view. This is only for planning: it reports nothing as missing.
+    pub(crate) fn without_heads(view: &CatalogView, tenant: &TenantId) -> TenantSnapshot {
+        let mut snapshot = TenantSnapshot {
+            tenant: tenant.clone(),
+            blocks: Vec::new(),
+            rollups: Vec::new(),
+            cuts: Vec::new(),
+            head_split_ids: Vec::new(),
+            quarantined: Vec::new(),
+            gaps: Vec::new(),
+            missing: MissingSources::default(),
+        };
+        snapshot.take_blocks(view, Vec::new(), |_| true);
+        snapshot
+    }
+
     fn mark_shard_missing(&mut self, shard: u32, error: ShardSnapshotError) {
         let why = match error {
             ShardSnapshotError::TooOld => {

@@ -46,6 +46,11 @@ impl RollupPlan {
         RollupPlan { options, ..self.clone() }
     }
 
+    #[must_use]
+    pub fn with_selection(&self, selection: RollupSelection) -> RollupPlan {
+        RollupPlan { selection, ..self.clone() }
+    }
+
     /// The same plan without the traces in a set.
     #[must_use]
     pub fn with_split(&self, ids: impl IntoIterator<Item = TraceId>) -> RollupPlan {

@@ -22,7 +22,7 @@ struct RollupSumInner {
 
 impl RollupSum {
     /// This takes too long for an async thread.
-    pub(crate) fn add(&self, part: Rollup) {
+    pub fn add(&self, part: Rollup) {
         let more = part.bytes();
         let (sum, measured) = &mut *self.0.sum.lock();
         sum.merge(part);
@@ -35,12 +35,12 @@ impl RollupSum {
     }
 
     /// At least the size in memory, and up to twice as much.
-    pub(crate) fn bytes(&self) -> u64 {
+    pub fn bytes(&self) -> u64 {
         self.0.bytes.load(Relaxed) as u64
     }
 
     /// This takes too long for an async thread.
-    pub(crate) fn take(self) -> Rollup {
+    pub fn take(self) -> Rollup {
         let mut sum = std::mem::take(&mut self.0.sum.lock().0);
         sum.limit_cardinality();
         sum

@@ -114,6 +114,11 @@ impl RollupWriter {
         self.add_steps(rollup, table, None).map(drop)
     }
 
+    /// The size of the chunks so far.
+    pub fn bytes(&self) -> u64 {
+        self.chunks.values().map(|chunks| chunks.len() as u64).sum()
+    }
+
     /// The directory and the chunks.
     pub fn finish(self) -> Vec<u8> {
         let mut out = self.directory.encode();

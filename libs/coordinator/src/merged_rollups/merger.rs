@@ -1,0 +1,278 @@
+//! Writes the merged rollups that are missing, and deletes those that are out of date.
+//!
+//! The querier with the lowest name does this. It needs no lease: if two do it, they write the same
+//! counts under the same keys, and a rollup that is deleted by mistake is written again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_catalog::CatalogView;
+use clew_model::{ErrorKind, TenantId};
+use clew_proto::metastore::v1::ViewRequest;
+use clew_query::RollupPlan;
+use clew_rollup::{
+    DEFAULT_DIMENSIONS, FamilySet, Minute, RollupOptions, RollupSelection, RollupWriter,
+    SeriesFamily, ServiceSet, to_minute,
+};
+use clew_runtime::{ServiceError, StopToken, memory_budget};
+
+use super::period::{DAY, HOUR, PeriodInputs, RollupPeriod, period_inputs};
+use super::reader::MERGED_FAMILIES;
+use super::store::MergedRollupKey;
+use crate::coordinator::QueryCoordinator;
+use crate::fanout::run::ReadStep;
+use crate::partial::missing::MissingSources;
+use crate::queries::rollups::TenantRollups;
+use crate::snapshot::tenant::TenantSnapshot;
+use crate::timeout::with_timeout;
+
+/// The pause between two rounds. A period is merged once its blocks are the same in both.
+const ROUND_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The pause is at least this many times as long as the round, so that queries get most of the CPU.
+const PAUSE_FACTOR: u32 = 3;
+
+/// A round starts no further merge after this time.
+const ROUND_DURATION_MAX: Duration = Duration::from_secs(10);
+
+/// How often the bucket is listed although the catalog has not changed.
+const LISTING_INTERVAL: Duration = Duration::from_secs(60);
+
+/// How long a period is left alone after its merge has failed.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+
+const VIEW_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How far back hours and days are merged, in minutes.
+const HOURS_AGE_MAX: u32 = 7 * DAY;
+const DAYS_AGE_MAX: u32 = 100 * DAY;
+
+/// Services are merged in up to this many partitions, if they do not fit into the memory of a query.
+const PARTITIONS_MAX: u32 = 256;
+
+/// The periods that should have a merged rollup, with their tenants.
+type WantedRollups = BTreeMap<MergedRollupKey, TenantId>;
+
+pub struct RollupMerger<'a> {
+    coordinator: &'a QueryCoordinator,
+    view: Option<CatalogView>,
+    revision: u64,
+    /// What the previous round wanted.
+    wanted: WantedRollups,
+    /// When the bucket was last found to have exactly those.
+    complete_at: Option<Duration>,
+    failed_at: BTreeMap<MergedRollupKey, Duration>,
+}
+
+impl RollupMerger<'_> {
+    pub fn new(coordinator: &QueryCoordinator) -> RollupMerger<'_> {
+        RollupMerger {
+            coordinator,
+            view: None,
+            revision: 0,
+            wanted: WantedRollups::new(),
+            complete_at: None,
+            failed_at: BTreeMap::new(),
+        }
+    }
+
+    pub async fn run(mut self, stop: StopToken) {
+        let (clock, metrics) = (&self.coordinator.clock, &self.coordinator.metrics);
+        let mut pause = ROUND_INTERVAL;
+        while stop.run_until_stopped(clock.sleep(pause)).await.is_some() {
+            let began = clock.monotonic();
+            match stop.run_until_stopped(self.round()).await {
+                Some(Ok(unmerged)) => {
+                    metrics.unmerged_periods.set(i64::try_from(unmerged).unwrap_or(i64::MAX));
+                    metrics.merge_rounds.inc();
+                }
+                Some(Err(error)) => tracing::debug!(problem = %error, "cannot merge rollups"),
+                None => return,
+            }
+            pause = ROUND_INTERVAL.max(clock.monotonic().saturating_sub(began) * PAUSE_FACTOR);
+        }
+    }
+
+    /// Returns the number of periods that are still to be merged.
+    async fn round(&mut self) -> Result<usize, ServiceError> {
+        let coordinator = self.coordinator;
+        let (queriers, options) = (coordinator.router.queriers(), coordinator.rollup_options());
+        let first = queriers.iter().min_by_key(|querier| &querier.node);
+        if options.is_legacy() || first.is_some_and(|querier| querier.channel.is_some()) {
+            *self = RollupMerger::new(coordinator);
+            return Ok(0);
+        }
+        self.refresh_view().await?;
+        let (wanted, began) = (self.wanted_rollups(&options), coordinator.clock.monotonic());
+        let before = std::mem::replace(&mut self.wanted, wanted);
+        let is_listed = self.complete_at.is_some_and(|at| began < at + LISTING_INTERVAL);
+        if is_listed && before == self.wanted {
+            return Ok(0);
+        }
+        self.complete_at = None;
+        let stored = coordinator.merged_rollups.list_all().await?;
+        for key in stored.keys().filter(|key| !self.wanted.contains_key(key)) {
+            coordinator.merged_rollups.delete(*key).await?;
+        }
+        self.failed_at.retain(|_, at| began < *at + RETRY_DELAY);
+        let mut missing: Vec<_> =
+            self.wanted.iter().filter(|(key, _)| !stored.contains_key(key)).collect();
+        // Recent hours are queried most, and days are computed from hours.
+        missing.sort_by_key(|(key, _)| (key.period.length, std::cmp::Reverse(key.period.start)));
+        let mut unmerged = missing.len();
+        for (key, tenant) in missing {
+            if !before.contains_key(key) || self.failed_at.contains_key(key) {
+                continue;
+            }
+            if coordinator.clock.monotonic() > began + ROUND_DURATION_MAX {
+                break;
+            }
+            match coordinator.merge_period(tenant, *key, &options).await {
+                Ok(is_stored) => unmerged -= usize::from(is_stored),
+                Err(error) => {
+                    tracing::warn!(%tenant, %key, problem = %error, "cannot merge rollups");
+                    self.failed_at.insert(*key, coordinator.clock.monotonic());
+                }
+            }
+        }
+        self.complete_at = (unmerged == 0).then_some(began);
+        Ok(unmerged)
+    }
+
+    async fn refresh_view(&mut self) -> Result<(), ServiceError> {
+        let QueryCoordinator { catalog, clock, .. } = self.coordinator;
+        let request = ViewRequest { known_revision: self.revision, ..ViewRequest::default() };
+        let response = with_timeout(clock, VIEW_TIMEOUT, catalog.read(request)).await;
+        let response = response.ok_or_else(|| merge_error("the metastore does not respond"))??;
+        if !response.unchanged {
+            self.view = Some(CatalogView::decode(&response.view).map_err(merge_error)?);
+            self.revision = response.revision;
+        }
+        Ok(())
+    }
+
+    fn wanted_rollups(&self, options: &RollupOptions) -> WantedRollups {
+        let (coordinator, mut wanted) = (self.coordinator, WantedRollups::new());
+        let bytes_min = coordinator.config.merge_rollups_above.0;
+        let Some(view) = self.view.as_ref().filter(|_| bytes_min > 0) else { return wanted };
+        let periods = recent_periods(to_minute(coordinator.clock.now_unix()));
+        for tenant in view.tenants() {
+            if view.blocks(tenant).map(|(_, block)| block.length).sum::<u64>() < bytes_min {
+                continue;
+            }
+            let snapshot = TenantSnapshot::without_heads(view, tenant);
+            let inputs =
+                period_inputs(&snapshot, periods.iter().copied(), options, coordinator.horizon());
+            for (period, PeriodInputs { fingerprint, block_bytes }) in inputs {
+                if block_bytes >= bytes_min {
+                    let key = MergedRollupKey::new(tenant, period, fingerprint);
+                    wanted.insert(key, tenant.clone());
+                }
+            }
+        }
+        wanted
+    }
+}
+
+/// The hours that have begun and the days that are over, as far back as they are merged.
+fn recent_periods(now: Minute) -> BTreeSet<RollupPeriod> {
+    let periods = |length: u32, ages: std::ops::Range<u32>| {
+        let minutes = ages.step_by(length as usize).filter_map(move |age| now.checked_sub(age));
+        minutes.map(move |minute| RollupPeriod::containing(minute, length))
+    };
+    periods(HOUR, 0..HOURS_AGE_MAX).chain(periods(DAY, DAY..DAYS_AGE_MAX)).collect()
+}
+
+fn merge_error(cause: impl std::fmt::Display) -> ServiceError {
+    ServiceError::new(ErrorKind::Unavailable, "merged_rollup", cause.to_string())
+}
+
+impl QueryCoordinator {
+    /// Computes and stores a merged rollup. Returns `false` if it is too early for that.
+    async fn merge_period(
+        &self,
+        tenant: &TenantId,
+        key: MergedRollupKey,
+        options: &RollupOptions,
+    ) -> Result<bool, ServiceError> {
+        let (period, mut snapshot) = (key.period, self.snapshot(tenant, None).await?);
+        // Named dimensions are read from the spans of blocks whose rollups lack them.
+        let dimensions = DEFAULT_DIMENSIONS.map(Arc::from).into_iter();
+        let selection = RollupSelection {
+            minutes: period.minutes(),
+            step: period.steps()[0],
+            families: FamilySet::from_slice(&MERGED_FAMILIES),
+            dimensions: Some(dimensions.chain(options.dimensions.iter().cloned()).collect()),
+            ..RollupSelection::STORED
+        };
+        let plan = RollupPlan::new(selection).with_options(options.clone());
+        let inputs = period_inputs(&snapshot, [period], options, self.horizon());
+        let is_current = inputs
+            .values()
+            .all(|inputs| MergedRollupKey::new(tenant, period, inputs.fingerprint) == key);
+        if !is_current || self.has_head_spans(&snapshot, &plan, period.minutes()).await {
+            return Ok(false);
+        }
+        snapshot.cuts.clear();
+        snapshot.head_split_ids.clear();
+        let mut partitions = 1;
+        loop {
+            let merge = self.merge_partitions(&snapshot, &plan, key, partitions);
+            match self.reads.run_root(tenant.as_str(), merge).await {
+                Err(error) if error.kind == ErrorKind::Invalid && partitions < PARTITIONS_MAX => {
+                    partitions *= 4;
+                }
+                result => return result.map(|()| true),
+            }
+        }
+    }
+
+    async fn merge_partitions(
+        &self,
+        snapshot: &TenantSnapshot,
+        plan: &RollupPlan,
+        key: MergedRollupKey,
+        partitions: u32,
+    ) -> Result<(), ServiceError> {
+        let writer = RollupWriter::new(plan.options().clone(), &key.period.steps());
+        let mut writer = writer.map_err(merge_error)?.with_all_tables();
+        let mut written = memory_budget::new_reservation();
+        for by_server in [false, true] {
+            for number in 0..partitions {
+                let mut selection = plan.selection().clone();
+                if by_server {
+                    selection.families = FamilySet::from_slice(&[SeriesFamily::Calls]);
+                    selection.servers = ServiceSet::partition(number, partitions);
+                } else {
+                    selection.services = ServiceSet::partition(number, partitions);
+                }
+                let TenantRollups { rollup, mut reservation } =
+                    self.read_completely(snapshot, &plan.with_selection(selection)).await?;
+                // The writer makes copies in longer steps and without names.
+                reservation.grow(reservation.bytes()).await?;
+                let add = move || match by_server {
+                    true => writer.add_calls_by_server(&rollup).map(|()| writer),
+                    false => writer.add(&rollup).map(|()| writer),
+                };
+                writer = self.compute(add).await?.map_err(merge_error)?;
+                written.set(2 * writer.bytes()).await?;
+            }
+        }
+        let body = self.compute(move || writer.finish()).await?;
+        self.merged_rollups.put(key, body.into()).await
+    }
+
+    /// Fails if a block cannot be read. Queries report quarantined and lost blocks themselves.
+    async fn read_completely(
+        &self,
+        snapshot: &TenantSnapshot,
+        plan: &RollupPlan,
+    ) -> Result<TenantRollups, ServiceError> {
+        let mut missing = MissingSources::default();
+        match self.read_rollups(snapshot, plan, true, &mut missing).await? {
+            ReadStep::Done(rollups) if !missing.is_temporary() => Ok(rollups),
+            _ => Err(merge_error(missing.message().unwrap_or_default())),
+        }
+    }
+}

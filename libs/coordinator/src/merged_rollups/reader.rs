@@ -1,0 +1,179 @@
+//! Reads as much of a selection as possible from merged rollups.
+
+use std::ops::Range;
+
+use clew_model::inject_bug;
+use clew_query::{RollupPlan, RollupSum};
+use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupSelection, SeriesFamily, decode_chunks};
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::{self, MemoryReservation};
+use futures::stream::{self, StreamExt};
+
+use super::period::{PeriodSlice, cover, period_inputs, time_range};
+use super::store::{DAMAGED, MergedRollupKey, damaged};
+use crate::coordinator::QueryCoordinator;
+use crate::fanout::leaf_query::RollupLeafQuery;
+use crate::fanout::run::ReadStep;
+use crate::snapshot::tenant::TenantSnapshot;
+
+/// The families in merged rollups. The others are only read for short ranges.
+pub(crate) const MERGED_FAMILIES: [SeriesFamily; 2] =
+    [SeriesFamily::Operations, SeriesFamily::Calls];
+
+/// Number of ranges of one merged rollup that are read concurrently.
+const READS_AT_ONCE: usize = 4;
+
+/// A part of a selection, and the merged rollup that has it.
+struct MergedRollupSlice {
+    key: MergedRollupKey,
+    size: u64,
+    minutes: Range<Minute>,
+}
+
+impl QueryCoordinator {
+    /// Adds what merged rollups have of the plan to `sum`, and returns the remaining minutes.
+    pub(crate) async fn add_merged_rollups(
+        &self,
+        snapshot: &TenantSnapshot,
+        plan: &RollupPlan,
+        sum: &RollupSum,
+        reservation: &mut MemoryReservation,
+    ) -> Result<Vec<Range<Minute>>, ServiceError> {
+        let selection = plan.selection();
+        let slices = self.current_slices(snapshot, plan).await;
+        let (mut remaining, mut next) = (Vec::new(), selection.minutes.start);
+        for slice in self.slices_without_head_spans(snapshot, plan, &slices).await {
+            let part = RollupSelection { minutes: slice.minutes.clone(), ..selection.clone() };
+            // A sum of its own, so that nothing counts twice if the read fails halfway.
+            let (of_slice, mut slice_reservation) =
+                (RollupSum::default(), memory_budget::new_reservation());
+            match self.read_slice(slice, &part, &of_slice, &mut slice_reservation).await? {
+                Ok(()) => {
+                    let total = sum.clone();
+                    self.compute(move || total.add(of_slice.take())).await?;
+                    drop(slice_reservation);
+                    reservation.set(sum.bytes()).await?;
+                    self.metrics.merged_rollup_reads.inc();
+                    remaining.push(next..slice.minutes.start);
+                    next = slice.minutes.end;
+                }
+                Err(error) if error.reason == DAMAGED => {
+                    let key = slice.key;
+                    tracing::warn!(%key, problem = %error, "deleting a damaged merged rollup");
+                    // If this fails, the next query tries again.
+                    self.merged_rollups.delete(key).await.ok();
+                }
+                Err(error) => tracing::debug!(problem = %error, "cannot read a merged rollup"),
+            }
+        }
+        remaining.push(next..selection.minutes.end);
+        remaining.retain(|minutes| !minutes.is_empty());
+        Ok(remaining)
+    }
+
+    /// The parts of the plan for which there is a merged rollup of exactly the snapshot's blocks.
+    async fn current_slices(
+        &self,
+        snapshot: &TenantSnapshot,
+        plan: &RollupPlan,
+    ) -> Vec<MergedRollupSlice> {
+        let (selection, options) = (plan.selection(), plan.options());
+        let range = time_range(&selection.minutes);
+        let places = snapshot.blocks.iter().chain(&snapshot.rollups).map(|block| &block.block);
+        let block_bytes: u64 = places
+            .filter(|place| range.overlaps(place.min_time, place.max_time))
+            .map(|place| place.length)
+            .sum();
+        let bytes_min = self.config.merge_rollups_above.0;
+        let has_details = selection.families.iter().all(|family| MERGED_FAMILIES.contains(&family))
+            && selection.dimensions.iter().flatten().all(|name| options.has_dimension(name));
+        if options.is_legacy() || !has_details || bytes_min == 0 || block_bytes < bytes_min {
+            return Vec::new();
+        }
+        let listing = self.merged_rollups.listing(&snapshot.tenant).await;
+        let periods = listing.keys().map(|key| key.period).filter(|period| {
+            period.start < selection.minutes.end && selection.minutes.start < period.minutes().end
+        });
+        let inputs = period_inputs(snapshot, periods, options, self.horizon());
+        let listed = |period| {
+            let fingerprint = inputs.get(&period)?.fingerprint;
+            listing.get_key_value(&MergedRollupKey::new(&snapshot.tenant, period, fingerprint))
+        };
+        let current: Vec<_> = inputs.keys().copied().filter(|p| listed(*p).is_some()).collect();
+        let with_key = |PeriodSlice { period, minutes }| {
+            listed(period).map(|(key, size)| MergedRollupSlice { key: *key, size: *size, minutes })
+        };
+        cover(selection, &current).into_iter().filter_map(with_key).collect()
+    }
+
+    /// The slices near which the heads have no spans, in ascending order. Usually that holds for all,
+    /// so they are checked together first, and then by halves.
+    async fn slices_without_head_spans<'a>(
+        &self,
+        snapshot: &TenantSnapshot,
+        plan: &RollupPlan,
+        slices: &'a [MergedRollupSlice],
+    ) -> Vec<&'a MergedRollupSlice> {
+        let (mut found, mut pending) = (Vec::new(), vec![slices]);
+        while let Some(slices) = pending.pop() {
+            let (Some(first), Some(last)) = (slices.first(), slices.last()) else { continue };
+            if !self.has_head_spans(snapshot, plan, first.minutes.start..last.minutes.end).await {
+                found.extend(slices);
+            } else if slices.len() > 1 {
+                let (earlier, later) = slices.split_at(slices.len() / 2);
+                pending.extend([later, earlier]);
+            }
+        }
+        found
+    }
+
+    /// Whether a head may have spans within the trace horizon of these minutes.
+    pub(super) async fn has_head_spans(
+        &self,
+        snapshot: &TenantSnapshot,
+        plan: &RollupPlan,
+        minutes: Range<Minute>,
+    ) -> bool {
+        inject_bug!("bug::merged_rollup_without_heads", return false);
+        let horizon = u32::try_from(self.horizon().div_ceil(MINUTE_NANOS)).unwrap_or(u32::MAX);
+        let probe = RollupPlan::new(RollupSelection {
+            minutes: minutes.start.saturating_sub(horizon)..minutes.end.saturating_add(horizon),
+            families: FamilySet::NONE,
+            ..RollupSelection::ALL
+        });
+        let probe = probe.with_options(plan.options().clone());
+        let heads = self.query_heads(snapshot, &RollupLeafQuery(&probe)).await;
+        !heads
+            .iter()
+            .all(|(_, head)| matches!(head, Ok(ReadStep::Done(part)) if part.inspected.spans == 0))
+    }
+
+    /// The outer error ends the query. After the inner one, it reads the blocks instead.
+    async fn read_slice(
+        &self,
+        &MergedRollupSlice { key, size, .. }: &MergedRollupSlice,
+        selection: &RollupSelection,
+        sum: &RollupSum,
+        reservation: &mut MemoryReservation,
+    ) -> Result<Result<(), ServiceError>, ServiceError> {
+        let directory = match self.merged_rollups.directory(key, size).await {
+            Ok(directory) => directory,
+            Err(error) => return Ok(Err(error)),
+        };
+        let mut reads = stream::iter(directory.ranges(selection))
+            .map(|range| self.merged_rollups.chunks(key, size, range))
+            .buffered(READS_AT_ONCE);
+        while let Some(chunks) = reads.next().await {
+            let (total, selection) = (sum.clone(), selection.clone());
+            let add = move || {
+                total.add(decode_chunks(&chunks?, &selection).map_err(damaged)?);
+                Ok(())
+            };
+            if let Err(error) = self.compute(add).await? {
+                return Ok(Err(error));
+            }
+            reservation.set(sum.bytes()).await?;
+        }
+        Ok(Ok(()))
+    }
+}

@@ -1,0 +1,130 @@
+//! Counts split traces as a whole: from their span trees or, if these are not enough, from their
+//! spans.
+
+use clew_model::{Trace, TraceId};
+use clew_query::{PartialRollup, RollupPlan, SplitSet, count_span_trees};
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::{self, MemoryReservation};
+
+use crate::coordinator::QueryCoordinator;
+use crate::cost::StepCost;
+use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
+use crate::fanout::run::ReadStep;
+use crate::partial::missing::MissingSources;
+use crate::request::RequestRange;
+use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
+use crate::split::fetch::exceeds_fetch_limit;
+
+/// Number of traces whose span trees are requested in one step. This is large, because each step
+/// reads the span names of every source again.
+const SPAN_TREES_AT_ONCE: usize = 4096;
+
+#[derive(Clone, Copy)]
+pub(super) struct SplitTraceCounter<'a> {
+    pub(super) coordinator: &'a QueryCoordinator,
+    pub(super) snapshot: &'a TenantSnapshot,
+    pub(super) range: RequestRange,
+    pub(super) last: bool,
+    pub(super) plan: &'a RollupPlan,
+}
+
+impl SplitTraceCounter<'_> {
+    pub(super) async fn count(
+        self,
+        split: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> Result<ReadStep<(PartialRollup, MemoryReservation)>, ServiceError> {
+        let (mut sum, mut reservation) =
+            (PartialRollup::default(), memory_budget::new_reservation());
+        for ids in split.ids().chunks(SPAN_TREES_AT_ONCE) {
+            let ReadStep::Done(part) = self.count_span_trees(ids, missing).await? else {
+                return Ok(ReadStep::Moved);
+            };
+            sum.merge(part);
+            reservation.set(sum.bytes()).await?;
+        }
+        Ok(match self.count_spans(&mut sum, &mut reservation, missing).await? {
+            ReadStep::Done(()) => ReadStep::Done((sum, reservation)),
+            ReadStep::Moved => ReadStep::Moved,
+        })
+    }
+
+    /// The result lists the traces that could not be counted.
+    async fn count_span_trees(
+        self,
+        ids: &[TraceId],
+        missing: &mut MissingSources,
+    ) -> Result<ReadStep<PartialRollup>, ServiceError> {
+        let SplitTraceCounter { coordinator, snapshot, range, last, plan } = self;
+        let (query, mut not_read) = (
+            FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(plan.options()) },
+            MissingSources::default(),
+        );
+        let found = match coordinator.gather_fragments(snapshot, query, range, last, &mut not_read).await {
+            Ok(ReadStep::Done(found)) => found,
+            Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
+            Err(error) if exceeds_fetch_limit(&error) => {
+                return Ok(ReadStep::Done(PartialRollup {
+                    split: ids.to_vec(),
+                    ..PartialRollup::default()
+                }));
+            }
+            Err(error) => return Err(error),
+        };
+        missing.merge(not_read);
+        // Leaves that run an earlier release respond with spans.
+        let decoded = found.traces.iter().map(|trace| trace.id);
+        let (rest, plan) = (SplitSet::from_iter(decoded.chain(found.unevaluated)), plan.clone());
+        let count = move || {
+            let is_wanted = |id: &TraceId| !rest.contains(id);
+            let (rollup, mut split) = count_span_trees(&found.span_trees, &plan, is_wanted);
+            split.extend(rest.ids());
+            PartialRollup { rollup, split, inspected: found.inspected }
+        };
+        coordinator.compute(count).await.map(ReadStep::Done)
+    }
+
+    /// Gathers the remaining traces a few at a time, and counts them.
+    async fn count_spans(
+        self,
+        sum: &mut PartialRollup,
+        reservation: &mut MemoryReservation,
+        missing: &mut MissingSources,
+    ) -> Result<ReadStep<()>, ServiceError> {
+        let SplitTraceCounter { coordinator, snapshot, range, last, plan } = self;
+        let mut ids = std::mem::take(&mut sum.split);
+        ids.sort_unstable();
+        let mut cost = StepCost::new("gather split traces", ids.len());
+        let mut pending = PendingSplitTraces::new(&ids);
+        loop {
+            let next = coordinator.next_whole_traces(snapshot, &mut pending, range, last, missing).await?;
+            let whole = match next {
+                ReadStep::Done(Some(whole)) => whole,
+                ReadStep::Done(None) => return Ok(ReadStep::Done(())),
+                ReadStep::Moved => return Ok(ReadStep::Moved),
+            };
+            for part in coordinator.roll_up_traces(whole.traces, plan, missing).await? {
+                cost.add(0, Some(&part.inspected));
+                coordinator.check_cost(&cost.inspected)?;
+                sum.merge(part);
+            }
+            reservation.set(sum.bytes()).await?;
+        }
+    }
+}
+
+impl QueryCoordinator {
+    /// Counts whole traces. Damaged ones are reported as missing, and do not affect the others.
+    pub async fn roll_up_traces(
+        &self,
+        traces: Vec<Trace>,
+        plan: &RollupPlan,
+        missing: &mut MissingSources,
+    ) -> Result<Vec<PartialRollup>, ServiceError> {
+        count_skipping_damaged(traces, missing, |traces| {
+            self.blocks.engine().rollup_from_traces(traces, plan)
+        })
+        .await
+    }
+}
