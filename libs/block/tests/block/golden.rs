@@ -17,7 +17,7 @@ use crate::spans::{AttributeValue, Batch, TestAttributes, TestSpan, traces_data}
 
 /// Blocks from each revision of the writer: the first, then with external parent IDs, an index
 /// directory, a rollup, plain sums in it, narrow columns, delta-encoded histograms, and span trees.
-/// The last is the current one.
+/// The last is the current one below feature level 5.
 const GOLDEN: [&[u8]; 8] = [
     include_bytes!("../golden/v2.block"),
     include_bytes!("../golden/v2-absent-parents.block"),
@@ -28,6 +28,8 @@ const GOLDEN: [&[u8]; 8] = [
     include_bytes!("../golden/v2-distances.block"),
     include_bytes!("../golden/v2-skeletons.block"),
 ];
+
+const PARTITIONED: &[u8] = include_bytes!("../golden/v2-partitioned-rollup.block");
 
 fn text(text: &str) -> AttributeValue {
     AttributeValue::Text(text.to_owned())
@@ -81,7 +83,7 @@ pub(crate) fn small_batches() -> Vec<Batch> {
     ]
 }
 
-fn write_golden_block() -> Vec<u8> {
+fn write_golden_block(rollup: RollupOptions) -> Vec<u8> {
     let mut table = SpanTable::new(99);
     table.push(&traces_data(&small_batches())).unwrap();
     table.mark_split(1);
@@ -186,10 +188,28 @@ fn assert_readable(golden: &'static [u8]) {
 /// old file as a block of the previous release, and add a new one.
 #[test]
 fn the_same_spans_give_the_same_bytes() {
-    let written = write_golden_block();
-    if Some(written.as_slice()) != GOLDEN.last().copied() {
-        let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/v2.block");
-        std::fs::write(path, &written).unwrap();
-        panic!("the block differs from the latest in tests/golden, it was written to {path}");
+    let formats = [(RollupOptions::legacy(false), GOLDEN[7]), (RollupOptions::DEFAULT, PARTITIONED)];
+    for (options, golden) in formats {
+        let written = write_golden_block(options);
+        if written != golden {
+            let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/v2.block");
+            std::fs::write(path, &written).unwrap();
+            panic!("the block differs from the latest in tests/golden, it was written to {path}");
+        }
     }
+}
+
+#[test]
+fn a_partitioned_rollup_has_the_same_operations() {
+    assert_readable(PARTITIONED);
+    let [legacy, partitioned] = [GOLDEN[7], PARTITIONED].map(|golden| {
+        let rollup = read_rollup(golden);
+        let cells = rollup.minutes().flat_map(|(_, series)| series);
+        BTreeSet::from_iter(cells.filter_map(|(series, stats)| {
+            let RollupSeries::Operation { name, .. } = series else { return None };
+            Some((name.clone(), stats.count, stats.errors, stats.nanos))
+        }))
+    });
+    assert!(!legacy.is_empty());
+    assert_eq!(partitioned, legacy);
 }

@@ -13,6 +13,7 @@ use clew_query::{
     SourceMetrics, SourceSpanTrees, SpanSource, SplitSet, TagField, TraceSelection, decode_ids,
     encode_ids,
 };
+use clew_rollup::RollupOptions;
 use clew_runtime::Deps;
 use clew_storage::faults::{FaultPlan, StorageFault};
 use clew_storage::{Bucket, BucketOperation};
@@ -71,8 +72,8 @@ impl SpanSource for CountingSource {
         self.inner.roll_up(plan, sum).await
     }
 
-    async fn span_trees(&self, ids: &SplitSet) -> Result<SourceSpanTrees, QueryError> {
-        self.inner.span_trees(ids).await
+    async fn span_trees(&self, ids: &SplitSet, options: &RollupOptions) -> Result<SourceSpanTrees, QueryError> {
+        self.inner.span_trees(ids, options).await
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {

@@ -15,7 +15,7 @@ use clew_query::{
 };
 use clew_rollup::{
     CallSide, ConnectionType, FamilySet, MINUTE_NANOS, RequestClass, Rollup, RollupSelection,
-    RollupSeries, SeriesFamily, ServiceIdentity, to_minute,
+    RollupSeries, RollupOptions, SeriesDetail, SeriesFamily, ServiceIdentity, ServiceSet, USER_SERVICE, to_minute,
 };
 use clew_runtime::Deps;
 use clew_storage::Bucket;
@@ -48,6 +48,10 @@ const CONSUMER: u8 = 5;
 fn service(span: &SpanModel) -> ServiceIdentity {
     let name = span.resource.service.as_deref().unwrap_or_default();
     ServiceIdentity { name: Arc::from(name), namespace: Arc::from("") }
+}
+
+fn call_series(client: ServiceIdentity, server: &SpanModel, connection: ConnectionType, side: CallSide) -> RollupSeries {
+    RollupSeries::Call { client, server: service(server), connection, side, detail: SeriesDetail::default() }
 }
 
 fn calls(span: &SpanModel) -> bool {
@@ -147,6 +151,7 @@ impl Plain<'_> {
                 name: Arc::clone(&operation),
                 kind: span.kind,
                 status: span.status,
+detail: SeriesDetail::default(),
             };
             count(span.start, series, span.duration, failed(span));
             if self.above(span).is_none() {
@@ -160,6 +165,13 @@ impl Plain<'_> {
                     span.duration,
                     failed(span),
                 );
+            }
+            if span.parent == 0 && span.kind == SERVER {
+                let user = ServiceIdentity { name: Arc::from(USER_SERVICE), namespace: Arc::from("") };
+                for side in [CallSide::Client, CallSide::Server] {
+                    let series = call_series(user.clone(), span, ConnectionType::Virtual, side);
+                    count(span.start, series, span.duration, failed(span));
+                }
             }
             if self.is_entry(span) {
                 let waits = self.waits(span);
@@ -192,9 +204,13 @@ impl Plain<'_> {
                 if is_message { ConnectionType::Messaging } else { ConnectionType::Direct };
             let call = if calls(client) { client } else { server };
             for (side, span) in [(CallSide::Client, call), (CallSide::Server, server)] {
-                let (client, server_name) = (service(client), service(server));
-                let series = RollupSeries::Call { client, server: server_name, connection, side };
+                let series = call_series(service(client), server, connection, side);
                 count(call.start, series, span.duration, failed(call) || failed(server));
+            }
+            if client.kind == PRODUCER {
+                let series = call_series(service(client), server, connection, CallSide::Queue);
+                let waited = server.start.saturating_sub(client.start + client.duration);
+                count(server.start, series, waited, false);
             }
             if calls(client) {
                 let series = RollupSeries::Gap {
@@ -249,7 +265,14 @@ fn expected(layout: &Layout, wanted: &RollupSelection) -> Rollup {
     for trace in &layout.traces {
         Plain(trace).count(&mut |start, series, nanos, failed| {
             let place = wanted.aligned_minute(to_minute(start));
-            if let Some(place) = place.filter(|_| wanted.families.contains(series.family())) {
+            let service = match &series {
+                RollupSeries::Operation { service, .. } | RollupSeries::Own { service, .. } => &service.name,
+                RollupSeries::Call { client, .. } | RollupSeries::Gap { client, .. } => &client.name,
+                RollupSeries::Request(class) => &class.service,
+                other => panic!("{other:?}"),
+            };
+            let is_selected = wanted.families.contains(series.family()) && wanted.services.contains(service);
+            if let Some(place) = place.filter(|_| is_selected) {
                 expected.stats_mut(place, &series).count(nanos, failed, 0);
             }
         });
@@ -267,10 +290,18 @@ proptest! {
         minutes in 1u32..12,
         step in 1u32..4,
         families in 1u32..32,
+        service in prop::option::of(prop::sample::select(vec!["x", "y", USER_SERVICE])),
         small_steps: bool,
     ) {
         let families = FamilySet::from_bits(families);
-        let wanted = RollupSelection { minutes: from..from + minutes, step, families, histograms: families };
+        let wanted = RollupSelection {
+            minutes: from..from + minutes,
+            step,
+            families,
+            histograms: families,
+            services: service.map_or(ServiceSet::All, |name| ServiceSet::Named(vec![name.into()])),
+            ..RollupSelection::ALL
+        };
         let limits = if small_steps { tight() } else { QueryLimits::default() };
         let found = run(async { World::build(&layout, limits).await.rollup(&wanted).await });
         prop_assert_eq!(shown(&found), shown(&expected(&layout, &wanted)));
@@ -363,13 +394,13 @@ fn deleted_traces_do_not_count() {
             let block = put_block(&bucket, key, &table).await;
             let block = BlockLocation { deleted: Arc::from([TraceId([2; 16])]), ..block };
             let source: Arc<dyn SpanSource> = Arc::new(reader.source(block));
-            for replaces_ids in [false, true] {
-                let plan = RollupPlan::new(RollupSelection::ALL).replacing_ids(replaces_ids);
+            for replace_ids in [false, true] {
+                let plan = RollupPlan::new(RollupSelection::ALL).with_options(RollupOptions { replace_ids, ..RollupOptions::DEFAULT });
                 let found = engine.roll_up(&[Arc::clone(&source)], &plan).await.unwrap();
                 assert!(found.failed.is_empty());
-                let has_ids = !replaces_ids && key != "plain";
+                let has_ids = !replace_ids && key != "plain";
                 let expected = if has_ids { &expected } else { &without_ids };
-                assert_eq!(shown(&found.response.rollup), shown(expected), "{key} {replaces_ids}");
+                assert_eq!(shown(&found.response.rollup), shown(expected), "{key} {replace_ids}");
             }
         }
     });
@@ -399,7 +430,7 @@ fn open_traces_are_counted_without_the_index() {
         assert!(found.failed.is_empty());
         assert_eq!(found.response.rollup.count(SeriesFamily::Operations), 19);
         assert_eq!(found.response.split, [open]);
-        let found = engine.span_trees(&sources, &[open]).await.unwrap().response.skeletons;
+        let found = engine.span_trees(&sources, &[open], &RollupOptions::DEFAULT).await.unwrap().response.skeletons;
         assert!(found.iter().flat_map(|skeletons| skeletons.ids()).eq([&open]));
 
         assert_eq!(engine.roll_up(&sources, &without(finished)).await.unwrap().failed.len(), 1);
@@ -424,7 +455,7 @@ fn stored_skeletons_are_read_again_only_for_new_traces() {
         let queries: [(&[u8], u64); 5] = [(&[1], 2), (&[1], 0), (&[2], 1), (&[1, 2], 0), (&[1], 0)];
         for (ids, reads) in queries {
             let ids = Vec::from_iter(ids.iter().map(|id| TraceId([*id; 16])));
-            let found = engine.span_trees(&sources, &ids).await.unwrap().response;
+            let found = engine.span_trees(&sources, &ids, &RollupOptions::DEFAULT).await.unwrap().response;
             assert!(found.skeletons.iter().flat_map(|skeletons| skeletons.ids()).eq(&ids));
             assert_eq!(found.inspected.reads, reads, "{ids:?}");
         }
@@ -509,7 +540,7 @@ fn servers_without_spans_are_named_alike_everywhere() {
             let found = engine.roll_up(&[source], &plan).await.unwrap().response.rollup;
             let mut named = Vec::new();
             for (series, stats) in found.minutes().flat_map(|(_, series)| series) {
-                let RollupSeries::Call { client, server, connection, side } = series else {
+                let RollupSeries::Call { client, server, connection, side, .. } = series else {
                     panic!()
                 };
                 assert_eq!((&*client.name, &*client.namespace), ("shop", "eu"));
