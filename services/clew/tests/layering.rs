@@ -10,22 +10,23 @@ use std::process::Command;
 use serde_json::Value;
 
 /// From the bottom up: a crate may depend on those in layers before its own.
-const LAYERS: [&[&str]; 9] = [
+const LAYERS: [&[&str]; 12] = [
     &["clew-model", "librocksdb-sys"],
     &[
         "clew-access",
-        "clew-node",
         "clew-proto",
         "clew-redaction",
         "clew-ring",
-        "clew-rollup",
+        "clew-runtime",
         "clew-traceql",
         FEATURES,
     ],
+    &["clew-config", "clew-rollup"],
     &[
-        "clew-catalog",
         "clew-block",
+        "clew-catalog",
         "clew-diagnose",
+        "clew-net",
         "clew-promql",
         "clew-sampling",
         "clew-slo",
@@ -33,6 +34,8 @@ const LAYERS: [&[&str]; 9] = [
     ],
     &["clew-metastore-client", "clew-raft"],
     &["clew-query"],
+    &["clew-coordinator"],
+    &["clew-ruler"],
     &[
         "clew-compactor",
         "clew-distributor",
@@ -64,10 +67,20 @@ const PURE: [&str; 12] = [
     "clew-sampling",
     "clew-slo",
 ];
-const IMPURE: [&str; 7] = ["tokio", "tonic", "object_store", "hyper", "axum", "rand", "clew-node"];
+const IMPURE: [&str; 9] = [
+    "tokio",
+    "tonic",
+    "object_store",
+    "hyper",
+    "axum",
+    "rand",
+    "clew-runtime",
+    "clew-config",
+    "clew-net",
+];
 
 /// Engines, each with the one crate that may use it.
-const OWNERS: [(&str, &str); 8] = [
+const OWNERS: [(&str, &str); 9] = [
     ("openraft", "clew-raft"),
     ("rocksdb", "clew-raft"),
     ("tantivy-common", "clew-block"),
@@ -75,7 +88,8 @@ const OWNERS: [(&str, &str); 8] = [
     ("object_store", "clew-storage"),
     ("consistent_hash", "clew-ring"),
     ("promql-parser", "clew-promql"),
-    ("rustls", "clew-node"),
+    ("rustls", "clew-net"),
+    ("x509-cert", "clew-net"),
 ];
 
 fn root() -> PathBuf {
@@ -139,13 +153,21 @@ fn engines_have_one_owner() {
     }
 }
 
+#[test]
+fn coordinator_and_ruler_serve_no_http() {
+    let dependencies = dependencies();
+    for name in ["clew-coordinator", "clew-ruler"] {
+        assert!(!dependencies[name].contains("axum"), "{name} uses axum: routes are the querier's");
+    }
+}
+
 /// Lines of a source file before its inline tests.
 fn lines_without_tests(text: &str) -> usize {
     text.lines().take_while(|line| line.trim() != "#[cfg(test)]").count()
 }
 
-fn sources(folder: &Path, out: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
+fn sources(directory: &Path, out: &mut Vec<PathBuf>) {
+    for entry in std::fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             sources(&path, out);
@@ -175,6 +197,6 @@ fn files_are_short_and_say_what_they_are_for() {
         assert!(is_test || lines_without_tests(&text) <= 800, "{shown} is too long");
         let is_in_crate = file.strip_prefix(root()).unwrap().iter().any(|part| part == "src");
         assert!(!is_in_crate || !text.contains("#[path"), "{shown}: depend on a crate instead");
-        assert!(file.file_name().unwrap() != "mod.rs", "{shown}: use a file beside the folder");
+        assert!(file.file_name().unwrap() != "mod.rs", "{shown}: use a file beside the directory");
     }
 }
