@@ -21,7 +21,7 @@ STRUCT = re.compile(r"((?:^ *///[^\n]*\n)*)(?:^#\[[^\n]*\]\n)*^pub(?:\(crate\))?
 FIELD = re.compile(r"((?:^ *///[^\n]*\n)*)((?:^ *#\[[^\n]*\]\n)*)^ *pub(?:\(crate\))? (\w+): ([^\n]+),$",
                    re.MULTILINE)
 
-KINDS = {"Bytes": "size", "AutoBytes": "size or auto", "HumanDuration": "duration", "bool": "true or false", "String": "text",
+KINDS = {"ByteSize": "size", "AutoBytes": "size or auto", "HumanDuration": "duration", "bool": "true or false", "String": "text",
          "Option<HumanDuration>": "duration",
          "Secret": "secret", "Vec<String>": "list of texts", "f64": "number",
          "BTreeMap<String, String>": "map", "BTreeMap<String, Secret>": "map of secrets"}
@@ -65,43 +65,32 @@ def structs(path):
     return found
 
 
-def sources(crate):
+def settings_files():
+    """The file of every struct of settings, by the name of the struct."""
+    files = {}
     for place in ("services", "libs"):
-        folder = ROOT / place / crate / "src"
-        if folder.exists():
-            return folder
-    raise SystemExit(f"there is no crate {crate}")
-
-
-def resolve(kind, path):
-    """The file and name of a type, if it is one of settings."""
-    crate, name = path, kind
-    if "::" in kind:
-        first, *modules, name = kind.split("::")
-        folder = sources(first.removeprefix("clew_"))
-        files = [folder / f"{modules[-1]}.rs"] if modules else sorted(folder.rglob("*.rs"))
-    else:
-        files = [crate]
-    for file in files:
-        if name in structs(file):
-            return file, name
-    return None
+        for path in sorted((ROOT / place).glob("**/src/**/*.rs")):
+            for name in re.findall(r"^pub struct (\w*Config) \{", path.read_text(), re.MULTILINE):
+                if files.setdefault(name, path) != path:
+                    raise SystemExit(f"{name} is declared in {files[name]} and in {path}")
+    return files
 
 
 def documented():
     """What every key means: key -> (words, type)."""
     out = {}
+    files = settings_files()
 
-    def walk(path, name, prefix):
-        for field, (told, kind) in structs(path)[name].items():
+    def walk(name, prefix):
+        for field, (told, kind) in structs(files[name])[name].items():
             key = f"{prefix}{field}"
-            below = None if kind in KINDS or kind in ("usize", "u32", "u64") else resolve(kind, path)
-            if below:
-                walk(*below, f"{key}.")
+            below = kind.split("::")[-1]
+            if below in files:
+                walk(below, f"{key}.")
             else:
                 out[key] = (told, kind)
 
-    walk(ROOT / "services" / "wiring" / "src" / "config.rs", "Config", "")
+    walk("Config", "")
     return out
 
 

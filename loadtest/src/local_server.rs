@@ -1,4 +1,4 @@
-//! A server of one's own: started in an empty folder on free ports of this machine, killed and
+//! A server of one's own: started in an empty directory on free local ports, killed and
 //! started again on the same data if wanted, and gone when it is dropped.
 
 use std::fs::OpenOptions;
@@ -70,7 +70,7 @@ pub(crate) struct ServerAddresses {
 }
 
 impl LocalServer {
-    /// Starts a server in a new folder and waits until it is ready.
+    /// Starts a server in a new directory and waits until it is ready.
     pub(crate) async fn start(
         setup: ServerSetup,
         clock: &Clock,
@@ -198,7 +198,7 @@ impl LocalServer {
 
     /// Ends it at once.
     pub(crate) async fn kill(&mut self) {
-        // It may be gone already; what it leaves behind goes with its folder.
+        // It may be gone already; what it leaves behind goes with its directory.
         let _ = self.child.start_kill();
         let _ = self.clock.timeout(END_WITHIN, self.child.wait()).await;
     }

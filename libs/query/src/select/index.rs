@@ -28,7 +28,7 @@ pub(crate) trait RowIndex {
 
     fn has_row(&self, ordinal: u32, rows: &RowSet) -> bool;
 
-    /// For each group of [`clew_block::NEWEST_STEP`] traces, in the order of their ordinals, the
+    /// For each group of [`clew_block::TRACES_PER_START_BOUND`] traces, in ordinal order, the
     /// latest start in nanoseconds since the epoch. Empty if ordinals do not follow time.
     fn newest_starts(&self) -> &[u64] {
         &[]

@@ -29,7 +29,7 @@ SELDOM = {"clew_compactor_jobs_total", "clew_compactor_dropped_traces_total",
 
 
 def is_registered(name):
-    sources = [*(ROOT / "services").glob("*/src/**/*.rs"), ROOT / "libs" / "node" / "src" / "tls.rs"]
+    sources = [path for place in ("services", "libs") for path in (ROOT / place).glob("**/src/**/*.rs")]
     return any(f'"{name}"' in path.read_text() for path in sources)
 
 
