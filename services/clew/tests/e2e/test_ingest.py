@@ -213,7 +213,7 @@ def test_json_as_the_otlp_specification_has_it(server, ledger):
 
 
 def test_enums_by_name_are_understood(server, ledger):
-    """The specification wants numbers; docs/api.md promises that names work, too."""
+    """The specification wants numbers; docs/reference/api.md promises that names work, too."""
     trace_id, span_id = ledger.random.randbytes(16).hex(), ledger.random.randbytes(8).hex()
     body = json.dumps(json_body(json_span(trace_id, span_id, kind="SPAN_KIND_SERVER"))).encode()
     answer = post(server, body, JSON)
