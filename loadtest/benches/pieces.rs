@@ -1,5 +1,5 @@
-//! The pieces of ingest and search alone, on the workload of `make bench`: to see in seconds what a
-//! change to one of them gives. What they cost together is for `make bench` to say.
+//! Microbenchmarks of the stages of ingest and search, on the workload of `make bench`. They show
+//! the effect of a change within seconds; `make bench` measures the end-to-end cost.
 
 #![allow(clippy::unwrap_used, reason = "a bench fails by panicking")]
 
@@ -32,14 +32,14 @@ use clew_traceql::plan::{FieldCondition, Prefilter};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use prost::Message as _;
 
-use self::values::Values;
+use self::values::DecodedSpanValues;
 
-/// Some 20,000 spans: more than caches hold, few enough to be done soon.
+/// About 20,000 spans: too many for the CPU caches, but quick to process.
 const TRACES: u64 = 1024;
-/// A guard against a bench that hangs.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// Keeps a stuck append from hanging the benchmark.
+const APPEND_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Conditions of different selectivity and kind of value, by name.
+/// Named conditions that differ in selectivity and value type.
 const CONDITIONS: [(&str, &str); 7] = [
     ("unique text", r#"{ span.request.id = "00000000000000aa" }"#),
     ("hot text", r#"{ span.http.request.method = "GET" }"#),
@@ -50,7 +50,7 @@ const CONDITIONS: [(&str, &str); 7] = [
     ("regex", r#"{ span.http.route =~ "/api/v[0-9]+/orders/.*" }"#),
 ];
 
-/// The workload in the forms that the pieces take.
+/// The workload as encoded OTLP requests.
 struct Workload {
     requests: Vec<Bytes>,
     spans: u64,
@@ -69,12 +69,12 @@ impl Workload {
             tenants: 1,
             faults: Vec::new(),
         };
-        let world = data_set.world();
+        let topology = data_set.world();
         let (mut requests, mut spans) = (Vec::new(), 0);
         for number in 0..data_set.waves() {
-            let wave = TraceWave::new(&world, &data_set, number);
+            let wave = TraceWave::new(&topology, &data_set, number);
             spans += wave.span_count() as u64;
-            let encoded = (0..wave.requests.len()).map(|at| wave.encode_request(&world, at));
+            let encoded = (0..wave.requests.len()).map(|at| wave.encode_request(&topology, at));
             requests.extend(encoded.map(Bytes::from));
         }
         Workload { requests, spans }
@@ -112,13 +112,13 @@ fn meta() -> BlockMeta {
     }
 }
 
-fn block_of(table: &SpanTable) -> Bytes {
+fn build_block(table: &SpanTable) -> Bytes {
     let rows = [TablePrefix { table, rows_max: u32::MAX }];
     Bytes::from(write_block(&rows, &BlockOptions::default(), meta()).unwrap())
 }
 
-/// What a compaction job does with flushes. Traces that lay in several are put together from their
-/// spans, or, if `from_spans`, all are.
+/// Merges flushed blocks as a compaction job does. Split traces are rebuilt from their spans; with
+/// `from_spans`, all traces are.
 fn merge(blocks: &[Bytes], from_spans: bool) -> Vec<u8> {
     let mut merge =
         BlockMerger::new(blocks.iter().map(|block| Block::open(block).unwrap()).collect());
@@ -132,13 +132,14 @@ fn merge(blocks: &[Bytes], from_spans: bool) -> Vec<u8> {
             }
             MergeStep::Trace(merged) => writer.push_merged(&merged, TraceFlags::default()).unwrap(),
             MergeStep::Pages(wanted) => {
-                for place in wanted {
-                    let (bytes, block) = (&blocks[place.input], merge.block(place.input).unwrap());
-                    let entry = &block.pages().entries()[place.page];
+                for position in wanted {
+                    let (bytes, block) =
+                        (&blocks[position.input], merge.block(position.input).unwrap());
+                    let entry = &block.pages().entries()[position.page];
                     let (packed, columns) =
                         (slice(bytes, &entry.bytes), slice(bytes, &entry.columns));
-                    let page = block.page(place.page, &packed, &columns).unwrap();
-                    merge.supply(place.input, page, |_, _| true).unwrap();
+                    let page = block.page(position.page, &packed, &columns).unwrap();
+                    merge.supply(position.input, page, |_, _| true).unwrap();
                 }
             }
         }
@@ -150,7 +151,7 @@ fn slice(bytes: &Bytes, range: &Range<u64>) -> Bytes {
     bytes.slice(at(range.start)..at(range.end))
 }
 
-fn search_of(bytes: &Bytes, block: &Block) -> BlockSearcher {
+fn open_searcher(bytes: &Bytes, block: &Block) -> BlockSearcher {
     let ranges = block.search_ranges().unwrap();
     let sections = SearchSections {
         traces: slice(bytes, &ranges.traces),
@@ -164,7 +165,7 @@ fn search_of(bytes: &Bytes, block: &Block) -> BlockSearcher {
     block.search(&sections).unwrap()
 }
 
-fn condition_of(query: &str) -> FieldCondition {
+fn parse_condition(query: &str) -> FieldCondition {
     match SpanFilter::new(parse(query).unwrap().as_filter().unwrap()).prefilter() {
         Prefilter::Condition(condition) => condition,
         other => unreachable!("{query} is one condition, not {other:?}"),
@@ -192,15 +193,15 @@ fn ingest(criterion: &mut Criterion) {
         });
     });
     group.bench_function("table push", |bencher| {
-        // Dropping a table is not part of it.
+        // Keeps dropping the table out of the measurement.
         bencher.iter_batched(|| (), |()| workload.table(), BatchSize::PerIteration);
     });
     let table = workload.table();
-    group.bench_function("block build", |bencher| bencher.iter(|| block_of(&table)));
+    group.bench_function("block build", |bencher| bencher.iter(|| build_block(&table)));
     group.finish();
 }
 
-/// Appends to the log of a shard with one replica: what it costs includes the sync of the disk.
+/// Appends to the log of a shard with one replica, including the disk sync.
 fn log_append(criterion: &mut Criterion) {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build().unwrap();
     let dir = tempfile::tempdir().unwrap();
@@ -222,12 +223,12 @@ fn log_append(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("log");
     group.throughput(Throughput::Bytes(payload.len() as u64));
     group.bench_function("append", |bencher| {
-        bencher.iter(|| runtime.block_on(shard.append(payload.clone(), PATIENCE)).unwrap());
+        bencher.iter(|| runtime.block_on(shard.append(payload.clone(), APPEND_TIMEOUT)).unwrap());
     });
     group.throughput(Throughput::Bytes(16 * payload.len() as u64));
     group.bench_function("append, 16 at once", |bencher| {
         bencher.iter(|| {
-            let appends = (0..16).map(|_| shard.append(payload.clone(), PATIENCE));
+            let appends = (0..16).map(|_| shard.append(payload.clone(), APPEND_TIMEOUT));
             runtime.block_on(futures::future::try_join_all(appends)).unwrap()
         });
     });
@@ -238,12 +239,12 @@ fn log_append(criterion: &mut Criterion) {
 
 fn read(criterion: &mut Criterion) {
     let table = Workload::new().table();
-    let bytes = block_of(&table);
+    let bytes = build_block(&table);
     let block = Block::open(&bytes).unwrap();
-    let search = search_of(&bytes, &block);
+    let search = open_searcher(&bytes, &block);
     let mut group = criterion.benchmark_group("read");
     group.bench_function("block open", |bencher| bencher.iter(|| Block::open(&bytes).unwrap()));
-    group.bench_function("search open", |bencher| bencher.iter(|| search_of(&bytes, &block)));
+    group.bench_function("search open", |bencher| bencher.iter(|| open_searcher(&bytes, &block)));
     let entry = &block.pages().entries()[0];
     let (packed, columns) = (slice(&bytes, &entry.bytes), slice(&bytes, &entry.columns));
     let page = block.page(0, &packed, &columns).unwrap();
@@ -257,9 +258,11 @@ fn read(criterion: &mut Criterion) {
     });
     let traces: Vec<Trace> = traces().collect();
     let summaries: Vec<TraceSummary> = traces.iter().map(Trace::summary).collect();
-    // Decoded before, so that only the filter is measured.
-    let spans: Vec<Values<'_>> = (traces.iter().zip(&summaries))
-        .flat_map(|(trace, summary)| trace.spans.iter().map(|span| Values::new(span, summary)))
+    // Decoded in advance, so that only the filter is measured.
+    let spans: Vec<DecodedSpanValues<'_>> = (traces.iter().zip(&summaries))
+        .flat_map(|(trace, summary)| {
+            trace.spans.iter().map(|span| DecodedSpanValues::new(span, summary))
+        })
         .collect();
     for (name, query) in CONDITIONS {
         let filter = SpanFilter::new(parse(query).unwrap().as_filter().unwrap());
@@ -270,7 +273,7 @@ fn read(criterion: &mut Criterion) {
     group.finish();
     let mut group = criterion.benchmark_group("lookup");
     for (name, query) in CONDITIONS {
-        let condition = condition_of(query);
+        let condition = parse_condition(query);
         group.bench_function(format!("block, {name}"), |bencher| {
             bencher.iter(|| search.lookup(&condition).unwrap());
         });
@@ -291,7 +294,7 @@ fn compaction(criterion: &mut Criterion) {
             for request in requests {
                 table.push(request).unwrap();
             }
-            block_of(&table)
+            build_block(&table)
         })
         .collect();
     let mut group = criterion.benchmark_group("compaction");
@@ -303,12 +306,12 @@ fn compaction(criterion: &mut Criterion) {
     group.finish();
 }
 
-fn short() -> Criterion {
+fn quick_config() -> Criterion {
     Criterion::default()
         .sample_size(10)
         .warm_up_time(Duration::from_millis(300))
         .measurement_time(Duration::from_secs(1))
 }
 
-criterion_group! { name = pieces; config = short(); targets = ingest, log_append, read, compaction }
+criterion_group! { name = pieces; config = quick_config(); targets = ingest, log_append, read, compaction }
 criterion_main!(pieces);

@@ -1,5 +1,4 @@
-//! What general-purpose compression makes of the workload: the size of the stream of requests under
-//! zstd, which is what the stored size of a span is compared with.
+//! Compresses the workload's request stream with zstd, as a baseline for the stored size of a span.
 //!
 //! `cargo run --release -p clew-loadtest --example stream_size -- 5000` (traces; level 19 takes a
 //! minute per 200,000 spans).
@@ -8,7 +7,7 @@ use std::io::Write;
 
 use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, TraceWave};
 
-/// A window of this size, as a power of two, holds a hundred requests.
+/// Log2 of the zstd window size, which holds about a hundred requests.
 const WINDOW_LOG: u32 = 27;
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -24,14 +23,14 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         tenants: 1,
         faults: Vec::new(),
     };
-    let world = data_set.world();
+    let topology = data_set.world();
     let (mut stream, mut spans, mut requests) = (Vec::new(), 0, 0);
     for number in 0..data_set.waves() {
-        let wave = TraceWave::new(&world, &data_set, number);
+        let wave = TraceWave::new(&topology, &data_set, number);
         spans += wave.span_count();
         requests += wave.requests.len();
         for request in 0..wave.requests.len() {
-            stream.extend(wave.encode_request(&world, request));
+            stream.extend(wave.encode_request(&topology, request));
         }
     }
     let per_span = |bytes: usize| bytes as f64 / spans as f64;

@@ -11,6 +11,7 @@ mod diagnose;
 mod goals;
 mod nodes;
 mod report;
+mod results;
 mod sampling;
 mod scrape;
 mod table;
@@ -25,7 +26,8 @@ pub use self::cache::{CacheCost, CacheReport, run_cache};
 pub use self::compare::compare;
 pub use self::diagnose::{DiagnoseCost, DiagnoseReport, run_diagnose};
 pub use self::nodes::{NodesCost, NodesReport, run_nodes};
-pub use self::report::{BenchReport, Figure, QueryFigure};
+pub use self::report::{BenchReport, Measurement, QueryMeasurement};
+use self::results::{FlushedResults, UnflushedResults};
 pub use self::sampling::{SamplingCost, SamplingReport, run_sampling};
 pub use self::table::to_table;
 use crate::check::{Mismatches, SearchOrder};
@@ -39,9 +41,9 @@ use crate::target::{RequestOptions, TempoClient};
 use crate::verify::{GroundTruth, VerifyOptions};
 use crate::workload::{DataSet, GENERATOR_VERSION};
 
-/// How many traces the goals are stated for: about a million spans.
+/// The number of traces that the goals apply to: about a million spans.
 pub const REFERENCE_TRACES: u64 = 50_000;
-/// The start of the first trace, and the time between traces: the same bytes at every run.
+/// Timestamps are fixed, so that every run sends the same bytes.
 const BASE_UNIX_NANOS: u64 = 1_750_000_000_000_000_000;
 const INTERVAL_NANOS: u64 = 12_000_000;
 /// Reads per second while fresh data is sent.
@@ -56,37 +58,37 @@ const KEEP_FRESH: [&str; 5] = [
     "ingester.head_bytes_max=12GiB",
 ];
 
-/// What to run.
+/// Parameters of a benchmark run.
 #[derive(Debug, Clone)]
 pub struct BenchOptions {
-    /// The server.
     pub setup: ServerSetup,
-    /// How many traces are sent.
     pub traces: u64,
-    /// How often each class of queries is asked.
+    /// How often each query class is repeated.
     pub repeats: RepeatCounts,
-    /// How many traces are asked for by id.
+    /// The number of traces to fetch by ID.
     pub by_id: usize,
-    /// What is written into the report to tell it from others.
+    /// Identifies the report in comparisons.
     pub label: String,
 }
 
-/// Runs the benchmark. `progress` is told what is going on.
+/// Runs the benchmark, calling `progress` at each step.
 ///
 /// # Errors
-/// [`LoadtestError::Server`] when a server does not start or flush, and those of sending and asking. Wrong
-/// answers are in the report.
+/// [`LoadtestError::Server`] if a server does not start or flush, or any error from sending or
+/// querying. Wrong responses go into the report.
 pub async fn run(
     options: &BenchOptions,
     deps: &Deps,
     mut progress: impl FnMut(&str),
 ) -> Result<BenchReport, LoadtestError> {
     let data_set = build_data_set(options);
-    data_set.check()?;
+    data_set.validate()?;
     let bench = BenchRun { options, deps, data_set };
     let flushed = bench.measure_flushed(&mut progress).await?;
-    let fresh = bench.fresh(flushed.spans_per_second / 2.0, &flushed.truth, &mut progress).await?;
-    Ok(report::assemble(options, &bench.data_set, flushed, fresh))
+    let fresh = bench
+        .measure_unflushed(flushed.spans_per_second / 2.0, &flushed.truth, &mut progress)
+        .await?;
+    Ok(report::assemble(&options.label, &bench.data_set, flushed, fresh))
 }
 
 fn build_data_set(options: &BenchOptions) -> DataSet {
@@ -103,27 +105,6 @@ fn build_data_set(options: &BenchOptions) -> DataSet {
     }
 }
 
-/// What the server with default settings showed.
-pub(crate) struct FlushedResults {
-    pub(crate) spans: u64,
-    pub(crate) spans_per_second: f64,
-    pub(crate) used: ResourceUsage,
-    pub(crate) idle_cores: f64,
-    pub(crate) scraped: scrape::ScrapedMetrics,
-    pub(crate) costs: Vec<QueryClassCost>,
-    pub(crate) findings: Mismatches,
-    pub(crate) truth: GroundTruth,
-}
-
-/// What the server that keeps everything in its head showed.
-pub(crate) struct UnflushedResults {
-    pub(crate) found_by_search: crate::measure::LatencySummary,
-    pub(crate) found_by_id: crate::measure::LatencySummary,
-    pub(crate) never_found: u64,
-    pub(crate) costs: Vec<QueryClassCost>,
-    pub(crate) findings: Mismatches,
-}
-
 struct BenchRun<'a> {
     options: &'a BenchOptions,
     deps: &'a Deps,
@@ -137,11 +118,11 @@ impl BenchRun<'_> {
     ) -> Result<FlushedResults, LoadtestError> {
         progress("starting a server");
         let mut server = self.start(&[]).await?;
-        let idle_cores = self.idle(&server).await?;
+        let idle_cores = self.idle_cores(&server).await?;
         progress("sending");
         let before = server.process().usage()?;
         let stats = Arc::new(RunStats::default());
-        let outcome = self.send(&server, SendRate::FlatOut, 0.0, &stats).await?;
+        let outcome = self.send(&server, SendRate::Unlimited, 0.0, &stats).await?;
         progress("flushing");
         server.flush().await?;
         let after = server.process().usage()?;
@@ -149,7 +130,7 @@ impl BenchRun<'_> {
         let spans = stats.totals().spans_acked;
         progress("computing the expected responses");
         let seconds = outcome.elapsed.as_secs_f64().max(1e-9);
-        let truth = self.truth(outcome.ledger).await?;
+        let truth = self.ground_truth(outcome.ledger).await?;
         let (costs, findings) = self.run_queries(&server, &truth, "blocks", progress).await?;
         server.kill().await;
         Ok(FlushedResults {
@@ -164,8 +145,8 @@ impl BenchRun<'_> {
         })
     }
 
-    /// The same data at a `rate` that leaves room for reads.
-    async fn fresh(
+    /// Sends the same data at a `rate` that leaves room for reads, and queries it in the head.
+    async fn measure_unflushed(
         &self,
         rate: f64,
         truth: &GroundTruth,
@@ -204,21 +185,21 @@ impl BenchRun<'_> {
         LocalServer::start(self.options.setup.with(settings), &self.deps.clock).await
     }
 
-    /// Processor use of a server that has nothing to do, in cores.
-    async fn idle(&self, server: &LocalServer) -> Result<f64, LoadtestError> {
-        const LOOK: Duration = Duration::from_secs(2);
+    /// CPU usage over two seconds without requests, in cores.
+    async fn idle_cores(&self, server: &LocalServer) -> Result<f64, LoadtestError> {
+        const SAMPLE_TIME: Duration = Duration::from_secs(2);
         let before = server.process().usage()?;
-        self.deps.clock.sleep(LOOK).await;
+        self.deps.clock.sleep(SAMPLE_TIME).await;
         let after = server.process().usage()?;
-        Ok(after.cpu.saturating_sub(before.cpu).as_secs_f64() / LOOK.as_secs_f64())
+        Ok(after.cpu.saturating_sub(before.cpu).as_secs_f64() / SAMPLE_TIME.as_secs_f64())
     }
 
-    /// Waits for flushes and merges to end, whose CPU time would count for the next queries.
-    async fn settle(&self, server: &LocalServer) -> Result<(), LoadtestError> {
+    /// Waits for flushes and merges to end, so that their CPU time is not attributed to queries.
+    async fn wait_until_idle(&self, server: &LocalServer) -> Result<(), LoadtestError> {
         const IDLE_CORES: f64 = 0.05;
-        const LOOKS_MAX: usize = 300;
-        for _ in 0..LOOKS_MAX {
-            if self.idle(server).await? < IDLE_CORES {
+        const SAMPLES_MAX: usize = 300;
+        for _ in 0..SAMPLES_MAX {
+            if self.idle_cores(server).await? < IDLE_CORES {
                 break;
             }
         }
@@ -235,28 +216,28 @@ impl BenchRun<'_> {
         const CONNECTIONS: usize = 4;
         let plan = SendPlan {
             data_set: self.data_set.clone(),
-            extent: SendLimit::Traces,
+            send_limit: SendLimit::Traces,
             pace,
             connections: CONNECTIONS,
             in_flight: 4,
             make_ahead: true,
-            makers: 2,
+            generators: 2,
             retry_for: Duration::from_secs(120),
             reads_per_second,
             found_within: Duration::from_secs(1),
             tenant_header: false,
         };
-        let cast = RunContext {
-            otlp: server.otlp(CONNECTIONS, manners(), self.deps.clock.clone())?,
+        let context = RunContext {
+            otlp: server.otlp(CONNECTIONS, request_options(), self.deps.clock.clone())?,
             tempo: self.tempo(server)?,
             process: None,
             stats: Arc::clone(stats),
             interrupted: Arc::new(AtomicBool::new(false)),
         };
-        crate::send::run(&plan, cast, self.deps, |_, _| {}).await
+        crate::send::run(&plan, context, self.deps, |_, _| {}).await
     }
 
-    async fn truth(&self, ledger: Ledger) -> Result<GroundTruth, LoadtestError> {
+    async fn ground_truth(&self, ledger: Ledger) -> Result<GroundTruth, LoadtestError> {
         GroundTruth::new(ledger, &self.deps.tasks).await
     }
 
@@ -264,23 +245,24 @@ impl BenchRun<'_> {
         &self,
         server: &LocalServer,
         truth: &GroundTruth,
-        place: &str,
+        source: &str,
         progress: &mut impl FnMut(&str),
     ) -> Result<(Vec<QueryClassCost>, Mismatches), LoadtestError> {
         let tempo = self.tempo(server)?;
-        let depth = VerifyOptions { traces: self.options.by_id, order: SearchOrder::Newest };
+        let verify_options =
+            VerifyOptions { traces: self.options.by_id, order: SearchOrder::Newest };
         let (process, repeats) = (Some(server.process()), self.options.repeats);
-        let watch = QueryTimer { process, repeats, clock: &self.deps.clock };
-        let told = |class: &str| progress(&format!("asking {place}: {class}"));
+        let timer = QueryTimer { process, repeats, clock: &self.deps.clock };
+        let on_progress = |class: &str| progress(&format!("querying {source}: {class}"));
         let series = truth.series(&self.deps.tasks).await?;
-        measure(truth, &tempo, watch, depth, &series, told).await
+        measure(truth, &tempo, timer, verify_options, &series, on_progress).await
     }
 
     fn tempo(&self, server: &LocalServer) -> Result<TempoClient, LoadtestError> {
-        TempoClient::new(&server.query_url(), manners(), self.deps.clock.clone())
+        TempoClient::new(&server.query_url(), request_options(), self.deps.clock.clone())
     }
 }
 
-fn manners() -> RequestOptions {
+fn request_options() -> RequestOptions {
     RequestOptions { headers: Vec::new(), timeout: Duration::from_secs(60), tenant_header: false }
 }

@@ -6,38 +6,11 @@ use std::time::Duration;
 use clap::Args;
 use clew_runtime::Deps;
 
-use crate::cli::duration;
-use crate::commands::{ProgressLine, print};
+use crate::args::{LocalServerArgs, duration};
+use crate::output::{ProgressLine, file_error, print, write_json};
 use clew_loadtest::LoadtestError;
 use clew_loadtest::bench::{self, BenchOptions, BenchReport, REFERENCE_TRACES};
-use clew_loadtest::local_server::ServerSetup;
 use clew_loadtest::queries::RepeatCounts;
-
-/// The server that a command starts for itself.
-#[derive(Debug, Args)]
-pub(crate) struct LocalServerArgs {
-    /// The program of the server (default: `clew` next to this program)
-    #[arg(long)]
-    server: Option<PathBuf>,
-    /// The core for the server, set with `taskset` (default: all)
-    #[arg(long)]
-    core: Option<usize>,
-    /// A setting of the server, as key=value; repeat for several
-    #[arg(long = "set")]
-    settings: Vec<String>,
-}
-
-impl LocalServerArgs {
-    pub(crate) fn setup(&self) -> Result<ServerSetup, LoadtestError> {
-        let program = match &self.server {
-            Some(program) => program.clone(),
-            None => std::env::current_exe()
-                .map_err(|error| LoadtestError::Usage(error.to_string()))?
-                .with_file_name("clew"),
-        };
-        Ok(ServerSetup { program, core: self.core, settings: self.settings.clone() })
-    }
-}
 
 #[derive(Debug, Args)]
 pub(crate) struct BenchArgs {
@@ -88,7 +61,7 @@ pub(crate) struct CompareArgs {
     after: PathBuf,
 }
 
-/// True if every answer was right.
+/// Returns true if every response was right.
 pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, LoadtestError> {
     let options = BenchOptions {
         setup: args.server.setup()?,
@@ -98,32 +71,26 @@ pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Loadtes
         label: args.label.clone(),
     };
     let progress = ProgressLine::new(args.quiet);
-    let (told, json) = (|what: &str| progress.show(what), args.json.as_deref());
+    let (on_progress, json) = (|what: &str| progress.show(what), args.json.as_deref());
     let (text, is_clean, written) = if let Some(nodes) = args.nodes {
-        let report = bench::run_nodes(&options, nodes.into(), deps, told).await?;
+        let report = bench::run_nodes(&options, nodes.into(), deps, on_progress).await?;
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else if let Some(share) = args.cache_share {
-        let report = bench::run_cache(&options, share, deps, told).await?;
+        let report = bench::run_cache(&options, share, deps, on_progress).await?;
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else if args.sampling {
-        let report = bench::run_sampling(&options, deps, told).await?;
+        let report = bench::run_sampling(&options, deps, on_progress).await?;
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else if args.diagnose {
-        let report = bench::run_diagnose(&options, deps, told).await?;
+        let report = bench::run_diagnose(&options, deps, on_progress).await?;
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else {
-        let report = bench::run(&options, deps, told).await?;
+        let report = bench::run(&options, deps, on_progress).await?;
         (bench::to_table(&report), report.is_clean(), write_json(json, &report))
     };
     progress.end();
     print(&text)?;
     written.map(|()| is_clean)
-}
-
-fn write_json(path: Option<&Path>, report: &impl serde::Serialize) -> Result<(), LoadtestError> {
-    let Some(path) = path else { return Ok(()) };
-    let text = serde_json::to_vec_pretty(report).map_err(|error| broken(path, &error))?;
-    std::fs::write(path, text).map_err(|error| broken(path, &error))
 }
 
 pub(crate) fn compare(args: &CompareArgs) -> Result<bool, LoadtestError> {
@@ -132,10 +99,6 @@ pub(crate) fn compare(args: &CompareArgs) -> Result<bool, LoadtestError> {
 }
 
 fn load(path: &Path) -> Result<BenchReport, LoadtestError> {
-    let text = std::fs::read(path).map_err(|error| broken(path, &error))?;
-    serde_json::from_slice(&text).map_err(|error| broken(path, &error))
-}
-
-fn broken(path: &Path, error: &dyn std::fmt::Display) -> LoadtestError {
-    LoadtestError::File { path: path.display().to_string(), reason: error.to_string() }
+    let text = std::fs::read(path).map_err(|error| file_error(path, &error))?;
+    serde_json::from_slice(&text).map_err(|error| file_error(path, &error))
 }

@@ -1,5 +1,5 @@
-//! Comparison of answers with what they must be. A difference is a [`Mismatch`]; each comparison is
-//! a pure function of the answer's bytes.
+//! Compares responses with the expected results. Each comparison is a pure function of the
+//! response's bytes, and each difference is a [`Mismatch`].
 
 mod by_id;
 mod order;
@@ -13,37 +13,36 @@ use http::StatusCode;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use self::by_id::{ExpectedTrace, compare_trace, holds_span, is_absent};
+pub use self::by_id::{ExpectedTrace, compare_trace, contains_span, is_absent};
 pub use self::order::SearchOrder;
-pub use self::search::{TraceFactsIndex, compare_search, names_trace};
+pub use self::search::{ExpectedSummaryIndex, compare_search, contains_trace};
 pub use self::series::compare_series;
 pub use self::tags::{compare_names, compare_values};
 
-/// How many findings are kept in full per subject; all are counted.
+/// How many mismatches per subject are kept in full. All are counted.
 const KEPT_MAX: usize = 5;
 
-/// An answer that is wrong.
+/// A wrong response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Mismatch {
-    /// The kind of question.
+    /// The query class.
     pub subject: String,
-    /// The question itself: an address.
+    /// The query or its URL.
     pub asked: String,
-    /// What is wrong with the answer.
+    /// How the response differs from the expected one.
     pub details: Vec<String>,
 }
 
-/// Wrong answers, counted by subject, the first few of each in full.
+/// Wrong responses, counted by subject. The first few of each subject are kept in full.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Mismatches {
-    /// How many, by subject.
     pub counts: BTreeMap<String, u64>,
     /// The first ones of each subject.
     pub kept: Vec<Mismatch>,
 }
 
 impl Mismatches {
-    /// Notes what is wrong with an answer, if anything is. True if nothing is.
+    /// Records a mismatch unless `details` is empty. Returns true if it is empty.
     pub fn record(&mut self, subject: &str, asked: &str, details: Vec<String>) -> bool {
         if details.is_empty() {
             return true;
@@ -57,12 +56,10 @@ impl Mismatches {
         false
     }
 
-    /// How many answers were wrong.
     pub fn total(&self) -> u64 {
         self.counts.values().sum()
     }
 
-    /// Adds others.
     pub fn append(&mut self, other: Mismatches) {
         for (subject, count) in other.counts {
             *self.counts.entry(subject).or_default() += count;
@@ -71,7 +68,7 @@ impl Mismatches {
     }
 }
 
-/// A list of differences that stays short.
+/// A list of differences that keeps the first few and counts the rest.
 #[derive(Default)]
 struct Differences {
     shown: Vec<String>,
@@ -97,12 +94,12 @@ impl Differences {
     }
 }
 
-/// Reads a JSON answer. What is wrong with it is text for people.
+/// Parses a JSON response. The error is a message for the report.
 fn parse_json<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<T, String> {
     if status != StatusCode::OK {
         return Err(format!("HTTP {status}: {}", excerpt(body)));
     }
-    // Serde would take a list for an object, too.
+    // Serde would also accept an array for a struct.
     if !body.trim_ascii_start().starts_with(b"{") {
         return Err(format!("the response is not a JSON object: {}", excerpt(body)));
     }

@@ -6,13 +6,13 @@ use std::time::Duration;
 use clap::{Args, Parser, Subcommand};
 use clew_model::UnixNanos;
 
+use crate::args::{CheckArgs, ReportArgs, TargetArgs, duration, positive};
 use crate::bench_command::{BenchArgs, CompareArgs};
 use crate::trial_commands::{OverloadArgs, SoakArgs};
 use clew_loadtest::LoadtestError;
-use clew_loadtest::check::SearchOrder;
 use clew_loadtest::ledger::Ledger;
 use clew_loadtest::send::{SendLimit, SendRate};
-use clew_loadtest::target::{Compression, Protocol, RequestOptions};
+use clew_loadtest::target::{Compression, Protocol};
 use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, InjectedFault, TRACE_SPANS_MEAN};
 
 /// The number of traces if no option sets it.
@@ -185,7 +185,7 @@ impl WorkloadArgs {
         let interval_nanos = interval_nanos.max(1);
         let open = self.duration.is_some() || self.spans.is_some();
         let traces = match open {
-            // Whoever ends the run otherwise: more than can be sent.
+            // The run ends by time or span count, so this only has to be more than can be sent.
             true => ((1 << 61) / interval_nanos).clamp(1, 1 << 36),
             false => self.traces.unwrap_or(TRACES_DEFAULT),
         };
@@ -202,38 +202,16 @@ impl WorkloadArgs {
             tenants: self.tenants.max(1),
             faults: self.faults.clone(),
         };
-        data_set.check()?;
+        data_set.validate()?;
         Ok(data_set)
     }
 
-    pub(crate) fn extent(&self) -> SendLimit {
+    pub(crate) fn send_limit(&self) -> SendLimit {
         match (self.duration, self.spans) {
             (Some(time), _) => SendLimit::Time(time),
             (None, Some(spans)) => SendLimit::Spans(spans),
             (None, None) => SendLimit::Traces,
         }
-    }
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct TargetArgs {
-    /// Address of the Tempo API
-    #[arg(long, default_value = "http://127.0.0.1:3200")]
-    pub(crate) query_url: String,
-    /// Header for every request, as Name=value; repeat for several
-    #[arg(long = "header", value_parser = header)]
-    headers: Vec<(String, String)>,
-    /// How long to wait for a response
-    #[arg(long, default_value = "30s", value_parser = duration)]
-    timeout: Duration,
-    /// Process ID of the server on this machine, to measure its CPU time and memory
-    #[arg(long)]
-    pub(crate) pid: Option<u32>,
-}
-
-impl TargetArgs {
-    pub(crate) fn manners(&self, tenant_header: bool) -> RequestOptions {
-        RequestOptions { headers: self.headers.clone(), timeout: self.timeout, tenant_header }
     }
 }
 
@@ -284,54 +262,8 @@ impl SendArgs {
     pub(crate) fn pace(&self) -> SendRate {
         match self.rate {
             Some(spans_per_second) => SendRate::Rate { spans_per_second, ramp: self.ramp },
-            None => SendRate::FlatOut,
+            None => SendRate::Unlimited,
         }
-    }
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct CheckArgs {
-    /// Number of traces to compare span by span, spread evenly; 0 for all
-    #[arg(long, default_value_t = 500)]
-    sample: usize,
-    /// Which traces a search must return
-    #[arg(long, value_enum, default_value_t = SearchOrder::Newest)]
-    order: SearchOrder,
-}
-
-impl CheckArgs {
-    pub(crate) fn depth(&self) -> clew_loadtest::verify::VerifyOptions {
-        let traces = if self.sample == 0 { usize::MAX } else { self.sample };
-        clew_loadtest::verify::VerifyOptions { traces, order: self.order }
-    }
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct ReportArgs {
-    /// Write the report as JSON to this file
-    #[arg(long)]
-    pub(crate) json: Option<PathBuf>,
-    /// Write the report with plots to this file
-    #[arg(long)]
-    pub(crate) html: Option<PathBuf>,
-    /// Show no progress
-    #[arg(long)]
-    pub(crate) quiet: bool,
-}
-
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    clew_model::time::parse_duration(text).map_err(|error| error.to_string())
-}
-
-fn header(text: &str) -> Result<(String, String), String> {
-    let (name, value) = text.split_once('=').ok_or("invalid header: use Name=value")?;
-    Ok((name.trim().to_owned(), value.trim().to_owned()))
-}
-
-pub(crate) fn positive(text: &str) -> Result<f64, String> {
-    match text.parse::<f64>() {
-        Ok(number) if number > 0.0 && number.is_finite() => Ok(number),
-        _ => Err("use a number above zero".to_owned()),
     }
 }
 
@@ -356,10 +288,10 @@ mod tests {
     }
 
     #[test]
-    fn a_timed_run_goes_with_the_clock() {
+    fn a_timed_run_starts_at_the_current_time() {
         let now = UnixNanos::from_seconds(10_000);
         let timed = workload(&["--duration", "1m"]);
-        assert_eq!(timed.extent(), SendLimit::Time(Duration::from_secs(60)));
+        assert_eq!(timed.send_limit(), SendLimit::Time(Duration::from_secs(60)));
         let data_set = timed.data_set(now, Some(2000.0)).unwrap();
         assert_eq!((data_set.base_unix_nanos, data_set.interval_nanos), (now.0, 10_000_000));
         // Even the slowest rate leaves a data set that is in range.
@@ -368,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_sent_needs_a_base_or_a_ledger() {
+    fn verify_needs_a_base_or_a_ledger() {
         let ledger = |arguments: &[&str]| {
             let arguments = ["clew-loadtest", "verify"].iter().chain(arguments);
             match LoadtestCli::try_parse_from(arguments).unwrap().command {

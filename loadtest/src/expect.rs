@@ -1,4 +1,4 @@
-//! What the server must answer, computed from the generated traces alone.
+//! Computes the expected query results from the generated traces alone.
 
 pub(crate) mod classes;
 mod criterion;
@@ -8,6 +8,6 @@ mod series;
 
 pub use self::classes::{LIMIT_MAX, QueryClass, TenantQuery, classes};
 pub use self::criterion::TraceCriterion;
-pub use self::filter::{OracleField, OracleFilter, OraclePattern, OracleTest, SpanInContext};
-pub use self::results::{ExpectedHit, ExpectedResults, ExpectedTags, TraceFacts, VALUE_TAGS};
-pub use self::series::{ExpectedDurations, SeriesClass, SeriesFunction, known_series};
+pub use self::filter::{OracleComparison, OracleField, OracleFilter, OraclePattern, SpanInContext};
+pub use self::results::{ExpectedHit, ExpectedResults, ExpectedSummary, ExpectedTags, VALUE_TAGS};
+pub use self::series::{ExpectedDurations, SeriesClass, SeriesFunction, expected_series};

@@ -1,8 +1,8 @@
-//! The ledger: what is known about everything that was sent.
+//! The ledger: a record of what was sent and acknowledged.
 //!
-//! Spans can be generated again from the data set, so the ledger only records how far sending got,
-//! and which requests have an unknown result. A failed call is unknown, not undone. Waves are sent
-//! as a whole, so at the end, a wave has only acknowledged and unknown requests.
+//! Spans can be regenerated from the data set, so the ledger only records how far sending got, and
+//! which requests have an unknown result: a failed request may still have been stored. Waves are
+//! sent completely, so in the end every request of a wave is either acknowledged or unknown.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -15,11 +15,11 @@ use crate::workload::DataSet;
 /// The largest ledger file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 256 << 20;
 
-/// What was sent, as it is kept in a file.
+/// The content of a ledger file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Ledger {
-    /// What was sent, cut off after the last wave that was begun.
+    /// What was sent, truncated after the last wave that was started.
     pub data_set: DataSet,
     /// Whether requests named their tenant.
     pub tenant_header: bool,
@@ -28,7 +28,7 @@ pub struct Ledger {
 }
 
 impl Ledger {
-    /// Of a data set of which everything was acknowledged.
+    /// The ledger of a data set that was acknowledged completely.
     pub fn complete(data_set: DataSet, tenant_header: bool) -> Ledger {
         Ledger { data_set, tenant_header, unknown: BTreeSet::new() }
     }
@@ -36,18 +36,19 @@ impl Ledger {
     /// Reads a ledger file.
     ///
     /// # Errors
-    /// [`LoadtestError::File`] when it cannot be read or is none, and as [`DataSet::check`].
+    /// [`LoadtestError::File`] if it is unreadable or invalid, and the errors of
+    /// [`DataSet::validate`].
     pub fn load(path: &Path) -> Result<Ledger, LoadtestError> {
-        let broken =
+        let file_error =
             |reason: String| LoadtestError::File { path: path.display().to_string(), reason };
-        let length = std::fs::metadata(path).map_err(|error| broken(error.to_string()))?.len();
+        let length = std::fs::metadata(path).map_err(|error| file_error(error.to_string()))?.len();
         if length > FILE_BYTES_MAX {
-            return Err(broken(format!("larger than {FILE_BYTES_MAX} bytes")));
+            return Err(file_error(format!("larger than {FILE_BYTES_MAX} bytes")));
         }
-        let text = std::fs::read(path).map_err(|error| broken(error.to_string()))?;
+        let text = std::fs::read(path).map_err(|error| file_error(error.to_string()))?;
         let ledger: Ledger =
-            serde_json::from_slice(&text).map_err(|error| broken(error.to_string()))?;
-        ledger.data_set.check()?;
+            serde_json::from_slice(&text).map_err(|error| file_error(error.to_string()))?;
+        ledger.data_set.validate()?;
         Ok(ledger)
     }
 
@@ -56,24 +57,24 @@ impl Ledger {
     /// # Errors
     /// [`LoadtestError::File`].
     pub fn save(&self, path: &Path) -> Result<(), LoadtestError> {
-        let broken =
+        let file_error =
             |reason: String| LoadtestError::File { path: path.display().to_string(), reason };
-        let text = serde_json::to_vec(self).map_err(|error| broken(error.to_string()))?;
-        std::fs::write(path, text).map_err(|error| broken(error.to_string()))
+        let text = serde_json::to_vec(self).map_err(|error| file_error(error.to_string()))?;
+        std::fs::write(path, text).map_err(|error| file_error(error.to_string()))
     }
 }
 
-/// The ledger while sending.
+/// Builds the ledger while requests are being sent.
 #[derive(Debug, Default)]
 pub struct LedgerWriter {
     waves: u64,
-    /// How many requests of a wave have no answer yet.
+    /// The number of outstanding requests, by wave.
     open: BTreeMap<u64, u32>,
     unknown: BTreeSet<(u64, u32)>,
 }
 
 impl LedgerWriter {
-    /// Wave `number`, the next one, is about to be sent in so many requests.
+    /// Records that the next wave is about to be sent in `requests` requests.
     pub fn begin(&mut self, number: u64, requests: u32) {
         self.waves = self.waves.max(number + 1);
         if requests > 0 {
@@ -81,7 +82,7 @@ impl LedgerWriter {
         }
     }
 
-    /// A request of a wave has its final answer.
+    /// Records the final result of a request.
     pub fn end(&mut self, wave: u64, request: u32, acked: bool) {
         if !acked {
             self.unknown.insert((wave, request));
@@ -94,14 +95,14 @@ impl LedgerWriter {
         }
     }
 
-    /// How many requests have no answer yet.
+    /// The number of outstanding requests.
     pub fn in_flight(&self) -> u64 {
         self.open.values().map(|left| u64::from(*left)).sum()
     }
 
     /// The ledger of `data_set` up to the point that was sent.
     pub fn close(self, data_set: &DataSet, tenant_header: bool) -> Ledger {
-        Ledger { data_set: data_set.cut(self.waves), tenant_header, unknown: self.unknown }
+        Ledger { data_set: data_set.truncated(self.waves), tenant_header, unknown: self.unknown }
     }
 }
 
@@ -111,16 +112,16 @@ mod tests {
     use crate::workload::tests::data_set;
 
     #[test]
-    fn what_failed_is_unknown_and_what_was_not_begun_is_not_there() {
-        let mut journal = LedgerWriter::default();
-        journal.begin(0, 2);
-        journal.begin(1, 1);
-        journal.end(0, 1, true);
-        assert_eq!(journal.in_flight(), 2);
-        journal.end(1, 0, false);
-        journal.end(0, 0, true);
-        assert_eq!(journal.in_flight(), 0);
-        let ledger = journal.close(&data_set(1000), false);
+    fn failed_requests_are_unknown_and_unsent_waves_are_dropped() {
+        let mut ledger_writer = LedgerWriter::default();
+        ledger_writer.begin(0, 2);
+        ledger_writer.begin(1, 1);
+        ledger_writer.end(0, 1, true);
+        assert_eq!(ledger_writer.in_flight(), 2);
+        ledger_writer.end(1, 0, false);
+        ledger_writer.end(0, 0, true);
+        assert_eq!(ledger_writer.in_flight(), 0);
+        let ledger = ledger_writer.close(&data_set(1000), false);
         assert_eq!(ledger.data_set.traces, 128);
         assert_eq!(ledger.unknown, BTreeSet::from([(1, 0)]));
     }

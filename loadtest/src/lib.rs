@@ -2,11 +2,11 @@
 //! what was acknowledged, and checks through the Tempo API that all of it is found exactly once,
 //! and complete.
 //!
-//! - [`workload`] makes the traces, the same ones for the same [`workload::DataSet`].
+//! - [`workload`] generates the traces, deterministically for a [`workload::DataSet`].
 //! - [`send`] sends them and keeps the [`ledger`].
-//! - [`expect`] computes the right answers from the generated traces alone.
-//! - [`check`] compares answers with them, [`verify`] asks for all of them, [`queries`] measures
-//!   what they cost.
+//! - [`expect`] computes the expected results from the generated traces alone.
+//! - [`check`] compares responses with them, [`verify`] runs all queries, and [`queries`] measures
+//!   their cost.
 //! - [`bench`] does all of this with a fixed workload and its own server, for numbers that can be
 //!   compared. [`soak`] and [`overload`] test the promises of such a server, with a crash in the
 //!   middle, and with more load than it can handle.

@@ -1,4 +1,4 @@
-//! Several servers of one's own that form a cluster: all roles on each, one bucket, a zone each.
+//! A local cluster of servers with all roles, each in its own zone, that share one bucket.
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ use crate::local_server::{LocalServer, ServerAddresses, ServerSetup};
 use crate::target::{RequestOptions, TempoClient};
 
 /// How long a cluster may take until every shard has all its replicas.
-const HEALTHY_WITHIN: Duration = Duration::from_secs(120);
-/// How often it is asked.
+const HEALTHY_TIMEOUT: Duration = Duration::from_secs(120);
+/// The interval between health checks.
 const HEALTHY_POLL: Duration = Duration::from_millis(500);
-/// The replicas of a shard, where there are so many nodes.
+/// Replicas per shard, if there are enough nodes.
 const REPLICAS: usize = 3;
 
-/// A cluster that runs. There is always a first node.
+/// A running cluster of at least one node.
 pub(crate) struct LocalCluster {
     pub(crate) first: LocalServer,
     pub(crate) others: Vec<LocalServer>,
@@ -24,7 +24,7 @@ pub(crate) struct LocalCluster {
 }
 
 impl LocalCluster {
-    /// Starts so many nodes, at least one, and waits until every shard has its replicas.
+    /// Starts `nodes` nodes, at least one, and waits until every shard has its replicas.
     pub(crate) async fn start(
         setup: &ServerSetup,
         nodes: usize,
@@ -36,17 +36,17 @@ impl LocalCluster {
         let members = members[..members.len().min(if nodes < 3 { 1 } else { 3 })].join(",");
         let mut bucket = None;
         let mut servers = Vec::new();
-        for (at, addresses) in addresses.into_iter().enumerate() {
-            let folder =
+        for (index, addresses) in addresses.into_iter().enumerate() {
+            let directory =
                 tempfile::tempdir().map_err(|error| LoadtestError::Server(error.to_string()))?;
-            let bucket = bucket.get_or_insert_with(|| folder.path().join("bucket"));
+            let bucket = bucket.get_or_insert_with(|| directory.path().join("bucket"));
             let setup = setup.with(&[
                 &format!("metastore.members=[{members}]"),
-                &format!("node.name=node-{at}"),
-                &format!("node.zone=zone-{at}"),
+                &format!("node.name=node-{index}"),
+                &format!("node.zone=zone-{index}"),
                 &format!("bucket.url={}", bucket.display()),
             ]);
-            servers.push(LocalServer::spawn(setup, addresses, folder, clock)?);
+            servers.push(LocalServer::spawn(setup, addresses, directory, clock)?);
         }
         for server in &mut servers {
             server.wait_until_ready().await?;
@@ -64,14 +64,14 @@ impl LocalCluster {
 
     /// Waits until every shard has a leader and a replica on as many nodes as it should.
     pub(crate) async fn wait_until_healthy(&self) -> Result<(), LoadtestError> {
-        let until = self.clock.monotonic() + HEALTHY_WITHIN;
-        let manners =
-            RequestOptions { headers: Vec::new(), timeout: HEALTHY_WITHIN, tenant_header: false };
-        let tempo = TempoClient::new(&self.first.query_url(), manners, self.clock.clone())?;
+        let until = self.clock.monotonic() + HEALTHY_TIMEOUT;
+        let request_options =
+            RequestOptions { headers: Vec::new(), timeout: HEALTHY_TIMEOUT, tenant_header: false };
+        let tempo = TempoClient::new(&self.first.query_url(), request_options, self.clock.clone())?;
         let replicas = (1 + self.others.len()).min(REPLICAS);
         while self.clock.monotonic() < until {
-            let answer = tempo.admin(Method::GET, "/status/cluster").await?;
-            if answer.status == StatusCode::OK && is_healthy(&answer.body, replicas) {
+            let response = tempo.admin(Method::GET, "/status/cluster").await?;
+            if response.status == StatusCode::OK && is_healthy(&response.body, replicas) {
                 return Ok(());
             }
             self.clock.sleep(HEALTHY_POLL).await;
@@ -79,12 +79,12 @@ impl LocalCluster {
         Err(LoadtestError::Server("not all shards got their replicas in time".to_owned()))
     }
 
-    /// Processor time of all nodes so far.
+    /// CPU time of all nodes so far.
     pub(crate) fn cpu(&self) -> Result<Duration, LoadtestError> {
         self.servers().map(|server| Ok(server.process().usage()?.cpu)).sum()
     }
 
-    /// The most memory that any node ever used, in bytes.
+    /// The highest peak memory of any node.
     pub(crate) fn peak_rss_bytes(&self) -> Result<u64, LoadtestError> {
         let peaks = self.servers().map(|server| Ok(server.process().usage()?.peak_rss_bytes));
         peaks
@@ -92,13 +92,13 @@ impl LocalCluster {
             .map(|peaks| peaks.into_iter().max().unwrap_or(0))
     }
 
-    /// Fails if a node has ended by itself.
+    /// Fails if a node has exited.
     pub(crate) fn check_alive(&mut self) -> Result<(), LoadtestError> {
         self.first.check_alive()?;
         self.others.iter_mut().try_for_each(LocalServer::check_alive)
     }
 
-    /// Ends all nodes at once.
+    /// Kills all nodes.
     pub(crate) async fn kill(&mut self) {
         self.first.kill().await;
         for server in &mut self.others {

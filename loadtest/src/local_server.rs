@@ -1,5 +1,5 @@
-//! A server of one's own: started in an empty folder on free ports of this machine, killed and
-//! started again on the same data if wanted, and gone when it is dropped.
+//! A local server process on free ports with a temporary directory. It can be killed and restarted
+//! on the same data, and is removed when dropped.
 
 use std::fs::OpenOptions;
 use std::net::TcpListener;
@@ -17,29 +17,29 @@ use crate::measure::ProcessMonitor;
 use crate::target::{Compression, OtlpExporter, Protocol, RequestOptions, TempoClient};
 
 /// How long a server may take to be ready.
-const READY_WITHIN: Duration = Duration::from_secs(60);
+const READY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a flush may take.
-const FLUSHED_WITHIN: Duration = Duration::from_secs(600);
-/// How often a flush is asked for, and how long is waited in between.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(600);
+/// How often a flush is attempted, and the pause between attempts.
 const FLUSH_TRIES: u32 = 60;
 const FLUSH_PAUSE: Duration = Duration::from_secs(1);
-/// How long a server may take to end.
-const END_WITHIN: Duration = Duration::from_secs(30);
-/// How often a server that starts is asked whether it is ready.
+/// How long a killed server may take to exit.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
+/// The interval between readiness checks.
 const READY_POLL: Duration = Duration::from_millis(50);
 
 /// How to start a server.
 #[derive(Debug, Clone)]
 pub struct ServerSetup {
     pub program: PathBuf,
-    /// The core it may use; all if none is given.
+    /// The core to pin it to, if any.
     pub core: Option<usize>,
     /// Settings as `key=value`.
     pub settings: Vec<String>,
 }
 
 impl ServerSetup {
-    /// The same with more settings.
+    /// A copy with additional settings.
     pub(crate) fn with(&self, settings: &[&str]) -> ServerSetup {
         let more = settings.iter().map(|setting| (*setting).to_owned());
         ServerSetup {
@@ -49,7 +49,7 @@ impl ServerSetup {
     }
 }
 
-/// A server that runs.
+/// A running server process.
 pub(crate) struct LocalServer {
     child: Child,
     process: ProcessMonitor,
@@ -57,8 +57,8 @@ pub(crate) struct LocalServer {
     admin: TempoClient,
     clock: Clock,
     addresses: ServerAddresses,
-    /// Holds the data and the log; goes with the server.
-    folder: TempDir,
+    /// Holds the data and the log, and is removed with the server.
+    directory: TempDir,
 }
 
 /// Where a server listens, as `host:port`.
@@ -70,149 +70,156 @@ pub(crate) struct ServerAddresses {
 }
 
 impl LocalServer {
-    /// Starts a server in a new folder and waits until it is ready.
+    /// Starts a server in a new directory and waits until it is ready.
     pub(crate) async fn start(
         setup: ServerSetup,
         clock: &Clock,
     ) -> Result<LocalServer, LoadtestError> {
-        let folder =
+        let directory =
             tempfile::tempdir().map_err(|error| LoadtestError::Server(error.to_string()))?;
         let mut addresses = ServerAddresses::free(1)?;
         let addresses =
             addresses.pop().ok_or_else(|| LoadtestError::Server("no address".to_owned()))?;
-        let mut server = LocalServer::spawn(setup, addresses, folder, clock)?;
+        let mut server = LocalServer::spawn(setup, addresses, directory, clock)?;
         server.wait_until_ready().await?;
         Ok(server)
     }
 
-    /// Starts a server that keeps its data in `folder`, without waiting for it.
+    /// Starts a server that keeps its data in `directory`, without waiting for it.
     pub(crate) fn spawn(
         setup: ServerSetup,
         addresses: ServerAddresses,
-        folder: TempDir,
+        directory: TempDir,
         clock: &Clock,
     ) -> Result<LocalServer, LoadtestError> {
-        let (child, pid) = spawn(&setup, &addresses, folder.path())?;
+        let (child, pid) = spawn(&setup, &addresses, directory.path())?;
         let process = ProcessMonitor::new(pid);
-        let patient =
-            RequestOptions { headers: Vec::new(), timeout: FLUSHED_WITHIN, tenant_header: false };
+        let admin_options =
+            RequestOptions { headers: Vec::new(), timeout: FLUSH_TIMEOUT, tenant_header: false };
         let admin =
-            TempoClient::new(&format!("http://{}", addresses.http), patient, clock.clone())?;
+            TempoClient::new(&format!("http://{}", addresses.http), admin_options, clock.clone())?;
         let clock = clock.clone();
-        Ok(LocalServer { child, process, setup, admin, clock, addresses, folder })
+        Ok(LocalServer { child, process, setup, admin, clock, addresses, directory })
     }
 
-    /// Ends it as a crash would and starts it again on the same data.
+    /// Kills the process and restarts it on the same data.
     pub(crate) async fn crash_and_restart(&mut self) -> Result<(), LoadtestError> {
         self.kill().await;
-        let (child, pid) = spawn(&self.setup, &self.addresses, self.folder.path())?;
+        let (child, pid) = spawn(&self.setup, &self.addresses, self.directory.path())?;
         self.child = child;
-        self.process.follow(pid);
+        self.process.set_pid(pid);
         self.wait_until_ready().await
     }
 
-    /// The same with more settings from then on.
+    /// Kills the process and restarts it with additional settings.
     pub(crate) async fn restart_with(&mut self, settings: &[&str]) -> Result<(), LoadtestError> {
         self.setup = self.setup.with(settings);
         self.crash_and_restart().await
     }
 
-    /// Waits until it answers that it is ready.
+    /// Waits until `/ready` succeeds.
     pub(crate) async fn wait_until_ready(&mut self) -> Result<(), LoadtestError> {
-        let until = self.clock.monotonic() + READY_WITHIN;
+        let until = self.clock.monotonic() + READY_TIMEOUT;
         while self.clock.monotonic() < until {
-            if let Ok(answer) = self.admin.admin(Method::GET, "/ready").await
-                && answer.status == StatusCode::OK
+            if let Ok(response) = self.admin.admin(Method::GET, "/ready").await
+                && response.status == StatusCode::OK
             {
                 return Ok(());
             }
             self.check_alive()?;
             self.clock.sleep(READY_POLL).await;
         }
-        Err(self.failed("it did not become ready in time"))
+        Err(self.error_with_log("it did not become ready in time"))
     }
 
-    /// Fails if the server has ended by itself.
+    /// Fails if the process has exited.
     pub(crate) fn check_alive(&mut self) -> Result<(), LoadtestError> {
         match self.child.try_wait() {
             Ok(None) => Ok(()),
-            Ok(Some(status)) => Err(self.failed(&format!("it exited: {status}"))),
-            Err(error) => Err(self.failed(&error.to_string())),
+            Ok(Some(status)) => Err(self.error_with_log(&format!("it exited: {status}"))),
+            Err(error) => Err(self.error_with_log(&error.to_string())),
         }
     }
 
-    /// The reason with the end of the server's log.
-    fn failed(&self, reason: &str) -> LoadtestError {
-        let log = std::fs::read_to_string(log_path(self.folder.path())).unwrap_or_default();
+    /// An error with the reason and the tail of the server's log.
+    fn error_with_log(&self, reason: &str) -> LoadtestError {
+        let log = std::fs::read_to_string(log_path(self.directory.path())).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
         let last = &lines[lines.len().saturating_sub(10)..];
         LoadtestError::Server(format!("{reason}\n{}", last.join("\n")))
     }
 
-    /// Where queries go.
+    /// The base URL of the query API.
     pub(crate) fn query_url(&self) -> String {
         format!("http://{}", self.addresses.http)
     }
 
-    /// A sender to it over plain gRPC.
+    /// An exporter to this server, over uncompressed gRPC.
     pub(crate) fn otlp(
         &self,
         connections: usize,
-        manners: RequestOptions,
+        request_options: RequestOptions,
         clock: Clock,
     ) -> Result<OtlpExporter, LoadtestError> {
         let address = format!("http://{}", self.addresses.grpc);
-        OtlpExporter::new(&address, Protocol::Grpc, Compression::None, connections, manners, clock)
+        OtlpExporter::new(
+            &address,
+            Protocol::Grpc,
+            Compression::None,
+            connections,
+            request_options,
+            clock,
+        )
     }
 
-    /// Its process, also after a restart.
+    /// Monitors the process, also across restarts.
     pub(crate) const fn process(&self) -> &ProcessMonitor {
         &self.process
     }
 
-    /// Brings everything into blocks. A shard whose leader changes meanwhile is asked for again.
+    /// Flushes all spans to blocks, retrying if the leader of a shard changes.
     pub(crate) async fn flush(&self) -> Result<(), LoadtestError> {
         let mut tries_left = FLUSH_TRIES;
         loop {
-            let answer = self.admin.admin(Method::POST, "/flush").await?;
+            let response = self.admin.admin(Method::POST, "/flush").await?;
             tries_left -= 1;
-            match answer.status {
+            match response.status {
                 status if status.is_success() => return Ok(()),
                 StatusCode::SERVICE_UNAVAILABLE if tries_left > 0 => {
                     self.clock.sleep(FLUSH_PAUSE).await;
                 }
                 status => {
-                    let said = String::from_utf8_lossy(&answer.body);
-                    let what = format!("a flush returned HTTP status {status}: {}", said.trim());
-                    return Err(self.failed(&what));
+                    let message = String::from_utf8_lossy(&response.body);
+                    let what = format!("a flush returned HTTP status {status}: {}", message.trim());
+                    return Err(self.error_with_log(&what));
                 }
             }
         }
     }
 
-    /// Its metrics page.
+    /// The text of `/metrics`.
     pub(crate) async fn metrics(&self) -> Result<String, LoadtestError> {
-        let answer = self.admin.admin(Method::GET, "/metrics").await?;
-        Ok(String::from_utf8_lossy(&answer.body).into_owned())
+        let response = self.admin.admin(Method::GET, "/metrics").await?;
+        Ok(String::from_utf8_lossy(&response.body).into_owned())
     }
 
-    /// Ends it at once.
+    /// Kills the process and waits for it to exit.
     pub(crate) async fn kill(&mut self) {
-        // It may be gone already; what it leaves behind goes with its folder.
+        // It may have exited already. Its files are removed with the directory.
         let _ = self.child.start_kill();
-        let _ = self.clock.timeout(END_WITHIN, self.child.wait()).await;
+        let _ = self.clock.timeout(EXIT_TIMEOUT, self.child.wait()).await;
     }
 }
 
-/// The process and its number.
+/// Starts the process, and returns it with its PID.
 fn spawn(
     setup: &ServerSetup,
     addresses: &ServerAddresses,
-    folder: &Path,
+    directory: &Path,
 ) -> Result<(Child, u32), LoadtestError> {
     let failed =
         |what: &str, error: std::io::Error| LoadtestError::Server(format!("{what}: {error}"));
-    let log = OpenOptions::new().create(true).append(true).open(log_path(folder));
+    let log = OpenOptions::new().create(true).append(true).open(log_path(directory));
     let log = log.map_err(|error| failed("cannot write its log", error))?;
     let mut command = match setup.core {
         Some(core) => {
@@ -222,7 +229,7 @@ fn spawn(
         }
         None => Command::new(&setup.program),
     };
-    command.arg("serve").arg("--data-dir").arg(folder.join("data"));
+    command.arg("serve").arg("--data-dir").arg(directory.join("data"));
     for (name, address) in [
         ("--http-addr", &addresses.http),
         ("--otlp-grpc-addr", &addresses.grpc),
@@ -238,35 +245,35 @@ fn spawn(
     let child = command.spawn();
     let child = child
         .map_err(|error| failed(&format!("cannot start {}", setup.program.display()), error))?;
-    // `taskset` becomes the program, so this is the server's own number.
+    // `taskset` execs the program, so this is the server's own PID.
     let pid = child.id().ok_or_else(|| LoadtestError::Server("it exited at once".to_owned()))?;
     Ok((child, pid))
 }
 
-fn log_path(folder: &Path) -> PathBuf {
-    folder.join("log")
+fn log_path(directory: &Path) -> PathBuf {
+    directory.join("log")
 }
 
 impl ServerAddresses {
-    /// Addresses for so many servers on this machine where nobody listens at the moment.
+    /// Finds currently unused loopback ports for `servers` servers.
     pub(crate) fn free(servers: usize) -> Result<Vec<ServerAddresses>, LoadtestError> {
         let failed =
             |error: std::io::Error| LoadtestError::Server(format!("no free port: {error}"));
         let mut listeners = Vec::new();
         let mut next = || {
-            // Held until all are found, so that none is given twice.
+            // Kept open until all ports are chosen, so that none is chosen twice.
             let listener = TcpListener::bind("127.0.0.1:0").map_err(failed)?;
             let address = listener.local_addr().map_err(failed)?.to_string();
             listeners.push(listener);
             Ok::<_, LoadtestError>(address)
         };
-        let mut of_server = || {
+        let mut next_server = || {
             Ok(ServerAddresses { http: next()?, grpc: next()?, otlp_http: next()?, rpc: next()? })
         };
-        (0..servers).map(|_| of_server()).collect()
+        (0..servers).map(|_| next_server()).collect()
     }
 
-    /// Where other nodes reach it.
+    /// The address for other nodes.
     pub(crate) fn rpc(&self) -> &str {
         &self.rpc
     }
@@ -287,7 +294,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_program_that_ends_is_reported_with_its_log() {
-        // The shell takes "serve" for a script that is not there.
+        // The shell treats "serve" as a script that does not exist.
         let setup =
             ServerSetup { program: PathBuf::from("/bin/sh"), core: None, settings: Vec::new() };
         let error = LocalServer::start(setup, &Clock::system()).await.err().unwrap().to_string();

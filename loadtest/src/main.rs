@@ -1,8 +1,10 @@
-//! The `clew-loadtest` binary: reads the command line, does what it says, prints the report.
+//! The `clew-loadtest` binary.
 
+mod args;
 mod bench_command;
 mod cli;
 mod commands;
+mod output;
 mod trial_commands;
 
 use std::process::ExitCode;
@@ -20,7 +22,7 @@ fn main() -> ExitCode {
     let runtime = match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => runtime,
         Err(error) => {
-            commands::complain(&format!("cannot start: {error}"));
+            output::print_error(&format!("cannot start: {error}"));
             return ExitCode::from(EXIT_UNAVAILABLE);
         }
     };
@@ -28,7 +30,7 @@ fn main() -> ExitCode {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
         Err(error) => {
-            commands::complain(&error.to_string());
+            output::print_error(&error.to_string());
             let usage = error.kind() == ErrorKind::Invalid;
             ExitCode::from(if usage { EXIT_USAGE } else { EXIT_UNAVAILABLE })
         }

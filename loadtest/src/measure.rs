@@ -1,4 +1,4 @@
-//! What is measured: latencies, counts over time, and the server's processor time and memory.
+//! Measurements: latencies, counts over time, and the server's CPU time and memory.
 
 mod histogram;
 mod process;

@@ -1,5 +1,5 @@
-//! What queries cost: each class asked again and again, one query at a time, with the latency, the
-//! server's processor time, and the answers checked.
+//! Measures the cost of queries. Each class is repeated, one query at a time, recording latency and
+//! the server's CPU time, and checking every response.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use clew_runtime::Clock;
 use serde::Serialize;
 
 use crate::check::{
-    Mismatches, TraceFactsIndex, compare_names, compare_search, compare_series, compare_trace,
+    ExpectedSummaryIndex, Mismatches, compare_names, compare_search, compare_series, compare_trace,
     compare_values, is_absent,
 };
 use crate::error::LoadtestError;
@@ -17,26 +17,24 @@ use crate::target::{TempoClient, TempoResponse};
 use crate::verify::{GroundTruth, VerifyOptions};
 use crate::workload::TraceWave;
 
-/// So many steps a metrics query has: what Grafana asks for, about.
+/// Steps per metrics query, about as many as Grafana requests.
 const STEPS: u64 = 240;
 
-/// How often each class is asked.
+/// How often each query class is repeated.
 #[derive(Debug, Clone, Copy)]
 pub struct RepeatCounts {
-    /// At least so many queries.
+    /// The minimum number of queries.
     pub queries: u64,
-    /// At least for so long, since processor time is only known in steps of 10 ms.
+    /// The minimum duration, because CPU time is only known in steps of 10 ms.
     pub time: Duration,
 }
 
 /// How queries are timed.
 #[derive(Debug, Clone, Copy)]
 pub struct QueryTimer<'a> {
-    /// The server's process, if it runs here.
+    /// The server's process, if it runs on this machine.
     pub process: Option<&'a ProcessMonitor>,
-    /// How often each class is asked.
     pub repeats: RepeatCounts,
-    /// Tells how long answers take.
     pub clock: &'a Clock,
 }
 
@@ -46,86 +44,91 @@ pub struct QueryClassCost {
     pub class: String,
     /// One of its queries.
     pub example: String,
-    /// How many traces its first query returns, or what else it returns.
+    /// The number of results of the first query, such as traces or series.
     pub results: u64,
-    /// How long answers took.
     pub latency: LatencySummary,
-    /// Processor time of the server per query, in milliseconds, if it was watched.
+    /// CPU milliseconds of the server per query, if it was monitored.
     pub cpu_ms: Option<f64>,
-    /// What the server read per query from files and sockets, in bytes, if it was watched.
+    /// Bytes that the server read from files and sockets per query, if it was monitored.
     pub read_bytes: Option<f64>,
-    /// How many answers were wrong.
+    /// The number of wrong responses.
     pub wrong: u64,
 }
 
 /// Measures every class that is compared between servers.
 ///
 /// # Errors
-/// [`LoadtestError::NoAnswer`] when the server cannot be asked, [`LoadtestError::File`] when the process cannot be
-/// watched.
+/// [`LoadtestError::NoResponse`] if the server does not respond, or [`LoadtestError::File`] if its
+/// process cannot be monitored.
 pub async fn measure(
     truth: &GroundTruth,
     tempo: &TempoClient,
-    watch: QueryTimer<'_>,
-    depth: VerifyOptions,
+    timer: QueryTimer<'_>,
+    verify_options: VerifyOptions,
     series: &[(SeriesClass, ExpectedDurations)],
     mut progress: impl FnMut(&str),
 ) -> Result<(Vec<QueryClassCost>, Mismatches), LoadtestError> {
-    let mut bench = QueryBench { watch, costs: Vec::new(), findings: Mismatches::default() };
+    let mut bench = QueryBench { timer, costs: Vec::new(), findings: Mismatches::default() };
     progress("by id");
-    known_ids(&mut bench, truth, tempo, depth.traces).await?;
+    measure_by_id(&mut bench, truth, tempo, verify_options.traces).await?;
     let ids: Vec<_> = truth.unknown_ids().collect();
     bench
-        .class("trace by id, unknown", 0, ids.len(), |at| {
-            let id = ids[at];
+        .measure_class("trace by id, unknown", 0, ids.len(), |position| {
+            let id = ids[position];
             async move {
-                let answer = tempo.trace(0, id).await?;
-                let absent = is_absent(answer.status, &answer.body);
+                let response = tempo.trace(0, id).await?;
+                let absent = is_absent(response.status, &response.body);
                 let wrong = if absent { Vec::new() } else { vec!["not absent".to_owned()] };
-                Ok((answer, String::new(), wrong))
+                Ok((response, String::new(), wrong))
             }
         })
         .await?;
-    let index = TraceFactsIndex::new(&truth.answers.traces);
-    for (class, hits) in truth.classes.iter().zip(&truth.answers.hits) {
+    let index = ExpectedSummaryIndex::new(&truth.results.traces);
+    for (class, hits) in truth.classes.iter().zip(&truth.results.hits) {
         if !class.timed || class.queries.is_empty() {
             continue;
         }
         progress(class.name);
         let results = hits[0].len().min(class.queries[0].limit) as u64;
         bench
-            .class(class.name, results, class.queries.len(), |at| {
-                let (query, hits, index) = (&class.queries[at], &hits[at], &index);
+            .measure_class(class.name, results, class.queries.len(), |position| {
+                let (query, hits, index) = (&class.queries[position], &hits[position], &index);
                 async move {
-                    let text = query.look.to_traceql();
+                    let text = query.criterion.to_traceql();
                     let found = tempo.search(query.tenant, &text, query.limit, truth.range);
-                    let answer = found.await?;
-                    let (status, body) = (answer.status, &answer.body);
-                    let order = depth.order;
+                    let response = found.await?;
+                    let (status, body) = (response.status, &response.body);
+                    let order = verify_options.order;
                     let wrong = compare_search(hits, index, query.limit, order, status, body);
-                    Ok((answer, text, wrong))
+                    Ok((response, text, wrong))
                 }
             })
             .await?;
     }
-    for (class, known) in series {
+    for (class, expected_durations) in series {
         progress(class.name);
         let text = &class.to_traceql();
         let step = (truth.range.end - truth.range.start).div_ceil(STEPS).max(1);
         bench
-            .class(class.name, known.len() as u64, 1, |_| async move {
-                let answer = tempo.metrics(0, text, truth.range, step).await?;
-                let wrong = compare_series(class, known, step, answer.status, &answer.body);
-                Ok((answer, text.clone(), wrong))
+            .measure_class(class.name, expected_durations.len() as u64, 1, |_| async move {
+                let response = tempo.metrics(0, text, truth.range, step).await?;
+                let wrong = compare_series(
+                    class,
+                    expected_durations,
+                    step,
+                    response.status,
+                    &response.body,
+                );
+                Ok((response, text.clone(), wrong))
             })
             .await?;
     }
     progress("attribute names and values");
-    tags(&mut bench, truth, tempo).await?;
+    measure_tags(&mut bench, truth, tempo).await?;
     Ok((bench.costs, bench.findings))
 }
 
-async fn known_ids(
+async fn measure_by_id(
     bench: &mut QueryBench<'_>,
     truth: &GroundTruth,
     tempo: &TempoClient,
@@ -133,65 +136,65 @@ async fn known_ids(
 ) -> Result<(), LoadtestError> {
     let data_set = &truth.ledger.data_set;
     let mut expected = Vec::new();
-    for trace in truth.spread(count) {
-        let (number, place) = truth.locate_trace(trace);
-        let wave = TraceWave::new(&truth.world, data_set, number);
-        let (tenant, id) = (data_set.wave_tenant(number), wave.traces[place].id);
-        expected.push((tenant, id, truth.expected(&wave, place)?));
+    for trace in truth.sample_traces(count) {
+        let (number, position) = truth.locate_trace(trace);
+        let wave = TraceWave::new(&truth.topology, data_set, number);
+        let (tenant, id) = (data_set.wave_tenant(number), wave.traces[position].id);
+        expected.push((tenant, id, truth.expected(&wave, position)?));
     }
     bench
-        .class("trace by id", 1, expected.len(), |at| {
-            let (tenant, id, expected) = &expected[at];
+        .measure_class("trace by id", 1, expected.len(), |position| {
+            let (tenant, id, expected) = &expected[position];
             async move {
-                let answer = tempo.trace(*tenant, *id).await?;
-                let wrong = compare_trace(expected, answer.status, &answer.body);
-                Ok((answer, String::new(), wrong))
+                let response = tempo.trace(*tenant, *id).await?;
+                let wrong = compare_trace(expected, response.status, &response.body);
+                Ok((response, String::new(), wrong))
             }
         })
         .await
 }
 
-async fn tags(
+async fn measure_tags(
     bench: &mut QueryBench<'_>,
     truth: &GroundTruth,
     tempo: &TempoClient,
 ) -> Result<(), LoadtestError> {
-    let Some((&tenant, tags)) = truth.answers.tags.iter().next() else { return Ok(()) };
-    let closed = truth.answers.closed;
+    let Some((&tenant, tags)) = truth.results.tags.iter().next() else { return Ok(()) };
+    let closed = truth.results.closed;
     let names = tags.names.values().map(|names| names.len() as u64).sum();
     bench
-        .class("attribute names", names, 1, |_| async move {
-            let answer = tempo.tag_names(tenant, truth.range).await?;
-            let wrong = compare_names(tags, closed, answer.status, &answer.body);
-            Ok((answer, String::new(), wrong))
+        .measure_class("attribute names", names, 1, |_| async move {
+            let response = tempo.tag_names(tenant, truth.range).await?;
+            let wrong = compare_names(tags, closed, response.status, &response.body);
+            Ok((response, String::new(), wrong))
         })
         .await?;
     let (_, _, tag) = VALUE_TAGS[0];
     let Some(values) = tags.values.get(tag) else { return Ok(()) };
     bench
-        .class("attribute values", values.len() as u64, 1, |_| async move {
-            let answer = tempo.tag_values(tenant, tag, truth.range).await?;
-            let wrong = compare_values(values, closed, answer.status, &answer.body);
-            Ok((answer, tag.to_owned(), wrong))
+        .measure_class("attribute values", values.len() as u64, 1, |_| async move {
+            let response = tempo.tag_values(tenant, tag, truth.range).await?;
+            let wrong = compare_values(values, closed, response.status, &response.body);
+            Ok((response, tag.to_owned(), wrong))
         })
         .await
 }
 
 struct QueryBench<'a> {
-    watch: QueryTimer<'a>,
+    timer: QueryTimer<'a>,
     costs: Vec<QueryClassCost>,
     findings: Mismatches,
 }
 
 impl QueryBench<'_> {
-    /// Asks the `count` queries of a class in turn. `ask` gives the answer, the query's text if the
-    /// address does not say it, and what is wrong.
-    async fn class<F>(
+    /// Runs the `count` queries of a class round-robin. `run_query` returns the response, the text
+    /// of the query unless the URL shows it, and the differences from the expected result.
+    async fn measure_class<F>(
         &mut self,
         name: &str,
         results: u64,
         count: usize,
-        ask: impl Fn(usize) -> F,
+        run_query: impl Fn(usize) -> F,
     ) -> Result<(), LoadtestError>
     where
         F: Future<Output = Result<(TempoResponse, String, Vec<String>), LoadtestError>>,
@@ -199,41 +202,41 @@ impl QueryBench<'_> {
         if count == 0 {
             return Ok(());
         }
-        let before = self.watch.process.map(ProcessMonitor::usage).transpose()?;
-        let read_before = self.watch.process.map(ProcessMonitor::read_bytes).transpose()?;
-        let start = self.watch.clock.monotonic();
+        let before = self.timer.process.map(ProcessMonitor::usage).transpose()?;
+        let read_before = self.timer.process.map(ProcessMonitor::read_bytes).transpose()?;
+        let start = self.timer.clock.monotonic();
         let (mut latency, mut wrong_count, mut example) =
             (LatencyHistogram::default(), 0, String::new());
-        let mut asked: u64 = 0;
-        // The time of comparing is not the server's, so only answers count towards it.
-        let mut answering = Duration::ZERO;
-        while asked < self.watch.repeats.queries || answering < self.watch.repeats.time {
-            let at = usize::try_from(asked).unwrap_or(0) % count;
-            let (answer, text, wrong) = ask(at).await?;
-            latency.record(answer.latency);
-            answering += answer.latency;
-            asked += 1;
-            if asked == 1 {
-                example = if text.is_empty() { answer.uri.clone() } else { text };
+        let mut query_count: u64 = 0;
+        // Only response times count towards the minimum duration, not the time spent comparing.
+        let mut response_time = Duration::ZERO;
+        while query_count < self.timer.repeats.queries || response_time < self.timer.repeats.time {
+            let position = usize::try_from(query_count).unwrap_or(0) % count;
+            let (response, text, wrong) = run_query(position).await?;
+            latency.record(response.latency);
+            response_time += response.latency;
+            query_count += 1;
+            if query_count == 1 {
+                example = if text.is_empty() { response.uri.clone() } else { text };
             }
-            if !self.findings.record(name, &answer.uri, wrong) {
+            if !self.findings.record(name, &response.uri, wrong) {
                 wrong_count += 1;
             }
-            // A server that answers in no time must not make this endless.
-            if self.watch.clock.monotonic().saturating_sub(start) > self.watch.repeats.time * 20
-                && asked >= self.watch.repeats.queries
+            // Bounds the wall time, in case responses are far quicker than comparing them.
+            if self.timer.clock.monotonic().saturating_sub(start) > self.timer.repeats.time * 20
+                && query_count >= self.timer.repeats.queries
             {
                 break;
             }
         }
-        let after = self.watch.process.map(ProcessMonitor::usage).transpose()?;
+        let after = self.timer.process.map(ProcessMonitor::usage).transpose()?;
         let cpu_ms = before.zip(after).map(|(before, after)| {
-            after.cpu.saturating_sub(before.cpu).as_secs_f64() * 1e3 / asked as f64
+            after.cpu.saturating_sub(before.cpu).as_secs_f64() * 1e3 / query_count as f64
         });
-        let read_after = self.watch.process.map(ProcessMonitor::read_bytes).transpose()?;
+        let read_after = self.timer.process.map(ProcessMonitor::read_bytes).transpose()?;
         let read_bytes = read_before
             .zip(read_after)
-            .map(|(before, after)| after.saturating_sub(before) as f64 / asked as f64);
+            .map(|(before, after)| after.saturating_sub(before) as f64 / query_count as f64);
         self.costs.push(QueryClassCost {
             class: name.to_owned(),
             example,

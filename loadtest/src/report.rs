@@ -3,6 +3,7 @@
 mod html;
 mod plot;
 mod table;
+mod trials;
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -12,47 +13,44 @@ use serde::Serialize;
 pub use self::html::to_html;
 pub(crate) use self::table::put_findings;
 pub use self::table::to_text;
+pub use self::trials::{CrashReport, OverloadReport};
 use crate::check::Mismatches;
 use crate::error::LoadtestError;
 use crate::measure::{IntervalStats, LatencySummary, ReadKind, RunStats, RunTotals};
-use crate::overload::OverloadReport;
 use crate::queries::QueryClassCost;
 use crate::send::SendOutcome;
-use crate::soak::CrashReport;
 use crate::verify::VerifyReport;
 use crate::workload::DataSet;
 
-/// Everything that was found out.
+/// All results of a run.
 #[derive(Debug, Serialize)]
 pub struct LoadtestReport {
     /// The version of this program.
     pub version: &'static str,
-    /// Where queries went.
+    /// The URL of the query API.
     pub server: String,
     /// What was sent.
     pub data_set: DataSet,
-    /// How sending went.
     pub sending: Option<SendReport>,
-    /// How servers were killed meanwhile.
+    /// The crashes that were injected during the run.
     pub crashes: Vec<CrashReport>,
-    /// How the server bore more than it can take, if that was tried.
+    /// Only present for the overload test.
     pub overload: Option<OverloadReport>,
     /// Reads while sending, by kind.
     pub reads: BTreeMap<ReadKind, LatencySummary>,
     pub verified: Option<VerifyReport>,
     pub queries: Vec<QueryClassCost>,
-    /// Wrong answers to measured queries.
+    /// Wrong responses to measured queries.
     pub findings: Mismatches,
     /// The run second by second.
     pub points: Vec<IntervalStats>,
 }
 
-/// How sending went.
+/// Throughput, latencies and errors of the exports.
 #[derive(Debug, Serialize)]
 pub struct SendReport {
-    /// From the first request to the last answer, in seconds.
+    /// From the first request to the last response, in seconds.
     pub seconds: f64,
-    /// Counts.
     pub totals: RunTotals,
     /// Acknowledged spans per second.
     pub spans_per_second: f64,
@@ -64,25 +62,25 @@ pub struct SendReport {
     pub ack: LatencySummary,
     /// From when a request was due to when it was sent.
     pub lag: LatencySummary,
-    /// What went wrong, with how often.
+    /// Error messages, with their counts.
     pub messages: BTreeMap<String, u64>,
-    /// What the server used, if it was watched.
+    /// The server's resource usage, if it was monitored.
     pub server: Option<ServerUsage>,
 }
 
 /// What the server used while spans were sent.
 #[derive(Debug, Clone, Copy, Serialize)]
 pub struct ServerUsage {
-    /// Processor time, in seconds.
+    /// CPU time, in seconds.
     pub cpu_seconds: f64,
-    /// Processor time per million acknowledged spans, in seconds.
+    /// CPU time per million acknowledged spans, in seconds.
     pub cpu_seconds_per_million_spans: f64,
     /// The most memory since the server started, in bytes.
     pub peak_rss_bytes: u64,
 }
 
 impl SendReport {
-    /// How the run went that `stats` counted.
+    /// Summarises the run that `stats` measured.
     pub fn new(outcome: &SendOutcome, stats: &RunStats) -> SendReport {
         let totals = stats.totals();
         let seconds = outcome.elapsed.as_secs_f64().max(1e-9);
@@ -110,8 +108,8 @@ impl SendReport {
 }
 
 impl LoadtestReport {
-    /// A report about `data_set` at `server` that says nothing yet.
-    pub fn about(server: &str, data_set: &DataSet) -> LoadtestReport {
+    /// An empty report for `data_set` and the server at a URL.
+    pub fn new(server: &str, data_set: &DataSet) -> LoadtestReport {
         LoadtestReport {
             version: env!("CARGO_PKG_VERSION"),
             server: server.to_owned(),
@@ -127,9 +125,9 @@ impl LoadtestReport {
         }
     }
 
-    /// The report with how a run went.
+    /// Adds the measurements of sending.
     #[must_use]
-    pub fn sent(self, outcome: &SendOutcome, stats: &RunStats) -> LoadtestReport {
+    pub fn with_sending(self, outcome: &SendOutcome, stats: &RunStats) -> LoadtestReport {
         LoadtestReport {
             sending: Some(SendReport::new(outcome, stats)),
             reads: stats.read_summaries(),
@@ -142,7 +140,7 @@ impl LoadtestReport {
     pub fn is_clean(&self) -> bool {
         let sent = self.sending.as_ref().is_none_or(|sending| {
             let totals = &sending.totals;
-            // Under overload requests are refused, and given up in the end.
+            // Under overload, it is expected that requests are refused and finally abandoned.
             let unknown = self.overload.is_none() && totals.requests_unknown > 0;
             !unknown && totals.never_found == 0
         });
@@ -157,10 +155,10 @@ impl LoadtestReport {
     /// [`LoadtestError::File`].
     pub fn save_json(&self, path: &Path) -> Result<(), LoadtestError> {
         let text = serde_json::to_vec_pretty(self);
-        save(path, &text.map_err(|error| broken(path, &error))?)
+        save(path, &text.map_err(|error| file_error(path, &error))?)
     }
 
-    /// Writes the report as a page.
+    /// Writes the report as HTML.
     ///
     /// # Errors
     /// [`LoadtestError::File`].
@@ -170,14 +168,14 @@ impl LoadtestReport {
 }
 
 fn save(path: &Path, content: &[u8]) -> Result<(), LoadtestError> {
-    std::fs::write(path, content).map_err(|error| broken(path, &error))
+    std::fs::write(path, content).map_err(|error| file_error(path, &error))
 }
 
-fn broken(path: &Path, error: &dyn std::fmt::Display) -> LoadtestError {
+fn file_error(path: &Path, error: &dyn std::fmt::Display) -> LoadtestError {
     LoadtestError::File { path: path.display().to_string(), reason: error.to_string() }
 }
 
-/// What a kind of read is called.
+/// The name of a kind of read in reports.
 fn read_name(kind: ReadKind) -> &'static str {
     match kind {
         ReadKind::ById => "read by id",

@@ -1,5 +1,5 @@
-//! Sending: waves are made ahead of time, dealt to connections at the wanted rate, and repeated
-//! until they are acknowledged.
+//! Sends the workload: waves are generated ahead of time, distributed over connections at the
+//! target rate, and retried until they are acknowledged.
 
 mod feed;
 mod pace;

@@ -1,7 +1,7 @@
-//! A long run against a server or a cluster of one's own: several tenants, reads meanwhile, a crash
-//! in the middle, and at the end every acknowledged span is looked for. Of a cluster every node but
-//! the one that is talked to is killed and started again, one after the other, and the longest time
-//! without a complete answer is told.
+//! The soak test: a long run against a local server or cluster, with several tenants, concurrent
+//! reads and a crash in the middle. At the end, every acknowledged span must be found. In a
+//! cluster, all nodes but the one that receives the requests are killed and restarted in turn, and
+//! the longest time without a complete response is reported.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -10,13 +10,12 @@ use std::time::Duration;
 use clew_model::UnixNanos;
 use clew_runtime::Deps;
 use http::StatusCode;
-use serde::Serialize;
 
 use crate::error::LoadtestError;
 use crate::local_cluster::LocalCluster;
 use crate::local_server::ServerSetup;
 use crate::measure::{IntervalStats, RunStats};
-use crate::report::LoadtestReport;
+use crate::report::{CrashReport, LoadtestReport};
 use crate::send::{RunContext, SendLimit, SendPlan, SendRate, run as send};
 use crate::target::{RequestOptions, SecondsRange, TempoClient, TempoResponse};
 use crate::verify::{GroundTruth, VerifyOptions, verify, verify_rollups};
@@ -24,124 +23,112 @@ use crate::workload::{DataSet, GENERATOR_VERSION, TRACE_SPANS_MEAN};
 
 /// Connections to the server.
 const CONNECTIONS: usize = 4;
-/// Between two searches that watch whether there are answers.
+/// The interval between the searches that measure availability.
 const WATCH_POLL: Duration = Duration::from_millis(50);
-/// How far back these look.
+/// The time range of these searches.
 const WATCHED_NANOS: u64 = 60_000_000_000;
 
-/// What to run.
+/// Parameters of the soak test.
 #[derive(Debug, Clone)]
 pub struct SoakOptions {
-    /// The server.
     pub setup: ServerSetup,
-    /// How many nodes; one is a server by itself.
+    /// The number of nodes; 1 is a standalone server.
     pub nodes: usize,
-    /// How long to send; the server is killed after half of it, nodes of a cluster in even steps.
+    /// How long to send. A single server is killed halfway, and nodes of a cluster at even
+    /// intervals.
     pub time: Duration,
-    /// Tenants that take turns.
+    /// The number of tenants, which are served round-robin.
     pub tenants: u64,
     /// Spans per second.
     pub rate: f64,
     /// Reads per second.
     pub reads: f64,
-    /// How thoroughly to check.
-    pub depth: VerifyOptions,
+    pub verify_options: VerifyOptions,
 }
 
-/// How a server was killed.
-#[derive(Debug, Clone, Copy, Serialize)]
-pub struct CrashReport {
-    /// How long spans had been sent, in seconds.
-    pub at_seconds: f64,
-    /// From then until it was ready again, in seconds.
-    pub away_seconds: f64,
-    /// The longest time from the crash before to the one after it, or to the end, that the server
-    /// that is talked to gave no complete answer to a search, in seconds.
-    pub unanswered_seconds: f64,
-}
-
-/// What is told while it runs.
-pub enum SoakProgress<'a> {
-    /// A second of sending, with the requests under way.
+/// A progress update of the soak test or the overload test.
+pub enum TrialProgress<'a> {
+    /// One second of sending, with the number of requests in flight.
     Sent(&'a IntervalStats, u64, &'a RunStats),
-    /// A step of checking.
+    /// A step of verification.
     Checking(&'a str),
 }
 
-/// Runs it.
+/// Runs the soak test.
 ///
 /// # Errors
-/// [`LoadtestError::Server`] when the server does not start, or not again after the crash; otherwise what
-/// went wrong is in the report.
+/// [`LoadtestError::Server`] if the server does not start or restart. Other failures go into the
+/// report.
 pub async fn run(
     options: &SoakOptions,
     deps: &Deps,
-    mut progress: impl FnMut(SoakProgress<'_>),
+    mut progress: impl FnMut(TrialProgress<'_>),
 ) -> Result<LoadtestReport, LoadtestError> {
     let setup = options.setup.with(&["multitenancy_enabled=true"]);
     let mut cluster = LocalCluster::start(&setup, options.nodes, &deps.clock).await?;
     let data_set = data_set(options, deps.clock.now_unix());
-    data_set.check()?;
+    data_set.validate()?;
     let plan = SendPlan {
         data_set,
-        extent: SendLimit::Time(options.time),
+        send_limit: SendLimit::Time(options.time),
         pace: SendRate::Rate { spans_per_second: options.rate, ramp: Duration::ZERO },
         connections: CONNECTIONS,
         in_flight: 4,
         make_ahead: false,
-        makers: 2,
+        generators: 2,
         retry_for: Duration::from_secs(120),
         reads_per_second: options.reads,
         found_within: Duration::from_secs(1),
         tenant_header: true,
     };
-    let manners = RequestOptions {
+    let request_options = RequestOptions {
         headers: Vec::new(),
         timeout: Duration::from_secs(30),
         tenant_header: true,
     };
-    let tempo = TempoClient::new(&cluster.first.query_url(), manners.clone(), deps.clock.clone())?;
+    let tempo =
+        TempoClient::new(&cluster.first.query_url(), request_options.clone(), deps.clock.clone())?;
     let stats = Arc::new(RunStats::default());
     let process = cluster.first.process().clone();
-    let cast = RunContext {
-        otlp: cluster.first.otlp(CONNECTIONS, manners, deps.clock.clone())?,
+    let context = RunContext {
+        otlp: cluster.first.otlp(CONNECTIONS, request_options, deps.clock.clone())?,
         tempo: tempo.clone(),
         process: Some(&process),
         stats: Arc::clone(&stats),
         interrupted: Arc::new(AtomicBool::new(false)),
     };
-    let told =
-        |point: &IntervalStats, in_flight| progress(SoakProgress::Sent(point, in_flight, &stats));
-    let report = LoadtestReport::about(&cluster.first.query_url(), &plan.data_set);
+    let on_progress =
+        |point: &IntervalStats, in_flight| progress(TrialProgress::Sent(point, in_flight, &stats));
+    let report = LoadtestReport::new(&cluster.first.query_url(), &plan.data_set);
     let outage = Outage::default();
     let sending = AtomicBool::new(true);
     let sent = async {
-        let sent = send(&plan, cast, deps, told).await;
+        let sent = send(&plan, context, deps, on_progress).await;
         sending.store(false, Ordering::Relaxed);
         sent
     };
     let (sent, crashes, ()) = futures::join!(
         sent,
-        crash(&mut cluster, options.time, &outage, deps),
-        watch(&tempo, &outage, &sending, deps)
+        crash_nodes(&mut cluster, options.time, &outage, deps),
+        measure_outages(&tempo, &outage, &sending, deps)
     );
     let (mut crashes, outcome) = (crashes?, sent?);
     if let Some(last) = crashes.last_mut() {
         last.unanswered_seconds = last.unanswered_seconds.max(outage.take());
     }
     cluster.check_alive()?;
-    let report = LoadtestReport { crashes, ..report.sent(&outcome, &stats) };
-    progress(SoakProgress::Checking("computing the expected responses"));
+    let report = LoadtestReport { crashes, ..report.with_sending(&outcome, &stats) };
+    progress(TrialProgress::Checking("computing the expected responses"));
     let truth = GroundTruth::new(outcome.ledger, &deps.tasks).await?;
-    let step = |what: &str| progress(SoakProgress::Checking(what));
-    let mut verified = verify(&truth, &tempo, options.depth, step).await?;
+    let step = |what: &str| progress(TrialProgress::Checking(what));
+    let mut verified = verify(&truth, &tempo, options.verify_options, step).await?;
     verify_rollups(&truth, &tempo, &mut verified.findings).await?;
     cluster.kill().await;
     Ok(LoadtestReport { verified: Some(verified), ..report })
 }
 
-/// Kills nodes one after the other, the next one when all is well again.
-async fn crash(
+/// Kills and restarts nodes one by one, waiting for the cluster to be healthy in between.
+async fn crash_nodes(
     cluster: &mut LocalCluster,
     time: Duration,
     outage: &Outage,
@@ -152,8 +139,8 @@ async fn crash(
     let step = time / (count + 1);
     let mut crashes = Vec::new();
     for number in 0..count {
-        let at = start.saturating_add(step * (number + 1));
-        deps.clock.sleep(at.saturating_sub(deps.clock.monotonic())).await;
+        let due = start.saturating_add(step * (number + 1));
+        deps.clock.sleep(due.saturating_sub(deps.clock.monotonic())).await;
         let killed = deps.clock.monotonic();
         let server = match cluster.others.get_mut(number as usize) {
             Some(server) => server,
@@ -171,7 +158,7 @@ async fn crash(
     Ok(crashes)
 }
 
-/// The longest time without an answer, in milliseconds.
+/// The longest time without an response, in milliseconds.
 #[derive(Default)]
 struct Outage(AtomicU64);
 
@@ -181,34 +168,34 @@ impl Outage {
         self.0.fetch_max(millis, Ordering::Relaxed);
     }
 
-    /// It in seconds; begins anew.
+    /// Returns the longest outage in seconds, and resets it.
     fn take(&self) -> f64 {
         self.0.swap(0, Ordering::Relaxed) as f64 / 1e3
     }
 }
 
-/// Searches again and again while spans are sent.
-async fn watch(tempo: &TempoClient, outage: &Outage, sending: &AtomicBool, deps: &Deps) {
+/// Measures outages by searching continuously while spans are sent.
+async fn measure_outages(tempo: &TempoClient, outage: &Outage, sending: &AtomicBool, deps: &Deps) {
     let mut answered = deps.clock.monotonic();
     while sending.load(Ordering::Relaxed) {
         deps.clock.sleep(WATCH_POLL).await;
         let now = deps.clock.now_unix().0;
         let range = SecondsRange::around(&(now.saturating_sub(WATCHED_NANOS)..now));
-        let answer = tempo.search(0, "{}", 1, range).await;
+        let response = tempo.search(0, "{}", 1, range).await;
         let now = deps.clock.monotonic();
         outage.record(now.saturating_sub(answered));
-        if answer.is_ok_and(|answer| is_complete(&answer)) {
+        if response.is_ok_and(|response| is_complete(&response)) {
             answered = now;
         }
     }
 }
 
-fn is_complete(answer: &TempoResponse) -> bool {
-    let body: serde_json::Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-    answer.status == StatusCode::OK && body["status"] != "PARTIAL"
+fn is_complete(response: &TempoResponse) -> bool {
+    let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
+    response.status == StatusCode::OK && body["status"] != "PARTIAL"
 }
 
-/// More than can be sent in the time.
+/// A data set that is too large to be exhausted during the test.
 fn data_set(options: &SoakOptions, now: UnixNanos) -> DataSet {
     let interval = Duration::try_from_secs_f64(TRACE_SPANS_MEAN as f64 / options.rate.max(1e-3));
     let interval = interval.unwrap_or(Duration::MAX).as_nanos();

@@ -1,5 +1,6 @@
-//! The server under test: where spans go in and where queries are answered.
+//! Clients for the server under test: OTLP export and the query API.
 
+mod compression;
 mod grpc;
 mod http;
 mod otlp;
@@ -8,7 +9,8 @@ mod tempo;
 
 use std::time::Duration;
 
-pub use self::otlp::{Compression, OtlpExporter, Protocol};
+pub use self::compression::Compression;
+pub use self::otlp::{OtlpExporter, Protocol};
 pub use self::outcome::ExportOutcome;
 pub(crate) use self::tempo::SPANS_PER_SET;
 pub use self::tempo::{SecondsRange, TempoClient, TempoResponse};
@@ -18,7 +20,6 @@ pub use self::tempo::{SecondsRange, TempoClient, TempoResponse};
 pub struct RequestOptions {
     /// Headers sent with every request, such as authorization.
     pub headers: Vec<(String, String)>,
-    /// How long an answer is waited for.
     pub timeout: Duration,
     /// Whether requests name their tenant.
     pub tenant_header: bool,

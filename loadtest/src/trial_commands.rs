@@ -5,10 +5,9 @@ use std::time::Duration;
 use clap::Args;
 use clew_runtime::Deps;
 
-use crate::bench_command::LocalServerArgs;
-use crate::cli::{CheckArgs, ReportArgs, duration, positive};
-use crate::commands::{ProgressLine, finish};
-use clew_loadtest::soak::{self, SoakProgress as Told};
+use crate::args::{CheckArgs, LocalServerArgs, ReportArgs, duration, positive};
+use crate::output::{ProgressLine, emit_report};
+use clew_loadtest::soak::{self, TrialProgress};
 use clew_loadtest::{LoadtestError, overload};
 
 #[derive(Debug, Args)]
@@ -52,7 +51,7 @@ pub(crate) struct OverloadArgs {
     memory_max: u64,
 }
 
-/// True if nothing was lost.
+/// Returns true if nothing was lost.
 pub(crate) async fn soak(args: &SoakArgs, deps: &Deps) -> Result<bool, LoadtestError> {
     let options = soak::SoakOptions {
         setup: args.server.setup()?,
@@ -61,31 +60,34 @@ pub(crate) async fn soak(args: &SoakArgs, deps: &Deps) -> Result<bool, LoadtestE
         tenants: args.tenants,
         rate: args.rate,
         reads: args.reads.max(0.0),
-        depth: args.check.depth(),
+        verify_options: args.check.verify_options(),
     };
     let mut progress = ProgressLine::new(args.report.quiet);
-    let report = soak::run(&options, deps, |told| tell(&mut progress, told)).await?;
+    let report = soak::run(&options, deps, |update| show_progress(&mut progress, update)).await?;
     progress.end();
-    finish(&report, &args.report)
+    emit_report(&report, &args.report)
 }
 
-/// True if the server kept its promises.
+/// Returns true if the server kept its promises.
 pub(crate) async fn overload(args: &OverloadArgs, deps: &Deps) -> Result<bool, LoadtestError> {
     let options = overload::OverloadOptions {
         setup: args.server.setup()?,
         time: args.duration,
         memory_max: args.memory_max.saturating_mul(1_000_000),
-        depth: args.check.depth(),
+        verify_options: args.check.verify_options(),
     };
     let mut progress = ProgressLine::new(args.report.quiet);
-    let report = overload::run(&options, deps, |told| tell(&mut progress, told)).await?;
+    let report =
+        overload::run(&options, deps, |update| show_progress(&mut progress, update)).await?;
     progress.end();
-    finish(&report, &args.report)
+    emit_report(&report, &args.report)
 }
 
-fn tell(progress: &mut ProgressLine, told: Told<'_>) {
-    match told {
-        Told::Sent(point, in_flight, stats) => progress.point(point, in_flight, stats),
-        Told::Checking(what) => progress.step(what),
+fn show_progress(progress: &mut ProgressLine, update: TrialProgress<'_>) {
+    match update {
+        TrialProgress::Sent(point, in_flight, stats) => {
+            progress.show_interval(point, in_flight, stats)
+        }
+        TrialProgress::Checking(what) => progress.show_step(what),
     }
 }

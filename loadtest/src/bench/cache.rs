@@ -16,42 +16,40 @@ use crate::queries::QueryClassCost;
 use crate::report::put_findings;
 use crate::send::SendRate;
 
-/// At most so many times the processor time with everything cached.
-const RATIO_MUST: f64 = 2.0;
+/// The highest acceptable CPU time, relative to that with everything cached.
+const RATIO_MAX: f64 = 2.0;
 
-/// Room for everything.
-const AMPLE: &str = "querier.cache_bytes=64GiB";
+/// A cache that holds everything.
+const LARGE_CACHE: &str = "querier.cache_bytes=64GiB";
 
-/// The cost of the same queries with everything cached and with less room.
+/// The cost of the same queries with everything cached and with a small cache.
 #[derive(Debug, Clone, Serialize)]
 pub struct CacheReport {
-    /// What the result is called in comparisons.
+    /// Identifies the report in comparisons.
     pub label: String,
-    /// How many spans there are.
     pub spans: u64,
     /// Stored bytes that queries read in addition to pages.
     pub index_bytes: u64,
-    /// The smaller cache.
+    /// The size of the small cache.
     pub cache_bytes: u64,
-    /// By class of queries.
+    /// One entry per query class.
     pub queries: Vec<CacheCost>,
-    /// Wrong answers.
     #[serde(skip)]
     pub findings: Mismatches,
 }
 
-/// What the queries of a class cost.
+/// The cost of one query class with both cache sizes.
 #[derive(Debug, Clone, Serialize)]
 pub struct CacheCost {
     pub class: String,
     /// With everything cached.
     pub cached: QueryClassCost,
-    /// With less room.
+    /// With the small cache.
     pub small: QueryClassCost,
 }
 
 impl CacheCost {
-    /// How many times the processor time of everything cached a query takes with less room.
+    /// CPU time with the small cache, relative to that with everything cached.
     pub fn ratio(&self) -> f64 {
         let [cached, small] = [&self.cached, &self.small].map(|cost| cost.cpu_ms.unwrap_or(0.0));
         small / cached.max(0.01)
@@ -59,7 +57,7 @@ impl CacheCost {
 }
 
 impl CacheReport {
-    /// Whether every answer was right.
+    /// Whether every response was right.
     pub fn is_clean(&self) -> bool {
         self.findings.total() == 0
     }
@@ -83,7 +81,7 @@ impl std::fmt::Display for CacheReport {
             let [cached, small] = [&query.cached, &query.small];
             let cpu = |cost: &QueryClassCost| cost.cpu_ms.unwrap_or(0.0);
             let read = |cost: &QueryClassCost| cost.read_bytes.unwrap_or(0.0) / 1e6;
-            let verdict = if query.ratio() <= RATIO_MUST { "" } else { "  misses" };
+            let verdict = if query.ratio() <= RATIO_MAX { "" } else { "  misses" };
             writeln!(
                 f,
                 "{:<46}{:>10.2}{:>10.2}{:>10.2}{:>10.2}{:>10.2}{verdict}",
@@ -95,19 +93,19 @@ impl std::fmt::Display for CacheReport {
                 read(small),
             )?;
         }
-        writeln!(f, "the ratio must not exceed {RATIO_MUST}")?;
+        writeln!(f, "the ratio must not exceed {RATIO_MAX}")?;
         let mut text = String::new();
         put_findings(&mut text, &self.findings);
         f.write_str(&text)
     }
 }
 
-/// Runs the workload, then asks with everything cached, and with a cache of one part in `share` of
-/// the indexes.
+/// Sends the workload, then queries it with everything cached, and with a cache of 1/`share` of the
+/// index bytes.
 ///
 /// # Errors
-/// [`LoadtestError::Server`] when a server does not start or flush, and those of sending and asking. Wrong
-/// answers are in the report.
+/// [`LoadtestError::Server`] if a server does not start or flush, or any error from sending or
+/// querying. Wrong responses go into the report.
 pub async fn run_cache(
     options: &BenchOptions,
     share: u64,
@@ -115,13 +113,13 @@ pub async fn run_cache(
     mut progress: impl FnMut(&str),
 ) -> Result<CacheReport, LoadtestError> {
     let data_set = build_data_set(options);
-    data_set.check()?;
+    data_set.validate()?;
     let bench = BenchRun { options, deps, data_set };
     progress("starting a server");
-    let mut server = bench.start(&[AMPLE]).await?;
+    let mut server = bench.start(&[LARGE_CACHE]).await?;
     progress("sending");
     let stats = Arc::new(RunStats::default());
-    let outcome = bench.send(&server, SendRate::FlatOut, 0.0, &stats).await?;
+    let outcome = bench.send(&server, SendRate::Unlimited, 0.0, &stats).await?;
     progress("flushing");
     server.flush().await?;
     let sections = ScrapedMetrics::read(&server).await?.sections;
@@ -131,8 +129,8 @@ pub async fn run_cache(
     let index_bytes = index_bytes as u64;
     let cache_bytes = index_bytes / share.max(1);
     progress("computing the expected responses");
-    let truth = bench.truth(outcome.ledger).await?;
-    bench.settle(&server).await?;
+    let truth = bench.ground_truth(outcome.ledger).await?;
+    bench.wait_until_idle(&server).await?;
     // Once to fill the cache, once to measure.
     bench.run_queries(&server, &truth, "blocks, to fill the cache", &mut progress).await?;
     let (cached, mut findings) =

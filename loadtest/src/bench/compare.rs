@@ -3,13 +3,13 @@
 use std::fmt::Write;
 
 use super::report::{BenchReport, QueryCost};
-use super::table::number;
+use super::table::format_number;
 use crate::error::LoadtestError;
 
-/// A table of the numbers of two results and their ratios: below 1, the second is cheaper.
+/// A table with the measurements of two reports and their ratios. Below 1, the second is cheaper.
 ///
 /// # Errors
-/// [`LoadtestError::Usage`] when they are not of the same data set.
+/// [`LoadtestError::Usage`] if the reports are for different data sets.
 pub fn compare(before: &BenchReport, after: &BenchReport) -> Result<String, LoadtestError> {
     if before.data_set != after.data_set {
         let message = "the two results are of different data sets, so they cannot be compared";
@@ -17,7 +17,7 @@ pub fn compare(before: &BenchReport, after: &BenchReport) -> Result<String, Load
     }
     let mut out = String::new();
     let mut row = |name: &str, before: Option<f64>, after: Option<f64>| {
-        let text = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), number);
+        let text = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), format_number);
         let ratio = match (before, after) {
             (Some(before), Some(after)) if before > 0.0 => format!("{:.2}", after / before),
             _ => String::new(),
@@ -25,37 +25,38 @@ pub fn compare(before: &BenchReport, after: &BenchReport) -> Result<String, Load
         // Writing to a string does not fail.
         let _ = writeln!(out, "{name:<50}{:>16}{:>16}{ratio:>8}", text(before), text(after));
     };
-    for (name, before, after) in pairs(before, after) {
+    for (name, before, after) in pair_by_name(before, after) {
         row(&name, before, after);
     }
     let head = format!("{:<50}{:>16}{:>16}{:>8}\n", "", before.label, after.label, "ratio");
     Ok(head + &out)
 }
 
-type FigurePair = (String, Option<f64>, Option<f64>);
+type MeasurementPair = (String, Option<f64>, Option<f64>);
 type CostAccessor = fn(&QueryCost) -> f64;
 
-/// The numbers of both by name, in the order of the second, then what only the first has.
-fn pairs(before: &BenchReport, after: &BenchReport) -> Vec<FigurePair> {
-    let (before, after) = (numbers(before), numbers(after));
-    let mut pairs: Vec<FigurePair> = Vec::with_capacity(after.len());
+/// Pairs measurements by name, in the order of the second report. Those that only the first has
+/// come last.
+fn pair_by_name(before: &BenchReport, after: &BenchReport) -> Vec<MeasurementPair> {
+    let (before, after) = (named_values(before), named_values(after));
+    let mut pairs: Vec<MeasurementPair> = Vec::with_capacity(after.len());
     for (name, value) in &after {
-        let other = before.iter().find(|(known, _)| known == name).map(|(_, value)| *value);
+        let other = before.iter().find(|(candidate, _)| candidate == name).map(|(_, value)| *value);
         pairs.push((name.clone(), other, Some(*value)));
     }
     for (name, value) in before {
-        if !after.iter().any(|(known, _)| *known == name) {
+        if !after.iter().any(|(candidate, _)| *candidate == name) {
             pairs.push((name, Some(value), None));
         }
     }
     pairs
 }
 
-fn numbers(report: &BenchReport) -> Vec<(String, f64)> {
+fn named_values(report: &BenchReport) -> Vec<(String, f64)> {
     let mut group = "";
     let mut numbers = Vec::new();
     for figure in &report.figures {
-        // Parts of different numbers may be called the same.
+        // Components of different measurements may have the same name.
         if !figure.name.starts_with(' ') {
             group = figure.name.split(',').next().unwrap_or_default();
             numbers.push((figure.name.clone(), figure.measured));
@@ -77,13 +78,13 @@ fn numbers(report: &BenchReport) -> Vec<(String, f64)> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::report::{Figure, QueryFigure};
+    use super::super::report::{Measurement, QueryMeasurement};
     use super::*;
     use crate::workload::tests::data_set;
 
     fn report(label: &str, cpu: f64, query: f64) -> BenchReport {
         let cost = QueryCost { cpu_ms: query, p50_ms: 1.0, p99_ms: 1.0, asked: 1, wrong: 0 };
-        let figure = |name: &str, measured| Figure {
+        let figure = |name: &str, measured| Measurement {
             name: name.to_owned(),
             measured,
             must: None,
@@ -94,7 +95,7 @@ mod tests {
             data_set: data_set(10),
             spans: 200,
             figures: vec![figure("CPU seconds", cpu), figure("  log", cpu / 2.0)],
-            queries: vec![QueryFigure {
+            queries: vec![QueryMeasurement {
                 class: "trace by id".to_owned(),
                 example: String::new(),
                 results: 1,
@@ -124,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn what_only_one_has_is_shown() {
+    fn measurements_of_only_one_report_are_shown() {
         let mut old = report("old", 1.0, 1.0);
         old.figures.truncate(1);
         let table = compare(&old, &report("new", 1.0, 1.0)).unwrap();

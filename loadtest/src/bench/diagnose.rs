@@ -19,12 +19,12 @@ use crate::workload::DataSet;
 const WINDOW_SECONDS: u64 = 600;
 const SECOND: u64 = 1_000_000_000;
 const CULPRIT: &str = "checkout";
-/// CPU milliseconds for a million spans in the window.
-const CPU_MUST: f64 = 300.0;
+/// The highest acceptable CPU milliseconds for a million spans in the window.
+const CPU_MAX: f64 = 300.0;
 
 #[derive(Debug, Clone, Serialize)]
 pub struct DiagnoseReport {
-    /// What the result is called in comparisons.
+    /// Identifies the report in comparisons.
     pub label: String,
     /// Half of them are in the window.
     pub spans: u64,
@@ -43,7 +43,7 @@ pub struct DiagnoseCost {
 }
 
 impl DiagnoseReport {
-    /// Whether every answer was right.
+    /// Whether every response was right.
     pub fn is_clean(&self) -> bool {
         self.recent.wrong + self.flushed.wrong == 0
     }
@@ -56,18 +56,19 @@ impl std::fmt::Display for DiagnoseReport {
             let Some((first, later)) = cost.cpu_ms.split_first() else { continue };
             let mean = later.iter().sum::<f64>() / later.len().max(1) as f64;
             let [cold, warm] =
-                [*first, mean].map(|ms| if ms <= CPU_MUST { "holds" } else { "misses" });
+                [*first, mean].map(|ms| if ms <= CPU_MAX { "holds" } else { "misses" });
             write!(f, "{name}: {first:.0} at first ({cold}), then {mean:.0} ({warm}); ")?;
-            writeln!(f, "required: {CPU_MUST}; wrong responses: {}", cost.wrong)?;
+            writeln!(f, "required: {CPU_MAX}; wrong responses: {}", cost.wrong)?;
         }
         Ok(())
     }
 }
 
-/// Sends the workload with a fault, and asks for its cause before and after a flush.
+/// Sends the workload with a fault, and diagnoses it before and after a flush.
 ///
 /// # Errors
-/// [`LoadtestError::Server`] when the server does not start or flush, and those of sending and asking.
+/// [`LoadtestError::Server`] if the server does not start or flush, or any error from sending or
+/// querying.
 pub async fn run_diagnose(
     options: &BenchOptions,
     deps: &Deps,
@@ -82,33 +83,33 @@ pub async fn run_diagnose(
         faults: vec![fault.parse().map_err(LoadtestError::Usage)?],
         ..usual
     };
-    data_set.check()?;
+    data_set.validate()?;
     let bench = BenchRun { options, deps, data_set };
     progress("sending");
     let (mut server, stats) = (bench.start(&[]).await?, Arc::new(RunStats::default()));
-    bench.send(&server, SendRate::FlatOut, 0.0, &stats).await?;
-    progress("asking");
-    let recent = bench.diagnoses(&server).await?;
+    bench.send(&server, SendRate::Unlimited, 0.0, &stats).await?;
+    progress("diagnosing");
+    let recent = bench.measure_diagnoses(&server).await?;
     server.flush().await?;
-    let flushed = bench.diagnoses(&server).await?;
+    let flushed = bench.measure_diagnoses(&server).await?;
     server.kill().await;
     let (label, spans) = (options.label.clone(), stats.totals().spans_acked);
     Ok(DiagnoseReport { label, spans, recent, flushed })
 }
 
 impl BenchRun<'_> {
-    async fn diagnoses(&self, server: &LocalServer) -> Result<DiagnoseCost, LoadtestError> {
-        self.settle(server).await?;
+    async fn measure_diagnoses(&self, server: &LocalServer) -> Result<DiagnoseCost, LoadtestError> {
+        self.wait_until_idle(server).await?;
         let start = self.data_set.base_unix_nanos / SECOND + WINDOW_SECONDS;
         let window = SecondsRange { start, end: start + WINDOW_SECONDS };
         let (tempo, mut cost) = (self.tempo(server)?, DiagnoseCost::default());
         for _ in 0..=self.options.repeats.queries.max(1) {
             let before = server.process().usage()?.cpu;
-            let answer = tempo.diagnose(0, window).await?;
+            let response = tempo.diagnose(0, window).await?;
             let used = server.process().usage()?.cpu.saturating_sub(before);
             cost.cpu_ms.push(used.as_secs_f64() * 1e3);
-            let answer: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-            cost.wrong += u64::from(answer["causes"][0]["service"] != CULPRIT);
+            let response: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+            cost.wrong += u64::from(response["causes"][0]["service"] != CULPRIT);
         }
         Ok(cost)
     }

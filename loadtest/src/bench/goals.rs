@@ -1,7 +1,7 @@
-//! What Clew must reach, and what it aims for, on one core of an ordinary machine, for the
-//! reference workload of a million spans.
+//! Required and target costs for the reference workload of a million spans, on one core of an
+//! ordinary machine.
 
-/// A number that must be reached, and one that is aimed for; less is better.
+/// A required limit and a more ambitious target. Lower is better.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(super) struct Goal {
     pub(super) must: f64,
@@ -12,17 +12,17 @@ const fn goal(must: f64, aim: f64) -> Option<Goal> {
     Some(Goal { must, aim })
 }
 
-/// Processor seconds per million spans until all of them are in blocks.
+/// CPU seconds per million spans until all of them are in blocks.
 pub(super) const CPU_SECONDS: Option<Goal> = goal(13.0, 8.0);
 /// Bytes per span in the bucket, index included.
 pub(super) const BYTES: Option<Goal> = goal(83.0, 65.0);
-/// Peak memory while a million spans come in, in megabytes.
+/// Peak memory while ingesting a million spans, in megabytes.
 pub(super) const PEAK_MEGABYTES: Option<Goal> = goal(500.0, 200.0);
-/// From the ack until a search finds the span, in milliseconds, for 99 of 100.
+/// The p99 of the time from an ack until a search finds the span, in milliseconds.
 pub(super) const FOUND_MILLIS: Option<Goal> = goal(1000.0, 100.0);
 
-/// Processor milliseconds per query of a class, by the name of the class.
-pub(super) fn query(class: &str) -> Option<Goal> {
+/// The goal for a query class, in CPU milliseconds per query.
+pub(super) fn query_goal(class: &str) -> Option<Goal> {
     match class {
         "trace by id" => goal(3.0, 0.7),
         "trace by id, unknown" => goal(0.5, 0.2),
@@ -63,10 +63,10 @@ mod tests {
     fn every_measured_search_has_a_goal() {
         let data_set = data_set(100);
         for class in classes(&data_set.world(), &data_set) {
-            assert_eq!(query(class.name).is_some(), class.timed, "{}", class.name);
+            assert_eq!(query_goal(class.name).is_some(), class.timed, "{}", class.name);
         }
         for class in SeriesClass::all(&data_set.world()) {
-            assert!(query(class.name).is_some(), "{}", class.name);
+            assert!(query_goal(class.name).is_some(), "{}", class.name);
         }
     }
 }

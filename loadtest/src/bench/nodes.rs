@@ -18,45 +18,41 @@ use crate::report::put_findings;
 use crate::send::SendRate;
 use crate::verify::{VerifyOptions, verify};
 
-/// At most so many times the processor time of one node.
-const RATIO_MUST: f64 = 1.9;
+/// The highest acceptable CPU time of the cluster, relative to that of one node.
+const RATIO_MAX: f64 = 1.9;
 
 /// The cost of the same spans on one node and on several.
 #[derive(Debug, Clone, Serialize)]
 pub struct NodesReport {
-    /// What the result is called in comparisons.
+    /// Identifies the report in comparisons.
     pub label: String,
-    /// What one node used.
     pub one: NodesCost,
-    /// What the cluster used.
     pub many: NodesCost,
-    /// Wrong answers.
     #[serde(skip)]
     pub findings: Mismatches,
 }
 
-/// What so many nodes used for the workload.
+/// The resources that a cluster of some size used for the workload.
 #[derive(Debug, Clone, Serialize)]
 pub struct NodesCost {
-    /// How many there were.
     pub nodes: usize,
-    /// How many spans were acknowledged.
+    /// Acknowledged spans.
     pub spans: u64,
-    /// Processor seconds of all processes per million spans, until all spans were in blocks.
+    /// CPU seconds of all processes per million spans, until all spans were in blocks.
     pub cpu_seconds_per_million: f64,
     /// The same by phase, as far as the servers report it.
     pub phases: BTreeMap<String, f64>,
-    /// Bytes of the largest process at its peak.
+    /// The peak memory of the largest process.
     pub peak_rss_bytes: u64,
 }
 
 impl NodesReport {
-    /// How many times the processor time of one node the cluster took.
+    /// CPU time of the cluster, relative to that of one node.
     pub fn ratio(&self) -> f64 {
         self.many.cpu_seconds_per_million / self.one.cpu_seconds_per_million.max(1e-9)
     }
 
-    /// Whether every answer was right.
+    /// Whether every response was right.
     pub fn is_clean(&self) -> bool {
         self.findings.total() == 0
     }
@@ -78,8 +74,8 @@ impl std::fmt::Display for NodesReport {
                 writeln!(f, "  {phase:<10}{seconds:>8.2}")?;
             }
         }
-        let verdict = if self.ratio() <= RATIO_MUST { "holds" } else { "misses" };
-        writeln!(f, "ratio {:.2}, required {RATIO_MUST}: {verdict}", self.ratio())?;
+        let verdict = if self.ratio() <= RATIO_MAX { "holds" } else { "misses" };
+        writeln!(f, "ratio {:.2}, required {RATIO_MAX}: {verdict}", self.ratio())?;
         let mut text = String::new();
         put_findings(&mut text, &self.findings);
         f.write_str(&text)
@@ -89,8 +85,8 @@ impl std::fmt::Display for NodesReport {
 /// Runs the workload against one node, then against `nodes`.
 ///
 /// # Errors
-/// [`LoadtestError::Server`] when a server does not start, replicate or flush, and those of sending and
-/// asking. Wrong answers are in the report.
+/// [`LoadtestError::Server`] if a server does not start, replicate or flush, or any error from
+/// sending or querying. Wrong responses go into the report.
 pub async fn run_nodes(
     options: &BenchOptions,
     nodes: usize,
@@ -98,7 +94,7 @@ pub async fn run_nodes(
     mut progress: impl FnMut(&str),
 ) -> Result<NodesReport, LoadtestError> {
     let data_set = build_data_set(options);
-    data_set.check()?;
+    data_set.validate()?;
     let bench = BenchRun { options, deps, data_set };
     let (one, mut findings) = cost(&bench, 1, &mut progress).await?;
     let (many, more) = cost(&bench, nodes, &mut progress).await?;
@@ -116,7 +112,7 @@ async fn cost(
     progress("sending");
     let before = cluster.cpu()?;
     let stats = Arc::new(RunStats::default());
-    let outcome = bench.send(&cluster.first, SendRate::FlatOut, 0.0, &stats).await?;
+    let outcome = bench.send(&cluster.first, SendRate::Unlimited, 0.0, &stats).await?;
     progress("flushing");
     cluster.first.flush().await?;
     let used = cluster.cpu()?.saturating_sub(before);
@@ -131,10 +127,10 @@ async fn cost(
         }
     }
     progress("checking");
-    let truth = bench.truth(outcome.ledger).await?;
-    let depth = VerifyOptions { traces: bench.options.by_id, order: SearchOrder::Newest };
+    let truth = bench.ground_truth(outcome.ledger).await?;
+    let verify_options = VerifyOptions { traces: bench.options.by_id, order: SearchOrder::Newest };
     let asked = cluster.others.last().unwrap_or(&cluster.first);
-    let verified = verify(&truth, &bench.tempo(asked)?, depth, |_| {}).await?;
+    let verified = verify(&truth, &bench.tempo(asked)?, verify_options, |_| {}).await?;
     let peak_rss_bytes = cluster.peak_rss_bytes()?;
     cluster.kill().await;
     let cpu_seconds_per_million = per_million(used.as_secs_f64());

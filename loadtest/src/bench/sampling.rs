@@ -1,10 +1,8 @@
-//! What sampling rules keep, and what they cost: the workload of the benchmark, compacted without
-//! rules and with the rules that the manual has as an example. Their ages are seconds instead of
-//! hours and days.
+//! What sampling rules keep, and what they cost: the benchmark's workload, compacted without rules
+//! and with the example rules from the manual, with ages of seconds instead of hours and days.
 //!
-//! Traces are sent while nothing is merged. Then the server starts again, merges what it has, and
-//! removes traces twice as they get older. So the processor time from there on is that of
-//! compaction.
+//! Traces are sent with compaction off. The server is then restarted, merges its blocks, and
+//! samples them twice as they age. So all CPU time after the restart is spent on compaction.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +14,7 @@ use http::{Method, StatusCode};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::scrape::total;
+use super::scrape::metric_total;
 use super::{BenchOptions, BenchRun, build_data_set};
 use crate::error::LoadtestError;
 use crate::local_server::LocalServer;
@@ -25,27 +23,27 @@ use crate::send::SendRate;
 use crate::target::SecondsRange;
 use crate::workload::{DataSet, TraceWave};
 
-/// Bytes per span of what was sent that may be left after the last step.
-const BYTES_MUST: f64 = 8.0;
-/// At most so many times the processor time without rules.
-const CPU_MUST: f64 = 1.1;
+/// The most bytes per sent span that may remain after the last sampling step.
+const BYTES_MAX: f64 = 8.0;
+/// The highest acceptable CPU time, relative to that without rules.
+const CPU_MAX: f64 = 1.1;
 /// The share of the kinds of requests whose count must be within three standard errors.
-const KINDS_MUST: f64 = 0.99;
+const ACCURATE_KINDS_MIN: f64 = 0.99;
 
 /// The time over which traces are spread.
 const SPREAD_NANOS: u64 = 10_000_000_000;
 /// Traces that take longer are slow.
 const SLOW_NANOS: u64 = 2_000_000_000;
-/// From the restart until rules remove traces, and until the next step.
+/// The time from the restart to the first sampling step, and between steps.
 const STEP: Duration = Duration::from_secs(45);
-/// Of the traces that no other rule keeps, one in so many is left.
+/// The last step keeps one in this many of the traces that no other rule keeps.
 const ONE_IN: f64 = 100.0;
 
-/// Settings with which nothing is merged.
-const AT_REST: [&str; 3] =
+/// Settings that prevent compaction.
+const NO_COMPACTION: [&str; 3] =
     ["ingester.trace_horizon=2s", "compactor.fan_in=256", "compactor.poll_interval=1h"];
-/// Settings with which everything is merged at once.
-const AT_WORK: [&str; 5] = [
+/// Settings that compact everything at once.
+const EAGER_COMPACTION: [&str; 5] = [
     "compactor.fan_in=4",
     "compactor.poll_interval=200ms",
     "compactor.cpu_share=1",
@@ -53,18 +51,18 @@ const AT_WORK: [&str; 5] = [
     "compactor.settle=0s",
 ];
 
-/// What compaction comes to.
+/// The CPU time of compaction, and the size of its output.
 #[derive(Debug, Clone, Default, Serialize)]
 pub struct SamplingCost {
     pub cpu_seconds_per_million: f64,
-    /// Of live blocks, by spans that were sent.
+    /// Bytes of live blocks, divided by the number of spans sent.
     pub bytes_per_span: f64,
 }
 
 /// What rules keep, and what they cost.
 #[derive(Debug, Clone, Serialize)]
 pub struct SamplingReport {
-    /// What the result is called in comparisons.
+    /// Identifies the report in comparisons.
     pub label: String,
     pub traces: u64,
     pub spans: u64,
@@ -78,17 +76,17 @@ pub struct SamplingReport {
     /// Kinds of requests, and how many of them have a count within three standard errors.
     pub kinds: u64,
     pub fair: u64,
-    /// What rollups count.
+    /// The number of spans according to the rollups.
     pub counted: u64,
 }
 
 impl SamplingReport {
-    /// Whether everything is there that must be, and counts are right.
+    /// Whether all traces that must be kept are there, and the counts are right.
     pub fn is_clean(&self) -> bool {
-        self.lost == 0 && self.counted == self.spans && self.fairness() >= KINDS_MUST
+        self.lost == 0 && self.counted == self.spans && self.accurate_share() >= ACCURATE_KINDS_MIN
     }
 
-    fn fairness(&self) -> f64 {
+    fn accurate_share(&self) -> f64 {
         self.fair as f64 / (self.kinds as f64).max(1.0)
     }
 
@@ -108,18 +106,18 @@ impl std::fmt::Display for SamplingReport {
         )?;
         writeln!(
             f,
-            "bytes per span: {:.1} and {:.1}, required {BYTES_MUST}: {}",
+            "bytes per span: {:.1} and {:.1}, required {BYTES_MAX}: {}",
             without.bytes_per_span,
             with.bytes_per_span,
-            verdict(with.bytes_per_span < BYTES_MUST),
+            verdict(with.bytes_per_span < BYTES_MAX),
         )?;
         writeln!(
             f,
-            "CPU seconds per million spans: {:.2} and {:.2}, ratio {:.2}, required {CPU_MUST}: {}",
+            "CPU seconds per million spans: {:.2} and {:.2}, ratio {:.2}, required {CPU_MAX}: {}",
             without.cpu_seconds_per_million,
             with.cpu_seconds_per_million,
             self.cpu_ratio(),
-            verdict(self.cpu_ratio() <= CPU_MUST),
+            verdict(self.cpu_ratio() <= CPU_MAX),
         )?;
         writeln!(
             f,
@@ -134,7 +132,7 @@ impl std::fmt::Display for SamplingReport {
             "kinds of requests with a count within 3 standard errors: {} of {}: {}",
             self.fair,
             self.kinds,
-            verdict(self.fairness() >= KINDS_MUST),
+            verdict(self.accurate_share() >= ACCURATE_KINDS_MIN),
         )?;
         writeln!(f, "spans in rollups: {}: {}", self.counted, verdict(self.counted == self.spans))
     }
@@ -143,7 +141,8 @@ impl std::fmt::Display for SamplingReport {
 /// Runs the workload without rules and with them.
 ///
 /// # Errors
-/// [`LoadtestError::Server`] when a server does not start or flush, and those of sending and asking.
+/// [`LoadtestError::Server`] if a server does not start or flush, or any error from sending or
+/// querying.
 pub async fn run_sampling(
     options: &BenchOptions,
     deps: &Deps,
@@ -155,7 +154,7 @@ pub async fn run_sampling(
         interval_nanos: (SPREAD_NANOS / options.traces.max(1)).max(1),
         ..build_data_set(options)
     };
-    data_set.check()?;
+    data_set.validate()?;
     let bench = BenchRun { options, deps, data_set };
     let (mut server, without) = bench.compacted_server(false, &mut progress).await?;
     server.kill().await;
@@ -174,9 +173,9 @@ pub async fn run_sampling(
     let roots = "{ nestedSetParent < 0 } | count_over_time() by (resource.service.name, name)";
     let estimates = bench.count(&server, roots, range).await?;
     server.kill().await;
-    let is_fair = |(kind, (all, thinned)): (&String, &(u64, u64))| {
+    let is_accurate = |(kind, (all, sampled)): (&String, &(u64, u64))| {
         let estimate = estimates.get(kind).copied().unwrap_or(0.0);
-        let error = (*thinned as f64 * (ONE_IN - 1.0)).sqrt();
+        let error = (*sampled as f64 * (ONE_IN - 1.0)).sqrt();
         (estimate - *all as f64).abs() <= 3.0 * error
     };
     #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a count")]
@@ -191,27 +190,27 @@ pub async fn run_sampling(
         lost,
         special_spans: sent.special_spans,
         kinds: sent.kinds.len() as u64,
-        fair: sent.kinds.iter().filter(|kind| is_fair(*kind)).count() as u64,
+        fair: sent.kinds.iter().filter(|kind| is_accurate(*kind)).count() as u64,
         counted,
     })
 }
 
-/// What the data set has.
+/// Counts computed from the generated traces.
 #[derive(Default)]
 struct DataSetStats {
     spans: u64,
-    /// Traces that rules keep.
+    /// Failed and slow traces, which the rules always keep.
     special: Vec<TraceId>,
     special_spans: u64,
-    /// Root spans by service and name, and those in other traces.
+    /// By root service and name: the number of all traces, and of those subject to sampling.
     kinds: BTreeMap<String, (u64, u64)>,
 }
 
 impl DataSetStats {
     fn from_data_set(data_set: &DataSet) -> DataSetStats {
-        let (world, mut sent) = (data_set.world(), DataSetStats::default());
+        let (topology, mut sent) = (data_set.world(), DataSetStats::default());
         for wave in 0..data_set.waves() {
-            for trace in TraceWave::new(&world, data_set, wave).traces {
+            for trace in TraceWave::new(&topology, data_set, wave).traces {
                 sent.spans += trace.spans.len() as u64;
                 let has_errors = trace.spans.iter().any(|span| span.status == 2);
                 let is_special = has_errors || trace.end() - trace.start() > SLOW_NANOS;
@@ -220,7 +219,8 @@ impl DataSetStats {
                     sent.special_spans += trace.spans.len() as u64;
                 }
                 for root in trace.spans.iter().filter(|span| span.parent.is_none()) {
-                    let service = &world.services[world.resources[root.resource].service].name;
+                    let service =
+                        &topology.services[topology.resources[root.resource].service].name;
                     let kind = sent.kinds.entry(format!("{service} {}", root.name)).or_default();
                     kind.0 += 1;
                     kind.1 += u64::from(!is_special);
@@ -232,7 +232,7 @@ impl DataSetStats {
 }
 
 impl BenchRun<'_> {
-    /// A server that has the data, merged and, with rules, thinned out.
+    /// Starts a server, sends the data, and compacts it, with sampling if `has_rules`.
     async fn compacted_server(
         &self,
         has_rules: bool,
@@ -241,9 +241,9 @@ impl BenchRun<'_> {
         let what = if has_rules { "with rules" } else { "without rules" };
         progress(&format!("sending, to be compacted {what}"));
         let began = self.deps.clock.monotonic();
-        let mut server = self.start(&AT_REST).await?;
+        let mut server = self.start(&NO_COMPACTION).await?;
         let stats = Arc::new(RunStats::default());
-        let outcome = self.send(&server, SendRate::FlatOut, 0.0, &stats).await?;
+        let outcome = self.send(&server, SendRate::Unlimited, 0.0, &stats).await?;
         if !outcome.ledger.unknown.is_empty() {
             return Err(LoadtestError::Server("some requests were refused".to_owned()));
         }
@@ -258,19 +258,19 @@ impl BenchRun<'_> {
             format!("keep 10% after {first}"),
         ]);
         let rules = format!("compactor.sampling.rules={rules}");
-        let mut settings = AT_WORK.to_vec();
+        let mut settings = EAGER_COMPACTION.to_vec();
         if has_rules {
             settings.push(&rules);
         }
         server.restart_with(&settings).await?;
         let before = server.process().usage()?.cpu;
-        // Both servers run for the same time, so what an idle one uses is the same.
+        // Both servers run for the same time, so their idle CPU time is equal.
         self.deps.clock.sleep(3 * STEP).await;
-        while total(&server.metrics().await?, "clew_compactor_jobs_running") > 0.0 {
+        while metric_total(&server.metrics().await?, "clew_compactor_jobs_running") > 0.0 {
             self.deps.clock.sleep(Duration::from_secs(1)).await;
         }
         let used = server.process().usage()?.cpu.saturating_sub(before);
-        let idle = self.idle(&server).await? * (3 * STEP).as_secs_f64();
+        let idle = self.idle_cores(&server).await? * (3 * STEP).as_secs_f64();
         let spans = (stats.totals().spans_acked as f64).max(1.0);
         let cost = SamplingCost {
             cpu_seconds_per_million: (used.as_secs_f64() - idle).max(0.0) * 1e6 / spans,
@@ -281,34 +281,34 @@ impl BenchRun<'_> {
 
     /// The bytes of all live blocks.
     async fn live_bytes(&self, server: &LocalServer) -> Result<f64, LoadtestError> {
-        let answer = self.tempo(server)?.admin(Method::GET, "/status/tenants").await?;
-        let tenants: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let response = self.tempo(server)?.admin(Method::GET, "/status/tenants").await?;
+        let tenants: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         let bytes = tenants.as_array().into_iter().flatten().filter_map(|of| of["bytes"].as_f64());
         Ok(bytes.sum())
     }
 
-    /// The sum of each series, by its labels.
+    /// Runs a TraceQL metrics query, and sums the samples of each series.
     async fn count(
         &self,
         server: &LocalServer,
         query: &str,
         range: SecondsRange,
     ) -> Result<BTreeMap<String, f64>, LoadtestError> {
-        let answer = self.tempo(server)?.metrics(0, query, range, 60).await?;
-        if answer.status != StatusCode::OK {
-            let said = String::from_utf8_lossy(&answer.body);
-            return Err(LoadtestError::Server(format!("{query} was refused: {said}")));
+        let response = self.tempo(server)?.metrics(0, query, range, 60).await?;
+        if response.status != StatusCode::OK {
+            let message = String::from_utf8_lossy(&response.body);
+            return Err(LoadtestError::Server(format!("{query} was refused: {message}")));
         }
-        let answer: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+        let response: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-        let of_series = |series: &Value| {
+        let sum_series = |series: &Value| {
             let labels = list(&series["labels"]);
             let labels = labels.iter().filter_map(|label| label["value"]["stringValue"].as_str());
             let labels: Vec<&str> = labels.collect();
             let samples = list(&series["samples"]);
             (labels.join(" "), samples.iter().filter_map(|sample| sample["value"].as_f64()).sum())
         };
-        Ok(list(&answer["series"]).iter().map(of_series).collect())
+        Ok(list(&response["series"]).iter().map(sum_series).collect())
     }
 }
 

@@ -5,9 +5,10 @@ use clap::ValueEnum;
 /// Which traces a search returns, and how they are ordered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum SearchOrder {
-    /// The newest ones by start, equals by id, whole traces judged, with exact facts.
+    /// Exactly the newest by start time, with ties ordered by ID. Filters see whole traces, and
+    /// trace summaries are exact.
     Newest,
-    /// Any that match, in any order; facts about traces are not compared. For servers that stop at
-    /// the first matches they meet and judge the part of a trace that one block holds.
+    /// Any matching traces in any order, without comparing summaries. For servers that stop at the
+    /// first matches, and evaluate only the part of a trace that is in one block.
     Any,
 }

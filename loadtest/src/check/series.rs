@@ -1,4 +1,4 @@
-//! The answers of metrics queries.
+//! Compares responses to TraceQL metrics queries with the generated spans.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::{Differences, parse_json};
 use crate::expect::{ExpectedDurations, SeriesClass, SeriesFunction};
 
-/// Quantiles may be a hundredth off.
+/// The relative error that quantiles may have.
 const QUANTILE_ERROR: f64 = 0.01;
 
 #[derive(Deserialize)]
@@ -48,24 +48,24 @@ impl SeriesBody {
     }
 }
 
-/// What is wrong with the answer to a metrics query whose steps are so many seconds long.
+/// The differences between a metrics response and the expected series. `step` is in seconds.
 pub fn compare_series(
     class: &SeriesClass,
-    known: &ExpectedDurations,
+    expected_durations: &ExpectedDurations,
     step: u64,
     status: StatusCode,
     body: &[u8],
 ) -> Vec<String> {
-    let answer: QueryRangeBody = match parse_json(status, body) {
-        Ok(answer) => answer,
-        Err(wrong) => return vec![wrong],
+    let response: QueryRangeBody = match parse_json(status, body) {
+        Ok(response) => response,
+        Err(differences) => return vec![differences],
     };
-    let mut wrong = Differences::default();
-    if answer.status.is_some() {
-        wrong.add("the response is partial".to_owned());
+    let mut differences = Differences::default();
+    if response.status.is_some() {
+        differences.add("the response is partial".to_owned());
     }
     let mut found = 0;
-    for series in &answer.series {
+    for series in &response.series {
         let Some(mut name) = series.label(&class.label()) else { continue };
         if class.function == SeriesFunction::Compare {
             name = format!("{} {name}", series.label("__meta_type").unwrap_or_default());
@@ -74,8 +74,8 @@ pub fn compare_series(
             }
         }
         found += 1;
-        let Some(seconds) = known.get(&name) else {
-            wrong.add(format!("series {name} was never sent"));
+        let Some(seconds) = expected_durations.get(&name) else {
+            differences.add(format!("series {name} was never sent"));
             continue;
         };
         let mut spans = 0;
@@ -86,29 +86,31 @@ pub fn compare_series(
             spans += durations.len();
             let (right, error) = expected(class.function, step, &mut durations);
             if (value - right).abs() > right.abs() * error {
-                wrong.add(format!("{name} at {until}: {value}, expected {right}"));
+                differences.add(format!("{name} at {until}: {value}, expected {right}"));
             }
         }
         let all: usize = seconds.values().map(Vec::len).sum();
         if spans != all {
-            wrong.add(format!("{name}: its samples contain {spans} of {all} spans"));
+            differences.add(format!("{name}: its samples contain {spans} of {all} spans"));
         }
     }
     let all = match class.function {
         // The ten services with the most spans, on either side.
         SeriesFunction::Compare => ["selection ", "baseline "]
-            .map(|side| known.keys().filter(|name| name.starts_with(side)).count().min(10))
+            .map(|side| {
+                expected_durations.keys().filter(|name| name.starts_with(side)).count().min(10)
+            })
             .iter()
             .sum(),
-        _ => known.len(),
+        _ => expected_durations.len(),
     };
     if found != all {
-        wrong.add(format!("{found} series, expected {all}"));
+        differences.add(format!("{found} series, expected {all}"));
     }
-    wrong.into_lines()
+    differences.into_lines()
 }
 
-/// The right value, and how far off an answer may be.
+/// The expected value, and the relative error that is allowed.
 #[allow(clippy::cast_precision_loss, reason = "values are doubles")]
 fn expected(function: SeriesFunction, step: u64, durations: &mut [u64]) -> (f64, f64) {
     let count = durations.len() as f64;

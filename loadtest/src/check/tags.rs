@@ -36,66 +36,66 @@ struct TagValueBody {
     value: String,
 }
 
-/// What is wrong with the answer of `/api/v2/search/tags`; empty if nothing is. With `closed` there
-/// must be no other names than the expected ones.
+/// The differences between a response of `/api/v2/search/tags` and the expected names. With
+/// `closed`, additional names are errors too.
 pub fn compare_names(
     tags: &ExpectedTags,
     closed: bool,
     status: StatusCode,
     body: &[u8],
 ) -> Vec<String> {
-    let answer: TagNamesBody = match parse_json(status, body) {
-        Ok(answer) => answer,
+    let response: TagNamesBody = match parse_json(status, body) {
+        Ok(response) => response,
         Err(reason) => return vec![reason],
     };
     let mut differences = Differences::default();
-    for (scope, wanted) in tags.names.iter().filter(|(_, wanted)| !wanted.is_empty()) {
-        let found = answer.scopes.iter().filter(|found| found.name == *scope);
+    for (scope, expected) in tags.names.iter().filter(|(_, expected)| !expected.is_empty()) {
+        let found = response.scopes.iter().filter(|found| found.name == *scope);
         let found: Vec<&String> = found.flat_map(|found| &found.tags).collect();
-        compare(scope, wanted.iter(), &found, closed, &mut differences);
+        compare(scope, expected.iter(), &found, closed, &mut differences);
     }
     differences.into_lines()
 }
 
-/// What is wrong with the answer of `/api/v2/search/tag/{tag}/values`; empty if nothing is.
+/// The differences between a response of `/api/v2/search/tag/{tag}/values` and the expected values.
 pub fn compare_values(
-    wanted: &BTreeSet<(&'static str, String)>,
+    expected: &BTreeSet<(&'static str, String)>,
     closed: bool,
     status: StatusCode,
     body: &[u8],
 ) -> Vec<String> {
-    let answer: TagValuesBody = match parse_json(status, body) {
-        Ok(answer) => answer,
+    let response: TagValuesBody = match parse_json(status, body) {
+        Ok(response) => response,
         Err(reason) => return vec![reason],
     };
     let mut differences = Differences::default();
-    let wanted: Vec<String> =
-        wanted.iter().map(|(kind, value)| format!("{kind} {value}")).collect();
+    let expected: Vec<String> =
+        expected.iter().map(|(kind, value)| format!("{kind} {value}")).collect();
     let found: Vec<String> =
-        answer.tag_values.iter().map(|found| format!("{} {}", found.kind, found.value)).collect();
+        response.tag_values.iter().map(|found| format!("{} {}", found.kind, found.value)).collect();
     let found: Vec<&String> = found.iter().collect();
-    compare("values", wanted.iter(), &found, closed, &mut differences);
+    compare("values", expected.iter(), &found, closed, &mut differences);
     differences.into_lines()
 }
 
 fn compare<'a>(
     what: &str,
-    wanted: impl Iterator<Item = &'a String>,
+    expected: impl Iterator<Item = &'a String>,
     found: &[&String],
     closed: bool,
     differences: &mut Differences,
 ) {
-    let wanted: BTreeSet<&String> = wanted.collect();
+    let expected: BTreeSet<&String> = expected.collect();
     let mut seen = BTreeSet::new();
     for name in found {
         if !seen.insert(*name) {
             differences.add(format!("{what}: {name} appears more than once"));
         }
-        if closed && !wanted.contains(name) {
+        if closed && !expected.contains(name) {
             differences.add(format!("{what}: {name} should not be there"));
         }
     }
-    for name in wanted.difference(&seen) {
+    for name in expected.difference(&seen) {
         differences.add(format!("{what}: {name} is missing"));
     }
 }
@@ -124,13 +124,13 @@ mod tests {
 
     #[test]
     fn values_have_types() {
-        let wanted = BTreeSet::from([("int", "200".to_owned())]);
+        let expected = BTreeSet::from([("int", "200".to_owned())]);
         let compare = |kind: &str| {
             let body = json!({ "tagValues": [{ "type": kind, "value": "200" }] });
-            compare_values(&wanted, true, StatusCode::OK, body.to_string().as_bytes())
+            compare_values(&expected, true, StatusCode::OK, body.to_string().as_bytes())
         };
         assert_eq!(compare("int"), Vec::<String>::new());
         assert_eq!(compare("string").len(), 2);
-        assert_eq!(compare_values(&wanted, true, StatusCode::OK, b"{").len(), 1);
+        assert_eq!(compare_values(&expected, true, StatusCode::OK, b"{").len(), 1);
     }
 }

@@ -1,17 +1,17 @@
 //! The fixed classes of queries, each with one or more concrete queries for a data set.
 
 use super::criterion::TraceCriterion;
-use super::filter::{OracleField, OracleFilter, OraclePattern, OracleTest, link_to};
+use super::filter::{OracleComparison, OracleField, OracleFilter, OraclePattern, link_to};
 use crate::workload::{DataSet, ServiceTopology, TraceWave, user_name};
 
-/// The largest `limit` that is asked for: what Tempo allows by default.
+/// The largest `limit` in a query, which is Tempo's default maximum.
 pub const LIMIT_MAX: usize = 262_144;
 /// The `limit` of queries for the newest traces.
 const NEWEST: usize = 20;
 /// How many different values are looked up per class and tenant.
 const LOOKUPS: u64 = 20;
-/// How many tenants are asked the queries.
-const TENANTS_ASKED: u64 = 3;
+/// How many tenants are queried.
+const QUERIED_TENANTS: u64 = 3;
 
 /// Queries of one kind.
 #[derive(Debug, Clone)]
@@ -28,34 +28,38 @@ pub struct QueryClass {
 #[derive(Debug, Clone)]
 pub struct TenantQuery {
     pub tenant: u64,
-    pub look: TraceCriterion,
-    /// How many traces are asked for.
+    pub criterion: TraceCriterion,
+    /// The maximum number of traces to return.
     pub limit: usize,
 }
 
 /// The classes for `data_set`.
-pub fn classes(world: &ServiceTopology, data_set: &DataSet) -> Vec<QueryClass> {
-    let tenants = data_set.tenants.min(TENANTS_ASKED).min(data_set.waves());
-    let mut classes = lookups(world, data_set, tenants);
-    for (name, timed, limit, look) in fixed_queries(world) {
-        let queries =
-            (0..tenants).map(|tenant| TenantQuery { tenant, look: look.clone(), limit }).collect();
+pub fn classes(topology: &ServiceTopology, data_set: &DataSet) -> Vec<QueryClass> {
+    let tenants = data_set.tenants.min(QUERIED_TENANTS).min(data_set.waves());
+    let mut classes = lookups(topology, data_set, tenants);
+    for (name, timed, limit, criterion) in fixed_queries(topology) {
+        let queries = (0..tenants)
+            .map(|tenant| TenantQuery { tenant, criterion: criterion.clone(), limit })
+            .collect();
         classes.push(QueryClass { name, timed, queries });
     }
     classes
 }
 
-/// Look-ups of values that occur in the data set, spread over its length.
-fn lookups(world: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<QueryClass> {
+/// Lookups of values that occur in the data set, spread over its length.
+fn lookups(topology: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<QueryClass> {
     let [mut unique, mut absent, mut user, mut link] = [const { Vec::new() }; 4];
     for tenant in 0..tenants {
         let waves = (data_set.waves() - tenant).div_ceil(data_set.tenants);
-        for at in 0..LOOKUPS {
-            let number = tenant + waves * at / LOOKUPS * data_set.tenants;
-            let wave = TraceWave::new(world, data_set, number);
-            let trace = &wave.traces[usize::try_from(at).unwrap_or(0) % wave.traces.len()];
-            let query =
-                |filter| TenantQuery { tenant, look: TraceCriterion::Spans(filter), limit: NEWEST };
+        for index in 0..LOOKUPS {
+            let number = tenant + waves * index / LOOKUPS * data_set.tenants;
+            let wave = TraceWave::new(topology, data_set, number);
+            let trace = &wave.traces[usize::try_from(index).unwrap_or(0) % wave.traces.len()];
+            let query = |filter| TenantQuery {
+                tenant,
+                criterion: TraceCriterion::Spans(filter),
+                limit: NEWEST,
+            };
             let spans = trace.spans.iter().rev();
             let text = |key| {
                 spans.clone().find_map(|span| match span.attribute(key) {
@@ -64,22 +68,22 @@ fn lookups(world: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<Que
                 })
             };
             if let Some(id) = text("request.id") {
-                unique.push(query(OracleFilter::on(
+                unique.push(query(OracleFilter::compare(
                     OracleField::Span("request.id"),
-                    OracleTest::Is(id),
+                    OracleComparison::Is(id),
                 )));
             }
-            let never = OracleTest::Is(format!("never-sent-{at}"));
-            absent.push(query(OracleFilter::on(OracleField::Span("request.id"), never)));
-            // Of every four users asked for, one is the busiest.
-            let name = if at % 4 == 3 { Some(user_name(0)) } else { text("user.id") };
+            let never = OracleComparison::Is(format!("never-sent-{index}"));
+            absent.push(query(OracleFilter::compare(OracleField::Span("request.id"), never)));
+            // Every fourth lookup is for the busiest user.
+            let name = if index % 4 == 3 { Some(user_name(0)) } else { text("user.id") };
             if let Some(name) = name {
-                user.push(query(OracleFilter::on(
+                user.push(query(OracleFilter::compare(
                     OracleField::Any("user.id"),
-                    OracleTest::Is(name),
+                    OracleComparison::Is(name),
                 )));
             }
-            if at == 0
+            if index == 0
                 && let Some(target) =
                     wave.traces.iter().flat_map(|t| &t.spans).flat_map(|s| &s.links).next()
             {
@@ -95,12 +99,14 @@ fn lookups(world: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<Que
     ]
 }
 
-/// Queries that are the same for every data set of a world.
-fn fixed_queries(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, TraceCriterion)> {
-    let is = |field, text: &str| OracleFilter::on(field, OracleTest::Is(text.to_owned()));
-    let word = |field, word| OracleFilter::on(field, OracleTest::IsWord(word));
-    let matches =
-        |field, text| OracleFilter::on(field, OracleTest::Matches(OraclePattern::new(text)));
+/// Queries that depend only on the topology, not on the generated traces.
+fn fixed_queries(topology: &ServiceTopology) -> Vec<(&'static str, bool, usize, TraceCriterion)> {
+    let is =
+        |field, text: &str| OracleFilter::compare(field, OracleComparison::Is(text.to_owned()));
+    let word = |field, word| OracleFilter::compare(field, OracleComparison::IsKeyword(word));
+    let matches = |field, text| {
+        OracleFilter::compare(field, OracleComparison::Matches(OraclePattern::new(text)))
+    };
     let system = OracleField::Span("db.system");
     let operation = OracleField::Span("db.operation");
     let method = OracleField::Span("http.request.method");
@@ -108,7 +114,7 @@ fn fixed_queries(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, Tra
     let slow_update = vec![
         is(system, "postgresql"),
         is(operation, "UPDATE"),
-        OracleFilter::on(OracleField::Duration, OracleTest::Longer(40)),
+        OracleFilter::compare(OracleField::Duration, OracleComparison::Longer(40)),
     ];
     let failed = vec![
         is(OracleField::Resource("service.name"), "checkout"),
@@ -123,7 +129,7 @@ fn fixed_queries(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, Tra
             "status code >= 500, all",
             true,
             LIMIT_MAX,
-            OracleFilter::on(code, OracleTest::AtLeast(500)),
+            OracleFilter::compare(code, OracleComparison::AtLeast(500)),
         ),
         (
             "regex on a route, all",
@@ -134,21 +140,24 @@ fn fixed_queries(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, Tra
         ("everything", false, LIMIT_MAX, OracleFilter::Everything),
         ("nothing", false, NEWEST, is(method, "BREW")),
     ];
-    let all = all.into_iter().chain(for_correctness(world));
+    let all = all.into_iter().chain(correctness_queries(topology));
     let spans =
         all.map(|(name, timed, limit, filter)| (name, timed, limit, TraceCriterion::Spans(filter)));
-    spans.chain(trace_queries(world)).collect()
+    spans.chain(trace_queries(topology)).collect()
 }
 
 /// Queries about several spans of a trace.
-fn trace_queries(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, TraceCriterion)> {
+fn trace_queries(topology: &ServiceTopology) -> Vec<(&'static str, bool, usize, TraceCriterion)> {
     // Calls go from lower positions to higher ones.
-    let service = |at: usize| {
-        let name = &world.services[at.min(world.services.len() - 1)].name;
-        OracleFilter::on(OracleField::Resource("service.name"), OracleTest::Is(name.clone()))
+    let service = |index: usize| {
+        let name = &topology.services[index.min(topology.services.len() - 1)].name;
+        OracleFilter::compare(
+            OracleField::Resource("service.name"),
+            OracleComparison::Is(name.clone()),
+        )
     };
-    let failed = OracleFilter::on(OracleField::Status, OracleTest::IsWord("error"));
-    let callee = world.services[0].callees.first().map_or(0, |callee| *callee);
+    let failed = OracleFilter::compare(OracleField::Status, OracleComparison::IsKeyword("error"));
+    let callee = topology.services[0].callees.first().map_or(0, |callee| *callee);
     let below = TraceCriterion::Below(service(0), failed.clone());
     let many = TraceCriterion::MoreThan(service(2), 5);
     vec![
@@ -166,14 +175,20 @@ fn trace_queries(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, Tra
     ]
 }
 
-fn for_correctness(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, OracleFilter)> {
-    let is = |field, text: &str| OracleFilter::on(field, OracleTest::Is(text.to_owned()));
-    let word = |field, word| OracleFilter::on(field, OracleTest::IsWord(word));
-    let matches =
-        |field, text| OracleFilter::on(field, OracleTest::Matches(OraclePattern::new(text)));
-    let not_redis =
-        OracleFilter::on(OracleField::Span("db.system"), OracleTest::IsNot("redis".to_owned()));
-    let route = &world.services[0].routes[0];
+fn correctness_queries(
+    topology: &ServiceTopology,
+) -> Vec<(&'static str, bool, usize, OracleFilter)> {
+    let is =
+        |field, text: &str| OracleFilter::compare(field, OracleComparison::Is(text.to_owned()));
+    let word = |field, word| OracleFilter::compare(field, OracleComparison::IsKeyword(word));
+    let matches = |field, text| {
+        OracleFilter::compare(field, OracleComparison::Matches(OraclePattern::new(text)))
+    };
+    let not_redis = OracleFilter::compare(
+        OracleField::Span("db.system"),
+        OracleComparison::IsNot("redis".to_owned()),
+    );
+    let route = &topology.services[0].routes[0];
     let cases = vec![
         (
             "not equal",
@@ -182,7 +197,10 @@ fn for_correctness(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, O
         (
             "one or the other",
             OracleFilter::Any(vec![
-                OracleFilter::on(OracleField::Span("rpc.grpc.status_code"), OracleTest::IsInt(14)),
+                OracleFilter::compare(
+                    OracleField::Span("rpc.grpc.status_code"),
+                    OracleComparison::IsInt(14),
+                ),
                 is(OracleField::Span("messaging.consumer.group.name"), "main"),
             ]),
         ),
@@ -197,47 +215,53 @@ fn for_correctness(world: &ServiceTopology) -> Vec<(&'static str, bool, usize, O
         (
             "root service and trace duration",
             OracleFilter::All(vec![
-                is(OracleField::RootService, &world.services[0].name),
-                OracleFilter::on(OracleField::TraceDuration, OracleTest::Longer(400)),
+                is(OracleField::RootService, &topology.services[0].name),
+                OracleFilter::compare(OracleField::TraceDuration, OracleComparison::Longer(400)),
             ]),
         ),
         (
             "link attribute",
-            OracleFilter::on(
+            OracleFilter::compare(
                 OracleField::Link("messaging.batch.message_count"),
-                OracleTest::IsInt(1),
+                OracleComparison::IsInt(1),
             ),
         ),
         ("instrumentation", matches(OracleField::InstrumentationName, ".*shop-tracing")),
         (
             "truth and short",
             OracleFilter::All(vec![
-                OracleFilter::on(OracleField::Span("cache.hit"), OracleTest::IsBool(false)),
-                OracleFilter::on(OracleField::Duration, OracleTest::Shorter(1)),
+                OracleFilter::compare(
+                    OracleField::Span("cache.hit"),
+                    OracleComparison::IsBool(false),
+                ),
+                OracleFilter::compare(OracleField::Duration, OracleComparison::Shorter(1)),
             ]),
         ),
-        ("fraction", OracleFilter::on(OracleField::Span("app.ratio"), OracleTest::Above(0.95))),
+        (
+            "fraction",
+            OracleFilter::compare(OracleField::Span("app.ratio"), OracleComparison::Above(0.95)),
+        ),
         ("list", is(OracleField::Span("http.request.header.accept-language"), "de")),
         ("status message", matches(OracleField::StatusMessage, ".*timed out.*")),
         (
             "name",
             is(
                 OracleField::Name,
-                if world.services[0].grpc { &route.rpc_name } else { &route.span_name },
+                if topology.services[0].grpc { &route.rpc_name } else { &route.span_name },
             ),
         ),
         ("resource, unscoped", matches(OracleField::Any("k8s.node.name"), "node-0.*")),
         (
             "not matching",
-            OracleFilter::on(
+            OracleFilter::compare(
                 OracleField::Span("code.function"),
-                OracleTest::MatchesNot(OraclePattern::new(".*(list|get|create|internal).*")),
+                OracleComparison::MatchesNot(OraclePattern::new(".*(list|get|create|internal).*")),
             ),
         ),
         (
             "absent",
             OracleFilter::All(vec![
-                OracleFilter::on(OracleField::Span("http.route"), OracleTest::Absent),
+                OracleFilter::compare(OracleField::Span("http.route"), OracleComparison::Absent),
                 word(OracleField::Kind, "server"),
             ]),
         ),

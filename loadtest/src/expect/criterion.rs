@@ -1,19 +1,20 @@
-//! What a query looks for: spans, or relations and counts of spans in one trace. Like filters, each
-//! prints itself as TraceQL and judges a generated trace by itself.
+//! Search criteria: span filters, and structural or aggregate conditions within a trace. Like
+//! filters, each prints itself as TraceQL and evaluates generated traces independently of any
+//! server.
 
 use std::collections::BTreeMap;
 
 use super::filter::{OracleFilter, SpanInContext};
 use crate::workload::{GeneratedSpan, GeneratedTrace, ServiceTopology};
 
-/// What is looked for in a trace.
+/// The condition that a search puts on a trace.
 #[derive(Debug, Clone)]
 pub enum TraceCriterion {
     /// Spans that match.
     Spans(OracleFilter),
-    /// Spans that match the second and have an ancestor that matches the first.
+    /// Spans that match the second filter and have an ancestor that matches the first.
     Below(OracleFilter, OracleFilter),
-    /// Spans that match, if there are more than so many in the trace.
+    /// Matching spans, if the trace has more of them than the given number.
     MoreThan(OracleFilter, u32),
 }
 
@@ -31,15 +32,15 @@ impl TraceCriterion {
         }
     }
 
-    /// How many spans of the trace, which lasts so many nanoseconds, the query finds.
+    /// The number of spans of the trace that the query matches. `trace_duration` is in nanoseconds.
     pub fn matched(
         &self,
-        world: &ServiceTopology,
+        topology: &ServiceTopology,
         trace: &GeneratedTrace<'_>,
         trace_duration: u64,
     ) -> u32 {
         let matches = |filter: &OracleFilter, span: &GeneratedSpan<'_>| {
-            filter.matches(SpanInContext { world, trace, trace_duration, span })
+            filter.matches(SpanInContext { topology, trace, trace_duration, span })
         };
         let count = |filter: &OracleFilter| {
             let count = trace.spans.iter().filter(|span| matches(filter, span)).count();
@@ -55,8 +56,8 @@ impl TraceCriterion {
                 let mut is_below = BTreeMap::new();
                 let mut found = 0;
                 for span in &trace.spans {
-                    let known = span.parent.and_then(|parent| is_below.get(&parent));
-                    let (parent_is_below, parent_matches) = known.copied().unwrap_or_default();
+                    let existing = span.parent.and_then(|parent| is_below.get(&parent));
+                    let (parent_is_below, parent_matches) = existing.copied().unwrap_or_default();
                     let here = parent_is_below || parent_matches;
                     found += u32::from(here && matches(below, span));
                     is_below.insert(span.span_id, (here, matches(above, span)));
@@ -70,14 +71,15 @@ impl TraceCriterion {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::expect::{OracleField, OracleTest};
+    use crate::expect::{OracleComparison, OracleField};
 
     #[test]
-    fn looks_print_as_traceql() {
-        let failed = OracleFilter::on(OracleField::Status, OracleTest::IsWord("error"));
-        let shop = OracleFilter::on(
+    fn criteria_print_as_traceql() {
+        let failed =
+            OracleFilter::compare(OracleField::Status, OracleComparison::IsKeyword("error"));
+        let shop = OracleFilter::compare(
             OracleField::Resource("service.name"),
-            OracleTest::Is("shop".to_owned()),
+            OracleComparison::Is("shop".to_owned()),
         );
         assert_eq!(
             TraceCriterion::Below(shop.clone(), failed).to_traceql(),

@@ -8,7 +8,7 @@ use regex::Regex;
 
 use crate::workload::{GeneratedSpan, GeneratedTrace, GeneratedValue, ServiceTopology, find};
 
-/// What is looked at.
+/// The field that a comparison reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OracleField {
     /// An attribute of the span.
@@ -42,35 +42,35 @@ pub enum OracleField {
     LinkTraceId,
 }
 
-/// What it is compared with.
+/// A comparison operator with its operand.
 #[derive(Debug, Clone)]
-pub enum OracleTest {
-    /// Equal to a text.
+pub enum OracleComparison {
+    /// Equal to a string.
     Is(String),
-    /// Present and not equal to a text.
+    /// Present and not equal to a string.
     IsNot(String),
     /// Equal to a status or kind.
-    IsWord(&'static str),
+    IsKeyword(&'static str),
     /// Equal to an integer.
     IsInt(i64),
-    /// Equal to a truth value.
+    /// Equal to a boolean.
     IsBool(bool),
     /// At least an integer.
     AtLeast(i64),
-    /// Greater than a fraction.
+    /// Greater than a float.
     Above(f64),
-    /// Longer than so many milliseconds.
+    /// Longer than this many milliseconds.
     Longer(u64),
-    /// Shorter than so many milliseconds.
+    /// Shorter than this many milliseconds.
     Shorter(u64),
-    /// Matches as a whole.
+    /// Matches an anchored regular expression.
     Matches(OraclePattern),
-    /// Present, and does not match as a whole.
+    /// Present, and does not match an anchored regular expression.
     MatchesNot(OraclePattern),
     Absent,
 }
 
-/// A regular expression that must match a whole text.
+/// A regular expression that must match the whole string.
 #[derive(Debug, Clone)]
 pub struct OraclePattern {
     text: &'static str,
@@ -78,9 +78,9 @@ pub struct OraclePattern {
 }
 
 impl OraclePattern {
-    /// The pattern `text`, anchored at both ends.
+    /// The pattern `matches_text`, anchored at both ends.
     pub fn new(text: &'static str) -> OraclePattern {
-        // The patterns are written in `classes` and tested; one that is wrong matches nothing.
+        // The patterns are constants in `classes`, and tested. An invalid one matches nothing.
         OraclePattern { text, regex: Regex::new(&format!("(?s)^(?:{text})$")).ok() }
     }
 
@@ -95,18 +95,17 @@ pub enum OracleFilter {
     /// Every span.
     Everything,
     /// One comparison.
-    Test(OracleField, OracleTest),
-    /// All of them.
+    Test(OracleField, OracleComparison),
+    /// A conjunction.
     All(Vec<OracleFilter>),
-    /// One of them.
+    /// A disjunction.
     Any(Vec<OracleFilter>),
 }
 
-/// A span with what it belongs to.
+/// A span with its trace and topology.
 #[derive(Clone, Copy)]
 pub struct SpanInContext<'a> {
-    /// The world it was made in.
-    pub world: &'a ServiceTopology,
+    pub topology: &'a ServiceTopology,
     pub trace: &'a GeneratedTrace<'a>,
     /// The duration of its trace, in nanoseconds.
     pub trace_duration: u64,
@@ -114,8 +113,8 @@ pub struct SpanInContext<'a> {
 }
 
 impl OracleFilter {
-    /// One comparison.
-    pub fn on(field: OracleField, test: OracleTest) -> OracleFilter {
+    /// A filter with a single comparison.
+    pub fn compare(field: OracleField, test: OracleComparison) -> OracleFilter {
         OracleFilter::Test(field, test)
     }
 
@@ -123,7 +122,7 @@ impl OracleFilter {
     pub fn matches(&self, subject: SpanInContext<'_>) -> bool {
         match self {
             OracleFilter::Everything => true,
-            OracleFilter::Test(field, test) => holds(*field, test, subject),
+            OracleFilter::Test(field, test) => evaluate(*field, test, subject),
             OracleFilter::All(filters) => filters.iter().all(|filter| filter.matches(subject)),
             OracleFilter::Any(filters) => filters.iter().any(|filter| filter.matches(subject)),
         }
@@ -138,11 +137,12 @@ impl OracleFilter {
     }
 }
 
-fn holds(field: OracleField, test: &OracleTest, subject: SpanInContext<'_>) -> bool {
+fn evaluate(field: OracleField, test: &OracleComparison, subject: SpanInContext<'_>) -> bool {
     let span = subject.span;
-    let resource = &subject.world.resources[span.resource].attributes;
-    let value =
-        |value: Option<&GeneratedValue<'_>>| value.map_or_else(|| test.absent(), |v| test.value(v));
+    let resource = &subject.topology.resources[span.resource].attributes;
+    let value = |value: Option<&GeneratedValue<'_>>| {
+        value.map_or_else(|| test.matches_absent(), |v| test.matches_value(v))
+    };
     let mut events = span.events.iter();
     let mut links = span.links.iter();
     match field {
@@ -150,31 +150,33 @@ fn holds(field: OracleField, test: &OracleTest, subject: SpanInContext<'_>) -> b
         OracleField::Resource(key) => value(find(resource, key)),
         OracleField::Any(key) => value(span.attribute(key).or_else(|| find(resource, key))),
         OracleField::Event(key) => {
-            events.any(|event| find(&event.attributes, key).is_some_and(|v| test.value(v)))
+            events.any(|event| find(&event.attributes, key).is_some_and(|v| test.matches_value(v)))
         }
         OracleField::Link(key) => {
-            links.any(|link| find(&link.attributes, key).is_some_and(|v| test.value(v)))
+            links.any(|link| find(&link.attributes, key).is_some_and(|v| test.matches_value(v)))
         }
-        OracleField::EventName => events.any(|event| test.text(event.name)),
-        OracleField::LinkTraceId => links.any(|link| test.text(&link.trace_id.to_string())),
-        OracleField::InstrumentationName => test.text(ServiceTopology::scope(span.scope).0),
-        OracleField::Name => test.text(&span.name),
-        OracleField::Kind => test.word(kind_word(span.kind)),
-        OracleField::Status => test.word(status_word(span.status)),
-        OracleField::StatusMessage => test.text(&span.status_message),
-        OracleField::Duration => test.nanos(span.end.saturating_sub(span.start)),
-        OracleField::RootService => test.text(subject.world.service_name(root(subject.trace))),
-        OracleField::TraceDuration => test.nanos(subject.trace_duration),
+        OracleField::EventName => events.any(|event| test.matches_text(event.name)),
+        OracleField::LinkTraceId => links.any(|link| test.matches_text(&link.trace_id.to_string())),
+        OracleField::InstrumentationName => test.matches_text(ServiceTopology::scope(span.scope).0),
+        OracleField::Name => test.matches_text(&span.name),
+        OracleField::Kind => test.matches_keyword(kind_keyword(span.kind)),
+        OracleField::Status => test.matches_keyword(status_keyword(span.status)),
+        OracleField::StatusMessage => test.matches_text(&span.status_message),
+        OracleField::Duration => test.matches_duration(span.end.saturating_sub(span.start)),
+        OracleField::RootService => {
+            test.matches_text(subject.topology.service_name(root_resource(subject.trace)))
+        }
+        OracleField::TraceDuration => test.matches_duration(subject.trace_duration),
     }
 }
 
 /// The resource of the root span.
-fn root(trace: &GeneratedTrace<'_>) -> usize {
+fn root_resource(trace: &GeneratedTrace<'_>) -> usize {
     trace.spans.first().map_or(0, |span| span.resource)
 }
 
-/// How TraceQL calls a span kind.
-pub(crate) fn kind_word(kind: i32) -> &'static str {
+/// The TraceQL keyword for a span kind.
+pub(crate) fn kind_keyword(kind: i32) -> &'static str {
     match kind {
         1 => "internal",
         2 => "server",
@@ -185,8 +187,8 @@ pub(crate) fn kind_word(kind: i32) -> &'static str {
     }
 }
 
-/// How TraceQL calls a status code.
-pub(crate) fn status_word(status: i32) -> &'static str {
+/// The TraceQL keyword for a status code.
+pub(crate) fn status_keyword(status: i32) -> &'static str {
     match status {
         1 => "ok",
         2 => "error",
@@ -194,45 +196,46 @@ pub(crate) fn status_word(status: i32) -> &'static str {
     }
 }
 
-impl OracleTest {
-    fn absent(&self) -> bool {
-        matches!(self, OracleTest::Absent)
+impl OracleComparison {
+    fn matches_absent(&self) -> bool {
+        matches!(self, OracleComparison::Absent)
     }
 
-    fn value(&self, value: &GeneratedValue<'_>) -> bool {
+    fn matches_value(&self, value: &GeneratedValue<'_>) -> bool {
         match (self, value) {
-            (OracleTest::Absent, _) => false,
-            (_, GeneratedValue::Text(text)) => self.text(text),
-            (OracleTest::IsNot(_) | OracleTest::MatchesNot(_), GeneratedValue::Texts(texts)) => {
-                texts.iter().all(|text| self.text(text))
-            }
-            (_, GeneratedValue::Texts(texts)) => texts.iter().any(|text| self.text(text)),
-            (OracleTest::IsInt(wanted), GeneratedValue::Int(number)) => number == wanted,
-            (OracleTest::AtLeast(least), GeneratedValue::Int(number)) => number >= least,
-            (OracleTest::Above(bound), GeneratedValue::Double(number)) => number > bound,
-            (OracleTest::IsBool(wanted), GeneratedValue::Bool(truth)) => truth == wanted,
+            (OracleComparison::Absent, _) => false,
+            (_, GeneratedValue::Text(text)) => self.matches_text(text),
+            (
+                OracleComparison::IsNot(_) | OracleComparison::MatchesNot(_),
+                GeneratedValue::Texts(texts),
+            ) => texts.iter().all(|text| self.matches_text(text)),
+            (_, GeneratedValue::Texts(texts)) => texts.iter().any(|text| self.matches_text(text)),
+            (OracleComparison::IsInt(operand), GeneratedValue::Int(number)) => number == operand,
+            (OracleComparison::AtLeast(least), GeneratedValue::Int(number)) => number >= least,
+            (OracleComparison::Above(bound), GeneratedValue::Double(number)) => number > bound,
+            (OracleComparison::IsBool(operand), GeneratedValue::Bool(flag)) => flag == operand,
             _ => false,
         }
     }
 
-    fn text(&self, text: &str) -> bool {
+    fn matches_text(&self, text: &str) -> bool {
         match self {
-            OracleTest::Is(wanted) => text == wanted,
-            OracleTest::IsNot(unwanted) => text != unwanted,
-            OracleTest::Matches(pattern) => pattern.matches(text),
-            OracleTest::MatchesNot(pattern) => !pattern.matches(text),
+            OracleComparison::Is(operand) => text == operand,
+            OracleComparison::IsNot(unwanted) => text != unwanted,
+            OracleComparison::Matches(pattern) => pattern.matches(text),
+            OracleComparison::MatchesNot(pattern) => !pattern.matches(text),
             _ => false,
         }
     }
 
-    fn word(&self, word: &str) -> bool {
-        matches!(self, OracleTest::IsWord(wanted) if *wanted == word)
+    fn matches_keyword(&self, word: &str) -> bool {
+        matches!(self, OracleComparison::IsKeyword(operand) if *operand == word)
     }
 
-    fn nanos(&self, nanos: u64) -> bool {
+    fn matches_duration(&self, nanos: u64) -> bool {
         match self {
-            OracleTest::Longer(millis) => nanos > millis * 1_000_000,
-            OracleTest::Shorter(millis) => nanos < millis * 1_000_000,
+            OracleComparison::Longer(millis) => nanos > millis * 1_000_000,
+            OracleComparison::Shorter(millis) => nanos < millis * 1_000_000,
             _ => false,
         }
     }
@@ -246,8 +249,8 @@ impl fmt::Display for OracleFilter {
             OracleFilter::All(filters) => (filters, " && "),
             OracleFilter::Any(filters) => (filters, " || "),
         };
-        for (at, filter) in filters.iter().enumerate() {
-            if at > 0 {
+        for (index, filter) in filters.iter().enumerate() {
+            if index > 0 {
                 f.write_str(between)?;
             }
             match filter {
@@ -281,26 +284,26 @@ impl fmt::Display for OracleField {
     }
 }
 
-impl fmt::Display for OracleTest {
+impl fmt::Display for OracleComparison {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            OracleTest::Is(text) => write!(f, "= {}", quoted(text)),
-            OracleTest::IsNot(text) => write!(f, "!= {}", quoted(text)),
-            OracleTest::IsWord(word) => write!(f, "= {word}"),
-            OracleTest::IsInt(number) => write!(f, "= {number}"),
-            OracleTest::IsBool(truth) => write!(f, "= {truth}"),
-            OracleTest::AtLeast(number) => write!(f, ">= {number}"),
-            OracleTest::Above(number) => write!(f, "> {number}"),
-            OracleTest::Longer(millis) => write!(f, "> {millis}ms"),
-            OracleTest::Shorter(millis) => write!(f, "< {millis}ms"),
-            OracleTest::Matches(pattern) => write!(f, "=~ {}", quoted(pattern.text)),
-            OracleTest::MatchesNot(pattern) => write!(f, "!~ {}", quoted(pattern.text)),
-            OracleTest::Absent => f.write_str("= nil"),
+            OracleComparison::Is(text) => write!(f, "= {}", quoted(text)),
+            OracleComparison::IsNot(text) => write!(f, "!= {}", quoted(text)),
+            OracleComparison::IsKeyword(word) => write!(f, "= {word}"),
+            OracleComparison::IsInt(number) => write!(f, "= {number}"),
+            OracleComparison::IsBool(flag) => write!(f, "= {flag}"),
+            OracleComparison::AtLeast(number) => write!(f, ">= {number}"),
+            OracleComparison::Above(number) => write!(f, "> {number}"),
+            OracleComparison::Longer(millis) => write!(f, "> {millis}ms"),
+            OracleComparison::Shorter(millis) => write!(f, "< {millis}ms"),
+            OracleComparison::Matches(pattern) => write!(f, "=~ {}", quoted(pattern.text)),
+            OracleComparison::MatchesNot(pattern) => write!(f, "!~ {}", quoted(pattern.text)),
+            OracleComparison::Absent => f.write_str("= nil"),
         }
     }
 }
 
-/// `text` as a TraceQL string.
+/// `matches_text` as a TraceQL string.
 fn quoted(text: &str) -> String {
     let mut out = String::with_capacity(text.len() + 2);
     out.push('"');
@@ -318,9 +321,9 @@ fn quoted(text: &str) -> String {
     out
 }
 
-/// The text that finds `trace` as the target of a link.
+/// A filter for spans that link to `trace`.
 pub(super) fn link_to(trace: TraceId) -> OracleFilter {
-    OracleFilter::on(OracleField::LinkTraceId, OracleTest::Is(trace.to_string()))
+    OracleFilter::compare(OracleField::LinkTraceId, OracleComparison::Is(trace.to_string()))
 }
 
 #[cfg(test)]
@@ -330,10 +333,13 @@ mod tests {
     #[test]
     fn filters_print_as_traceql() {
         let filter = OracleFilter::All(vec![
-            OracleFilter::on(OracleField::Span("a.b"), OracleTest::Is("x\"y\\".to_owned())),
+            OracleFilter::compare(
+                OracleField::Span("a.b"),
+                OracleComparison::Is("x\"y\\".to_owned()),
+            ),
             OracleFilter::Any(vec![
-                OracleFilter::on(OracleField::Duration, OracleTest::Longer(5)),
-                OracleFilter::on(OracleField::Status, OracleTest::IsWord("error")),
+                OracleFilter::compare(OracleField::Duration, OracleComparison::Longer(5)),
+                OracleFilter::compare(OracleField::Status, OracleComparison::IsKeyword("error")),
             ]),
         ]);
         assert_eq!(
@@ -346,13 +352,13 @@ mod tests {
     #[test]
     fn absent_makes_every_comparison_false() {
         for test in [
-            OracleTest::IsNot("x".to_owned()),
-            OracleTest::MatchesNot(OraclePattern::new("x")),
-            OracleTest::Is("x".to_owned()),
+            OracleComparison::IsNot("x".to_owned()),
+            OracleComparison::MatchesNot(OraclePattern::new("x")),
+            OracleComparison::Is("x".to_owned()),
         ] {
-            assert!(!test.absent());
+            assert!(!test.matches_absent());
         }
-        assert!(OracleTest::Absent.absent());
+        assert!(OracleComparison::Absent.matches_absent());
     }
 
     #[test]
@@ -362,10 +368,10 @@ mod tests {
     }
 
     #[test]
-    fn lists_match_by_any_and_differ_by_all() {
+    fn arrays_equal_if_any_element_does_and_differ_if_all_do() {
         let list = GeneratedValue::Texts(&["de", "en"]);
-        assert!(OracleTest::Is("de".to_owned()).value(&list));
-        assert!(!OracleTest::IsNot("de".to_owned()).value(&list));
-        assert!(OracleTest::IsNot("fr".to_owned()).value(&list));
+        assert!(OracleComparison::Is("de".to_owned()).matches_value(&list));
+        assert!(!OracleComparison::IsNot("de".to_owned()).matches_value(&list));
+        assert!(OracleComparison::IsNot("fr".to_owned()).matches_value(&list));
     }
 }

@@ -9,15 +9,14 @@ use clew_model::TraceId;
 
 use super::classes::QueryClass;
 use super::criterion::TraceCriterion;
-use super::filter::{OracleField, OracleFilter, OracleTest, SpanInContext};
+use super::filter::{OracleComparison, OracleField, OracleFilter, SpanInContext};
 use crate::workload::{
     DataSet, GeneratedAttribute, GeneratedTrace, GeneratedValue, ServiceTopology, TraceWave,
 };
 
-/// What a search says about a trace.
+/// The summary of a trace that a search must return.
 #[derive(Debug, Clone, PartialEq)]
-pub struct TraceFacts {
-    /// Its identifier.
+pub struct ExpectedSummary {
     pub id: TraceId,
     pub tenant: u64,
     /// The earliest start of a span, in nanoseconds since the epoch.
@@ -31,8 +30,9 @@ pub struct TraceFacts {
     pub spans: u32,
     /// Failed spans.
     pub errors: u32,
-    /// False if the fate of some of its spans is unknown: then nothing is claimed about it.
-    pub sure: bool,
+    /// False if some of its spans were exported with an unknown result. Such traces are not
+    /// checked.
+    pub is_acked: bool,
 }
 
 /// A trace a query must return.
@@ -47,9 +47,9 @@ pub struct ExpectedHit {
 /// Names and values of attributes of one tenant.
 #[derive(Debug, Clone, Default)]
 pub struct ExpectedTags {
-    /// By scope: the keys.
+    /// Attribute keys by scope.
     pub names: BTreeMap<&'static str, BTreeSet<String>>,
-    /// By tag as TraceQL spells it: (type, value).
+    /// Pairs of type and value, by the tag's name in TraceQL.
     pub values: BTreeMap<&'static str, BTreeSet<(&'static str, String)>>,
 }
 
@@ -62,46 +62,50 @@ pub const VALUE_TAGS: [(&str, &str, &str); 5] = [
     ("span", "cache.hit", "span.cache.hit"),
 ];
 
-/// The right answers to the queries of some classes.
+/// The expected results of a list of query classes.
 #[derive(Debug, Default)]
 pub struct ExpectedResults {
     /// Every trace that was sent.
-    pub traces: Vec<TraceFacts>,
-    /// For every class and query the traces to return, newest first; equals by identifier.
+    pub traces: Vec<ExpectedSummary>,
+    /// For every class and query, the traces to return: newest first, with ties ordered by ID.
     pub hits: Vec<Vec<Vec<ExpectedHit>>>,
     /// Attribute names and values by tenant.
     pub tags: BTreeMap<u64, ExpectedTags>,
-    /// Whether the fate of every span is known.
+    /// Whether every span was acknowledged.
     pub closed: bool,
 }
 
 impl ExpectedResults {
-    /// The answers as far as the traces of `waves` are concerned; `unsure` tells the spans (by
-    /// wave and request) whose fate is unknown.
+    /// Computes the results for the traces of `waves`. `unknown_requests` lists the requests, by
+    /// wave and position, whose result is unknown.
     pub fn collect(
-        world: &ServiceTopology,
+        topology: &ServiceTopology,
         data_set: &DataSet,
         classes: &[QueryClass],
         waves: Range<u64>,
-        unsure: &BTreeSet<(u64, u32)>,
+        unknown_requests: &BTreeSet<(u64, u32)>,
     ) -> ExpectedResults {
-        let mut collector = ExpectationCollector::new(world, data_set, classes);
+        let mut collector = ExpectationCollector::new(topology, data_set, classes);
         for number in waves {
-            let wave = TraceWave::new(world, data_set, number);
-            let mut doubtful = BTreeSet::new();
-            for (_, request) in unsure.range((number, 0)..(number + 1, 0)) {
+            let wave = TraceWave::new(topology, data_set, number);
+            let mut uncertain_traces = BTreeSet::new();
+            for (_, request) in unknown_requests.range((number, 0)..(number + 1, 0)) {
                 let request = usize::try_from(*request).unwrap_or(usize::MAX);
-                let places = wave.requests.get(request).into_iter().flatten();
-                doubtful.extend(places.map(|&(trace, _)| trace));
+                let positions = wave.requests.get(request).into_iter().flatten();
+                uncertain_traces.extend(positions.map(|&(trace, _)| trace));
             }
-            for (at, trace) in wave.traces.iter().enumerate() {
-                collector.trace(trace, data_set.wave_tenant(number), !doubtful.contains(&at));
+            for (index, trace) in wave.traces.iter().enumerate() {
+                collector.trace(
+                    trace,
+                    data_set.wave_tenant(number),
+                    !uncertain_traces.contains(&index),
+                );
             }
         }
-        collector.answers
+        collector.results
     }
 
-    /// Adds the answers about other waves.
+    /// Adds the results for other waves.
     pub fn append(&mut self, other: ExpectedResults) {
         let offset = self.traces.len();
         self.traces.extend(other.traces);
@@ -125,7 +129,7 @@ impl ExpectedResults {
         }
     }
 
-    /// Puts hits in the order of a search answer. To be called once, after the last `append`.
+    /// Sorts the hits as a search does. Call it once, after the last `append`.
     pub fn finish(&mut self) {
         let traces = &self.traces;
         for hits in self.hits.iter_mut().flatten() {
@@ -134,7 +138,7 @@ impl ExpectedResults {
                 (std::cmp::Reverse(trace.start), trace.id)
             });
         }
-        self.closed = self.traces.iter().all(|trace| trace.sure);
+        self.closed = self.traces.iter().all(|trace| trace.is_acked);
     }
 
     /// The first start and last end of all spans, in nanoseconds since the epoch.
@@ -146,113 +150,121 @@ impl ExpectedResults {
 }
 
 struct ExpectationCollector<'a> {
-    world: &'a ServiceTopology,
-    /// Look-ups of one value by a tenant, by key and value: going through thousands of them for
-    /// every span would take too long.
+    topology: &'a ServiceTopology,
+    /// Equality lookups, indexed by key and value, because testing thousands of them against every
+    /// span would be too slow.
     lookups: HashMap<&'static str, QueriesByValue<'a>>,
-    /// All other queries for spans, with who asks.
+    /// All other span filters, with their tenants.
     others: Vec<(QueryPosition, u64, &'a OracleFilter)>,
     /// Queries about several spans of a trace.
-    of_traces: Vec<(QueryPosition, u64, &'a TraceCriterion)>,
+    trace_criteria: Vec<(QueryPosition, u64, &'a TraceCriterion)>,
     names: HashMap<String, Arc<str>>,
     /// How many spans of the current trace match each query.
     matched: BTreeMap<QueryPosition, u32>,
-    answers: ExpectedResults,
+    results: ExpectedResults,
 }
 
 /// Positions of class and query.
 type QueryPosition = (usize, usize);
-/// The queries for a value, with who asks.
+/// The queries for each value, with their tenants.
 type QueriesByValue<'a> = HashMap<&'a str, Vec<(QueryPosition, u64)>>;
 
 impl<'a> ExpectationCollector<'a> {
     fn new(
-        world: &'a ServiceTopology,
+        topology: &'a ServiceTopology,
         data_set: &DataSet,
         classes: &'a [QueryClass],
     ) -> ExpectationCollector<'a> {
         let mut lookups: HashMap<_, QueriesByValue<'a>> = HashMap::new();
-        let (mut others, mut of_traces) = (Vec::new(), Vec::new());
+        let (mut others, mut trace_criteria) = (Vec::new(), Vec::new());
         for (class, queries) in classes.iter().enumerate() {
-            for (at, query) in queries.queries.iter().enumerate() {
-                let place = (class, at);
-                match &query.look {
+            for (index, query) in queries.queries.iter().enumerate() {
+                let query_position = (class, index);
+                match &query.criterion {
                     TraceCriterion::Spans(OracleFilter::Test(
                         OracleField::Span(key) | OracleField::Any(key),
-                        OracleTest::Is(value),
+                        OracleComparison::Is(value),
                     )) if matches!(*key, "request.id" | "user.id") => {
                         let values = lookups.entry(*key).or_default();
-                        values.entry(value.as_str()).or_default().push((place, query.tenant));
+                        values
+                            .entry(value.as_str())
+                            .or_default()
+                            .push((query_position, query.tenant));
                     }
-                    TraceCriterion::Spans(filter) => others.push((place, query.tenant, filter)),
-                    whole => of_traces.push((place, query.tenant, whole)),
+                    TraceCriterion::Spans(filter) => {
+                        others.push((query_position, query.tenant, filter))
+                    }
+                    whole => trace_criteria.push((query_position, query.tenant, whole)),
                 }
             }
         }
         let hits = classes.iter().map(|class| vec![Vec::new(); class.queries.len()]).collect();
         let tags = (0..data_set.tenants).map(|tenant| (tenant, ExpectedTags::default())).collect();
-        let answers = ExpectedResults { hits, tags, ..ExpectedResults::default() };
+        let results = ExpectedResults { hits, tags, ..ExpectedResults::default() };
         let (names, matched) = (HashMap::new(), BTreeMap::new());
-        ExpectationCollector { world, lookups, others, of_traces, names, matched, answers }
+        ExpectationCollector { topology, lookups, others, trace_criteria, names, matched, results }
     }
 
-    fn trace(&mut self, trace: &GeneratedTrace<'_>, tenant: u64, sure: bool) {
+    fn trace(&mut self, trace: &GeneratedTrace<'_>, tenant: u64, is_acked: bool) {
         let (start, end) = (trace.start(), trace.end());
-        let position = self.answers.traces.len();
+        let position = self.results.traces.len();
         let Some(root) = trace.spans.first() else { return };
         let errors = trace.spans.iter().filter(|span| span.status == 2).count();
-        let facts = TraceFacts {
+        let facts = ExpectedSummary {
             id: trace.id,
             tenant,
             start,
             end,
-            root_service: self.intern(self.world.service_name(root.resource)),
+            root_service: self.intern(self.topology.service_name(root.resource)),
             root_name: self.intern(&root.name),
             spans: u32::try_from(trace.spans.len()).unwrap_or(u32::MAX),
             errors: u32::try_from(errors).unwrap_or(u32::MAX),
-            sure,
+            is_acked,
         };
-        self.answers.traces.push(facts);
+        self.results.traces.push(facts);
         self.matched.clear();
         for span in &trace.spans {
             let subject =
-                SpanInContext { world: self.world, trace, trace_duration: end - start, span };
+                SpanInContext { topology: self.topology, trace, trace_duration: end - start, span };
             self.lookup(subject, tenant);
-            for (place, asked_by, filter) in &self.others {
-                if *asked_by == tenant && filter.matches(subject) {
-                    *self.matched.entry(*place).or_default() += 1;
+            for (query_position, query_tenant, filter) in &self.others {
+                if *query_tenant == tenant && filter.matches(subject) {
+                    *self.matched.entry(*query_position).or_default() += 1;
                 }
             }
-            if sure {
+            if is_acked {
                 self.tags(subject, tenant);
             }
         }
-        for (place, _, look) in self.of_traces.iter().filter(|(_, by, _)| *by == tenant) {
-            let matched = look.matched(self.world, trace, end - start);
+        for (query_position, _, criterion) in
+            self.trace_criteria.iter().filter(|(_, by, _)| *by == tenant)
+        {
+            let matched = criterion.matched(self.topology, trace, end - start);
             if matched > 0 {
-                self.matched.insert(*place, matched);
+                self.matched.insert(*query_position, matched);
             }
         }
         for (&(class, query), &matched) in &self.matched {
-            self.answers.hits[class][query].push(ExpectedHit { trace: position, matched });
+            self.results.hits[class][query].push(ExpectedHit { trace: position, matched });
         }
     }
 
     fn lookup(&mut self, subject: SpanInContext<'_>, tenant: u64) {
         for (key, values) in &self.lookups {
             let Some(GeneratedValue::Text(text)) = subject.span.attribute(key) else { continue };
-            let places = values.get(text.as_ref()).into_iter().flatten();
-            for (place, _) in places.filter(|(_, asked_by)| *asked_by == tenant) {
-                *self.matched.entry(*place).or_default() += 1;
+            let positions = values.get(text.as_ref()).into_iter().flatten();
+            for (query_position, _) in positions.filter(|(_, query_tenant)| *query_tenant == tenant)
+            {
+                *self.matched.entry(*query_position).or_default() += 1;
             }
         }
     }
 
     fn tags(&mut self, subject: SpanInContext<'_>, tenant: u64) {
-        let tags = self.answers.tags.entry(tenant).or_default();
+        let tags = self.results.tags.entry(tenant).or_default();
         let span = subject.span;
         tags.add("span", &span.attributes);
-        tags.add("resource", &self.world.resources[span.resource].attributes);
+        tags.add("resource", &self.topology.resources[span.resource].attributes);
         for event in &span.events {
             tags.add("event", &event.attributes);
         }
@@ -262,8 +274,8 @@ impl<'a> ExpectationCollector<'a> {
     }
 
     fn intern(&mut self, text: &str) -> Arc<str> {
-        if let Some(known) = self.names.get(text) {
-            return Arc::clone(known);
+        if let Some(existing) = self.names.get(text) {
+            return Arc::clone(existing);
         }
         let shared: Arc<str> = Arc::from(text);
         self.names.insert(text.to_owned(), Arc::clone(&shared));
@@ -284,7 +296,7 @@ impl ExpectedTags {
                     GeneratedValue::Text(text) => ("string", text.to_string()),
                     GeneratedValue::Int(number) => ("int", number.to_string()),
                     GeneratedValue::Double(number) => ("float", number.to_string()),
-                    GeneratedValue::Bool(truth) => ("bool", truth.to_string()),
+                    GeneratedValue::Bool(flag) => ("bool", flag.to_string()),
                     GeneratedValue::Texts(_) => continue,
                 };
                 self.values.entry(tag).or_default().insert(value);
@@ -299,17 +311,17 @@ mod tests {
     use crate::expect::classes;
     use crate::workload::tests::data_set;
 
-    fn print(answers: &ExpectedResults) -> String {
-        format!("{:?} {:?} {:?}", answers.traces, answers.hits, answers.tags)
+    fn print(results: &ExpectedResults) -> String {
+        format!("{:?} {:?} {:?}", results.traces, results.hits, results.tags)
     }
 
     #[test]
-    fn parts_give_the_same_answers_as_the_whole() {
+    fn chunks_give_the_same_results_as_one_pass() {
         let data_set = DataSet { tenants: 2, ..data_set(1000) };
-        let world = data_set.world();
-        let classes = classes(&world, &data_set);
+        let topology = data_set.world();
+        let classes = classes(&topology, &data_set);
         let none = BTreeSet::new();
-        let part = |waves| ExpectedResults::collect(&world, &data_set, &classes, waves, &none);
+        let part = |waves| ExpectedResults::collect(&topology, &data_set, &classes, waves, &none);
         let mut whole = part(0..data_set.waves());
         whole.finish();
         let mut joined = part(0..5);
@@ -320,34 +332,39 @@ mod tests {
     }
 
     #[test]
-    fn a_lost_request_makes_its_traces_unsure() {
+    fn a_lost_request_makes_its_traces_uncertain() {
         let data_set = data_set(200);
-        let world = data_set.world();
-        let unsure = BTreeSet::from([(1, 0)]);
-        let mut answers =
-            ExpectedResults::collect(&world, &data_set, &[], 0..data_set.waves(), &unsure);
-        answers.finish();
-        let touched: BTreeSet<usize> = TraceWave::new(&world, &data_set, 1).requests[0]
+        let topology = data_set.world();
+        let unknown_requests = BTreeSet::from([(1, 0)]);
+        let mut results = ExpectedResults::collect(
+            &topology,
+            &data_set,
+            &[],
+            0..data_set.waves(),
+            &unknown_requests,
+        );
+        results.finish();
+        let touched: BTreeSet<usize> = TraceWave::new(&topology, &data_set, 1).requests[0]
             .iter()
             .map(|&(trace, _)| 64 + trace)
             .collect();
-        for (at, trace) in answers.traces.iter().enumerate() {
-            assert_eq!(trace.sure, !touched.contains(&at));
+        for (index, trace) in results.traces.iter().enumerate() {
+            assert_eq!(trace.is_acked, !touched.contains(&index));
         }
-        assert!(!answers.closed);
+        assert!(!results.closed);
     }
 
     #[test]
     fn shares_of_the_reference_queries_are_as_stated() {
         let data_set = data_set(10_000);
-        let world = data_set.world();
-        let classes = classes(&world, &data_set);
+        let topology = data_set.world();
+        let classes = classes(&topology, &data_set);
         let none = BTreeSet::new();
-        let answers =
-            ExpectedResults::collect(&world, &data_set, &classes, 0..data_set.waves(), &none);
+        let results =
+            ExpectedResults::collect(&topology, &data_set, &classes, 0..data_set.waves(), &none);
         let share = |name: &str| {
-            let at = classes.iter().position(|class| class.name == name).unwrap();
-            answers.hits[at][0].len() as f64 / 10_000.0
+            let index = classes.iter().position(|class| class.name == name).unwrap();
+            results.hits[index][0].len() as f64 / 10_000.0
         };
         let shares: Vec<_> = classes.iter().map(|class| (class.name, share(class.name))).collect();
         assert!((0.3..0.6).contains(&share("method POST, all")), "{shares:?}");

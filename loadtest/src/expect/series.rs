@@ -1,27 +1,27 @@
-//! Metrics queries with known answers: the generated spans counted second by second.
+//! TraceQL metrics queries, and their expected results: the generated spans, counted per second.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::filter::{OracleField, OracleFilter, OracleTest, SpanInContext};
+use super::filter::{OracleComparison, OracleField, OracleFilter, SpanInContext};
 use crate::workload::{
     DataSet, GeneratedSpan, GeneratedTrace, GeneratedValue, ServiceTopology, TraceWave, find,
 };
 
 const SECOND: u64 = 1_000_000_000;
 
-/// What is worked out of the spans.
+/// The aggregation of a metrics query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeriesFunction {
-    /// How many there are in a second.
+    /// Spans per second.
     Rate,
-    /// How many there are.
+    /// The number of spans.
     Count,
-    /// The duration that 99 of 100 do not exceed.
+    /// The 99th percentile of durations.
     Percentile,
-    /// How many there are by duration.
+    /// The number of spans by duration bucket.
     Histogram,
-    /// How many failed ones have each service, and how many others.
+    /// The numbers of failed and of other spans, by service.
     Compare,
 }
 
@@ -30,28 +30,26 @@ pub enum SeriesFunction {
 pub struct SeriesClass {
     /// A short name for tables.
     pub name: &'static str,
-    /// What is worked out.
     pub function: SeriesFunction,
-    /// Of which spans.
     filter: OracleFilter,
-    /// The field that tells series apart, if one does.
+    /// The field to group by, if any.
     by: Option<OracleField>,
 }
 
-/// Durations of spans, by what tells their series apart and by the second that ends after they
-/// start.
+/// Span durations by series, and by start time rounded up to a second.
 pub type ExpectedDurations = BTreeMap<String, BTreeMap<u64, Vec<u64>>>;
 
 impl SeriesClass {
-    /// Those whose cost is measured.
-    pub fn all(world: &ServiceTopology) -> Vec<SeriesClass> {
+    /// The metrics queries whose cost is measured.
+    pub fn all(topology: &ServiceTopology) -> Vec<SeriesClass> {
         let service = Some(OracleField::Resource("service.name"));
         let class = |name, function, filter, by| SeriesClass { name, function, filter, by };
-        let route = OracleFilter::on(
+        let route = OracleFilter::compare(
             OracleField::Span("http.route"),
-            OracleTest::Is(world.services[0].routes[0].template.clone()),
+            OracleComparison::Is(topology.services[0].routes[0].template.clone()),
         );
-        let failed = OracleFilter::on(OracleField::Status, OracleTest::IsWord("error"));
+        let failed =
+            OracleFilter::compare(OracleField::Status, OracleComparison::IsKeyword("error"));
         let code = Some(OracleField::Span("http.response.status_code"));
         vec![
             class("rate by service", SeriesFunction::Rate, OracleFilter::Everything, service),
@@ -91,7 +89,7 @@ impl SeriesClass {
         format!("{} | {function}{by}", self.filter.to_traceql())
     }
 
-    /// The label that tells the series of an answer apart.
+    /// The label that distinguishes the series of a response.
     pub fn label(&self) -> String {
         match (self.function, self.by) {
             (SeriesFunction::Histogram, _) => "__bucket".to_owned(),
@@ -101,8 +99,8 @@ impl SeriesClass {
         }
     }
 
-    fn series_key(&self, world: &ServiceTopology, span: &GeneratedSpan<'_>) -> Option<String> {
-        let resource = &world.resources[span.resource].attributes;
+    fn series_key(&self, topology: &ServiceTopology, span: &GeneratedSpan<'_>) -> Option<String> {
+        let resource = &topology.resources[span.resource].attributes;
         match self.function {
             SeriesFunction::Histogram => {
                 let nanos = match span.end - span.start {
@@ -113,7 +111,7 @@ impl SeriesClass {
             }
             SeriesFunction::Compare => {
                 let side = if span.status == 2 { "selection" } else { "baseline" };
-                return Some(format!("{side} {}", world.service_name(span.resource)));
+                return Some(format!("{side} {}", topology.service_name(span.resource)));
             }
             _ => {}
         }
@@ -131,16 +129,16 @@ impl SeriesClass {
 
     fn add(
         &self,
-        world: &ServiceTopology,
+        topology: &ServiceTopology,
         trace: &GeneratedTrace<'_>,
-        known: &mut ExpectedDurations,
+        expected_durations: &mut ExpectedDurations,
     ) {
         let trace_duration = trace.end() - trace.start();
         for span in &trace.spans {
-            if self.filter.matches(SpanInContext { world, trace, trace_duration, span })
-                && let Some(series) = self.series_key(world, span)
+            if self.filter.matches(SpanInContext { topology, trace, trace_duration, span })
+                && let Some(series) = self.series_key(topology, span)
             {
-                let seconds = known.entry(series).or_default();
+                let seconds = expected_durations.entry(series).or_default();
                 let durations = seconds.entry(span.start.div_ceil(SECOND)).or_default();
                 durations.push(span.end - span.start);
             }
@@ -148,20 +146,20 @@ impl SeriesClass {
     }
 }
 
-/// What the spans of `waves` come to, for each of the classes.
-pub fn known_series(
-    world: &ServiceTopology,
+/// Collects the durations of the spans in `waves`, for each class.
+pub fn expected_series(
+    topology: &ServiceTopology,
     data_set: &DataSet,
     classes: &[SeriesClass],
     waves: Range<u64>,
 ) -> Vec<ExpectedDurations> {
-    let mut known = vec![ExpectedDurations::new(); classes.len()];
+    let mut expected_durations = vec![ExpectedDurations::new(); classes.len()];
     for number in waves {
-        for trace in &TraceWave::new(world, data_set, number).traces {
-            for (class, known) in classes.iter().zip(&mut known) {
-                class.add(world, trace, known);
+        for trace in &TraceWave::new(topology, data_set, number).traces {
+            for (class, expected_durations) in classes.iter().zip(&mut expected_durations) {
+                class.add(topology, trace, expected_durations);
             }
         }
     }
-    known
+    expected_durations
 }

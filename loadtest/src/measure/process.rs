@@ -1,4 +1,4 @@
-//! Processor time and memory of a process on this machine, from `/proc`.
+//! CPU time and memory of a process on this machine, from `/proc`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -8,65 +8,62 @@ use std::time::Duration;
 
 use crate::error::LoadtestError;
 
-/// Clock ticks per second in `/proc/PID/stat`; fixed at 100 in Linux's interface to programs.
+/// Clock ticks per second in `/proc/PID/stat`, which the Linux ABI fixes at 100.
 const TICKS_PER_SECOND: u64 = 100;
 
-/// A process that is watched. Clones watch the same one.
+/// Reads the resource usage of a process. Clones monitor the same process.
 #[derive(Debug, Clone)]
 pub struct ProcessMonitor {
     pid: Arc<AtomicU32>,
 }
 
-/// What a process has used so far.
+/// The resources that a process has used so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct ResourceUsage {
-    /// Processor time in user and kernel mode, of all its threads; steps of 10 ms.
+    /// User and system time of all threads, in steps of 10 ms.
     pub cpu: Duration,
-    /// Memory in use, in bytes.
     pub rss_bytes: u64,
-    /// The most memory ever in use, in bytes.
     pub peak_rss_bytes: u64,
 }
 
 impl ProcessMonitor {
-    /// The process `pid` of this machine.
     pub fn new(pid: u32) -> ProcessMonitor {
         ProcessMonitor { pid: Arc::new(AtomicU32::new(pid)) }
     }
 
-    /// Watches `pid` from now on, which took the place of the one before.
-    pub fn follow(&self, pid: u32) {
+    /// Switches this monitor and its clones to `pid`, after a restart.
+    pub fn set_pid(&self, pid: u32) {
         self.pid.store(pid, Ordering::Relaxed);
     }
 
-    fn folder(&self) -> PathBuf {
+    fn directory(&self) -> PathBuf {
         PathBuf::from(format!("/proc/{}", self.pid.load(Ordering::Relaxed)))
     }
 
-    /// What it has used so far.
+    /// The resources that the process has used so far.
     ///
     /// # Errors
     /// [`LoadtestError::File`] when there is no such process or `/proc` is not Linux's.
     pub fn usage(&self) -> Result<ResourceUsage, LoadtestError> {
-        let folder = self.folder();
-        let (stat, status) = (read(&folder.join("stat"))?, read(&folder.join("status"))?);
-        let broken = || LoadtestError::File {
-            path: folder.display().to_string(),
+        let directory = self.directory();
+        let (stat, status) = (read(&directory.join("stat"))?, read(&directory.join("status"))?);
+        let file_error = || LoadtestError::File {
+            path: directory.display().to_string(),
             reason: "unexpected format".to_owned(),
         };
-        let cpu = parse_stat(&stat).ok_or_else(broken)?;
+        let cpu = parse_stat(&stat).ok_or_else(file_error)?;
         // A process that is ending has no memory left.
         let rss_bytes = parse_status(&status, "VmRSS:").unwrap_or(0);
         let peak_rss_bytes = parse_status(&status, "VmHWM:").unwrap_or(0);
         Ok(ResourceUsage { cpu, rss_bytes, peak_rss_bytes })
     }
 
-    /// How many bytes it has read so far, from files and sockets, cached by the system or not.
+    /// The bytes read so far from files and sockets, including those from the page cache.
     ///
     /// # Errors
     /// [`LoadtestError::File`] as for [`ProcessMonitor::usage`].
     pub fn read_bytes(&self) -> Result<u64, LoadtestError> {
-        let path = self.folder().join("io");
+        let path = self.directory().join("io");
         let text = read(&path)?;
         let read = text.lines().find_map(|line| line.strip_prefix("rchar:")?.trim().parse().ok());
         read.ok_or_else(|| LoadtestError::File {
@@ -75,13 +72,14 @@ impl ProcessMonitor {
         })
     }
 
-    /// Processor time of the threads that are alive, added up by name.
+    /// CPU time of the threads that are alive, added up by name.
     ///
     /// # Errors
     /// [`LoadtestError::File`] as for [`ProcessMonitor::usage`].
     pub fn threads(&self) -> Result<BTreeMap<String, Duration>, LoadtestError> {
-        let folder = self.folder().join("task");
-        let threads = std::fs::read_dir(&folder).map_err(|error| broken(&folder, &error))?;
+        let directory = self.directory().join("task");
+        let threads =
+            std::fs::read_dir(&directory).map_err(|error| file_error(&directory, &error))?;
         let mut found = BTreeMap::new();
         for thread in threads.flatten() {
             // A thread may end meanwhile.
@@ -95,10 +93,10 @@ impl ProcessMonitor {
 }
 
 fn read(path: &Path) -> Result<String, LoadtestError> {
-    std::fs::read_to_string(path).map_err(|error| broken(path, &error))
+    std::fs::read_to_string(path).map_err(|error| file_error(path, &error))
 }
 
-fn broken(path: &Path, error: &std::io::Error) -> LoadtestError {
+fn file_error(path: &Path, error: &std::io::Error) -> LoadtestError {
     LoadtestError::File { path: path.display().to_string(), reason: error.to_string() }
 }
 
@@ -110,7 +108,7 @@ fn parse_name(stat: &str) -> Option<&str> {
 
 /// User and system time from `/proc/PID/stat`.
 fn parse_stat(stat: &str) -> Option<Duration> {
-    // The program's name is in parentheses and may hold anything, also parentheses.
+    // The program's name is in parentheses, and may itself contain parentheses.
     let (_, rest) = stat.rsplit_once(')')?;
     let mut fields = rest.split_ascii_whitespace().skip(11);
     let user: u64 = fields.next()?.parse().ok()?;
@@ -142,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn a_process_that_is_none_is_an_error() {
+    fn a_missing_process_is_an_error() {
         assert!(ProcessMonitor::new(u32::MAX).usage().is_err());
     }
 

@@ -12,15 +12,15 @@ use super::process::ResourceUsage;
 /// How many different error messages are kept.
 const MESSAGES_MAX: usize = 20;
 
-/// What a read asks for.
+/// What a read latency measures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ReadKind {
-    /// A trace by its id.
+    /// A trace by its ID.
     ById,
     /// The newest traces of something.
     Search,
-    /// From the ack to the first read by id that finds the span.
+    /// From the ack to the first read by ID that finds the span.
     FoundById,
     /// From the ack to the first search that finds the trace.
     FoundBySearch,
@@ -35,24 +35,24 @@ pub struct RunTotals {
     pub bytes_acked: u64,
     /// Requests that were acknowledged.
     pub requests_acked: u64,
-    /// Attempts the server refused for now.
+    /// Attempts that the server refused with a retryable error.
     pub attempts_put_off: u64,
-    /// How many of these it gave a pause for.
+    /// How many of these came with a retry delay.
     pub attempts_hinted: u64,
-    /// Attempts without an answer, at all or in time.
+    /// Attempts that got no response in time.
     pub attempts_unanswered: u64,
-    /// Attempts that were repeated after one of these.
+    /// Attempts that were retried.
     pub attempts_retried: u64,
-    /// Requests with an unknown result: given up, or refused.
+    /// Requests with an unknown result: abandoned, or refused permanently.
     pub requests_unknown: u64,
-    /// Spans the server said it rejected, in requests it took.
+    /// Spans that the server rejected in a partial success.
     pub spans_rejected: u64,
     pub reads_failed: u64,
-    /// Spans found later than they should be.
+    /// Spans that became visible later than allowed.
     pub found_late: u64,
-    /// Spans not found at all in the time given.
+    /// Spans that were not found before the timeout.
     pub never_found: u64,
-    /// Reads left out because too many were under way.
+    /// Reads that were skipped because too many were in flight.
     pub reads_skipped: u64,
 }
 
@@ -63,7 +63,7 @@ pub struct IntervalStats {
     pub at_seconds: f64,
     /// Spans acknowledged, per second.
     pub spans_per_second: f64,
-    /// Attempts that were repeated, in the interval.
+    /// Attempts that were retried during the interval.
     pub retried: u64,
     /// Latency of acknowledgements.
     pub ack: LatencySummary,
@@ -71,7 +71,7 @@ pub struct IntervalStats {
     pub read: LatencySummary,
     /// From an ack to the first read that finds the span.
     pub found: LatencySummary,
-    /// Processor use of the server, in cores.
+    /// CPU usage of the server, in cores.
     pub cpu_cores: Option<f64>,
     /// Memory of the server, in bytes.
     pub rss_bytes: Option<u64>,
@@ -116,41 +116,40 @@ impl RunStats {
         inner.interval.ack.record(latency);
     }
 
-    /// The server refused an attempt for now; `hinted` if it said for how long.
-    pub fn put_off(&self, hinted: bool, reason: &str) {
+    /// Records a retryable refusal. `hinted` says whether it came with a retry delay.
+    pub fn record_throttled(&self, hinted: bool, reason: &str) {
         let inner = &mut *self.0.lock();
         inner.totals.attempts_put_off += 1;
         inner.totals.attempts_hinted += u64::from(hinted);
         inner.record_message(reason);
     }
 
-    /// An attempt had no answer, at all or in time.
+    /// Records an attempt that got no response in time.
     pub fn record_unanswered(&self, reason: &str) {
         let inner = &mut *self.0.lock();
         inner.totals.attempts_unanswered += 1;
         inner.record_message(reason);
     }
 
-    /// An attempt is repeated.
     pub fn record_retried(&self) {
         let inner = &mut *self.0.lock();
         inner.totals.attempts_retried += 1;
         inner.interval.retried += 1;
     }
 
-    /// A request is not repeated any more.
-    pub fn given_up(&self) {
+    /// Records that a request is no longer retried.
+    pub fn record_abandoned(&self) {
         self.0.lock().totals.requests_unknown += 1;
     }
 
-    /// A request was refused for good.
-    pub fn unknown(&self, reason: &str) {
+    /// Records a permanent refusal.
+    pub fn record_refused(&self, reason: &str) {
         let inner = &mut *self.0.lock();
         inner.totals.requests_unknown += 1;
         inner.record_message(reason);
     }
 
-    /// The server took a request and rejected some of its spans.
+    /// Records a partial success.
     pub fn record_rejected(&self, spans: u64, reason: &str) {
         let inner = &mut *self.0.lock();
         inner.totals.spans_rejected += spans;
@@ -158,8 +157,8 @@ impl RunStats {
         inner.record_message(reason);
     }
 
-    /// A read was answered.
-    pub fn read(&self, kind: ReadKind, latency: Duration) {
+    /// Records a successful read.
+    pub fn record_read(&self, kind: ReadKind, latency: Duration) {
         let inner = &mut *self.0.lock();
         inner.reads.entry(kind).or_default().record(latency);
         match kind {
@@ -168,14 +167,14 @@ impl RunStats {
         }
     }
 
-    pub fn read_failed(&self, reason: &str) {
+    pub fn record_read_failed(&self, reason: &str) {
         let inner = &mut *self.0.lock();
         inner.totals.reads_failed += 1;
         inner.record_message(reason);
     }
 
-    /// A span was found later than it should be, or not at all.
-    pub fn late(&self, never: bool, what: &str) {
+    /// Records a span that was found late, or `never`.
+    pub fn record_late(&self, never: bool, what: &str) {
         let inner = &mut *self.0.lock();
         if never {
             inner.totals.never_found += 1;
@@ -185,8 +184,7 @@ impl RunStats {
         }
     }
 
-    /// A read was left out.
-    pub fn read_skipped(&self) {
+    pub fn record_read_skipped(&self) {
         self.0.lock().totals.reads_skipped += 1;
     }
 
@@ -214,7 +212,7 @@ impl RunStats {
         point
     }
 
-    /// Forgets the interval so far: the start of a run.
+    /// Starts the first interval of a run.
     pub fn start(&self, now: Duration, usage: Option<ResourceUsage>) {
         self.0.lock().interval = OpenInterval { start: now, usage, ..OpenInterval::default() };
     }
@@ -244,7 +242,7 @@ impl RunStats {
         self.0.lock().points.clone()
     }
 
-    /// What went wrong, with how often.
+    /// Error messages, with their counts.
     pub fn messages(&self) -> BTreeMap<String, u64> {
         self.0.lock().messages.clone()
     }
@@ -260,8 +258,8 @@ impl RunStatsInner {
     }
 }
 
-/// A message with `#` for every word that has a digit, so that messages about the same thing count
-/// together whatever number, id or address they name. HTTP status codes stay.
+/// Replaces every word that contains a digit with `#`, so that messages that differ only in
+/// numbers, IDs or addresses count together. HTTP status codes are kept.
 fn without_numbers(message: &str) -> String {
     let mut out = String::with_capacity(message.len());
     let mut rest = message;
@@ -293,10 +291,10 @@ mod tests {
         };
         stats.start(Duration::ZERO, usage(10));
         stats.record_acked(100, 5000, Duration::from_millis(3), Duration::ZERO);
-        stats.put_off(true, "busy");
+        stats.record_throttled(true, "busy");
         stats.record_retried();
-        stats.read(ReadKind::Search, Duration::from_millis(2));
-        stats.read(ReadKind::FoundBySearch, Duration::from_millis(5));
+        stats.record_read(ReadKind::Search, Duration::from_millis(2));
+        stats.record_read(ReadKind::FoundBySearch, Duration::from_millis(5));
         let first = stats.tick(Duration::from_secs(2), usage(13));
         assert_eq!((first.spans_per_second, first.retried, first.ack.count), (50.0, 1, 1));
         assert_eq!((first.read.count, first.found.count), (1, 1));
@@ -312,7 +310,7 @@ mod tests {
     fn messages_are_bounded() {
         let stats = RunStats::default();
         for number in 0..100 {
-            stats.unknown(&"x".repeat(number));
+            stats.record_refused(&"x".repeat(number));
         }
         let messages = stats.messages();
         assert_eq!(messages.len(), MESSAGES_MAX + 1);
@@ -323,8 +321,8 @@ mod tests {
     #[test]
     fn messages_that_differ_in_numbers_count_together() {
         let stats = RunStats::default();
-        stats.put_off(true, "queue of shard 3 holds 33554100 bytes, HTTP 429");
-        stats.put_off(true, "queue of shard 11 holds 33554417 bytes, HTTP 429");
+        stats.record_throttled(true, "queue of shard 3 holds 33554100 bytes, HTTP 429");
+        stats.record_throttled(true, "queue of shard 11 holds 33554417 bytes, HTTP 429");
         stats.record_unanswered("queue of shard 11 holds 33554417 bytes, HTTP 503");
         let messages = stats.messages();
         assert_eq!(messages["queue of shard # holds # bytes, HTTP 429"], 2);

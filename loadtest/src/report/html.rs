@@ -1,4 +1,4 @@
-//! The report as one page that needs nothing else.
+//! The report as a self-contained HTML page.
 
 use std::fmt::Write;
 
@@ -18,7 +18,6 @@ svg { width: 100%; font: 11px system-ui, sans-serif } svg text { fill: currentCo
 .c0 { color: #2f7ed8 } .c1 { color: #d8602f } .c2 { color: #3a9d4a } .c3 { color: #8f5bc0 }
 .bad { color: #c22 }";
 
-/// The report as a page.
 pub fn to_html(report: &LoadtestReport) -> String {
     let mut out = format!(
         "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Clew load test</title>\
@@ -191,7 +190,7 @@ mod tests {
             }],
             findings,
             points: vec![point(1.0), point(2.0)],
-            ..LoadtestReport::about("http://a\"<b>", &data_set(10))
+            ..LoadtestReport::new("http://a\"<b>", &data_set(10))
         };
         let page = to_html(&report);
         assert!(!page.contains("<script>") && !page.contains("http://a\"<b>"));

@@ -1,4 +1,4 @@
-//! Line plots as inline SVG, without scripts or anything from outside.
+//! Line plots as inline SVG, without scripts or external resources.
 
 use std::fmt::Write;
 
@@ -9,7 +9,7 @@ const LEFT: f64 = 64.0;
 const RIGHT: f64 = 12.0;
 const TOP: f64 = 12.0;
 const BOTTOM: f64 = 28.0;
-/// How many grid lines there are at most per axis.
+/// The maximum number of grid lines per axis.
 const LINES: f64 = 5.0;
 
 /// One line of a plot.
@@ -25,7 +25,7 @@ pub(super) fn figure(title: &str, x_unit: &str, y_unit: &str, lines: &[PlotLine]
     let points = || lines.iter().flat_map(|line| &line.points);
     let x_max = points().map(|point| point.0).fold(0.0, f64::max);
     let y_max = points().map(|point| point.1).fold(0.0, f64::max);
-    let (x_step, y_step) = (step(x_max), step(y_max));
+    let (x_step, y_step) = (grid_step(x_max), grid_step(y_max));
     let (x_top, y_top) = (x_max.max(x_step), (y_max / y_step).ceil().max(1.0) * y_step);
     let x_at = |x: f64| LEFT + x / x_top * (WIDTH - LEFT - RIGHT);
     let y_at = |y: f64| HEIGHT - BOTTOM - y / y_top * (HEIGHT - TOP - BOTTOM);
@@ -48,7 +48,7 @@ pub(super) fn figure(title: &str, x_unit: &str, y_unit: &str, lines: &[PlotLine]
             WIDTH - RIGHT,
             LEFT - 6.0,
             at + 4.0,
-            short(y)
+            format_short(y)
         );
         y += y_step;
     }
@@ -59,7 +59,7 @@ pub(super) fn figure(title: &str, x_unit: &str, y_unit: &str, lines: &[PlotLine]
             "<text x=\"{:.1}\" y=\"{:.1}\" text-anchor=\"middle\">{}</text>",
             x_at(x),
             HEIGHT - BOTTOM + 16.0,
-            short(x)
+            format_short(x)
         );
         x += x_step;
     }
@@ -81,7 +81,7 @@ pub(super) fn figure(title: &str, x_unit: &str, y_unit: &str, lines: &[PlotLine]
 }
 
 /// A round distance between grid lines for values up to `max`.
-fn step(max: f64) -> f64 {
+fn grid_step(max: f64) -> f64 {
     if max <= 0.0 || !max.is_finite() {
         return 1.0;
     }
@@ -91,8 +91,8 @@ fn step(max: f64) -> f64 {
     factor.unwrap_or(10.0) * power
 }
 
-/// A number in few characters.
-fn short(value: f64) -> String {
+/// Formats a number with an SI suffix.
+fn format_short(value: f64) -> String {
     let (value, unit) = match value {
         v if v >= 1e9 => (v / 1e9, "G"),
         v if v >= 1e6 => (v / 1e6, "M"),
@@ -109,9 +109,12 @@ mod tests {
 
     #[test]
     fn steps_are_round_and_numbers_short() {
-        assert_eq!([step(100.0), step(7.0), step(0.0)], [20.0, 2.0, 1.0]);
-        assert!((step(0.03) - 0.01).abs() < 1e-9);
-        assert_eq!([short(1500.0), short(0.25), short(2e6)], ["1.5k", "0.25", "2M"]);
+        assert_eq!([grid_step(100.0), grid_step(7.0), grid_step(0.0)], [20.0, 2.0, 1.0]);
+        assert!((grid_step(0.03) - 0.01).abs() < 1e-9);
+        assert_eq!(
+            [format_short(1500.0), format_short(0.25), format_short(2e6)],
+            ["1.5k", "0.25", "2M"]
+        );
     }
 
     #[test]

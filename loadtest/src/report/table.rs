@@ -2,12 +2,11 @@
 
 use std::fmt::Write;
 
+use super::trials::{CrashReport, OverloadReport};
 use super::{LoadtestReport, SendReport, read_name};
 use crate::check::Mismatches;
 use crate::measure::LatencySummary;
-use crate::overload::OverloadReport;
 use crate::queries::QueryClassCost;
-use crate::soak::CrashReport;
 use crate::verify::VerifyReport;
 
 pub fn to_text(report: &LoadtestReport) -> String {

@@ -1,5 +1,5 @@
-//! Makes waves ahead of the senders and hands their requests out in order, with the time each is
-//! due.
+//! Generates waves ahead of the senders, and queues their requests in order, each with its due
+//! time.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,11 +20,11 @@ use crate::workload::{DataSet, GeneratedValue, ServiceTopology, TraceWave};
 /// When sending ends, apart from the end of the data set. Waves are always sent whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SendLimit {
-    /// With the data set.
+    /// At the end of the data set.
     Traces,
-    /// After the wave that reaches so many spans.
+    /// After the wave that reaches this many spans.
     Spans(u64),
-    /// After so much time, even when sending is behind its schedule by then.
+    /// After this time, even if sending is behind schedule.
     Time(Duration),
 }
 
@@ -35,22 +35,20 @@ pub struct ExportBatch {
     /// Its position in the wave.
     pub request: u32,
     pub tenant: u64,
-    /// How many spans it carries.
     pub spans: u64,
     /// Its size before compression.
     pub bytes: u64,
     pub body: Bytes,
-    /// One of its spans, to look for once it is acknowledged.
+    /// One of its spans, to look up once the request is acknowledged.
     pub sample: Option<ProbeSpan>,
-    /// When it should be sent, since the start; none for at once.
+    /// When to send it, relative to the start of the run. `None` means immediately.
     pub due: Option<Duration>,
 }
 
-/// A span that can be looked for.
+/// A span that a read probe can look up.
 #[derive(Debug, Clone)]
 pub struct ProbeSpan {
     pub trace: TraceId,
-    /// Itself.
     pub span: SpanId,
     /// Its unique `request.id`.
     pub request_id: String,
@@ -62,73 +60,74 @@ pub(super) struct EncodedWave {
     batches: Vec<ExportBatch>,
 }
 
-/// What makes waves.
+/// Generates and encodes waves, and feeds them to the senders.
 pub(super) struct WaveGenerator {
-    pub(super) world: Arc<ServiceTopology>,
+    pub(super) topology: Arc<ServiceTopology>,
     pub(super) data_set: Arc<DataSet>,
     pub(super) otlp: Arc<OtlpExporter>,
-    pub(super) journal: Arc<Mutex<LedgerWriter>>,
+    pub(super) ledger_writer: Arc<Mutex<LedgerWriter>>,
     pub(super) tasks: TaskSpawner,
     pub(super) clock: Clock,
     pub(super) pace: SendRate,
-    pub(super) extent: SendLimit,
-    /// How many waves are made at the same time.
-    pub(super) makers: usize,
+    pub(super) send_limit: SendLimit,
+    /// How many waves are generated concurrently.
+    pub(super) generators: usize,
 }
 
 impl WaveGenerator {
-    /// Makes every wave, keeps them in memory. Only for a data set of known length.
-    pub(super) async fn make_all(&self) -> Result<Vec<EncodedWave>, LoadtestError> {
+    /// Generates all waves into memory. Only for a data set of known length.
+    pub(super) async fn generate_all(&self) -> Result<Vec<EncodedWave>, LoadtestError> {
         let mut waves = Vec::new();
         let mut spans = 0;
-        let mut made = std::pin::pin!(self.make());
-        while let Some(wave) = made.next().await {
+        let mut generated = std::pin::pin!(self.generate());
+        while let Some(wave) = generated.next().await {
             let wave = wave?;
             spans += wave.batches.iter().map(|batch| batch.spans).sum::<u64>();
             waves.push(wave);
-            if matches!(self.extent, SendLimit::Spans(wanted) if spans >= wanted) {
+            if matches!(self.send_limit, SendLimit::Spans(limit) if spans >= limit) {
                 break;
             }
         }
         Ok(waves)
     }
 
-    /// Waves in order, made a few ahead.
-    fn make(&self) -> impl futures::Stream<Item = Result<EncodedWave, LoadtestError>> {
-        let makers = self.makers.max(1);
+    /// Streams the waves in order, generating a few ahead.
+    fn generate(&self) -> impl futures::Stream<Item = Result<EncodedWave, LoadtestError>> {
+        let generators = self.generators.max(1);
         futures::stream::iter(0..self.data_set.waves())
             .map(move |number| {
-                let (world, data_set) = (Arc::clone(&self.world), Arc::clone(&self.data_set));
+                let (topology, data_set) = (Arc::clone(&self.topology), Arc::clone(&self.data_set));
                 let otlp = Arc::clone(&self.otlp);
                 let tasks = self.tasks.clone();
                 async move {
-                    let made = tasks.compute(move || make_wave(&world, &data_set, &otlp, number));
-                    Ok(made.await?)
+                    let generated =
+                        tasks.compute(move || encode_wave(&topology, &data_set, &otlp, number));
+                    Ok(generated.await?)
                 }
             })
-            .buffered(makers + 1)
+            .buffered(generators + 1)
     }
 
-    /// Hands requests out until the end is reached or `stopped` says so; `start` is the time of the
-    /// clock at which the schedule begins.
+    /// Queues requests until the limit is reached or `stopped` returns true. The schedule begins at
+    /// the monotonic time `start`.
     pub(super) async fn run(
         &self,
-        made: Option<Vec<EncodedWave>>,
+        generated: Option<Vec<EncodedWave>>,
         start: Duration,
         out: mpsc::Sender<ExportBatch>,
         stopped: impl Fn() -> bool,
     ) -> Result<(), LoadtestError> {
         let mut spans = 0;
-        let waves = match made {
+        let waves = match generated {
             Some(waves) => futures::stream::iter(waves.into_iter().map(Ok)).left_stream(),
-            None => self.make().right_stream(),
+            None => self.generate().right_stream(),
         };
         let mut waves = std::pin::pin!(waves);
-        while !stopped() && !self.reached(spans, start) {
+        while !stopped() && !self.is_limit_reached(spans, start) {
             let Some(wave) = waves.next().await else { break };
             let wave = wave?;
             let count = u32::try_from(wave.batches.len()).unwrap_or(u32::MAX);
-            self.journal.lock().begin(wave.number, count);
+            self.ledger_writer.lock().begin(wave.number, count);
             for mut batch in wave.batches {
                 batch.due = self.pace.due(spans);
                 spans += batch.spans;
@@ -140,36 +139,36 @@ impl WaveGenerator {
         Ok(())
     }
 
-    fn reached(&self, spans: u64, start: Duration) -> bool {
-        match self.extent {
+    fn is_limit_reached(&self, spans: u64, start: Duration) -> bool {
+        match self.send_limit {
             SendLimit::Traces => false,
-            SendLimit::Spans(wanted) => spans >= wanted,
-            SendLimit::Time(wanted) => {
-                let is_due_later = self.pace.due(spans).is_some_and(|due| due >= wanted);
-                is_due_later || self.clock.monotonic().saturating_sub(start) >= wanted
+            SendLimit::Spans(limit) => spans >= limit,
+            SendLimit::Time(limit) => {
+                let is_due_later = self.pace.due(spans).is_some_and(|due| due >= limit);
+                is_due_later || self.clock.monotonic().saturating_sub(start) >= limit
             }
         }
     }
 }
 
-fn make_wave(
-    world: &ServiceTopology,
+fn encode_wave(
+    topology: &ServiceTopology,
     data_set: &DataSet,
     otlp: &OtlpExporter,
     number: u64,
 ) -> EncodedWave {
-    let wave = TraceWave::new(world, data_set, number);
+    let wave = TraceWave::new(topology, data_set, number);
     let batches = (0..wave.requests.len())
-        .map(|at| {
-            let body = wave.encode_request(world, at);
+        .map(|index| {
+            let body = wave.encode_request(topology, index);
             ExportBatch {
                 wave: number,
-                request: u32::try_from(at).unwrap_or(u32::MAX),
+                request: u32::try_from(index).unwrap_or(u32::MAX),
                 tenant: data_set.wave_tenant(number),
-                spans: wave.requests[at].len() as u64,
+                spans: wave.requests[index].len() as u64,
                 bytes: body.len() as u64,
                 body: otlp.prepare(body),
-                sample: sample(&wave, at),
+                sample: probe_span(&wave, index),
                 due: None,
             }
         })
@@ -177,8 +176,8 @@ fn make_wave(
     EncodedWave { number, batches }
 }
 
-/// The first span of a request that has an id of its own to search for.
-fn sample(wave: &TraceWave<'_>, request: usize) -> Option<ProbeSpan> {
+/// The first span of a request that has a `request.id` to search for.
+fn probe_span(wave: &TraceWave<'_>, request: usize) -> Option<ProbeSpan> {
     wave.requests[request].iter().find_map(|&(trace, span)| {
         let span = &wave.traces[trace].spans[span];
         let GeneratedValue::Text(id) = span.attribute("request.id")? else { return None };

@@ -1,12 +1,13 @@
-//! When spans are due: a fixed schedule, so that a slow answer does not slow the questions down.
+//! The send schedule. It is fixed (open loop), so that slow responses do not lower the offered
+//! rate.
 
 use std::time::Duration;
 
 /// How fast spans are sent.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum SendRate {
-    /// As fast as they are taken.
-    FlatOut,
+    /// As fast as the server accepts them.
+    Unlimited,
     /// At a rate, which is reached after a ramp.
     Rate {
         spans_per_second: f64,
@@ -16,7 +17,8 @@ pub enum SendRate {
 }
 
 impl SendRate {
-    /// When the span after `spans` others is due, since the start; none for at once.
+    /// When the next span is due after `spans` have been sent, relative to the start. `None` means
+    /// immediately.
     pub fn due(self, spans: u64) -> Option<Duration> {
         let SendRate::Rate { spans_per_second, ramp } = self else { return None };
         let (spans, ramp) = (spans as f64, ramp.as_secs_f64());
@@ -27,7 +29,7 @@ impl SendRate {
         } else {
             ramp / 2.0 + spans / spans_per_second
         };
-        // A rate so low that the time overflows is never due.
+        // If the rate is so low that the time overflows, the span is never due.
         Some(Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX))
     }
 }
@@ -41,7 +43,7 @@ mod tests {
         let pace = SendRate::Rate { spans_per_second: 100.0, ramp: Duration::ZERO };
         assert_eq!(pace.due(0), Some(Duration::ZERO));
         assert_eq!(pace.due(250), Some(Duration::from_millis(2500)));
-        assert_eq!(SendRate::FlatOut.due(250), None);
+        assert_eq!(SendRate::Unlimited.due(250), None);
     }
 
     #[test]

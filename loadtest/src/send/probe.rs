@@ -1,5 +1,5 @@
-//! Reads while spans are sent: how soon after its ack a span is found, by id and by search, and
-//! how long searches take meanwhile.
+//! Reads during the load. They measure how soon after its ack a span is found, by ID and by search,
+//! and the latency of searches.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,18 +11,18 @@ use http::StatusCode;
 use parking_lot::Mutex;
 
 use super::feed::{ExportBatch, ProbeSpan};
-use crate::check::{holds_span, names_trace};
+use crate::check::{contains_span, contains_trace};
 use crate::measure::{ReadKind, RunStats};
 use crate::target::{SecondsRange, TempoClient};
 
-/// How many reads may be under way.
+/// The maximum number of reads in flight.
 const IN_FLIGHT_MAX: usize = 256;
-/// The first pause between attempts to find a span; each further one is half as long again.
+/// The first pause between attempts to find a span. It grows by half each time.
 const PAUSE_MIN: Duration = Duration::from_millis(2);
 /// The longest pause between attempts.
 const PAUSE_MAX: Duration = Duration::from_millis(250);
-/// How long a span is looked for.
-const LOOK_FOR: Duration = Duration::from_secs(30);
+/// How long to poll for a span.
+const POLL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The reads of a run.
 pub(super) struct ReadProbes {
@@ -34,12 +34,12 @@ pub(super) struct ReadProbes {
     pub(super) range: SecondsRange,
     /// A span found later than this after its ack is late.
     pub(super) found_within: Duration,
-    /// Reads that wait for the next ack.
-    pub(super) wanted: Mutex<VecDeque<ReadKind>>,
+    /// Probes that wait for the next ack.
+    pub(super) pending: Mutex<VecDeque<ReadKind>>,
     pub(super) in_flight: AtomicUsize,
 }
 
-/// What is searched for while sending.
+/// The searches that run during the load.
 const SEARCHES: [&str; 3] = [
     r#"{ span.http.request.method = "GET" }"#,
     r#"{ resource.service.name = "checkout" && status = error }"#,
@@ -47,7 +47,7 @@ const SEARCHES: [&str; 3] = [
 ];
 
 impl ReadProbes {
-    /// Starts `rate` reads per second until `stopped` says so. Half of them look for the next
+    /// Starts `rate` reads per second until `stopped` returns true. Half of them poll for the next
     /// acknowledged span.
     pub(super) async fn run(self: Arc<Self>, rate: f64, tenants: u64, stopped: impl Fn() -> bool) {
         let start = self.clock.monotonic();
@@ -62,47 +62,48 @@ impl ReadProbes {
             }
             let turn = count / 4;
             match count % 4 {
-                0 => self.want(ReadKind::FoundById),
-                1 => self.want(ReadKind::FoundBySearch),
+                0 => self.enqueue(ReadKind::FoundById),
+                1 => self.enqueue(ReadKind::FoundBySearch),
                 _ => {
-                    let at = usize::try_from(turn).unwrap_or(0) % SEARCHES.len();
-                    self.start(Self::search(Arc::clone(&self), turn % tenants, SEARCHES[at]));
+                    let index = usize::try_from(turn).unwrap_or(0) % SEARCHES.len();
+                    self.start(Self::search(Arc::clone(&self), turn % tenants, SEARCHES[index]));
                 }
             }
             count += 1;
         }
     }
 
-    /// Ends when no read is under way any more.
+    /// Waits for all reads in flight.
     pub(super) async fn finish(&self) {
-        self.wanted.lock().clear();
+        self.pending.lock().clear();
         while self.in_flight.load(Ordering::Relaxed) > 0 {
             self.clock.sleep(Duration::from_millis(20)).await;
         }
     }
 
-    fn want(&self, kind: ReadKind) {
-        let mut wanted = self.wanted.lock();
-        if wanted.len() < IN_FLIGHT_MAX {
-            wanted.push_back(kind);
+    fn enqueue(&self, kind: ReadKind) {
+        let mut pending = self.pending.lock();
+        if pending.len() < IN_FLIGHT_MAX {
+            pending.push_back(kind);
         } else {
-            self.stats.read_skipped();
+            self.stats.record_read_skipped();
         }
     }
 
-    /// A request was acknowledged at `acked` by the clock: look for it if that is wanted.
+    /// Starts a pending probe, if any, for a request that was acknowledged at the monotonic time
+    /// `acked`.
     pub(super) fn offer(self: &Arc<Self>, batch: &ExportBatch, acked: Duration) {
         let Some(sample) = &batch.sample else { return };
-        let Some(kind) = self.wanted.lock().pop_front() else { return };
-        let look =
+        let Some(kind) = self.pending.lock().pop_front() else { return };
+        let poll =
             Self::poll_until_found(Arc::clone(self), kind, batch.tenant, sample.clone(), acked);
-        self.start(look);
+        self.start(poll);
     }
 
     fn start(self: &Arc<Self>, read: impl Future<Output = ()> + Send + 'static) {
         if self.in_flight.fetch_add(1, Ordering::Relaxed) >= IN_FLIGHT_MAX {
             self.in_flight.fetch_sub(1, Ordering::Relaxed);
-            self.stats.read_skipped();
+            self.stats.record_read_skipped();
             return;
         }
         let probes = Arc::clone(self);
@@ -114,15 +115,16 @@ impl ReadProbes {
 
     async fn search(self: Arc<Self>, tenant: u64, query: &'static str) {
         match self.tempo.search(tenant, query, 20, self.range).await {
-            Ok(answer) if answer.status == StatusCode::OK => {
-                self.stats.read(ReadKind::Search, answer.latency);
+            Ok(response) if response.status == StatusCode::OK => {
+                self.stats.record_read(ReadKind::Search, response.latency);
             }
-            Ok(answer) => self.stats.read_failed(&format!("search: HTTP {}", answer.status)),
-            Err(error) => self.stats.read_failed(&failure("search", &error)),
+            Ok(response) => {
+                self.stats.record_read_failed(&format!("search: HTTP {}", response.status))
+            }
+            Err(error) => self.stats.record_read_failed(&failure_message("search", &error)),
         }
     }
 
-    /// Asks for a span until it is found.
     async fn poll_until_found(
         self: Arc<Self>,
         kind: ReadKind,
@@ -133,25 +135,25 @@ impl ReadProbes {
         let mut pause = PAUSE_MIN;
         loop {
             let (latency, found) = match kind {
-                ReadKind::FoundBySearch => self.by_search(tenant, &sample).await,
-                _ => self.by_id(tenant, &sample).await,
+                ReadKind::FoundBySearch => self.probe_by_search(tenant, &sample).await,
+                _ => self.probe_by_id(tenant, &sample).await,
             };
             let since = self.clock.monotonic().saturating_sub(acked);
             if let Some(latency) = latency {
                 let plain =
                     if kind == ReadKind::FoundById { ReadKind::ById } else { ReadKind::Search };
-                self.stats.read(plain, latency);
+                self.stats.record_read(plain, latency);
             }
             if found {
-                self.stats.read(kind, since);
+                self.stats.record_read(kind, since);
                 if since > self.found_within {
-                    self.stats.late(false, "");
+                    self.stats.record_late(false, "");
                 }
                 return;
             }
-            if since > LOOK_FOR {
+            if since > POLL_TIMEOUT {
                 let what = format!("never found: trace {} span {}", sample.trace, sample.span);
-                self.stats.late(true, &what);
+                self.stats.record_late(true, &what);
                 return;
             }
             self.clock.sleep(pause).await;
@@ -159,47 +161,49 @@ impl ReadProbes {
         }
     }
 
-    /// The latency of an answer, and whether it holds the span.
-    async fn by_id(&self, tenant: u64, sample: &ProbeSpan) -> (Option<Duration>, bool) {
+    /// Returns the latency, unless the read failed, and whether the span was found.
+    async fn probe_by_id(&self, tenant: u64, sample: &ProbeSpan) -> (Option<Duration>, bool) {
         match self.tempo.trace(tenant, sample.trace).await {
-            Ok(answer) if answer.status == StatusCode::OK => {
-                (Some(answer.latency), holds_span(&answer.body, sample.span))
+            Ok(response) if response.status == StatusCode::OK => {
+                (Some(response.latency), contains_span(&response.body, sample.span))
             }
-            Ok(answer) if answer.status == StatusCode::NOT_FOUND => (Some(answer.latency), false),
-            Ok(answer) => {
-                self.stats.read_failed(&format!("by id: HTTP {}", answer.status));
+            Ok(response) if response.status == StatusCode::NOT_FOUND => {
+                (Some(response.latency), false)
+            }
+            Ok(response) => {
+                self.stats.record_read_failed(&format!("by id: HTTP {}", response.status));
                 (None, false)
             }
             Err(error) => {
-                self.stats.read_failed(&failure("by id", &error));
+                self.stats.record_read_failed(&failure_message("by id", &error));
                 (None, false)
             }
         }
     }
 
-    async fn by_search(&self, tenant: u64, sample: &ProbeSpan) -> (Option<Duration>, bool) {
+    async fn probe_by_search(&self, tenant: u64, sample: &ProbeSpan) -> (Option<Duration>, bool) {
         let query = format!("{{ span.request.id = \"{}\" }}", sample.request_id);
         match self.tempo.search(tenant, &query, 20, self.range).await {
-            Ok(answer) if answer.status == StatusCode::OK => {
-                let found = names_trace(answer.status, &answer.body, sample.trace);
-                (Some(answer.latency), found)
+            Ok(response) if response.status == StatusCode::OK => {
+                let found = contains_trace(response.status, &response.body, sample.trace);
+                (Some(response.latency), found)
             }
-            Ok(answer) => {
-                self.stats.read_failed(&format!("search: HTTP {}", answer.status));
+            Ok(response) => {
+                self.stats.record_read_failed(&format!("search: HTTP {}", response.status));
                 (None, false)
             }
             Err(error) => {
-                self.stats.read_failed(&failure("search", &error));
+                self.stats.record_read_failed(&failure_message("search", &error));
                 (None, false)
             }
         }
     }
 }
 
-/// A message without the address, which is different every time.
-fn failure(what: &str, error: &crate::LoadtestError) -> String {
+/// An error message without the URL, which differs every time.
+fn failure_message(what: &str, error: &crate::LoadtestError) -> String {
     match error {
-        crate::LoadtestError::NoAnswer { reason, .. } => format!("{what}: {reason}"),
+        crate::LoadtestError::NoResponse { reason, .. } => format!("{what}: {reason}"),
         error => format!("{what}: {error}"),
     }
 }

@@ -19,31 +19,28 @@ use crate::measure::{IntervalStats, ProcessMonitor, ResourceUsage, RunStats};
 use crate::target::{OtlpExporter, SecondsRange, TempoClient};
 use crate::workload::DataSet;
 
-/// How often the server is looked at and the progress is shown.
+/// How often resource usage is sampled and progress is shown.
 const TICK: Duration = Duration::from_secs(1);
 
-/// The most requests that wait for a sender, apart from the waves under way: enough to bridge a
-/// pause of the makers, few enough to be sent soon when time is up.
-const MADE_AHEAD_MAX: usize = 64;
+/// The most requests that are queued for the senders: enough to bridge a pause of the generators,
+/// but few enough to drain quickly when time is up.
+const QUEUED_REQUESTS_MAX: usize = 64;
 
 /// What to send, and how.
 pub struct SendPlan {
-    /// What.
     pub data_set: DataSet,
-    /// Until when.
-    pub extent: SendLimit,
-    /// How fast.
+    pub send_limit: SendLimit,
     pub pace: SendRate,
     pub connections: usize,
-    /// Requests under way per connection.
+    /// Requests in flight per connection.
     pub in_flight: usize,
-    /// Whether everything is made before the first request is sent.
+    /// Whether all requests are generated before the first one is sent.
     pub make_ahead: bool,
-    /// How many waves are made at the same time.
-    pub makers: usize,
-    /// How long a request is repeated before its fate is left unknown.
+    /// How many waves are generated concurrently.
+    pub generators: usize,
+    /// How long a request is retried before its result counts as unknown.
     pub retry_for: Duration,
-    /// Reads per second meanwhile; zero for none.
+    /// Reads per second during the load; may be zero.
     pub reads_per_second: f64,
     /// A span found later than this after its ack is late.
     pub found_within: Duration,
@@ -51,57 +48,53 @@ pub struct SendPlan {
     pub tenant_header: bool,
 }
 
-/// What happened.
+/// The result of sending a data set.
 pub struct SendOutcome {
-    /// What was sent and what became of it.
     pub ledger: Ledger,
-    /// From the first request to the last answer.
+    /// From the first request to the last response.
     pub elapsed: Duration,
-    /// What the server used before and after, if it was watched.
+    /// The server's resource usage before and after, if it was monitored.
     pub usage: Option<(ResourceUsage, ResourceUsage)>,
 }
 
-/// What takes part in a run.
+/// The clients and shared state of a run.
 pub struct RunContext<'a> {
-    /// Where spans go.
     pub otlp: OtlpExporter,
-    /// Where reads go.
     pub tempo: TempoClient,
-    /// The server's process, if it is watched.
+    /// The server's process, if it is monitored.
     pub process: Option<&'a ProcessMonitor>,
-    /// Where measurements go.
     pub stats: Arc<RunStats>,
     /// Ends sending early, after the current wave.
     pub interrupted: Arc<AtomicBool>,
 }
 
-/// Sends what `plan` says. `progress` is called once a second.
+/// Sends the data set according to `plan`, calling `progress` once a second.
 ///
 /// # Errors
-/// [`LoadtestError`] when waves cannot be made; failed requests are counted, not errors.
+/// [`LoadtestError`] if waves cannot be generated. Failed requests are only counted.
 pub async fn run(
     plan: &SendPlan,
-    cast: RunContext<'_>,
+    context: RunContext<'_>,
     deps: &Deps,
     mut progress: impl FnMut(&IntervalStats, u64),
 ) -> Result<SendOutcome, LoadtestError> {
-    let RunContext { otlp, tempo, process, stats, interrupted } = cast;
+    let RunContext { otlp, tempo, process, stats, interrupted } = context;
     let otlp = Arc::new(otlp);
-    let journal = Arc::new(Mutex::new(LedgerWriter::default()));
-    let feed = make_feed(plan, &otlp, &journal, deps);
-    let made = match plan.make_ahead {
-        true => Some(feed.make_all().await?),
+    let ledger_writer = Arc::new(Mutex::new(LedgerWriter::default()));
+    let feed = make_feed(plan, &otlp, &ledger_writer, deps);
+    let generated = match plan.make_ahead {
+        true => Some(feed.generate_all().await?),
         false => None,
     };
     let probes = Arc::new(make_probes(plan, tempo, &stats, deps));
-    let lines = (plan.connections * plan.in_flight).max(1);
-    let (out, batches) = mpsc::channel(lines.min(MADE_AHEAD_MAX));
+    let sender_count = (plan.connections * plan.in_flight).max(1);
+    let (out, batches) = mpsc::channel(sender_count.min(QUEUED_REQUESTS_MAX));
     let before = process.map(ProcessMonitor::usage).transpose()?;
     let start = deps.clock.monotonic();
     stats.start(Duration::ZERO, before);
     let senders = Arc::new(SenderContext {
         otlp,
-        journal: Arc::clone(&journal),
+        ledger_writer: Arc::clone(&ledger_writer),
         stats: Arc::clone(&stats),
         probes: Arc::clone(&probes),
         batches: AsyncMutex::new(batches),
@@ -110,9 +103,9 @@ pub async fn run(
         start,
         retry_for: plan.retry_for,
     });
-    let workers = (0..lines).map(|line| {
+    let workers = (0..sender_count).map(|sender| {
         let senders = Arc::clone(&senders);
-        deps.tasks.run(async move { senders.work(line).await })
+        deps.tasks.run(async move { senders.work(sender).await })
     });
     let workers = futures::future::join_all(workers);
     let done = Arc::new(AtomicBool::new(false));
@@ -123,48 +116,49 @@ pub async fn run(
     }
     let sending = async {
         let stopped = || interrupted.load(Ordering::Relaxed);
-        let (fed, worked) = futures::join!(feed.run(made, start, out, stopped), workers);
+        let (fed, worked) = futures::join!(feed.run(generated, start, out, stopped), workers);
         worked.into_iter().collect::<Result<Vec<()>, _>>()?;
         fed
     };
-    let sent = watch(sending, start, process, &stats, &journal, deps, &mut progress).await;
+    let sent =
+        run_with_ticks(sending, start, process, &stats, &ledger_writer, deps, &mut progress).await;
     let elapsed = deps.clock.monotonic().saturating_sub(start);
     done.store(true, Ordering::Relaxed);
     probes.finish().await;
     sent?;
-    // A server that is gone by now was killed on purpose, or the checks will tell.
+    // If the server is gone, it was killed on purpose, or verification will report it.
     let after = process.and_then(|process| process.usage().ok());
-    let journal = std::mem::take(&mut *journal.lock());
-    let ledger = journal.close(&plan.data_set, plan.tenant_header);
+    let ledger_writer = std::mem::take(&mut *ledger_writer.lock());
+    let ledger = ledger_writer.close(&plan.data_set, plan.tenant_header);
     Ok(SendOutcome { ledger, elapsed, usage: before.zip(after) })
 }
 
 fn make_feed(
     plan: &SendPlan,
     otlp: &Arc<OtlpExporter>,
-    journal: &Arc<Mutex<LedgerWriter>>,
+    ledger_writer: &Arc<Mutex<LedgerWriter>>,
     deps: &Deps,
 ) -> WaveGenerator {
     WaveGenerator {
-        world: Arc::new(plan.data_set.world()),
+        topology: Arc::new(plan.data_set.world()),
         data_set: Arc::new(plan.data_set.clone()),
         otlp: Arc::clone(otlp),
-        journal: Arc::clone(journal),
+        ledger_writer: Arc::clone(ledger_writer),
         tasks: deps.tasks.clone(),
         clock: deps.clock.clone(),
         pace: plan.pace,
-        extent: plan.extent,
-        makers: plan.makers,
+        send_limit: plan.send_limit,
+        generators: plan.generators,
     }
 }
 
-/// Drives `sending` to its end and ticks meanwhile.
-async fn watch<T>(
+/// Drives `sending` to completion, sampling the stats every tick.
+async fn run_with_ticks<T>(
     sending: impl Future<Output = T>,
     start: Duration,
     process: Option<&ProcessMonitor>,
     stats: &RunStats,
-    journal: &Mutex<LedgerWriter>,
+    ledger_writer: &Mutex<LedgerWriter>,
     deps: &Deps,
     progress: &mut impl FnMut(&IntervalStats, u64),
 ) -> T {
@@ -174,10 +168,10 @@ async fn watch<T>(
         let wait = next.saturating_sub(deps.clock.monotonic());
         let ended = deps.clock.timeout(wait, sending.as_mut()).await;
         let now = deps.clock.monotonic();
-        // The server may be down for a while: that is what some runs are for.
+        // The server may be down for a while, because some runs kill it.
         let usage = process.and_then(|process| process.usage().ok());
         let point = stats.tick(now.saturating_sub(start), usage);
-        progress(&point, journal.lock().in_flight());
+        progress(&point, ledger_writer.lock().in_flight());
         if let Some(ended) = ended {
             return ended;
         }
@@ -192,9 +186,9 @@ fn make_probes(
     deps: &Deps,
 ) -> ReadProbes {
     let data_set = &plan.data_set;
-    let length = match plan.extent {
+    let length = match plan.send_limit {
         SendLimit::Traces => data_set.traces.saturating_mul(data_set.interval_nanos),
-        // Nobody knows how far it will come; a day is more than any server minds.
+        // The end is unknown. A day is long enough, and within the range that servers accept.
         _ => 86_400_000_000_000,
     };
     // Traces may last minutes beyond their start.
@@ -206,7 +200,7 @@ fn make_probes(
         tasks: deps.tasks.clone(),
         range: SecondsRange::around(&(data_set.base_unix_nanos..end)),
         found_within: plan.found_within,
-        wanted: Mutex::new(VecDeque::new()),
+        pending: Mutex::new(VecDeque::new()),
         in_flight: AtomicUsize::new(0),
     }
 }

@@ -1,4 +1,4 @@
-//! One sender: takes requests as they become due, and repeats each until its result is known.
+//! A sender: takes requests as they become due, and retries each until its result is known.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,29 +13,29 @@ use crate::ledger::LedgerWriter;
 use crate::measure::RunStats;
 use crate::target::{ExportOutcome, OtlpExporter};
 
-/// The first pause before an attempt is repeated; each further one is twice as long.
+/// The first backoff before a retry. It doubles each time.
 const PAUSE_MIN: Duration = Duration::from_millis(50);
 /// The longest pause.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// What senders share.
+/// The state that all senders share.
 pub(super) struct SenderContext {
     pub(super) otlp: Arc<OtlpExporter>,
-    pub(super) journal: Arc<Mutex<LedgerWriter>>,
+    pub(super) ledger_writer: Arc<Mutex<LedgerWriter>>,
     pub(super) stats: Arc<RunStats>,
     pub(super) probes: Arc<ReadProbes>,
     pub(super) batches: AsyncMutex<mpsc::Receiver<ExportBatch>>,
     pub(super) clock: Clock,
     pub(super) rng: Rng,
-    /// When the schedule began, by the clock.
+    /// The monotonic time at which the schedule began.
     pub(super) start: Duration,
-    /// How long a request is repeated before its fate is left unknown.
+    /// How long a request is retried before its result counts as unknown.
     pub(super) retry_for: Duration,
 }
 
 impl SenderContext {
-    /// Sends over connection `line` until there is nothing more to send.
-    pub(super) async fn work(&self, line: usize) {
+    /// Sends over connection `connection` until there is nothing more to send.
+    pub(super) async fn work(&self, connection: usize) {
         loop {
             let batch = self.batches.lock().await.recv().await;
             let Some(batch) = batch else { return };
@@ -47,20 +47,20 @@ impl SenderContext {
                     None => lag = now - due,
                 }
             }
-            let acked = self.deliver(line, &batch, lag).await;
-            self.journal.lock().end(batch.wave, batch.request, acked);
+            let acked = self.deliver(connection, &batch, lag).await;
+            self.ledger_writer.lock().end(batch.wave, batch.request, acked);
         }
     }
 
     /// Whether every span of the request was acknowledged in the end.
-    async fn deliver(&self, line: usize, batch: &ExportBatch, lag: Duration) -> bool {
+    async fn deliver(&self, connection: usize, batch: &ExportBatch, lag: Duration) -> bool {
         let first = self.clock.monotonic();
         let mut pause = PAUSE_MIN;
         // If an attempt failed without a response, a later refusal does not undo it. The result of
         // the request stays unknown, unless it is acknowledged.
         loop {
             let sent = self.clock.monotonic();
-            let after = match self.otlp.send(line, batch.tenant, batch.body.clone()).await {
+            let after = match self.otlp.send(connection, batch.tenant, batch.body.clone()).await {
                 ExportOutcome::Acked => {
                     let now = self.clock.monotonic();
                     self.stats.record_acked(
@@ -77,11 +77,11 @@ impl SenderContext {
                     return false;
                 }
                 ExportOutcome::Refused { reason } => {
-                    self.stats.unknown(&reason);
+                    self.stats.record_refused(&reason);
                     return false;
                 }
                 ExportOutcome::Retry { after, reason } => {
-                    self.stats.put_off(after.is_some(), &reason);
+                    self.stats.record_throttled(after.is_some(), &reason);
                     after
                 }
                 ExportOutcome::Unanswered { reason } => {
@@ -91,7 +91,7 @@ impl SenderContext {
             };
             let spent = self.clock.monotonic().saturating_sub(first);
             if spent >= self.retry_for {
-                self.stats.given_up();
+                self.stats.record_abandoned();
                 return false;
             }
             self.stats.record_retried();
@@ -100,7 +100,8 @@ impl SenderContext {
         }
     }
 
-    /// Between half of `pause` and all of it, so that senders do not come back together.
+    /// A random time between half of `pause` and all of it, so that senders do not retry in
+    /// lockstep.
     fn jittered(&self, pause: Duration) -> Duration {
         let half = pause / 2;
         let nanos = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX);

@@ -1,4 +1,4 @@
-//! OTLP over gRPC. Requests are encoded already, so the codec hands bytes through.
+//! OTLP over gRPC. Requests are already encoded, so the codec passes bytes through.
 
 use bytes::{Buf, BufMut, Bytes};
 use http::uri::PathAndQuery;
@@ -9,13 +9,13 @@ use tonic::metadata::{MetadataKey, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 
-use super::otlp::Compression;
+use super::compression::Compression;
 use super::outcome::ExportOutcome;
 use crate::error::LoadtestError;
 
 const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
 
-/// One connection.
+/// A gRPC connection to the OTLP endpoint.
 #[derive(Clone)]
 pub(super) struct GrpcConnection(tonic::client::Grpc<Channel>);
 
@@ -66,7 +66,7 @@ impl GrpcConnection {
     }
 }
 
-/// Messages as they are.
+/// A codec that leaves messages as bytes.
 struct RawCodec;
 
 impl Codec for RawCodec {

@@ -1,4 +1,4 @@
-//! A small HTTP/1.1 client with a pool of connections and bounded answers.
+//! A small HTTP/1.1 client with a connection pool and a limit on the response size.
 
 use bytes::Bytes;
 use http::{HeaderName, HeaderValue, Request, StatusCode, Uri};
@@ -9,8 +9,7 @@ use hyper_util::rt::TokioExecutor;
 
 use crate::error::LoadtestError;
 
-/// The largest answer that is read, in bytes.
-const ANSWER_BYTES_MAX: usize = 1 << 30;
+const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
 /// A client for one server.
 #[derive(Clone)]
@@ -19,7 +18,7 @@ pub(super) struct TargetHttpClient {
     base: String,
 }
 
-/// What came back.
+/// A response with its complete body.
 pub(super) struct TargetHttpResponse {
     pub(super) status: StatusCode,
     pub(super) retry_after: Option<String>,
@@ -30,13 +29,13 @@ impl TargetHttpClient {
     /// A client for `http://host:port` with an optional path.
     pub(super) fn new(base: &str) -> Result<TargetHttpClient, LoadtestError> {
         let base = base.trim_end_matches('/').to_owned();
-        let wrong = |reason: &str| {
+        let to_error = |reason: &str| {
             Err(LoadtestError::Address { address: base.clone(), reason: reason.to_owned() })
         };
         match base.parse::<Uri>() {
             Ok(uri) if uri.scheme_str() == Some("http") && uri.authority().is_some() => {}
-            Ok(_) => return wrong("use the form http://host:port"),
-            Err(error) => return wrong(&error.to_string()),
+            Ok(_) => return to_error("use the form http://host:port"),
+            Err(error) => return to_error(&error.to_string()),
         }
         let mut connector = HttpConnector::new();
         connector.set_nodelay(true);
@@ -49,7 +48,7 @@ impl TargetHttpClient {
         format!("{}{path}", self.base)
     }
 
-    /// Sends a request and reads the whole answer. An error is text for people.
+    /// Sends a request and reads the whole response. The error is a message for the report.
     pub(super) async fn send(
         &self,
         method: http::Method,
@@ -68,13 +67,13 @@ impl TargetHttpClient {
         let status = response.status();
         let retry_after = response.headers().get(http::header::RETRY_AFTER);
         let retry_after = retry_after.and_then(|value| value.to_str().ok()).map(str::to_owned);
-        let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
+        let body = Limited::new(response.into_body(), RESPONSE_BYTES_MAX).collect().await;
         let body = body.map_err(|error| error.to_string())?.to_bytes();
         Ok(TargetHttpResponse { status, retry_after, body })
     }
 }
 
-/// An error with its cause: hyper's own text alone says little.
+/// Formats an error with its causes, because hyper's own message says little.
 fn describe(error: &dyn std::error::Error) -> String {
     match error.source() {
         Some(cause) => format!("{error}: {}", describe(cause)),

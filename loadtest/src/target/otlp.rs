@@ -1,4 +1,4 @@
-//! Where spans go in, over either OTLP protocol.
+//! Exports spans over OTLP, with gRPC or HTTP.
 
 use std::io::Write;
 use std::time::Duration;
@@ -9,6 +9,7 @@ use clew_runtime::Clock;
 use flate2::write::GzEncoder;
 
 use super::RequestOptions;
+use super::compression::Compression;
 use super::grpc::GrpcConnection;
 use super::http::TargetHttpClient;
 use super::outcome::ExportOutcome;
@@ -23,22 +24,11 @@ pub enum Protocol {
     Http,
 }
 
-/// How requests are compressed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum Compression {
-    /// Not at all: the client costs least.
-    None,
-    /// gzip.
-    Gzip,
-    /// zstd.
-    Zstd,
-}
-
-/// A server's OTLP entrance, with a fixed number of connections.
+/// An OTLP client with a fixed number of connections.
 pub struct OtlpExporter {
-    lines: OtlpConnections,
+    pool: OtlpConnections,
     compression: Compression,
-    manners: RequestOptions,
+    request_options: RequestOptions,
     clock: Clock,
 }
 
@@ -48,7 +38,7 @@ enum OtlpConnections {
 }
 
 impl OtlpExporter {
-    /// The entrance at `address`, `http://host:port`; nothing is opened yet.
+    /// An exporter to `address`, `http://host:port`. Connections are opened on first use.
     ///
     /// # Errors
     /// [`LoadtestError::Address`].
@@ -57,10 +47,10 @@ impl OtlpExporter {
         protocol: Protocol,
         compression: Compression,
         connections: usize,
-        manners: RequestOptions,
+        request_options: RequestOptions,
         clock: Clock,
     ) -> Result<OtlpExporter, LoadtestError> {
-        let lines = match protocol {
+        let pool = match protocol {
             Protocol::Grpc => OtlpConnections::Grpc(
                 (0..connections)
                     .map(|_| GrpcConnection::new(address, compression))
@@ -72,13 +62,13 @@ impl OtlpExporter {
                     .collect::<Result<_, _>>()?,
             ),
         };
-        Ok(OtlpExporter { lines, compression, manners, clock })
+        Ok(OtlpExporter { pool, compression, request_options, clock })
     }
 
-    /// A request's body as [`Self::send`] wants it. Compressing is work, so it is done where
-    /// requests are made and not where they are sent.
+    /// Turns a request into the body for [`Self::send`]. Compression takes CPU time, so it happens
+    /// when requests are generated, not when they are sent.
     pub fn prepare(&self, body: Vec<u8>) -> Bytes {
-        match (&self.lines, self.compression) {
+        match (&self.pool, self.compression) {
             (OtlpConnections::Grpc(_), _) | (_, Compression::None) => Bytes::from(body),
             (_, Compression::Gzip) => {
                 let mut encoder = GzEncoder::new(Vec::new(), flate2::Compression::fast());
@@ -92,26 +82,26 @@ impl OtlpExporter {
         }
     }
 
-    /// Makes one attempt over connection `line` (any number).
-    pub async fn send(&self, line: usize, tenant: u64, body: Bytes) -> ExportOutcome {
-        let headers = self.manners.headers(tenant);
-        let timeout = self.manners.timeout;
-        let answer = match &self.lines {
-            OtlpConnections::Grpc(lines) => {
-                let send = lines[line % lines.len()].send(headers, body);
+    /// Makes one attempt. `connection` is taken modulo the number of connections.
+    pub async fn send(&self, connection: usize, tenant: u64, body: Bytes) -> ExportOutcome {
+        let headers = self.request_options.headers(tenant);
+        let timeout = self.request_options.timeout;
+        let response = match &self.pool {
+            OtlpConnections::Grpc(pool) => {
+                let send = pool[connection % pool.len()].send(headers, body);
                 self.clock.timeout(timeout, send).await
             }
-            OtlpConnections::Http(lines) => {
-                let send = self.post(&lines[line % lines.len()], headers, body);
+            OtlpConnections::Http(pool) => {
+                let send = self.post(&pool[connection % pool.len()], headers, body);
                 self.clock.timeout(timeout, send).await
             }
         };
-        answer.unwrap_or_else(|| slow(timeout))
+        response.unwrap_or_else(|| timed_out(timeout))
     }
 
     async fn post(
         &self,
-        line: &TargetHttpClient,
+        connection: &TargetHttpClient,
         headers: impl Iterator<Item = (String, String)>,
         body: Bytes,
     ) -> ExportOutcome {
@@ -124,16 +114,16 @@ impl OtlpExporter {
             },
         ];
         let headers = headers.chain(own.into_iter().flatten());
-        match line.send(http::Method::POST, "/v1/traces", headers, body).await {
-            Ok(answer) => {
-                let retry_after = answer.retry_after.as_deref();
-                ExportOutcome::from_http(answer.status.as_u16(), retry_after, &answer.body)
+        match connection.send(http::Method::POST, "/v1/traces", headers, body).await {
+            Ok(response) => {
+                let retry_after = response.retry_after.as_deref();
+                ExportOutcome::from_http(response.status.as_u16(), retry_after, &response.body)
             }
             Err(reason) => ExportOutcome::Unanswered { reason },
         }
     }
 }
 
-fn slow(timeout: Duration) -> ExportOutcome {
+fn timed_out(timeout: Duration) -> ExportOutcome {
     ExportOutcome::Unanswered { reason: format!("no response within {timeout:?}") }
 }

@@ -1,42 +1,34 @@
-//! What an answer to an OTLP export means: acknowledged, try again, or never.
+//! Classifies responses to OTLP exports: acknowledged, retryable, or failed permanently.
 
 use std::time::Duration;
 
 use clew_model::wire::{ProtobufReader, WireError};
 use tonic::Code;
 
-/// The longest pause a server can ask for.
+/// The longest retry delay that is honoured.
 const PAUSE_MAX: Duration = Duration::from_secs(60);
 
-/// The fate of one attempt.
+/// The result of one export attempt.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ExportOutcome {
-    /// Every span was taken.
+    /// Every span was accepted.
     Acked,
-    /// The request was taken, but not all of its spans.
+    /// A partial success: the server rejected some spans.
     Rejected {
-        /// How many were not.
+        /// The number of rejected spans.
         spans: u64,
-        /// What the server says.
         reason: String,
     },
-    /// Refused for now: worth repeating.
+    /// A retryable refusal.
     Retry {
-        /// The pause the server asks for.
+        /// The retry delay that the server requested.
         after: Option<Duration>,
-        /// What the server says.
         reason: String,
     },
-    /// No answer came, at all or in time: worth repeating.
-    Unanswered {
-        /// What happened.
-        reason: String,
-    },
-    /// Not worth repeating.
-    Refused {
-        /// What the server says.
-        reason: String,
-    },
+    /// No response arrived in time. Retryable.
+    Unanswered { reason: String },
+    /// A permanent refusal.
+    Refused { reason: String },
 }
 
 impl ExportOutcome {
@@ -57,29 +49,29 @@ impl ExportOutcome {
     pub(super) fn from_status(status: &tonic::Status) -> ExportOutcome {
         let reason = format!("{:?}: {}", status.code(), status.message());
         let after = retry_delay(status.details());
-        let again = match status.code() {
+        let is_retryable = match status.code() {
             Code::Cancelled
             | Code::DeadlineExceeded
             | Code::Aborted
             | Code::OutOfRange
             | Code::Unavailable
             | Code::DataLoss => true,
-            // A client must not repeat this one unless it is told when.
+            // This code is only retryable if it comes with `RetryInfo`.
             Code::ResourceExhausted => after.is_some(),
             _ => false,
         };
-        // What a broken connection looks like: no server sends a cause along.
+        // Only transport errors have a source; a status from the server has none.
         if std::error::Error::source(status).is_some() {
             return ExportOutcome::Unanswered { reason };
         }
-        if again {
+        if is_retryable {
             ExportOutcome::Retry { after, reason }
         } else {
             ExportOutcome::Refused { reason }
         }
     }
 
-    /// Reads an HTTP answer by the rules of the OTLP specification.
+    /// Reads an HTTP response by the rules of the OTLP specification.
     pub(super) fn from_http(code: u16, retry_after: Option<&str>, body: &[u8]) -> ExportOutcome {
         match code {
             200..=299 => ExportOutcome::from_response(body),
@@ -93,7 +85,7 @@ impl ExportOutcome {
     }
 }
 
-/// The readable part of a body, cut to a line's length. Errors are a `google.rpc.Status`.
+/// The printable part of a body, truncated to one line. Error bodies are a `google.rpc.Status`.
 fn printable(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
     text.chars().filter(|c| !c.is_control()).take(200).collect()
@@ -175,8 +167,8 @@ mod tests {
         let bare = tonic::Status::resource_exhausted("slow down");
         assert!(matches!(ExportOutcome::from_status(&bare), ExportOutcome::Refused { .. }));
         let details = retry_info(5, 500_000_000).into();
-        let told = tonic::Status::with_details(Code::ResourceExhausted, "slow down", details);
-        let ExportOutcome::Retry { after, .. } = ExportOutcome::from_status(&told) else {
+        let with_delay = tonic::Status::with_details(Code::ResourceExhausted, "slow down", details);
+        let ExportOutcome::Retry { after, .. } = ExportOutcome::from_status(&with_delay) else {
             panic!("refused")
         };
         assert_eq!(after, Some(Duration::from_millis(5500)));

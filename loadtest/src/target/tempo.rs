@@ -12,26 +12,25 @@ use super::RequestOptions;
 use super::http::TargetHttpClient;
 use crate::error::LoadtestError;
 
-/// How many spans per trace a search asks for.
+/// The number of spans per span set that searches request.
 pub(crate) const SPANS_PER_SET: usize = 3;
 
-/// A client of a server's queries.
+/// A client for the query API.
 #[derive(Clone)]
 pub struct TempoClient {
     client: TargetHttpClient,
-    manners: RequestOptions,
+    request_options: RequestOptions,
     clock: Clock,
 }
 
-/// An answer, whatever its status.
+/// A response with any status.
 #[derive(Debug, Clone)]
 pub struct TempoResponse {
-    /// The HTTP status.
     pub status: StatusCode,
     pub body: Bytes,
-    /// From sending to the last byte of the answer.
+    /// From sending to the last byte of the response.
     pub latency: Duration,
-    /// What was asked.
+    /// The URL of the request.
     pub uri: String,
 }
 
@@ -45,7 +44,7 @@ pub struct SecondsRange {
 }
 
 impl SecondsRange {
-    /// The whole seconds that hold `nanos`, with a second to spare at both ends.
+    /// The whole seconds that cover `nanos`, with a margin of a second at both ends.
     pub fn around(nanos: &std::ops::Range<u64>) -> SecondsRange {
         let second = 1_000_000_000;
         SecondsRange {
@@ -62,16 +61,16 @@ impl TempoClient {
     /// [`LoadtestError::Address`].
     pub fn new(
         address: &str,
-        manners: RequestOptions,
+        request_options: RequestOptions,
         clock: Clock,
     ) -> Result<TempoClient, LoadtestError> {
-        Ok(TempoClient { client: TargetHttpClient::new(address)?, manners, clock })
+        Ok(TempoClient { client: TargetHttpClient::new(address)?, request_options, clock })
     }
 
-    /// A trace by its id, as protobuf.
+    /// A trace by its ID, as protobuf.
     ///
     /// # Errors
-    /// [`LoadtestError::NoAnswer`].
+    /// [`LoadtestError::NoResponse`].
     pub async fn trace(&self, tenant: u64, id: TraceId) -> Result<TempoResponse, LoadtestError> {
         self.get(tenant, &format!("/api/v2/traces/{id}"), "application/protobuf").await
     }
@@ -79,7 +78,7 @@ impl TempoClient {
     /// A TraceQL search.
     ///
     /// # Errors
-    /// [`LoadtestError::NoAnswer`].
+    /// [`LoadtestError::NoResponse`].
     pub async fn search(
         &self,
         tenant: u64,
@@ -95,10 +94,10 @@ impl TempoClient {
         self.get(tenant, &path, "application/json").await
     }
 
-    /// The series of a metrics query with steps of so many seconds.
+    /// A TraceQL metrics query. `step` is in seconds.
     ///
     /// # Errors
-    /// [`LoadtestError::NoAnswer`].
+    /// [`LoadtestError::NoResponse`].
     pub async fn metrics(
         &self,
         tenant: u64,
@@ -116,7 +115,7 @@ impl TempoClient {
     /// A PromQL query at a time in seconds since the epoch.
     ///
     /// # Errors
-    /// [`LoadtestError::NoAnswer`].
+    /// [`LoadtestError::NoResponse`].
     pub async fn promql(
         &self,
         tenant: u64,
@@ -128,10 +127,10 @@ impl TempoClient {
         self.get(tenant, &path, "application/json").await
     }
 
-    /// Why requests were slow or failed.
+    /// A diagnosis of slow or failed requests.
     ///
     /// # Errors
-    /// [`LoadtestError::NoAnswer`].
+    /// [`LoadtestError::NoResponse`].
     pub async fn diagnose(
         &self,
         tenant: u64,
@@ -145,7 +144,7 @@ impl TempoClient {
     /// The names of attributes.
     ///
     /// # Errors
-    /// [`LoadtestError::NoAnswer`].
+    /// [`LoadtestError::NoResponse`].
     pub async fn tag_names(
         &self,
         tenant: u64,
@@ -159,7 +158,7 @@ impl TempoClient {
     /// The values of an attribute, named as in TraceQL.
     ///
     /// # Errors
-    /// [`LoadtestError::NoAnswer`].
+    /// [`LoadtestError::NoResponse`].
     pub async fn tag_values(
         &self,
         tenant: u64,
@@ -174,7 +173,7 @@ impl TempoClient {
     /// A request that is about the server, not its data, such as `/ready` or `/metrics`.
     ///
     /// # Errors
-    /// [`LoadtestError::NoAnswer`].
+    /// [`LoadtestError::NoResponse`].
     pub async fn admin(&self, method: Method, path: &str) -> Result<TempoResponse, LoadtestError> {
         self.send_query(method, 0, path, "*/*").await
     }
@@ -197,17 +196,17 @@ impl TempoClient {
     ) -> Result<TempoResponse, LoadtestError> {
         let uri = self.client.uri(path);
         let accept = ("accept".to_owned(), accept.to_owned());
-        let headers = self.manners.headers(tenant).chain([accept]);
+        let headers = self.request_options.headers(tenant).chain([accept]);
         let sent = self.clock.monotonic();
-        let answer = self.client.send(method, path, headers, Bytes::new());
-        let timeout = self.manners.timeout;
-        let answer = match self.clock.timeout(timeout, answer).await {
+        let response = self.client.send(method, path, headers, Bytes::new());
+        let timeout = self.request_options.timeout;
+        let response = match self.clock.timeout(timeout, response).await {
             None => Err(format!("no response within {timeout:?}")),
-            Some(answer) => answer,
+            Some(response) => response,
         };
-        let answer =
-            answer.map_err(|reason| LoadtestError::NoAnswer { uri: uri.clone(), reason })?;
+        let response =
+            response.map_err(|reason| LoadtestError::NoResponse { uri: uri.clone(), reason })?;
         let latency = self.clock.monotonic().saturating_sub(sent);
-        Ok(TempoResponse { status: answer.status, body: answer.body, latency, uri })
+        Ok(TempoResponse { status: response.status, body: response.body, latency, uri })
     }
 }

@@ -1,5 +1,5 @@
-//! What is written on the spans: attributes by the OpenTelemetry semantic conventions, some of
-//! them unique per span, events, links and status.
+//! Generates the content of spans: attributes by the OpenTelemetry semantic conventions, some of
+//! them unique per span, and events, links and status.
 
 use clew_model::otlp::view::{kind, status};
 use clew_model::{SpanId, TraceId};
@@ -14,26 +14,26 @@ use super::topology::{
 };
 use super::vocabulary::{ACCEPT_LANGUAGES, EXCEPTIONS, EXTERNALS, LANGUAGES, NOTES, USER_AGENTS};
 
-/// How many users there are; the first ones are the busiest.
+/// The number of users. The first ones are the busiest.
 pub(crate) const USERS: usize = 10_000;
 
-/// How many threads of an instance take turns.
+/// The size of an instance's thread pool.
 const THREADS: u64 = 4;
 /// How many connections an instance keeps open to another service.
 const CONNECTIONS: u64 = 4;
-/// The first port of the range the system gives to outgoing connections.
+/// The first ephemeral port.
 const FIRST_PORT: u64 = 32_768;
 
-/// What the spans of a trace have in common, and what its predecessors left.
+/// Generates the attributes of one trace, and holds the values that its spans share.
 pub(crate) struct AttributeGenerator<'w, 'd> {
-    pub(crate) world: &'w ServiceTopology,
+    pub(crate) topology: &'w ServiceTopology,
     pub(crate) rng: &'d mut WorkloadRng,
     trace_id: TraceId,
     user: String,
     session: String,
     client: String,
     order: String,
-    /// Names the thing the request is about in paths and queries.
+    /// The ID of the requested entity, which appears in paths and statements.
     entity: u64,
     tier: &'static str,
     /// Chooses the instances, threads and connections that serve this trace.
@@ -50,9 +50,8 @@ mod scope {
 }
 
 impl<'w, 'd> AttributeGenerator<'w, 'd> {
-    /// For the spans of one trace.
     pub(crate) fn new(
-        world: &'w ServiceTopology,
+        topology: &'w ServiceTopology,
         rng: &'d mut WorkloadRng,
         trace_id: TraceId,
     ) -> Self {
@@ -64,7 +63,7 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         let tier = *rng.pick(&["free", "plus", "business"]);
         let salt = rng.bits();
         AttributeGenerator {
-            world,
+            topology,
             rng,
             trace_id,
             user,
@@ -77,23 +76,23 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         }
     }
 
-    /// The spans for `nodes`. `elsewhere` is a sender of an earlier trace, and becomes the last one
-    /// of this trace.
-    pub(crate) fn write(
+    /// Generates the spans for `nodes`. `last_producer` is a producer span of an earlier trace, for
+    /// consumers to link to, and is updated to the last producer of this trace.
+    pub(crate) fn generate_spans(
         &mut self,
         nodes: &[PlannedSpan],
-        elsewhere: &mut Option<(TraceId, SpanId)>,
+        last_producer: &mut Option<(TraceId, SpanId)>,
     ) -> Vec<GeneratedSpan<'w>> {
         let mut spans: Vec<GeneratedSpan<'w>> = Vec::with_capacity(nodes.len());
         for node in nodes {
-            let parent = node.parent.map(|at| spans[at].span_id);
+            let parent = node.parent.map(|index| spans[index].span_id);
             let mut span = self.span(node, parent);
-            match (node.work, parent) {
-                (SpanRole::Producer, _) => *elsewhere = Some((self.trace_id, span.span_id)),
+            match (node.role, parent) {
+                (SpanRole::Producer, _) => *last_producer = Some((self.trace_id, span.span_id)),
                 (SpanRole::Consumer, Some(sender)) => {
                     let own = (self.trace_id, sender);
                     let (trace_id, span_id) =
-                        elsewhere.filter(|_| self.rng.chance(300)).unwrap_or(own);
+                        last_producer.filter(|_| self.rng.chance(300)).unwrap_or(own);
                     let attributes =
                         vec![("messaging.batch.message_count", GeneratedValue::Int(1))];
                     span.links.push(GeneratedLink { trace_id, span_id, attributes });
@@ -106,25 +105,25 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
     }
 
     fn span(&mut self, node: &PlannedSpan, parent: Option<SpanId>) -> GeneratedSpan<'w> {
-        let service = &self.world.services[node.service];
+        let service = &self.topology.services[node.service];
         let resource = service.first_resource + self.instance(node.service, service.instances);
-        let skew = self.world.resources[resource].clock_skew;
+        let skew = self.topology.resources[resource].clock_skew;
         let language = service.language * SCOPES;
         let mut attributes: Vec<GeneratedAttribute<'w>> = Vec::with_capacity(18);
-        let (name, kind, scope) = match node.work {
-            SpanRole::Server => self.server(node, service, &mut attributes),
-            SpanRole::Client => self.client(node, &mut attributes),
-            SpanRole::External => self.external(node, &mut attributes),
-            SpanRole::Database => self.database(node, service, &mut attributes),
-            SpanRole::Cache => self.cache(node, &mut attributes),
-            SpanRole::Internal => self.internal(service, &mut attributes),
-            SpanRole::Producer => self.message(service, true, &mut attributes),
+        let (name, kind, scope) = match node.role {
+            SpanRole::Server => self.describe_server(node, service, &mut attributes),
+            SpanRole::Client => self.describe_client(node, &mut attributes),
+            SpanRole::External => self.describe_external(node, &mut attributes),
+            SpanRole::Database => self.describe_database(node, service, &mut attributes),
+            SpanRole::Cache => self.describe_cache(node, &mut attributes),
+            SpanRole::Internal => self.describe_internal(service, &mut attributes),
+            SpanRole::Producer => self.describe_message(service, true, &mut attributes),
             SpanRole::Consumer => {
-                let sender = &self.world.services[node.peer];
-                self.message(sender, false, &mut attributes)
+                let sender = &self.topology.services[node.peer];
+                self.describe_message(sender, false, &mut attributes)
             }
         };
-        self.identity(node, service, &mut attributes);
+        self.add_identity(node, service, &mut attributes);
         let mut span = GeneratedSpan {
             span_id: SpanId(self.rng.id()),
             parent,
@@ -140,24 +139,24 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
             resource,
             scope: language + scope,
         };
-        self.outcome(node, service, &mut span);
+        self.set_outcome(node, service, &mut span);
         span
     }
 
-    /// Which instance of a service works on this trace.
+    /// The instance of a service that handles this trace.
     #[allow(clippy::cast_possible_truncation, reason = "a remainder of a small number")]
     fn instance(&self, service: usize, instances: usize) -> usize {
-        self.kept(service, instances as u64) as usize
+        self.sticky_choice(service, instances as u64) as usize
     }
 
-    /// A number below `count` that stays the same for a service as long as the trace lasts, as
-    /// threads and pooled connections do.
-    fn kept(&self, service: usize, count: u64) -> u64 {
+    /// A number below `count` that is constant for a service within a trace, like the choice of a
+    /// thread or a pooled connection.
+    fn sticky_choice(&self, service: usize, count: u64) -> u64 {
         let mixed = (self.salt ^ service as u64).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         (mixed >> 32) % count
     }
 
-    fn server(
+    fn describe_server(
         &mut self,
         node: &PlannedSpan,
         service: &'w SimulatedService,
@@ -166,9 +165,9 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         let route = &service.routes[node.choice];
         let rpc = service.grpc;
         if rpc {
-            self.rpc(route, node.failed, out);
+            self.add_rpc(route, node.failed, out);
         } else {
-            self.http(route, node.failed, out);
+            self.add_http(route, node.failed, out);
             out.push(("http.route", route.template.as_str().into()));
             out.push(("url.scheme", "https".into()));
             out.push(("http.response.body.size", self.size(32, 170)));
@@ -194,18 +193,18 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         (name, kind::SERVER, if rpc { scope::RPC } else { scope::SERVER })
     }
 
-    fn client(
+    fn describe_client(
         &mut self,
         node: &PlannedSpan,
         out: &mut Vec<GeneratedAttribute<'w>>,
     ) -> (&'w str, i32, usize) {
-        let world = self.world;
-        let peer = &world.services[node.peer];
+        let topology = self.topology;
+        let peer = &topology.services[node.peer];
         let route = &peer.routes[node.choice];
         if peer.grpc {
-            self.rpc(route, node.failed, out);
+            self.add_rpc(route, node.failed, out);
         } else {
-            self.http(route, node.failed, out);
+            self.add_http(route, node.failed, out);
             out.push(("network.protocol.version", "1.1".into()));
         }
         out.push(("server.address", peer.host.as_str().into()));
@@ -222,7 +221,7 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         }
     }
 
-    fn external(
+    fn describe_external(
         &mut self,
         node: &PlannedSpan,
         out: &mut Vec<GeneratedAttribute<'w>>,
@@ -241,7 +240,7 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         ("POST", kind::CLIENT, scope::CLIENT)
     }
 
-    fn database(
+    fn describe_database(
         &mut self,
         node: &PlannedSpan,
         service: &'w SimulatedService,
@@ -264,7 +263,7 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         (&statement.span_name, kind::CLIENT, scope::DATABASE)
     }
 
-    fn cache(
+    fn describe_cache(
         &mut self,
         node: &PlannedSpan,
         out: &mut Vec<GeneratedAttribute<'w>>,
@@ -284,7 +283,7 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         (operation, kind::CLIENT, scope::DATABASE)
     }
 
-    fn internal(
+    fn describe_internal(
         &mut self,
         service: &'w SimulatedService,
         out: &mut Vec<GeneratedAttribute<'w>>,
@@ -304,8 +303,8 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         (&route.rpc_method, kind::INTERNAL, scope::OWN)
     }
 
-    /// A message of the topic of `sender`, sent or worked on.
-    fn message(
+    /// Describes the producer or consumer span of a message on the topic of `sender`.
+    fn describe_message(
         &mut self,
         sender: &'w SimulatedService,
         sent: bool,
@@ -331,7 +330,7 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         (name, if sent { kind::PRODUCER } else { kind::CONSUMER }, scope::OWN)
     }
 
-    fn http(
+    fn add_http(
         &mut self,
         route: &'w ServiceRoute,
         failed: bool,
@@ -352,7 +351,7 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         out.push(("http.response.status_code", GeneratedValue::Int(code)));
     }
 
-    fn rpc(
+    fn add_rpc(
         &mut self,
         route: &'w ServiceRoute,
         failed: bool,
@@ -365,26 +364,26 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         out.push(("rpc.grpc.status_code", GeneratedValue::Int(code)));
     }
 
-    /// Who works for whom: the thread, the user behind the trace, and what is unique to the span.
-    fn identity(
+    /// Adds the thread, the user and session of the trace, and an ID that is unique to the span.
+    fn add_identity(
         &mut self,
         node: &PlannedSpan,
         service: &'w SimulatedService,
         out: &mut Vec<GeneratedAttribute<'w>>,
     ) {
-        let number = self.kept(node.service, THREADS);
+        let number = self.sticky_choice(node.service, THREADS);
         out.push(("thread.id", int(number + 20)));
         let name = format!("{}{number}", LANGUAGES[service.language].thread);
         out.push(("thread.name", name.into()));
-        if !matches!(node.work, SpanRole::Database | SpanRole::Cache) {
+        if !matches!(node.role, SpanRole::Database | SpanRole::Cache) {
             out.push(("user.id", self.user.clone().into()));
             out.push(("session.id", self.session.clone().into()));
         }
-        out.push(("request.id", self.unique()));
+        out.push(("request.id", self.unique_value()));
     }
 
-    /// Status, the exception of a failed span, and sometimes a note.
-    fn outcome(
+    /// Sets the status, and adds the exception of a failed span and an occasional other event.
+    fn set_outcome(
         &mut self,
         node: &PlannedSpan,
         service: &'w SimulatedService,
@@ -422,28 +421,30 @@ impl<'w, 'd> AttributeGenerator<'w, 'd> {
         int(self.rng.between(low, high))
     }
 
-    /// The size of a body: one of a few, as the same answer is given again and again.
+    /// A body size from a small set, because services often send the same response.
     fn size(&mut self, count: usize, step: u64) -> GeneratedValue<'w> {
         int(step * (self.rng.skewed(count) as u64 + 1))
     }
 
     /// The caller's end of a pooled connection to a service, or from it to a database.
     fn port(&self, service: usize) -> GeneratedValue<'w> {
-        int(FIRST_PORT + service as u64 % 400 * CONNECTIONS + self.kept(service, CONNECTIONS))
+        int(FIRST_PORT
+            + service as u64 % 400 * CONNECTIONS
+            + self.sticky_choice(service, CONNECTIONS))
     }
 
-    /// How many rows a statement gives: one, unless it lists.
+    /// The number of rows that a statement returns: one, unless it is a list query.
     fn rows(&mut self, statement: &Statement) -> GeneratedValue<'w> {
         int(if statement.lists { self.rng.skewed(50) as u64 } else { 1 })
     }
 
-    /// A value that hardly any other span has.
-    fn unique(&mut self) -> GeneratedValue<'w> {
+    /// A practically unique value.
+    fn unique_value(&mut self) -> GeneratedValue<'w> {
         format!("{:010x}", self.rng.below(1 << 40)).into()
     }
 
     fn address(&self, host: usize) -> GeneratedValue<'w> {
-        format!("10.3.{}.{}", host % 250, self.kept(host, 4) + 10).into()
+        format!("10.3.{}.{}", host % 250, self.sticky_choice(host, 4) + 10).into()
     }
 
     /// The path of a request, its `{id}` filled in.

@@ -35,7 +35,7 @@ fn array_len(texts: &[&str]) -> usize {
 fn put_value(out: &mut Vec<u8>, value: &GeneratedValue<'_>) {
     match value {
         GeneratedValue::Text(text) => wire::put_bytes_field(out, 1, text.as_bytes()),
-        GeneratedValue::Bool(truth) => wire::put_varint_field(out, 2, u64::from(*truth)),
+        GeneratedValue::Bool(flag) => wire::put_varint_field(out, 2, u64::from(*flag)),
         GeneratedValue::Int(number) => wire::put_varint_field(out, 3, *number as u64),
         GeneratedValue::Double(number) => wire::put_fixed64_field(out, 4, number.to_bits()),
         GeneratedValue::Texts(texts) => {

@@ -1,8 +1,7 @@
-//! Faults that a data set has for some minutes, each with a known culprit: what a diagnosis must
-//! find.
+//! Injects faults with a known culprit into a data set for some minutes, for a diagnosis to find.
 //!
-//! A trace is changed after it was made, by its own id alone, so that a data set without faults
-//! stays what it was, and one with faults can be made again.
+//! Faults modify a trace after it was generated, and depend only on its ID. So they do not affect
+//! the RNG streams, and a data set with faults can be regenerated.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -15,28 +14,28 @@ use super::TRACE_SPANS_MAX;
 use super::span::{GeneratedEvent, GeneratedSpan, GeneratedTrace, GeneratedValue};
 use super::topology::ServiceTopology;
 
-/// The version that a bad deployment brings.
+/// The `service.version` of a bad deployment.
 pub const BAD_VERSION: &str = "9.9.9";
 
 /// The tenant whose requests are slow.
 pub const SLOW_TENANT: &str = "tenant-3";
 
-/// Requests are of one of so many tenants.
+/// The number of tenants in the simulated system.
 const TENANTS: u64 = 8;
 
 /// The class of expensive requests.
 const EXPENSIVE: &str = "POST /api/export";
 
-/// How many of a thousand requests are expensive with and without the fault.
+/// The share of expensive requests with and without the fault, per mille.
 const EXPENSIVE_SHARES: (u64, u64) = (400, 20);
 
-/// What is wrong.
+/// The kinds of faults that can be injected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum FaultKind {
-    /// A service takes longer itself.
+    /// A service spends more time in its own code.
     SlowService,
-    /// Calls to a service take longer on the way, not in the service.
+    /// Calls to a service spend more time in the network.
     SlowCall,
     /// The first instance of a service takes longer.
     BadInstance,
@@ -46,7 +45,7 @@ pub enum FaultKind {
     Failing,
     /// Calls of a service fail three times before they succeed.
     RetryStorm,
-    /// Calls of a service are made for each of ten things instead of once.
+    /// Calls to a service are made ten times instead of once.
     NPlusOne,
     /// Many more of the requests are exports, which take longer.
     Mix,
@@ -54,19 +53,18 @@ pub enum FaultKind {
     SlowTenant,
 }
 
-/// Something that is wrong for a while.
+/// A fault in one service during a time range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct InjectedFault {
-    /// What.
     pub kind: FaultKind,
-    /// Whose fault it is.
+    /// The name of the culprit.
     pub service: String,
-    /// How much longer it takes.
+    /// The added latency.
     pub delay_nanos: u64,
-    /// When it begins, from the start of the data set on.
+    /// The start of the fault, relative to the start of the data set.
     pub from_nanos: u64,
-    /// How long it lasts.
+    /// The duration of the fault.
     pub for_nanos: u64,
 }
 
@@ -125,28 +123,28 @@ fn nanos(text: &str) -> Result<u64, String> {
 }
 
 impl InjectedFault {
-    /// The number of the faulty service.
-    fn service_in(&self, world: &ServiceTopology) -> Option<usize> {
-        world.services.iter().position(|service| service.name == self.service)
+    /// The index of the faulty service.
+    fn service_index(&self, topology: &ServiceTopology) -> Option<usize> {
+        topology.services.iter().position(|service| service.name == self.service)
     }
 
-    /// Whether the service is one of the world.
-    pub(super) fn fits(&self, world: &ServiceTopology) -> bool {
-        self.service_in(world).is_some()
+    /// Whether the topology has the faulty service.
+    pub(super) fn has_service_in(&self, topology: &ServiceTopology) -> bool {
+        self.service_index(topology).is_some()
     }
 
     /// Applies the fault to a trace that began `since` nanoseconds after the start of the data set.
     pub(super) fn apply<'w>(
         &self,
-        world: &'w ServiceTopology,
+        topology: &'w ServiceTopology,
         since: u64,
         trace: &mut GeneratedTrace<'w>,
     ) {
-        let Some(service) = self.service_in(world) else { return };
+        let Some(service) = self.service_index(topology) else { return };
         let is_on = since.checked_sub(self.from_nanos).is_some_and(|on| on < self.for_nanos);
-        // Any number that is the trace's own.
+        // A random number that depends only on the trace.
         let draw = u64::from_le_bytes(trace.id.0[..8].try_into().unwrap_or_default());
-        let mut traced = MutableTrace { trace, world };
+        let mut traced = MutableTrace { trace, topology };
         match self.kind {
             FaultKind::Mix => {
                 let share = if is_on { EXPENSIVE_SHARES.0 } else { EXPENSIVE_SHARES.1 };
@@ -157,89 +155,92 @@ impl InjectedFault {
             }
             FaultKind::SlowTenant => {
                 let tenant = format!("tenant-{}", draw % TENANTS);
-                for at in traced.visits(service) {
+                for index in traced.visits(service) {
                     let is_slow = is_on && tenant == SLOW_TENANT;
-                    let attributes = &mut traced.trace.spans[at].attributes;
+                    let attributes = &mut traced.trace.spans[index].attributes;
                     attributes.push(("tenant.id", GeneratedValue::from(tenant.clone())));
                     if is_slow {
-                        traced.delay(at, self.delay_nanos);
+                        traced.delay(index, self.delay_nanos);
                     }
                 }
             }
             _ if !is_on => {}
             FaultKind::SlowService => traced.delay_visits(service, self.delay_nanos, |_| true),
             FaultKind::BadInstance => {
-                let first = world.services[service].first_resource;
+                let first = topology.services[service].first_resource;
                 traced.delay_visits(service, self.delay_nanos, |span| span.resource == first);
             }
             FaultKind::BadVersion => {
-                let bad = world.resources.iter().position(|resource| {
+                let bad = topology.resources.iter().position(|resource| {
                     resource.service == service && resource.attributes.contains(&bad_version())
                 });
                 let Some(bad) = bad.filter(|_| draw.is_multiple_of(2)) else { return };
                 for span in &mut traced.trace.spans {
-                    if world.resources[span.resource].service == service {
+                    if topology.resources[span.resource].service == service {
                         span.resource = bad;
                     }
                 }
                 traced.delay_visits(service, self.delay_nanos, |_| true);
             }
             FaultKind::SlowCall => {
-                for at in traced.calls(service) {
-                    traced.delay(at, self.delay_nanos);
+                for index in traced.calls(service) {
+                    traced.delay(index, self.delay_nanos);
                 }
             }
             FaultKind::Failing => {
-                for at in traced.visits(service) {
-                    traced.fail(at);
+                for index in traced.visits(service) {
+                    traced.fail(index);
                 }
             }
             FaultKind::RetryStorm => {
-                for at in traced.calls(service) {
-                    traced.repeat(at, 3, true);
+                for index in traced.calls(service) {
+                    traced.repeat(index, 3, true);
                 }
             }
             FaultKind::NPlusOne => {
-                for at in traced.calls(service) {
-                    traced.repeat(at, 9, false);
+                for index in traced.calls(service) {
+                    traced.repeat(index, 9, false);
                 }
             }
         }
     }
 }
 
-/// What tells a bad deployment from others.
+/// The resource attribute that identifies a bad deployment.
 pub(super) fn bad_version() -> (&'static str, GeneratedValue<'static>) {
     ("service.version", BAD_VERSION.into())
 }
 
-/// A trace that is being changed.
+/// A trace that a fault is being applied to.
 struct MutableTrace<'a, 'w> {
     trace: &'a mut GeneratedTrace<'w>,
-    world: &'w ServiceTopology,
+    topology: &'w ServiceTopology,
 }
 
 impl MutableTrace<'_, '_> {
-    fn service(&self, at: usize) -> usize {
-        self.world.resources[self.trace.spans[at].resource].service
+    fn service(&self, index: usize) -> usize {
+        self.topology.resources[self.trace.spans[index].resource].service
     }
 
     /// Server spans of a service.
     fn visits(&self, service: usize) -> Vec<usize> {
-        let is_visit =
-            |at: &usize| self.trace.spans[*at].kind == kind::SERVER && self.service(*at) == service;
+        let is_visit = |index: &usize| {
+            self.trace.spans[*index].kind == kind::SERVER && self.service(*index) == service
+        };
         (0..self.trace.spans.len()).filter(is_visit).collect()
     }
 
     /// Client spans that call a service.
     fn calls(&self, service: usize) -> Vec<usize> {
-        let places = self.places();
+        let positions = self.positions();
         let visits = self.visits(service).into_iter();
-        visits.filter_map(|at| places.get(&self.trace.spans[at].parent?).copied()).collect()
+        visits
+            .filter_map(|index| positions.get(&self.trace.spans[index].parent?).copied())
+            .collect()
     }
 
-    fn places(&self) -> BTreeMap<SpanId, usize> {
-        self.trace.spans.iter().enumerate().map(|(at, span)| (span.span_id, at)).collect()
+    fn positions(&self) -> BTreeMap<SpanId, usize> {
+        self.trace.spans.iter().enumerate().map(|(index, span)| (span.span_id, index)).collect()
     }
 
     fn delay_visits(
@@ -248,34 +249,36 @@ impl MutableTrace<'_, '_> {
         nanos: u64,
         is_slow: impl Fn(&GeneratedSpan<'_>) -> bool,
     ) {
-        for at in self.visits(service) {
-            if is_slow(&self.trace.spans[at]) {
-                self.delay(at, nanos);
+        for index in self.visits(service) {
+            if is_slow(&self.trace.spans[index]) {
+                self.delay(index, nanos);
             }
         }
     }
 
-    /// Lets a span end later, and all that waits for it. What comes after it begins later.
-    fn delay(&mut self, at: usize, nanos: u64) {
-        let places = self.places();
-        let end = self.trace.spans[at].end;
+    /// Makes a span and the ancestors that wait for it end later, and shifts the spans that follow
+    /// it.
+    fn delay(&mut self, index: usize, nanos: u64) {
+        let positions = self.positions();
+        let end = self.trace.spans[index].end;
         let mut waiting = vec![false; self.trace.spans.len()];
-        let mut next = Some(at);
-        while let Some(at) = next {
-            waiting[at] = true;
+        let mut next = Some(index);
+        while let Some(index) = next {
+            waiting[index] = true;
             let parent =
-                self.trace.spans[at].parent.and_then(|parent| places.get(&parent).copied());
-            // Nobody waits for a message to be worked on.
+                self.trace.spans[index].parent.and_then(|parent| positions.get(&parent).copied());
+            // A producer does not wait for its consumer.
             next = parent.filter(|parent| self.trace.spans[*parent].kind != kind::PRODUCER);
         }
-        // What runs at the same time is not held up, nor is anything below it.
-        let above = |at: usize| {
+        // Concurrent spans and their descendants are not delayed.
+        let above = |index: usize| {
             let parent =
-                self.trace.spans[at].parent.and_then(|parent| places.get(&parent).copied());
+                self.trace.spans[index].parent.and_then(|parent| positions.get(&parent).copied());
             parent.filter(|parent| !waiting[*parent])
         };
-        let begins_later = |at: usize| {
-            let top = std::iter::successors(Some(at), |at| above(*at)).last().unwrap_or(at);
+        let begins_later = |index: usize| {
+            let top =
+                std::iter::successors(Some(index), |index| above(*index)).last().unwrap_or(index);
             self.trace.spans[top].start >= end
         };
         let later: Vec<bool> = (0..waiting.len()).map(begins_later).collect();
@@ -296,12 +299,12 @@ impl MutableTrace<'_, '_> {
         }
     }
 
-    /// Lets a span fail, and what called it.
-    fn fail(&mut self, at: usize) {
-        let places = self.places();
-        let mut next = Some(at);
-        while let Some(at) = next {
-            let span = &mut self.trace.spans[at];
+    /// Marks a span and its callers as failed.
+    fn fail(&mut self, index: usize) {
+        let positions = self.positions();
+        let mut next = Some(index);
+        while let Some(index) = next {
+            let span = &mut self.trace.spans[index];
             if span.status != status::ERROR {
                 span.status = status::ERROR;
                 span.status_message = "out of connections".into();
@@ -311,29 +314,31 @@ impl MutableTrace<'_, '_> {
                 ];
                 span.events.push(GeneratedEvent { time: span.end, name: "exception", attributes });
             }
-            let parent = span.parent.and_then(|parent| places.get(&parent).copied());
+            let parent = span.parent.and_then(|parent| positions.get(&parent).copied());
             next = parent.filter(|parent| self.trace.spans[*parent].kind != kind::PRODUCER);
         }
     }
 
-    /// Makes a call and all below it again, one after the other. With `fails` only the last one
+    /// Repeats a call with its descendants, sequentially. With `fails`, only the last attempt
     /// succeeds.
-    fn repeat(&mut self, at: usize, times: u32, fails: bool) {
-        let places = self.places();
+    fn repeat(&mut self, index: usize, times: u32, fails: bool) {
+        let positions = self.positions();
         let spans = &self.trace.spans;
-        let caller = spans[at].parent;
-        let Some(host) = caller.and_then(|caller| places.get(&caller).copied()) else { return };
-        let above = |at: usize| spans[at].parent.and_then(|parent| places.get(&parent).copied());
+        let caller = spans[index].parent;
+        let Some(host) = caller.and_then(|caller| positions.get(&caller).copied()) else { return };
+        let above =
+            |index: usize| spans[index].parent.and_then(|parent| positions.get(&parent).copied());
         let is_below = |below: &usize| {
-            std::iter::successors(Some(*below), |at| above(*at)).any(|above| above == at)
+            std::iter::successors(Some(*below), |index| above(*index)).any(|above| above == index)
         };
         let call: Vec<usize> = (0..spans.len()).filter(is_below).collect();
         if spans.len() + call.len() * times as usize > TRACE_SPANS_MAX {
             return;
         }
-        let mut copies: Vec<GeneratedSpan<'_>> = call.iter().map(|at| spans[*at].clone()).collect();
-        let length = spans[at].end - spans[at].start;
-        // Whoever makes the calls waits for all of them.
+        let mut copies: Vec<GeneratedSpan<'_>> =
+            call.iter().map(|index| spans[*index].clone()).collect();
+        let length = spans[index].end - spans[index].start;
+        // The caller waits for all attempts.
         self.delay(host, length * u64::from(times));
         for _ in 0..times {
             let again = |id: SpanId| SpanId(id.0.map(|byte| byte.rotate_left(3) ^ 0x5b));
@@ -373,7 +378,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_are_read_or_refused_with_what_is_wrong() {
+    fn faults_are_parsed_or_rejected_with_a_reason() {
         let fault: InjectedFault =
             "slow-call,service=cart,delay=90ms,from=8m,for=2m".parse().unwrap();
         assert_eq!((fault.kind, &*fault.service), (FaultKind::SlowCall, "cart"));
@@ -391,9 +396,9 @@ mod tests {
     }
 
     #[test]
-    fn a_trace_with_a_fault_is_still_a_trace() {
-        let world = data_set(1).world();
-        let service = world.services[world.services[0].callees[0]].name.clone();
+    fn faults_keep_traces_well_formed() {
+        let topology = data_set(1).world();
+        let service = topology.services[topology.services[0].callees[0]].name.clone();
         for kind in [
             "slow-service",
             "slow-call",
@@ -408,12 +413,12 @@ mod tests {
             let fault: InjectedFault = format!("{kind},service={service}").parse().unwrap();
             let healthy = data_set(640);
             let faulty = DataSet { faults: vec![fault], ..healthy.clone() };
-            let world = faulty.world();
+            let topology = faulty.world();
             let mut changed = 0;
             for number in 0..healthy.waves() {
                 let (was, is) = (
-                    TraceWave::new(&world, &healthy, number),
-                    TraceWave::new(&world, &faulty, number),
+                    TraceWave::new(&topology, &healthy, number),
+                    TraceWave::new(&topology, &faulty, number),
                 );
                 for (was, is) in was.traces.iter().zip(&is.traces) {
                     changed += usize::from(was != is);

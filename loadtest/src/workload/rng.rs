@@ -1,14 +1,13 @@
-//! Random draws that are the same for the same seed on every release: built on the raw output of
-//! ChaCha, not on the distributions of a library, whose results may change between versions.
+//! Random numbers that are the same for a seed in every release. They are built on the raw output
+//! of ChaCha, because a library's distributions may change between versions.
 
 use rand::{RngCore, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// A source of draws, one independent stream per number.
+/// A seeded RNG with independent numbered streams.
 pub struct WorkloadRng(ChaCha8Rng);
 
 impl WorkloadRng {
-    /// The draws of `stream` under `seed`.
     pub fn new(seed: u64, stream: u64) -> WorkloadRng {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         rng.set_stream(stream);
@@ -26,19 +25,19 @@ impl WorkloadRng {
         ((u128::from(self.bits()) * u128::from(bound)) >> 64) as u64
     }
 
-    /// A number from `low` to `high`, both included.
+    /// A number from `low` to `high`, inclusive.
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high.saturating_sub(low) + 1)
     }
 
-    /// A position in a list of `len` entries; zero when it is empty.
+    /// An index into a list of `len` entries; zero if it is empty.
     #[allow(clippy::cast_possible_truncation, reason = "below a usize")]
     pub fn index(&mut self, len: usize) -> usize {
         self.below(len as u64) as usize
     }
 
-    /// A position in a list of `len` entries where the first ones come up far more often: of
-    /// 10,000, the first has a share of 4.6 %, the first hundred 21 %.
+    /// An index into a list of `len` entries, skewed towards the start: of 10,000 entries, the
+    /// first has a share of 4.6 %, and the first hundred 21 %.
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -49,12 +48,12 @@ impl WorkloadRng {
         ((len as f64 * unit * unit * unit) as usize).min(len.saturating_sub(1))
     }
 
-    /// Whether something of `per_mille` thousandths happens.
+    /// True with a probability of `per_mille` / 1000.
     pub fn chance(&mut self, per_mille: u64) -> bool {
         self.below(1000) < per_mille
     }
 
-    /// One of `list`, which must not be empty.
+    /// A random element of `list`, which must not be empty.
     pub fn pick<'a, T>(&mut self, list: &'a [T]) -> &'a T {
         &list[self.index(list.len())]
     }
@@ -64,27 +63,27 @@ impl WorkloadRng {
         (self.bits() >> 11) as f64 / (1u64 << 53) as f64
     }
 
-    /// A draw of the standard normal distribution (Box and Muller's way).
+    /// A sample of the standard normal distribution, by the Box-Muller transform.
     pub fn normal(&mut self) -> f64 {
-        // One minus: the logarithm of zero is not wanted.
+        // Subtracting from one avoids the logarithm of zero.
         let radius = (-2.0 * (1.0 - self.unit()).ln()).sqrt();
         radius * (std::f64::consts::TAU * self.unit()).cos()
     }
 
-    /// `fraction` of `nanos`, both included in the range 0 to `nanos`.
+    /// Scales `nanos` by `fraction`, which is clamped to the range from 0 to 1.
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
         reason = "a product of a duration and a number from 0 to 1"
     )]
-    pub fn random_fraction(nanos: u64, fraction: f64) -> u64 {
+    pub fn scale_nanos(nanos: u64, fraction: f64) -> u64 {
         (nanos as f64 * fraction.clamp(0.0, 1.0)) as u64
     }
 
     /// Puts the entries in random order.
     pub fn shuffle<T>(&mut self, list: &mut [T]) {
-        for at in (1..list.len()).rev() {
-            list.swap(at, self.index(at + 1));
+        for index in (1..list.len()).rev() {
+            list.swap(index, self.index(index + 1));
         }
     }
 

@@ -1,55 +1,54 @@
-//! The shape of one trace: which spans there are, who caused whom, when they ran and what failed.
-//! What is written on the spans is decided in `attributes`.
+//! Generates the shape of a trace: its spans with their parents, times and failures. Their content
+//! is added by `attributes`.
 
 use super::rng::WorkloadRng;
 use super::topology::ServiceTopology;
 
 /// The most spans of a trace.
 pub const TRACE_SPANS_MAX: usize = 2000;
-/// How deep calls go.
+/// The maximum depth of the span tree.
 const DEPTH_MAX: u8 = 14;
-/// Of sizes below this many spans one half, above the other.
+/// The median number of spans per trace.
 const SIZE_MEDIAN: f64 = 8.0;
 /// Standard deviation of the logarithm of sizes; gives a mean of 20 for a median of 8.
 const SIZE_SPREAD: f64 = 1.354;
 
-/// What a span stands for.
+/// The operation that a span represents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum SpanRole {
-    /// A service answers a call.
+    /// A service handles a call.
     Server,
     /// A service calls another one.
     Client,
-    /// A service calls somebody who is not traced.
+    /// A service calls an uninstrumented one.
     External,
     /// A statement sent to a database.
     Database,
-    /// A look-up in a cache.
+    /// A lookup in a cache.
     Cache,
-    /// A function worth a span.
+    /// An instrumented function.
     Internal,
     /// A message is sent.
     Producer,
-    /// A message is worked on.
+    /// A message is processed.
     Consumer,
 }
 
 impl SpanRole {
-    /// Whether it can cause other spans.
-    const fn hosts(self) -> bool {
+    const fn can_have_children(self) -> bool {
         matches!(self, SpanRole::Server | SpanRole::Internal | SpanRole::Consumer)
     }
 }
 
-/// A span to be.
+/// A span without its attributes.
 #[derive(Debug, Clone)]
 pub(crate) struct PlannedSpan {
-    pub(crate) work: SpanRole,
-    /// Position of its cause in the list; none for the root.
+    pub(crate) role: SpanRole,
+    /// The index of its parent; `None` for the root.
     pub(crate) parent: Option<usize>,
-    /// Who reports it.
+    /// The index of the service that reports it.
     pub(crate) service: usize,
-    /// The other side of a call or message; itself otherwise.
+    /// The service on the other side of a call or message; otherwise equal to `service`.
     pub(crate) peer: usize,
     /// Which route of the called service, or which statement.
     pub(crate) choice: usize,
@@ -74,26 +73,26 @@ pub(crate) fn draw_size(rng: &mut WorkloadRng) -> usize {
 
 /// A trace of `size` spans whose root starts at `start`, parents before children.
 pub(crate) fn draw(
-    world: &ServiceTopology,
+    topology: &ServiceTopology,
     rng: &mut WorkloadRng,
     size: usize,
     start: u64,
 ) -> Vec<PlannedSpan> {
     let mut shape =
-        TraceShapeBuilder { world, rng, nodes: Vec::with_capacity(size), hosts: Vec::new() };
-    shape.root(start, size);
+        TraceShapeBuilder { topology, rng, nodes: Vec::with_capacity(size), hosts: Vec::new() };
+    shape.add_root(start, size);
     while shape.nodes.len() < size {
         shape.grow(size - shape.nodes.len());
     }
-    shape.fail();
+    shape.add_failures();
     shape.nodes
 }
 
 struct TraceShapeBuilder<'a> {
-    world: &'a ServiceTopology,
+    topology: &'a ServiceTopology,
     rng: &'a mut WorkloadRng,
     nodes: Vec<PlannedSpan>,
-    /// Positions of the spans that may cause others.
+    /// Indexes of the spans that can have children.
     hosts: Vec<usize>,
 }
 
@@ -103,14 +102,14 @@ impl TraceShapeBuilder<'_> {
         clippy::cast_sign_loss,
         reason = "seconds in nanoseconds"
     )]
-    fn root(&mut self, start: u64, size: usize) {
-        let entries = &self.world.entries;
+    fn add_root(&mut self, start: u64, size: usize) {
+        let entries = &self.topology.entries;
         let service = entries[self.rng.skewed(entries.len())];
-        let choice = self.rng.skewed(self.world.services[service].routes.len());
+        let choice = self.rng.skewed(self.topology.services[service].routes.len());
         let millis = 40.0 * (0.9 * self.rng.normal()).exp() * (1.0 + size as f64 / 40.0);
         let duration = (millis.clamp(0.2, 120_000.0) * 1e6) as u64;
         self.nodes.push(PlannedSpan {
-            work: SpanRole::Server,
+            role: SpanRole::Server,
             parent: None,
             service,
             peer: service,
@@ -123,56 +122,57 @@ impl TraceShapeBuilder<'_> {
         self.hosts.push(0);
     }
 
-    /// Adds one span, two that belong together, or a run of like ones.
-    fn grow(&mut self, room: usize) {
+    /// Adds one span, a client/server or producer/consumer pair, or a series of database queries.
+    fn grow(&mut self, spans_left: usize) {
         let host = self.hosts[self.rng.index(self.hosts.len())];
-        let service = &self.world.services[self.nodes[host].service];
+        let service = &self.topology.services[self.nodes[host].service];
         let deep = self.nodes[host].depth >= DEPTH_MAX;
         match self.rng.below(100) {
-            0..45 if room >= 2 && !deep && !service.callees.is_empty() => self.call(host),
-            45..70 if service.database.is_some() => self.query(host, room),
-            70..78 if service.cache => self.leaf(host, SpanRole::Cache, 0),
-            78..84 if room >= 2 && !deep && service.topic.is_some() => self.publish(host),
-            84..86 => self.leaf(host, SpanRole::External, 0),
-            _ if room > 40 && service.database.is_some() => self.query(host, room),
-            _ if deep => self.leaf(host, SpanRole::External, 0),
-            _ => self.leaf(host, SpanRole::Internal, 0),
+            0..45 if spans_left >= 2 && !deep && !service.callees.is_empty() => self.add_call(host),
+            45..70 if service.database.is_some() => self.add_query(host, spans_left),
+            70..78 if service.cache => self.add_child(host, SpanRole::Cache, 0),
+            78..84 if spans_left >= 2 && !deep && service.topic.is_some() => self.add_message(host),
+            84..86 => self.add_child(host, SpanRole::External, 0),
+            _ if spans_left > 40 && service.database.is_some() => self.add_query(host, spans_left),
+            _ if deep => self.add_child(host, SpanRole::External, 0),
+            _ => self.add_child(host, SpanRole::Internal, 0),
         }
     }
 
-    /// A call and its answer: a client and a server span.
-    fn call(&mut self, host: usize) {
-        let callees = &self.world.services[self.nodes[host].service].callees;
+    /// Adds a client span and its server span.
+    fn add_call(&mut self, host: usize) {
+        let callees = &self.topology.services[self.nodes[host].service].callees;
         let peer = callees[self.rng.skewed(callees.len())];
-        let choice = self.rng.skewed(self.world.services[peer].routes.len());
-        self.leaf(host, SpanRole::Client, choice);
+        let choice = self.rng.skewed(self.topology.services[peer].routes.len());
+        self.add_child(host, SpanRole::Client, choice);
         let client = self.nodes.len() - 1;
         self.nodes[client].peer = peer;
         let caller = self.nodes[client].clone();
-        let way = WorkloadRng::random_fraction(caller.end - caller.start, self.rng.unit() * 0.1);
+        let network_time =
+            WorkloadRng::scale_nanos(caller.end - caller.start, self.rng.unit() * 0.1);
         self.push(PlannedSpan {
-            work: SpanRole::Server,
+            role: SpanRole::Server,
             parent: Some(client),
             service: peer,
             peer: caller.service,
-            start: caller.start + way,
-            end: caller.end - way,
+            start: caller.start + network_time,
+            end: caller.end - network_time,
             ..caller
         });
     }
 
-    /// A message and the work it causes, which may outlast the sender.
-    fn publish(&mut self, host: usize) {
+    /// Adds a producer span and its consumer span, which may outlast the producer's parent.
+    fn add_message(&mut self, host: usize) {
         let service = self.nodes[host].service;
-        let Some(topic) = &self.world.services[service].topic else { return };
-        self.leaf(host, SpanRole::Producer, 0);
+        let Some(topic) = &self.topology.services[service].topic else { return };
+        self.add_child(host, SpanRole::Producer, 0);
         let producer = self.nodes.len() - 1;
         self.nodes[producer].peer = topic.consumer;
         let sender = self.nodes[producer].clone();
         let start = sender.end + self.rng.between(200_000, 80_000_000);
         let end = start + self.rng.between(500_000, 150_000_000);
         self.push(PlannedSpan {
-            work: SpanRole::Consumer,
+            role: SpanRole::Consumer,
             parent: Some(producer),
             service: topic.consumer,
             peer: service,
@@ -182,26 +182,27 @@ impl TraceShapeBuilder<'_> {
         });
     }
 
-    /// A statement; in large traces often the same one for every row of a list.
-    fn query(&mut self, host: usize, room: usize) {
-        let service = &self.world.services[self.nodes[host].service];
+    /// Adds a database query. In large traces it is often repeated, as in an N+1 pattern.
+    fn add_query(&mut self, host: usize, spans_left: usize) {
+        let service = &self.topology.services[self.nodes[host].service];
         let Some(database) = &service.database else { return };
         let choice = self.rng.skewed(database.statements.len());
-        let runs = if room > 40 && self.rng.chance(400) { self.rng.between(5, 30) } else { 1 };
+        let runs =
+            if spans_left > 40 && self.rng.chance(400) { self.rng.between(5, 30) } else { 1 };
         for _ in 0..runs {
-            self.leaf(host, SpanRole::Database, choice);
+            self.add_child(host, SpanRole::Database, choice);
         }
     }
 
-    /// A span within the time of `host`.
-    fn leaf(&mut self, host: usize, work: SpanRole, choice: usize) {
+    /// Adds a child span within the time range of `host`.
+    fn add_child(&mut self, host: usize, role: SpanRole, choice: usize) {
         let parent = &self.nodes[host];
         let duration = parent.end - parent.start;
-        let offset = WorkloadRng::random_fraction(duration, self.rng.unit() * 0.7);
+        let offset = WorkloadRng::scale_nanos(duration, self.rng.unit() * 0.7);
         let unit = self.rng.unit();
-        let length = WorkloadRng::random_fraction(duration - offset, 0.02 + 0.95 * unit * unit);
+        let length = WorkloadRng::scale_nanos(duration - offset, 0.02 + 0.95 * unit * unit);
         let node = PlannedSpan {
-            work,
+            role,
             parent: Some(host),
             service: parent.service,
             peer: parent.service,
@@ -215,21 +216,21 @@ impl TraceShapeBuilder<'_> {
     }
 
     fn push(&mut self, node: PlannedSpan) {
-        if node.work.hosts() {
+        if node.role.can_have_children() {
             self.hosts.push(self.nodes.len());
         }
         self.nodes.push(node);
     }
 
-    /// Lets some spans fail, and what failed make its cause fail.
-    fn fail(&mut self) {
-        for at in (0..self.nodes.len()).rev() {
+    /// Marks random spans as failed, and propagates failures to their parents.
+    fn add_failures(&mut self) {
+        for index in (0..self.nodes.len()).rev() {
             let own = self.rng.chance(5);
-            let node = &mut self.nodes[at];
+            let node = &mut self.nodes[index];
             node.failed |= own;
-            let (failed, work) = (node.failed, node.work);
+            let (failed, role) = (node.failed, node.role);
             let Some(parent) = node.parent.filter(|_| failed) else { continue };
-            let spreads = match work {
+            let spreads = match role {
                 SpanRole::Consumer => false,
                 SpanRole::Server => true,
                 _ => self.rng.chance(950),
@@ -245,18 +246,18 @@ mod tests {
 
     #[test]
     fn children_follow_their_parents_and_sizes_are_exact() {
-        let world = ServiceTopology::new(3, 20);
+        let topology = ServiceTopology::new(3, 20);
         let mut rng = WorkloadRng::new(3, 0);
         for size in [1, 2, 3, 8, 50, 2000] {
-            let nodes = draw(&world, &mut rng, size, 1_000_000_000);
+            let nodes = draw(&topology, &mut rng, size, 1_000_000_000);
             assert_eq!(nodes.len(), size);
-            for (at, node) in nodes.iter().enumerate() {
+            for (index, node) in nodes.iter().enumerate() {
                 assert!(node.end >= node.start);
-                assert_eq!(node.parent.is_none(), at == 0);
-                assert!(node.parent.is_none_or(|parent| parent < at));
-                if node.work == SpanRole::Server && at > 0 {
+                assert_eq!(node.parent.is_none(), index == 0);
+                assert!(node.parent.is_none_or(|parent| parent < index));
+                if node.role == SpanRole::Server && index > 0 {
                     let client = &nodes[node.parent.unwrap()];
-                    assert_eq!(client.work, SpanRole::Client);
+                    assert_eq!(client.role, SpanRole::Client);
                     assert_eq!((client.peer, node.peer), (node.service, client.service));
                     assert!(node.start >= client.start && node.end <= client.end);
                 }

@@ -1,4 +1,4 @@
-//! A span as the generator thinks of it, before it becomes bytes.
+//! Generated spans and traces, before they are encoded.
 
 use std::borrow::Cow;
 
@@ -11,9 +11,8 @@ pub enum GeneratedValue<'w> {
     /// A 64-bit integer.
     Int(i64),
     Double(f64),
-    /// True or false.
     Bool(bool),
-    /// A list of texts.
+    /// An array of strings.
     Texts(&'static [&'static str]),
 }
 
@@ -36,15 +35,15 @@ impl From<i64> for GeneratedValue<'_> {
 }
 
 impl From<bool> for GeneratedValue<'_> {
-    fn from(truth: bool) -> Self {
-        GeneratedValue::Bool(truth)
+    fn from(flag: bool) -> Self {
+        GeneratedValue::Bool(flag)
     }
 }
 
 /// A key and its value.
 pub type GeneratedAttribute<'w> = (&'static str, GeneratedValue<'w>);
 
-/// Something that happened during a span.
+/// A span event.
 #[derive(Debug, Clone, PartialEq)]
 pub struct GeneratedEvent<'w> {
     /// When, in nanoseconds since the epoch.
@@ -53,22 +52,19 @@ pub struct GeneratedEvent<'w> {
     pub attributes: Vec<GeneratedAttribute<'w>>,
 }
 
-/// A pointer to a span of another trace, or of the same one.
+/// A link to a span of the same or another trace.
 #[derive(Debug, Clone, PartialEq)]
 pub struct GeneratedLink<'w> {
-    /// The trace pointed to.
     pub trace_id: TraceId,
-    /// The span pointed to.
     pub span_id: SpanId,
     pub attributes: Vec<GeneratedAttribute<'w>>,
 }
 
-/// One span. Names borrow from the world it was made in.
+/// A span. Its strings borrow from the topology.
 #[derive(Debug, Clone, PartialEq)]
 pub struct GeneratedSpan<'w> {
-    /// Its identifier, unique in the trace.
     pub span_id: SpanId,
-    /// The span that caused it; none for the root.
+    /// `None` for the root.
     pub parent: Option<SpanId>,
     pub name: Cow<'w, str>,
     /// Kind, as OTLP numbers it.
@@ -84,9 +80,9 @@ pub struct GeneratedSpan<'w> {
     pub status: i32,
     /// Status message; empty when there is none.
     pub status_message: Cow<'w, str>,
-    /// Which of the world's resources reported it.
+    /// The index of its resource in the topology.
     pub resource: usize,
-    /// Which of the world's instrumentation scopes made it.
+    /// The index of its instrumentation scope in the topology.
     pub scope: usize,
 }
 
@@ -108,7 +104,6 @@ pub fn find<'a, 'w>(
 /// A whole trace.
 #[derive(Debug, Clone, PartialEq)]
 pub struct GeneratedTrace<'w> {
-    /// Its identifier.
     pub id: TraceId,
     /// Its spans, the root first and parents before their children.
     pub spans: Vec<GeneratedSpan<'w>>,

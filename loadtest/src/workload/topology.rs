@@ -1,5 +1,5 @@
-//! The imagined system that is traced: services with their routes, databases and instances, and
-//! who calls whom. It depends on the seed and the number of services only.
+//! The simulated system: services with their routes, databases and instances, and the call graph.
+//! It depends only on the seed and the number of services.
 
 use clew_model::wire;
 
@@ -8,8 +8,8 @@ use super::rng::WorkloadRng;
 use super::span::{GeneratedAttribute, GeneratedValue};
 use super::vocabulary::{LANGUAGES, NAMESPACES, NOUNS, REGIONS, ROLES, ZONES};
 
-/// The stream of dice that makes the world; waves use the streams from zero on.
-const WORLD_STREAM: u64 = u64::MAX;
+/// The RNG stream of the topology. Waves use the streams from zero upwards.
+const TOPOLOGY_STREAM: u64 = u64::MAX;
 
 /// A system of services.
 #[derive(Debug)]
@@ -26,7 +26,7 @@ pub struct ServiceTopology {
 pub struct SimulatedService {
     /// `service.name`.
     pub name: String,
-    /// Where others reach it.
+    /// Its host name.
     pub host: String,
     /// Which of [`LANGUAGES`] it is written in.
     pub language: usize,
@@ -36,7 +36,7 @@ pub struct SimulatedService {
     pub first_resource: usize,
     /// How many instances it has.
     pub instances: usize,
-    /// What can be asked of it; never empty.
+    /// Its operations; never empty.
     pub routes: Vec<ServiceRoute>,
     /// Positions of the services it calls.
     pub callees: Vec<usize>,
@@ -44,7 +44,7 @@ pub struct SimulatedService {
     pub database: Option<Database>,
     /// Whether it uses a cache.
     pub cache: bool,
-    /// What it publishes to, if anything.
+    /// The topic that it publishes to, if any.
     pub topic: Option<Topic>,
 }
 
@@ -67,7 +67,7 @@ pub struct ServiceRoute {
     pub rpc_name: String,
 }
 
-/// A database with what is asked of it.
+/// A database and the statements that it receives.
 #[derive(Debug)]
 pub struct Database {
     /// `db.system`.
@@ -76,7 +76,7 @@ pub struct Database {
     pub name: String,
     pub host: String,
     pub port: i64,
-    /// What is sent to it; never empty.
+    /// Never empty.
     pub statements: Vec<Statement>,
 }
 
@@ -89,9 +89,9 @@ pub struct Statement {
     pub table: String,
     /// The text with placeholders.
     pub text: String,
-    /// Whether it gives a list rather than one row.
+    /// Whether it returns many rows rather than one.
     pub lists: bool,
-    /// Operation and place: the name of the span.
+    /// The operation, database and table.
     pub span_name: String,
 }
 
@@ -107,7 +107,7 @@ pub struct Topic {
     pub consumer: usize,
 }
 
-/// What describes one instance of a service.
+/// The resource of one instance of a service.
 #[derive(Debug)]
 pub struct InstanceResource {
     /// Position of the service.
@@ -120,28 +120,28 @@ pub struct InstanceResource {
 }
 
 impl ServiceTopology {
-    /// The world of `services` services (at least 2) under `seed`.
+    /// Generates a topology with `services` services, at least 2.
     pub fn new(seed: u64, services: usize) -> ServiceTopology {
         let services = services.max(2);
-        let mut rng = WorkloadRng::new(seed, WORLD_STREAM);
-        let mut world =
+        let mut rng = WorkloadRng::new(seed, TOPOLOGY_STREAM);
+        let mut topology =
             ServiceTopology { services: Vec::new(), resources: Vec::new(), entries: Vec::new() };
-        for at in 0..services {
-            let service = make_service(&mut rng, at, services, world.resources.len());
+        for index in 0..services {
+            let service = make_service(&mut rng, index, services, topology.resources.len());
             for instance in 0..service.instances {
-                let resource = make_resource(&mut rng, &service, at, instance);
-                world.resources.push(resource);
+                let resource = make_resource(&mut rng, &service, index, instance);
+                topology.resources.push(resource);
             }
-            world.services.push(service);
+            topology.services.push(service);
         }
-        world.entries = (0..(services / 10).max(2)).collect();
-        world
+        topology.entries = (0..(services / 10).max(2)).collect();
+        topology
     }
 
     /// Adds an instance of a service that differs from the first one by an attribute of its
     /// resource.
     pub(super) fn deploy(&mut self, service: &str, (key, value): GeneratedAttribute<'static>) {
-        let Some(service) = self.services.iter().find(|known| known.name == service) else {
+        let Some(service) = self.services.iter().find(|candidate| candidate.name == service) else {
             return;
         };
         let first = &self.resources[service.first_resource];
@@ -175,24 +175,24 @@ pub(crate) const SCOPES: usize = 5;
 
 fn make_service(
     rng: &mut WorkloadRng,
-    at: usize,
+    index: usize,
     count: usize,
     first_resource: usize,
 ) -> SimulatedService {
-    let noun = NOUNS[at % NOUNS.len()];
-    let generation = at / NOUNS.len();
+    let noun = NOUNS[index % NOUNS.len()];
+    let generation = index / NOUNS.len();
     let name = match generation {
         0 => noun.to_owned(),
         1..=10 => format!("{noun}-{}", ROLES[generation - 1]),
         _ => format!("{noun}-{}-{}", ROLES[generation % ROLES.len()], generation / ROLES.len()),
     };
-    let namespace = NAMESPACES[at % NAMESPACES.len()];
+    let namespace = NAMESPACES[index % NAMESPACES.len()];
     let language = rng.index(LANGUAGES.len());
-    // The last third calls nobody: databases and caches are below it.
-    let callees = if at < count * 2 / 3 { make_callees(rng, at, count) } else { Vec::new() };
+    // The last third of the services only call databases and caches.
+    let callees = if index < count * 2 / 3 { make_callees(rng, index, count) } else { Vec::new() };
     let database = rng.chance(750).then(|| make_database(rng, noun, namespace));
-    let consumer = at + 1 + rng.index((count - at).saturating_sub(1).max(1));
-    let topic = (at + 1 < count && rng.chance(350)).then(|| {
+    let consumer = index + 1 + rng.index((count - index).saturating_sub(1).max(1));
+    let topic = (index + 1 < count && rng.chance(350)).then(|| {
         let topic = format!("{noun}.{}", rng.pick(&["created", "changed", "requested"]));
         Topic {
             publish_name: format!("publish {topic}"),
@@ -204,11 +204,11 @@ fn make_service(
     SimulatedService {
         host: format!("{name}.{namespace}.svc"),
         language,
-        // Entries are reached from browsers.
-        grpc: at > 1 && rng.chance(300),
+        // Entry services are called by browsers, so they use HTTP.
+        grpc: index > 1 && rng.chance(300),
         first_resource,
         instances: rng.index(2) + 1,
-        routes: make_routes(rng, at, LANGUAGES[language].package),
+        routes: make_routes(rng, index, LANGUAGES[language].package),
         callees,
         database,
         cache: rng.chance(400),
@@ -217,16 +217,16 @@ fn make_service(
     }
 }
 
-fn make_callees(rng: &mut WorkloadRng, at: usize, count: usize) -> Vec<usize> {
-    let below = count - at - 1;
+fn make_callees(rng: &mut WorkloadRng, index: usize, count: usize) -> Vec<usize> {
+    let below = count - index - 1;
     let mut callees: Vec<usize> =
-        (0..rng.between(2, 5)).map(|_| at + 1 + rng.skewed(below)).collect();
+        (0..rng.between(2, 5)).map(|_| index + 1 + rng.skewed(below)).collect();
     callees.sort_unstable();
     callees.dedup();
     callees
 }
 
-fn make_routes(rng: &mut WorkloadRng, at: usize, package: &str) -> Vec<ServiceRoute> {
+fn make_routes(rng: &mut WorkloadRng, index: usize, package: &str) -> Vec<ServiceRoute> {
     const SHAPES: [(&str, &str, &str); 10] = [
         ("GET", "", "List"),
         ("POST", "", "Create"),
@@ -239,7 +239,7 @@ fn make_routes(rng: &mut WorkloadRng, at: usize, package: &str) -> Vec<ServiceRo
         ("PATCH", "/{id}/status", "SetStatus"),
         ("GET", "/{id}/history", "History"),
     ];
-    let noun = NOUNS[at % NOUNS.len()];
+    let noun = NOUNS[index % NOUNS.len()];
     let version = rng.between(1, 3);
     let mut title = noun.to_owned();
     title[..1].make_ascii_uppercase();
@@ -302,7 +302,7 @@ fn make_database(rng: &mut WorkloadRng, noun: &str, namespace: &str) -> Database
 fn make_resource(
     rng: &mut WorkloadRng,
     service: &SimulatedService,
-    at: usize,
+    index: usize,
     instance: usize,
 ) -> InstanceResource {
     let language = &LANGUAGES[service.language];
@@ -311,8 +311,8 @@ fn make_resource(
     let node = rng.below(64);
     let mut attributes: Vec<GeneratedAttribute<'static>> = vec![
         ("service.name", service.name.clone().into()),
-        ("service.namespace", NAMESPACES[at % NAMESPACES.len()].into()),
-        ("service.version", format!("{}.{}.{}", at % 4 + 1, at % 17, instance / 2).into()),
+        ("service.namespace", NAMESPACES[index % NAMESPACES.len()].into()),
+        ("service.version", format!("{}.{}.{}", index % 4 + 1, index % 17, instance / 2).into()),
         ("service.instance.id", uuid(rng).into()),
         ("deployment.environment.name", "production".into()),
         ("k8s.pod.name", format!("{}-{suffix:05x}-{instance}", service.name).into()),
@@ -323,11 +323,11 @@ fn make_resource(
         ("telemetry.sdk.version", language.sdk_version.into()),
         ("cloud.region", region.into()),
     ];
-    if at.is_multiple_of(3) {
+    if index.is_multiple_of(3) {
         let zone = format!("{region}{}", rng.pick(&ZONES));
         attributes.push(("cloud.availability_zone", GeneratedValue::from(zone)));
     }
-    if at.is_multiple_of(4) {
+    if index.is_multiple_of(4) {
         #[allow(clippy::cast_possible_wrap, reason = "a small number")]
         attributes.push(("process.pid", GeneratedValue::Int(rng.between(1, 40_000) as i64)));
     }
@@ -336,7 +336,7 @@ fn make_resource(
     #[allow(clippy::cast_possible_wrap, reason = "at most ten million")]
     let off = rng.below(10_000_001) as i64 - 5_000_000;
     let clock_skew = if rng.chance(100) { off } else { 0 };
-    InstanceResource { service: at, attributes, bytes, clock_skew }
+    InstanceResource { service: index, attributes, bytes, clock_skew }
 }
 
 /// The encoded `Resource` with these attributes.
@@ -377,7 +377,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_world_is_fixed_by_its_seed() {
+    fn a_topology_is_determined_by_its_seed() {
         let print = |seed| format!("{:?}", ServiceTopology::new(seed, 50));
         assert_eq!(print(1), print(1));
         assert_ne!(print(1), print(2));
@@ -386,24 +386,24 @@ mod tests {
     #[test]
     fn calls_go_down_only_and_names_are_unique() {
         for count in [10, 20, 333, 2000] {
-            let world = ServiceTopology::new(5, count);
-            let names: BTreeSet<_> = world.services.iter().map(|s| &s.name).collect();
+            let topology = ServiceTopology::new(5, count);
+            let names: BTreeSet<_> = topology.services.iter().map(|s| &s.name).collect();
             assert_eq!(names.len(), count);
-            for (at, service) in world.services.iter().enumerate() {
-                assert!(service.callees.iter().all(|&to| to > at && to < count));
-                assert!(service.topic.as_ref().is_none_or(|t| t.consumer > at));
+            for (index, service) in topology.services.iter().enumerate() {
+                assert!(service.callees.iter().all(|&to| to > index && to < count));
+                assert!(service.topic.as_ref().is_none_or(|t| t.consumer > index));
                 assert!(service.topic.as_ref().is_none_or(|t| t.consumer < count));
                 let instances = service.first_resource..service.first_resource + service.instances;
-                assert!(instances.into_iter().all(|r| world.resources[r].service == at));
+                assert!(instances.into_iter().all(|r| topology.resources[r].service == index));
             }
         }
     }
 
     #[test]
     fn resources_have_about_twelve_attributes() {
-        let world = ServiceTopology::new(5, 20);
-        let total: usize = world.resources.iter().map(|r| r.attributes.len()).sum();
-        let mean = total as f64 / world.resources.len() as f64;
+        let topology = ServiceTopology::new(5, 20);
+        let total: usize = topology.resources.iter().map(|r| r.attributes.len()).sum();
+        let mean = total as f64 / topology.resources.len() as f64;
         assert!((12.0..13.0).contains(&mean), "{mean}");
     }
 }

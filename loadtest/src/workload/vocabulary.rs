@@ -66,13 +66,13 @@ pub(crate) const REGIONS: [&str; 3] = ["eu-central-1", "us-east-1", "ap-southeas
 /// Availability zones of a region.
 pub(crate) const ZONES: [&str; 3] = ["a", "b", "c"];
 
-/// What a language calls itself, its SDK version and its runtime's thread names.
+/// A programming language with its SDK version, thread names and instrumentation scopes.
 pub(crate) struct SdkLanguage {
     pub(crate) name: &'static str,
     pub(crate) sdk_version: &'static str,
     pub(crate) thread: &'static str,
     pub(crate) package: &'static str,
-    /// Of HTTP server, HTTP client, RPC, database and own code.
+    /// Names and versions for HTTP server, HTTP client, RPC, database and application code.
     pub(crate) scopes: [(&'static str, &'static str); 5],
 }
 
@@ -149,7 +149,7 @@ pub(crate) const USER_AGENTS: [&str; 6] = [
 pub(crate) const ACCEPT_LANGUAGES: [&[&str]; 3] =
     [&["en-US", "en"], &["de-AT", "de", "en"], &["fr"]];
 
-/// Exception types, with what they say.
+/// Exception types with their messages.
 pub(crate) const EXCEPTIONS: [(&str, &str); 6] = [
     ("java.net.SocketTimeoutException", "read timed out after 2000 ms"),
     ("java.lang.IllegalStateException", "cart is already checked out"),
@@ -159,7 +159,7 @@ pub(crate) const EXCEPTIONS: [(&str, &str); 6] = [
     ("*errors.errorString", "context deadline exceeded"),
 ];
 
-/// Things worth noting during a span.
+/// Names of span events other than exceptions.
 pub(crate) const NOTES: [&str; 4] =
     ["cache.miss", "retry.scheduled", "feature_flag.evaluation", "lock.acquired"];
 

@@ -1,7 +1,7 @@
 //! A wave: the traces that are in flight together, and the requests that carry their spans.
 //!
-//! A wave is a function of the data set and its number alone, so nothing that was sent needs to be
-//! kept: the ledger remembers which waves were acknowledged, and the checker makes them again.
+//! A wave is a function of the data set and its number alone, so nothing that was sent has to be
+//! kept: the ledger records which waves were acknowledged, and verification regenerates them.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +20,8 @@ const REQUEST_SPANS_MEAN: usize = 345;
 pub const REQUEST_SPANS_MIN: usize = 200;
 /// The most spans of a request.
 pub const REQUEST_SPANS_MAX: usize = 500;
-/// Every so many traces, one starts in the same nanosecond as the one before it, so that the order
-/// of equals shows.
+/// One in this many traces starts in the same nanosecond as the previous one, to test how ties are
+/// ordered.
 const TIE_EVERY: u64 = 101;
 
 /// Traces in flight together.
@@ -34,10 +34,10 @@ pub struct TraceWave<'w> {
 }
 
 impl<'w> TraceWave<'w> {
-    /// Makes wave `number` of `data_set`.
-    pub fn new(world: &'w ServiceTopology, data_set: &DataSet, number: u64) -> TraceWave<'w> {
+    /// Generates wave `number` of `data_set`.
+    pub fn new(topology: &'w ServiceTopology, data_set: &DataSet, number: u64) -> TraceWave<'w> {
         let mut rng = WorkloadRng::new(data_set.seed, number);
-        let mut elsewhere = None;
+        let mut last_producer = None;
         let mut last_start = 0;
         let mut traces = Vec::new();
         for trace in data_set.wave_traces(number) {
@@ -49,45 +49,45 @@ impl<'w> TraceWave<'w> {
             }
             last_start = start;
             let size = shape::draw_size(&mut rng);
-            let nodes = shape::draw(world, &mut rng, size, start);
-            let spans = AttributeGenerator::new(world, &mut rng, id).write(&nodes, &mut elsewhere);
-            let mut made = GeneratedTrace { id, spans };
+            let nodes = shape::draw(topology, &mut rng, size, start);
+            let spans = AttributeGenerator::new(topology, &mut rng, id)
+                .generate_spans(&nodes, &mut last_producer);
+            let mut generated = GeneratedTrace { id, spans };
             for fault in &data_set.faults {
-                fault.apply(world, start - data_set.base_unix_nanos, &mut made);
+                fault.apply(topology, start - data_set.base_unix_nanos, &mut generated);
             }
-            traces.push(made);
+            traces.push(generated);
         }
-        let requests = deal(&mut rng, &traces);
+        let requests = distribute_spans(&mut rng, &traces);
         TraceWave { number, traces, requests }
     }
 
-    /// How many spans the wave has.
     pub fn span_count(&self) -> usize {
         self.traces.iter().map(|trace| trace.spans.len()).sum()
     }
 
     /// The OTLP `ExportTraceServiceRequest` at position `request`.
-    pub fn encode_request(&self, world: &ServiceTopology, request: usize) -> Vec<u8> {
-        self.encode(world, &self.requests[request])
+    pub fn encode_request(&self, topology: &ServiceTopology, request: usize) -> Vec<u8> {
+        self.encode(topology, &self.requests[request])
     }
 
-    /// An OTLP `TracesData` of the spans at `places`.
-    pub fn encode(&self, world: &ServiceTopology, places: &[(usize, usize)]) -> Vec<u8> {
+    /// An OTLP `TracesData` of the spans at `positions`.
+    pub fn encode(&self, topology: &ServiceTopology, positions: &[(usize, usize)]) -> Vec<u8> {
         let mut groups: BTreeMap<(usize, usize), Vec<(usize, usize)>> = BTreeMap::new();
-        for &(trace, span) in places {
+        for &(trace, span) in positions {
             let record = &self.traces[trace].spans[span];
             groups.entry((record.resource, record.scope)).or_default().push((trace, span));
         }
-        let mut out = Vec::with_capacity(places.len() * 640);
+        let mut out = Vec::with_capacity(positions.len() * 640);
         let (mut resource_spans, mut scope_spans, mut span_bytes) = Default::default();
         let mut groups = groups.into_iter().peekable();
-        while let Some(((resource, scope), places)) = groups.next() {
+        while let Some(((resource, scope), positions)) = groups.next() {
             if Vec::is_empty(&resource_spans) {
-                wire::put_bytes_field(&mut resource_spans, 1, &world.resources[resource].bytes);
+                wire::put_bytes_field(&mut resource_spans, 1, &topology.resources[resource].bytes);
             }
             Vec::clear(&mut scope_spans);
             wire::put_bytes_field(&mut scope_spans, 1, &scope_bytes(scope));
-            for (trace, span) in places {
+            for (trace, span) in positions {
                 let trace = &self.traces[trace];
                 Vec::clear(&mut span_bytes);
                 put_span(&mut span_bytes, trace.id, &trace.spans[span]);
@@ -103,16 +103,19 @@ impl<'w> TraceWave<'w> {
     }
 }
 
-/// Deals the spans of all traces out to requests, in random order, so that a trace arrives in
-/// several of them.
-fn deal(rng: &mut WorkloadRng, traces: &[GeneratedTrace<'_>]) -> Vec<Vec<(usize, usize)>> {
-    let mut places: Vec<(usize, usize)> = traces
+/// Distributes the spans of all traces randomly over requests, so that a trace arrives in several
+/// of them.
+fn distribute_spans(
+    rng: &mut WorkloadRng,
+    traces: &[GeneratedTrace<'_>],
+) -> Vec<Vec<(usize, usize)>> {
+    let mut positions: Vec<(usize, usize)> = traces
         .iter()
         .enumerate()
-        .flat_map(|(at, trace)| (0..trace.spans.len()).map(move |span| (at, span)))
+        .flat_map(|(index, trace)| (0..trace.spans.len()).map(move |span| (index, span)))
         .collect();
-    rng.shuffle(&mut places);
-    let total = places.len();
+    rng.shuffle(&mut positions);
+    let total = positions.len();
     let rounded = (total + REQUEST_SPANS_MEAN / 2) / REQUEST_SPANS_MEAN;
     let count = rounded.max(total.div_ceil(REQUEST_SPANS_MAX)).max(1);
     let mean = total / count;
@@ -120,10 +123,10 @@ fn deal(rng: &mut WorkloadRng, traces: &[GeneratedTrace<'_>]) -> Vec<Vec<(usize,
     // range. The remainder of the division goes to the last one, which gets no more than the mean.
     let room = REQUEST_SPANS_MAX.saturating_sub(mean).min(mean.saturating_sub(REQUEST_SPANS_MIN));
     let mut requests = Vec::with_capacity(count);
-    let mut rest = places.as_slice();
+    let mut rest = positions.as_slice();
     let mut offset = 0;
-    for at in 0..count {
-        let size = match (at % 2, at + 1 == count) {
+    for index in 0..count {
+        let size = match (index % 2, index + 1 == count) {
             (_, true) => rest.len(),
             (0, _) => {
                 offset = rng.index(room / 2 + 1);
@@ -152,9 +155,11 @@ mod tests {
     fn waves_are_fixed_by_seed_and_number() {
         let bytes = |seed, number| {
             let data_set = DataSet { seed, ..data_set(1000) };
-            let world = data_set.world();
-            let wave = TraceWave::new(&world, &data_set, number);
-            (0..wave.requests.len()).flat_map(|at| wave.encode_request(&world, at)).collect()
+            let topology = data_set.world();
+            let wave = TraceWave::new(&topology, &data_set, number);
+            (0..wave.requests.len())
+                .flat_map(|index| wave.encode_request(&topology, index))
+                .collect()
         };
         let first: Vec<u8> = bytes(1, 3);
         assert_eq!(first, bytes(1, 3));
@@ -165,27 +170,28 @@ mod tests {
     #[test]
     fn requests_carry_every_span_once_and_decode() {
         let data_set = data_set(1000);
-        let world = data_set.world();
+        let topology = data_set.world();
         for number in [0, 1, data_set.waves() - 1] {
-            let wave = TraceWave::new(&world, &data_set, number);
+            let wave = TraceWave::new(&topology, &data_set, number);
             let mut found = BTreeMap::new();
-            for at in 0..wave.requests.len() {
-                let body = Bytes::from(wave.encode_request(&world, at));
+            for index in 0..wave.requests.len() {
+                let body = Bytes::from(wave.encode_request(&topology, index));
                 for trace in Trace::decode(&body).unwrap() {
                     *found.entry(trace.id).or_insert(0) += trace.spans.len();
                 }
             }
-            let made: BTreeMap<_, _> = wave.traces.iter().map(|t| (t.id, t.spans.len())).collect();
-            assert_eq!(found, made);
+            let generated: BTreeMap<_, _> =
+                wave.traces.iter().map(|t| (t.id, t.spans.len())).collect();
+            assert_eq!(found, generated);
         }
     }
 
     #[test]
     fn requests_have_200_to_500_spans() {
         let data_set = data_set(20_000);
-        let world = data_set.world();
+        let topology = data_set.world();
         for number in 0..data_set.waves() - 1 {
-            for request in &TraceWave::new(&world, &data_set, number).requests {
+            for request in &TraceWave::new(&topology, &data_set, number).requests {
                 assert!(
                     (REQUEST_SPANS_MIN..=REQUEST_SPANS_MAX).contains(&request.len()),
                     "wave {number}: {}",

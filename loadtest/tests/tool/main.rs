@@ -1,6 +1,6 @@
-//! The whole tool against a small server of its own: a right server is found right, and every
-//! fault of a wrong one is found. The server evaluates queries naively over decoded spans, so a
-//! clean verification also shows that the expected answers agree with such an evaluation.
+//! Tests the whole tool against a mock server: a correct server passes, and every injected bug is
+//! detected. The mock evaluates queries naively over decoded spans, so a clean verification also
+//! shows that the expected results agree with such an evaluation.
 
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
@@ -21,28 +21,28 @@ use clew_loadtest::verify::{GroundTruth, VerifyOptions, VerifyReport, verify};
 use clew_loadtest::workload::{DataSet, GENERATOR_VERSION};
 use clew_runtime::Deps;
 
-use crate::server::{Answering, Fault, Server};
+use crate::server::{ExportBehavior, MockBug, MockServer};
 
 /// Two waves. The server compares each query with every span.
 const TRACES: u64 = 128;
 
-struct Run {
+struct TestScenario {
     protocol: Protocol,
     compression: Compression,
     tenants: u64,
-    answering: Answering,
-    extent: SendLimit,
+    behavior: ExportBehavior,
+    send_limit: SendLimit,
     traces: u64,
 }
 
-impl Run {
-    fn over(protocol: Protocol) -> Run {
-        Run {
+impl TestScenario {
+    fn new(protocol: Protocol) -> TestScenario {
+        TestScenario {
             protocol,
             compression: Compression::None,
             tenants: 1,
-            answering: Answering::Always,
-            extent: SendLimit::Traces,
+            behavior: ExportBehavior::Always,
+            send_limit: SendLimit::Traces,
             traces: TRACES,
         }
     }
@@ -62,10 +62,10 @@ impl Run {
     }
 
     /// Sends everything to a fresh server.
-    async fn send(self) -> Sent {
+    async fn send(self) -> LoadedMock {
         let deps = Deps::system(2);
-        let server = Server::start(self.answering, &deps.tasks).await;
-        let manners = RequestOptions {
+        let server = MockServer::start(self.behavior, &deps.tasks).await;
+        let request_options = RequestOptions {
             headers: vec![("X-Test".to_owned(), "yes".to_owned())],
             timeout: Duration::from_secs(30),
             tenant_header: self.tenants > 1,
@@ -77,49 +77,49 @@ impl Run {
             self.protocol,
             self.compression,
             2,
-            manners.clone(),
+            request_options.clone(),
             clock.clone(),
         );
-        let tempo = TempoClient::new(&url, manners, clock).unwrap();
+        let tempo = TempoClient::new(&url, request_options, clock).unwrap();
         let plan = SendPlan {
             data_set: self.data_set(),
-            extent: self.extent,
-            pace: SendRate::FlatOut,
+            send_limit: self.send_limit,
+            pace: SendRate::Unlimited,
             connections: 2,
             in_flight: 2,
             make_ahead: false,
-            makers: 2,
+            generators: 2,
             retry_for: Duration::from_secs(60),
             reads_per_second: 0.0,
             found_within: Duration::from_secs(1),
             tenant_header: self.tenants > 1,
         };
         let stats = Arc::new(RunStats::default());
-        let cast = RunContext {
+        let context = RunContext {
             otlp: otlp.unwrap(),
             tempo: tempo.clone(),
             process: None,
             stats: Arc::clone(&stats),
             interrupted: Arc::new(AtomicBool::new(false)),
         };
-        let outcome = run(&plan, cast, &deps, |_, _| {}).await.unwrap();
+        let outcome = run(&plan, context, &deps, |_, _| {}).await.unwrap();
         let truth = GroundTruth::new(outcome.ledger, &deps.tasks).await.unwrap();
-        Sent { server, truth, tempo, totals: stats.totals(), deps }
+        LoadedMock { server, truth, tempo, totals: stats.totals(), deps }
     }
 }
 
-struct Sent {
-    server: Server,
+struct LoadedMock {
+    server: MockServer,
     truth: GroundTruth,
     tempo: TempoClient,
     totals: RunTotals,
     deps: Deps,
 }
 
-impl Sent {
+impl LoadedMock {
     async fn verify(&self, order: SearchOrder) -> VerifyReport {
-        let depth = VerifyOptions { traces: usize::MAX, order };
-        verify(&self.truth, &self.tempo, depth, |_| {}).await.unwrap()
+        let verify_options = VerifyOptions { traces: usize::MAX, order };
+        verify(&self.truth, &self.tempo, verify_options, |_| {}).await.unwrap()
     }
 
     async fn assert_clean(&self) {
@@ -127,18 +127,22 @@ impl Sent {
         assert_eq!(verified.findings.kept, Vec::new());
     }
 
-    /// The subjects about which something is found wrong with `fault`.
-    async fn found_with(&self, fault: Fault) -> Vec<String> {
-        self.server.set_fault(fault);
+    /// The subjects that have mismatches when the server has `bug`.
+    async fn mismatch_subjects(&self, bug: MockBug) -> Vec<String> {
+        self.server.set_bug(bug);
         let verified = self.verify(SearchOrder::Newest).await;
-        self.server.set_fault(Fault::None);
+        self.server.set_bug(MockBug::None);
         verified.findings.counts.into_keys().collect()
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_right_server_is_found_right_over_http() {
-    let sent = Run { compression: Compression::Zstd, tenants: 3, ..Run::over(Protocol::Http) };
+async fn a_correct_server_passes_over_http() {
+    let sent = TestScenario {
+        compression: Compression::Zstd,
+        tenants: 3,
+        ..TestScenario::new(Protocol::Http)
+    };
     let sent = sent.send().await;
     assert_eq!(sent.totals.spans_acked, sent.server.span_count());
     assert_eq!((sent.totals.attempts_retried, sent.totals.requests_unknown), (0, 0));
@@ -152,10 +156,10 @@ async fn a_right_server_is_found_right_over_http() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn failures_on_the_way_are_repeated_over_both_protocols() {
+async fn transient_failures_are_retried_over_both_protocols() {
     for protocol in [Protocol::Grpc, Protocol::Http] {
-        for answering in [Answering::RefusesThird, Answering::ForgetsThirdAnswer] {
-            let sent = Run { answering, ..Run::over(protocol) }.send().await;
+        for behavior in [ExportBehavior::RefusesThird, ExportBehavior::LosesThirdResponse] {
+            let sent = TestScenario { behavior, ..TestScenario::new(protocol) }.send().await;
             assert!(sent.totals.attempts_retried > 3, "{:?}", sent.totals);
             assert_eq!(sent.totals.requests_unknown, 0);
             assert_eq!(sent.totals.spans_acked, sent.server.span_count());
@@ -165,10 +169,10 @@ async fn failures_on_the_way_are_repeated_over_both_protocols() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nothing_is_claimed_about_what_was_not_acknowledged() {
-    for answering in [Answering::RejectsThird, Answering::BreaksThird] {
+async fn unacknowledged_spans_are_not_checked() {
+    for behavior in [ExportBehavior::RejectsThird, ExportBehavior::BreaksThird] {
         for protocol in [Protocol::Grpc, Protocol::Http] {
-            let sent = Run { answering, ..Run::over(protocol) }.send().await;
+            let sent = TestScenario { behavior, ..TestScenario::new(protocol) }.send().await;
             assert!(sent.totals.requests_unknown > 2, "{:?}", sent.totals);
             let verified = sent.verify(SearchOrder::Newest).await;
             assert_eq!(verified.findings.kept, Vec::new());
@@ -178,33 +182,38 @@ async fn nothing_is_claimed_about_what_was_not_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_fault_is_found() {
-    let sent = Run { tenants: 2, ..Run::over(Protocol::Http) }.send().await;
+async fn every_injected_bug_is_detected() {
+    let sent = TestScenario { tenants: 2, ..TestScenario::new(Protocol::Http) }.send().await;
     sent.assert_clean().await;
     let has = |found: &[String], subject: &str| found.iter().any(|s| s == subject);
-    for fault in [Fault::LosesSpan, Fault::DoublesSpan, Fault::ChangesSpan] {
-        let found = sent.found_with(fault).await;
-        assert!(has(&found, "by id"), "{fault:?}: {found:?}");
+    for bug in [MockBug::LosesSpan, MockBug::DoublesSpan, MockBug::ChangesSpan] {
+        let found = sent.mismatch_subjects(bug).await;
+        assert!(has(&found, "by id"), "{bug:?}: {found:?}");
     }
-    let found = sent.found_with(Fault::LosesTrace).await;
+    let found = sent.mismatch_subjects(MockBug::LosesTrace).await;
     assert!(has(&found, "by id") && has(&found, "everything"), "{found:?}");
-    for fault in [Fault::SwapsResults, Fault::RepeatsResult, Fault::DropsResult, Fault::Partial] {
-        let found = sent.found_with(fault).await;
-        assert!(has(&found, "method POST, all"), "{fault:?}: {found:?}");
-        assert!(!has(&found, "by id"), "{fault:?}: {found:?}");
+    for bug in
+        [MockBug::SwapsResults, MockBug::RepeatsResult, MockBug::DropsResult, MockBug::Partial]
+    {
+        let found = sent.mismatch_subjects(bug).await;
+        assert!(has(&found, "method POST, all"), "{bug:?}: {found:?}");
+        assert!(!has(&found, "by id"), "{bug:?}: {found:?}");
     }
-    let found = sent.found_with(Fault::MixesTenants).await;
+    let found = sent.mismatch_subjects(MockBug::MixesTenants).await;
     assert!(has(&found, "by id, other tenant") && has(&found, "everything"), "{found:?}");
-    let found = sent.found_with(Fault::InventsTraces).await;
+    let found = sent.mismatch_subjects(MockBug::InventsTraces).await;
     assert!(has(&found, "by id, never sent"), "{found:?}");
-    let found = sent.found_with(Fault::ForgetsTag).await;
+    let found = sent.mismatch_subjects(MockBug::ForgetsTag).await;
     assert_eq!(found, ["attribute names", "attribute values"]);
     sent.assert_clean().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_ends_with_a_whole_wave() {
-    let sent = Run { extent: SendLimit::Spans(1000), ..Run::over(Protocol::Grpc) }.send().await;
+    let sent =
+        TestScenario { send_limit: SendLimit::Spans(1000), ..TestScenario::new(Protocol::Grpc) }
+            .send()
+            .await;
     let data_set = &sent.truth.ledger.data_set;
     assert_eq!(data_set.traces % data_set.concurrent_traces, 0);
     assert!(data_set.traces < TRACES);
@@ -214,19 +223,19 @@ async fn a_run_ends_with_a_whole_wave() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn measured_queries_are_checked() {
-    let sent = Run::over(Protocol::Http).send().await;
-    let ask = async || {
+    let sent = TestScenario::new(Protocol::Http).send().await;
+    let run_queries = async || {
         let repeats = RepeatCounts { queries: 2, time: Duration::ZERO };
-        let depth = VerifyOptions { traces: 10, order: SearchOrder::Newest };
-        let watch = QueryTimer { process: None, repeats, clock: &sent.deps.clock };
-        measure(&sent.truth, &sent.tempo, watch, depth, &[], |_| {}).await.unwrap()
+        let verify_options = VerifyOptions { traces: 10, order: SearchOrder::Newest };
+        let timer = QueryTimer { process: None, repeats, clock: &sent.deps.clock };
+        measure(&sent.truth, &sent.tempo, timer, verify_options, &[], |_| {}).await.unwrap()
     };
-    let (costs, findings) = ask().await;
+    let (costs, findings) = run_queries().await;
     assert_eq!(findings.kept, Vec::new());
     assert_eq!(costs.len(), 18);
     assert!(costs.iter().all(|cost| cost.latency.count >= 2 && cost.wrong == 0));
-    sent.server.set_fault(Fault::DropsResult);
-    let (costs, findings) = ask().await;
+    sent.server.set_bug(MockBug::DropsResult);
+    let (costs, findings) = run_queries().await;
     assert!(findings.total() > 0);
     assert!(costs.iter().any(|cost| cost.class == "method POST, all" && cost.wrong == 2));
 }

@@ -1,4 +1,4 @@
-//! A server that is right by being simple, until it is told to be wrong.
+//! A naive mock server that is correct until a bug is injected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,29 +23,29 @@ use parking_lot::Mutex;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 
-use crate::values::Values;
+use crate::values::DecodedSpanValues;
 
-/// What Tempo calls the service of a root that is missing.
+/// Tempo's service name for a missing root span.
 const NO_ROOT: &str = "<root span not yet received>";
 
-/// How exports are answered.
+/// How the mock server responds to exports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Answering {
+pub(crate) enum ExportBehavior {
     /// Stored and acknowledged.
     Always,
-    /// Every third attempt is not stored, with a request to come back.
+    /// Every third attempt is refused with a retryable error.
     RefusesThird,
-    /// Every third attempt is stored, and answered as if it was not.
-    ForgetsThirdAnswer,
-    /// Of every third attempt half of the spans are stored: partial success.
+    /// Every third attempt is stored, but gets a retryable error.
+    LosesThirdResponse,
+    /// Every third attempt is a partial success that stores half of the traces.
     RejectsThird,
-    /// Every third attempt is refused for good, though stored.
+    /// Every third attempt is stored, but gets a permanent error.
     BreaksThird,
 }
 
-/// What is wrong with the server.
+/// A bug that can be injected into the mock server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub(crate) enum MockBug {
     None,
     LosesSpan,
     DoublesSpan,
@@ -60,24 +60,24 @@ pub(crate) enum Fault {
     ForgetsTag,
 }
 
-struct Store {
-    answering: Answering,
-    fault: Mutex<Fault>,
+struct MockStore {
+    behavior: ExportBehavior,
+    bug: Mutex<MockBug>,
     attempts: AtomicU64,
     tenants: Mutex<BTreeMap<String, BTreeMap<TraceId, Trace>>>,
 }
 
-/// The server, listening on a port of its own.
-pub(crate) struct Server {
-    store: Arc<Store>,
+/// The mock server, listening on a free loopback port.
+pub(crate) struct MockServer {
+    store: Arc<MockStore>,
     port: u16,
 }
 
-impl Server {
-    pub(crate) async fn start(answering: Answering, tasks: &TaskSpawner) -> Server {
-        let store = Arc::new(Store {
-            answering,
-            fault: Mutex::new(Fault::None),
+impl MockServer {
+    pub(crate) async fn start(behavior: ExportBehavior, tasks: &TaskSpawner) -> MockServer {
+        let store = Arc::new(MockStore {
+            behavior,
+            bug: Mutex::new(MockBug::None),
             attempts: AtomicU64::new(0),
             tenants: Mutex::default(),
         });
@@ -92,15 +92,15 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let port = listener.local_addr().unwrap().port();
         tasks.spawn(async move { axum::serve(listener, router).await.unwrap() });
-        Server { store, port }
+        MockServer { store, port }
     }
 
     pub(crate) fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    pub(crate) fn set_fault(&self, fault: Fault) {
-        *self.store.fault.lock() = fault;
+    pub(crate) fn set_bug(&self, bug: MockBug) {
+        *self.store.bug.lock() = bug;
     }
 
     pub(crate) fn span_count(&self) -> u64 {
@@ -114,63 +114,64 @@ fn tenant(headers: &HeaderMap) -> String {
     headers.get("x-scope-orgid").map_or_else(String::new, |id| id.to_str().unwrap().to_owned())
 }
 
-impl Store {
+impl MockStore {
     fn put(&self, tenant: &str, body: &Bytes, half: bool) {
         let mut tenants = self.tenants.lock();
         let stored = tenants.entry(tenant.to_owned()).or_default();
-        for (at, mut trace) in Trace::decode(body).unwrap().into_iter().enumerate() {
-            if half && at % 2 == 0 {
+        for (index, mut trace) in Trace::decode(body).unwrap().into_iter().enumerate() {
+            if half && index % 2 == 0 {
                 continue;
             }
             let id = trace.id;
-            if let Some(known) = stored.remove(&id) {
-                trace = Trace::merge([known, trace]).unwrap();
+            if let Some(existing) = stored.remove(&id) {
+                trace = Trace::merge([existing, trace]).unwrap();
             }
             stored.insert(id, trace);
         }
     }
 
-    /// Stores a request or not, and says how to answer: gRPC code, HTTP code, rejected spans.
+    /// Handles an export, and returns the gRPC code, the HTTP code and the number of rejected
+    /// spans.
     fn export(&self, tenant: &str, body: &Bytes) -> (u16, u16, u64) {
         let third = self.attempts.fetch_add(1, Ordering::Relaxed) % 3 == 2;
-        let answering = if third { self.answering } else { Answering::Always };
-        if answering != Answering::RefusesThird {
-            self.put(tenant, body, answering == Answering::RejectsThird);
+        let behavior = if third { self.behavior } else { ExportBehavior::Always };
+        if behavior != ExportBehavior::RefusesThird {
+            self.put(tenant, body, behavior == ExportBehavior::RejectsThird);
         }
-        match answering {
-            Answering::Always => (0, 200, 0),
-            Answering::RefusesThird => (8, 429, 0),
-            Answering::ForgetsThirdAnswer => (8, 503, 0),
-            Answering::RejectsThird => (0, 200, 17),
-            Answering::BreaksThird => (3, 400, 0),
+        match behavior {
+            ExportBehavior::Always => (0, 200, 0),
+            ExportBehavior::RefusesThird => (8, 429, 0),
+            ExportBehavior::LosesThirdResponse => (8, 503, 0),
+            ExportBehavior::RejectsThird => (0, 200, 17),
+            ExportBehavior::BreaksThird => (3, 400, 0),
         }
     }
 
-    /// The traces of a tenant, as a faulty server would have them.
+    /// The traces of a tenant, with the injected bug applied.
     fn traces(&self, tenant: &str) -> Vec<Trace> {
         let tenants = self.tenants.lock();
-        let mut traces: Vec<Trace> = match *self.fault.lock() {
-            Fault::MixesTenants => tenants.values().flat_map(BTreeMap::values).cloned().collect(),
+        let mut traces: Vec<Trace> = match *self.bug.lock() {
+            MockBug::MixesTenants => tenants.values().flat_map(BTreeMap::values).cloned().collect(),
             _ => tenants.get(tenant).into_iter().flat_map(BTreeMap::values).cloned().collect(),
         };
         if traces.is_empty() {
             return traces;
         }
-        match *self.fault.lock() {
-            Fault::LosesTrace => {
+        match *self.bug.lock() {
+            MockBug::LosesTrace => {
                 traces.pop();
             }
-            Fault::LosesSpan => {
+            MockBug::LosesSpan => {
                 traces[0].spans.pop();
             }
-            Fault::DoublesSpan => {
+            MockBug::DoublesSpan => {
                 let span = traces[0].spans[0].clone();
                 traces[0].spans.push(span);
             }
-            Fault::ChangesSpan => {
+            MockBug::ChangesSpan => {
                 let span = &mut traces[0].spans[0];
                 let mut bytes = span.bytes.to_vec();
-                // Field 5 again: the last name counts.
+                // Repeats field 5, the name. The last occurrence wins.
                 wire::put_bytes_field(&mut bytes, 5, b"another name");
                 span.bytes = bytes.into();
             }
@@ -180,16 +181,16 @@ impl Store {
     }
 
     fn trace(&self, tenant: &str, id: TraceId) -> Option<Trace> {
-        if self.has(Fault::None) {
+        if self.has(MockBug::None) {
             return self.tenants.lock().get(tenant)?.get(&id).cloned();
         }
         let traces = self.traces(tenant);
         let found = traces.iter().find(|trace| trace.id == id).cloned();
-        found.or_else(|| traces.into_iter().next().filter(|_| self.has(Fault::InventsTraces)))
+        found.or_else(|| traces.into_iter().next().filter(|_| self.has(MockBug::InventsTraces)))
     }
 
-    fn has(&self, fault: Fault) -> bool {
-        *self.fault.lock() == fault
+    fn has(&self, bug: MockBug) -> bool {
+        *self.bug.lock() == bug
     }
 }
 
@@ -203,7 +204,7 @@ fn response(rejected: u64) -> Vec<u8> {
     body
 }
 
-async fn export_http(State(store): State<Arc<Store>>, request: Request) -> Response {
+async fn export_http(State(store): State<Arc<MockStore>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let mut body = to_bytes(body, usize::MAX).await.unwrap();
     if parts.headers.get("content-encoding").is_some_and(|name| name == "zstd") {
@@ -214,7 +215,7 @@ async fn export_http(State(store): State<Arc<Store>>, request: Request) -> Respo
     (status, [("retry-after", "0")], response(rejected)).into_response()
 }
 
-async fn export_grpc(State(store): State<Arc<Store>>, request: Request) -> Response {
+async fn export_grpc(State(store): State<Arc<MockStore>>, request: Request) -> Response {
     let (parts, body) = request.into_parts();
     let body = to_bytes(body, usize::MAX).await.unwrap();
     assert_eq!(body[0], 0, "not compressed");
@@ -241,7 +242,7 @@ async fn export_grpc(State(store): State<Arc<Store>>, request: Request) -> Respo
 }
 
 async fn by_id(
-    State(store): State<Arc<Store>>,
+    State(store): State<Arc<MockStore>>,
     Path(id): Path<String>,
     headers: HeaderMap,
 ) -> Response {
@@ -254,13 +255,14 @@ async fn by_id(
     body.into_response()
 }
 
-/// The spans that the forms of queries that the tool asks find.
+/// The spans that a query matches. Supports only the query forms that the tool sends.
 fn matching(pipeline: &Pipeline, trace: &Trace, summary: &TraceSummary) -> Vec<SpanId> {
     let views: Vec<SpanView<'_>> =
         trace.spans.iter().map(|record| SpanView::parse(&record.bytes).unwrap()).collect();
     let passing = |filter: &FieldExpr| -> Vec<SpanId> {
         let filter = SpanFilter::new(filter);
-        let passes = |record: &SpanRecord| filter.matches(&Values::new(record, summary)).unwrap();
+        let passes =
+            |record: &SpanRecord| filter.matches(&DecodedSpanValues::new(record, summary)).unwrap();
         let both = trace.spans.iter().zip(&views);
         both.filter(|(record, _)| passes(record)).map(|(_, view)| view.span().unwrap()).collect()
     };
@@ -290,7 +292,7 @@ fn matching(pipeline: &Pipeline, trace: &Trace, summary: &TraceSummary) -> Vec<S
 }
 
 async fn search(
-    State(store): State<Arc<Store>>,
+    State(store): State<Arc<MockStore>>,
     Query(parameters): Query<BTreeMap<String, String>>,
     headers: HeaderMap,
 ) -> String {
@@ -335,16 +337,16 @@ async fn search(
             })
         })
         .collect();
-    let fault = *store.fault.lock();
+    let bug = *store.bug.lock();
     if traces.len() > 1 {
-        match fault {
-            Fault::SwapsResults => traces.swap(0, 1),
-            Fault::RepeatsResult => traces[1] = traces[0].clone(),
-            Fault::DropsResult => drop(traces.remove(0)),
+        match bug {
+            MockBug::SwapsResults => traces.swap(0, 1),
+            MockBug::RepeatsResult => traces[1] = traces[0].clone(),
+            MockBug::DropsResult => drop(traces.remove(0)),
             _ => {}
         }
     }
-    let status = if fault == Fault::Partial { "PARTIAL" } else { "COMPLETE" };
+    let status = if bug == MockBug::Partial { "PARTIAL" } else { "COMPLETE" };
     json!({ "traces": traces, "status": status }).to_string()
 }
 
@@ -362,14 +364,14 @@ fn each_attribute(record: &SpanRecord, visit: &mut dyn FnMut(&'static str, KeyVa
     }
 }
 
-async fn tag_names(State(store): State<Arc<Store>>, headers: HeaderMap) -> String {
+async fn tag_names(State(store): State<Arc<MockStore>>, headers: HeaderMap) -> String {
     let mut scopes: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     for record in store.traces(&tenant(&headers)).iter().flat_map(|trace| &trace.spans) {
         each_attribute(record, &mut |scope, pair| {
             scopes.entry(scope).or_default().insert(pair.key.to_owned());
         });
     }
-    if store.has(Fault::ForgetsTag) {
+    if store.has(MockBug::ForgetsTag) {
         scopes.get_mut("span").unwrap().pop_first();
     }
     let scopes: Vec<_> =
@@ -378,7 +380,7 @@ async fn tag_names(State(store): State<Arc<Store>>, headers: HeaderMap) -> Strin
 }
 
 async fn tag_values(
-    State(store): State<Arc<Store>>,
+    State(store): State<Arc<MockStore>>,
     Path(tag): Path<String>,
     headers: HeaderMap,
 ) -> String {
@@ -396,7 +398,7 @@ async fn tag_values(
             }
         });
     }
-    if store.has(Fault::ForgetsTag) {
+    if store.has(MockBug::ForgetsTag) {
         values.pop_first();
     }
     let values: Vec<_> =

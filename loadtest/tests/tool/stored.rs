@@ -1,4 +1,4 @@
-//! What the workload takes in a block.
+//! Tests the stored size of the workload.
 
 use bytes::Bytes;
 use clew_block::{
@@ -8,7 +8,7 @@ use clew_block::{
 use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, TraceWave};
 use clew_model::TenantId;
 
-/// A minute of the benchmark, which is less than it flushes at a time.
+/// A minute of the benchmark, which is less than one flush.
 const TRACES: u64 = 5000;
 
 #[test]
@@ -24,12 +24,12 @@ fn rollups_take_less_than_two_bytes_per_span() {
         tenants: 1,
         faults: Vec::new(),
     };
-    let world = data_set.world();
+    let topology = data_set.world();
     let mut table = SpanTable::new(7);
     for number in 0..data_set.waves() {
-        let wave = TraceWave::new(&world, &data_set, number);
-        for at in 0..wave.requests.len() {
-            table.push(&Bytes::from(wave.encode_request(&world, at))).unwrap();
+        let wave = TraceWave::new(&topology, &data_set, number);
+        for index in 0..wave.requests.len() {
+            table.push(&Bytes::from(wave.encode_request(&topology, index))).unwrap();
         }
     }
     let meta = BlockMeta {

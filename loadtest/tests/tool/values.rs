@@ -1,4 +1,4 @@
-//! What a filter can ask of a decoded span, answered the slow and plain way.
+//! A naive implementation of `SpanValues` over decoded spans.
 
 use clew_model::otlp::view::{ScopeView, array_elements, resource_attributes};
 use clew_model::otlp::{AnyValueView, EventView, KeyValueView, LinkView, SpanView};
@@ -8,7 +8,7 @@ use clew_model::{TraceSummary, id};
 use clew_traceql::{AttributeScope, Intrinsic, SpanKind, SpanStatus, SpanValues, Static};
 
 /// A span with the summary of its trace.
-pub(crate) struct Values<'a> {
+pub(crate) struct DecodedSpanValues<'a> {
     span: SpanView<'a>,
     resource: &'a [u8],
     scope: ScopeView<'a>,
@@ -17,10 +17,10 @@ pub(crate) struct Values<'a> {
     summary: &'a TraceSummary,
 }
 
-impl<'a> Values<'a> {
-    pub(crate) fn new(record: &'a SpanRecord, summary: &'a TraceSummary) -> Values<'a> {
+impl<'a> DecodedSpanValues<'a> {
+    pub(crate) fn new(record: &'a SpanRecord, summary: &'a TraceSummary) -> DecodedSpanValues<'a> {
         let span = SpanView::parse(&record.bytes).unwrap();
-        Values {
+        DecodedSpanValues {
             span,
             resource: &record.resource.bytes,
             scope: ScopeView::parse(&record.scope.bytes).unwrap(),
@@ -41,7 +41,7 @@ fn find<'a>(
 
 fn value(value: &AnyValueView<'_>) -> Option<Static> {
     match value {
-        AnyValueView::String(text) => Some(text_of(text)),
+        AnyValueView::String(text) => Some(string_value(text)),
         AnyValueView::Int(number) => Some(Static::Int(*number)),
         AnyValueView::Double(number) => Some(Static::Float(*number)),
         AnyValueView::Bool(truth) => Some(Static::Bool(*truth)),
@@ -53,7 +53,7 @@ fn value(value: &AnyValueView<'_>) -> Option<Static> {
     }
 }
 
-fn text_of(text: &str) -> Static {
+fn string_value(text: &str) -> Static {
     Static::String(text.into())
 }
 
@@ -61,7 +61,7 @@ fn nanos(nanos: u64) -> Static {
     Static::Duration(i64::try_from(nanos).unwrap())
 }
 
-impl SpanValues for Values<'_> {
+impl SpanValues for DecodedSpanValues<'_> {
     fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
         match scope {
             AttributeScope::Span => find(self.span.attributes(), name),
@@ -74,8 +74,8 @@ impl SpanValues for Values<'_> {
     fn intrinsic(&self, intrinsic: Intrinsic) -> Option<Static> {
         Some(match intrinsic {
             Intrinsic::Duration => nanos(self.span.duration_nanos()),
-            Intrinsic::Name => text_of(self.span.name),
-            Intrinsic::StatusMessage => text_of(self.span.status_message),
+            Intrinsic::Name => string_value(self.span.name),
+            Intrinsic::StatusMessage => string_value(self.span.status_message),
             Intrinsic::Status => Static::Status(
                 [SpanStatus::Unset, SpanStatus::Ok, SpanStatus::Error]
                     [usize::try_from(self.span.status_code).unwrap()],
@@ -91,9 +91,9 @@ impl SpanValues for Values<'_> {
                 ][usize::try_from(self.span.kind).unwrap()],
             ),
             Intrinsic::TraceDuration => nanos(self.summary.duration_nanos()),
-            Intrinsic::RootService => text_of(self.summary.root_service.as_deref()?),
-            Intrinsic::RootName => text_of(self.summary.root_name.as_deref()?),
-            Intrinsic::InstrumentationName => text_of(self.scope.name),
+            Intrinsic::RootService => string_value(self.summary.root_service.as_deref()?),
+            Intrinsic::RootName => string_value(self.summary.root_name.as_deref()?),
+            Intrinsic::InstrumentationName => string_value(self.scope.name),
             other => panic!("no query asks for {other:?}"),
         })
     }
@@ -108,7 +108,7 @@ impl SpanValues for Values<'_> {
 
     fn event_intrinsic(&self, event: usize, intrinsic: Intrinsic) -> Option<Static> {
         assert_eq!(intrinsic, Intrinsic::EventName);
-        Some(text_of(self.events[event].name))
+        Some(string_value(self.events[event].name))
     }
 
     fn link_count(&self) -> usize {
@@ -121,7 +121,7 @@ impl SpanValues for Values<'_> {
 
     fn link_intrinsic(&self, link: usize, intrinsic: Intrinsic) -> Option<Static> {
         assert_eq!(intrinsic, Intrinsic::LinkTraceId);
-        Some(text_of(&id::to_hex(self.links[link].trace_id)))
+        Some(string_value(&id::to_hex(self.links[link].trace_id)))
     }
 
     fn parent_attribute(&self, _: AttributeScope, name: &str) -> Option<Static> {
