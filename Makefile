@@ -155,6 +155,10 @@ soak: bench-build ## Load a server, kill it in between, and check everything (MI
 overload: bench-build ## Send a server twice as much as it can handle, and check what it acknowledged
 	loadtest/pinned $(BENCH_PROGRAMS) overload $(ARGS)
 
+.PHONY: fleet
+fleet: bench-build ## Check metrics, the service map and SLOs with 2,000 services (ARGS="--services 300")
+	$(BENCH_PROGRAMS)/clew-loadtest fleet run $(ARGS)
+
 .PHONY: bench-compare
 bench-compare: bench-build ## Compare the cost of two commits (A=main B=HEAD)
 	loadtest/bench-compare $(BENCH_PROGRAMS) $(BENCH_PROFILE) $(A) $(B) $(ARGS)

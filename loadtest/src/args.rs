@@ -93,7 +93,7 @@ pub(crate) fn duration(text: &str) -> Result<Duration, String> {
     clew_model::time::parse_duration(text).map_err(|error| error.to_string())
 }
 
-fn header(text: &str) -> Result<(String, String), String> {
+pub(crate) fn header(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or("invalid header: use Name=value")?;
     Ok((name.trim().to_owned(), value.trim().to_owned()))
 }

@@ -70,7 +70,7 @@ impl Mismatches {
 
 /// A list of differences that keeps the first few and counts the rest.
 #[derive(Default)]
-struct Differences {
+pub(crate) struct Differences {
     shown: Vec<String>,
     more: u64,
 }
@@ -78,7 +78,7 @@ struct Differences {
 impl Differences {
     const SHOWN_MAX: usize = 6;
 
-    fn add(&mut self, difference: String) {
+    pub(crate) fn add(&mut self, difference: String) {
         if self.shown.len() < Self::SHOWN_MAX {
             self.shown.push(difference);
         } else {
@@ -86,7 +86,7 @@ impl Differences {
         }
     }
 
-    fn into_lines(mut self) -> Vec<String> {
+    pub(crate) fn into_lines(mut self) -> Vec<String> {
         if self.more > 0 {
             self.shown.push(format!("and {} more", self.more));
         }
@@ -95,7 +95,10 @@ impl Differences {
 }
 
 /// Parses a JSON response. The error is a message for the report.
-fn parse_json<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<T, String> {
+pub(crate) fn parse_json<T: DeserializeOwned>(
+    status: StatusCode,
+    body: &[u8],
+) -> Result<T, String> {
     if status != StatusCode::OK {
         return Err(format!("HTTP {status}: {}", excerpt(body)));
     }

@@ -8,6 +8,7 @@ use clew_model::UnixNanos;
 
 use crate::args::{CheckArgs, ReportArgs, TargetArgs, duration, positive};
 use crate::bench_command::{BenchArgs, CompareArgs};
+use crate::fleet_command::FleetArgs;
 use crate::trial_commands::{OverloadArgs, SoakArgs};
 use clew_loadtest::LoadtestError;
 use clew_loadtest::ledger::Ledger;
@@ -42,6 +43,8 @@ pub(crate) enum LoadtestCommand {
     Soak(SoakArgs),
     /// Start a server, send twice as much as it can handle, and check what it acknowledged
     Overload(OverloadArgs),
+    /// Check span metrics, the service map and SLOs with thousands of services
+    Fleet(FleetArgs),
     /// Show two results of `bench` side by side
     Compare(CompareArgs),
 }

@@ -10,11 +10,13 @@
 //! - [`bench`] does all of this with a fixed workload and its own server, for numbers that can be
 //!   compared. [`soak`] and [`overload`] test the promises of such a server, with a crash in the
 //!   middle, and with more load than it can handle.
+//! - [`fleet`] checks span metrics, the service map and SLOs with thousands of services.
 
 pub mod bench;
 pub mod check;
 pub mod error;
 pub mod expect;
+pub mod fleet;
 pub mod ledger;
 mod local_cluster;
 pub mod local_server;

@@ -4,6 +4,7 @@ mod args;
 mod bench_command;
 mod cli;
 mod commands;
+mod fleet_command;
 mod output;
 mod trial_commands;
 

@@ -16,6 +16,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 pub(crate) use self::attributes::user_name;
+pub(crate) use self::encode::{put_attribute, put_span};
 pub use self::fault::{BAD_VERSION, FaultKind, InjectedFault, SLOW_TENANT};
 pub use self::rng::WorkloadRng;
 pub use self::shape::TRACE_SPANS_MAX;

@@ -14,11 +14,10 @@ use http::{Method, StatusCode};
 use serde::Serialize;
 use serde_json::Value;
 
-use super::scrape::metric_total;
 use super::{BenchOptions, BenchRun, build_data_set};
 use crate::error::LoadtestError;
 use crate::local_server::LocalServer;
-use crate::measure::RunStats;
+use crate::measure::{RunStats, metric_total};
 use crate::send::SendRate;
 use crate::target::SecondsRange;
 use crate::workload::{DataSet, TraceWave};

@@ -7,6 +7,7 @@ use clew_model::TraceId;
 use clew_runtime::Clock;
 use http::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
 
 use super::RequestOptions;
 use super::http::TargetHttpClient;
@@ -175,7 +176,19 @@ impl TempoClient {
     /// # Errors
     /// [`LoadtestError::NoResponse`].
     pub async fn admin(&self, method: Method, path: &str) -> Result<TempoResponse, LoadtestError> {
-        self.send_query(method, 0, path, "*/*").await
+        self.send_query(method, 0, path, "*/*", None).await
+    }
+
+    /// Creates or replaces a document, such as an SLO.
+    ///
+    /// # Errors
+    /// [`LoadtestError::NoResponse`].
+    pub async fn put_json(
+        &self,
+        path: &str,
+        document: &Value,
+    ) -> Result<TempoResponse, LoadtestError> {
+        self.send_query(Method::PUT, 0, path, "application/json", Some(document)).await
     }
 
     async fn get(
@@ -184,7 +197,7 @@ impl TempoClient {
         path: &str,
         accept: &str,
     ) -> Result<TempoResponse, LoadtestError> {
-        self.send_query(Method::GET, tenant, path, accept).await
+        self.send_query(Method::GET, tenant, path, accept, None).await
     }
 
     async fn send_query(
@@ -193,12 +206,16 @@ impl TempoClient {
         tenant: u64,
         path: &str,
         accept: &str,
+        document: Option<&Value>,
     ) -> Result<TempoResponse, LoadtestError> {
         let uri = self.client.uri(path);
         let accept = ("accept".to_owned(), accept.to_owned());
-        let headers = self.request_options.headers(tenant).chain([accept]);
+        let content_type =
+            document.map(|_| ("content-type".to_owned(), "application/json".to_owned()));
+        let headers = self.request_options.headers(tenant).chain([accept]).chain(content_type);
+        let body = document.map_or_else(Bytes::new, |document| document.to_string().into());
         let sent = self.clock.monotonic();
-        let response = self.client.send(method, path, headers, Bytes::new());
+        let response = self.client.send(method, path, headers, body);
         let timeout = self.request_options.timeout;
         let response = match self.clock.timeout(timeout, response).await {
             None => Err(format!("no response within {timeout:?}")),

@@ -1,0 +1,75 @@
+//! Encodes the spans of a round as OTLP requests.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use clew_model::wire;
+
+use super::spec::FleetSpec;
+use super::topology::{dependencies, resource_attributes};
+use super::traces::{FleetSpan, generate_traffic};
+use crate::workload::{put_attribute, put_span};
+
+const REQUEST_SPANS: usize = 2000;
+
+/// The requests of one round.
+pub(super) struct EncodedRound {
+    pub(super) spans: u64,
+    pub(super) early: Vec<Bytes>,
+    /// The remaining parts of split traces.
+    pub(super) late: Vec<Bytes>,
+}
+
+pub(super) fn encode_round(spec: &FleetSpec, round: u64) -> EncodedRound {
+    let (late, early): (Vec<_>, Vec<_>) = (0..)
+        .zip(dependencies(spec))
+        .flat_map(|(service, own)| generate_traffic(spec, round, service, &own).spans)
+        .partition(|span| span.is_late);
+    EncodedRound {
+        spans: (early.len() + late.len()) as u64,
+        early: early.chunks(REQUEST_SPANS).map(encode_request).collect(),
+        late: late.chunks(REQUEST_SPANS).map(encode_request).collect(),
+    }
+}
+
+/// An `ExportTraceServiceRequest` with one resource per service and environment.
+fn encode_request(spans: &[FleetSpan]) -> Bytes {
+    let mut scope_spans: BTreeMap<(u64, usize), Vec<u8>> = BTreeMap::new();
+    let mut encoded = Vec::new();
+    for FleetSpan { trace_id, service, environment, span, .. } in spans {
+        encoded.clear();
+        put_span(&mut encoded, *trace_id, span);
+        wire::put_bytes_field(
+            scope_spans.entry((*service, *environment)).or_default(),
+            2,
+            &encoded,
+        );
+    }
+    let mut request = Vec::new();
+    for ((service, environment), scope_spans) in scope_spans {
+        let (mut resource, mut resource_spans) = (Vec::new(), Vec::new());
+        for (key, value) in resource_attributes(service, environment) {
+            put_attribute(&mut resource, 1, key, &value);
+        }
+        wire::put_bytes_field(&mut resource_spans, 1, &resource);
+        wire::put_bytes_field(&mut resource_spans, 2, &scope_spans);
+        wire::put_bytes_field(&mut request, 1, &resource_spans);
+    }
+    request.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_model::Trace;
+
+    use super::super::spec::tests::small_spec;
+    use super::*;
+
+    #[test]
+    fn requests_decode_and_contain_every_span() {
+        let round = encode_round(&small_spec(100), 0);
+        let requests = round.early.iter().chain(&round.late);
+        let traces = requests.flat_map(|request| Trace::decode(request).unwrap());
+        assert_eq!(traces.map(|trace| trace.spans.len() as u64).sum::<u64>(), round.spans);
+    }
+}
