@@ -10,7 +10,6 @@ mod expiry;
 mod files;
 mod handshake_error;
 mod names;
-mod rate_limited_log;
 
 use std::io;
 use std::net::SocketAddr;
@@ -18,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_config::ConfigError;
-use clew_runtime::{Clock, StopToken};
+use clew_runtime::{Clock, RateLimitedLog, StopToken};
 use parking_lot::Mutex;
 use prometheus::{IntCounterVec, IntGaugeVec};
 use serde::{Deserialize, Serialize};
@@ -28,7 +27,6 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use self::files::{RustlsConfigs, TlsFile, TlsFileContents, TlsFiles};
 pub(crate) use self::handshake_error::FailedHandshake;
 pub use self::names::ClientNames;
-pub(crate) use self::rate_limited_log::RateLimitedLog;
 
 /// How long the loaded files are used before a new connection checks them for changes.
 const RELOAD_AFTER: Duration = Duration::from_secs(5);

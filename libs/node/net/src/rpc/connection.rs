@@ -7,12 +7,13 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
+use clew_runtime::RateLimitedLog;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio_rustls::client::TlsStream;
 
-use crate::tls::{FailedHandshake, RateLimitedLog, TlsCredentials};
+use crate::tls::{FailedHandshake, TlsCredentials};
 
 /// How an alert of TLS begins (RFC 8446 section 5.1). HTTP/2 never begins so: it would be the
 /// length of a frame of more than a megabyte.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::ErrorKind;
-use clew_runtime::{Clock, ServiceError};
+use clew_runtime::{Clock, RateLimitedLog, ServiceError};
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::TokioIo;
@@ -15,7 +15,7 @@ use tower::{Service as _, ServiceExt};
 
 use super::connection::{DialTarget, NodeConnection};
 use super::{BoxError, Channel};
-use crate::tls::{RateLimitedLog, TlsCredentials};
+use crate::tls::TlsCredentials;
 
 /// How long a connection may take to be made.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,11 +1,12 @@
-//! Logs a problem once, and then not for a while, because a client that cannot connect tries again
-//! and again.
+//! Logs a problem once, and then not for a while, for problems that recur with every connection or
+//! flush.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clew_runtime::Clock;
 use parking_lot::Mutex;
+
+use crate::Clock;
 
 /// How long a logged message is suppressed.
 const SUPPRESSION_PERIOD: Duration = Duration::from_secs(600);
@@ -15,18 +16,18 @@ const REMEMBERED_MAX: usize = 1_024;
 
 /// Remembers when each message was last logged.
 #[derive(Debug)]
-pub(crate) struct RateLimitedLog {
+pub struct RateLimitedLog {
     clock: Clock,
     logged_at: Mutex<BTreeMap<String, Duration>>,
 }
 
 impl RateLimitedLog {
-    pub(crate) fn new(clock: &Clock) -> RateLimitedLog {
+    pub fn new(clock: &Clock) -> RateLimitedLog {
         RateLimitedLog { clock: clock.clone(), logged_at: Mutex::default() }
     }
 
     /// Whether the message was not logged recently. If so, records it as logged.
-    pub(crate) fn should_log(&self, what: &str) -> bool {
+    pub fn should_log(&self, what: &str) -> bool {
         let now = self.clock.monotonic();
         let mut logged_at = self.logged_at.lock();
         if logged_at.get(what).is_some_and(|at| now.saturating_sub(*at) < SUPPRESSION_PERIOD) {
@@ -42,9 +43,8 @@ impl RateLimitedLog {
 
 #[cfg(test)]
 mod tests {
-    use clew_runtime::clock::ManualTime;
-
     use super::*;
+    use crate::clock::ManualTime;
 
     #[test]
     fn repeated_messages_are_suppressed_for_a_while() {
