@@ -41,8 +41,8 @@ pub struct MergedTrace {
     pub fragments: usize,
     /// The number of duplicate spans that were dropped.
     pub duplicates: u64,
-    /// The fragment from each input, with the input's index. Empty unless there are several and
-    /// [`BlockMerger::with_fragment_reports`] was called.
+    /// The fragment from each input, with the input's index. Empty if there is an
+    /// [only input](MergedTrace::only_input), or unless [`BlockMerger::with_fragment_reports`] was called.
     pub input_fragments: Vec<(usize, Trace)>,
     pub(crate) content: MergedSpans,
 }
@@ -298,7 +298,7 @@ impl BlockMerger {
             let spans = page.trace_part(part, cursor, block.records());
             let spans = spans.map_err(|error| MergeInputError { input: at, error })?;
             input_spans += spans.len();
-            if self.reports_fragments && inputs.len() > 1 {
+            if self.reports_fragments {
                 match input_fragments.iter_mut().find(|(other, _)| *other == at) {
                     Some((_, earlier)) => earlier.spans.extend_from_slice(&spans),
                     None => input_fragments.push((at, Trace { id, spans: spans.clone() })),

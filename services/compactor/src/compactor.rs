@@ -102,6 +102,9 @@ impl std::fmt::Debug for Compactor {
 impl CompactionWorker {
     /// Leases and runs one job after another.
     async fn work(&self, stop: StopToken) {
+        // Without the topology, a job would write the formats of the lowest feature level.
+        let mut topology = self.topology.clone();
+        stop.run_until_stopped(topology.wait_for(|known| known.cluster.is_some())).await;
         // Consecutive jobs that failed with a transient error.
         let mut failures = 0;
         while !stop.is_stopped() {

@@ -3,6 +3,7 @@
 use clew_model::TenantId;
 use clew_proto::metastore::v1::{CompactionOptions, SamplingAges};
 use clew_query::SearchPlan;
+use clew_rollup::RollupOptions;
 use clew_runtime::units::{ByteSize, HumanDuration};
 use clew_sampling::SamplingRuleSet;
 use serde::{Deserialize, Serialize};
@@ -55,10 +56,9 @@ pub struct CompactorConfig {
     /// as the setting of the ingester.
     #[serde(skip, default = "hour")]
     pub trace_horizon: HumanDuration,
-    /// Whether metrics have `*` in the place of IDs in span names. Same as the setting of the
-    /// ingester.
+    /// How spans are counted in rollups. Same as in the ingester.
     #[serde(skip)]
-    pub replace_ids: bool,
+    pub rollups: RollupOptions,
 }
 
 /// How long spans are kept.
@@ -125,7 +125,7 @@ impl Default for CompactorConfig {
             grace: HumanDuration::seconds(2_400),
             orphan_interval: HumanDuration::seconds(HOUR),
             trace_horizon: HumanDuration::seconds(HOUR),
-            replace_ids: false,
+            rollups: RollupOptions::DEFAULT,
         }
     }
 }

@@ -1,10 +1,13 @@
 //! The settings, services and caches that the steps of a job share.
 
 use clew_block::CompactionMeta;
+use clew_catalog::FeatureLevel;
+use clew_rollup::{Rollup, RollupOptions, RollupSelection};
 use clew_runtime::Deps;
 use clew_storage::Bucket;
 
 use crate::metrics::CompactorMetrics;
+use crate::pages::InputBlock;
 use crate::sampling::ConfiguredRules;
 use crate::split_flags::ShardRings;
 use crate::split_id_cache::SplitIdCache;
@@ -23,6 +26,26 @@ pub(crate) struct MergeContext<'a> {
     pub(crate) splits: &'a SplitIdCache,
     /// The metadata for all blocks that the job writes.
     pub(crate) compaction_meta: &'a CompactionMeta,
+    /// The level of the cluster, as far as this node knew it when the job began.
+    pub(crate) feature_level: FeatureLevel,
+}
+
+impl MergeContext<'_> {
+    /// The options for the rollups of the blocks that replace `inputs`. An input in the current
+    /// format proves that the cluster supports it, even if this node has not heard of that yet.
+    pub(crate) fn rollup_options(&self, inputs: &[InputBlock]) -> RollupOptions {
+        let is_supported = self.feature_level >= FeatureLevel::PARTITIONED_ROLLUPS
+            || inputs.iter().any(InputBlock::has_current_rollup);
+        self.config.rollups.compatible(is_supported)
+    }
+
+    pub(crate) async fn read_rollup(
+        &self,
+        input: &InputBlock,
+        selection: RollupSelection,
+    ) -> Result<Option<(Rollup, RollupOptions)>, CompactorError> {
+        input.read_rollup(self.bucket, &self.deps.tasks, self.throttle, selection).await
+    }
 }
 
 /// Runs CPU-bound work off the async threads, within the job's share of the CPU.

@@ -7,15 +7,19 @@
 use clew_catalog::{JobSpec, ObjectMeta};
 use clew_model::TenantId;
 use clew_query::DeletedNames;
-use clew_rollup::{FamilySet, Rollup, RollupSelection};
+use clew_rollup::{FamilySet, RollupSelection};
 
 use crate::CompactorError;
 use crate::compactor::CompactionWorker;
-use crate::pages::{InputBlock, damaged};
+use crate::pages::InputBlock;
 
-/// Selects every series, with as few cells as possible.
-const SERIES: RollupSelection =
-    RollupSelection { step: 24 * 60, histograms: FamilySet::NONE, ..RollupSelection::ALL };
+/// Selects every stored series with all its dimensions, in as few cells as possible.
+const ALL_SERIES: RollupSelection = {
+    let mut selection = RollupSelection::STORED;
+    selection.step = RollupSelection::WHOLE_RANGE;
+    selection.histograms = FamilySet::NONE;
+    selection
+};
 
 /// The names that a job has to erase from the rollups of a tenant.
 pub(crate) fn deleted_names(spec: &JobSpec, tenant: &TenantId) -> DeletedNames {
@@ -39,16 +43,13 @@ impl CompactionWorker {
             if entry.spans > 0 && !opened.is_sampled() {
                 continue;
             }
-            let Some(stored) = opened.rollup(&self.bucket).await? else { continue };
-            let replaces_ids = self.config.replace_ids;
-            let search = move || {
-                let rollup = Rollup::decode(&stored, &SERIES)?;
-                let found =
-                    rollup.series().iter().any(|series| names.matches(series, replaces_ids));
-                Ok::<_, clew_rollup::RollupDecodeError>(found)
-            };
-            let found = self.throttle.paced(self.deps.tasks.compute(search)).await?;
-            if found.map_err(|error| damaged(input.key, &error.to_string()))? {
+            let (tasks, throttle) = (&self.deps.tasks, &self.throttle);
+            let stored = opened.read_rollup(&self.bucket, tasks, throttle, ALL_SERIES).await?;
+            let Some((rollup, _)) = stored else { continue };
+            let replaces_ids = self.config.rollups.replace_ids;
+            let search =
+                move || rollup.series().iter().any(|series| names.matches(series, replaces_ids));
+            if throttle.paced(tasks.compute(search)).await? {
                 return Ok(true);
             }
         }

@@ -13,7 +13,6 @@ use clew_catalog::{
 use clew_model::{ErrorKind, UnixNanos};
 use clew_runtime::{Backoff, StopToken};
 use clew_storage::Bucket;
-use futures::future::try_join_all;
 
 use crate::compactor::CompactionWorker;
 use crate::context::MergeContext;
@@ -171,6 +170,7 @@ impl CompactionWorker {
             rules: &self.rules,
             splits: &self.splits,
             compaction_meta: &compaction_meta,
+            feature_level: topology.feature_level,
         };
         let mut removed = BTreeMap::new();
         let mut output = OutputWriter::new(&context, spec);
@@ -301,9 +301,7 @@ async fn merge_tenant(
     removed: &mut BTreeMap<DeletionId, DeletionCounts>,
 ) -> Result<(), CompactorError> {
     let tenant = &tenant_spec.tenant;
-    let blocks = inputs.iter().filter_map(|input| Some((input.key, input.block(tenant)?.clone())));
-    let opened = blocks.map(|(key, entry)| InputBlock::open(context.bucket, key, entry));
-    let opened = try_join_all(opened.collect::<Vec<_>>()).await?;
+    let opened = InputBlock::open_all(context.bucket, inputs, tenant).await?;
     if opened.is_empty() {
         return Ok(());
     }
@@ -313,7 +311,7 @@ async fn merge_tenant(
     let sampling =
         Box::pin(TenantSampler::prepare(context, spec, topology, tenant_spec, &opened)).await?;
     let mut merge = TenantMerge::new(context, spec, tenant_spec, opened, split_detector, sampling)?;
-    while let Some(block) = Box::pin(merge.next(context, spec, removed)).await? {
+    while let Some(block) = Box::pin(merge.next(context, removed)).await? {
         output.put(tenant_spec, block).await?;
     }
     Ok(())

@@ -23,6 +23,7 @@ mod metastore;
 mod metrics;
 mod output;
 mod pages;
+mod rollup_accumulator;
 mod rollups;
 mod sampling;
 mod split_flags;

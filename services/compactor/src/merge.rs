@@ -6,18 +6,18 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use clew_block::{
     BlockError, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta,
     MergeStep, MergedTrace, PageRequest, TraceFlags,
 };
 use clew_catalog::{DeletionCounts, DeletionId, JobSpec, ObjectKey, TenantJobSpec};
-use clew_model::{ErrorKind, TenantId, TraceId};
+use clew_model::{ErrorKind, TraceId};
+use clew_query::DeletedNames;
 use clew_storage::Bucket;
 use futures::future::try_join_all;
 
 use crate::CompactorError;
-use crate::context::MergeContext;
+use crate::context::{MergeContext, compute};
 use crate::deleted_names::deleted_names;
 use crate::deleted_traces::{DeletedTraces, deleted_traces};
 use crate::metrics::CompactorMetrics;
@@ -36,11 +36,11 @@ pub(crate) struct OutputBlock {
 pub(crate) struct TenantMerge {
     inputs: Vec<InputBlock>,
     work: Option<Box<MergeState>>,
-    lineage: Vec<String>,
-    tenant: TenantId,
+    options: BlockOptions,
+    meta: BlockMeta,
+    deleted_names: DeletedNames,
     /// The number of blocks finished so far.
     parts: usize,
-    is_sampled: bool,
 }
 
 /// The state that moves between the async and the blocking threads.
@@ -85,8 +85,25 @@ impl TenantMerge {
         let revision = |key: &ObjectKey| {
             spec.inputs.iter().find(|input| input.key == *key).map_or(0, |input| input.revision)
         };
-        let lineage: Vec<String> = inputs.iter().map(|input| input.object.to_string()).collect();
         let (config, is_sampled) = (context.config, sampling.is_some());
+        let options = BlockOptions {
+            page_level: config.zstd_level,
+            rollup: Some(context.rollup_options(&inputs)),
+            ..BlockOptions::default()
+        };
+        let meta = BlockMeta {
+            tenant: tenant.clone(),
+            origin: BlockOrigin { shard: u64::from(spec.shard.0), ..BlockOrigin::default() },
+            lineage: inputs.iter().map(|input| input.object.to_string()).collect(),
+            compaction_meta: CompactionMeta {
+                is_downsampled: is_sampled,
+                ..context.compaction_meta.clone()
+            },
+        };
+        let limits = match &sampling {
+            Some(sampling) if sampling.rollups.is_single_block() => (u32::MAX, u64::MAX),
+            _ => (config.block_spans_max, config.block_bytes_max.0),
+        };
         let merge = BlockMerger::new(inputs.iter().map(|input| input.block.clone()).collect());
         let work = MergeState {
             merge: if is_sampled { merge.with_fragment_reports() } else { merge },
@@ -97,20 +114,19 @@ impl TenantMerge {
                 .collect(),
             split_detector,
             sampling,
-            limits: (config.block_spans_max, config.block_bytes_max.0),
-            writer: new_writer(context, &tenant, spec, &lineage, is_sampled)?,
+            limits,
+            writer: new_writer(context, &options, &meta)?,
             ids: None,
             counts: MergeStats::default(),
         };
-        let work = Some(Box::new(work));
-        Ok(TenantMerge { inputs, work, lineage, tenant, parts: 0, is_sampled })
+        let (work, deleted_names) = (Some(Box::new(work)), deleted_names(spec, &tenant));
+        Ok(TenantMerge { inputs, work, options, meta, deleted_names, parts: 0 })
     }
 
     /// The next finished block; `None` at the end.
     pub(crate) async fn next(
         &mut self,
         context: &MergeContext<'_>,
-        spec: &JobSpec,
         removed: &mut BTreeMap<DeletionId, DeletionCounts>,
     ) -> Result<Option<OutputBlock>, CompactorError> {
         let mut pages: Vec<(PageRequest, StoredPage)> = Vec::new();
@@ -123,35 +139,27 @@ impl TenantMerge {
                     self.work = Some(work);
                 }
                 MergeYield::Full => {
-                    let (tenant, lineage) = (&self.tenant, &self.lineage);
-                    let fresh = new_writer(context, tenant, spec, lineage, self.is_sampled)?;
+                    let fresh = new_writer(context, &self.options, &self.meta)?;
                     let full = std::mem::replace(&mut work.writer, fresh);
                     let (ids, sampling) = (work.ids.take(), work.sampling.take());
-                    let (block, sampling) = finish(context, full, ids, sampling).await?;
+                    let names = self.deleted_names.clone();
+                    let (bytes, sampling) =
+                        finish_block(context, full, sampling, names, false).await?;
                     work.sampling = sampling;
                     self.work = Some(work);
                     self.parts += 1;
-                    return Ok(Some(block));
+                    return Ok(bytes.map(|bytes| OutputBlock { bytes, ids }));
                 }
                 MergeYield::End => {
-                    let MergeState { mut writer, ids, counts, sampling, .. } = *work;
+                    let MergeState { writer, ids, counts, sampling, .. } = *work;
                     record_stats(context.metrics, counts, removed);
-                    let mut is_empty = writer.spans() == 0;
-                    if let Some(sampling) = sampling {
+                    if let Some(sampling) = &sampling {
                         sampling.record_metrics(context.metrics);
-                        let TenantSampler { rollups, removed, .. } = *sampling;
-                        let (rollup, period) = rollups.finish();
-                        let names = deleted_names(spec, &self.tenant);
-                        let rollup = names.erase(rollup, context.config.replace_ids);
-                        is_empty &= rollup.is_empty() && removed.is_empty();
-                        writer.set_removed_traces(removed);
-                        writer.keep_rollup(&rollup, period);
                     }
-                    if is_empty {
-                        return Ok(None);
-                    }
+                    let names = self.deleted_names.clone();
+                    let (bytes, _) = finish_block(context, writer, sampling, names, true).await?;
                     let ids = ids.filter(|_| self.parts > 0);
-                    return Ok(Some(finish(context, writer, ids, None).await?.0));
+                    return Ok(bytes.map(|bytes| OutputBlock { bytes, ids }));
                 }
             }
         }
@@ -173,41 +181,36 @@ impl TenantMerge {
 
 fn new_writer(
     context: &MergeContext<'_>,
-    tenant: &TenantId,
-    spec: &JobSpec,
-    lineage: &[String],
-    is_sampled: bool,
+    options: &BlockOptions,
+    meta: &BlockMeta,
 ) -> Result<BlockWriter, CompactorError> {
-    let options = BlockOptions {
-        page_level: context.config.zstd_level,
-        replace_ids: context.config.replace_ids,
-        ..BlockOptions::default()
-    };
-    let origin = BlockOrigin { shard: u64::from(spec.shard.0), ..BlockOrigin::default() };
-    let compaction_meta =
-        CompactionMeta { is_downsampled: is_sampled, ..context.compaction_meta.clone() };
-    let meta =
-        BlockMeta { tenant: tenant.clone(), origin, lineage: lineage.to_vec(), compaction_meta };
-    Ok(BlockWriter::new(&options, meta, context.deps.rng.next_u64())?)
+    Ok(BlockWriter::new(options, meta.clone(), context.deps.rng.next_u64())?)
 }
 
-/// Finishes a block. If more blocks follow, its rollup is subtracted from the one in `sampling`.
-async fn finish(
+/// Finishes a block, unless it would be empty. If traces are sampled, its rollup also counts dropped
+/// ones, and the last block lists them.
+async fn finish_block(
     context: &MergeContext<'_>,
-    writer: BlockWriter,
-    ids: Option<(TraceId, TraceId)>,
+    mut writer: BlockWriter,
     mut sampling: Option<Box<TenantSampler>>,
-) -> Result<(OutputBlock, Option<Box<TenantSampler>>), CompactorError> {
-    let work = move || {
-        let bytes = Bytes::from(writer.finish()?);
+    deleted_names: DeletedNames,
+    is_last: bool,
+) -> Result<(Option<Vec<u8>>, Option<Box<TenantSampler>>), CompactorError> {
+    let replaces_ids = context.config.rollups.replace_ids;
+    let finish = move || {
+        let mut is_empty = writer.spans() == 0;
         if let Some(sampling) = &mut sampling {
-            sampling.rollups.take_out(&bytes)?;
+            let rollup = deleted_names.erase(sampling.rollups.finish_block(is_last), replaces_ids);
+            is_empty &= rollup.is_empty() && sampling.removed.is_empty();
+            writer.keep_rollup(&rollup, sampling.rollups.period())?;
+            if is_last {
+                writer.set_removed_traces(std::mem::take(&mut sampling.removed));
+            }
         }
-        Ok::<_, BlockError>((Vec::from(bytes), sampling))
+        let bytes = (!is_empty).then(|| writer.finish()).transpose()?;
+        Ok::<_, BlockError>((bytes, sampling))
     };
-    let task = async { context.deps.tasks.compute(work).await };
-    let (bytes, sampling) = context.throttle.paced(task).await??;
-    Ok((OutputBlock { bytes, ids }, sampling))
+    Ok(compute(context, finish).await??)
 }
 
 /// Supplies the pages and merges until more are needed or the block is full.
@@ -251,7 +254,7 @@ impl MergeState {
                 let fragment = page.trace(&id, block.records());
                 let fragment = fragment
                     .map_err(|error| corrupt_input_at(&self.objects, request.input, error))?;
-                sampling.forget(request.input, fragment);
+                sampling.subtract_deleted(request.input, fragment);
             }
         }
         let removed = &mut self.counts.removed;

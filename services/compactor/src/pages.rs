@@ -2,13 +2,19 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{Block, BlockError, BlockIdentity, RemovedTraces, SectionKind, TraceTable};
-use clew_catalog::{ObjectKey, TenantBlock};
+use clew_catalog::{ObjectKey, ObjectMeta, TenantBlock};
+use clew_model::{TenantId, TimeInterval};
+use clew_rollup::{Rollup, RollupOptions, RollupSelection};
+use clew_runtime::TaskSpawner;
 use clew_storage::{Bucket, BucketError};
+use futures::future::try_join_all;
 
 use crate::CompactorError;
+use crate::throttle::CpuThrottle;
 
 /// How many bytes of pages are read ahead.
 const READ_AHEAD_BYTES: u64 = 2 << 20;
@@ -76,11 +82,45 @@ impl InputBlock {
         bytes.map_err(|error| input_error(self.object, error))
     }
 
-    /// The block's rollup, unpacked; `None` if an earlier release wrote it without one.
-    pub(crate) async fn rollup(&self, bucket: &Bucket) -> Result<Option<Bytes>, CompactorError> {
+    /// Opens the blocks that a tenant has in some objects.
+    pub(crate) async fn open_all(
+        bucket: &Bucket,
+        objects: &[&Arc<ObjectMeta>],
+        tenant: &TenantId,
+    ) -> Result<Vec<InputBlock>, CompactorError> {
+        let open = |object: &&Arc<ObjectMeta>| {
+            Some(InputBlock::open(bucket, object.key, object.block(tenant)?.clone()))
+        };
+        try_join_all(objects.iter().filter_map(open).collect::<Vec<_>>()).await
+    }
+
+    /// The time range of some blocks together.
+    pub(crate) fn period_of_all(inputs: &[InputBlock]) -> TimeInterval {
+        let periods = inputs.iter().map(|InputBlock { entry, .. }| TimeInterval {
+            start: entry.min_time.0,
+            end: entry.max_time.0,
+        });
+        periods.fold(TimeInterval::default(), TimeInterval::covering)
+    }
+
+    /// Whether the block has a rollup that nodes below feature level 5 cannot read.
+    pub(crate) fn has_current_rollup(&self) -> bool {
+        self.block.footer().section_range(SectionKind::PartitionedRollup).is_ok()
+    }
+
+    /// The selected part of the block's rollup, and how it was counted; `None` if there is none.
+    pub(crate) async fn read_rollup(
+        &self,
+        bucket: &Bucket,
+        tasks: &TaskSpawner,
+        throttle: &CpuThrottle,
+        selection: RollupSelection,
+    ) -> Result<Option<(Rollup, RollupOptions)>, CompactorError> {
         let Some(range) = self.block.rollup_range() else { return Ok(None) };
-        let rollup = self.block.rollup(&self.section(bucket, range).await?);
-        rollup.map(Some).map_err(|error| damaged(self.object, &error.to_string()))
+        let (block, section) = (self.block.clone(), self.section(bucket, range).await?);
+        let decode = move || block.read_rollup(&section, &selection);
+        let decoded = throttle.paced(async { tasks.compute(decode).await }).await?;
+        decoded.map(Some).map_err(|error| damaged(self.object, &error.to_string()))
     }
 
     /// The traces that sampling has dropped from the block.

@@ -87,9 +87,8 @@ impl TenantSampler {
         if !is_due && !inputs.iter().any(InputBlock::is_sampled) {
             return Ok(None);
         }
-        let (mut rollups, mut removed) = (SampledRollups::default(), RemovedTraces::default());
+        let mut removed = RemovedTraces::default();
         for input in inputs {
-            rollups.add(input.rollup(context.bucket).await?, input)?;
             removed.merge(&input.removed(context.bucket).await?);
         }
         let traces = read_traces(context, spec, inputs).await?;
@@ -114,6 +113,7 @@ impl TenantSampler {
                 }
             }
         }
+        let rollups = Box::pin(SampledRollups::load(context, inputs)).await?;
         let sum = |field: fn(&InputBlock) -> u64| inputs.iter().map(field).sum::<u64>();
         #[allow(clippy::cast_precision_loss, reason = "an estimate")]
         let bytes_per_span =
@@ -137,7 +137,7 @@ impl TenantSampler {
         merged: &MergedTrace,
         split: bool,
     ) -> Result<Option<f32>, BlockError> {
-        self.rollups.count(merged)?;
+        self.rollups.add_trace(merged)?;
         let found = self.decisions.binary_search_by_key(&merged.id, |decision| decision.id);
         let Some(decision) = found.ok().and_then(|at| self.decisions.get(at)) else {
             return Ok(Some(1.0));
@@ -163,8 +163,8 @@ impl TenantSampler {
     }
 
     /// Removes one input's fragment of a deleted trace from the rollups.
-    pub(crate) fn forget(&mut self, input: usize, fragment: Trace) {
-        self.rollups.forget(input, fragment);
+    pub(crate) fn subtract_deleted(&mut self, input: usize, fragment: Trace) {
+        self.rollups.subtract_deleted(input, fragment);
     }
 
     pub(crate) fn record_metrics(&self, metrics: &CompactorMetrics) {

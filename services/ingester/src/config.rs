@@ -1,6 +1,7 @@
 //! Settings of the ingester.
 
 use clew_raft::GroupOptions;
+use clew_rollup::RollupOptions;
 use clew_runtime::units::{ByteSize, HumanDuration};
 use serde::{Deserialize, Serialize};
 
@@ -34,6 +35,9 @@ pub struct IngesterConfig {
     /// In metrics from spans, replace IDs in span names by `*`: `GET /user/8123` counts as
     /// `GET /user/*`. Use the same value on all nodes.
     pub replace_ids: bool,
+    /// How spans are counted in rollups. Made from `replace_ids` and the settings of other sections.
+    #[serde(skip)]
+    pub rollups: RollupOptions,
 }
 
 /// When the head is sealed and written to the bucket.
@@ -70,6 +74,7 @@ impl Default for IngesterConfig {
             trace_horizon: HumanDuration::seconds(3600),
             retry_after: HumanDuration::seconds(2),
             replace_ids: false,
+            rollups: RollupOptions::DEFAULT,
         }
     }
 }

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use clew_block::{
     Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, TablePrefix, TraceFilter,
 };
-use clew_catalog::{CommitFlush, FlushOutcome, ObjectKey, ObjectMeta, TenantBlock};
+use clew_catalog::{CommitFlush, FeatureLevel, FlushOutcome, ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::{ErrorKind, TenantId, inject_bug};
 use clew_raft::LogId;
 use clew_runtime::{Backoff, CpuPhase};
@@ -23,6 +23,7 @@ use clew_runtime::{Backoff, CpuPhase};
 use crate::IngesterError;
 use crate::append::crash_point;
 use crate::head::HeadSegment;
+use crate::overflow::TenantOverflow;
 use crate::sections::SectionBytes;
 use crate::shard::{LeadershipEnd, Shard, log_position};
 use crate::split::RecentFlush;
@@ -36,8 +37,7 @@ struct BuiltObject {
     blocks: Vec<TenantBlock>,
     filters: BTreeMap<TenantId, TraceFilter>,
     sections: SectionBytes,
-    /// What [has no series of its own](Block::rollup_overflow) in metrics, by tenant.
-    overflow: Vec<(TenantId, u64)>,
+    overflow: Vec<TenantOverflow>,
     spans: u64,
 }
 
@@ -132,9 +132,7 @@ impl Shard {
         for (section, bytes) in built.sections.iter() {
             self.metrics.shard.section_bytes.with_label_values(&[section]).inc_by(bytes);
         }
-        for (tenant, count) in &built.overflow {
-            self.metrics.shard.overflow.add(tenant, *count);
-        }
+        built.overflow.iter().for_each(|overflow| self.report_overflow(overflow));
         // The filter is added before the segment is removed, so a trace is always seen in one of
         // them.
         let (object, seen) = (Arc::new(object), self.deps.clock.monotonic());
@@ -149,9 +147,13 @@ impl Shard {
     }
 
     async fn build(&self, segment: Arc<HeadSegment>) -> Result<BuiltObject, IngesterError> {
+        // A shard only opens once this node knows the topology, and with it the feature level.
+        let level = self.topology.borrow().feature_level;
         let options = BlockOptions {
             page_level: self.config.flush.zstd_level,
-            replace_ids: self.config.replace_ids,
+            rollup: Some(
+                self.config.rollups.compatible(level >= FeatureLevel::PARTITIONED_ROLLUPS),
+            ),
             ..BlockOptions::default()
         };
         let origin = BlockOrigin {
@@ -262,11 +264,10 @@ fn build_object(
         let opened = Block::open(&block)?;
         filters.insert(tenant.clone(), TraceFilter::clone(opened.filter()));
         sections.add(opened.footer());
-        overflow.push((tenant.clone(), opened.rollup_overflow(&block)?));
+        overflow.push(TenantOverflow::read(&opened, &block)?);
         blocks.push((tenant, Vec::from(block)));
     }
     let (bytes, blocks) = clew_block::pack(blocks)?;
     let spans = blocks.iter().map(|entry| entry.spans).sum();
-    overflow.retain(|(_, count)| *count > 0);
     Ok(BuiltObject { bytes: Bytes::from(bytes), blocks, filters, sections, overflow, spans })
 }

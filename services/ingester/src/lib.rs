@@ -29,6 +29,7 @@ mod late_check;
 mod leader;
 mod load_filters;
 mod metrics;
+mod overflow;
 mod read;
 mod reconcile;
 mod registration;

@@ -184,8 +184,8 @@ impl ShardMetrics {
             ),
             overflow: TenantCounter::new(metrics.counters(
                 "clew_ingester_overflow_total",
-                "Spans, calls and requests that metrics from spans add up in series with \
-                 metric_overflow=\"true\", because a minute had too many series.",
+                "Spans, calls and requests that lost their name, service or edge in metrics from \
+                 spans, because there were too many.",
                 &["tenant"],
             )),
             registering_stopped: metrics.gauge(

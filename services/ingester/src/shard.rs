@@ -10,7 +10,7 @@ use clew_metastore_client::MetastoreClient;
 use clew_proto::shard::v1::Batch;
 use clew_raft::{LogId, ReplicaId, ShardGroup};
 use clew_ring::ShardId;
-use clew_runtime::{CpuPhase, Deps, StopToken};
+use clew_runtime::{CpuPhase, Deps, RateLimitedLog, StopToken};
 use clew_storage::{Bucket, BucketError};
 use parking_lot::Mutex;
 use prometheus::IntGauge;
@@ -73,6 +73,7 @@ pub(crate) struct Shard {
     pub(crate) recent: Arc<RecentFlushes>,
     pub(crate) metrics: IngesterMetrics,
     pub(crate) topology: watch::Receiver<SharedTopology>,
+    pub(crate) log_limiter: RateLimitedLog,
     budget: Arc<HeadMemory>,
     queue: AppendQueue,
     /// Whether this node leads and its head has caught up with the log.
@@ -120,6 +121,7 @@ impl Shard {
         Arc::new(Shard {
             head: Arc::new(Head::new(budget.clone(), deps.rng.next_u64())),
             recent: Arc::new(RecentFlushes::new(config.trace_horizon.0)),
+            log_limiter: RateLimitedLog::new(&deps.clock),
             leading: watch::Sender::new(false),
             epoch: AtomicU64::new(0),
             sealed: Notify::new(),

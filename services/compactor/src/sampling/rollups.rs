@@ -1,143 +1,174 @@
-//! The rollup of a merge that removes traces: the sum of those of its inputs. Only traces that come
-//! together, and those that are deleted, have to be counted.
+//! The rollups of a merge that drops traces. They must go on counting every trace, whether this merge
+//! or an earlier one dropped it, so they cannot be computed from the spans that are written.
+//!
+//! Two rules decide what a block's rollup has:
+//!
+//! - It has the block's own traces, counted with the options that it records. Otherwise, queries and
+//!   later merges could not subtract them.
+//! - It has the traces that this merge drops from the block's range of IDs, which are those that
+//!   the weights of its traces stand for. So a query may use the rollups of some blocks and the weights
+//!   of others.
+//!
+//! Usually, the sum of the inputs' rollups meets both rules, and only traces that are joined or
+//! deleted must be decoded. If an input has other options, or the merge may write several blocks,
+//! traces are counted again. Traces that were dropped earlier then go to the last block.
 
-use std::ops::Range;
-
-use bytes::Bytes;
-use clew_block::{Block, BlockError, MergedTrace};
+use clew_block::{BlockError, MergedTrace};
 use clew_model::{TimeInterval, Trace};
 use clew_query::count_trace;
-use clew_rollup::{Rollup, RollupBuilder, RollupSelection, SERIES_MAX};
+use clew_rollup::{Rollup, RollupBuilder, RollupOptions, RollupSelection};
 
-use crate::CompactorError;
-use crate::pages::{InputBlock, damaged};
-
-/// With more figures than this, the counters are emptied.
-const FIGURES_MAX: usize = 1 << 17;
+use crate::context::{MergeContext, compute};
+use crate::pages::InputBlock;
+use crate::rollup_accumulator::{BUILDER_CELLS_MAX, RollupAccumulator};
+use crate::{CompactorConfig, CompactorError};
 
 pub(crate) struct SampledRollups {
-    sum: Rollup,
+    /// The sum of the rollups of the inputs, less the traces that were deleted or counted again.
+    inherited: Rollup,
+    /// The traces that were counted for the current block.
+    counted: RollupAccumulator,
+    /// For each input; `None` if its rollup is not in `inherited`.
+    inputs: Vec<Option<InheritedInput>>,
     period: TimeInterval,
-    /// What comes on top of the sum, and what is too much in it.
-    more: RollupBuilder,
-    less: RollupBuilder,
-    /// Whether the rollup of an input is in the sum. Earlier releases wrote none.
-    summed: Vec<bool>,
-    /// The last deleted trace. Its next page may have more of it.
-    deleted: Option<(usize, Trace)>,
+    is_single_block: bool,
 }
 
-impl Default for SampledRollups {
-    fn default() -> SampledRollups {
-        SampledRollups {
-            sum: Rollup::default(),
-            period: TimeInterval::default(),
-            more: RollupBuilder::new(RollupSelection::ALL),
-            less: RollupBuilder::new(RollupSelection::ALL),
-            summed: Vec::new(),
-            deleted: None,
+/// An input whose rollup is part of the sum.
+struct InheritedInput {
+    /// Whether its traces are already counted as the output needs them.
+    is_reusable: bool,
+    /// The traces that are yet to be subtracted, counted with the options of the input.
+    subtrahend: RollupBuilder,
+    /// The last deleted trace, which may continue on the next page.
+    deleted: Option<Trace>,
+}
+
+impl InheritedInput {
+    fn finish_deleted(&mut self) {
+        if let Some(trace) = self.deleted.take() {
+            // A trace that cannot be read was not counted either, and must not prevent its deletion.
+            let _ = count_trace(&trace, &mut self.subtrahend);
         }
     }
 }
 
 impl SampledRollups {
-    /// Adds the rollup of the next input.
-    pub(super) fn add(
-        &mut self,
-        rollup: Option<Bytes>,
-        input: &InputBlock,
-    ) -> Result<(), CompactorError> {
-        self.summed.push(rollup.is_some());
-        if let Some(rollup) = rollup {
-            let rollup = Rollup::decode(&rollup, &RollupSelection::ALL);
-            self.sum.merge(rollup.map_err(|error| damaged(input.object, &error.to_string()))?);
+    /// Reads the rollups of the inputs, one at a time.
+    pub(super) async fn load(
+        context: &MergeContext<'_>,
+        inputs: &[InputBlock],
+    ) -> Result<SampledRollups, CompactorError> {
+        let output_options = context.rollup_options(inputs);
+        let is_single_block = fit_one_block(inputs, context.config);
+        let (mut inherited, mut inherited_inputs) = (Rollup::default(), Vec::new());
+        for input in inputs {
+            let is_reusable =
+                |options: &RollupOptions| is_single_block && *options == output_options;
+            // The spans of a block that was never sampled have all that its rollup has.
+            let stored = match is_single_block || input.is_sampled() {
+                true => context.read_rollup(input, RollupSelection::STORED).await?,
+                false => None,
+            };
+            let stored = stored.filter(|(_, options)| input.is_sampled() || is_reusable(options));
+            let Some((rollup, options)) = stored else {
+                inherited_inputs.push(None);
+                continue;
+            };
+            let add = move || {
+                inherited.merge(rollup);
+                inherited.limit_cardinality();
+                inherited
+            };
+            inherited = compute(context, add).await?;
+            inherited_inputs.push(Some(InheritedInput {
+                is_reusable: is_reusable(&options),
+                subtrahend: RollupBuilder::new(RollupSelection::STORED).with_options(options),
+                deleted: None,
+            }));
         }
-        let (start, end) = (input.entry.min_time.0, input.entry.max_time.0);
-        self.period = self.period.covering(TimeInterval { start, end });
-        Ok(())
+        Ok(SampledRollups {
+            inherited,
+            counted: RollupAccumulator::new(RollupSelection::STORED, output_options),
+            inputs: inherited_inputs,
+            period: InputBlock::period_of_all(inputs),
+            is_single_block,
+        })
     }
 
-    fn is_summed(&self, input: usize) -> bool {
-        self.summed.get(input).copied().unwrap_or(false)
+    /// The time range of all traces that the rollups count.
+    pub(crate) const fn period(&self) -> TimeInterval {
+        self.period
     }
 
-    /// Counts what the sum does not have right of a trace.
-    pub(super) fn count(&mut self, merged: &MergedTrace) -> Result<(), BlockError> {
-        self.settle(FIGURES_MAX);
-        if merged.input_fragments.is_empty() {
-            if merged.only_input().is_some_and(|input| !self.is_summed(input)) {
-                count_trace(&merged.trace()?, &mut self.more)?;
-            }
+    /// Whether all traces must be written to one block, because its rollup already has them.
+    pub(crate) const fn is_single_block(&self) -> bool {
+        self.is_single_block
+    }
+
+    /// Accounts for the next trace of the merge, whether it is kept or dropped.
+    pub(super) fn add_trace(&mut self, merged: &MergedTrace) -> Result<(), BlockError> {
+        let only_input = merged.only_input();
+        if only_input.and_then(|input| self.input(input)).is_some_and(|input| input.is_reusable) {
             return Ok(());
         }
-        count_trace(&merged.trace()?, &mut self.more)?;
-        for (input, piece) in &merged.input_fragments {
-            if self.is_summed(*input) {
-                count_trace(piece, &mut self.less)?;
+        let trace = merged.trace()?;
+        self.counted.add_trace(&trace)?;
+        let fragments = merged.input_fragments.iter().map(|(input, fragment)| (*input, fragment));
+        for (input, fragment) in fragments.chain(only_input.map(|input| (input, &trace))) {
+            if let Some(input) = self.input(input) {
+                count_trace(fragment, &mut input.subtrahend)?;
             }
         }
+        self.subtract_above(BUILDER_CELLS_MAX);
         Ok(())
     }
 
-    /// Takes out what an input has of a deleted trace. Pages come in order, and a large trace has
-    /// several.
-    pub(super) fn forget(&mut self, input: usize, piece: Trace) {
-        match &mut self.deleted {
-            Some((of, before)) if *of == input && before.id == piece.id => {
-                before.spans.extend(piece.spans);
-            }
+    /// Subtracts what one page of an input has of a deleted trace. Pages must come in order.
+    pub(super) fn subtract_deleted(&mut self, input: usize, fragment: Trace) {
+        let Some(input) = self.input(input) else { return };
+        match &mut input.deleted {
+            Some(start) if start.id == fragment.id => start.spans.extend(fragment.spans),
             _ => {
-                self.end_deleted();
-                self.deleted = Some((input, piece));
+                input.finish_deleted();
+                input.deleted = Some(fragment);
+            }
+        }
+        self.subtract_above(BUILDER_CELLS_MAX);
+    }
+
+    /// The rollup for the block that has the traces since the previous call.
+    pub(crate) fn finish_block(&mut self, is_last: bool) -> Rollup {
+        if is_last {
+            self.inputs.iter_mut().flatten().for_each(InheritedInput::finish_deleted);
+            self.subtract_above(0);
+            // Merging an empty rollup could still replace the IDs in the other one.
+            if !self.inherited.is_empty() {
+                self.counted.add_rollup(std::mem::take(&mut self.inherited));
+            }
+        }
+        self.counted.take()
+    }
+
+    fn input(&mut self, number: usize) -> Option<&mut InheritedInput> {
+        self.inputs.get_mut(number)?.as_mut()
+    }
+
+    /// Carries out the pending subtractions, if they have more than this many cells.
+    fn subtract_above(&mut self, cells_max: usize) {
+        let cells: usize = self.inputs.iter().flatten().map(|input| input.subtrahend.len()).sum();
+        if cells > cells_max {
+            for input in self.inputs.iter_mut().flatten() {
+                self.inherited.subtract(input.subtrahend.take());
             }
         }
     }
+}
 
-    fn end_deleted(&mut self) {
-        let deleted = self.deleted.take().filter(|(input, _)| self.is_summed(*input));
-        if let Some((_, trace)) = deleted {
-            // What cannot be read was not counted either.
-            let _ = count_trace(&trace, &mut self.less);
-        }
-    }
-
-    /// Keeps the counters small.
-    fn settle(&mut self, least: usize) {
-        if self.more.len() + self.less.len() > least {
-            self.sum.merge(self.more.take());
-            self.sum.subtract(&self.less.take());
-            self.sum.bound(SERIES_MAX);
-        }
-    }
-
-    /// Takes out what a finished block of the merge says itself.
-    pub(crate) fn take_out(&mut self, block: &Bytes) -> Result<(), BlockError> {
-        let opened = Block::open(block)?;
-        let place = |at: u64| usize::try_from(at).unwrap_or(usize::MAX);
-        let part = |range: &Range<u64>| block.slice(place(range.start)..place(range.end));
-        if let Some(range) = opened.rollup_range() {
-            let rollup = opened.rollup(&part(&range))?;
-            let rollup = Rollup::decode(&rollup, &RollupSelection::ALL);
-            let reason = "it was written wrong";
-            let invalid = |_| BlockError::Corrupt { section: "rollup", reason };
-            self.sum.subtract(&rollup.map_err(invalid)?);
-            return Ok(());
-        }
-        // There was too much to tell, so whoever asks counts the spans of the block.
-        for (number, entry) in opened.pages().entries().iter().enumerate() {
-            let page = opened.page(number, &part(&entry.bytes), &part(&entry.columns))?;
-            for trace in page.all_traces(opened.records())? {
-                count_trace(&trace, &mut self.less)?;
-            }
-            self.settle(FIGURES_MAX);
-        }
-        Ok(())
-    }
-
-    /// What is left for the last block, and when that was.
-    pub(crate) fn finish(mut self) -> (Rollup, TimeInterval) {
-        self.end_deleted();
-        self.settle(0);
-        (self.sum, self.period)
-    }
+/// Whether the inputs stay below the limits of a block even if no trace is dropped.
+fn fit_one_block(inputs: &[InputBlock], config: &CompactorConfig) -> bool {
+    let pages = || inputs.iter().flat_map(|input| input.block.pages().entries());
+    let spans: u64 = pages().map(|page| u64::from(page.rows)).sum();
+    let bytes: u64 = pages().map(|page| u64::from(page.raw_length)).sum();
+    spans < u64::from(config.block_spans_max) && bytes < config.block_bytes_max.0
 }

@@ -194,6 +194,8 @@ pub(crate) struct Fixture {
     watermark: u64,
     /// How flushes are written.
     pub(crate) blocks: BlockOptions,
+    /// The level that a compactor finds in its topology.
+    pub(crate) feature_level: FeatureLevel,
 }
 
 pub(crate) fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
@@ -266,6 +268,7 @@ impl Fixture {
             expected,
             watermark,
             blocks: BlockOptions::default(),
+            feature_level: FeatureLevel::FIRST,
         }
     }
 
@@ -396,7 +399,11 @@ impl Fixture {
             })),
             bucket: self.faulty.clone(),
             node: NodeId::parse("compactor-0").unwrap(),
-            topology: watch::Sender::new(SharedTopology::default()).subscribe(),
+            topology: watch::Sender::new(Arc::new(Topology {
+                feature_level: self.feature_level,
+                ..Topology::default()
+            }))
+            .subscribe(),
         };
         let compactor = config.build(self.deps.clone(), parts).unwrap();
         let stop = StopToken::new();

@@ -10,9 +10,9 @@ use clew_catalog::*;
 use clew_compactor::{CompactorConfig, SamplingConfig};
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use clew_model::{TenantId, TraceId, UnixNanos};
-use clew_rollup::{Rollup, RollupSelection, RollupSeries};
-use clew_runtime::Rng;
+use clew_rollup::{RollupOptions, RollupSelection, SeriesFamily};
 use clew_runtime::units::HumanDuration;
+use clew_runtime::{MetricsRegistry, Rng};
 use clew_sampling::{KeepRatio, TraceHash};
 
 use crate::faulty_bucket::{Fixture, message, options};
@@ -90,6 +90,10 @@ struct BucketContents {
     weights: BTreeMap<TraceId, f32>,
     /// How many spans the rollups count.
     counted: u64,
+    /// How many calls they count, once per side.
+    calls: u64,
+    /// The options of each rollup.
+    options: Vec<RollupOptions>,
 }
 
 async fn read_bucket(fixture: &Fixture) -> BucketContents {
@@ -122,12 +126,11 @@ async fn read_bucket(fixture: &Fixture) -> BucketContents {
             found.weights.insert(entry.id(), entry.weight());
         }
         let section = block.rollup_range().unwrap();
-        let rollup = block.rollup(&at(section.start, section.end)).unwrap();
-        for (_, series) in Rollup::decode(&rollup, &RollupSelection::ALL).unwrap().minutes() {
-            let operations =
-                series.filter(|(series, _)| matches!(series, RollupSeries::Operation { .. }));
-            found.counted += operations.map(|(_, stats)| stats.count).sum::<u64>();
-        }
+        let section = at(section.start, section.end);
+        let (rollup, options) = block.read_rollup(&section, &RollupSelection::ALL).unwrap();
+        found.counted += rollup.count(SeriesFamily::Operations);
+        found.calls += rollup.count(SeriesFamily::Calls);
+        found.options.push(options);
     }
     found
 }
@@ -188,6 +191,7 @@ async fn check_traces_are_kept_or_dropped_whole(seed: u64, level: FeatureLevel, 
         fixture.settle().await;
         let found = read_bucket(&fixture).await;
         assert_eq!(found.counted, expected, "seed {seed}: rollups after {hours} hours");
+        assert!(!found.options.iter().any(RollupOptions::is_legacy), "inputs were not legacy");
         for (id, spans) in traces.iter().filter(|(id, _)| **id != deleted) {
             if level >= FeatureLevel::SAMPLING_ACROSS_BLOCKS {
                 let weight = if is_kept(spans) {
@@ -253,13 +257,48 @@ async fn no_trace_is_torn_during_an_upgrade() {
 }
 
 #[tokio::test]
+async fn traces_are_counted_again_if_the_options_of_rollups_change() {
+    let sampling = SamplingAges { common: vec![6 * HOUR, 24 * HOUR], ..SamplingAges::default() };
+    let mut fixture = Fixture::with(CompactionOptions { sampling, ..options() });
+    fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::PARTITIONED_ROLLUPS });
+    let legacy = RollupOptions::legacy(false);
+    fixture.blocks = BlockOptions { rollup: Some(legacy.clone()), ..BlockOptions::default() };
+    let root = TestSpan { id: 1, parent: 0, name: "first", fails: false, flush: 0 };
+    let ids = Vec::from_iter((1..=100).map(|id| TraceId([id; 16])));
+    flush(&mut fixture, ids.iter().map(|id| (id, &root))).await;
+    let rules = vec!["keep 20% after 24h".to_owned(), "keep 60% after 6h".to_owned()];
+    let sampling = SamplingConfig { rules, traces_per_hour_min: 0, ..SamplingConfig::default() };
+    let poll_interval = HumanDuration::millis(2);
+    let config = CompactorConfig { poll_interval, sampling, ..CompactorConfig::default() };
+    let sample = async |fixture: &mut Fixture, hours: u32, config: CompactorConfig| {
+        let ahead = u64::try_from((hours * HOUR).as_nanos()).unwrap();
+        fixture.metastore.ahead.store(ahead, Ordering::Relaxed);
+        // Each compactor registers its metrics.
+        fixture.deps.metrics = MetricsRegistry::default();
+        let stop = fixture.start(config);
+        fixture.settle().await;
+        stop.stop();
+        read_bucket(fixture).await
+    };
+    // The first compactor has not heard of the feature level yet.
+    let before = sample(&mut fixture, 7, config.clone()).await;
+    assert_eq!((before.counted, before.calls, &before.options), (100, 0, &vec![legacy]));
+    fixture.feature_level = FeatureLevel::PARTITIONED_ROLLUPS;
+    let after = sample(&mut fixture, 25, CompactorConfig { block_spans_max: 5, ..config }).await;
+    assert!(after.options.len() > 1 && after.spans.len() < before.spans.len());
+    assert!(after.options.iter().all(|options| *options == RollupOptions::DEFAULT));
+    // The traces that were still there are now calls from `user`.
+    assert_eq!((after.counted, after.calls), (100, 2 * before.spans.len() as u64));
+}
+
+#[tokio::test]
 async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
     let retention = Retention { age: Some(HOUR), bytes: None };
     let rollups = Some(48 * HOUR);
     let mut fixture = Fixture::with(CompactionOptions { retention, rollups, ..options() });
     fixture.metastore.propose(RaiseFeatureLevel { to: FeatureLevel::ROLLUP_RETENTION });
     // Most traces take several pages.
-    fixture.blocks = BlockOptions { rollup: false, page_bytes: 100, ..BlockOptions::default() };
+    fixture.blocks = BlockOptions { rollup: None, page_bytes: 100, ..BlockOptions::default() };
     let rng = Rng::seeded(1);
     let traces: Vec<_> = (1..30).map(|id| (TraceId([id; 16]), trace(&rng))).collect();
     let spans = traces.iter().flat_map(|(id, spans)| spans.iter().map(move |span| (id, span)));
@@ -272,4 +311,5 @@ async fn spans_of_a_block_without_a_rollup_are_counted_before_they_expire() {
     fixture.settle().await;
     let found = read_bucket(&fixture).await;
     assert_eq!((found.spans.len(), found.counted), (0, spans.count() as u64));
+    assert_eq!(found.options, [RollupOptions::legacy(false)]);
 }

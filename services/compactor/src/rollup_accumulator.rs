@@ -1,0 +1,55 @@
+//! Adds up rollups and traces in bounded memory.
+
+use clew_block::BlockError;
+use clew_model::Trace;
+use clew_query::count_trace;
+use clew_rollup::{Rollup, RollupBuilder, RollupOptions, RollupSelection};
+
+/// A builder with more cells than this is emptied, because it does not limit cardinality.
+pub(crate) const BUILDER_CELLS_MAX: usize = 1 << 17;
+
+/// A sum of rollups and traces, whose cardinality is limited as it grows.
+pub(crate) struct RollupAccumulator {
+    selection: RollupSelection,
+    options: RollupOptions,
+    sum: Rollup,
+    /// The traces that are not in `sum` yet.
+    builder: RollupBuilder,
+}
+
+impl RollupAccumulator {
+    /// The arguments say how traces are counted.
+    pub(crate) fn new(selection: RollupSelection, options: RollupOptions) -> RollupAccumulator {
+        let builder = RollupBuilder::new(selection.clone()).with_options(options.clone());
+        RollupAccumulator { selection, options, sum: Rollup::default(), builder }
+    }
+
+    pub(crate) fn add_rollup(&mut self, rollup: Rollup) {
+        self.sum.merge(rollup);
+        self.sum.limit_cardinality();
+    }
+
+    pub(crate) fn add_trace(&mut self, trace: &Trace) -> Result<(), BlockError> {
+        count_trace(trace, &mut self.builder)?;
+        if self.builder.len() > BUILDER_CELLS_MAX {
+            self.drain_builder();
+        }
+        Ok(())
+    }
+
+    /// Returns and resets the sum.
+    pub(crate) fn take(&mut self) -> Rollup {
+        if !self.builder.is_empty() {
+            self.drain_builder();
+        }
+        std::mem::take(&mut self.sum)
+    }
+
+    fn drain_builder(&mut self) {
+        let counted = self.builder.take();
+        // The old builder would keep every name that it has seen.
+        self.builder =
+            RollupBuilder::new(self.selection.clone()).with_options(self.options.clone());
+        self.add_rollup(counted);
+    }
+}
