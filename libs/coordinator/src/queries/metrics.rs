@@ -190,7 +190,10 @@ impl SubqueryRun<'_> {
     ) -> Result<ReadStep<PartialMetrics>, ServiceError> {
         let SubqueryRun { coordinator, snapshot, range, last, part, progress, .. } = self;
         let wide = !plan.split().is_empty() && !plan.is_single_filter();
-        let blocks = snapshot.remaining_blocks(range, coordinator.horizon(), wide, missing);
+        let mut blocks = snapshot.remaining_blocks(range, coordinator.horizon(), wide, missing);
+        if plan.uses_rollups() {
+            blocks.extend(snapshot.sampled_out_in(range).cloned());
+        }
         tenant_partials.extent = SearchExtent::from_blocks(&blocks);
         progress.add_steps(blocks.len() + snapshot.cuts.len());
         let request = plan.request(&part.request);
@@ -315,11 +318,15 @@ impl SplitMetricsRun<'_> {
             let next = coordinator.next_whole_traces(snapshot, &mut pending, range, last, missing);
             let (next, nanos) = coordinator.timed(next).await;
             cost.nanos = cost.nanos.saturating_add(nanos);
-            let whole = match next? {
+            let mut whole = match next? {
                 ReadStep::Done(Some(whole)) => whole,
                 ReadStep::Done(None) => return Ok(ReadStep::Done(cost)),
                 ReadStep::Moved => return Ok(ReadStep::Moved),
             };
+            // The rollups already count the dropped traces that a weight stands for.
+            if plan.uses_rollups() {
+                whole.weights.clear();
+            }
             let count = |traces| {
                 coordinator.blocks.engine().metrics_from_traces(traces, &whole.weights, plan)
             };

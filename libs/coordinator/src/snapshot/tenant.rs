@@ -1,7 +1,7 @@
 //! The data that a query reads: the blocks in a view of the catalog, and a cut through the log of
 //! every shard.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_catalog::{
@@ -33,6 +33,9 @@ pub(crate) struct TenantSnapshot {
     pub(crate) blocks: Vec<BlockRef>,
     /// Blocks that only have rollups, and no spans.
     pub(crate) rollups: Vec<BlockRef>,
+    /// Those of `rollups` whose traces were all dropped by sampling. Unlike those of expired spans,
+    /// they still have every minute.
+    sampled_out: Vec<BlockRef>,
     /// The entries to read from the heads.
     pub(crate) cuts: Vec<Cut>,
     /// Split traces in the heads.
@@ -75,6 +78,7 @@ impl QueryCoordinator {
                 tenant: tenant.clone(),
                 blocks: Vec::new(),
                 rollups: Vec::new(),
+                sampled_out: Vec::new(),
                 cuts: Vec::new(),
                 head_split_ids: Vec::new(),
                 quarantined: view
@@ -126,7 +130,9 @@ impl TenantSnapshot {
         // than it.
         let mut deleted: BTreeMap<Option<DeletionId>, Tombstones> = BTreeMap::new();
         let listed = view.blocks(&self.tenant).filter(|(object, _)| is_candidate(object.shard()));
+        let mut expired = BTreeSet::new();
         for (object, block) in listed {
+            expired.extend(object.is_rollup_only().then_some(object.key));
             let first = view.first_deletion(&self.tenant, object.revision);
             let lists = deleted.entry(first).or_insert_with(|| {
                 let names = view.deleted_names(&self.tenant, object.revision);
@@ -152,6 +158,8 @@ impl TenantSnapshot {
         };
         let blocks = blocks.into_iter().map(to_block_ref);
         (self.rollups, self.blocks) = blocks.partition(|block| block.block.spans == 0);
+        let unexpired = self.rollups.iter().filter(|block| !expired.contains(&block.object));
+        self.sampled_out = unexpired.cloned().collect();
         let newest = |block: &BlockRef| (std::cmp::Reverse(block.block.max_time), block.object);
         self.blocks.sort_by_key(newest);
     }
@@ -186,6 +194,13 @@ impl TenantSnapshot {
         let range = if wide { range.widened(horizon) } else { range };
         let wanted = |block: &&BlockRef| range.overlaps(block.block.min_time, block.block.max_time);
         self.blocks.iter().filter(wanted).cloned().collect()
+    }
+
+    /// The blocks that overlap `range` and have no spans left after sampling.
+    pub(crate) fn sampled_out_in(&self, range: RequestRange) -> impl Iterator<Item = &BlockRef> {
+        let overlaps =
+            move |block: &&BlockRef| range.overlaps(block.block.min_time, block.block.max_time);
+        self.sampled_out.iter().filter(overlaps)
     }
 
     /// The result of [`TenantSnapshot::blocks_in`], without blocks that are already reported as

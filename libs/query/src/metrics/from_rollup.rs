@@ -2,6 +2,7 @@
 //! that rollups have.
 
 use clew_block::NO_STEP;
+use clew_model::otlp::round_weight;
 use clew_rollup::{MINUTE_NANOS, Rollup, RollupSeries};
 use clew_traceql::series::LabelValue;
 
@@ -11,7 +12,7 @@ use super::plan::MetricsPlan;
 use super::rows::SourceMetrics;
 use crate::error::QueryError;
 
-/// Counts the spans of a rollup, or returns `None` if the result might not be exact. The inner
+/// Counts the spans of a rollup with their senders' weights, or returns `None` if the result might not be exact. The inner
 /// error belongs to the query.
 pub(crate) fn aggregate_rollup(
     rollup: &Rollup,
@@ -24,7 +25,8 @@ pub(crate) fn aggregate_rollup(
         true => {
             let values =
                 plan.by().iter().map(|by| series.field(by.field.fields().first()?).map(LabelValue));
-            values.collect::<Option<Vec<_>>>().map(Some)
+            let RollupSeries::Operation { detail, .. } = series else { return None };
+            values.collect::<Option<Vec<_>>>().zip(detail.dimensions.weight()).map(Some)
         }
         false => Some(None),
     };
@@ -33,9 +35,12 @@ pub(crate) fn aggregate_rollup(
     for (minute, cells) in rollup.indexed() {
         let step = plan.grid().step_at(u64::from(minute).saturating_mul(MINUTE_NANOS) + 1);
         for (series, stats) in cells.filter(|_| step != NO_STEP) {
-            let Some(group) = &groups[series] else { continue };
+            let Some((group, weight)) = &groups[series] else { continue };
+            #[allow(clippy::cast_precision_loss, reason = "counts are far below 2^53")]
+            let count =
+                round_weight(stats.count as f64 * weight, u64::from(minute) << 32 ^ stats.count);
             rows = rows.saturating_add(usize::try_from(stats.count).unwrap_or(usize::MAX));
-            if let Err(error) = counts.accumulator.add_counts(group, &[(step, stats.count)]) {
+            if let Err(error) = counts.accumulator.add_counts(group, &[(step, count)]) {
                 return Some(Err(error));
             }
         }

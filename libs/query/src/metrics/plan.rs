@@ -194,6 +194,11 @@ impl MetricsPlan {
         self.compiled.rollup_selection.as_ref().map(|(_, filter)| filter)
     }
 
+    /// Whether blocks answer from their rollups if they can.
+    pub fn uses_rollups(&self) -> bool {
+        self.compiled.rollup_selection.is_some()
+    }
+
     pub(super) fn selects_errors(&self) -> bool {
         self.compiled.selects_errors
     }

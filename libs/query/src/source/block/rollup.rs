@@ -59,10 +59,18 @@ impl BlockSource {
     ) -> Result<Option<SourceMetrics>, QueryError> {
         let Some(selection) = plan.rollup_selection() else { return Ok(None) };
         let block = self.open_block().await?;
-        // Metrics queries count each span with its weight.
-        if block.rollup_range().is_none()
-            || block.has_sender_weights(plan.weight_source().attribute())
-        {
+        if block.rollup_range().is_none() {
+            return Ok(None);
+        }
+        // Each span counts with the weight from its sender. Only the index rounds weights span by
+        // span, but only the rollup has the traces that sampling has removed.
+        let attribute = plan.weight_source().attribute();
+        let is_downsampled = block.footer().compaction_meta.is_downsampled;
+        let weights = is_downsampled
+            && self.stored_rollup_options(&block).await?.is_some_and(|stored| {
+                !stored.is_legacy() && stored.weight_attribute.as_deref() == attribute
+            });
+        if !weights && block.has_sender_weights(attribute) {
             return Ok(None);
         }
         let is_here = |id: &TraceId| block.filter().contains(id);
@@ -70,11 +78,11 @@ impl BlockSource {
         inject_bug!("bug::rollup_of_deleted", let has_deleted = false);
         let has_excluded = has_deleted || plan.split().ids().iter().any(is_here);
         // The traces that sampling has removed are only in the rollup.
-        if has_excluded && !block.footer().compaction_meta.is_downsampled {
+        if has_excluded && !is_downsampled {
             return Ok(None);
         }
-        let rollup_plan =
-            RollupPlan::new(selection.clone()).with_split(plan.split().ids().iter().copied());
+        let selection = RollupSelection { weights, ..selection.clone() };
+        let rollup_plan = RollupPlan::new(selection).with_split(plan.split().ids().iter().copied());
         let excluded = match has_excluded {
             true => self.excluded_traces(&block, &rollup_plan).await?,
             false => BlockSpanTrees::default(),
