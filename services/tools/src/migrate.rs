@@ -7,6 +7,7 @@ mod bucket;
 mod generator;
 mod listen;
 mod outcome;
+mod processors;
 mod rules;
 mod source;
 
@@ -63,8 +64,11 @@ fn migrate(bytes: &[u8]) -> Result<MigratedConfig, String> {
     let listeners = listen::listeners(&tempo);
     let mut leaves = leaves(&tempo);
     let generator = generator::convert(&tempo, &leaves);
-    let mut settings = [storage.settings, listeners.settings, generator.settings].concat();
-    let precomputed = [storage.outcomes, listeners.outcomes, generator.outcomes].concat();
+    let processors = processors::convert(&tempo, &leaves);
+    let mut settings =
+        [storage.settings, listeners.settings, generator.settings, processors.settings].concat();
+    let precomputed =
+        [storage.outcomes, listeners.outcomes, generator.outcomes, processors.outcomes].concat();
     let mut entries = Vec::new();
     // Limits in `overrides` take precedence in Tempo, wherever they stand.
     leaves.sort_by_key(|(path, _)| path.starts_with("overrides."));
@@ -91,7 +95,9 @@ fn migrate(bytes: &[u8]) -> Result<MigratedConfig, String> {
             }
         }
     }
-    Ok(MigratedConfig { yaml: render(&settings)?, report: report(&entries, found_in.as_deref()) })
+    let mut report = report(&entries, found_in.as_deref());
+    report.extend(processors.note.map(|note| format!("\n{note}\n")));
+    Ok(MigratedConfig { yaml: render(&settings)?, report })
 }
 
 /// What becomes of one key, by the first rule that matches.

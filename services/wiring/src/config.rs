@@ -4,6 +4,7 @@ use clap::ValueEnum;
 use clew_access::JwtIssuer;
 use clew_config::ConfigError;
 use clew_net::http_server::ListenerLimits;
+use clew_rollup::{RollupFormat, RollupOptions};
 use clew_runtime::units::{AutoBytes, HumanDuration};
 use serde::{Deserialize, Serialize};
 
@@ -73,6 +74,7 @@ pub struct Config {
     pub access: AccessConfig,
     pub bucket: clew_storage::BucketConfig,
     pub telemetry: crate::telemetry::TelemetryConfig,
+    pub span_metrics: crate::span_metrics::SpanMetricsConfig,
     pub distributor: clew_distributor::DistributorConfig,
     pub ingester: clew_ingester::IngesterConfig,
     pub metastore: clew_metastore::MetastoreConfig,
@@ -179,6 +181,7 @@ impl Default for Config {
             access: AccessConfig::default(),
             bucket: clew_storage::BucketConfig::from_url(""),
             telemetry: crate::telemetry::TelemetryConfig::default(),
+            span_metrics: crate::SpanMetricsConfig::default(),
             distributor: clew_distributor::DistributorConfig::default(),
             ingester: clew_ingester::IngesterConfig::default(),
             metastore: clew_metastore::MetastoreConfig::default(),
@@ -259,6 +262,23 @@ impl Config {
     /// The URL of the bucket, without its password.
     pub fn redacted_bucket_url(&self) -> String {
         clew_config::hide_password(&self.bucket().url)
+    }
+
+    /// How all roles count spans, once the cluster supports the current format of rollups.
+    pub(crate) fn rollup_options(&self) -> RollupOptions {
+        let weight_attribute = self.querier.query.weight_attribute.as_str();
+        RollupOptions {
+            format: RollupFormat::Current,
+            replace_ids: self.ingester.replace_ids,
+            dimensions: self
+                .span_metrics
+                .dimensions
+                .iter()
+                .map(|name| name.as_str().into())
+                .collect(),
+            weight_attribute: (!weight_attribute.is_empty()).then(|| weight_attribute.into()),
+            prefers_address: self.span_metrics.prefer_peer_address,
+        }
     }
 
     /// Checks the settings, alone and together.
@@ -350,6 +370,7 @@ impl Config {
         let bucket = has_url.then(|| self.bucket.validate().err()).flatten();
         let errors = [
             self.telemetry.validation_error(),
+            self.span_metrics.validation_error(),
             bucket.map(|error| text(&error)),
             distributor.map(|error| text(&error)),
             self.metastore.validation_error(),

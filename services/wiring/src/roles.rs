@@ -22,6 +22,7 @@ use crate::error::StartupError;
 use crate::heartbeat::HeartbeatSender;
 use crate::router::ClusterRouter;
 use crate::server::Server;
+use crate::span_metrics::BucketBound;
 use crate::topology;
 
 const LOG_TARGET: &str = "clew::roles";
@@ -185,7 +186,9 @@ impl Server {
             cores: platform.cores,
             topology: self.topology.subscribe(),
         };
-        Ok(Some(config.ingester.clone().build(deps.clone(), parts).await?))
+        let mut settings = config.ingester.clone();
+        settings.rollups = config.rollup_options();
+        Ok(Some(settings.build(deps.clone(), parts).await?))
     }
 
     fn start_distributor(
@@ -217,7 +220,10 @@ impl Server {
         }
         let mut settings = config.querier.clone();
         settings.multitenancy_enabled = config.multitenancy_enabled;
-        settings.replace_ids = config.ingester.replace_ids;
+        settings.rollups = config.rollup_options();
+        settings.span_buckets = BucketBound::sorted(&config.span_metrics.histogram_buckets);
+        settings.call_buckets =
+            BucketBound::sorted(&config.span_metrics.service_graph_histogram_buckets);
         let version =
             VersionInfo { version: env!("CARGO_PKG_VERSION").to_owned(), ..VersionInfo::default() };
         let parts = clew_querier::QuerierDeps {
@@ -247,7 +253,7 @@ impl Server {
         };
         let mut settings = config.compactor.clone();
         settings.trace_horizon = config.ingester.trace_horizon;
-        settings.replace_ids = config.ingester.replace_ids;
+        settings.rollups = config.rollup_options();
         // It has its own threads, so that flushes and queries do not wait for a merge.
         let deps = Deps { tasks: TaskSpawner::new(settings.jobs_max), ..deps.clone() };
         let compactor = settings.build(deps, parts)?;

@@ -40,8 +40,8 @@ const BLOCKS: &str = "there is one block format, which indexes every attribute";
 const OWN_FLUSH: &str = "see ingester.flush";
 const OWN_METRICS: &str = "Clew always makes span metrics and the service graph, and serves them at \
                            /prometheus/api/v1";
-const FIXED_METRICS: &str = "Clew's metrics from spans have fixed labels and buckets: use TraceQL \
-                             metrics for other attributes";
+const PROCESSOR: &str =
+    "of the processors' settings, Clew has only dimensions and histogram_buckets";
 const ACTIVE_SERIES: &str = "series are limited by size (querier.remote_write.memory_max)";
 const NO_WAL: &str = "remote write needs no log of its own: it reads the stored metrics";
 const RECEIVER: &str = "Clew accepts OTLP only: put a collector with this receiver in front";
@@ -139,7 +139,7 @@ const RULES: &[(&str, MigrationRule)] = &[
         "metrics_generator.processor.local_blocks",
         MigrationRule::Skipped("TraceQL metrics always work"),
     ),
-    ("metrics_generator.processor", MigrationRule::Skipped(FIXED_METRICS)),
+    ("metrics_generator.processor", MigrationRule::Skipped(PROCESSOR)),
     (
         "metrics_generator.registry.inject_tenant_id_as",
         set("querier.remote_write.tenant_label", text, ""),
@@ -263,7 +263,7 @@ const RULES: &[(&str, MigrationRule)] = &[
         "overrides.defaults.metrics_generator.max_active_series",
         MigrationRule::Skipped(ACTIVE_SERIES),
     ),
-    ("overrides.defaults.metrics_generator.processor", MigrationRule::Skipped(FIXED_METRICS)),
+    ("overrides.defaults.metrics_generator.processor", MigrationRule::Skipped(PROCESSOR)),
     ("overrides.defaults.metrics_generator", MigrationRule::Skipped(OWN_METRICS)),
     ("overrides.defaults.storage", MigrationRule::Skipped(BLOCKS)),
     ("overrides.ingestion_rate_limit_bytes", set("distributor.tenant_rate_bytes", rate, RATE)),
@@ -276,7 +276,7 @@ const RULES: &[(&str, MigrationRule)] = &[
     ("overrides.max_search_duration", set("querier.query.search_range_max", duration_override, "")),
     ("overrides.block_retention", set("compactor.retention.age", duration_override, RETENTION)),
     ("overrides.metrics_generator_max_active_series", MigrationRule::Skipped(ACTIVE_SERIES)),
-    ("overrides.metrics_generator_processor", MigrationRule::Skipped(FIXED_METRICS)),
+    ("overrides.metrics_generator_processor", MigrationRule::Skipped(PROCESSOR)),
     ("overrides.metrics_generator", MigrationRule::Skipped(OWN_METRICS)),
     ("overrides.per_tenant_override", MigrationRule::Skipped(PER_TENANT)),
     ("overrides.user_configurable_overrides", MigrationRule::Skipped(PER_TENANT)),
