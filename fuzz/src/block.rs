@@ -10,6 +10,7 @@ use clew_block::{
     write_block,
 };
 use clew_model::TenantId;
+use clew_rollup::{RollupOptions, RollupSelection};
 use clew_traceql::Static;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 
@@ -31,20 +32,19 @@ const INDEX_SECTIONS: &[SectionKind] = &[
 /// Rows beyond these are not read, because a damaged block may claim billions.
 const ROWS_MAX: u32 = 100;
 
-static SMALL: LazyLock<Bytes> = LazyLock::new(|| build_block(6));
+static SMALL: LazyLock<Bytes> = LazyLock::new(|| build_block(6, RollupOptions::DEFAULT));
 
 /// Has enough rows for the encodings of long posting lists and of rare values.
-static LARGE: LazyLock<Bytes> = LazyLock::new(|| build_block(200));
+static LARGE: LazyLock<Bytes> = LazyLock::new(|| build_block(200, RollupOptions::DEFAULT));
 
-fn build_block(spans: u64) -> Bytes {
+fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
     let mut table = SpanTable::new(1);
     table.push(&encoded_request(spans).into()).unwrap();
     table.mark_split(1);
     let options = BlockOptions {
         page_level: 1,
         page_bytes: 20_000,
-        rollup: true,
-        replace_ids: false,
+        rollup: Some(rollup),
         open_percent_max: 100,
     };
     let meta = BlockMeta {
@@ -65,12 +65,16 @@ pub(crate) fn check(data: &[u8]) {
         read_pages(&block, &bytes);
         let _ = read_index(&block, &bytes);
         let _ = block.rollup_overflow(&bytes);
+        if let Some(range) = block.rollup_range() {
+            let _ = block.read_rollup(&slice(&bytes, &range), &RollupSelection::STORED);
+        }
     }
 }
 
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let first_format = include_bytes!("../../libs/block/tests/golden/v2.block");
-    vec![SMALL.to_vec(), first_format.to_vec()]
+    let legacy_rollup = build_block(6, RollupOptions::legacy(false));
+    vec![SMALL.to_vec(), legacy_rollup.to_vec(), first_format.to_vec()]
 }
 
 pub(crate) fn check_pages(data: &[u8]) {
@@ -94,12 +98,15 @@ pub(crate) fn postings_seeds() -> Vec<Vec<u8>> {
 }
 
 /// The contents of the rollup and of the span trees of a block.
-pub(crate) fn rollup_sections() -> Vec<Vec<u8>> {
-    let block = Block::open(&SMALL).unwrap();
+pub(crate) fn rollup_sections(options: RollupOptions) -> Vec<Vec<u8>> {
+    let rollup =
+        if options.is_legacy() { SectionKind::Rollup } else { SectionKind::PartitionedRollup };
+    let bytes = build_block(6, options);
+    let block = Block::open(&bytes).unwrap();
     let content = |kind| {
-        block.verify_section(kind, &extract_sections(&SMALL, &[kind]).into()).unwrap().to_vec()
+        block.verify_section(kind, &extract_sections(&bytes, &[kind]).into()).unwrap().to_vec()
     };
-    [SectionKind::Rollup, SectionKind::SpanTrees].map(content).into()
+    [rollup, SectionKind::SpanTrees].map(content).into()
 }
 
 fn to_usize(range: &Range<u64>) -> Range<usize> {

@@ -60,6 +60,9 @@ impl ObjectKey {
     /// The prefix of all objects that compactions made, for listing.
     pub const COMPACTED_PREFIX: &'static str = COMPACTED_PREFIX;
 
+    /// The prefix of the merged rollups that queriers cache. These are not in the catalog.
+    pub const MERGED_ROLLUPS_PREFIX: &'static str = "merged-rollups/";
+
     pub(crate) const LOWEST: ObjectKey = ObjectKey::Flush(FlushKey {
         shard: ShardId(0),
         incarnation: Incarnation(0),

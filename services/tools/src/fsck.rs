@@ -45,6 +45,8 @@ pub async fn run(fsck: FsckArgs, print: &mut dyn FnMut(&str)) -> Result<(), Stri
     let mut listed: BTreeMap<String, u64> =
         listed.into_iter().map(|object| (object.key, object.size)).collect();
     listed.retain(|name, _| !BucketMarker::is_marker_or_probe(name));
+    // Queriers manage this cache themselves.
+    listed.retain(|name, _| !name.starts_with(ObjectKey::MERGED_ROLLUPS_PREFIX));
     report.listed = listed.len();
     let seen = fetch_view(&metastore, None).await?;
     let objects = all_objects(&seen);

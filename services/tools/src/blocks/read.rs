@@ -10,11 +10,12 @@ use clew_model::{ErrorKind, Trace};
 use clew_storage::Bucket;
 
 /// Sections that are neither in the tail nor opened with the index.
-const OPTIONAL_SECTIONS: [SectionKind; 6] = [
+const OPTIONAL_SECTIONS: [SectionKind; 7] = [
     SectionKind::Seconds,
     SectionKind::RowResources,
     SectionKind::QuantizedDurations,
     SectionKind::Rollup,
+    SectionKind::PartitionedRollup,
     SectionKind::SpanTrees,
     SectionKind::Removed,
 ];
