@@ -115,6 +115,8 @@ class Counters:
                 self.call(span, span, span.attributes["db.namespace"], "database")
             elif above and above.kind in (CLIENT, PRODUCER):
                 self.call(above, span, span.service, "messaging_system" if above.kind == PRODUCER else "")
+            elif not span.parent and span.kind == SERVER:
+                self.call(span._replace(service="user"), span, span.service, "virtual_node")
 
     def call(self, client, server, name, connection):
         labels = {"client": client.service, "server": name, "connection_type": connection}

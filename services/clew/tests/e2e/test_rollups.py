@@ -46,7 +46,6 @@ def test_names_with_ids_are_one_operation(clew):
     ledger = Ledger(server)
 
     def send(names):
-        # The limit of series is per minute, so all start in the same one.
         now = time.time_ns()
         spans = [span(ledger.random.randbytes(16), ledger.random.randbytes(8), name=name, start=now) for name in names]
         assert ledger.send(request(spans))
@@ -66,7 +65,8 @@ def test_names_with_ids_are_one_operation(clew):
                          start=minute - 120, end=minute + 60, step="60s").json()
     assert len(counted["series"]) == 50, counted
     assert server.metric("clew_ingester_overflow_total") == 0
-    # These names have no ids, and are too many for a minute: each is an operation, a request, and a visit.
-    send("op " + "".join("abcdefghij"[int(digit)] for digit in str(number)) for number in range(7_000))
+    # These names have no ids, and are too many for one service.
+    send("op " + "".join("abcdefghij"[int(digit)] for digit in str(number)) for number in range(1_500))
     server.flush()
-    assert server.metric("clew_ingester_overflow_total") >= 7_000 * 3 - 2 * 10_000
+    assert server.metric("clew_ingester_overflow_total") >= 500
+    assert any("too many span names" in line and "shop" in line for line in server.log_text().splitlines())

@@ -1,0 +1,172 @@
+"""The service graph shows the real system, and the settings of `span_metrics` shape its series."""
+
+import json
+import random
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from opentelemetry.proto.trace.v1.trace_pb2 import Span
+
+from harness import Clew, http
+from ledger import Ledger, request, span
+from test_compaction import FAST, blocks, command, wait_for
+
+SERVER, CLIENT, PRODUCER, CONSUMER = 2, 3, 4, 5
+SECOND = 10**9
+GRAPH = "traces_service_graph_request"
+CALLS = "traces_spanmetrics_calls_total"
+
+Start = Callable[..., Clew]
+
+
+class Sender:
+    """Sends spans that started some minutes ago, so that their minute is complete."""
+
+    def __init__(self, server: Clew) -> None:
+        self.ledger, self.random = Ledger(server), random.Random(1)
+        self.start = (int(time.time()) // 60 * 60 - 290) * SECOND
+
+    def span(self, kind: int, parent: Span | None = None, after: int = 0, **fields: Any) -> Span:
+        trace_id, parent_id = (parent.trace_id, parent.span_id) if parent else (self.random.randbytes(16), b"")
+        return span(trace_id, self.random.randbytes(8), parent_id, kind=kind, start=self.start + after, **fields)
+
+    def send(self, service: str, spans: list[Span], **resource: Any) -> None:
+        assert self.ledger.send(request(spans, service, **resource))
+
+
+def increase(server: Clew, metric: str, *labels: str) -> dict[tuple[str, ...], float]:
+    query = f"sum by ({', '.join(labels)}) (increase({metric}[1h]))"
+    response = server.get("/prometheus/api/v1/query", query=query).json()
+    assert response["status"] == "success" and "warnings" not in response, response
+    return {tuple(series["metric"].get(label, "") for label in labels): round(float(series["value"][1]), 3)
+            for series in response["data"]["result"]}
+
+
+def edges(server: Clew) -> dict[tuple[str, ...], float]:
+    return increase(server, f"{GRAPH}_total", "client", "server", "connection_type")
+
+
+def fresh_and_flushed(server: Clew) -> Iterator[str]:
+    yield "fresh"
+    server.flush()
+    yield "flushed"
+
+
+def test_databases_and_queues_get_names_that_tell_them_apart(server: Clew) -> None:
+    sender = Sender(server)
+    root = sender.span(SERVER)
+    redis = {"db.system": "redis", "db.namespace": "0"}
+    postgres = {"db.system": "postgresql", "server.address": "pg-1"}
+    calls: list[dict[str, Any]] = [
+        {**redis, "server.address": "cache-a"},
+        {**redis, "net.peer.name": "cache-b"},
+        {**postgres, "db.namespace": "orders"},
+        {**postgres, "db.namespace": "orders", "peer.service": "orders-db"},
+        {**postgres, "db.namespace": "stock"},
+        {"service.peer.name": "bank", "peer.service": "old", "server.address": "bank.example"},
+    ]
+    messages: list[dict[str, Any]] = [
+        {"messaging.destination.name": "user.7", "messaging.destination.template": "user.{id}"},
+        {"messaging.destination.name": "user.8", "messaging.destination.template": "user.{id}"},
+        {"messaging.destination.name": "reply-7", "messaging.destination.temporary": True},
+        {"messaging.destination.name": "amq.gen-Xa2"},
+    ]
+    search = sender.span(CLIENT, root, db__system="elasticsearch")
+    transport = sender.span(CLIENT, search, server__address="es-1")
+    sender.send("orders", [
+        root, search, transport,
+        *(sender.span(CLIENT, root, **attributes) for attributes in calls),
+        *(sender.span(PRODUCER, root, **attributes) for attributes in messages),
+    ])
+    databases = ("cache-a", "cache-b", "pg-1", "orders-db", "stock", "elasticsearch")
+    expected = {
+        ("user", "orders", "virtual_node"): 1,
+        ("orders", "bank", "virtual_node"): 1,
+        ("orders", "user.{id}", "messaging_system"): 2,
+        ("orders", "(temporary)", "messaging_system"): 2,
+        **{("orders", name, "database"): 1 for name in databases},
+    }
+    for state in fresh_and_flushed(server):
+        assert edges(server) == expected, state
+
+
+def test_consumers_are_connected_to_their_producer_or_their_queue(server: Clew) -> None:
+    sender = Sender(server)
+    mails, invoices = ({"messaging.destination.name": name} for name in ("mails", "invoices"))
+    parent = sender.span(PRODUCER, duration=SECOND, **mails)
+    linked = sender.span(PRODUCER, **invoices)
+    consumer = sender.span(CONSUMER, after=SECOND, **invoices)
+    consumer.links.add(trace_id=linked.trace_id, span_id=linked.span_id)
+    sender.send("shop", [parent, linked])
+    sender.send("mailer", [sender.span(CONSUMER, parent, after=4 * SECOND, **mails)])
+    sender.send("billing", [consumer])
+    pairs = [("shop", "mailer"), ("shop", "invoices"), ("invoices", "billing")]
+    waited = f'{GRAPH}_messaging_system_seconds_sum{{server="mailer"}}'
+    for state in fresh_and_flushed(server):
+        assert edges(server) == {(*pair, "messaging_system"): 1 for pair in pairs}, state
+        assert increase(server, waited, "client") == {("shop",): 3}, state
+
+
+@pytest.mark.parametrize(("setting", "expected"), [
+    ("span_metrics.prefer_peer_address=true", {("user", "shop", "virtual_node"): 1, ("shop", "pg-1", "database"): 1}),
+    # Nodes of the previous release must be able to read what is written.
+    ("metastore.feature_level_max=4", {("shop", "stock", "database"): 1}),
+])
+def test_flushed_edges_follow_the_settings_and_the_feature_level(clew: Start, setting: str, expected: Any) -> None:
+    server = clew(setting)
+    sender = Sender(server)
+    root = sender.span(SERVER)
+    sender.send("shop", [root, sender.span(CLIENT, root, db__name="stock", server__address="pg-1")])
+    server.flush()
+    assert edges(server) == expected
+
+
+def test_dimensions_and_buckets_outlive_the_spans(clew: Start) -> None:
+    server = clew(*FAST, "compactor.window=1s", "span_metrics.dimensions=http.route,cloud.region",
+                  "span_metrics.histogram_buckets=0.5,1m", "span_metrics.service_graph_histogram_buckets=30s")
+    sender = Sender(server)
+    slow = sender.span(SERVER, duration=40 * SECOND, http__route="/cart")
+    sender.send("shop", [slow, sender.span(SERVER, http__route="/cart"), sender.span(SERVER)], cloud__region="eu")
+    sender.send("shop", [sender.span(SERVER, http__route="/pay")], cloud__region="us")
+    expected = {("/cart", "eu"): 2, ("", "eu"): 1, ("/pay", "us"): 1}
+    for state in fresh_and_flushed(server):
+        assert increase(server, CALLS, "http_route", "cloud_region") == expected, state
+        assert increase(server, f"{GRAPH}_total", "http_route", "cloud_region") == expected, state
+        assert increase(server, "traces_spanmetrics_latency_bucket", "le") == {("0.5",): 3, ("60",): 4, ("+Inf",): 4}
+        assert increase(server, f"{GRAPH}_server_seconds_bucket", "le") == {("30",): 3, ("+Inf",): 4}
+    assert command(server, "tenant", "set", "single-tenant", "--retention", "1s").returncode == 0
+    wait_for(lambda: {block["spans"] for block in blocks(server)} == {0}, "only rollups are left")
+    query = f"sum by (http_route, cloud_region) (increase({CALLS}[3h]))"
+    result = server.get("/prometheus/api/v1/query", query=query).json()["data"]["result"]
+    assert {(series["metric"].get("http_route", ""), series["metric"]["cloud_region"]): round(float(series["value"][1]))
+            for series in result} == expected
+
+
+@pytest.mark.parametrize(("rule", "block_spans"), [("none", 1_000_000), ("50%", 1_000_000), ("50%", 40), ("50%", 1)])
+def test_traceql_metrics_from_rollups_count_the_traces_that_sampling_dropped(
+        clew: Start, rule: str, block_spans: int) -> None:
+    # With one span per block, the last block of the merge has none.
+    count = 200 if block_spans > 1 else 16
+    server = clew(*FAST, "compactor.fan_in=100", "ingester.trace_horizon=2s",
+                  "compactor.sampling.traces_per_hour_min=0", f"compactor.block_spans_max={block_spans}")
+    sender = Sender(server)
+    sender.send("shop", [sender.span(SERVER) for _ in range(count)])
+    server.flush()
+    rules = json.dumps({"rules": [f"keep {rule} after 4s"]}).encode()
+    assert http("PUT", f"{server.url}/api/sampling", body=rules).status == 200
+    wait_for(lambda: len(server.found_ids("{}", limit=count)) < count, "traces are dropped")
+    minute = sender.start // SECOND // 60 * 60
+    response = server.get("/api/metrics/query_range", q="{} | count_over_time() by (name) with(exemplars=false)",
+                          step=60, start=minute - 600, end=minute + 600).json()
+    assert sum(float(sample.get("value", 0)) for series in response["series"] for sample in series["samples"]) == count
+    assert increase(server, CALLS, "service") == {("shop",): count}
+
+
+def test_fsck_leaves_merged_rollups_alone(server: Clew) -> None:
+    cached = server.data / "bucket" / "merged-rollups" / "other-tenant" / "1"
+    cached.parent.mkdir(parents=True)
+    cached.write_bytes(b"cached")
+    checked = command(server, "fsck", "--verify", "--repair", "--data-dir", str(server.data))
+    assert checked.returncode == 0 and "0 foreign" in checked.stdout, checked
