@@ -53,7 +53,7 @@ pub use self::loader::SeriesLoader;
 pub use self::metric::{
     CONNECTOR_PREFIX, METADATA, MetricMetadata, expose_series, expose_with_connector_names,
 };
-pub use self::objective::{AlertRule, BurnRateCondition, Indicator, SloObjective, SloSource};
+pub use self::objective::{AlertRule, BurnRateCondition, Indicator, IndicatorCounts, SloObjective};
 pub use self::plan::PromqlPlan;
 pub use self::row::{PromqlValue, SeriesRow, format_value};
 pub use self::selector::{LabelMatcher, SeriesSelector};

@@ -6,7 +6,7 @@
 use std::fmt::Debug;
 use std::sync::Arc;
 
-use clew_rollup::{RollupSeries, SeriesStats};
+use clew_rollup::{RollupSelection, RollupSeries, SeriesStats, ServiceSet};
 
 use crate::labels::{Labels, NAME};
 use crate::selector::SeriesSelector;
@@ -20,13 +20,27 @@ const CONSTANTS: [&str; 4] =
 /// Sums of fractions are not exact. Within this margin, a value counts as equal to a threshold.
 const TOLERANCE: f64 = 1e-9;
 
+/// The requests of an SLO in the stats of a series.
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub struct IndicatorCounts {
+    pub good: f64,
+    pub total: f64,
+    /// Whether the rollup has further spans of which it cannot tell how they count.
+    pub has_unknown: bool,
+}
+
 /// Decides which requests count, and which of them are good.
 pub trait Indicator: Send + Sync + Debug {
+    /// The services whose spans may count.
+    fn services(&self) -> ServiceSet;
+
+    /// Adds the details that counting needs to a selection.
+    fn add_fields_to(&self, selection: &mut RollupSelection);
+
     /// Whether requests in a rollup series may count.
     fn may_count(&self, series: &RollupSeries) -> bool;
 
-    /// The number of good requests and of all requests in the stats of a series.
-    fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> (u64, u64);
+    fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> IndicatorCounts;
 }
 
 #[derive(Debug, Clone)]
@@ -37,7 +51,11 @@ pub struct SloObjective {
     pub target: f64,
     /// The window of the SLO, in minutes.
     pub minutes: u32,
-    pub source: SloSource,
+    /// Counts its requests in rollups. `None` if they lack a field that it needs.
+    pub indicator: Option<Arc<dyn Indicator>>,
+    /// The caller [adds](crate::SeriesLoader::add_recorded) the requests that rollups do not know
+    /// under this key.
+    pub key: u64,
     pub alert_rules: Vec<AlertRule>,
 }
 
@@ -57,14 +75,6 @@ pub struct BurnRateCondition {
     pub factor: f64,
     /// The minimum number of requests in the long window.
     pub requests_min: u64,
-}
-
-/// Where the requests of an SLO come from.
-#[derive(Debug, Clone)]
-pub enum SloSource {
-    Rollups(Arc<dyn Indicator>),
-    /// The caller [adds](crate::SeriesLoader::add_recorded) them under this key.
-    Record(u64),
 }
 
 /// How the value of an SLO's series is computed. Windows are in minutes.
@@ -216,7 +226,7 @@ pub(crate) fn selects(selector: &SeriesSelector, labels: &Labels) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use clew_rollup::{Rollup, ServiceIdentity};
+    use clew_rollup::{Rollup, SeriesDetail, ServiceIdentity};
 
     use super::*;
     use crate::plan::MINUTE;
@@ -227,12 +237,19 @@ mod tests {
     struct Spans;
 
     impl Indicator for Spans {
+        fn services(&self) -> ServiceSet {
+            ServiceSet::Named(vec!["shop".into()])
+        }
+
+        fn add_fields_to(&self, _: &mut RollupSelection) {}
+
         fn may_count(&self, series: &RollupSeries) -> bool {
             matches!(series, RollupSeries::Operation { .. })
         }
 
-        fn count(&self, _: &RollupSeries, stats: &SeriesStats) -> (u64, u64) {
-            (stats.count - stats.errors, stats.count)
+        fn count(&self, _: &RollupSeries, stats: &SeriesStats) -> IndicatorCounts {
+            let (good, total) = ((stats.count - stats.errors) as f64, stats.count as f64);
+            IndicatorCounts { good, total, has_unknown: false }
         }
     }
 
@@ -240,7 +257,7 @@ mod tests {
     fn values(query: &str) -> Vec<(String, f64)> {
         let mut rollup = Rollup::default();
         let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
-        let series = RollupSeries::Operation { service, name: "x".into(), kind: 2, status: 0 };
+        let series = RollupSeries::Operation { service, name: "x".into(), kind: 2, status: 0, detail: SeriesDetail::default() };
         for minute in 1_000..1_010 {
             let stats = rollup.stats_mut(minute, &series);
             (0..100).for_each(|at| stats.count(1_000, at < 10, 0));
@@ -251,7 +268,8 @@ mod tests {
             name: "orders".to_owned(),
             target: 0.8,
             minutes: 1_440,
-            source: SloSource::Rollups(Arc::new(Spans)),
+            indicator: Some(Arc::new(Spans)),
+            key: 0,
             // The burn rate is 0.5, and there are 1,000 requests.
             alert_rules: [("fires", 0.4, 1_000), ("slow", 0.5, 0), ("few", 0.4, 1_001)]
                 .map(|(name, factor, requests_min)| AlertRule {
