@@ -44,7 +44,7 @@ pub use merged_rollups::merger::RollupMerger;
 pub use partial::missing::{MissingSources, PartialResult};
 pub use partial::quarantine::DamageReporter;
 pub use progress::{ProgressUpdate, SearchProgress, SeriesProgress};
-pub use queries::metrics::MetricsOutput;
+pub use queries::metrics::{MetricsOutput, SpanCountQuery};
 pub use queries::search::{QueryExplanation, SearchResult, search_metrics};
 pub use queries::tags::{TagNamesResult, TagValuesResult};
 pub use queries::trace_by_id::TraceLookupResult;

@@ -11,5 +11,5 @@ mod tasks;
 
 pub use config::{RemoteWriteConfig, RulerConfig, SloConfig};
 pub use ruler::Ruler;
-pub use slo::alert_rules::{SEVERITIES, alert_labels};
+pub use slo::alert_rules::{SEVERITIES, absent_alert, alert_labels};
 pub use slo::{SloStatus, SloStatuses};

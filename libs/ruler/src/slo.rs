@@ -5,25 +5,24 @@ pub(crate) mod alert_rules;
 mod alert_states;
 pub(crate) mod alerts;
 mod files;
+mod histories;
 mod notifier;
 pub(crate) mod recorder;
 mod records;
 mod registry;
 pub(crate) mod state;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use clew_coordinator::queries::promql::SloProvider;
-use clew_coordinator::{MissingSources, RecountBounds};
+use clew_coordinator::MissingSources;
 use clew_model::TenantId;
-use clew_promql::{Indicator, SeriesLoader, SloObjective, SloSource};
-use clew_rollup::{
-    FamilySet, Minute, Rollup, RollupSelection, RollupSeries, SeriesFamily, SeriesStats,
-};
+use clew_promql::{Indicator, IndicatorCounts, SeriesLoader, SloObjective};
+use clew_rollup::{Minute, RollupSelection, RollupSeries, SeriesStats, ServiceSet};
 use clew_runtime::ServiceError;
-use clew_slo::{BudgetState, MinuteRange, RecordedHistory, RollupBySeries, Slo, SloHistory};
+use clew_slo::{BudgetState, RecordedHistory, RollupIndicator, Slo, StepCounts, WINDOWS};
 
 use self::state::LoadedSlos;
 use crate::ruler::Ruler;
@@ -37,6 +36,12 @@ pub struct SloStatus {
     pub since: Option<Minute>,
     /// `None` if the SLO is computed from rollups.
     pub record: Option<RecordedHistory>,
+    /// The number of spans in its windows of which it is not known how they count.
+    pub unknown_spans: u64,
+    /// The longest duration that counts as fast, in nanoseconds, if it is not the written one.
+    pub effective_threshold: Option<u64>,
+    /// Since when its requests have stopped. `None` if some spans could not be read.
+    pub absent_since: Option<Minute>,
 }
 
 /// All SLOs of some tenants.
@@ -80,25 +85,39 @@ impl Ruler {
         missing: &mut MissingSources,
     ) -> Result<Vec<SloStatus>, ServiceError> {
         let bounds = self.coordinator.recount_bounds(tenant).await?;
-        let rollup_slos = slos.iter().filter(|slo| !slo.needs_spans()).cloned().collect();
-        let mut histories =
-            self.update_histories(tenant, rollup_slos, bounds, missing).await?.into_iter();
-        let records = Box::pin(self.records(tenant, &slos, bounds, missing)).await;
+        let histories = self.update_histories(tenant, &slos, bounds, missing).await?;
+        let records = Box::pin(self.records(tenant, &slos, &histories, bounds, missing)).await;
+        let options = self.coordinator.rollup_options();
         let status = |slo: Slo| {
-            let record = records.get(&slo.key()).cloned();
-            let history = record
-                .as_ref()
-                .map(RecordedHistory::history)
-                .cloned()
-                .or_else(|| histories.next())?;
+            let (rollups, record) = (histories.get(&slo.key()), records.get(&slo.key()));
+            let history = match (rollups, record) {
+                (Some(rollups), Some(record)) => record.complete(rollups),
+                (rollups, record) => rollups.or(record.map(RecordedHistory::history))?.clone(),
+            };
+            let alerting = clew_slo::TICKET.iter().map(|(long, ..)| WINDOWS[*long].minutes);
             Some(SloStatus {
                 state: BudgetState::from_history(&slo, &history),
                 since: history.since(),
+                record: record.filter(|_| rollups.is_none()).cloned(),
+                unknown_spans: history.sum(alerting.fold(slo.minutes(), u32::max)).unknown,
+                effective_threshold: rollups
+                    .and_then(|_| slo.indicator().effective_threshold(&options)),
+                absent_since: history.absent_since().filter(|_| missing.is_empty()),
                 slo,
-                record,
             })
         };
         Ok(slos.into_iter().filter_map(status).collect())
+    }
+
+    /// The filters of an SLO for rollups, unless these lack a field that it needs.
+    fn rollup_indicator(&self, slo: &Slo) -> Option<RollupIndicator> {
+        let options = self.coordinator.rollup_options();
+        Some(slo.indicator()).filter(|indicator| indicator.is_supported(&options))
+    }
+
+    /// Whether an SLO may need a record.
+    fn may_need_spans(&self, slo: &Slo) -> bool {
+        self.rollup_indicator(slo).is_none_or(|indicator| indicator.needs_detail())
     }
 
     /// The SLOs of a tenant, for its metrics. Several tenants together have none.
@@ -112,10 +131,8 @@ impl Ruler {
             target: slo.target,
             minutes: slo.minutes(),
             alert_rules: alert_rules::alert_rules(slo),
-            source: match slo.needs_spans() {
-                true => SloSource::Record(slo.key()),
-                false => SloSource::Rollups(Arc::new(SloIndicator(slo.clone()))),
-            },
+            indicator: self.rollup_indicator(slo).map(|found| Arc::new(SloIndicator(found)) as _),
+            key: slo.key(),
         };
         own.map(objective).collect()
     }
@@ -145,77 +162,28 @@ impl Ruler {
     fn slo_belongs_to(&self, slo: &Slo, tenant: &TenantId) -> bool {
         !self.config.multitenancy_enabled || slo.tenant.as_deref() == Some(tenant.as_str())
     }
-
-    /// Updates the histories of SLOs that are computed from rollups, and returns them in the same
-    /// order.
-    async fn update_histories(
-        &self,
-        tenant: &TenantId,
-        slos: Vec<Slo>,
-        bounds: RecountBounds,
-        missing: &mut MissingSources,
-    ) -> Result<Vec<SloHistory>, ServiceError> {
-        let (until, now) = (self.next_minute(), self.deps.clock.monotonic());
-        let mut cached = self.slos.cached_histories(tenant, slos, bounds, now);
-        let mut parts: BTreeMap<MinuteRange, Vec<usize>> = BTreeMap::new();
-        for (at, (slo, history)) in cached.histories.iter_mut().enumerate() {
-            for part in history.advance(slo, until) {
-                parts.entry(part).or_default().push(at);
-            }
-        }
-        for (part, positions) in parts {
-            let families = FamilySet::from_slice(&[SeriesFamily::Operations]);
-            let selection = RollupSelection {
-                minutes: part.start..part.end,
-                step: part.step,
-                families,
-                histograms: FamilySet::ALL,
-            };
-            let response =
-                self.coordinator.rollups(std::slice::from_ref(tenant), &selection).await?;
-            cached.missing.merge(response.missing);
-            let (rollup, reservation) = (response.value.rollup, response.value.reservation);
-            let mut histories = cached.histories;
-            let count = move || {
-                count(&mut histories, &part, &positions, &rollup);
-                histories
-            };
-            cached.histories = self.coordinator.compute(count).await?;
-            drop(reservation);
-        }
-        self.slos.histories.lock().insert(tenant.clone(), cached.clone());
-        missing.merge(cached.missing);
-        Ok(cached.histories.into_iter().map(|(_, history)| history).collect())
-    }
 }
 
-/// Adds a rollup to the histories at `positions`.
-fn count(
-    histories: &mut [(Slo, SloHistory)],
-    part: &MinuteRange,
-    positions: &[usize],
-    rollup: &Rollup,
-) {
-    let rollup = RollupBySeries::from_rollup(rollup);
-    for at in positions {
-        if let Some((slo, history)) = histories.get_mut(*at) {
-            history.count(slo, part, &rollup);
-        }
-    }
-}
-
-/// Counts the requests of an SLO.
+/// Counts the requests of an SLO for PromQL.
 #[derive(Debug)]
-struct SloIndicator(Slo);
+struct SloIndicator(RollupIndicator);
 
 impl Indicator for SloIndicator {
+    fn services(&self) -> ServiceSet {
+        self.0.services()
+    }
+
+    fn add_fields_to(&self, selection: &mut RollupSelection) {
+        self.0.add_fields_to(selection);
+    }
+
     fn may_count(&self, series: &RollupSeries) -> bool {
         self.0.may_count(series)
     }
 
-    fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> (u64, u64) {
-        let counts = self.0.count(series, stats);
-        (counts.good, counts.total)
+    fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> IndicatorCounts {
+        let StepCounts { good, total, unknown, .. } = self.0.count(series, stats);
+        IndicatorCounts { good, total, has_unknown: unknown > 0 }
     }
 }
 

@@ -95,7 +95,7 @@ impl BudgetState {
 
 #[cfg(test)]
 mod tests {
-    use clew_rollup::{Rollup, RollupSeries, ServiceIdentity};
+    use clew_rollup::{Rollup, RollupSeries, SeriesDetail, ServiceIdentity};
     use serde_json::json;
 
     use super::*;
@@ -118,12 +118,12 @@ mod tests {
                 for (status, count) in [(0, 60 - failed), (2, failed)] {
                     let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
                     let series =
-                        RollupSeries::Operation { service, name: "x".into(), kind: 2, status };
+                        RollupSeries::Operation { service, name: "x".into(), kind: 2, status, detail: SeriesDetail::default() };
                     let stats = rollup.stats_mut(minute - minute % part.step, &series);
                     (0..count).for_each(|_| stats.count(1_000, status == 2, 0));
                 }
             }
-            history.count(slo, &part, &RollupBySeries::from_rollup(&rollup));
+            history.count(&slo.indicator(), &part, &RollupBySeries::from_rollup(&rollup));
         }
         BudgetState::from_history(slo, &history)
     }

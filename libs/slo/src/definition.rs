@@ -2,9 +2,7 @@
 
 use std::time::Duration;
 
-use clew_rollup::{RollupSeries, SeriesStats};
-
-use crate::counts::RequestCounts;
+use crate::indicator::RollupIndicator;
 use crate::selection::RequestFilter;
 
 /// The longest window of an SLO, in minutes.
@@ -40,34 +38,23 @@ impl Slo {
         1.0 - self.target
     }
 
-    /// Whether it cannot be computed from rollups, so that it needs a
-    /// [`RecordedHistory`](crate::RecordedHistory).
-    pub const fn needs_spans(&self) -> bool {
-        self.total.needs_spans() || self.good.needs_spans()
+    /// Its filters for rollups.
+    pub fn indicator(&self) -> RollupIndicator {
+        RollupIndicator::new(&self.total, &self.good)
     }
 
-    /// TraceQL filters for the good requests and for all of them. In OpenSLO, the filter for good
+    /// TraceQL conditions for the good requests and for all of them. In OpenSLO, the filter for good
     /// ones may also select spans that do not count at all.
-    pub fn filters(&self) -> [String; 2] {
-        let good = format!("{{ ({}) && ({}) }}", self.total.condition(), self.good.condition());
-        [good, self.total.text().to_owned()]
+    pub fn conditions(&self) -> [String; 2] {
+        let total = self.total.condition();
+        [format!("({total}) && ({})", self.good.condition()), total.to_owned()]
     }
 
     /// The key of its record. It depends on the filters alone, so an SLO keeps its history if its
     /// name, target or window changes.
     pub fn key(&self) -> u64 {
-        clew_ring::hash::hash(0, self.filters().concat().as_bytes())
-    }
-
-    /// Whether requests in a rollup series may count.
-    pub fn may_count(&self, series: &RollupSeries) -> bool {
-        self.total.may_count(series)
-    }
-
-    /// Counts the good requests and all requests in the stats of a series.
-    pub fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> RequestCounts {
-        let total = self.total.count(series, stats);
-        RequestCounts { good: self.good.count(series, stats).min(total), total }
+        let [good, _] = self.conditions();
+        clew_ring::hash::hash(0, format!("{{ {good} }}{}", self.total.text()).as_bytes())
     }
 
     /// Its window in minutes.

@@ -7,7 +7,7 @@ use serde_json::{Map, Value};
 
 use crate::definition::{MINUTES_MAX, Slo};
 use crate::error::SloError;
-use crate::selection::{RequestFilter, good_filter, service_filter};
+use crate::selection::{RequestFilter, environment_filter, good_filter, service_filter};
 use crate::target::{TargetUnit, parse_target};
 
 /// With fewer requests in the long window there is no alert, unless the SLO says otherwise.
@@ -43,11 +43,12 @@ pub fn read_one(name: &str, document: &Value) -> Result<(Slo, Value), SloError> 
 }
 
 /// The keys of an SLO; in files there is also `tenant`.
-pub(crate) const SLO_KEYS: [&str; 10] = [
+pub(crate) const SLO_KEYS: [&str; 11] = [
     "name",
     "description",
     "service",
     "namespace",
+    "environment",
     "operation",
     "filter",
     "faster_than",
@@ -94,6 +95,11 @@ impl<'a> DocumentMapping<'a> {
             (None, None) => return Err(self.error("service", "give a service or a filter")),
         };
         let total = RequestFilter::parse(&filter).map_err(|error| self.error("filter", error))?;
+        let total = match self.has("environment") {
+            true => environment_filter(&total, &self.required_text("environment")?)
+                .map_err(|error| self.error("environment", error))?,
+            false => total,
+        };
         let limit = self.duration("faster_than")?;
         let good = good_filter(&total, limit).map_err(|error| self.error("filter", error))?;
         let window = self.window("window")?.unwrap_or(WINDOW);

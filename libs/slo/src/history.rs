@@ -4,13 +4,14 @@
 //! Updating a history only reads the rollups of the last few minutes, so frequent evaluation is
 //! cheap.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use clew_rollup::{Minute, Rollup, RollupSeries, SeriesStats};
+use clew_rollup::{Minute, Rollup, RollupSeries, SeriesStats, ServiceSet};
 
-use crate::counts::RequestCounts;
+use crate::counts::{RequestCounts, StepCounts};
 use crate::definition::{MINUTES_MAX, Slo};
+use crate::indicator::RollupIndicator;
 
 const HOUR: u32 = 60;
 pub(crate) const DAY: u32 = 24 * HOUR;
@@ -40,27 +41,53 @@ pub struct MinuteRange {
     pub step: u32,
 }
 
-/// A rollup grouped by series, so that each series is matched against an SLO only once.
+impl MinuteRange {
+    /// The first minute of each step.
+    pub fn starts(&self) -> impl DoubleEndedIterator<Item = Minute> + use<> {
+        (self.start..self.end).step_by(self.step as usize)
+    }
+
+    pub(crate) fn level(&self) -> Option<usize> {
+        LEVELS.iter().position(|(step, _)| *step == self.step)
+    }
+}
+
+type SeriesMinutes<'a> = (&'a RollupSeries, Vec<(Minute, &'a SeriesStats)>);
+
+/// A rollup grouped by service and series, so that an SLO is only matched against the series of its
+/// services, and against each of them once. `None` has the series that may belong to any service.
 #[derive(Debug)]
-pub struct RollupBySeries<'a>(HashMap<&'a RollupSeries, Vec<(Minute, &'a SeriesStats)>>);
+pub struct RollupBySeries<'a>(BTreeMap<Option<&'a str>, Vec<SeriesMinutes<'a>>>);
 
 impl<'a> RollupBySeries<'a> {
     pub fn from_rollup(rollup: &'a Rollup) -> RollupBySeries<'a> {
-        let mut all: HashMap<&RollupSeries, Vec<(Minute, &SeriesStats)>> = HashMap::new();
-        for (minute, series) in rollup.minutes() {
-            for (series, stats) in series {
-                all.entry(series).or_default().push((minute, stats));
-            }
+        let mut all: Vec<SeriesMinutes<'a>> =
+            rollup.series().iter().map(|series| (series, Vec::new())).collect();
+        for (minute, cells) in rollup.indexed() {
+            cells.for_each(|(series, stats)| all[series].1.push((minute, stats)));
         }
-        RollupBySeries(all)
+        let mut by_service: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (series, minutes) in all {
+            let service = match series {
+                RollupSeries::Operation { service, .. } => Some(&*service.name),
+                _ => None,
+            };
+            by_service.entry(service).or_default().push((series, minutes));
+        }
+        RollupBySeries(by_service)
+    }
+
+    fn series_of(&self, services: &ServiceSet) -> Vec<&SeriesMinutes<'a>> {
+        let own = self.0.iter().filter(|(name, _)| name.is_none_or(|name| services.contains(name)));
+        own.flat_map(|(_, series)| series).collect()
     }
 }
 
 /// The request counts of an SLO, in steps that get longer with age.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct SloHistory {
     /// For each of [`LEVELS`], the counts of each step by its first minute.
-    pub(crate) steps: [BTreeMap<Minute, RequestCounts>; LEVELS.len()],
+    pub(crate) steps: [BTreeMap<Minute, StepCounts>; LEVELS.len()],
     /// The minute at which it ends; 0 if nothing was read yet.
     pub(crate) until: Minute,
     /// When all steps of the first level were read.
@@ -99,17 +126,51 @@ impl SloHistory {
         parts
     }
 
-    /// Adds the rollup of a range that [`SloHistory::advance`] returned.
-    pub fn count(&mut self, slo: &Slo, part: &MinuteRange, rollup: &RollupBySeries<'_>) {
-        let Some(level) = LEVELS.iter().position(|(step, _)| *step == part.step) else { return };
-        for (series, minutes) in rollup.0.iter().filter(|(series, _)| slo.may_count(series)) {
+    /// Adds the rollup of a range that [`SloHistory::advance`] returned. The spans of a step are
+    /// all those of the indicator's services.
+    pub fn count(
+        &mut self,
+        indicator: &RollupIndicator,
+        part: &MinuteRange,
+        rollup: &RollupBySeries<'_>,
+    ) {
+        let Some(level) = part.level() else { return };
+        for (series, minutes) in rollup.series_of(&indicator.services()) {
+            let may_count = indicator.may_count(series);
             for (minute, stats) in minutes {
-                let here = slo.count(series, stats);
-                if here.total > 0 {
-                    self.steps[level].entry(*minute).or_default().add(here);
-                }
+                let counts = match may_count {
+                    true => indicator.count(series, stats),
+                    false => StepCounts { spans: stats.count, ..StepCounts::default() },
+                };
+                self.steps[level].entry(*minute).or_default().add(counts);
             }
         }
+    }
+
+    /// The counts of each step of a range.
+    pub(crate) fn steps_in(&self, part: &MinuteRange) -> Vec<(Minute, StepCounts)> {
+        let levels = &self.steps[..part.level().map_or(0, |level| level + 1)];
+        let sum = |start: Minute| {
+            let mut sum = StepCounts::default();
+            let range = start..start.saturating_add(part.step);
+            let within = levels.iter().flat_map(|steps| steps.range(range.clone()));
+            within.for_each(|(_, counts)| sum.add(*counts));
+            (start, sum)
+        };
+        part.starts().map(sum).collect()
+    }
+
+    /// The part of a range from the first to the last step that rollups cannot decide.
+    pub fn unknown_range(&self, part: &MinuteRange) -> Option<MinuteRange> {
+        let mut steps = self.steps_in(part);
+        steps.retain(|(_, counts)| counts.unknown > 0);
+        let (start, last) = (steps.first()?.0, steps.last()?.0);
+        Some(MinuteRange { start, end: last.saturating_add(part.step), step: part.step })
+    }
+
+    /// Whether it is known of all spans how they count.
+    pub fn is_complete(&self) -> bool {
+        self.steps().all(|(.., counts)| counts.unknown == 0)
     }
 
     /// Merges steps that are too old for their level into the next one.
@@ -127,8 +188,13 @@ impl SloHistory {
     /// The requests of the last `minutes`. A window that begins within a step includes all of that
     /// step.
     pub fn last(&self, minutes: u32) -> RequestCounts {
+        self.sum(minutes).rounded()
+    }
+
+    /// The same before rounding, and with the spans that are unknown.
+    pub fn sum(&self, minutes: u32) -> StepCounts {
         let from = self.until.saturating_sub(minutes);
-        let mut sum = RequestCounts::default();
+        let mut sum = StepCounts::default();
         for (steps, (length, _)) in self.steps.iter().zip(LEVELS) {
             let within = steps.range((from + 1).saturating_sub(length)..);
             within.for_each(|(_, counts)| sum.add(*counts));
@@ -136,10 +202,11 @@ impl SloHistory {
         sum
     }
 
-    /// The first minute, the length and the requests of every step that has any.
-    pub fn steps(&self) -> impl Iterator<Item = (Minute, u32, RequestCounts)> {
+    /// The first minute, the length and the requests of every step that has or may have any.
+    pub fn steps(&self) -> impl Iterator<Item = (Minute, u32, StepCounts)> {
         self.steps.iter().zip(LEVELS).flat_map(|(steps, (length, _))| {
-            steps.iter().map(move |(minute, counts)| (*minute, length, *counts))
+            let active = steps.iter().filter(|(_, counts)| counts.is_active());
+            active.map(move |(minute, counts)| (*minute, length, *counts))
         })
     }
 
@@ -150,7 +217,7 @@ impl SloHistory {
 
     /// The first minute, hour or day with requests.
     pub fn since(&self) -> Option<Minute> {
-        self.steps.iter().filter_map(|steps| steps.keys().next()).min().copied()
+        self.steps().filter(|(.., counts)| counts.total > 0.0).map(|(minute, ..)| minute).min()
     }
 }
 
@@ -179,7 +246,7 @@ fn divide(range: Range<Minute>, step: u32, parts: &mut Vec<MinuteRange>) {
 
 #[cfg(test)]
 mod tests {
-    use clew_rollup::{RollupSeries, ServiceIdentity};
+    use clew_rollup::{RollupSeries, SeriesDetail, ServiceIdentity};
     use serde_json::json;
 
     use super::*;
@@ -198,7 +265,7 @@ mod tests {
         for (minute, (total, bad)) in traffic.range(part.start..part.end) {
             for (status, count) in [(0, total - bad), (2, *bad)] {
                 let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
-                let series = RollupSeries::Operation { service, name: "x".into(), kind: 2, status };
+                let series = RollupSeries::Operation { service, name: "x".into(), kind: 2, status, detail: SeriesDetail::default() };
                 let stats = rollup.stats_mut(minute - minute % part.step, &series);
                 (0..count).for_each(|_| stats.count(1_000, status == 2, 0));
             }
@@ -214,7 +281,7 @@ mod tests {
         let slo = slo();
         let parts = history.advance(&slo, until);
         for part in &parts {
-            history.count(&slo, part, &RollupBySeries::from_rollup(&rollup(traffic, part)));
+            history.count(&slo.indicator(), part, &RollupBySeries::from_rollup(&rollup(traffic, part)));
         }
         parts
     }

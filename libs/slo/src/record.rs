@@ -5,10 +5,12 @@ mod codec;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeMap;
+
 use clew_model::inject_bug;
 use clew_rollup::Minute;
 
-use crate::counts::RequestCounts;
+use crate::counts::{RequestCounts, StepCounts};
 use crate::definition::MINUTES_MAX;
 use crate::history::{
     DAY, LATE_ARRIVAL_MINUTES, LEVELS, MinuteRange, READ_AGAIN_AFTER, SloHistory, levels,
@@ -20,8 +22,23 @@ const SKEW_MAX: u32 = 5;
 /// Larger records are written less often: about this many steps per minute.
 const STEPS_PER_MINUTE: usize = 120;
 
+/// What the stored spans say about a step.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct StoredSpanCounts {
+    pub requests: StepCounts,
+    /// The number of stored spans of the SLO's services. If rollups have counted more, some have
+    /// expired or been sampled.
+    pub service_spans: u64,
+}
+
+/// Records store whole numbers.
+fn whole_counts(counts: StepCounts) -> StepCounts {
+    let RequestCounts { good, total } = counts.rounded();
+    StepCounts { good: good as f64, total: total as f64, ..counts }
+}
+
 /// The stored request counts of an SLO, and the progress of its backfill.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct RecordedHistory {
     history: SloHistory,
     /// When recording began. Earlier requests were counted from the spans that were left.
@@ -130,23 +147,80 @@ impl RecordedHistory {
         self.days().find(|part| part.start < self.from).filter(|_| self.is_backfilling())
     }
 
-    /// Sets the counts of each step in a range. A step that now has fewer requests than before
-    /// stays as it is, because its spans have expired.
-    pub fn count(
-        &mut self,
-        part: &MinuteRange,
-        step_counts: impl IntoIterator<Item = RequestCounts>,
-    ) {
-        let Some(level) = LEVELS.iter().position(|(step, _)| *step == part.step) else { return };
-        let steps = (part.start..part.end).step_by(part.step as usize).zip(step_counts);
-        for (minute, RequestCounts { good, total }) in steps.filter(|(_, counts)| counts.total > 0)
-        {
+    /// Sets the counts of each step in a range, from spans. A step only changes if more of its spans
+    /// are stored than it was counted from. Otherwise they have expired or been sampled, and the new
+    /// counts are too low, or estimates.
+    pub fn count(&mut self, part: &MinuteRange, step_counts: impl IntoIterator<Item = StepCounts>) {
+        let Some(level) = part.level() else { return };
+        for (minute, counts) in part.starts().zip(step_counts).filter(|(_, new)| new.spans > 0) {
             let known = self.history.steps[level].entry(minute).or_default();
-            inject_bug!("bug::slo_forgets", known.total = 0);
-            if total >= known.total {
-                *known = RequestCounts { good: good.min(total), total };
+            inject_bug!("bug::slo_forgets", known.spans = 0);
+            if counts.spans > known.spans {
+                *known = whole_counts(counts);
             }
         }
+        self.finish(part);
+    }
+
+    /// Sets the counts of each step in a range for an SLO that is computed from `rollups`. `stored`
+    /// has the counts from spans for the steps that these cannot decide.
+    pub fn count_with_rollups(
+        &mut self,
+        part: &MinuteRange,
+        rollups: &SloHistory,
+        stored: &BTreeMap<Minute, StoredSpanCounts>,
+    ) {
+        let Some(level) = part.level() else { return };
+        let steps = &mut self.history.steps[level];
+        for (minute, rollup) in rollups.steps_in(part) {
+            let counts = match stored.get(&minute).filter(|_| rollup.unknown > 0) {
+                Some(stored) if stored.service_spans >= rollup.spans => stored.requests,
+                Some(stored) => {
+                    let spans = stored.requests.spans;
+                    if steps.get(&minute).is_some_and(|known| known.spans >= spans) {
+                        continue;
+                    }
+                    StepCounts { unknown: rollup.unknown, ..stored.requests }
+                }
+                None if rollup.is_active() => rollup,
+                None => continue,
+            };
+            steps.insert(minute, whole_counts(counts));
+        }
+        self.finish(part);
+    }
+
+    /// The history from `rollups`, with this record's counts in the steps that they cannot decide.
+    pub fn complete(&self, rollups: &SloHistory) -> SloHistory {
+        let mut history = rollups.clone();
+        for (steps, (step, _)) in history.steps.iter_mut().zip(LEVELS) {
+            for (minute, counts) in steps.iter_mut().filter(|(_, counts)| counts.unknown > 0) {
+                *counts = self.complete_step(*minute, step, *counts);
+            }
+        }
+        history
+    }
+
+    /// The counts of a step of which rollups know only a part.
+    pub fn complete_step(&self, minute: Minute, step: u32, known: StepCounts) -> StepCounts {
+        let part = MinuteRange { start: minute, end: minute.saturating_add(step), step };
+        let Some(level) = part.level() else { return known };
+        let Some(recorded) = self.history.steps[level].get(&minute) else {
+            // While recording, a step without requests may get no entry.
+            let (minutes, until) = (levels(MINUTES_MAX, self.history.until), self.history.until);
+            let is_empty = (self.began.saturating_add(1)..until).contains(&minute) && minutes[level].contains(&minute);
+            return StepCounts { unknown: if is_empty { 0 } else { known.unknown }, ..known };
+        };
+        StepCounts {
+            good: known.good.max(recorded.good),
+            total: known.total.max(recorded.total),
+            unknown: if recorded.unknown > 0 { known.unknown } else { 0 },
+            spans: known.spans,
+        }
+    }
+
+    /// Notes that a range was counted.
+    fn finish(&mut self, part: &MinuteRange) {
         let [.., days] = &mut self.history.steps;
         while days.len() > (MINUTES_MAX / DAY) as usize {
             days.pop_first();

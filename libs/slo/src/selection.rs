@@ -2,20 +2,14 @@
 
 use std::time::Duration;
 
-use clew_rollup::{RollupSeries, SeriesStats, ServiceIdentity, id_pattern};
+use clew_rollup::{ENVIRONMENT_ATTRIBUTES, RollupFilter, id_pattern};
+use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, Static};
 
-use clew_traceql::{
-    AttributeScope, Intrinsic, ScopedField, SpanFilter, SpanKind, SpanStatus, SpanValues, Static,
-};
-
-/// A TraceQL span filter that selects requests, and can be evaluated on rollups if it uses only
-/// their fields.
+/// A TraceQL span filter that selects requests.
 #[derive(Debug, Clone)]
 pub struct RequestFilter {
     text: String,
-    filter: SpanFilter,
-    by_duration: bool,
-    needs_spans: bool,
+    expr: FieldExpr,
 }
 
 impl PartialEq for RequestFilter {
@@ -34,22 +28,22 @@ impl RequestFilter {
         let Some(expr) = query.as_filter() else {
             return Err("use a single filter in braces, such as { kind = server }".to_owned());
         };
-        let fields: Vec<ScopedField> =
-            expr.fields().iter().flat_map(|field| field.fields()).collect();
-        let needs_spans = !fields.iter().all(is_in_rollups)
-            || expr.fields().iter().any(|field| field.fields().is_empty());
-        let by_duration = fields.contains(&ScopedField::Intrinsic(Intrinsic::Duration));
-        Ok(RequestFilter {
-            text: query.to_string(),
-            filter: SpanFilter::new(expr),
-            by_duration,
-            needs_spans,
-        })
+        Ok(RequestFilter { text: query.to_string(), expr: expr.clone() })
     }
 
-    /// Whether it uses fields that rollups do not know.
-    pub(crate) const fn needs_spans(&self) -> bool {
-        self.needs_spans
+    /// The filter for the spans that both select.
+    pub(crate) fn intersection(&self, other: &RequestFilter) -> RollupFilter {
+        RollupFilter::new(&FieldExpr::And(vec![self.expr.clone(), other.expr.clone()]))
+    }
+
+    pub(crate) fn to_rollup_filter(&self) -> RollupFilter {
+        RollupFilter::new(&self.expr)
+    }
+
+    /// For each comparison of the duration with a constant, the longest duration on the fast side
+    /// of it, in nanoseconds.
+    pub(crate) fn thresholds(&self) -> Vec<u64> {
+        thresholds(&self.expr)
     }
 
     /// The filter as TraceQL.
@@ -65,114 +59,40 @@ impl RequestFilter {
             Some(inner) => inner,
         }
     }
+}
 
-    /// Whether spans of a series may be selected.
-    pub(crate) fn may_count(&self, series: &RollupSeries) -> bool {
-        match self.by_duration {
-            true => matches!(series, RollupSeries::Operation { .. }),
-            false => self.selects(series, 0),
+fn thresholds(expr: &FieldExpr) -> Vec<u64> {
+    use CompareOp::{Ge, Gt, Le, Lt};
+    let is_duration = |expr: &FieldExpr| {
+        matches!(expr, FieldExpr::Field(FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. }))
+    };
+    match expr {
+        FieldExpr::And(terms) | FieldExpr::Or(terms) => terms.iter().flat_map(thresholds).collect(),
+        FieldExpr::Not(term) => thresholds(term),
+        FieldExpr::Compare { op, left, right } => {
+            let nanos = match (&**left, op, &**right) {
+                (field, Le | Gt, FieldExpr::Literal(Static::Duration(nanos)))
+                | (FieldExpr::Literal(Static::Duration(nanos)), Ge | Lt, field)
+                    if is_duration(field) => *nanos,
+                (field, Lt | Ge, FieldExpr::Literal(Static::Duration(nanos)))
+                | (FieldExpr::Literal(Static::Duration(nanos)), Gt | Le, field)
+                    if is_duration(field) => nanos.saturating_sub(1),
+                _ => return Vec::new(),
+            };
+            u64::try_from(nanos).into_iter().collect()
         }
-    }
-
-    /// How many spans of a series are selected.
-    pub(crate) fn count(&self, series: &RollupSeries, stats: &SeriesStats) -> u64 {
-        if !self.by_duration {
-            return if self.selects(series, 0) { stats.count } else { 0 };
-        }
-        let is_selected =
-            |(low, high, _): &(u64, u64, u64)| self.selects(series, low + (high - low) / 2);
-        stats.durations.buckets().filter(is_selected).map(|(_, _, count)| count).sum()
-    }
-
-    /// Whether a span of a series that takes `nanos` is selected.
-    fn selects(&self, series: &RollupSeries, nanos: u64) -> bool {
-        let RollupSeries::Operation { service, name, kind, status } = series else { return false };
-        let span = RollupSpanValues { service, name, kind: *kind, status: *status, nanos };
-        // What cannot be evaluated does not match, as in a search.
-        self.filter.matches(&span).unwrap_or(false)
+        _ => Vec::new(),
     }
 }
 
-fn is_in_rollups(field: &ScopedField) -> bool {
-    match field {
-        ScopedField::Attribute(AttributeScope::Resource, name) => {
-            matches!(&**name, "service.name" | "service.namespace")
-        }
-        ScopedField::Attribute(..) => false,
-        ScopedField::Intrinsic(intrinsic) => matches!(
-            intrinsic,
-            Intrinsic::Name | Intrinsic::Kind | Intrinsic::Status | Intrinsic::Duration
-        ),
-    }
-}
-
-/// The fields of a span that a rollup has.
-struct RollupSpanValues<'a> {
-    service: &'a ServiceIdentity,
-    name: &'a std::sync::Arc<str>,
-    kind: u8,
-    status: u8,
-    nanos: u64,
-}
-
-impl SpanValues for RollupSpanValues<'_> {
-    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
-        let text = match (scope, name) {
-            (AttributeScope::Resource, "service.name") => &self.service.name,
-            (AttributeScope::Resource, "service.namespace") => &self.service.namespace,
-            _ => return None,
-        };
-        (!text.is_empty()).then(|| Static::String(std::sync::Arc::clone(text)))
-    }
-
-    fn intrinsic(&self, intrinsic: Intrinsic) -> Option<Static> {
-        Some(match intrinsic {
-            Intrinsic::Name => Static::String(std::sync::Arc::clone(self.name)),
-            Intrinsic::Kind => Static::Kind(match self.kind {
-                1 => SpanKind::Internal,
-                2 => SpanKind::Server,
-                3 => SpanKind::Client,
-                4 => SpanKind::Producer,
-                5 => SpanKind::Consumer,
-                _ => SpanKind::Unspecified,
-            }),
-            Intrinsic::Status => Static::Status(match self.status {
-                1 => SpanStatus::Ok,
-                2 => SpanStatus::Error,
-                _ => SpanStatus::Unset,
-            }),
-            Intrinsic::Duration => Static::Duration(i64::try_from(self.nanos).unwrap_or(i64::MAX)),
-            _ => return None,
-        })
-    }
-
-    fn event_count(&self) -> usize {
-        0
-    }
-
-    fn event_attribute(&self, _: usize, _: &str) -> Option<Static> {
-        None
-    }
-
-    fn event_intrinsic(&self, _: usize, _: Intrinsic) -> Option<Static> {
-        None
-    }
-
-    fn link_count(&self) -> usize {
-        0
-    }
-
-    fn link_attribute(&self, _: usize, _: &str) -> Option<Static> {
-        None
-    }
-
-    fn link_intrinsic(&self, _: usize, _: Intrinsic) -> Option<Static> {
-        None
-    }
-
-    fn parent_attribute(&self, _: AttributeScope, _: &str) -> Option<Static> {
-        None
-    }
+/// The spans of `filter` that have this environment, under either name of the attribute.
+pub(crate) fn environment_filter(
+    filter: &RequestFilter,
+    environment: &str,
+) -> Result<RequestFilter, String> {
+    let value = Static::string(environment);
+    let terms = ENVIRONMENT_ATTRIBUTES.map(|name| format!("resource.{name} = {value}"));
+    RequestFilter::parse(&format!("{{ ({}) && ({}) }}", filter.condition(), terms.join(" || ")))
 }
 
 /// A filter that selects the spans of a service, as TraceQL.
@@ -203,60 +123,4 @@ pub(crate) fn good_filter(
         "{{ ({inner}) && status != error{} }}",
         limit.unwrap_or_default()
     ))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn series(service: &str, name: &str, kind: u8, status: u8) -> RollupSeries {
-        let service = ServiceIdentity { name: service.into(), namespace: "".into() };
-        RollupSeries::Operation { service, name: name.into(), kind, status }
-    }
-
-    fn count(filter: &str, series: &RollupSeries) -> u64 {
-        let mut stats = SeriesStats::default();
-        (1..=10).for_each(|at| stats.count(at * 100_000_000, false, 0));
-        RequestFilter::parse(filter).unwrap().count(series, &stats)
-    }
-
-    #[test]
-    fn filters_count_spans_from_rollups() {
-        let shop = series("shop", "GET /", 2, 0);
-        for (filter, expected) in [
-            ("{}", 10),
-            ("{ resource.service.name = \"shop\" && kind = server }", 10),
-            ("{ resource.service.name =~ \"sh.*\" && status = error }", 0),
-            ("{ name = \"GET /\" && duration < 550ms }", 5),
-            ("{ duration >= 550ms || name = \"x\" }", 5),
-            ("{ resource.service.namespace = nil }", 10),
-        ] {
-            assert_eq!(count(filter, &shop), expected, "{filter}");
-        }
-        let total = RequestFilter::parse(&service_filter("shop", None, None)).unwrap();
-        assert_eq!(total.count(&shop, &SeriesStats { count: 3, ..SeriesStats::default() }), 3);
-        let user =
-            RequestFilter::parse(&service_filter("shop", None, Some("GET /user/*"))).unwrap();
-        let selected = ["GET /user/*", "GET /user/7", "GET /users"]
-            .map(|name| user.may_count(&series("shop", name, 2, 0)));
-        assert_eq!(selected, [true, true, false]);
-        let good = good_filter(&total, Some(Duration::from_millis(250))).unwrap();
-        assert_eq!(count(good.text(), &shop), 2);
-        assert_eq!(count(good.text(), &series("shop", "GET /", 2, 2)), 0);
-        assert_eq!(count(good.text(), &series("shop", "GET /", 3, 0)), 0);
-    }
-
-    #[test]
-    fn filters_on_attributes_need_spans() {
-        for filter in ["{ .a = 1 }", "{ span.http.status_code = 500 }", "{ event:name = \"x\" }"] {
-            assert!(RequestFilter::parse(filter).unwrap().needs_spans(), "{filter}");
-        }
-        assert!(
-            !RequestFilter::parse(&service_filter("a", Some("b"), Some("c")))
-                .unwrap()
-                .needs_spans()
-        );
-        assert!(RequestFilter::parse("{} | rate()").is_err());
-        assert!(RequestFilter::parse("{").is_err());
-    }
 }

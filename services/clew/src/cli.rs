@@ -3,7 +3,7 @@
 use clap::{Args, Parser, Subcommand};
 use clew_tools::cli::{
     AnalyseArgs, BlockArgs, CatalogArgs, ClusterArgs, ConfigArgs, DeleteArgs, DiagnoseArgs,
-    ExplainArgs, FsckArgs, HealthArgs, MigrateConfigArgs, ProbeArgs, SamplingArgs, TenantArgs,
+    ExplainArgs, FsckArgs, HealthArgs, MigrateConfigArgs, ProbeArgs, SamplingArgs, SloArgs, TenantArgs,
     TokenArgs,
 };
 
@@ -27,6 +27,8 @@ pub(crate) enum ClewCommand {
     Explain(ExplainArgs),
     /// Find out why requests are slow, or fail
     Diagnose(DiagnoseArgs),
+    /// Check the error budget of an SLO
+    Slo(SloArgs),
     /// Back up the catalog, or restore it after the metastore has lost most or all of its disks
     Catalog(CatalogArgs),
     /// Delete traces by ID or by a TraceQL query, or series of metrics by name

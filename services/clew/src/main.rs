@@ -15,9 +15,9 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory as _, Parser};
 use clew_config::LoadedConfig;
-use clew_tools::cli::{MigrateConfigArgs, ProbeArgs};
+use clew_tools::cli::{MigrateConfigArgs, ProbeArgs, SloArgs};
 use clew_tools::{
-    blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, probe, tenant, token,
+    blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, probe, slo, tenant, token,
 };
 use clew_wiring::Config;
 
@@ -57,6 +57,7 @@ fn main() -> ExitCode {
         ClewCommand::Cluster(command) => run_and_print(async |_| cluster::run(command).await),
         ClewCommand::Explain(explain) => run_and_print(async |_| explain::run(explain).await),
         ClewCommand::Diagnose(diagnose) => run_and_print(async |_| diagnose::run(diagnose).await),
+        ClewCommand::Slo(command) => check_slo(command),
         ClewCommand::Delete(command) => run_and_print(async |_| delete::run(command).await),
         ClewCommand::Tenant(command) => run_and_print(async |_| tenant::run(command).await),
         ClewCommand::Token(command) => run_and_print(async |_| token::run(command)),
@@ -134,6 +135,21 @@ fn run_and_print(command: impl AsyncFnOnce(()) -> Result<String, String>) -> Exi
         out(&command(()).await?);
         Ok(())
     })
+}
+
+fn check_slo(command: SloArgs) -> ExitCode {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| error.to_string());
+    match runtime.and_then(|runtime| runtime.block_on(slo::run(command))) {
+        Ok(check) => {
+            print(&check.message);
+            if check.is_enough { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+        }
+        Err(message) => {
+            print_error(&message);
+            ExitCode::from(slo::EXIT_UNKNOWN)
+        }
+    }
 }
 
 fn probe(options: ProbeArgs) -> ExitCode {

@@ -3,10 +3,12 @@
 
 use async_trait::async_trait;
 use clew_block::StepGrid;
+use clew_catalog::FeatureLevel;
 use clew_model::TenantId;
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
 use clew_query::{MetricsPlan, PartialMetrics, QueryError, SplitSet};
+use clew_rollup::LONG_SPAN_NANOS;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use clew_traceql::ast::{MetricsExpr, MetricsQuery, Query, QueryBody};
@@ -43,6 +45,15 @@ pub struct MetricsOutput {
     pub explanation: QueryExplanation,
     /// The memory reserved for it.
     pub reservation: MemoryReservation,
+}
+
+/// Which spans to [count](QueryCoordinator::count_spans).
+#[derive(Debug, Clone)]
+pub struct SpanCountQuery {
+    /// A TraceQL span filter without its braces.
+    pub condition: String,
+    /// Whether every span counts once, regardless of its sample weight.
+    pub as_stored: bool,
 }
 
 /// One metrics function of a query, such as one side of a division.
@@ -388,33 +399,48 @@ impl QueryCoordinator {
         Ok(PartialResult { value, missing })
     }
 
-    /// For each filter, the number of matching spans in each step. All read the same snapshot.
+    /// For each query, the number of matching spans in each step. All read the same snapshot. As in
+    /// rollups, [long](LONG_SPAN_NANOS) spans count when they end.
     ///
     /// # Errors
     /// [`ServiceError`] if a limit is exceeded, or if nothing can be read.
-    pub async fn count_spans<const N: usize>(
+    pub async fn count_spans(
         &self,
         tenant: &TenantId,
-        filters: &[String; N],
+        queries: &[SpanCountQuery],
         grid: StepGrid,
-        as_stored: bool,
-    ) -> Result<PartialResult<[Vec<f64>; N]>, ServiceError> {
-        let part = |filter: &String| {
-            let query = format!("{filter} | count_over_time()");
-            let request =
-                query::MetricsRequest { query, series_max: 1, as_stored, ..Default::default() };
-            self.compile_subquery(request, grid).map_err(to_service_error)
+    ) -> Result<PartialResult<Vec<Vec<f64>>>, ServiceError> {
+        let duration = |op: &str| format!(" && duration {op} {LONG_SPAN_NANOS}ns");
+        let classes = match self.router.feature_level() >= FeatureLevel::PARTITIONED_ROLLUPS {
+            true => vec![(duration("<="), false), (duration(">"), true)],
+            false => vec![(String::new(), false)],
         };
-        let parts = filters.iter().map(part).collect::<Result<Vec<_>, _>>()?;
+        let mut parts = Vec::new();
+        for SpanCountQuery { condition, as_stored } in queries {
+            for (class, by_end) in &classes {
+                let request = query::MetricsRequest {
+                    query: format!("{{ ({condition}){class} }} | count_over_time()"),
+                    series_max: 1,
+                    as_stored: *as_stored,
+                    by_end: *by_end,
+                    ..Default::default()
+                };
+                parts.push(self.compile_subquery(request, grid).map_err(to_service_error)?);
+            }
+        }
         let (range, progress) = (RequestRange::from_grid(grid), &SeriesProgress::default());
         let read = MetricsRead { parts: &parts, range, progress, streamed: None };
         let (all_partials, missing) = self.run(std::slice::from_ref(tenant), &read).await?;
         let partials =
             all_partials.into_iter().flat_map(|tenant_partials| tenant_partials.partials);
-        let series: Result<Vec<_>, _> = partials.map(|one| one.finish(grid.step())).collect();
-        let mut series = series.map_err(to_service_error)?.into_iter();
-        let mut next = || Some(series.next()?.pop()?.values);
-        Ok(PartialResult { value: std::array::from_fn(|_| next().unwrap_or_default()), missing })
+        let mut sums = vec![vec![0.0; grid.count() as usize]; queries.len()];
+        for (at, partial) in partials.enumerate() {
+            for series in partial.finish(grid.step()).map_err(to_service_error)? {
+                let steps = sums[at / classes.len()].iter_mut().zip(series.values);
+                steps.filter(|(_, count)| !count.is_nan()).for_each(|(sum, count)| *sum += count);
+            }
+        }
+        Ok(PartialResult { value: sums, missing })
     }
 
     fn subquery_for(

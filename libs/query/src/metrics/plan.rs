@@ -82,6 +82,7 @@ struct CompiledMetricsQuery {
     bounds: SeriesLimits,
     exemplars: usize,
     as_stored: bool,
+    by_end: bool,
     weight_source: SampleWeightSource,
 }
 
@@ -128,10 +129,11 @@ impl MetricsPlan {
             },
             selected,
             rollup_selection: select_rollup(single_filter, &query.by, &query.function, grid)
-                .filter(|_| request.exemplars == 0 && !request.as_stored),
+                .filter(|_| request.exemplars == 0 && !request.as_stored && !request.by_end),
             selects_errors: single_filter
                 .is_some_and(|filter| filter.to_string() == "status = error"),
             as_stored: request.as_stored,
+            by_end: request.by_end,
             weight_source: SampleWeightSource::with_attribute(&request.weight_attribute),
             exemplars: usize::try_from(request.exemplars).unwrap_or(usize::MAX),
             query: *query,
@@ -203,7 +205,7 @@ impl MetricsPlan {
     pub(super) fn reads_columns(&self) -> bool {
         let is_wide =
             |of: &MetricsField| of.is_column() && matches!(of.field, FieldRef::Intrinsic { .. });
-        !self.uses_quantized_durations() && self.by().iter().chain(self.value_field()).any(is_wide)
+        self.is_by_end() || !self.uses_quantized_durations() && self.by().iter().chain(self.value_field()).any(is_wide)
     }
 
     /// Whether this is a histogram or quantile of durations that a [scan](super::scan) can answer.
@@ -280,6 +282,20 @@ impl MetricsPlan {
     /// Whether every span counts once, regardless of its sample weight.
     pub(super) fn is_as_stored(&self) -> bool {
         self.compiled.as_stored
+    }
+
+    /// Whether spans count when they end, instead of when they start.
+    pub(super) fn is_by_end(&self) -> bool {
+        self.compiled.by_end
+    }
+
+    /// The step in which each row counts.
+    pub(super) fn steps(&self, columns: &dyn RowColumns, rows: &[u32]) -> Vec<u32> {
+        if !self.is_by_end() {
+            return columns.steps(rows, self.grid());
+        }
+        let spans = columns.starts(rows).into_iter().zip(columns.durations(rows));
+        spans.map(|(start, nanos)| self.grid().step_at(start.saturating_add(nanos))).collect()
     }
 
     pub(crate) fn weight_source(&self) -> &SampleWeightSource {

@@ -165,7 +165,7 @@ fn count_in_batches(
     let Some(of_sample) = MetricsBatch::new(index, plan, sample)? else { return Ok(None) };
     counts.exemplars =
         choose_exemplars(index, plan, sample, &of_sample.steps, |at| of_sample.value_and_group(at));
-    if let Some(scan) = NarrowColumnScan::try_new(plan, rows, &counts.accumulator) {
+    if !plan.is_by_end() && let Some(scan) = NarrowColumnScan::try_new(plan, rows, &counts.accumulator) {
         return Ok(Some(scan.count(&mut counts.accumulator)));
     }
     for batch in rows.rows.chunks(BATCH_ROWS) {
@@ -197,7 +197,7 @@ impl MetricsBatch {
         plan: &MetricsPlan,
         rows: SelectedRows<'_>,
     ) -> Result<Option<MetricsBatch>, BlockError> {
-        let mut steps = rows.columns.steps(rows.rows, plan.grid());
+        let mut steps = plan.steps(rows.columns, rows.rows);
         let mut unknown = RowSet::new();
         let mut values = Vec::new();
         if let Some(measured) = plan.value_field() {

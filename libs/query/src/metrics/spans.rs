@@ -29,7 +29,8 @@ pub(super) fn aggregate_trace(
     let mut group = Vec::new();
     for at in spans {
         let Some(span) = span_values(&view, at as usize) else { continue };
-        let step = plan.grid().step_at(span.period().start);
+        let offset = if plan.is_by_end() { span.span().duration_nanos() } else { 0 };
+        let step = plan.grid().step_at(span.period().start.saturating_add(offset));
         if step == clew_block::NO_STEP {
             continue;
         }

@@ -37,3 +37,19 @@ pub fn alert_labels(slo: &Slo, severity: &str) -> Labels {
     ];
     Labels::new(pairs.map(|(name, value)| (name.into(), value.into())))
 }
+
+/// The name of the alert that fires while the requests of an SLO have stopped.
+pub(super) const ABSENT_ALERT: &str = "SLORequestsAbsent";
+
+/// The labels and the summary of that alert. It cannot tell an outage from a service that is no
+/// longer used, so it does not page.
+pub fn absent_alert(slo: &Slo) -> (Labels, String) {
+    let pairs = [
+        ("alertname", ABSENT_ALERT),
+        ("severity", "ticket"),
+        ("service", &slo.service),
+        ("slo", &slo.name),
+    ];
+    let summary = format!("{}: the requests of {} have stopped", slo.service, slo.name);
+    (Labels::new(pairs.map(|(name, value)| (name.into(), value.into()))), summary)
+}

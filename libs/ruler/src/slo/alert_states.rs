@@ -46,6 +46,11 @@ impl AlertStates {
         }
     }
 
+    /// The annotations of an alert, if it is firing.
+    pub(super) fn firing(&self, labels: &AlertLabels) -> Option<&Value> {
+        self.0.get(labels).filter(|state| state.resolved_at.is_none()).map(|state| &state.annotations)
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -69,7 +74,7 @@ impl AlertStates {
     }
 }
 
-fn rfc3339(seconds: u64) -> String {
+pub(super) fn rfc3339(seconds: u64) -> String {
     let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
     prost_types::Timestamp { seconds, nanos: 0 }.to_string()
 }

@@ -14,7 +14,8 @@ use clew_slo::{Slo, WINDOWS};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
-use super::alert_states::{AlertLabels, AlertStates};
+use super::alert_rules::{ABSENT_ALERT, absent_alert};
+use super::alert_states::{AlertLabels, AlertStates, rfc3339};
 use super::notifier::{AlertNotification, AlertmanagerClient};
 use super::{SloStatus, SloStatuses};
 use crate::http_client::HttpClient;
@@ -120,6 +121,7 @@ impl AlertEvaluator {
         }
         let mut firing = BTreeMap::new();
         for status in &slos {
+            firing.extend(self.absent_alert(tenant, status, missing.is_empty()));
             let burning = status.state.burning;
             if !burning.page && !burning.ticket {
                 continue;
@@ -127,17 +129,35 @@ impl AlertEvaluator {
             let annotations = self.annotations(tenant, status).await;
             for (severity, fires) in [("page", burning.page), ("ticket", burning.ticket)] {
                 if fires {
-                    firing.insert(self.labels(tenant, &status.slo, severity), annotations.clone());
+                    firing.insert(self.labels(tenant, &status.slo, "SLOErrorBudgetBurn", severity), annotations.clone());
                 }
             }
         }
         Ok(firing)
     }
 
+    /// The alert for requests that have stopped. Unless all spans could be read, it stays as it is.
+    fn absent_alert(
+        &self,
+        tenant: &TenantId,
+        status: &SloStatus,
+        is_complete: bool,
+    ) -> Option<(AlertLabels, Value)> {
+        let (own, summary) = absent_alert(&status.slo);
+        let labels = self.labels(tenant, &status.slo, ABSENT_ALERT, own.get("severity"));
+        let annotations = if is_complete {
+            let since = rfc3339(u64::from(status.absent_since?) * 60);
+            json!({"summary": summary, "description": format!("There was no request since {since}.")})
+        } else {
+            self.states.get(tenant)?.firing(&labels)?.clone()
+        };
+        Some((labels, annotations))
+    }
+
     /// As in Prometheus, an external label does not replace one that the alert has.
-    fn labels(&self, tenant: &TenantId, slo: &Slo, severity: &str) -> AlertLabels {
+    fn labels(&self, tenant: &TenantId, slo: &Slo, name: &str, severity: &str) -> AlertLabels {
         let own = [
-            ("alertname", "SLOErrorBudgetBurn"),
+            ("alertname", name),
             ("severity", severity),
             ("service", slo.service.as_str()),
             ("slo", slo.name.as_str()),

@@ -1,15 +1,18 @@
 //! Stores the records of SLOs before their spans expire, and backfills the history of new SLOs. One
 //! querier at a time does this, under a separate lease, so that a long backfill delays no alert.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clew_catalog::RecordSlo;
 use clew_coordinator::{MissingSources, StoredRecords};
 use clew_model::{ErrorKind, TenantId};
+use clew_rollup::Minute;
 use clew_runtime::{ServiceError, StopToken};
-use clew_slo::Slo;
+use clew_slo::{Slo, SloHistory};
 
-use super::records::{SloRecordUpdate, by_key};
+use super::records::{SloRecordUpdate, recorded_slos};
+use super::state::{SloHistories};
 use crate::ruler::Ruler;
 
 const LEASE: &str = "slo-records";
@@ -25,7 +28,7 @@ const BACKFILL_SLICE: Duration = Duration::from_secs(5);
 
 /// Keeps the records up to date until `stop`.
 pub(crate) async fn run(ruler: &Ruler, stop: &StopToken) {
-    let mut recorder = SloRecorder { ruler, renewed_at: None };
+    let mut recorder = SloRecorder { ruler, renewed_at: None, checked_at: BTreeMap::new() };
     let rounds = async {
         loop {
             if let Err(error) = recorder.round().await {
@@ -45,6 +48,8 @@ struct SloRecorder<'a> {
     ruler: &'a Ruler,
     /// When the lease was last renewed, on the monotonic clock.
     renewed_at: Option<Duration>,
+    /// When the rollups of each tenant were last found to decide everything.
+    checked_at: BTreeMap<TenantId, Minute>,
 }
 
 impl SloRecorder<'_> {
@@ -53,19 +58,39 @@ impl SloRecorder<'_> {
             return Ok(());
         }
         for tenant in self.ruler.tenants_with_slos().await {
-            let slos = self.ruler.tenant_slos(&tenant).await;
-            if !slos.iter().any(Slo::needs_spans) {
+            let mut slos = self.ruler.tenant_slos(&tenant).await;
+            let minute = self.ruler.next_minute();
+            let is_checked = self.checked_at.get(&tenant) == Some(&minute);
+            slos.retain(|slo| match is_checked {
+                true => self.ruler.rollup_indicator(slo).is_none(),
+                false => self.ruler.may_need_spans(slo),
+            });
+            if slos.is_empty() {
                 continue;
             }
             if !self.hold_lease().await? {
                 break;
             }
             let stored = self.ruler.stored_records(&tenant).await?;
-            for slo in by_key(&slos).into_values() {
+            let read = Box::pin(self.histories(&tenant, &slos));
+            let histories = match self.ruler.deps.reads.run_root(tenant.as_str(), read).await {
+                Ok((histories, is_small)) => {
+                    if !is_small && histories.values().all(SloHistory::is_complete) {
+                        self.checked_at.insert(tenant.clone(), minute);
+                    }
+                    histories
+                }
+                Err(error) => {
+                    tracing::warn!(%tenant, reason = error.message, "cannot read the rollups of SLOs");
+                    slos.retain(|slo| self.ruler.rollup_indicator(slo).is_none());
+                    SloHistories::new()
+                }
+            };
+            for (key, slo) in recorded_slos(&slos, &histories) {
                 if !self.hold_lease().await? {
                     return Ok(());
                 }
-                let update = Box::pin(self.update(&tenant, slo, &stored));
+                let update = Box::pin(self.update(&tenant, slo, histories.get(&key), &stored));
                 if let Err(error) = self.ruler.deps.reads.run_root(tenant.as_str(), update).await {
                     self.ruler.metrics.slo_records.with_label_values(&["failed"]).inc();
                     let reason = error.message;
@@ -74,6 +99,19 @@ impl SloRecorder<'_> {
             }
         }
         Ok(())
+    }
+
+    /// The histories from rollups, and whether the tenant is small.
+    async fn histories(
+        &self,
+        tenant: &TenantId,
+        slos: &[Slo],
+    ) -> Result<(SloHistories, bool), ServiceError> {
+        let (bounds, mut missing) =
+            (self.ruler.coordinator.recount_bounds(tenant).await?, MissingSources::default());
+        let histories = self.ruler.update_histories(tenant, slos, bounds, &mut missing).await?;
+        check_complete(&missing)?;
+        Ok((histories, bounds.is_small))
     }
 
     async fn hold_lease(&mut self) -> Result<bool, ServiceError> {
@@ -89,6 +127,7 @@ impl SloRecorder<'_> {
         &self,
         tenant: &TenantId,
         slo: &Slo,
+        rollups: Option<&SloHistory>,
         stored: &StoredRecords,
     ) -> Result<(), ServiceError> {
         let (ruler, key) = (self.ruler, slo.key());
@@ -97,7 +136,7 @@ impl SloRecorder<'_> {
             return Ok(());
         }
         let (mut record, missing) = (before.clone(), &mut MissingSources::default());
-        let mut update = SloRecordUpdate { ruler, tenant, slo, record: &mut record, missing };
+        let mut update = SloRecordUpdate { ruler, tenant, slo, rollups, record: &mut record, missing };
         update.catch_up(ruler.coordinator.recount_bounds(tenant).await?).await?;
         check_complete(update.missing)?;
         let backfilled = backfill(&mut update).await;
@@ -116,7 +155,7 @@ async fn backfill(update: &mut SloRecordUpdate<'_>) -> Result<(), ServiceError> 
     let end = clock.monotonic() + BACKFILL_SLICE;
     while let Some(part) = update.record.next_backfill_range().filter(|_| clock.monotonic() < end) {
         let before = update.record.clone();
-        let counted = update.count(&part, false).await;
+        let counted = update.count(&part).await;
         if let Err(error) = counted.and_then(|()| check_complete(update.missing)) {
             *update.record = before;
             if error.kind == ErrorKind::Invalid {

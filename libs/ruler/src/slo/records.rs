@@ -1,17 +1,19 @@
-//! Computes SLOs that need spans: from their stored records, and from the spans that have arrived
-//! since. See `docs/design/slo-records.md`.
+//! Counts the requests that rollups do not know: from stored records, and from the spans that have
+//! arrived since. See `docs/design/slo-records.md`.
 
 use std::collections::BTreeMap;
 
 use clew_block::StepGrid;
-use clew_coordinator::{MissingSources, RecountBounds, StoredRecords};
+use clew_coordinator::{MissingSources, RecountBounds, SpanCountQuery, StoredRecords};
 use clew_model::{ErrorKind, TenantId};
 use clew_promql::SeriesLoader;
 use clew_rollup::MINUTE_NANOS;
 use clew_runtime::ServiceError;
-use clew_slo::{MinuteRange, RecordedHistory, RequestCounts, Slo};
+use clew_slo::{MinuteRange, RecordedHistory, Slo, SloHistory, StepCounts, StoredSpanCounts};
 
+use super::histories::by_key;
 use super::registry::METASTORE_TIMEOUT;
+use super::state::SloHistories;
 use crate::ruler::Ruler;
 
 /// Counts spans into the record of one SLO.
@@ -19,6 +21,8 @@ pub(super) struct SloRecordUpdate<'a> {
     pub(super) ruler: &'a Ruler,
     pub(super) tenant: &'a TenantId,
     pub(super) slo: &'a Slo,
+    /// What rollups know, if they have the fields of the SLO.
+    pub(super) rollups: Option<&'a SloHistory>,
     pub(super) record: &'a mut RecordedHistory,
     pub(super) missing: &'a mut MissingSources,
 }
@@ -26,38 +30,57 @@ pub(super) struct SloRecordUpdate<'a> {
 impl SloRecordUpdate<'_> {
     /// Brings the record up to date.
     pub(super) async fn catch_up(&mut self, bounds: RecountBounds) -> Result<(), ServiceError> {
-        for part in self.record.advance(self.ruler.next_minute()) {
-            self.count(&part, false).await?;
-        }
+        let until = self.rollups.map_or_else(|| self.ruler.next_minute(), SloHistory::until);
+        let mut parts = self.record.advance(until);
         if bounds.is_small {
-            // Estimates from traces that have since been downsampled must not replace exact counts.
-            let as_stored = self.record.uncounted_before().is_none();
-            for part in self.record.all_ranges() {
-                self.count(&part, as_stored).await?;
-            }
+            parts = self.record.all_ranges().collect();
+        }
+        for part in parts {
+            self.count(&part).await?;
         }
         Ok(())
     }
 
-    pub(super) async fn count(
+    pub(super) async fn count(&mut self, part: &MinuteRange) -> Result<(), ServiceError> {
+        let Some(rollups) = self.rollups else {
+            let steps = self.count_spans(part).await?;
+            self.record.count(part, steps.into_iter().map(|step| step.requests));
+            return Ok(());
+        };
+        let stored = match rollups.unknown_range(part) {
+            Some(unknown) => unknown.starts().zip(self.count_spans(&unknown).await?).collect(),
+            None => BTreeMap::new(),
+        };
+        self.record.count_with_rollups(part, rollups, &stored);
+        Ok(())
+    }
+
+    /// The counts of each step. The spans of services are only counted to compare them with rollups.
+    async fn count_spans(
         &mut self,
         part: &MinuteRange,
-        as_stored: bool,
-    ) -> Result<(), ServiceError> {
+    ) -> Result<Vec<StoredSpanCounts>, ServiceError> {
         let nanos = |minutes: u32| u64::from(minutes).saturating_mul(MINUTE_NANOS);
         let steps = (part.end - part.start) / part.step;
         let grid = StepGrid::new(nanos(part.start), nanos(part.step), steps).ok_or_else(|| {
             ServiceError::new(ErrorKind::Internal, "slo", "the clock is out of range")
         })?;
-        let filters = self.slo.filters();
-        let counted =
-            self.ruler.coordinator.count_spans(self.tenant, &filters, grid, as_stored).await?;
+        let [good, total] = self.slo.conditions();
+        let services = self.rollups.map(|_| (self.slo.indicator().services_condition(), true));
+        let queries: Vec<SpanCountQuery> = [(good, false), (total.clone(), false), (total, true)]
+            .into_iter()
+            .chain(services)
+            .map(|(condition, as_stored)| SpanCountQuery { condition, as_stored })
+            .collect();
+        let counted = self.ruler.coordinator.count_spans(self.tenant, &queries, grid).await?;
         self.missing.merge(counted.missing);
-        let [good, total] = counted.value;
-        let counts =
-            |(good, total)| RequestCounts { good: round_count(good), total: round_count(total) };
-        self.record.count(part, good.into_iter().zip(total).map(counts));
-        Ok(())
+        let step = |at: usize| {
+            let [good, total, spans, service_spans] =
+                std::array::from_fn(|query| counted.value.get(query).map_or(0.0, |all| all[at]));
+            let requests = StepCounts { good, total, spans: round_count(spans), unknown: 0 };
+            StoredSpanCounts { requests, service_spans: round_count(service_spans) }
+        };
+        Ok((0..steps as usize).map(step).collect())
     }
 }
 
@@ -66,9 +89,35 @@ fn round_count(count: f64) -> u64 {
     count.round() as u64
 }
 
-/// One SLO for each record that `slos` need.
-pub(super) fn by_key(slos: &[Slo]) -> BTreeMap<u64, &Slo> {
-    slos.iter().filter(|slo| slo.needs_spans()).map(|slo| (slo.key(), slo)).collect()
+/// One SLO for each record that `slos` need: those without a complete history from rollups.
+pub(super) fn recorded_slos<'a>(slos: &'a [Slo], histories: &SloHistories) -> BTreeMap<u64, &'a Slo> {
+    let mut slos = by_key(slos);
+    slos.retain(|key, _| !histories.get(key).is_some_and(SloHistory::is_complete));
+    slos
+}
+
+/// Gives a query what a record adds to rollups.
+fn add_record(
+    loader: &mut SeriesLoader,
+    key: u64,
+    record: &RecordedHistory,
+    rollups: Option<&SloHistory>,
+) {
+    for (minute, step, known) in rollups.unwrap_or(record.history()).steps() {
+        let (added, unknown) = match rollups {
+            None => (known, known.unknown),
+            Some(_) if known.unknown == 0 => continue,
+            Some(_) => {
+                let all = record.complete_step(minute, step, known);
+                let (good, total) = (all.good - known.good, all.total - known.total);
+                (StepCounts { good, total, ..all }, all.unknown)
+            }
+        };
+        loader.add_recorded(key, minute, step, (round_count(added.good), round_count(added.total)));
+        if unknown > 0 {
+            loader.mark_incomplete(key, minute, step);
+        }
+    }
 }
 
 impl Ruler {
@@ -78,10 +127,11 @@ impl Ruler {
         &self,
         tenant: &TenantId,
         slos: &[Slo],
+        histories: &SloHistories,
         bounds: RecountBounds,
         missing: &mut MissingSources,
     ) -> BTreeMap<u64, RecordedHistory> {
-        let (slos, mut records) = (by_key(slos), BTreeMap::new());
+        let (slos, mut records) = (recorded_slos(slos, histories), BTreeMap::new());
         if slos.is_empty() {
             return records;
         }
@@ -95,8 +145,9 @@ impl Ruler {
                 missing.add("slo", source(), error.message);
                 RecordedHistory::new(self.next_minute())
             });
+            let rollups = histories.get(&key);
             let mut update =
-                SloRecordUpdate { ruler: self, tenant, slo, record: &mut record, missing };
+                SloRecordUpdate { ruler: self, tenant, slo, rollups, record: &mut record, missing };
             if let Err(error) = update.catch_up(bounds).await {
                 missing.add("slo", source(), error.message);
             }
@@ -145,17 +196,16 @@ impl Ruler {
     ) -> Result<SeriesLoader, ServiceError> {
         let [tenant] = tenants else { return Ok(loader) };
         let mut slos = self.tenant_slos(tenant).await;
-        slos.retain(|slo| slo.needs_spans() && loader.reads_record(slo.key()));
+        slos.retain(|slo| loader.reads_record(slo.key()) && self.may_need_spans(slo));
         if slos.is_empty() {
             return Ok(loader);
         }
         let bounds = self.coordinator.recount_bounds(tenant).await?;
-        let records = Box::pin(self.records(tenant, &slos, bounds, missing)).await;
+        let histories = self.update_histories(tenant, &slos, bounds, missing).await?;
+        let records = Box::pin(self.records(tenant, &slos, &histories, bounds, missing)).await;
         let add = move || {
             for (key, record) in records {
-                for (minute, step, RequestCounts { good, total }) in record.history().steps() {
-                    loader.add_recorded(key, minute, step, (good, total));
-                }
+                add_record(&mut loader, key, &record, histories.get(&key));
             }
             loader
         };

@@ -1,6 +1,6 @@
 //! What this querier caches about SLOs: their definitions and their histories.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,49 +16,68 @@ use super::files::SloFiles;
 #[derive(Debug, Default)]
 pub(crate) struct SloState {
     pub(super) loaded: Mutex<LoadedSlos>,
-    pub(super) histories: Mutex<HashMap<TenantId, CachedSloHistories>>,
+    /// By tenant, and by the key of the SLO.
+    histories: Mutex<HashMap<TenantId, HashMap<u64, CachedSloHistory>>>,
 }
 
-/// The cached history of a tenant's SLOs.
+/// Histories from rollups, by the keys of their SLOs.
+pub(super) type SloHistories = BTreeMap<u64, SloHistory>;
+
 #[derive(Debug, Default, Clone)]
-pub(super) struct CachedSloHistories {
-    pub(super) histories: Vec<(Slo, SloHistory)>,
+pub(super) struct CachedSloHistory {
+    pub(super) history: SloHistory,
+    /// The window of the SLO, in minutes.
+    window: u32,
     /// Sources that could not be read.
     pub(super) missing: MissingSources,
     /// Since when sources have been missing, on the monotonic clock.
     missing_since: Duration,
-    /// The latest deletion that was in progress when the histories were counted.
+    /// The latest deletion that was in progress when the history was counted.
     deletion: Option<DeletionId>,
+    /// When it was updated, on the monotonic clock.
+    updated_at: Duration,
 }
 
-/// If data was missing, the cached histories are discarded after this time.
+/// If data was missing, a cached history is discarded after this time.
 const INCOMPLETE_CACHE_TTL: Duration = Duration::from_secs(600);
 
+/// A history that was not updated for this long would have to be read anew anyway.
+const UNUSED_CACHE_TTL: Duration = Duration::from_secs(7 * 3_600);
+
 impl SloState {
-    /// The cached histories of a tenant's SLOs. New and changed SLOs start with an empty one.
-    pub(super) fn cached_histories(
+    /// The cached history of an SLO. New and changed SLOs start with an empty one.
+    pub(super) fn cached_history(
         &self,
         tenant: &TenantId,
-        slos: Vec<Slo>,
+        key: u64,
+        window: u32,
         bounds: RecountBounds,
         now: Duration,
-    ) -> CachedSloHistories {
-        let mut cached = self.histories.lock().get(tenant).cloned().unwrap_or_default();
-        if bounds.is_small || bounds.deletion > cached.deletion {
-            cached = CachedSloHistories::default();
-        }
+    ) -> CachedSloHistory {
+        let is_valid = |cached: &CachedSloHistory| {
+            let is_expired = !cached.missing.is_empty()
+                && now.saturating_sub(cached.missing_since) >= INCOMPLETE_CACHE_TTL;
+            let is_outdated = bounds.is_small || bounds.deletion > cached.deletion;
+            !is_expired && !is_outdated && cached.window == window
+        };
+        let found = self.histories.lock().get(tenant).and_then(|own| own.get(&key)).cloned();
+        let mut cached = found.filter(is_valid).unwrap_or_default();
         if cached.missing.is_empty() {
             cached.missing_since = now;
-        } else if now.saturating_sub(cached.missing_since) >= INCOMPLETE_CACHE_TTL {
-            cached = CachedSloHistories { missing_since: now, ..CachedSloHistories::default() };
         }
-        let with_history = |slo: Slo| {
-            let found = cached.histories.iter().find(|(cached, _)| *cached == slo);
-            let history = found.map(|(_, history)| history.clone()).unwrap_or_default();
-            (slo, history)
-        };
-        let histories = slos.into_iter().map(with_history).collect();
-        CachedSloHistories { histories, deletion: bounds.deletion, ..cached }
+        CachedSloHistory { window, deletion: bounds.deletion, updated_at: now, ..cached }
+    }
+
+    pub(super) fn cache(
+        &self,
+        tenant: &TenantId,
+        updated: impl Iterator<Item = (u64, CachedSloHistory)>,
+        now: Duration,
+    ) {
+        let mut histories = self.histories.lock();
+        let own = histories.entry(tenant.clone()).or_default();
+        own.extend(updated);
+        own.retain(|_, cached| now.saturating_sub(cached.updated_at) < UNUSED_CACHE_TTL);
     }
 }
 

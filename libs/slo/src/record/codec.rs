@@ -6,7 +6,7 @@ use clew_rollup::Minute;
 use prost::Message;
 
 use super::RecordedHistory;
-use crate::counts::RequestCounts;
+use crate::counts::{RequestCounts, StepCounts};
 use crate::history::SloHistory;
 
 const VERSION: u32 = 1;
@@ -41,6 +41,12 @@ struct LevelMessage {
     /// Stored instead of the good requests, because the number is usually much smaller.
     #[prost(uint64, repeated, tag = "3")]
     bad: Vec<u64>,
+    /// Empty if it equals `total`.
+    #[prost(uint64, repeated, tag = "4")]
+    spans: Vec<u64>,
+    /// Empty if all are 0.
+    #[prost(uint64, repeated, tag = "5")]
+    unknown: Vec<u64>,
 }
 
 impl RecordedHistory {
@@ -67,23 +73,38 @@ impl RecordedHistory {
 }
 
 impl LevelMessage {
-    fn from_steps(steps: &BTreeMap<Minute, RequestCounts>) -> LevelMessage {
+    fn from_steps(steps: &BTreeMap<Minute, StepCounts>) -> LevelMessage {
         let (mut level, mut previous) = (LevelMessage::default(), 0);
-        for (minute, RequestCounts { good, total }) in steps {
+        for (minute, counts) in steps {
+            let RequestCounts { good, total } = counts.rounded();
             level.distances.push(minute - previous);
-            level.total.push(*total);
-            level.bad.push(total.saturating_sub(*good));
+            level.total.push(total);
+            level.bad.push(total - good);
+            level.spans.push(counts.spans);
+            level.unknown.push(counts.unknown);
             previous = *minute;
+        }
+        if level.spans == level.total {
+            level.spans.clear();
+        }
+        if level.unknown.iter().all(|unknown| *unknown == 0) {
+            level.unknown.clear();
         }
         level
     }
 
-    fn steps(&self) -> Option<BTreeMap<Minute, RequestCounts>> {
+    fn steps(&self) -> Option<BTreeMap<Minute, StepCounts>> {
         let mut minute: Minute = 0;
         let step = |(at, distance): (usize, &u32)| {
             minute = minute.checked_add(*distance)?;
-            let total = *self.total.get(at)?;
-            Some((minute, RequestCounts { good: total.checked_sub(*self.bad.get(at)?)?, total }))
+            let total = (*self.total.get(at)?).min(StepCounts::MAX);
+            let counts = StepCounts {
+                good: total.checked_sub(*self.bad.get(at)?)? as f64,
+                total: total as f64,
+                spans: self.spans.get(at).copied().unwrap_or(total),
+                unknown: self.unknown.get(at).copied().unwrap_or(0),
+            };
+            Some((minute, counts))
         };
         self.distances.iter().enumerate().map(step).collect()
     }

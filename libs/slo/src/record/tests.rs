@@ -13,7 +13,8 @@ const NOW: Minute = 20_000 * DAY + 77;
 fn count(record: &mut RecordedHistory, part: &MinuteRange, stored: &Range<Minute>) {
     let counts = |start: Minute| {
         let minutes = (start + part.step).min(stored.end).saturating_sub(start.max(stored.start));
-        RequestCounts { good: 9 * u64::from(minutes), total: 10 * u64::from(minutes) }
+        let (good, total) = (f64::from(9 * minutes), f64::from(10 * minutes));
+        StepCounts { good, total, spans: 10 * u64::from(minutes), unknown: 0 }
     };
     record.count(part, (part.start..part.end).step_by(part.step as usize).map(counts));
 }
@@ -44,6 +45,40 @@ fn requests_count_once_and_outlive_their_spans() {
     let before = record.clone();
     before.all_ranges().for_each(|part| count(&mut record, &part, &(NOW + 5..NOW + 12 * DAY)));
     assert_eq!(record, before);
+}
+
+#[test]
+fn estimates_do_not_replace_exact_counts() {
+    let (mut record, part) =
+        (RecordedHistory::new(NOW), MinuteRange { start: NOW - 1, end: NOW, step: 1 });
+    // Senders sample one in four. Then Clew samples, and at last more spans arrive than there were.
+    for (total, spans, expected) in
+        [(400.0, 100, 400), (2_000.0, 500, 2_000), (2_710.0, 68, 2_000), (4_800.0, 568, 4_800)]
+    {
+        record.count(&part, [StepCounts { good: total, total, spans, unknown: 0 }]);
+        record = RecordedHistory::decode(&record.encode()).unwrap();
+        assert_eq!(record.history().last(5).total, expected);
+    }
+}
+
+#[test]
+fn steps_that_rollups_cannot_decide_are_complete_if_all_spans_were_stored() {
+    let part = MinuteRange { start: NOW - 3, end: NOW - 2, step: 1 };
+    let mut rollups = SloHistory { until: NOW, ..SloHistory::default() };
+    rollups.steps[0].insert(NOW - 3, StepCounts { good: 5.0, total: 5.0, spans: 50, unknown: 30 });
+    assert_eq!(rollups.unknown_range(&MinuteRange { start: 0, end: 9, step: 1 }), None);
+    assert_eq!(rollups.unknown_range(&part), Some(part.clone()));
+    let mut record = RecordedHistory::new(NOW);
+    assert!(!record.complete(&rollups).is_complete());
+    for (spans, service_spans, expected) in
+        [(0, 0, (5, false)), (9, 20, (9, false)), (25, 50, (25, true)), (0, 0, (25, true))]
+    {
+        let requests = StepCounts { good: 0.0, total: spans as f64, spans, unknown: 0 };
+        let stored = BTreeMap::from([(NOW - 3, StoredSpanCounts { requests, service_spans })]);
+        record.count_with_rollups(&part, &rollups, &stored);
+        let history = RecordedHistory::decode(&record.encode()).unwrap().complete(&rollups);
+        assert_eq!((history.last(5).total, history.is_complete()), expected);
+    }
 }
 
 #[test]

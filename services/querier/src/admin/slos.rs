@@ -1,6 +1,7 @@
 //! `/api/slos`: the current state of all SLOs, and management of those that are set by API.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::extract::{Path, State};
@@ -94,7 +95,9 @@ pub(crate) async fn handle_slo(
     .await
 }
 
-fn status_json(SloStatus { slo, state, since, record }: &SloStatus) -> Value {
+fn status_json(status: &SloStatus) -> Value {
+    let SloStatus { slo, state, since, record, .. } = status;
+    let is_uncounted = record.as_ref().is_some_and(|record| uncounted_before(slo, record).is_some());
     let window =
         |((counts, rate), window): (&(clew_slo::RequestCounts, f64), clew_slo::BurnWindow)| {
             json!({
@@ -119,6 +122,8 @@ fn status_json(SloStatus { slo, state, since, record }: &SloStatus) -> Value {
         "budgetLeft": state.budget_left,
         "page": state.burning.page,
         "ticket": state.burning.ticket,
+        "absent": status.absent_since.is_some(),
+        "incomplete": status.unknown_spans > 0 || is_uncounted,
         "windows": windows,
         "query": {"total": slo.total.text(), "good": slo.good.text(), "bad": slo.bad_filter()},
     });
@@ -130,7 +135,23 @@ fn status_json(SloStatus { slo, state, since, record }: &SloStatus) -> Value {
         shown["backfilling"] = json!(record.is_backfilling());
     }
     let record_note = record.as_ref().and_then(|record| backfill_note(slo, record));
-    let notes: Vec<String> = slo.notes.iter().cloned().chain(record_note).collect();
+    let mut notes: Vec<String> = slo.notes.iter().cloned().chain(record_note).collect();
+    if let Some(minute) = status.absent_since {
+        shown["absentSince"] = json!(seconds(minute));
+        let time = prost_types::Timestamp { seconds: seconds(minute), nanos: 0 };
+        notes.push(format!("there was no request since {time}"));
+    }
+    if let Some(threshold) = status.effective_threshold.map(Duration::from_nanos) {
+        shown["effectiveThresholdSeconds"] = json!(threshold.as_secs_f64());
+        notes.push(format!("the effective threshold is {threshold:.2?}"));
+    }
+    if status.unknown_spans > 0 {
+        notes.push(format!(
+            "the counts are incomplete: rollups lack the name or attribute of {} spans, which have \
+             expired, were sampled, or are still being counted",
+            status.unknown_spans
+        ));
+    }
     if record.is_some() || !notes.is_empty() {
         shown["note"] = json!((!notes.is_empty()).then(|| notes.join("; ")));
     }
@@ -140,13 +161,19 @@ fn status_json(SloStatus { slo, state, since, record }: &SloStatus) -> Value {
 /// A warning if part of the window was backfilled, or not counted at all.
 fn backfill_note(slo: &Slo, record: &RecordedHistory) -> Option<String> {
     let start = record.history().until().saturating_sub(slo.minutes());
-    let (minute, what) = match record.uncounted_before().filter(|minute| *minute > start) {
+    let (minute, what) = match uncounted_before(slo, record) {
         Some(minute) if record.is_backfilling() => (minute, "are still being counted"),
         Some(minute) => (minute, "are missing: counting them exceeded a limit of queries"),
         None => (record.began(), "were counted as far as their spans were still stored"),
     };
     let time = prost_types::Timestamp { seconds: seconds(minute), nanos: 0 };
     (minute > start).then(|| format!("requests before {time} {what}"))
+}
+
+/// The minute of the window before which spans have not been counted.
+fn uncounted_before(slo: &Slo, record: &RecordedHistory) -> Option<Minute> {
+    let start = record.history().until().saturating_sub(slo.minutes());
+    record.uncounted_before().filter(|minute| *minute > start)
 }
 
 fn seconds(minute: Minute) -> i64 {

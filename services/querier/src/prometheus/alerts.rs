@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use clew_coordinator::MissingSources;
 use clew_model::TenantId;
 use clew_promql::{EvalGrid, Labels, PromqlValue, SeriesRow};
-use clew_ruler::{SEVERITIES, SloStatus, alert_labels};
+use clew_ruler::{SEVERITIES, SloStatus, absent_alert, alert_labels};
 use clew_slo::Slo;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::response::{LabelsJson, PrometheusResponse};
 use crate::http::error::ApiError;
@@ -28,6 +28,12 @@ pub(super) async fn list_alerts(
     for tenant in tenants {
         let statuses = Box::pin(api.ruler.slo_statuses(std::slice::from_ref(tenant))).await?;
         missing.merge(statuses.missing);
+        for SloStatus { slo, absent_since, .. } in &statuses.slos {
+            if let Some(minute) = absent_since {
+                let (labels, summary) = absent_alert(slo);
+                alerts.push(alert_json(api, tenant, &labels, &summary, i64::from(*minute) * 60, 1.0));
+            }
+        }
         let firing: Vec<_> = statuses.slos.iter().flat_map(firing_alerts).collect();
         if firing.is_empty() {
             continue;
@@ -41,17 +47,7 @@ pub(super) async fn list_alerts(
             let seconds = starts.get(&alert_key(&labels)).unwrap_or(&now) / 1_000;
             let summary =
                 format!("{}: the error budget of {} is burning too fast", slo.service, slo.name);
-            let mut alert = json!({
-                "labels": LabelsJson(&labels),
-                "annotations": {"summary": summary},
-                "state": "firing",
-                "activeAt": prost_types::Timestamp { seconds, nanos: 0 }.to_string(),
-                "value": burn_rate.to_string(),
-            });
-            if api.config.multitenancy_enabled {
-                alert["labels"]["tenant"] = json!(tenant.as_str());
-            }
-            alerts.push(alert);
+            alerts.push(alert_json(api, tenant, &labels, &summary, seconds, burn_rate));
         }
     }
     Ok(PrometheusResponse {
@@ -59,6 +55,28 @@ pub(super) async fn list_alerts(
         warnings,
         ..PrometheusResponse::complete(json!({"alerts": alerts}))
     })
+}
+
+/// An alert that has been active since a Unix time.
+fn alert_json(
+    api: &QuerierState,
+    tenant: &TenantId,
+    labels: &Labels,
+    summary: &str,
+    seconds: i64,
+    value: f64,
+) -> Value {
+    let mut alert = json!({
+        "labels": LabelsJson(labels),
+        "annotations": {"summary": summary},
+        "state": "firing",
+        "activeAt": prost_types::Timestamp { seconds, nanos: 0 }.to_string(),
+        "value": value.to_string(),
+    });
+    if api.config.multitenancy_enabled {
+        alert["labels"]["tenant"] = json!(tenant.as_str());
+    }
+    alert
 }
 
 struct FiringAlert<'a> {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, Subcommand};
 use clew_config::Secret;
 use clew_model::time::{TimestampError, parse_timestamp};
 
@@ -51,6 +51,43 @@ pub struct DiagnoseArgs {
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) api: ApiArgs,
+}
+
+/// What to do with SLOs.
+#[derive(Debug, Args)]
+pub struct SloArgs {
+    #[command(subcommand)]
+    pub(crate) command: SloCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub(crate) enum SloCommand {
+    /// Check that an SLO has enough error budget left, for example before a deployment
+    #[command(after_help = "Exit codes: 0 enough budget, 1 too little, 2 invalid command line, \
+                            3 unknown or incomplete")]
+    Check(SloCheckArgs),
+}
+
+/// Which SLO to check.
+#[derive(Debug, Args)]
+pub(crate) struct SloCheckArgs {
+    /// The name of the SLO
+    pub(crate) name: String,
+    /// Its service; needed if several have an SLO with this name
+    #[arg(long, value_name = "NAME")]
+    pub(crate) service: Option<String>,
+    /// The share of the error budget that must be left, such as 25%
+    #[arg(long, value_name = "PERCENT", default_value = "0%", value_parser = percentage)]
+    pub(crate) budget_min: f64,
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
+}
+
+/// The sign is required, because 0.25 could mean a quarter, or a quarter of a percent.
+fn percentage(text: &str) -> Result<f64, &'static str> {
+    let percent = text.strip_suffix('%').and_then(|digits| digits.trim().parse::<f64>().ok());
+    let percent = percent.filter(|percent| (0.0..=100.0).contains(percent));
+    percent.map(|percent| percent / 100.0).ok_or("use a percentage from 0% to 100%, such as 25%")
 }
 
 /// How to reach the query API.
