@@ -1943,6 +1943,7 @@ components:
         namespace: {type: string}
         operation: {type: string, description: "`*` stands for any text."}
         filter: {type: string, description: A TraceQL filter that selects the requests instead.}
+        environment: {type: string, description: Counts only spans of this deployment environment.}
         faster_than: {$ref: "#/components/schemas/Duration", description: The longest duration of a good request.}
         target: {type: [number, string], description: The percentage of good requests. A number below 1 is a ratio.}
         window: {$ref: "#/components/schemas/Duration", description: "Up to 90 days, and 30 by default."}
@@ -1979,6 +1980,10 @@ components:
         source: {enum: [rollups, spans]}
         recordedSince: {type: integer}
         backfilling: {type: boolean}
+        incomplete: {type: boolean, description: Whether requests are missing from the counts.}
+        absent: {type: boolean, description: Whether the requests have stopped.}
+        absentSince: {type: integer}
+        effectiveThresholdSeconds: {type: number, description: Only if it differs from the written one.}
         note: {type: [string, "null"]}
     SloWindow:
       type: object

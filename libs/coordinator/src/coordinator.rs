@@ -68,7 +68,11 @@ impl QueryCoordinator {
                 config.leader_wait.0,
             ),
             router,
-            merged_rollups: MergedRollupStore::new(bucket.clone(), deps.clock.clone(), deps.memory / MERGED_ROLLUPS_CACHE_SHARE),
+            merged_rollups: MergedRollupStore::new(
+                bucket.clone(),
+                deps.clock.clone(),
+                deps.memory / MERGED_ROLLUPS_CACHE_SHARE,
+            ),
             blocks: BlockExecutor::new(bucket, disk, deps, &config),
             placer: BlockPlacer::new(deps.clock.clone(), config.hedge_after.0),
             rings: GenerationRings::default(),

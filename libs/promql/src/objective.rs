@@ -257,7 +257,13 @@ mod tests {
     fn values(query: &str) -> Vec<(String, f64)> {
         let mut rollup = Rollup::default();
         let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
-        let series = RollupSeries::Operation { service, name: "x".into(), kind: 2, status: 0, detail: SeriesDetail::default() };
+        let series = RollupSeries::Operation {
+            service,
+            name: "x".into(),
+            kind: 2,
+            status: 0,
+            detail: SeriesDetail::default(),
+        };
         for minute in 1_000..1_010 {
             let stats = rollup.stats_mut(minute, &series);
             (0..100).for_each(|at| stats.count(1_000, at < 10, 0));

@@ -4,14 +4,18 @@ use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
 use std::sync::Arc;
 
-use clew_rollup::{FamilySet, Minute, Rollup, RollupSelection, RollupSeries, SeriesFamily, ServiceSet, SpanClock};
+use clew_rollup::{
+    FamilySet, Minute, Rollup, RollupSelection, RollupSeries, SeriesFamily, ServiceSet, SpanClock,
+};
 
 use crate::budget::QueryBudget;
 use crate::error::PromqlError;
 use crate::grid::EvalGrid;
 use crate::labels::Labels;
 use crate::limits::LimitUsage;
-use crate::objective::{Indicator, IndicatorCounts, SloMeasure, SloObjective, names_slo_series, selects};
+use crate::objective::{
+    Indicator, IndicatorCounts, SloMeasure, SloObjective, names_slo_series, selects,
+};
 use crate::plan::{MINUTE, SeriesSelection};
 use crate::row::SeriesRow;
 use crate::timeline::{CellIncreases, TimePartition};
@@ -99,8 +103,12 @@ impl ObjectiveSet {
     }
 
     fn push(&mut self, objective: SloObjective, matches: Vec<SelectionMatch>) {
-        let selected =
-            SelectedObjective { objective, matches, recorded: BTreeMap::new(), is_incomplete: false };
+        let selected = SelectedObjective {
+            objective,
+            matches,
+            recorded: BTreeMap::new(),
+            is_incomplete: false,
+        };
         let services = match selected.indicator(&self.timelines).map(Indicator::services) {
             Some(ServiceSet::Named(names)) => names.into_iter().map(Some).collect(),
             Some(_) => vec![None],

@@ -16,8 +16,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use clew_coordinator::queries::promql::SloProvider;
 use clew_coordinator::MissingSources;
+use clew_coordinator::queries::promql::SloProvider;
 use clew_model::TenantId;
 use clew_promql::{Indicator, IndicatorCounts, SeriesLoader, SloObjective};
 use clew_rollup::{Minute, RollupSelection, RollupSeries, SeriesStats, ServiceSet};

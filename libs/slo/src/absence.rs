@@ -29,7 +29,8 @@ impl SloHistory {
         };
         let mut steps: Vec<(Minute, Minute, u64)> = self.steps().map(active).collect();
         steps.sort_unstable();
-        let (_, end, _) = *steps.last()?;
+        // A step of a day is older than the lookback, although its end may not be.
+        let (_, end, _) = *steps.last().filter(|(start, end, _)| end - start < DAY)?;
         steps.retain(|(start, ..)| *start >= end.saturating_sub(LOOKBACK));
         // The last minute of a history has only begun.
         let silence = self.until.saturating_sub(end.saturating_add(1));

@@ -117,8 +117,13 @@ mod tests {
                 let failed = if until - minute <= minutes { bad } else { 0 };
                 for (status, count) in [(0, 60 - failed), (2, failed)] {
                     let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
-                    let series =
-                        RollupSeries::Operation { service, name: "x".into(), kind: 2, status, detail: SeriesDetail::default() };
+                    let series = RollupSeries::Operation {
+                        service,
+                        name: "x".into(),
+                        kind: 2,
+                        status,
+                        detail: SeriesDetail::default(),
+                    };
                     let stats = rollup.stats_mut(minute - minute % part.step, &series);
                     (0..count).for_each(|_| stats.count(1_000, status == 2, 0));
                 }

@@ -265,7 +265,13 @@ mod tests {
         for (minute, (total, bad)) in traffic.range(part.start..part.end) {
             for (status, count) in [(0, total - bad), (2, *bad)] {
                 let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
-                let series = RollupSeries::Operation { service, name: "x".into(), kind: 2, status, detail: SeriesDetail::default() };
+                let series = RollupSeries::Operation {
+                    service,
+                    name: "x".into(),
+                    kind: 2,
+                    status,
+                    detail: SeriesDetail::default(),
+                };
                 let stats = rollup.stats_mut(minute - minute % part.step, &series);
                 (0..count).for_each(|_| stats.count(1_000, status == 2, 0));
             }
@@ -281,7 +287,11 @@ mod tests {
         let slo = slo();
         let parts = history.advance(&slo, until);
         for part in &parts {
-            history.count(&slo.indicator(), part, &RollupBySeries::from_rollup(&rollup(traffic, part)));
+            history.count(
+                &slo.indicator(),
+                part,
+                &RollupBySeries::from_rollup(&rollup(traffic, part)),
+            );
         }
         parts
     }

@@ -208,7 +208,8 @@ impl RecordedHistory {
         let Some(recorded) = self.history.steps[level].get(&minute) else {
             // While recording, a step without requests may get no entry.
             let (minutes, until) = (levels(MINUTES_MAX, self.history.until), self.history.until);
-            let is_empty = (self.began.saturating_add(1)..until).contains(&minute) && minutes[level].contains(&minute);
+            let is_empty = (self.began.saturating_add(1)..until).contains(&minute)
+                && minutes[level].contains(&minute);
             return StepCounts { unknown: if is_empty { 0 } else { known.unknown }, ..known };
         };
         StepCounts {

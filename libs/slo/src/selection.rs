@@ -73,10 +73,16 @@ fn thresholds(expr: &FieldExpr) -> Vec<u64> {
             let nanos = match (&**left, op, &**right) {
                 (field, Le | Gt, FieldExpr::Literal(Static::Duration(nanos)))
                 | (FieldExpr::Literal(Static::Duration(nanos)), Ge | Lt, field)
-                    if is_duration(field) => *nanos,
+                    if is_duration(field) =>
+                {
+                    *nanos
+                }
                 (field, Lt | Ge, FieldExpr::Literal(Static::Duration(nanos)))
                 | (FieldExpr::Literal(Static::Duration(nanos)), Gt | Le, field)
-                    if is_duration(field) => nanos.saturating_sub(1),
+                    if is_duration(field) =>
+                {
+                    nanos.saturating_sub(1)
+                }
                 _ => return Vec::new(),
             };
             u64::try_from(nanos).into_iter().collect()

@@ -3,8 +3,8 @@
 use clap::{Args, Parser, Subcommand};
 use clew_tools::cli::{
     AnalyseArgs, BlockArgs, CatalogArgs, ClusterArgs, ConfigArgs, DeleteArgs, DiagnoseArgs,
-    ExplainArgs, FsckArgs, HealthArgs, MigrateConfigArgs, ProbeArgs, SamplingArgs, SloArgs, TenantArgs,
-    TokenArgs,
+    ExplainArgs, FsckArgs, HealthArgs, MigrateConfigArgs, ProbeArgs, SamplingArgs, SloArgs,
+    TenantArgs, TokenArgs,
 };
 
 /// A horizontally scaled trace store and query cluster: OTLP in, the Tempo API out.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::routing::any;
-use clew_coordinator::{RollupMerger, DamageReporter, LeafService, QueryCoordinator, ReadRouter};
+use clew_coordinator::{DamageReporter, LeafService, QueryCoordinator, ReadRouter, RollupMerger};
 use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_server::BlockServiceServer;
 use clew_proto::tempopb::streaming_querier_server::{
@@ -148,7 +148,12 @@ impl Querier {
             }
         };
         let merger = RollupMerger::new(&self.api.coordinator).run(stop.clone());
-        futures::join!(reporter.run(stop.clone()), upkeep, merger, self.api.ruler.run(http_client, &stop));
+        futures::join!(
+            reporter.run(stop.clone()),
+            upkeep,
+            merger,
+            self.api.ruler.run(http_client, &stop)
+        );
     }
 }
 

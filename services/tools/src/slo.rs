@@ -24,7 +24,9 @@ pub struct BudgetCheck {
 }
 
 /// Checks the error budget. An error means that it is not known.
-pub async fn run(SloArgs { command: SloCommand::Check(args) }: SloArgs) -> Result<BudgetCheck, String> {
+pub async fn run(
+    SloArgs { command: SloCommand::Check(args) }: SloArgs,
+) -> Result<BudgetCheck, String> {
     let ApiArgs { url: addr, caller } = &args.api;
     let url = http_client::join_path(&http_client::url("--url", addr)?, "/api/slos", &[]);
     let response = http_client::send_request(Method::GET, url, caller, RESPONSE_BYTES_MAX).await;
@@ -49,7 +51,9 @@ fn check(response: &Value, args: &SloCheckArgs) -> Result<BudgetCheck, String> {
             let problem = response["problem"].as_str().map(|problem| format!("; {problem}"));
             return Err(format!("there is no SLO {name:?}{}", problem.unwrap_or_default()));
         }
-        _ => return Err(format!("several services have an SLO {name:?}: select one with --service")),
+        _ => {
+            return Err(format!("several services have an SLO {name:?}: select one with --service"));
+        }
     };
     if response["status"] == "PARTIAL" {
         return Err(format!("some spans cannot be read: {}", text(&response["message"])));

@@ -122,9 +122,8 @@ pub(crate) fn cover(selection: &RollupSelection, periods: &[RollupPeriod]) -> Ve
     };
     let (days, hours): (Vec<_>, Vec<_>) =
         periods.iter().filter_map(slice).partition(|slice| slice.period.length == DAY);
-    let is_in_day = |hour: &PeriodSlice| {
-        days.iter().any(|day| day.minutes.contains(&hour.period.start))
-    };
+    let is_in_day =
+        |hour: &PeriodSlice| days.iter().any(|day| day.minutes.contains(&hour.period.start));
     let mut slices: Vec<_> = hours.into_iter().filter(|hour| !is_in_day(hour)).collect();
     slices.extend(days);
     slices.sort_by_key(|slice| slice.minutes.start);

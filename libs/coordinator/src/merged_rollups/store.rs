@@ -129,7 +129,8 @@ impl MergedRollupStore {
 
     async fn list(&self, prefix: &str) -> Result<MergedRollupListing, ServiceError> {
         let objects: Vec<_> = self.bucket.list(prefix).try_collect().await.map_err(bucket_error)?;
-        let parsed = objects.iter().map(|object| (MergedRollupKey::parse(&object.key), object.size));
+        let parsed =
+            objects.iter().map(|object| (MergedRollupKey::parse(&object.key), object.size));
         Ok(parsed.filter_map(|(key, size)| Some((key?, size))).collect())
     }
 

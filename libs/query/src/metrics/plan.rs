@@ -205,7 +205,9 @@ impl MetricsPlan {
     pub(super) fn reads_columns(&self) -> bool {
         let is_wide =
             |of: &MetricsField| of.is_column() && matches!(of.field, FieldRef::Intrinsic { .. });
-        self.is_by_end() || !self.uses_quantized_durations() && self.by().iter().chain(self.value_field()).any(is_wide)
+        self.is_by_end()
+            || !self.uses_quantized_durations()
+                && self.by().iter().chain(self.value_field()).any(is_wide)
     }
 
     /// Whether this is a histogram or quantile of durations that a [scan](super::scan) can answer.

@@ -165,7 +165,9 @@ fn count_in_batches(
     let Some(of_sample) = MetricsBatch::new(index, plan, sample)? else { return Ok(None) };
     counts.exemplars =
         choose_exemplars(index, plan, sample, &of_sample.steps, |at| of_sample.value_and_group(at));
-    if !plan.is_by_end() && let Some(scan) = NarrowColumnScan::try_new(plan, rows, &counts.accumulator) {
+    if !plan.is_by_end()
+        && let Some(scan) = NarrowColumnScan::try_new(plan, rows, &counts.accumulator)
+    {
         return Ok(Some(scan.count(&mut counts.accumulator)));
     }
     for batch in rows.rows.chunks(BATCH_ROWS) {

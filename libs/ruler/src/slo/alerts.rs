@@ -129,7 +129,10 @@ impl AlertEvaluator {
             let annotations = self.annotations(tenant, status).await;
             for (severity, fires) in [("page", burning.page), ("ticket", burning.ticket)] {
                 if fires {
-                    firing.insert(self.labels(tenant, &status.slo, "SLOErrorBudgetBurn", severity), annotations.clone());
+                    firing.insert(
+                        self.labels(tenant, &status.slo, "SLOErrorBudgetBurn", severity),
+                        annotations.clone(),
+                    );
                 }
             }
         }

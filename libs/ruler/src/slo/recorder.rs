@@ -12,7 +12,7 @@ use clew_runtime::{ServiceError, StopToken};
 use clew_slo::{Slo, SloHistory};
 
 use super::records::{SloRecordUpdate, recorded_slos};
-use super::state::{SloHistories};
+use super::state::SloHistories;
 use crate::ruler::Ruler;
 
 const LEASE: &str = "slo-records";
@@ -136,7 +136,8 @@ impl SloRecorder<'_> {
             return Ok(());
         }
         let (mut record, missing) = (before.clone(), &mut MissingSources::default());
-        let mut update = SloRecordUpdate { ruler, tenant, slo, rollups, record: &mut record, missing };
+        let mut update =
+            SloRecordUpdate { ruler, tenant, slo, rollups, record: &mut record, missing };
         update.catch_up(ruler.coordinator.recount_bounds(tenant).await?).await?;
         check_complete(update.missing)?;
         let backfilled = backfill(&mut update).await;

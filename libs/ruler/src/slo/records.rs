@@ -90,7 +90,10 @@ fn round_count(count: f64) -> u64 {
 }
 
 /// One SLO for each record that `slos` need: those without a complete history from rollups.
-pub(super) fn recorded_slos<'a>(slos: &'a [Slo], histories: &SloHistories) -> BTreeMap<u64, &'a Slo> {
+pub(super) fn recorded_slos<'a>(
+    slos: &'a [Slo],
+    histories: &SloHistories,
+) -> BTreeMap<u64, &'a Slo> {
     let mut slos = by_key(slos);
     slos.retain(|key, _| !histories.get(key).is_some_and(SloHistory::is_complete));
     slos

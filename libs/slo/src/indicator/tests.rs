@@ -1,6 +1,8 @@
 //! Tests of counting requests in rollups.
 
-use clew_rollup::{Dimensions, ENVIRONMENT_ATTRIBUTES, NamePrecision, SeriesDetail, ServiceIdentity};
+use clew_rollup::{
+    Dimensions, ENVIRONMENT_ATTRIBUTES, NamePrecision, SeriesDetail, ServiceIdentity,
+};
 use clew_traceql::AttributeScope;
 use serde_json::{Value, json};
 

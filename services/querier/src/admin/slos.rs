@@ -97,7 +97,8 @@ pub(crate) async fn handle_slo(
 
 fn status_json(status: &SloStatus) -> Value {
     let SloStatus { slo, state, since, record, .. } = status;
-    let is_uncounted = record.as_ref().is_some_and(|record| uncounted_before(slo, record).is_some());
+    let is_uncounted =
+        record.as_ref().is_some_and(|record| uncounted_before(slo, record).is_some());
     let window =
         |((counts, rate), window): (&(clew_slo::RequestCounts, f64), clew_slo::BurnWindow)| {
             json!({

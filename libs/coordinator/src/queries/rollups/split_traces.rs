@@ -61,17 +61,18 @@ impl SplitTraceCounter<'_> {
             FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(plan.options()) },
             MissingSources::default(),
         );
-        let found = match coordinator.gather_fragments(snapshot, query, range, last, &mut not_read).await {
-            Ok(ReadStep::Done(found)) => found,
-            Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
-            Err(error) if exceeds_fetch_limit(&error) => {
-                return Ok(ReadStep::Done(PartialRollup {
-                    split: ids.to_vec(),
-                    ..PartialRollup::default()
-                }));
-            }
-            Err(error) => return Err(error),
-        };
+        let found =
+            match coordinator.gather_fragments(snapshot, query, range, last, &mut not_read).await {
+                Ok(ReadStep::Done(found)) => found,
+                Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
+                Err(error) if exceeds_fetch_limit(&error) => {
+                    return Ok(ReadStep::Done(PartialRollup {
+                        split: ids.to_vec(),
+                        ..PartialRollup::default()
+                    }));
+                }
+                Err(error) => return Err(error),
+            };
         missing.merge(not_read);
         // Leaves that run an earlier release respond with spans.
         let decoded = found.traces.iter().map(|trace| trace.id);
@@ -98,7 +99,8 @@ impl SplitTraceCounter<'_> {
         let mut cost = StepCost::new("gather split traces", ids.len());
         let mut pending = PendingSplitTraces::new(&ids);
         loop {
-            let next = coordinator.next_whole_traces(snapshot, &mut pending, range, last, missing).await?;
+            let next =
+                coordinator.next_whole_traces(snapshot, &mut pending, range, last, missing).await?;
             let whole = match next {
                 ReadStep::Done(Some(whole)) => whole,
                 ReadStep::Done(None) => return Ok(ReadStep::Done(())),

@@ -126,14 +126,22 @@ impl BlockSource {
                 while let Some(chunks) = reads.next().await {
                     let (chunks, sum, selection) =
                         (chunks?, stored.clone(), plan.selection().clone());
-                    self.compute(move || { sum.add(decode_chunks(&chunks, &selection)?); Ok(()) }).await?;
+                    self.compute(move || {
+                        sum.add(decode_chunks(&chunks, &selection)?);
+                        Ok(())
+                    })
+                    .await?;
                     reservation.set(stored.bytes()).await?;
                 }
             }
             None => {
                 let (bytes, sum, selection) =
                     (self.legacy_rollup(block).await?, stored.clone(), plan.selection().clone());
-                self.compute(move || { sum.add(Rollup::decode(&bytes, &selection)?); Ok(()) }).await?;
+                self.compute(move || {
+                    sum.add(Rollup::decode(&bytes, &selection)?);
+                    Ok(())
+                })
+                .await?;
             }
         }
         let (plan, deleted_names) = (plan.clone(), self.block.deleted_names.clone());

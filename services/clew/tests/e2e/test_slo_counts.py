@@ -1,0 +1,142 @@
+"""An SLO has one answer, whether rollups or spans give it, or says that it is incomplete."""
+
+import json
+import time
+
+import pytest
+
+from cluster import wait_until
+from harness import http, run_clew
+from ledger import Ledger, request, span
+from test_compaction import FAST, command
+from test_sampling import counted, sampled
+from test_slos import ERROR, slos, stored_records
+
+MINUTE = 60 * 10**9
+BY_ATTRIBUTE = '{ span.tier = "gold" }'
+BY_ID = '{ resource.service.name = "shop" && name =~ "GET /user/[0-9]+" }'
+REPLACE_IDS = "ingester.replace_ids=true"
+
+
+def define(server, name, **keys):
+    body = json.dumps({"service": "shop", "target": 99, **keys}).encode()
+    wait_until(lambda: http("PUT", f"{server.url}/api/slos/{name}", body=body).status == 200, "the SLO")
+
+
+def send(ledger, count, minutes_ago=2, state="", resource=None, **of_each):
+    start = time.time_ns() - minutes_ago * MINUTE
+    ids = ledger.random.randbytes
+    spans = [span(ids(16), ids(8), start=start, tier="gold", **of_each) for _ in range(count)]
+    for one in spans:
+        one.trace_state = state
+    assert ledger.send(request(spans, **(resource or {})))
+
+
+def counts(server):
+    return {name: (slo["good"], slo["total"]) for name, slo in slos(server).items()}
+
+
+def error_ratio(server, name):
+    """The values in PromQL, and the warnings."""
+    query = f'slo:sli_error:ratio_rate30m{{sloth_slo="{name}"}}'
+    response = server.get("/prometheus/api/v1/query", query=query).json()
+    return [float(series["value"][1]) for series in response["data"]["result"]], response.get("warnings", [])
+
+
+def check(server, name, *options):
+    return run_clew("slo", "check", name, "--url", server.url, *options).returncode
+
+
+def test_rollups_and_spans_agree_on_weights_thresholds_and_long_requests(clew):
+    server = clew()
+    define(server, "rollups", faster_than="500ms")
+    define(server, "spans", faster_than="500ms", filter=BY_ATTRIBUTE)
+    ledger = Ledger(server)
+    send(ledger, 100, state="ot=th:c", duration=499_500_000)
+    send(ledger, 10, duration=501_000_000)
+    send(ledger, 90, minutes_ago=42, duration=40 * MINUTE, status=ERROR)
+    for _ in range(2):
+        for name, slo in slos(server).items():
+            recent = slo["windows"][1]
+            assert (slo["source"], recent["good"], recent["total"], slo["total"]) == (name, 400, 500, 500)
+            assert slo["page"] and "effectiveThresholdSeconds" not in slo
+            assert error_ratio(server, name) == ([pytest.approx(0.2)], [])
+        server.flush()
+    define(server, "odd", faster_than="750ms")
+    assert slos(server)["odd"]["effectiveThresholdSeconds"] == pytest.approx(0.754974719)
+
+
+def test_an_environment_is_selected_from_rollups(clew):
+    server = clew()
+    define(server, "prod", environment="prod")
+    ledger = Ledger(server)
+    send(ledger, 5, resource={"deployment__environment__name": "prod"})
+    send(ledger, 3, resource={"deployment__environment": "prod"}, status=ERROR)
+    send(ledger, 7, resource={"deployment__environment__name": "test"})
+    send(ledger, 9)
+    for _ in range(2):
+        slo = slos(server)["prod"]
+        assert (slo["source"], slo["good"], slo["total"], slo["incomplete"]) == ("rollups", 5, 8, False)
+        server.flush()
+
+
+def test_what_rollups_cannot_decide_is_counted_from_spans_or_incomplete(clew):
+    server = clew(*FAST, "compactor.window=1s", REPLACE_IDS)
+    ledger = Ledger(server)
+    send(ledger, 6, name="GET /user/17")
+    send(ledger, 2, name="GET /user/18", status=ERROR)
+    send(ledger, 5, name="GET /")
+    server.flush()
+    define(server, "early", filter=BY_ID)
+    assert counts(server) == {"early": (6, 8)}
+    wait_until(lambda: stored_records(server), "a stored record")
+    assert command(server, "tenant", "set", "single-tenant", "--retention", "1s").returncode == 0
+    wait_until(lambda: not server.found_ids("{}"), "the end of the spans")
+    define(server, "late", filter=BY_ID, faster_than="1s")
+    assert counts(server) == {"early": (6, 8), "late": (0, 0)}
+    assert {name: slo["incomplete"] for name, slo in slos(server).items()} == {"early": False, "late": True}
+    assert error_ratio(server, "early") == ([pytest.approx(0.25)], [])
+    assert "is incomplete" in " ".join(error_ratio(server, "late")[1])
+    assert (check(server, "early"), check(server, "late")) == (1, 3)
+
+
+def test_estimates_do_not_replace_recorded_counts(clew):
+    server = clew(*sampled(least=0), "querier.trace_horizon=2s")
+    ledger = Ledger(server)
+    for minutes_ago in range(2, 12):
+        send(ledger, 40, minutes_ago=minutes_ago)
+    server.flush()
+    define(server, "gold", filter=BY_ATTRIBUTE)
+    wait_until(lambda: stored_records(server), "a stored record")
+    rules = json.dumps({"rules": ["keep 10% after 4s"]}).encode()
+    assert http("PUT", f"{server.url}/api/sampling", body=rules).status == 200
+    wait_until(lambda: counted(server, "{} | count_over_time() with(extrapolate=false)") < 200, "sampling")
+    assert counts(server) == {"gold": (400, 400)}
+
+
+def test_requests_that_stop_raise_an_alert(clew):
+    server = clew()
+    ledger = Ledger(server)
+    for service, minutes in {"shop": range(20, 30), "rare": range(30, 150, 20), "never": []}.items():
+        define(server, service, service=service)
+        for minutes_ago in minutes:
+            send(ledger, 2, minutes_ago=minutes_ago, resource={"service": service})
+
+    def alerts():
+        found = server.get("/prometheus/api/v1/alerts").json()["data"]["alerts"]
+        return [(alert["labels"]["alertname"], alert["labels"]["slo"]) for alert in found]
+
+    assert [name for name, slo in slos(server).items() if slo["absent"]] == ["shop"]
+    assert alerts() == [("SLORequestsAbsent", "shop")]
+    send(ledger, 1)
+    assert alerts() == []
+
+
+def test_a_pipeline_checks_the_error_budget(clew):
+    server = clew()
+    define(server, "orders", target=90)
+    assert (check(server, "orders"), check(server, "other")) == (3, 3)
+    ledger = Ledger(server)
+    send(ledger, 95)
+    send(ledger, 5, status=ERROR)
+    assert [check(server, "orders", "--budget-min", share) for share in ("25%", "50%", "51%", "0.25")] == [0, 0, 1, 2]
