@@ -52,7 +52,9 @@ fn check(response: &Value, args: &SloCheckArgs) -> Result<BudgetCheck, String> {
             return Err(format!("there is no SLO {name:?}{}", problem.unwrap_or_default()));
         }
         _ => {
-            return Err(format!("several services have an SLO {name:?}: select one with --service"));
+            return Err(format!(
+                "several services have an SLO {name:?}: select one with --service"
+            ));
         }
     };
     if response["status"] == "PARTIAL" {
