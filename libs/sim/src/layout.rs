@@ -91,6 +91,7 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
         concurrent_queries_max: crate::noisy_tenant::CONCURRENT_QUERIES,
         cache_bytes: AutoBytes::Bytes(64 << 20),
         filter_cache_bytes: ByteSize::mebi(64),
+        merge_rollups_above: ByteSize(1),
         ..clew_querier::QuerierConfig::default()
     };
     let compactor = clew_compactor::CompactorConfig {

@@ -23,11 +23,14 @@ use crate::injected_bugs::triggering_fault;
 use crate::invariants::InvariantChecker;
 use crate::journal::{EventJournal, PollCounter};
 use crate::layout::{ClusterLayout, settings};
-use crate::ledger::{SAMPLED_TENANT, SimLedger};
+use crate::ledger::{SAMPLED_TENANT, SPANS_PER_TRACE, SimLedger};
 use crate::network::{HostName, SimNetwork};
 use crate::node::{NodeEnvironment, SimNode, client_clock};
 use crate::restore::{RestoreScenario, has_restore};
 use crate::slo::has_slo;
+
+/// Without faults, all spans are flushed and their rollups merged after this time.
+const ROLLUPS_MERGED: Duration = Duration::from_secs(35);
 
 /// Tenants that write.
 const TENANTS: usize = 2;
@@ -320,6 +323,7 @@ impl Simulation {
         if has_slo(options.seed) {
             self.actors.check_slo().await;
         }
+        self.check_merged_rollups().await;
         self.check_deletions().await;
         self.actors.check_resent_counts_once(TENANTS).await;
         // Without calls to other nodes, searches take no virtual time, so none of them waits.
@@ -329,6 +333,16 @@ impl Simulation {
             }
         }
         Box::pin(self.actors.check_long_outage(&self.cluster)).await;
+    }
+
+    /// A new span counts at once, although the rollups of its hour have been merged. Those of the
+    /// other tenants stay merged for the next check.
+    async fn check_merged_rollups(&self) {
+        self.clock.sleep(ROLLUPS_MERGED).await;
+        let trace = self.actors.new_trace(0);
+        self.actors.send_spans(0, &[trace], 0..SPANS_PER_TRACE).await;
+        let (group, querier) = (self.actors.ledger.trace_group(trace), self.actors.pick(&self.actors.queriers));
+        self.actors.check_count(group, CountQuery::Promql, querier).await;
     }
 
     /// Deleted traces are no longer counted, although their blocks still contain them.

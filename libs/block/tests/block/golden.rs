@@ -188,7 +188,8 @@ fn assert_readable(golden: &'static [u8]) {
 /// old file as a block of the previous release, and add a new one.
 #[test]
 fn the_same_spans_give_the_same_bytes() {
-    let formats = [(RollupOptions::legacy(false), GOLDEN[7]), (RollupOptions::DEFAULT, PARTITIONED)];
+    let formats =
+        [(RollupOptions::legacy(false), GOLDEN[7]), (RollupOptions::DEFAULT, PARTITIONED)];
     for (options, golden) in formats {
         let written = write_golden_block(options);
         if written != golden {

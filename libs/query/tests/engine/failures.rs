@@ -72,7 +72,11 @@ impl SpanSource for CountingSource {
         self.inner.roll_up(plan, sum).await
     }
 
-    async fn span_trees(&self, ids: &SplitSet, options: &RollupOptions) -> Result<SourceSpanTrees, QueryError> {
+    async fn span_trees(
+        &self,
+        ids: &SplitSet,
+        options: &RollupOptions,
+    ) -> Result<SourceSpanTrees, QueryError> {
         self.inner.span_trees(ids, options).await
     }
 

@@ -14,8 +14,9 @@ use clew_query::{
     TableSource,
 };
 use clew_rollup::{
-    CallSide, ConnectionType, FamilySet, MINUTE_NANOS, RequestClass, Rollup, RollupSelection,
-    RollupSeries, RollupOptions, SeriesDetail, SeriesFamily, ServiceIdentity, ServiceSet, USER_SERVICE, to_minute,
+    CallSide, ConnectionType, FamilySet, MINUTE_NANOS, RequestClass, Rollup, RollupOptions,
+    RollupSelection, RollupSeries, SeriesDetail, SeriesFamily, ServiceIdentity, ServiceSet,
+    USER_SERVICE, to_minute,
 };
 use clew_runtime::Deps;
 use clew_storage::Bucket;
@@ -50,8 +51,19 @@ fn service(span: &SpanModel) -> ServiceIdentity {
     ServiceIdentity { name: Arc::from(name), namespace: Arc::from("") }
 }
 
-fn call_series(client: ServiceIdentity, server: &SpanModel, connection: ConnectionType, side: CallSide) -> RollupSeries {
-    RollupSeries::Call { client, server: service(server), connection, side, detail: SeriesDetail::default() }
+fn call_series(
+    client: ServiceIdentity,
+    server: &SpanModel,
+    connection: ConnectionType,
+    side: CallSide,
+) -> RollupSeries {
+    RollupSeries::Call {
+        client,
+        server: service(server),
+        connection,
+        side,
+        detail: SeriesDetail::default(),
+    }
 }
 
 fn calls(span: &SpanModel) -> bool {
@@ -151,7 +163,7 @@ impl Plain<'_> {
                 name: Arc::clone(&operation),
                 kind: span.kind,
                 status: span.status,
-detail: SeriesDetail::default(),
+                detail: SeriesDetail::default(),
             };
             count(span.start, series, span.duration, failed(span));
             if self.above(span).is_none() {
@@ -167,7 +179,8 @@ detail: SeriesDetail::default(),
                 );
             }
             if span.parent == 0 && span.kind == SERVER {
-                let user = ServiceIdentity { name: Arc::from(USER_SERVICE), namespace: Arc::from("") };
+                let user =
+                    ServiceIdentity { name: Arc::from(USER_SERVICE), namespace: Arc::from("") };
                 for side in [CallSide::Client, CallSide::Server] {
                     let series = call_series(user.clone(), span, ConnectionType::Virtual, side);
                     count(span.start, series, span.duration, failed(span));
@@ -266,12 +279,17 @@ fn expected(layout: &Layout, wanted: &RollupSelection) -> Rollup {
         Plain(trace).count(&mut |start, series, nanos, failed| {
             let place = wanted.aligned_minute(to_minute(start));
             let service = match &series {
-                RollupSeries::Operation { service, .. } | RollupSeries::Own { service, .. } => &service.name,
-                RollupSeries::Call { client, .. } | RollupSeries::Gap { client, .. } => &client.name,
+                RollupSeries::Operation { service, .. } | RollupSeries::Own { service, .. } => {
+                    &service.name
+                }
+                RollupSeries::Call { client, .. } | RollupSeries::Gap { client, .. } => {
+                    &client.name
+                }
                 RollupSeries::Request(class) => &class.service,
                 other => panic!("{other:?}"),
             };
-            let is_selected = wanted.families.contains(series.family()) && wanted.services.contains(service);
+            let is_selected =
+                wanted.families.contains(series.family()) && wanted.services.contains(service);
             if let Some(place) = place.filter(|_| is_selected) {
                 expected.stats_mut(place, &series).count(nanos, failed, 0);
             }
@@ -395,7 +413,8 @@ fn deleted_traces_do_not_count() {
             let block = BlockLocation { deleted: Arc::from([TraceId([2; 16])]), ..block };
             let source: Arc<dyn SpanSource> = Arc::new(reader.source(block));
             for replace_ids in [false, true] {
-                let plan = RollupPlan::new(RollupSelection::ALL).with_options(RollupOptions { replace_ids, ..RollupOptions::DEFAULT });
+                let plan = RollupPlan::new(RollupSelection::ALL)
+                    .with_options(RollupOptions { replace_ids, ..RollupOptions::DEFAULT });
                 let found = engine.roll_up(&[Arc::clone(&source)], &plan).await.unwrap();
                 assert!(found.failed.is_empty());
                 let has_ids = !replace_ids && key != "plain";
@@ -430,7 +449,12 @@ fn open_traces_are_counted_without_the_index() {
         assert!(found.failed.is_empty());
         assert_eq!(found.response.rollup.count(SeriesFamily::Operations), 19);
         assert_eq!(found.response.split, [open]);
-        let found = engine.span_trees(&sources, &[open], &RollupOptions::DEFAULT).await.unwrap().response.skeletons;
+        let found = engine
+            .span_trees(&sources, &[open], &RollupOptions::DEFAULT)
+            .await
+            .unwrap()
+            .response
+            .skeletons;
         assert!(found.iter().flat_map(|skeletons| skeletons.ids()).eq([&open]));
 
         assert_eq!(engine.roll_up(&sources, &without(finished)).await.unwrap().failed.len(), 1);
@@ -455,7 +479,8 @@ fn stored_skeletons_are_read_again_only_for_new_traces() {
         let queries: [(&[u8], u64); 5] = [(&[1], 2), (&[1], 0), (&[2], 1), (&[1, 2], 0), (&[1], 0)];
         for (ids, reads) in queries {
             let ids = Vec::from_iter(ids.iter().map(|id| TraceId([*id; 16])));
-            let found = engine.span_trees(&sources, &ids, &RollupOptions::DEFAULT).await.unwrap().response;
+            let found =
+                engine.span_trees(&sources, &ids, &RollupOptions::DEFAULT).await.unwrap().response;
             assert!(found.skeletons.iter().flat_map(|skeletons| skeletons.ids()).eq(&ids));
             assert_eq!(found.inspected.reads, reads, "{ids:?}");
         }

@@ -14,12 +14,13 @@ use clew_model::{TenantId, Trace, TraceId};
 use clew_proto::query::v1::{
     FetchRequest, FoundTrace, MetricsRequest, SearchRequest, SearchResponse,
 };
-use clew_query::{encode_rollup_options, 
+use clew_query::{
     BlockCache, BlockLocation, BlockReader, FetchedTraces, MetricsPlan, PartialMetrics,
     PartialRollup, QueryEngine, QueryError, QueryLimits, RollupPlan, SearchPlan, SpanSource,
-    TableSource, count_span_trees, decode_ids, encode_ids, evaluate_split_traces, merge_search,
+    TableSource, count_span_trees, decode_ids, encode_ids, encode_rollup_options,
+    evaluate_split_traces, merge_search,
 };
-use clew_rollup::{RollupFormat, RollupOptions, Rollup, RollupSelection};
+use clew_rollup::{Rollup, RollupFormat, RollupOptions, RollupSelection};
 use clew_runtime::Deps;
 use clew_storage::Bucket;
 use clew_traceql::series::StepSeries;
@@ -281,10 +282,17 @@ impl World {
         for sources in &self.leaves {
             let outcome = self.engine.roll_up(sources, &plan).await.unwrap();
             assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
-            sum.merge(PartialRollup::decode(&outcome.response.encode(RollupFormat::Current)).unwrap());
+            sum.merge(
+                PartialRollup::decode(&outcome.response.encode(RollupFormat::Current)).unwrap(),
+            );
         }
         let trace_ids = encode_ids(&sum.split).into();
-        let request = FetchRequest { trace_ids, skeletons: true, rollup_options: encode_rollup_options(plan.options()), ..FetchRequest::default() };
+        let request = FetchRequest {
+            trace_ids,
+            skeletons: true,
+            rollup_options: encode_rollup_options(plan.options()),
+            ..FetchRequest::default()
+        };
         let found = self.engine.fetch(&self.all, &request).await.unwrap().response;
         let FetchedTraces { skeletons, unjudged, .. } = FetchedTraces::decode(found).unwrap();
         let (joined, unjoined) = count_span_trees(&skeletons, &plan, |id| !unjudged.contains(id));
@@ -335,7 +343,12 @@ fn push_spans_after_cut(table: &mut SpanTable) {
 
 /// Small pages, so that there are several. Some span trees are stored, and some are not.
 fn options(rollup: bool) -> BlockOptions {
-    BlockOptions { page_bytes: 150, rollup: rollup.then_some(RollupOptions::DEFAULT), open_percent_max: 100, ..BlockOptions::default() }
+    BlockOptions {
+        page_bytes: 150,
+        rollup: rollup.then_some(RollupOptions::DEFAULT),
+        open_percent_max: 100,
+        ..BlockOptions::default()
+    }
 }
 
 pub fn meta() -> BlockMeta {
@@ -387,7 +400,9 @@ fn merge_blocks<'a>(tables: impl Iterator<Item = &'a SpanTable>, rollup: bool) -
 /// "old".
 pub async fn put_block(bucket: &Bucket, key: &str, table: &SpanTable) -> BlockLocation {
     let mut options = options(!key.ends_with("old"));
-    if let Some(rollup) = &mut options.rollup { rollup.replace_ids = key.ends_with("plain"); }
+    if let Some(rollup) = &mut options.rollup {
+        rollup.replace_ids = key.ends_with("plain");
+    }
     let rows = TablePrefix { table, rows_max: table.row_count() };
     put_bytes(bucket, key, &write_block(&[rows], &options, meta()).unwrap()).await
 }
