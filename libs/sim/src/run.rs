@@ -341,7 +341,8 @@ impl Simulation {
         self.clock.sleep(ROLLUPS_MERGED).await;
         let trace = self.actors.new_trace(0);
         self.actors.send_spans(0, &[trace], 0..SPANS_PER_TRACE).await;
-        let (group, querier) = (self.actors.ledger.trace_group(trace), self.actors.pick(&self.actors.queriers));
+        let (group, querier) =
+            (self.actors.ledger.trace_group(trace), self.actors.pick(&self.actors.queriers));
         self.actors.check_count(group, CountQuery::Promql, querier).await;
     }
 

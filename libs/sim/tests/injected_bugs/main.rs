@@ -14,7 +14,9 @@ fn cheapest_options(name: &str) -> &'static str {
         "horizon_from_now" | "late_is_new" => "--layout single --seconds 5",
         "members_of_now" | "no_compare_and_set" => "--layout separate --from 2",
         // These need no faults, and are checked at the end.
-        "rollup_of_deleted" | "merged_rollup_of_deleted" | "merged_rollup_without_heads" => "--layout single --seconds 20",
+        "rollup_of_deleted" | "merged_rollup_of_deleted" | "merged_rollup_without_heads" => {
+            "--layout single --seconds 20"
+        }
         "skeletons_overlap" => "--layout single --seconds 20 --from 2",
         "slo_forgets" => "--layout single --seconds 20 --from 5",
         "sample_parts" | "parts_within_horizon" => "--layout single",
