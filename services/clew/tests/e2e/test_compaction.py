@@ -481,7 +481,7 @@ def test_verify_notices_damage_in_every_section(clew):
     [block] = blocks(server)
     where = ["--data-dir", str(server.data)]
     sections = json.loads(command(server, "block", "show", block["object"], *where).stdout)["sections"]
-    assert {"rollup", "seconds"} <= {section["kind"] for section in sections}
+    assert {"partitioned rollup", "seconds"} <= {section["kind"] for section in sections}
     path = server.data / "bucket" / block["object"]
     sound, end = path.read_bytes(), 0
     assert command(server, "block", "verify", *where).returncode == 0
