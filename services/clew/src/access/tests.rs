@@ -62,6 +62,7 @@ const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
             "/api/echo",
             "/api/metrics/query",
             "/api/metrics/query_range",
+            "/api/openapi.yaml",
             "/api/search",
             "/api/search/tag/{*rest}",
             "/api/search/tags",

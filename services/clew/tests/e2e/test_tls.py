@@ -98,7 +98,7 @@ def test_strangers_are_refused_and_told_why(cluster, clew, authority, tmp_path):
     wait_until(lambda: intruder.log_text().count("waiting for the metastore") >= 4, "several attempts")
     assert intruder.get("/ready").status == 503
     for member in cluster.members.split(","):
-        assert intruder.log_text().count(f"link: cannot connect to {member}") == 1, intruder.tail()
+        assert intruder.log_text().count(f"connection: cannot connect to {member}") == 1, intruder.tail()
     assert len(cluster.status()["nodes"]) == 3
 
 
