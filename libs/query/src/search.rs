@@ -121,7 +121,7 @@ pub(crate) fn evaluate_traces(
     evaluated.flatten().collect::<Result<_, _>>().map_err(|error| to_query_error(error, source))
 }
 
-/// The source name that errors use for traces merged from several sources.
+/// A trace that was merged from several sources belongs to none of them, so errors use this name.
 fn gathered_source_name() -> Arc<str> {
     Arc::from("gathered traces")
 }

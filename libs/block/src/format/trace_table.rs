@@ -149,7 +149,8 @@ pub struct TraceTable {
     weights: Vec<f32>,
     /// Where the entries of each trace end in `services`.
     service_ends: PackedList,
-    /// Columns of the name's index in `texts`, the span count and the error count.
+    /// One entry per service of a trace, in three columns: the index of its name in `texts`, its
+    /// span count and its error count.
     services: [PackedList; 3],
 }
 

@@ -140,7 +140,8 @@ impl<'a> BlockColumns<'a> {
         values
     }
 
-    /// Whether a narrow column of the whole block is smaller than the chunks of these rows.
+    /// Whether reading one narrow column for the whole block takes fewer bytes than reading all
+    /// columns of the pages with these rows.
     fn prefers_narrow(&self, rows: &[u32]) -> bool {
         self.parts.has_narrow_columns && rows.len() > self.pages.entries().len() / NARROW_SIZE_RATIO
     }

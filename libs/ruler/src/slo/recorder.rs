@@ -129,7 +129,8 @@ async fn backfill(update: &mut SloRecordUpdate<'_>) -> Result<(), ServiceError> 
     Ok(())
 }
 
-/// Stored ranges are not counted again, so nothing may be missing that a later read could find.
+/// Fails if a source is temporarily unreadable. A stored range is never counted again, so its
+/// counts would stay too low.
 fn check_complete(missing: &MissingSources) -> Result<(), ServiceError> {
     match missing.message().filter(|_| missing.is_temporary()) {
         Some(message) => Err(ServiceError::new(ErrorKind::Unavailable, "partial", message)),

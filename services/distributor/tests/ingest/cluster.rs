@@ -159,7 +159,7 @@ impl FakeShards {
 }
 
 /// One service for all shards; the request names the shard.
-struct Service(Arc<FakeShards>);
+struct FakeShardService(Arc<FakeShards>);
 
 type RpcResult<T> = Result<tonic::Response<T>, Status>;
 
@@ -170,7 +170,7 @@ fn to_append_failure(status: Status) -> AppendFailure {
     AppendFailure { kind: kind.as_str().to_owned(), reason, message, retry_after_millis }
 }
 
-impl Service {
+impl FakeShardService {
     async fn append_one(&self, request: ShardBatch) -> Result<(), Status> {
         let behaviour = self.0.state.lock().behaviours.get(&request.shard).cloned();
         self.0.arrived.add_permits(1);
@@ -191,7 +191,7 @@ impl Service {
 }
 
 #[async_trait::async_trait]
-impl ShardService for Service {
+impl ShardService for FakeShardService {
     async fn append(&self, request: tonic::Request<AppendRequest>) -> RpcResult<AppendResponse> {
         let batches = request.into_inner().batches;
         assert!(!batches.is_empty());
@@ -304,7 +304,7 @@ impl Cluster {
         config: DistributorConfig,
     ) -> Cluster {
         let shards = Arc::new(FakeShards::new());
-        let service = ShardServiceServer::new(Service(shards.clone()))
+        let service = ShardServiceServer::new(FakeShardService(shards.clone()))
             .max_decoding_message_size(MESSAGE_BYTES_MAX);
         let map = MapGeneration::uniform(GENERATION, shard_count).unwrap();
         let rates = Rates::default();
