@@ -5,7 +5,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use crate::budget::QueryBudget;
 use crate::error::PromqlError;
-use crate::labels::{Labels, NAME};
+use crate::labels::Labels;
 use crate::plan::{Grouping, RankingOperator};
 use crate::reduce::Reducer;
 use crate::row::{RowBuilder, SeriesRow, format_value};
@@ -19,13 +19,7 @@ const FORMAT_WORK: usize = 200;
 
 impl Grouping {
     fn labels(&self, labels: &Labels) -> Labels {
-        match self {
-            Grouping::By(names) => {
-                labels.filter_names(|name| names.iter().any(|wanted| wanted == name))
-            }
-            Grouping::Without(names) => labels
-                .filter_names(|name| name != NAME && names.iter().all(|left_out| left_out != name)),
-        }
+        labels.filter_names(|name| self.keeps(name))
     }
 
     fn groups(

@@ -103,6 +103,13 @@ impl PromqlCompiler {
             _ => {}
         }
         let input = self.compile_boxed(series, grid)?;
+        let read_labels = match name {
+            "label_replace" => strings.get(2..3),
+            "label_join" => strings.get(2..),
+            "sort_by_label" | "sort_by_label_desc" => strings.get(..),
+            _ => None,
+        };
+        self.named_labels.extend(read_labels.into_iter().flatten().cloned());
         let descending = name.ends_with("_desc");
         Ok(match (name, strings.as_slice()) {
             ("scalar", _) => PlanNode::ToScalar(input),

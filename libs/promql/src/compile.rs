@@ -1,5 +1,6 @@
 //! Compiles the parser's syntax tree to a plan. Anything unsupported is reported here by name.
 
+use std::collections::HashSet;
 use std::time::{Duration, SystemTime};
 
 use promql_parser::parser::token::{self, TokenType};
@@ -20,7 +21,9 @@ use crate::plan::{
     VectorMatching,
 };
 use crate::reduce::Reducer;
+use crate::schema::MetricSchema;
 use crate::selector::SeriesSelector;
+use crate::series_set::selected_metrics;
 
 /// Maximum depth of nested expressions.
 const DEPTH_MAX: usize = 100;
@@ -32,19 +35,32 @@ const TIMES_MAX: usize = 100_000;
 const NODE_BYTES: usize = 512;
 
 impl PromqlPlan {
-    /// Parses a query for evaluation at the times of `grid`.
+    /// Parses a query for evaluation at the times of `grid`, with the default schema.
     ///
     /// # Errors
     /// [`PromqlError`] if the query is invalid or not supported.
     pub fn new(query: &str, grid: EvalGrid) -> Result<PromqlPlan, PromqlError> {
-        plan(query, grid)
+        plan(query, grid, MetricSchema::default())
+    }
+
+    /// The same with the dimensions and bounds of a schema.
+    ///
+    /// # Errors
+    /// [`PromqlError`] if the query is invalid or not supported.
+    pub fn with_schema(
+        query: &str,
+        grid: EvalGrid,
+        schema: MetricSchema,
+    ) -> Result<PromqlPlan, PromqlError> {
+        plan(query, grid, schema)
     }
 }
 
-pub(crate) fn plan(query: &str, grid: EvalGrid) -> Result<PromqlPlan, PromqlError> {
+fn plan(query: &str, grid: EvalGrid, mut schema: MetricSchema) -> Result<PromqlPlan, PromqlError> {
     let expr = strip_parentheses(guard::parse(query)?);
     let (selections, regexes) = (Vec::new(), RegexCompiler::default());
-    let mut compiler = PromqlCompiler { grid, regexes, selections, depth: 0, nodes: 0 };
+    let named_labels = HashSet::new();
+    let mut compiler = PromqlCompiler { grid, regexes, named_labels, selections, depth: 0, nodes: 0 };
     let root = match (expr.value_type(), expr) {
         (ValueType::Matrix | ValueType::String, _) if !grid.is_instant() => {
             let message = "a range query must return a number or an instant vector: use a \
@@ -59,13 +75,16 @@ pub(crate) fn plan(query: &str, grid: EvalGrid) -> Result<PromqlPlan, PromqlErro
         (_, expr) => PlanRoot::Instant(compiler.node(expr, grid)?),
     };
     let bytes = 2 * (query.len() + compiler.nodes * NODE_BYTES) + compiler.regexes.bytes();
-    Ok(PromqlPlan { grid, root, selections: compiler.selections, bytes })
+    schema.add_default_dimensions(|label| compiler.named_labels.contains(label));
+    Ok(PromqlPlan { grid, root, selections: compiler.selections, schema, bytes })
 }
 
 pub(crate) struct PromqlCompiler {
     /// The times of the whole query.
     pub(crate) grid: EvalGrid,
     pub(crate) regexes: RegexCompiler,
+    /// The labels whose values the query uses.
+    pub(crate) named_labels: HashSet<String>,
     selections: Vec<SeriesSelection>,
     depth: usize,
     nodes: usize,
@@ -121,7 +140,9 @@ impl PromqlCompiler {
         &mut self,
         selector: &VectorSelector,
     ) -> Result<SeriesSelector, PromqlError> {
-        SeriesSelector::compile(selector, &mut self.regexes)
+        let selector = SeriesSelector::compile(selector, &mut self.regexes)?;
+        self.named_labels.extend(selector.labels().map(str::to_owned));
+        Ok(selector)
     }
 
     /// Adds a selection to the plan. Equal selections are shared, so that their series are read
@@ -132,12 +153,39 @@ impl PromqlCompiler {
         grid: EvalGrid,
         window: CounterWindow,
     ) -> PlanNode {
-        let selection = SeriesSelection { selector, grid, window };
+        self.add_selection(SeriesSelection { selector, grid, window, aggregation: None })
+    }
+
+    fn add_selection(&mut self, selection: SeriesSelection) -> PlanNode {
         let known = self.selections.iter().position(|known| *known == selection);
         PlanNode::Selected(known.unwrap_or_else(|| {
             self.selections.push(selection);
             self.selections.len() - 1
         }))
+    }
+
+    /// Lets the series of `input` be aggregated as they are loaded, if it is only a selection and
+    /// the result stays the same. `known` is the number of selections before it was compiled.
+    fn push_down(
+        &mut self,
+        input: PlanNode,
+        known: usize,
+        reduce: Reducer,
+        grouping: &Grouping,
+    ) -> PlanNode {
+        let inner = if let PlanNode::WithoutName(inner) = &input { inner } else { &input };
+        let PlanNode::Selected(position) = inner else { return input };
+        let selection = &self.selections[*position];
+        // Several metrics may have series with the same labels, which is an error to report.
+        match (reduce, selected_metrics(selection).as_slice()) {
+            (Reducer::Group, [_]) => {}
+            (Reducer::Sum, [metric]) if !metric.is_gauge() => {}
+            _ => return input,
+        }
+        let aggregation = Some((reduce, grouping.clone()));
+        let selection = SeriesSelection { aggregation, ..selection.clone() };
+        self.selections.truncate(known);
+        self.add_selection(selection)
     }
 
     /// The times at which series are read for the times of `grid`, given `@` and `offset`.
@@ -195,6 +243,10 @@ impl PromqlCompiler {
             Some(LabelModifier::Include(labels)) => Grouping::By(labels.labels),
             Some(LabelModifier::Exclude(labels)) => Grouping::Without(labels.labels),
         };
+        if let Grouping::By(labels) = &grouping {
+            self.named_labels.extend(labels.iter().cloned());
+        }
+        let known = self.selections.len();
         let input = self.compile_boxed(*expr, grid)?;
         let parameter = match param.map(|param| strip_parentheses(*param)) {
             Some(Expr::StringLiteral(label)) if op.id() == token::T_COUNT_VALUES => {
@@ -216,6 +268,7 @@ impl PromqlCompiler {
                 let reduce = Reducer::from_name(&op.to_string());
                 let reduce =
                     reduce.ok_or_else(|| PromqlError::unsupported(format_args!("{op}()")))?;
+                let input = Box::new(self.push_down(*input, known, reduce, &grouping));
                 return Ok(PlanNode::Aggregate { reduce, parameter, input, grouping });
             }
         };
@@ -227,6 +280,9 @@ impl PromqlCompiler {
         let modifier = modifier.unwrap_or_default();
         let operator = operator(op, modifier.return_bool)?;
         let matching = Box::new(matching(modifier));
+        let copied = matching.group.iter().flat_map(|group| &group.labels);
+        let compared = matching.labels.iter().filter(|_| matching.on);
+        self.named_labels.extend(copied.chain(compared).cloned());
         let is_join = !matches!(operator, BinaryOperator::Set(_))
             && [&lhs, &rhs].iter().all(|side| side.value_type() == ValueType::Vector);
         if !is_join && matching.fill_left.or(matching.fill_right).is_some() {
@@ -349,7 +405,7 @@ mod tests {
     use super::*;
 
     fn refused(query: &str) -> String {
-        plan(query, EvalGrid::instant(0)).unwrap_err().to_string()
+        PromqlPlan::new(query, EvalGrid::instant(0)).unwrap_err().to_string()
     }
 
     #[test]

@@ -52,6 +52,15 @@ impl Labels {
         self.filter_names(|name| name != NAME)
     }
 
+    /// These labels and some that they do not have yet.
+    pub(crate) fn extended<'a>(
+        &self,
+        more: impl Iterator<Item = (&'static str, &'a Arc<str>)>,
+    ) -> Labels {
+        let more = more.map(|(name, value)| (name.into(), Arc::clone(value)));
+        Labels::new(self.0.iter().cloned().chain(more))
+    }
+
     /// Sets the value of a label.
     pub(crate) fn with(&self, name: Cow<'static, str>, value: Arc<str>) -> Labels {
         let others = self.filter_names(|known| known != name);

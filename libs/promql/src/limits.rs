@@ -7,9 +7,10 @@ use crate::timeline::TimePartition;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PromqlLimits {
-    /// Maximum number of series that a query reads. A histogram counts as one.
+    /// Maximum number of series that a query holds, after those below a `sum` were added up. A
+    /// histogram counts as one.
     pub series_max: usize,
-    /// Maximum number of values of all series that a query reads, and of any expression in it.
+    /// Maximum number of values of these series, and of any expression.
     pub values_max: usize,
 }
 
@@ -30,7 +31,7 @@ impl LimitUsage {
         budget: &mut QueryBudget,
     ) -> Result<(), PromqlError> {
         if self.series >= self.limits.series_max {
-            let hint = "select fewer series by their labels";
+            let hint = "select fewer series by their labels, or sum them by fewer labels";
             return Err(PromqlError::TooLarge {
                 what: "series",
                 max: self.limits.series_max,

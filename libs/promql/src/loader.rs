@@ -1,30 +1,46 @@
 //! Loads rollups one by one, and keeps only the values that the steps of a query need.
 
-use std::collections::HashMap;
 use std::ops::Range;
 
-use clew_rollup::{
-    FamilySet, Minute, Rollup, RollupSelection, RollupSeries, SeriesFamily, TEXT_BYTES_MAX,
-};
+use clew_rollup::{Minute, Rollup, RollupSelection, RollupSeries, ServiceSet};
 
 use crate::budget::QueryBudget;
 use crate::error::PromqlError;
 use crate::eval::{self, SeriesSource};
 use crate::limits::{LimitUsage, PromqlLimits};
-use crate::metric::{MetricQuantity, MinuteQuantities, has_buckets, required_families};
+use crate::lost_detail::LostDetail;
 use crate::objective::SloObjective;
 use crate::objective_set::ObjectiveSet;
 use crate::plan::{CounterWindow, LOOKBACK_DELTA, MINUTE, PromqlPlan, SeriesSelection};
-use crate::rollup_selection;
+use crate::pushdown;
+use crate::queue_wait::QueueWaitSample;
+use crate::rollup_selection::rollups_between;
 use crate::row::{PromqlValue, SeriesRow};
+use crate::schema::{MinuteQuantities, SeriesLabels};
 use crate::series_set::{SeriesSet, selected_metrics};
 use crate::timeline::{CellOverlaps, TimePartition};
 
-/// Maximum number of rollup series whose targets stay cached from one rollup to the next.
-const CACHED_SERIES_MAX: usize = 100_000;
+/// A rollup that a query needs. Its selection may be [halved](crate::halve_selection).
+#[derive(Debug, Clone)]
+pub struct RollupRead {
+    pub selection: RollupSelection,
+    purpose: ReadPurpose,
+}
 
-/// Approximate memory of a cached rollup series, including the name that it keeps alive.
-pub(crate) const CACHED_SERIES_BYTES: usize = 2 * size_of::<RollupSeries>() + TEXT_BYTES_MAX;
+#[derive(Debug, Clone)]
+enum ReadPurpose {
+    /// The series of the selections at these positions in the plan.
+    Series(Vec<usize>),
+    Objectives,
+}
+
+impl RollupRead {
+    /// The same read for a part of its selection.
+    #[must_use]
+    pub fn with_selection(&self, selection: RollupSelection) -> RollupRead {
+        RollupRead { selection, purpose: self.purpose.clone() }
+    }
+}
 
 /// Loads the series that a plan selects, and then evaluates it.
 ///
@@ -39,24 +55,21 @@ pub struct SeriesLoader {
     /// One for each selection.
     series_sets: Vec<SeriesSet>,
     objectives: ObjectiveSet,
-    targets_cache: HashMap<RollupSeries, SeriesTargets>,
-    targets_bytes: usize,
+    queue_waits: QueueWaitSample,
+    lost_detail: LostDetail,
+    /// The targets of the first series of the rollup that is being added. They are kept while more
+    /// memory is reserved, so that the next attempt continues with the others.
+    resolved: Vec<Vec<CounterTarget>>,
+    resolved_bytes: usize,
 }
 
-/// The counter to which one quantity of a rollup series is added.
+/// The counters to which a rollup series adds.
 #[derive(Debug, Clone, Copy)]
 struct CounterTarget {
     selection: usize,
-    counter: usize,
-    quantity: MetricQuantity,
-}
-
-/// What a rollup series contributes to.
-#[derive(Debug)]
-struct SeriesTargets {
-    targets: Vec<CounterTarget>,
-    /// The SLOs that it counts for.
-    objectives: Vec<usize>,
+    counters: usize,
+    /// Whether it adds sampled waits instead of its own durations.
+    is_estimate: bool,
 }
 
 impl SeriesLoader {
@@ -76,94 +89,134 @@ impl SeriesLoader {
             budget.allocate(plan.bytes)?;
             let mut usage = LimitUsage { limits, series: 0, values: 0 };
             let origin = counter_origin(&plan.selections);
-            let series_set = |selection| SeriesSet::new(selection, origin, &mut usage, budget);
+            let series_set = |selection| SeriesSet::new(selection, &plan.schema, origin, &mut usage, budget);
             let series_sets = plan.selections.iter().map(series_set).collect::<Result<_, _>>()?;
             let objectives = ObjectiveSet::new(objectives, &plan.selections, &mut usage, budget)?;
-            let (plan, targets_cache) = (plan.clone(), HashMap::new());
             Ok(SeriesLoader {
-                plan,
+                plan: plan.clone(),
                 now,
                 usage,
                 series_sets,
                 objectives,
-                targets_cache,
-                targets_bytes: 0,
+                queue_waits: QueueWaitSample::default(),
+                lost_detail: LostDetail::default(),
+                resolved: Vec::new(),
+                resolved_bytes: 0,
             })
         })
     }
 
-    /// The rollups to read, by time.
-    pub fn required_rollups(&self) -> Vec<RollupSelection> {
-        let timelines = self.series_sets.iter().map(|set| &set.timeline);
-        let timelines = timelines.chain(self.objectives.rollup_timelines());
-        let edges: Vec<i64> = timelines.flat_map(TimePartition::edges).copied().collect();
-        let metrics = || self.series_sets.iter().flat_map(|set| &set.metrics);
-        let is_selected = |name: &str| metrics().any(|metric| metric.name == name);
-        let has_objectives = self.objectives.rollup_timelines().next().is_some();
-        let objective_families =
-            FamilySet::from_slice(if has_objectives { &[SeriesFamily::Operations] } else { &[] });
-        let families =
-            FamilySet::from_bits(required_families(is_selected).bits() | objective_families.bits());
-        let needs_histograms = has_buckets(is_selected) || has_objectives;
-        let histograms = if needs_histograms { FamilySet::ALL } else { FamilySet::NONE };
-        let parts = rollup_selection::rollups_between(&edges, self.now, families).into_iter();
-        parts.map(|part| RollupSelection { histograms, ..part }).collect()
+    /// The rollups to read. Selections that need the same detail share them.
+    pub fn required_reads(&self) -> Vec<RollupRead> {
+        let mut shared: Vec<(RollupSelection, Vec<usize>)> = Vec::new();
+        for (position, set) in self.series_sets.iter().enumerate() {
+            let selector = &self.plan.selections[position].selector;
+            for detail in set.rollup_selections(selector, &self.plan.schema) {
+                match shared.iter_mut().find(|(known, _)| pushdown::can_share_read(known, &detail)) {
+                    Some((known, positions)) => {
+                        pushdown::widen(known, detail);
+                        positions.push(position);
+                    }
+                    None => shared.push((detail, vec![position])),
+                }
+            }
+        }
+        let mut reads = Vec::new();
+        let mut add_reads = |detail, timelines: Vec<&TimePartition>, purpose: ReadPurpose| {
+            let edges: Vec<i64> = timelines.into_iter().flat_map(TimePartition::edges).copied().collect();
+            let parts = rollups_between(&edges, self.now, &detail).into_iter();
+            reads.extend(parts.map(|selection| RollupRead { selection, purpose: purpose.clone() }));
+        };
+        for (detail, positions) in shared {
+            let timelines = positions.iter().map(|at| &self.series_sets[*at].timeline).collect();
+            add_reads(detail, timelines, ReadPurpose::Series(positions));
+        }
+        if let Some(detail) = self.objectives.selection() {
+            add_reads(detail, self.objectives.rollup_timelines().collect(), ReadPurpose::Objectives);
+        }
+        reads
     }
 
-    /// Adds a rollup with steps of this many minutes. Rollups of several sources or tenants are
-    /// summed.
+    /// The consumers and the time, in milliseconds since 1970, for which the query needs a
+    /// [sample](SeriesLoader::set_queue_waits). It has to name the metric of waits for that.
+    pub fn required_queue_waits(&self) -> Option<(ServiceSet, Range<i64>)> {
+        let selections = self.series_sets.iter().zip(&self.plan.selections);
+        let required = selections.filter_map(|(set, SeriesSelection { selector, grid, window, .. })| {
+            set.metrics.iter().find(|metric| metric.definition.is_queue_wait())?;
+            let range = match window {
+                CounterWindow::Increase(range) | CounterWindow::Rate(range) => *range,
+                CounterWindow::Total | CounterWindow::Gauge => LOOKBACK_DELTA,
+            };
+            let consumers = selector.values("server").map_or(ServiceSet::All, ServiceSet::Named);
+            let time = grid.first().saturating_sub(range)..grid.last();
+            selector.mentions("messaging_system").then_some((consumers, time))
+        });
+        required.reduce(|(a, first), (b, second)| {
+            (a.union(b), first.start.min(second.start)..first.end.max(second.end))
+        })
+    }
+
+    /// Sets the sample for the rollups that are added from now on.
+    pub fn set_queue_waits(&mut self, sample: QueueWaitSample) {
+        self.queue_waits = sample;
+    }
+
+    /// Adds the rollup of one of the [reads](SeriesLoader::required_reads). Rollups of several
+    /// sources or tenants are summed.
     ///
     /// # Errors
     /// [`PromqlError::TooLarge`] if a limit is exceeded.
     pub fn add(
         &mut self,
         rollup: &Rollup,
-        step: u32,
+        read: &RollupRead,
         budget: &mut QueryBudget,
     ) -> Result<(), PromqlError> {
+        let (now, RollupSelection { minutes, step, .. }) = (self.now, &read.selection);
+        let period_of = |minute: Minute| match *step {
+            RollupSelection::WHOLE_RANGE => period(minutes.start, minutes.end - minutes.start, now),
+            step => period(minute, step, now),
+        };
+        let ReadPurpose::Series(selections) = &read.purpose else {
+            return self.objectives.add_rollup(rollup, period_of, budget);
+        };
         // All memory is allocated before anything is counted, so that nothing counts twice.
-        for series in rollup.series() {
-            if !self.targets_cache.contains_key(series) {
-                self.resolve(series, budget)?;
-            }
-        }
         let all_series = rollup.series();
-        let targets_cache: Vec<&SeriesTargets> =
-            all_series.iter().map(|series| &self.targets_cache[series]).collect();
+        for series in all_series.iter().skip(self.resolved.len()) {
+            let targets = self.resolve(series, selections, rollup.is_without_ids(), budget)?;
+            let bytes = 2 * size_of_val(&targets) + targets.capacity() * size_of::<CounterTarget>();
+            budget.allocate(bytes)?;
+            self.resolved_bytes += bytes;
+            self.resolved.push(targets);
+        }
+        let (resolved, schema) = (std::mem::take(&mut self.resolved), &self.plan.schema);
+        let mut shares = vec![CellOverlaps::new(); self.series_sets.len()];
         for (minute, cells) in rollup.indexed() {
-            let period = self.period(minute, step);
-            let overlaps = |set: &SeriesSet| set.timeline.overlaps(period.clone());
-            let shares: Vec<CellOverlaps> = self.series_sets.iter().map(overlaps).collect();
-            let mut requests = self.objectives.zero_counts();
+            for at in selections {
+                shares[*at] = self.series_sets[*at].timeline.overlaps(period_of(minute));
+            }
             let mut work = 0;
             for (position, stats) in cells {
-                let mut measured = MinuteQuantities::new(stats);
-                for CounterTarget { selection, counter, quantity } in
-                    &targets_cache[position].targets
-                {
-                    let shares = &shares[*selection];
-                    work += 1 + shares.len();
-                    if !shares.is_empty() {
-                        let counter = &mut self.series_sets[*selection].counters[*counter];
-                        counter.add(shares, measured.get(*quantity));
-                    }
-                }
-                for objective in &targets_cache[position].objectives {
-                    work += 1;
-                    let (good, total) =
-                        self.objectives.count(*objective, &all_series[position], stats);
-                    requests[*objective].0 += good as f64;
-                    requests[*objective].1 += total as f64;
+                let series = &all_series[position];
+                let mut measured = MinuteQuantities::new(series, stats, schema);
+                for CounterTarget { selection, counters, is_estimate } in &resolved[position] {
+                    let waits = is_estimate.then(|| self.queue_waits.waits(series)).flatten();
+                    let mut estimated =
+                        waits.map(|waits| MinuteQuantities::estimate(waits, stats.count, schema));
+                    let quantities = estimated.as_mut().unwrap_or(&mut measured);
+                    work += self.series_sets[*selection].add(*counters, &shares[*selection], quantities);
                 }
             }
-            self.objectives.add(&requests, period);
             budget.spend(work)?;
         }
-        if self.targets_cache.len() >= CACHED_SERIES_MAX {
-            self.targets_cache = HashMap::new();
-            budget.release(std::mem::take(&mut self.targets_bytes));
-        }
+        budget.release(std::mem::take(&mut self.resolved_bytes));
         Ok(())
+    }
+
+    /// Why the result is not exact, if that is so.
+    pub fn warnings(&self) -> Vec<String> {
+        let of_series = self.lost_detail.warnings().chain(self.queue_waits.warning());
+        of_series.chain(self.objectives.warnings()).collect()
     }
 
     /// Whether the query needs the requests in the record of an SLO.
@@ -173,39 +226,35 @@ impl SeriesLoader {
 
     /// Adds good requests and all requests in a step of a record.
     pub fn add_recorded(&mut self, key: u64, minute: Minute, step: u32, requests: (u64, u64)) {
-        let period = self.period(minute, step);
+        let period = period(minute, step, self.now);
         self.objectives.add_recorded(key, (requests.0 as f64, requests.1 as f64), period);
     }
 
-    /// The time over which the counts of a step are spread evenly. The current one ends now.
-    fn period(&self, minute: Minute, step: u32) -> Range<i64> {
-        let start = i64::from(minute) * MINUTE;
-        let whole = start + i64::from(step) * MINUTE;
-        start..if (start + 1..whole).contains(&self.now) { self.now } else { whole }
-    }
-
-    /// Finds out what a rollup series contributes to.
+    /// Finds the counters of these selections that a rollup series contributes to.
     fn resolve(
         &mut self,
         series: &RollupSeries,
+        selections: &[usize],
+        is_without_ids: bool,
         budget: &mut QueryBudget,
-    ) -> Result<(), PromqlError> {
+    ) -> Result<Vec<CounterTarget>, PromqlError> {
         budget.check_cancelled()?;
-        let mut targets = Vec::new();
-        for (selection, set) in self.series_sets.iter_mut().enumerate() {
-            let wanted = &self.plan.selections[selection];
-            let found = set.find_counters(wanted, series, &mut self.usage, budget)?;
-            let target = |(counter, quantity)| CounterTarget { selection, counter, quantity };
-            targets.extend(found.into_iter().map(target));
+        let (mut labels, mut targets) = (SeriesLabels::new(series, &self.plan.schema), Vec::new());
+        for selection in selections.iter().copied() {
+            let (set, wanted) = (&mut self.series_sets[selection], &self.plan.selections[selection]);
+            for position in 0..set.metrics.len() {
+                let metric = set.metrics[position].definition;
+                let demand = set.demand(&wanted.selector);
+                self.lost_detail.check(&mut labels, metric, demand, is_without_ids);
+                let is_estimate = metric.is_queue_wait() && self.queue_waits.waits(series).is_some();
+                if is_estimate || metric.includes(series) {
+                    let labels = labels.of(metric);
+                    let found = set.find_counters(wanted, position, labels, &mut self.usage, budget)?;
+                    targets.extend(found.map(|counters| CounterTarget { selection, counters, is_estimate }));
+                }
+            }
         }
-        let objectives = self.objectives.matching_objectives(series);
-        let bytes = CACHED_SERIES_BYTES
-            + targets.capacity() * size_of::<CounterTarget>()
-            + objectives.capacity() * size_of::<usize>();
-        budget.allocate(bytes)?;
-        self.targets_bytes += bytes;
-        self.targets_cache.insert(series.clone(), SeriesTargets { targets, objectives });
-        Ok(())
+        Ok(targets)
     }
 
     /// Evaluates the query on everything that was read.
@@ -216,7 +265,10 @@ impl SeriesLoader {
     pub fn finish(&self, budget: &mut QueryBudget) -> Result<PromqlValue, PromqlError> {
         // This is enough for most queries, so they need no second attempt.
         let sets = self.series_sets.iter().zip(&self.plan.selections);
-        budget.ensure(sets.map(|(set, selection)| set.row_bytes(selection)).sum())?;
+        let bytes = |(set, selection): (&SeriesSet, &SeriesSelection)| {
+            set.row_bytes(selection) * if selection.aggregation.is_some() { 2 } else { 1 }
+        };
+        budget.ensure(sets.map(bytes).sum())?;
         let values_max = self.usage.limits.values_max;
         budget.attempt(|budget| eval::evaluate(&self.plan, self, values_max, budget))
     }
@@ -233,6 +285,13 @@ impl SeriesSource for SeriesLoader {
         rows.extend(self.objectives.rows(selection, &wanted.grid, budget)?);
         Ok(rows)
     }
+}
+
+/// The time over which the counts of `length` minutes are spread evenly. The current ones end now.
+fn period(first: Minute, length: u32, now: i64) -> Range<i64> {
+    let start = i64::from(first) * MINUTE;
+    let whole = start + i64::from(length) * MINUTE;
+    start..if (start + 1..whole).contains(&now) { now } else { whole }
 }
 
 /// The time at which all counters of a query are zero. It is the same for every selector, so that

@@ -67,3 +67,21 @@ impl RegexCompiler {
         self.compiled_bytes * OVERHEAD_FACTOR
     }
 }
+
+/// The strings that an expression matches, if it only lists them, as in `(a|b\.c)`. Grafana writes
+/// this for a variable with several values.
+pub(crate) fn literal_alternatives(pattern: &str) -> Option<Vec<String>> {
+    let inner = pattern.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+    let (mut letters, mut values) = (inner.unwrap_or(pattern).chars(), vec![String::new()]);
+    // `\<` and `\>` are word boundaries.
+    let is_escapable = |letter: &char| letter.is_ascii_punctuation() && !"<>".contains(*letter);
+    while let Some(letter) = letters.next() {
+        match letter {
+            '|' => values.push(String::new()),
+            '\\' => values.last_mut()?.push(letters.next().filter(is_escapable)?),
+            _ if ".+*?()[]{}^$".contains(letter) => return None,
+            _ => values.last_mut()?.push(letter),
+        }
+    }
+    Some(values)
+}

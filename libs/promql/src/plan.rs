@@ -2,11 +2,12 @@
 
 use crate::grid::EvalGrid;
 use crate::histogram::HistogramFunction;
-use crate::labels::Labels;
+use crate::labels::{Labels, NAME};
 use crate::math::MathFunction;
 use crate::over_time::{RangeFunction, RangeSamples};
 use crate::reduce::Reducer;
 use crate::relabel::RelabelRule;
+use crate::schema::MetricSchema;
 use crate::selector::SeriesSelector;
 
 pub(crate) const MINUTE: i64 = 60_000;
@@ -21,6 +22,7 @@ pub struct PromqlPlan {
     pub(crate) root: PlanRoot,
     /// Without duplicates.
     pub(crate) selections: Vec<SeriesSelection>,
+    pub(crate) schema: MetricSchema,
     /// Approximate size in memory.
     pub(crate) bytes: usize,
 }
@@ -41,6 +43,8 @@ pub(crate) struct SeriesSelection {
     /// The times at which they are read.
     pub(crate) grid: EvalGrid,
     pub(crate) window: CounterWindow,
+    /// The `sum` or `group` that is all that the query needs of the series.
+    pub(crate) aggregation: Option<(Reducer, Grouping)>,
 }
 
 /// What is read from a series.
@@ -172,6 +176,15 @@ pub(crate) enum Grouping {
     Without(Vec<String>),
 }
 
+impl Grouping {
+    pub(crate) fn keeps(&self, label: &str) -> bool {
+        match self {
+            Grouping::By(names) => names.iter().any(|name| name == label),
+            Grouping::Without(names) => label != NAME && names.iter().all(|name| name != label),
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BinaryOperator {
     Arithmetic(ArithmeticOperator),
@@ -236,6 +249,11 @@ pub(crate) struct GroupModifier {
 impl PromqlPlan {
     pub const fn grid(&self) -> &EvalGrid {
         &self.grid
+    }
+
+    /// The schema, with the default dimensions that the query names.
+    pub const fn schema(&self) -> &MetricSchema {
+        &self.schema
     }
 
     pub fn selectors(&self) -> impl Iterator<Item = &SeriesSelector> {

@@ -1,12 +1,14 @@
 //! Series selectors.
 
+use std::sync::Arc;
+
 use promql_parser::label::{MatchOp, Matcher, Matchers};
 use promql_parser::parser::{Expr, VectorSelector};
 
 use crate::error::PromqlError;
 use crate::guard;
 use crate::labels::{Labels, NAME};
-use crate::pattern::RegexCompiler;
+use crate::pattern::{RegexCompiler, literal_alternatives};
 
 /// A name and conditions on labels, such as `calls_total{service="shop"}`.
 #[derive(Debug, Clone, PartialEq)]
@@ -102,10 +104,10 @@ impl SeriesSelector {
         10 * self.alternatives.iter().map(Vec::len).sum::<usize>()
     }
 
-    /// Whether a condition on the name of the metric contains this text.
+    /// Whether the name of the metric, or a condition on it, contains this text.
     pub(crate) fn mentions(&self, text: &str) -> bool {
         let mut matchers = self.alternatives.iter().flatten();
-        matchers.any(|matcher| {
+        self.name.as_ref().is_some_and(|name| name.contains(text)) || matchers.any(|matcher| {
             matcher.name == NAME
                 && matches!(matcher.op, MatchOp::Equal | MatchOp::Re(_))
                 && matcher.value.contains(text)
@@ -118,12 +120,44 @@ impl SeriesSelector {
         matchers.any(|matcher| matcher.name == label && !matcher.is_match(""))
     }
 
-    /// Whether a series with these labels can match, whatever the values of `unknown` are.
-    pub(crate) fn may_match(&self, labels: &Labels, unknown: &[&str]) -> bool {
-        self.alternatives.iter().any(|matchers| {
-            let mut known = matchers.iter().filter(|matcher| !unknown.contains(&&*matcher.name));
-            known.all(|matcher| matcher.is_match(labels.get(&matcher.name)))
-        })
+    /// A selector that matches every series.
+    pub(crate) fn any() -> SeriesSelector {
+        SeriesSelector { name: None, alternatives: vec![Vec::new()], bytes: 0 }
+    }
+
+    /// The labels that it has conditions on.
+    pub(crate) fn labels(&self) -> impl Iterator<Item = &str> {
+        self.alternatives.iter().flatten().map(|matcher| matcher.name.as_str())
+    }
+
+    /// Whether the value of a label can decide if a series matches. Dashboards write `=~".*"` for
+    /// all values.
+    pub(crate) fn constrains(&self, label: &str) -> bool {
+        let is_any = |one: &Matcher| matches!(one.op, MatchOp::Re(_)) && one.value == ".*";
+        self.alternatives.iter().flatten().any(|one| one.name == label && !is_any(one))
+    }
+
+    /// The values that a label can have in matching series, if the selector lists them.
+    pub(crate) fn values(&self, label: &str) -> Option<Vec<Arc<str>>> {
+        let listed = |matcher: &Matcher| match matcher.op {
+            MatchOp::Equal => Some(vec![matcher.value.clone()]),
+            MatchOp::Re(_) => literal_alternatives(&matcher.value),
+            MatchOp::NotEqual | MatchOp::NotRe(_) => None,
+        };
+        let mut values = Vec::new();
+        for matchers in &self.alternatives {
+            let own = matchers.iter().filter(|matcher| matcher.name == label);
+            values.extend(own.filter_map(listed).min_by_key(Vec::len)?.into_iter().map(Arc::from));
+        }
+        values.sort_unstable();
+        values.dedup();
+        Some(values)
+    }
+
+    /// Whether a series can match, given the `value` of each label, or `None` if it is unknown.
+    pub(crate) fn may_match<'a>(&self, value: impl Fn(&str) -> Option<&'a str>) -> bool {
+        let holds = |one: &Matcher| value(&one.name).is_none_or(|value| one.is_match(value));
+        self.alternatives.iter().any(|matchers| matchers.iter().all(holds))
     }
 
     /// The name of the metric, if the selector has one.
@@ -145,7 +179,7 @@ impl SeriesSelector {
 
     pub fn matches(&self, labels: &Labels) -> bool {
         self.name.as_ref().is_none_or(|wanted| wanted == labels.get(NAME))
-            && self.may_match(labels, &[])
+            && self.may_match(|label| Some(labels.get(label)))
     }
 }
 
@@ -195,6 +229,25 @@ mod tests {
         assert!(
             SeriesSelector::parse("{span_name=~\"SELECT.+{table}\"}").unwrap().matches(&statement)
         );
+    }
+
+    #[test]
+    fn listed_values_are_found() {
+        for (text, expected) in [
+            ("{a='x'}", Some("x")),
+            ("{a=~`(y|x\\.z|b-c)`}", Some("b-c,x.z,y")),
+            ("{a=~'x|', b='1'}", Some(",x")),
+            ("{a='x' or a=~'y|x'}", Some("x,y")),
+            ("{a='x' or b='y'}", None),
+            ("{a!='x', b='1'}", None),
+            ("{a=~'x.z'}", None),
+            ("{a=~'(x)|(y)'}", None),
+            ("{a=~'(?i)x'}", None),
+            ("{a=~`x\\d`}", None),
+        ] {
+            let values = SeriesSelector::parse(text).unwrap().values("a");
+            assert_eq!(values.map(|values| values.join(",")).as_deref(), expected, "{text}");
+        }
     }
 
     #[test]
