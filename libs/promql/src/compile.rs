@@ -179,7 +179,7 @@ impl PromqlCompiler {
         let selection = &self.selections[*position];
         // Several metrics may have series with the same labels, which is an error to report.
         match (reduce, selected_metrics(selection).as_slice()) {
-            (Reducer::Group, [_]) => {}
+            (Reducer::Presence, [_]) => {}
             (Reducer::Sum, [metric]) if !metric.is_gauge() => {}
             _ => return input,
         }

@@ -2,7 +2,8 @@
 
 use crate::error::PromqlError;
 use crate::grid::EvalGrid;
-use crate::{compile, guard};
+use crate::guard;
+use crate::plan::PromqlPlan;
 
 /// The query in its standard form, without comments. Long expressions take several lines.
 ///
@@ -11,7 +12,7 @@ use crate::{compile, guard};
 pub fn format_query(query: &str) -> Result<String, PromqlError> {
     // The printer is recursive and measures each level again, so the depth limit has to be checked
     // first.
-    compile::plan(query, EvalGrid::EMPTY)?;
+    PromqlPlan::new(query, EvalGrid::EMPTY)?;
     let formatted = guard::parse(query)?.prettify();
     // The printer leaves out an empty `ignoring ()`, even where `group_left` needs it.
     Ok(if guard::parse(&formatted).is_ok() { formatted } else { query.trim().to_owned() })

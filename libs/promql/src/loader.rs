@@ -209,15 +209,17 @@ impl SeriesLoader {
                 let series = &all_series[position];
                 let mut measured = MinuteQuantities::new(series, stats, schema);
                 for CounterTarget { selection, counters, is_estimate } in &resolved[position] {
-                    let waits = is_estimate.then(|| self.queue_waits.waits(series)).flatten();
-                    let mut estimated =
-                        waits.map(|waits| MinuteQuantities::estimate(waits, stats.count, schema));
-                    let quantities = estimated.as_mut().unwrap_or(&mut measured);
-                    work += self.series_sets[*selection].add(
-                        *counters,
-                        &shares[*selection],
-                        quantities,
-                    );
+                    let (set, shares) = (&mut self.series_sets[*selection], &shares[*selection]);
+                    let waits =
+                        is_estimate.then(|| self.queue_waits.waits(series, &period_of(minute)));
+                    work += match &waits.flatten() {
+                        Some(waits) => {
+                            let mut estimated =
+                                MinuteQuantities::estimate(waits, stats.count, schema);
+                            set.add(*counters, shares, &mut estimated)
+                        }
+                        None => set.add(*counters, shares, &mut measured),
+                    };
                 }
             }
             budget.spend(work)?;
@@ -243,6 +245,11 @@ impl SeriesLoader {
         self.objectives.add_recorded(key, (requests.0 as f64, requests.1 as f64), period);
     }
 
+    /// Notes that a step of a record lacks requests.
+    pub fn mark_incomplete(&mut self, key: u64, minute: Minute, step: u32) {
+        self.objectives.mark_incomplete(key, &period(minute, step, self.now));
+    }
+
     /// Finds the counters of these selections that a rollup series contributes to.
     fn resolve(
         &mut self,
@@ -260,8 +267,7 @@ impl SeriesLoader {
                 let metric = set.metrics[position].definition;
                 let demand = set.demand(&wanted.selector);
                 self.lost_detail.check(&mut labels, metric, demand, is_without_ids);
-                let is_estimate =
-                    metric.is_queue_wait() && self.queue_waits.waits(series).is_some();
+                let is_estimate = metric.is_queue_wait() && self.queue_waits.covers(series);
                 if is_estimate || metric.includes(series) {
                     let labels = labels.of(metric);
                     let found =

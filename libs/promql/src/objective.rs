@@ -296,10 +296,11 @@ mod tests {
         let plan = PromqlPlan::new(query, EvalGrid::instant(now)).unwrap();
         let budget = &mut QueryBudget::new(usize::MAX);
         let mut loader = SeriesLoader::new(&plan, &[objective], now, limits, budget).unwrap();
-        let is_read =
-            |minute| loader.required_rollups().iter().any(|part| part.minutes.contains(&minute));
-        assert!(!query.contains("\"shop\"") || is_read(1_009));
-        loader.add(&rollup, 1, budget).unwrap();
+        for read in loader.required_reads() {
+            let mut part = rollup.clone();
+            part.project(&read.selection);
+            loader.add(&part, &read, budget).unwrap();
+        }
         let PromqlValue::Vector(rows) = loader.finish(budget).unwrap() else { panic!("no vector") };
         rows.iter().map(|row| (row.labels.to_string(), row.values[0].unwrap())).collect()
     }

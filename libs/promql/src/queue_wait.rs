@@ -2,20 +2,33 @@
 //! know. A sample gives the distribution, and the rollups give the number of messages.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use clew_rollup::{CallSide, ConnectionType, RollupSeries, SeriesStats, ServiceIdentity};
 
+/// If a period has no sampled message, this many of the nearest ones stand in.
+const NEAREST_MESSAGES: usize = 4;
+
+/// The time at which a message was consumed, in milliseconds, and its wait in nanoseconds.
+type SampledWait = (i64, u64);
+
 /// The waits of some messages, by their queue and their consumer.
 #[derive(Debug, Clone, Default)]
-pub struct QueueWaitSample(HashMap<ServiceIdentity, HashMap<ServiceIdentity, SeriesStats>>);
+pub struct QueueWaitSample(HashMap<ServiceIdentity, HashMap<ServiceIdentity, Vec<SampledWait>>>);
 
 impl QueueWaitSample {
-    pub fn add(&mut self, queue: ServiceIdentity, consumer: ServiceIdentity, nanos: u64) {
-        self.0.entry(queue).or_default().entry(consumer).or_default().count(nanos, false, 0);
+    /// Adds a message that was consumed at `time`, in milliseconds since 1970.
+    pub fn add(
+        &mut self,
+        queue: ServiceIdentity,
+        consumer: ServiceIdentity,
+        time: i64,
+        nanos: u64,
+    ) {
+        self.0.entry(queue).or_default().entry(consumer).or_default().push((time, nanos));
     }
 
-    /// The sampled waits of the messages that a series counts.
-    pub(crate) fn waits(&self, series: &RollupSeries) -> Option<&SeriesStats> {
+    fn edge(&self, series: &RollupSeries) -> Option<&[SampledWait]> {
         let RollupSeries::Call {
             client,
             server,
@@ -26,17 +39,33 @@ impl QueueWaitSample {
         else {
             return None;
         };
-        self.0.get(client)?.get(server)
+        self.0.get(client)?.get(server).map(Vec::as_slice)
+    }
+
+    /// Whether some of the messages that a series counts were sampled.
+    pub(crate) fn covers(&self, series: &RollupSeries) -> bool {
+        self.edge(series).is_some()
+    }
+
+    /// The sampled waits that stand for the messages of a series in a period.
+    pub(crate) fn waits(&self, series: &RollupSeries, period: &Range<i64>) -> Option<SeriesStats> {
+        let distance = |time: i64| (period.start - time).max(time - period.end).max(0);
+        let mut messages = self.edge(series)?.to_vec();
+        messages.sort_unstable_by_key(|message| (distance(message.0), *message));
+        let within = messages.partition_point(|(time, _)| distance(*time) == 0);
+        let mut waits = SeriesStats::default();
+        let used = if within > 0 { within } else { NEAREST_MESSAGES };
+        messages.iter().take(used).for_each(|(_, nanos)| waits.count(*nanos, false, 0));
+        Some(waits)
     }
 
     pub(crate) fn warning(&self) -> Option<String> {
-        let edges = self.0.values().flat_map(HashMap::values);
-        let messages: u64 = edges.map(|waits| waits.count).sum();
+        let messages: usize = self.0.values().flat_map(HashMap::values).map(Vec::len).sum();
         (messages > 0).then(|| {
             format!(
                 "the wait of messages whose producer is in another trace is an estimate from a \
-                 sample of {messages}, for the whole range; edges that are not in the sample are \
-                 missing: select them by the label server"
+                 sample of {messages}; consumers that are not in the sample are missing: select \
+                 them by the label server"
             )
         })
     }

@@ -93,7 +93,7 @@ impl SeriesSet {
         // A series that has ended takes its total out of a sum, so it needs a counter of its own.
         let last_start = selection.grid.last().saturating_sub(LOOKBACK_DELTA);
         let may_lose_totals = origin.is_some_and(|origin| origin < last_start);
-        let ignores_values = matches!(selection.aggregation, Some((Reducer::Group, _)));
+        let ignores_values = matches!(selection.aggregation, Some((Reducer::Presence, _)));
         let aggregation = selection.aggregation.as_ref();
         let aggregation = aggregation.filter(|_| ignores_values || !may_lose_totals);
         Ok(SeriesSet {

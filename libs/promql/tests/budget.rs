@@ -6,9 +6,11 @@
     reason = "a test that meets the unexpected has failed"
 )]
 
+mod support;
+
 use clew_promql::{
-    EvalGrid, LabelListing, ListingKind, PromqlError, PromqlLimits, PromqlPlan, PromqlValue,
-    QueryBudget, SeriesLoader,
+    EvalGrid, LabelListing, ListingKind, MetricSchema, PromqlError, PromqlLimits, PromqlPlan,
+    PromqlValue, QueryBudget, SeriesLoader,
 };
 use clew_rollup::{Rollup, RollupSeries, ServiceIdentity};
 
@@ -28,6 +30,7 @@ fn rollup() -> Rollup {
             name: operation.to_string().into(),
             kind: 2,
             status: 0,
+            detail: Default::default(),
         };
         (0..operation).for_each(|_| rollup.stats_mut(minute, &series).count(1_000_000, false, 1));
     }
@@ -60,7 +63,9 @@ fn evaluate(
         (PromqlPlan::new(query, grid)?, &mut QueryBudget::new(reserved), rollup());
     let mut loader =
         retry(budget, bytes_max, |budget| SeriesLoader::new(&plan, &[], NOW, LIMITS, budget))?;
-    retry(budget, bytes_max, |budget| loader.add(&rollup, 1, budget))?;
+    for (read, part) in support::reads(&loader, &rollup) {
+        retry(budget, bytes_max, |budget| loader.add(&part, &read, budget))?;
+    }
     retry(budget, bytes_max, |budget| loader.finish(budget))
 }
 
@@ -151,14 +156,17 @@ fn dropping_the_guard_cancels_the_query() {
     let guard = budget.cancel_on_drop();
     let mut loader = SeriesLoader::new(&plan, &[], NOW, LIMITS, &mut budget).unwrap();
     drop(guard);
-    assert_eq!(loader.add(&rollup(), 1, &mut budget), Err(PromqlError::Cancelled));
+    let (read, part) = support::reads(&loader, &rollup()).remove(0);
+    assert_eq!(loader.add(&part, &read, &mut budget), Err(PromqlError::Cancelled));
     assert_eq!(loader.finish(&mut budget), Err(PromqlError::Cancelled));
 }
 
 #[test]
 fn listings_reserve_memory_first() {
-    let (mut listing, rollup) =
-        (LabelListing::new(ListingKind::Series, Vec::new(), 1_000), rollup());
+    let (mut listing, rollup) = (
+        LabelListing::new(ListingKind::Series, Vec::new(), MetricSchema::default(), 1_000),
+        rollup(),
+    );
     let budget = &mut QueryBudget::new(10_000);
     assert!(matches!(listing.add(&rollup, budget), Err(PromqlError::MemoryNotReserved { .. })));
     retry(budget, usize::MAX, |budget| listing.add(&rollup, budget)).unwrap();

@@ -6,9 +6,11 @@
     reason = "a test that meets the unexpected has failed"
 )]
 
+mod support;
+
 use clew_promql::{
-    EvalGrid, LabelListing, ListingKind, PromqlError, PromqlLimits, PromqlPlan, PromqlValue,
-    QueryBudget, SeriesLoader, SeriesSelector,
+    EvalGrid, LabelListing, ListingKind, MetricSchema, PromqlError, PromqlLimits, PromqlPlan,
+    PromqlValue, QueryBudget, SeriesLoader, SeriesSelector,
 };
 use clew_rollup::{CallSide, ConnectionType, Rollup, RollupSeries, ServiceIdentity};
 
@@ -20,7 +22,13 @@ fn service(name: &str) -> ServiceIdentity {
 }
 
 fn operation(service_name: &str, name: &str, status: u8) -> RollupSeries {
-    RollupSeries::Operation { service: service(service_name), name: name.into(), kind: 2, status }
+    RollupSeries::Operation {
+        service: service(service_name),
+        name: name.into(),
+        kind: 2,
+        status,
+        detail: Default::default(),
+    }
 }
 
 fn call(client: &str, server: &str) -> RollupSeries {
@@ -30,6 +38,7 @@ fn call(client: &str, server: &str) -> RollupSeries {
         server,
         connection: ConnectionType::Direct,
         side: CallSide::Server,
+        detail: Default::default(),
     }
 }
 
@@ -58,7 +67,9 @@ fn shop() -> Rollup {
 fn evaluate(query: &str, grid: EvalGrid, now: i64) -> Result<PromqlValue, PromqlError> {
     let budget = &mut QueryBudget::new(usize::MAX);
     let mut loader = SeriesLoader::new(&PromqlPlan::new(query, grid)?, &[], now, LIMITS, budget)?;
-    loader.add(&shop(), 1, budget)?;
+    for (read, part) in support::reads(&loader, &shop()) {
+        loader.add(&part, &read, budget)?;
+    }
     loader.finish(budget)
 }
 
@@ -237,7 +248,10 @@ fn limits_are_enforced() {
         let grid = EvalGrid::range(0, 60 * MINUTE, MINUTE).unwrap();
         let (plan, budget) = (PromqlPlan::new(query, grid)?, &mut QueryBudget::new(usize::MAX));
         let mut loader = SeriesLoader::new(&plan, &[], 60 * MINUTE, limits, budget)?;
-        loader.add(&shop(), 1, budget).map(|()| budget.used_bytes())
+        for (read, part) in support::reads(&loader, &shop()) {
+            loader.add(&part, &read, budget)?;
+        }
+        Ok::<_, PromqlError>(budget.used_bytes())
     };
     let histogram = "rate(traces_spanmetrics_latency_bucket{span_name=\"GET /\"}[1m])";
     assert!(read(histogram, PromqlLimits { series_max: 2, ..LIMITS }).unwrap() > 0);
@@ -251,7 +265,8 @@ fn limits_are_enforced() {
 fn series_are_listed() {
     let list = |listed, selectors: &[&str], max| {
         let selectors = selectors.iter().map(|text| SeriesSelector::parse(text).unwrap());
-        let mut listing = LabelListing::new(listed, selectors.collect(), max);
+        let mut listing =
+            LabelListing::new(listed, selectors.collect(), MetricSchema::default(), max);
         listing.add(&shop(), &mut QueryBudget::new(usize::MAX)).unwrap();
         listing
     };
@@ -319,7 +334,12 @@ fn aliases_match_only_selectors_that_name_them() {
         assert_eq!(instant_query(60, query), expected, "{query}");
     }
     let values = |label: &str| {
-        let mut listing = LabelListing::new(ListingKind::Values(label.to_owned()), Vec::new(), 100);
+        let mut listing = LabelListing::new(
+            ListingKind::Values(label.to_owned()),
+            Vec::new(),
+            MetricSchema::default(),
+            100,
+        );
         listing.add(&shop(), &mut QueryBudget::new(usize::MAX)).unwrap();
         listing.texts().map(str::to_owned).collect::<Vec<_>>()
     };

@@ -43,8 +43,8 @@ pub use memory_size::{response_bytes, traces_bytes};
 pub use metrics::{MetricsPlan, PartialMetrics, SourceMetrics};
 pub use plan::SearchPlan;
 pub use rollup::{
-    DELETED_NAME, DeletedNames, IndexRollup, PartialRollup, RollupPlan, RollupSum, SourceSpanTrees,
-    count_span_trees, count_trace, encode_rollup_options,
+    DELETED_NAME, DeletedNames, IndexRollup, LinkedMessage, PartialRollup, RollupPlan, RollupSum,
+    SourceSpanTrees, count_span_trees, count_trace, encode_rollup_options, linked_messages,
 };
 pub use search::merge::{merge_search, merge_traces};
 pub use search::search_traces;

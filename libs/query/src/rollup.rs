@@ -6,6 +6,7 @@
 //! Only `clew_rollup` decides how a trace counts, whether its spans come from an index or are decoded.
 
 mod deleted_names;
+mod linked_messages;
 mod plan;
 mod rows;
 mod source_trees;
@@ -23,6 +24,7 @@ use clew_runtime::memory_budget;
 use futures::stream::{self, StreamExt};
 
 pub use self::deleted_names::{DELETED_NAME, DeletedNames};
+pub use self::linked_messages::{LinkedMessage, linked_messages};
 pub(crate) use self::plan::decode_rollup_options;
 pub use self::plan::{RollupPlan, encode_rollup_options};
 pub use self::rows::IndexRollup;

@@ -24,9 +24,10 @@ use crate::options::RollupOptions;
 use crate::rollup::Rollup;
 use crate::selection::{RollupSelection, ServiceSet};
 use crate::series::{
-    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, SeriesTiming, TEXT_BYTES_MAX,
+    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, SeriesTiming, ServiceIdentity,
+    TEXT_BYTES_MAX,
 };
-use crate::span::{RollupSpan, ServiceId, StringId};
+use crate::span::{CONSUMER, RollupSpan, ServiceId, StringId};
 use crate::stats::SeriesStats;
 
 /// Truncates between two characters.
@@ -363,6 +364,17 @@ impl RollupBuilder {
             let waited = consumer.start.saturating_sub(producer.end());
             self.count(consumer.start, producer.service, series, waited, false, 0);
         }
+    }
+
+    /// The queue from which a span consumes, and its own service, as they are named in calls.
+    pub fn consumer_edge(&mut self, span: &RollupSpan) -> Option<[ServiceIdentity; 2]> {
+        let queue = span.peer.filter(|peer| peer.connection == ConnectionType::Messaging)?;
+        let identity = |(name, namespace), this: &RollupBuilder| ServiceIdentity {
+            name: Arc::clone(this.resolve_text(name)),
+            namespace: Arc::clone(this.resolve_text(namespace)),
+        };
+        let ends = [self.service_named(queue.name), span.service];
+        (span.kind == CONSUMER).then(|| ends.map(|end| identity(self.service_names(end), self)))
     }
 
     /// Counts an event in a cell, which may be the next new one.

@@ -89,6 +89,11 @@ impl Dimensions {
         }
     }
 
+    /// The memory of its names and values.
+    pub fn bytes(&self) -> usize {
+        self.0.len()
+    }
+
     /// Replaces the string values for which `replace` returns another one.
     #[must_use]
     pub fn replace_values(&self, replace: impl Fn(&str) -> Option<&'static str>) -> Dimensions {

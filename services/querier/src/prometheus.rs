@@ -159,12 +159,12 @@ async fn evaluate(
 ) -> Result<PrometheusResponse, ApiError> {
     let query = request.query()?.to_owned();
     let check = |wanted: &[RollupSelection]| request.check_range(wanted);
-    let PromqlResult { value, missing, reservation } = api
+    let PromqlResult { value, missing, warnings, reservation } = api
         .coordinator
         .evaluate_promql(&*api.ruler, &request.tenants, &request.limits, query, grid, check)
         .await?;
     let data = ResponseData::Value { value, grid };
-    Ok(PrometheusResponse { data, missing, warnings: Vec::new(), reservation })
+    Ok(PrometheusResponse { data, missing, warnings, reservation })
 }
 
 /// Lists the series in the requested range.
@@ -175,19 +175,19 @@ async fn list(
 ) -> Result<PrometheusResponse, ApiError> {
     let max = request.limit()?.unwrap_or(LISTED_MAX).min(LISTED_MAX);
     let (selectors, _reservation) = compile_selectors(api, request).await?;
+    let schema = api.coordinator.metric_schema();
     // Ask for one more to know whether the list is complete.
-    let listing = BudgetedState::new(LabelListing::new(listed.clone(), selectors, max + 1));
+    let listing = BudgetedState::new(LabelListing::new(listed.clone(), selectors, schema, max + 1));
     let objectives = api.ruler.objectives(&request.tenants).await;
     let add_objectives = move |listing: &mut LabelListing, budget: &mut QueryBudget| {
         objectives.iter().try_for_each(|objective| listing.add_objective(objective, budget))
     };
     let (mut listing, ()) = listing.run(&api.coordinator, add_objectives).await?;
     let (start, end) = request.range(api.coordinator.now_millis())?;
-    let wanted = listing.state.required_rollups(start, end, api.coordinator.now_millis());
+    let mut wanted = listing.state.required_rollups(start, end, api.coordinator.now_millis());
     request.check_range(&wanted)?;
     let mut missing = MissingSources::default();
-    for wanted in wanted {
-        let part = api.coordinator.rollups(&request.tenants, &wanted).await?;
+    while let Some((_, part)) = api.coordinator.next_rollups(&request.tenants, &mut wanted).await? {
         missing.merge(part.missing);
         let read = part.value;
         let add = move |listing: &mut LabelListing, budget: &mut QueryBudget| {

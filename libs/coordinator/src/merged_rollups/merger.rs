@@ -156,7 +156,7 @@ impl RollupMerger<'_> {
         let (coordinator, mut wanted) = (self.coordinator, WantedRollups::new());
         let bytes_min = coordinator.config.merge_rollups_above.0;
         let Some(view) = self.view.as_ref().filter(|_| bytes_min > 0) else { return wanted };
-        let periods = recent_periods(to_minute(coordinator.clock.now_unix()));
+        let periods = recent_periods(to_minute(coordinator.clock.now_unix().0));
         for tenant in view.tenants() {
             if view.blocks(tenant).map(|(_, block)| block.length).sum::<u64>() < bytes_min {
                 continue;
@@ -220,7 +220,9 @@ impl QueryCoordinator {
         loop {
             let merge = self.merge_partitions(&snapshot, &plan, key, partitions);
             match self.reads.run_root(tenant.as_str(), merge).await {
-                Err(error) if error.kind == ErrorKind::Invalid && partitions < PARTITIONS_MAX => {
+                Err(error)
+                    if memory_budget::is_too_large(&error) && partitions < PARTITIONS_MAX =>
+                {
                     partitions *= 4;
                 }
                 result => return result.map(|()| true),

@@ -80,7 +80,7 @@ pub(crate) fn period_inputs(
         let near = RequestRange { start: place.min_time, end: place.max_time }.widened(horizon);
         for length in [HOUR, DAY] {
             let [first, last] = [near.start, near.end.max(near.start)]
-                .map(|time| RollupPeriod::containing(to_minute(time), length));
+                .map(|time| RollupPeriod::containing(to_minute(time.0), length));
             for (period, inputs) in inputs.range_mut(first..=last) {
                 let block_digest = *block_digest.get_or_insert_with(|| {
                     let lists = (block.deleted.as_ptr(), block.deleted_names.hashes().as_ptr());

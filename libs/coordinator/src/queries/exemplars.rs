@@ -1,6 +1,7 @@
 //! Exemplars for Prometheus series. Rollups have none, so they come from TraceQL metrics queries.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use clew_model::TenantId;
 use clew_rollup::{MINUTE_NANOS, Minute};
@@ -32,6 +33,8 @@ pub const CODES: [(&str, &str); 3] =
 pub struct SpanExemplar {
     /// The labels of the operation.
     pub labels: BTreeMap<&'static str, String>,
+    /// The values of the [dimensions](clew_promql::MetricSchema::dimensions), in their order.
+    pub dimensions: Vec<String>,
     pub trace_id: String,
     /// Duration in seconds.
     pub seconds: f64,
@@ -50,8 +53,12 @@ impl QueryCoordinator {
         minute: Minute,
     ) -> Result<Vec<SpanExemplar>, ServiceError> {
         let start = u64::from(minute) * MINUTE_NANOS;
+        let schema = self.metric_schema();
+        let attributes = schema.dimensions().iter().map(|dimension| &dimension.attribute);
+        let by: String =
+            attributes.clone().map(|name| format!(", {}", unscoped_attribute(name))).collect();
         let request = MetricsParams {
-            query: format!("{{}} | max_over_time(duration) by ({OPERATION})"),
+            query: format!("{{}} | max_over_time(duration) by ({OPERATION}{by})"),
             start: Some(start),
             end: Some(start + MINUTE_NANOS),
             step: Some(MINUTE_NANOS),
@@ -61,8 +68,19 @@ impl QueryCoordinator {
         let response = self.metrics(tenants, &request, &SeriesProgress::default()).await?;
         let series_exemplars = |series: &StepSeries| {
             let labels = to_prometheus_labels(series, false);
+            let value = |attribute: &Arc<str>| {
+                let is_attribute =
+                    |field: &str| field.trim_start_matches('.').trim_matches('"') == &**attribute;
+                let found = series
+                    .labels
+                    .iter()
+                    .find(|(field, value)| is_attribute(field) && value.0 != Static::Nil);
+                found.map(|(_, value)| value.text().to_string()).unwrap_or_default()
+            };
+            let dimensions: Vec<String> = attributes.clone().map(value).collect();
             let to_exemplar = |exemplar: &Exemplar| SpanExemplar {
                 labels: labels.clone(),
+                dimensions: dimensions.clone(),
                 trace_id: exemplar_label(exemplar, "trace:id"),
                 seconds: exemplar.value,
                 time: i64::try_from(exemplar.start / 1_000_000).unwrap_or(i64::MAX),
@@ -71,6 +89,11 @@ impl QueryCoordinator {
         };
         Ok(response.value.series.iter().flat_map(series_exemplars).collect())
     }
+}
+
+/// An attribute of spans or resources in TraceQL.
+pub fn unscoped_attribute(name: &str) -> String {
+    format!(".\"{}\"", name.replace('\\', "\\\\").replace('"', "\\\""))
 }
 
 /// Converts the labels of a TraceQL series to those of Prometheus.

@@ -3,14 +3,15 @@
 use async_trait::async_trait;
 use clew_model::TenantId;
 use clew_promql::{
-    EvalGrid, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader, SloObjective,
+    EvalGrid, MetricSchema, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader,
+    SloObjective,
 };
 use clew_rollup::RollupSelection;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 
 use super::budgeted::BudgetedState;
-use crate::config::QueryConfig;
+use crate::config::{CoordinatorConfig, QueryConfig};
 use crate::coordinator::QueryCoordinator;
 use crate::error::promql_error;
 use crate::partial::missing::MissingSources;
@@ -41,6 +42,8 @@ pub trait SloProvider: Sync {
 pub struct PromqlResult {
     pub value: PromqlValue,
     pub missing: MissingSources,
+    /// Why some of its values are not exact, although everything could be read.
+    pub warnings: Vec<String>,
     pub reservation: MemoryReservation,
 }
 
@@ -71,29 +74,37 @@ impl QueryCoordinator {
         let plan = self.compile_promql(query, grid).await?;
         let start = move |(): &mut (), budget: &mut QueryBudget| {
             let loader = SeriesLoader::new(&plan, &objectives, now, limits, budget)?;
-            Ok((loader.required_rollups(), loader))
+            Ok((loader.required_reads(), loader))
         };
-        let (budgeted, (wanted, loader)) = BudgetedState::new(()).run(self, start).await?;
-        check(&wanted)?;
+        let (budgeted, (reads, mut loader)) = BudgetedState::new(()).run(self, start).await?;
+        check(&reads.iter().map(|read| read.selection.clone()).collect::<Vec<_>>())?;
+        if let Some((consumers, time)) = loader.required_queue_waits() {
+            loader.set_queue_waits(
+                Box::pin(self.sample_queue_waits(tenants, &consumers, time)).await?,
+            );
+        }
         let mut missing = MissingSources::default();
         let mut loader =
             budgeted.with_state(slos.add_records(tenants, loader, &mut missing).await?);
-        for wanted in wanted {
-            let part = self.rollups(tenants, &wanted).await?;
-            missing.merge(part.missing);
-            let read = part.value;
-            let add = move |loader: &mut SeriesLoader, budget: &mut QueryBudget| {
-                // The closure owns the reservation of the rollup, too.
-                let read = &read;
-                loader.add(&read.rollup, wanted.step, budget)
-            };
-            (loader, ()) = loader.run(self, add).await?;
+        for read in reads {
+            let mut pending = vec![read.selection.clone()];
+            while let Some((selection, part)) = self.next_rollups(tenants, &mut pending).await? {
+                missing.merge(part.missing);
+                let (read, rollups) = (read.with_selection(selection), part.value);
+                let add = move |loader: &mut SeriesLoader, budget: &mut QueryBudget| {
+                    // The closure owns the reservation of the rollup, too.
+                    let rollups = &rollups;
+                    loader.add(&rollups.rollup, &read, budget)
+                };
+                (loader, ()) = loader.run(self, add).await?;
+            }
         }
         let (loader, value) = loader.run(self, |loader, budget| loader.finish(budget)).await?;
         let (loader, mut reservation) = loader.into_parts();
+        let warnings = loader.warnings();
         drop(loader);
         reservation.shrink(value.bytes() as u64);
-        Ok(PromqlResult { value, missing, reservation })
+        Ok(PromqlResult { value, missing, warnings, reservation })
     }
 
     /// Compiles a query on the compute threads.
@@ -105,7 +116,16 @@ impl QueryCoordinator {
         query: String,
         grid: EvalGrid,
     ) -> Result<PromqlPlan, ServiceError> {
-        self.compute(move || PromqlPlan::new(&query, grid)).await?.map_err(promql_error)
+        let schema = self.metric_schema();
+        self.compute(move || PromqlPlan::with_schema(&query, grid, schema))
+            .await?
+            .map_err(promql_error)
+    }
+
+    /// The labels and histogram bounds that the settings give to series.
+    pub fn metric_schema(&self) -> MetricSchema {
+        let CoordinatorConfig { rollups, span_buckets, call_buckets, .. } = &self.config;
+        MetricSchema::new(&rollups.dimensions, span_buckets, call_buckets)
     }
 
     /// Milliseconds since 1970.

@@ -6,6 +6,7 @@ mod split_traces;
 
 use async_trait::async_trait;
 use clew_model::TenantId;
+use clew_promql::halve_selection;
 use clew_proto::query::v1::Inspected;
 use clew_query::{PartialRollup, RollupPlan, RollupSum, SplitSet};
 use clew_rollup::{Rollup, RollupSelection};
@@ -75,6 +76,28 @@ impl QueryCoordinator {
             value.reservation.set(value.rollup.bytes() as u64).await?;
         }
         Ok(PartialResult { value, missing })
+    }
+
+    /// Reads the last of the `pending` selections. While that needs more memory than a query may
+    /// have, it is halved, and the other half stays pending.
+    ///
+    /// # Errors
+    /// As [`QueryCoordinator::rollups`].
+    pub async fn next_rollups(
+        &self,
+        tenants: &[TenantId],
+        pending: &mut Vec<RollupSelection>,
+    ) -> Result<Option<(RollupSelection, PartialResult<TenantRollups>)>, ServiceError> {
+        while let Some(selection) = pending.pop() {
+            match self.rollups(tenants, &selection).await {
+                Ok(read) => return Ok(Some((selection, read))),
+                Err(error) if memory_budget::is_too_large(&error) => {
+                    pending.extend(halve_selection(&selection).ok_or(error)?.into_iter().rev());
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(None)
     }
 
     /// Computes the rollup of one snapshot.

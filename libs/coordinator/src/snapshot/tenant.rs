@@ -113,6 +113,7 @@ impl TenantSnapshot {
             tenant: tenant.clone(),
             blocks: Vec::new(),
             rollups: Vec::new(),
+            sampled_out: Vec::new(),
             cuts: Vec::new(),
             head_split_ids: Vec::new(),
             quarantined: Vec::new(),

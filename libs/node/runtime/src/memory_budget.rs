@@ -47,6 +47,13 @@ const RETRY_AFTER_MIN: Duration = Duration::from_secs(1);
 /// The reason of a [`ServiceError`] if a tenant has used up its share.
 pub const OVER_SHARE: &str = "read_memory_share";
 
+const OVER_BUDGET: &str = "read_memory";
+
+/// Whether a read failed, here or on another node, because it needs more memory than it may have.
+pub fn is_too_large(error: &ServiceError) -> bool {
+    error.kind == ErrorKind::Invalid && [OVER_BUDGET, OVER_SHARE].contains(&error.reason.as_str())
+}
+
 tokio::task_local! {
     /// The account of the query that the current task runs.
     static CURRENT: QueryMemoryAccount;
@@ -89,7 +96,7 @@ pub enum MemoryRefusal {
 impl From<MemoryRefusal> for ServiceError {
     fn from(refused: MemoryRefusal) -> ServiceError {
         let is_of_tenant = matches!(refused, MemoryRefusal::OverShare { .. });
-        let reason = if is_of_tenant { OVER_SHARE } else { "read_memory" };
+        let reason = if is_of_tenant { OVER_SHARE } else { OVER_BUDGET };
         let error = ServiceError::new(refused.kind(), reason, refused.to_string());
         ServiceError { retry_after: refused.retry_after(), ..error }
     }

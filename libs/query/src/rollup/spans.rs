@@ -19,12 +19,23 @@ use crate::eval::trace_view::{SpanRef, TraceView, span_values};
 /// [`WireError`] if its bytes are damaged.
 pub fn count_trace(trace: &Trace, builder: &mut RollupBuilder) -> Result<(), WireError> {
     let view = TraceView::new(trace)?;
+    let spans = rollup_spans(trace, &view, builder);
+    builder.add_trace(&spans);
+    view.check()
+}
+
+/// The spans of a trace as rollups see them, in the same order.
+pub(super) fn rollup_spans(
+    trace: &Trace,
+    view: &TraceView<'_>,
+    builder: &mut RollupBuilder,
+) -> Vec<RollupSpan> {
     let mut spans = Vec::with_capacity(trace.spans.len());
     // Each resource is read once: it may have thousands of attributes.
     let mut resources = BTreeMap::new();
     let (fields, mut attributes) = (builder.fields(), AttributeColumns::new(trace.spans.len()));
     for (at, record) in trace.spans.iter().enumerate() {
-        let Some(values) = span_values(&view, at) else { continue };
+        let Some(values) = span_values(view, at) else { continue };
         let resource = *resources
             .entry(Arc::as_ptr(&record.resource))
             .or_insert_with(|| builder.resource(&record.resource.bytes));
@@ -45,8 +56,7 @@ pub fn count_trace(trace: &Trace, builder: &mut RollupBuilder) -> Result<(), Wir
         builder.complete_span(&mut span, resource, &attributes, at);
         spans.push(span);
     }
-    builder.add_trace(&spans);
-    view.check()
+    spans
 }
 
 /// Number of span kinds and status codes in OTLP.

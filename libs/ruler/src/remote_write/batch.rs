@@ -92,7 +92,7 @@ impl WriteBatch {
             SeriesGroup::Gauge(labels, value) => return vec![series(labels, None, *value)],
             SeriesGroup::Counter(update) => update,
         };
-        let labels = counters::exposed_labels(self.expose, &update.series);
+        let labels = self.expose.labels(&update.series);
         let Some(total) = &update.total else {
             return labels.iter().map(|labels| series(labels, None, STALE)).collect();
         };
@@ -100,7 +100,7 @@ impl WriteBatch {
         let first = update.is_new.then_some(zero);
         let values = labels.iter().zip(total);
         let mut all: Vec<_> = values.map(|(labels, value)| series(labels, first, *value)).collect();
-        self.exemplars.attach(&labels, &mut all);
+        self.exemplars.attach(&self.expose.schema, &labels, &mut all);
         all
     }
 }
@@ -130,7 +130,7 @@ mod tests {
         };
         let batch = WriteBatch::new(
             1,
-            clew_promql::expose_series,
+            SeriesExposition::default(),
             vec![ended],
             gauges,
             OperationExemplars::default(),

@@ -8,8 +8,8 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::ops::Range;
 
-use clew_promql::Labels;
-use clew_rollup::{CallSide, Minute, Rollup, RollupSeries, SeriesFamily, SeriesStats};
+use clew_promql::{Labels, MetricSchema};
+use clew_rollup::{CallSide, Interner, Minute, Rollup, RollupSeries, SeriesFamily, SeriesStats};
 
 /// Number of recent minutes for which spans may still arrive.
 const RECENT: Minute = 60;
@@ -23,7 +23,24 @@ const ROUNDING: f64 = 1e-13;
 
 /// Maps a rollup series and its stats to the Prometheus series that are sent, with their values.
 /// The series must not depend on the stats, and the values must be additive in them.
-pub(super) type SeriesExposition = fn(&RollupSeries, &SeriesStats) -> Vec<(Labels, f64)>;
+#[derive(Debug, Clone, Default)]
+pub(super) struct SeriesExposition {
+    pub(super) schema: MetricSchema,
+    /// Whether series also have the names of the span metrics connector.
+    pub(super) connector_names: bool,
+}
+
+impl SeriesExposition {
+    fn values(&self, series: &RollupSeries, stats: &SeriesStats) -> Vec<(Labels, f64)> {
+        self.schema.expose(series, stats, self.connector_names)
+    }
+
+    /// The Prometheus series that a rollup series is exposed as, in the order of their values.
+    pub(super) fn labels(&self, series: &RollupSeries) -> Vec<Labels> {
+        let exposed = self.values(series, &SeriesStats::default());
+        exposed.into_iter().map(|(labels, _)| labels).collect()
+    }
+}
 
 /// The values of the Prometheus series that a rollup series is exposed as.
 type ExposedValues = Box<[f64]>;
@@ -102,13 +119,13 @@ impl HourlyCounts {
     /// Adds stats to a series, one for each of its parts.
     fn add(
         &mut self,
-        expose: SeriesExposition,
+        expose: &SeriesExposition,
         series: &RollupSeries,
         since: Minute,
         stats: &[SeriesStats; 3],
     ) {
         for (part, stats) in stats.iter().enumerate().filter(|(_, part)| part.count > 0) {
-            let values = expose(series, stats);
+            let values = expose.values(series, stats);
             let parts = || std::array::from_fn(|_| zeros(values.len()));
             let entry = self.series.entry(series.clone());
             let sums =
@@ -144,15 +161,32 @@ impl CumulativeCounters {
         }
     }
 
+    /// Whether the minutes between the oldest and the newest one may be observed as their sum. They
+    /// are needed one by one if a series may have counted as overflow in some of them.
+    pub(super) fn accepts_combined(&self, counts: &HourlyCounts) -> bool {
+        self.overflow_end <= counts.minutes().start
+    }
+
     /// Adds a rollup with some of the [minutes](HourlyCounts::minutes). New series are admitted
     /// while there is memory, the busiest first. The others count in the overflow series.
-    pub(super) fn observe(&self, counts: &mut HourlyCounts, rollup: &Rollup) {
-        let all = rollup.series();
-        let mut cells: Vec<Vec<(Minute, &SeriesStats)>> = vec![Vec::new(); all.len()];
+    /// `combined_at` is the first of the minutes, if the rollup has only their sum.
+    pub(super) fn observe(
+        &self,
+        counts: &mut HourlyCounts,
+        rollup: &Rollup,
+        combined_at: Option<Minute>,
+    ) {
+        // Series that differ in more than their labels must not be sent twice.
+        let mut all = Interner::default();
+        let canonical = |series| all.intern(self.expose.schema.canonical_series(series));
+        let numbers: Vec<u32> = rollup.series().iter().map(canonical).collect();
+        let mut cells: Vec<Vec<(Minute, &SeriesStats)>> = vec![Vec::new(); all.all().len()];
         for (minute, cells_in_minute) in rollup.indexed() {
-            cells_in_minute.for_each(|(at, stats)| cells[at].push((minute, stats)));
+            let minute = combined_at.unwrap_or(minute);
+            cells_in_minute
+                .for_each(|(at, stats)| cells[numbers[at] as usize].push((minute, stats)));
         }
-        let mut by_traffic: Vec<_> = all.iter().zip(cells).collect();
+        let mut by_traffic: Vec<_> = all.all().iter().zip(cells).collect();
         by_traffic.sort_by_cached_key(|(_, cells)| {
             Reverse(cells.iter().map(|(_, stats)| stats.count).fold(0, u64::saturating_add))
         });
@@ -171,16 +205,16 @@ impl CumulativeCounters {
                 // may have been admitted.
                 let (family, times) = match series {
                     RollupSeries::Call { side: CallSide::Server, .. } => (SeriesFamily::Calls, 2),
-                    RollupSeries::Call { side: CallSide::Client, .. } => (SeriesFamily::Calls, 0),
+                    RollupSeries::Call { .. } => (SeriesFamily::Calls, 0),
                     _ => (SeriesFamily::Operations, 1),
                 };
                 let sum = &mut overflow.entry(family).or_default()[part];
                 (0..times).for_each(|_| sum.merge(stats));
             }
-            counts.add(self.expose, series, since.unwrap_or(0), &own);
+            counts.add(&self.expose, series, since.unwrap_or(0), &own);
         }
         for (family, stats) in overflow {
-            counts.add(self.expose, &RollupSeries::Other(family), 0, &stats);
+            counts.add(&self.expose, &RollupSeries::Other(family), 0, &stats);
         }
     }
 
@@ -204,8 +238,8 @@ impl CumulativeCounters {
         }
         let free = self.bytes_max.saturating_sub(self.bytes + counts.new_bytes);
         // Once one series is rejected, all further ones are, without computing their size.
-        let bytes = (!counts.has_overflow)
-            .then(|| series_memory(series, exposed_labels(self.expose, series).len()));
+        let bytes =
+            (!counts.has_overflow).then(|| series_memory(series, self.expose.labels(series).len()));
         let Some(bytes) = bytes.filter(|bytes| *bytes <= free) else {
             counts.has_overflow = true;
             return None;
@@ -269,19 +303,15 @@ fn zeros(count: usize) -> ExposedValues {
     vec![0.0; count].into()
 }
 
-/// The Prometheus series that a rollup series is exposed as, in the order of their values.
-pub(super) fn exposed_labels(expose: SeriesExposition, series: &RollupSeries) -> Vec<Labels> {
-    expose(series, &SeriesStats::default()).into_iter().map(|(labels, _)| labels).collect()
-}
-
 /// The size of the names in a series.
 pub(super) fn name_bytes(series: &RollupSeries) -> usize {
     match series {
-        RollupSeries::Operation { service, name, .. } => {
-            service.name.len() + service.namespace.len() + name.len()
+        RollupSeries::Operation { service, name, detail, .. } => {
+            service.name.len() + service.namespace.len() + name.len() + detail.dimensions.bytes()
         }
-        RollupSeries::Call { client, server, .. } => {
-            [client, server].iter().map(|side| side.name.len() + side.namespace.len()).sum()
+        RollupSeries::Call { client, server, detail, .. } => {
+            let names = [client, server].map(|side| side.name.len() + side.namespace.len());
+            names[0] + names[1] + detail.dimensions.bytes()
         }
         _ => 0,
     }

@@ -1,11 +1,12 @@
 //! Reads the metrics of a tenant minute by minute, within the memory budget of reads.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::{ErrorKind, TenantId};
 use clew_promql::{EvalGrid, Labels, PromqlValue, SeriesRow};
-use clew_rollup::{FamilySet, Minute, RollupSelection, SeriesFamily};
+use clew_rollup::{FamilySet, Minute, RollupSelection, SeriesFamily, SpanClock};
 use clew_runtime::ServiceError;
 
 use super::batch::{WriteBatch, mark_stale, sample_timestamp};
@@ -32,25 +33,22 @@ pub(super) struct MetricsSource {
     /// Number of consecutive incomplete reads. It keeps growing while incomplete minutes are sent,
     /// so that a lasting gap does not delay each of them.
     incomplete_reads: u32,
-    /// How many minutes are read at once. It shrinks if a read exceeds a query limit.
-    minutes_per_read: Minute,
     has_overflow: bool,
 }
 
 impl MetricsSource {
     pub(super) fn new(ruler: &Arc<Ruler>, tenant: &TenantId, bytes_max: usize) -> MetricsSource {
-        let expose: SeriesExposition = match ruler.config.remote_write.connector_names {
-            true => clew_promql::expose_with_connector_names,
-            false => clew_promql::expose_series,
+        let expose = SeriesExposition {
+            schema: ruler.coordinator.metric_schema(),
+            connector_names: ruler.config.remote_write.connector_names,
         };
         MetricsSource {
-            expose,
+            expose: expose.clone(),
             ruler: Arc::clone(ruler),
             tenant: tenant.clone(),
             counters: Arc::new(CumulativeCounters::new(expose, bytes_max).into()),
             gauges: BTreeSet::new(),
             incomplete_reads: 0,
-            minutes_per_read: Minute::MAX,
             has_overflow: false,
         }
     }
@@ -97,7 +95,13 @@ impl MetricsSource {
         // once.
         let mut gauges = gauges.unwrap_or_default();
         mark_stale(&mut gauges, &mut self.gauges);
-        Ok(WriteBatch::new(minute, self.expose, updates, gauges, OperationExemplars::new(spans)))
+        Ok(WriteBatch::new(
+            minute,
+            self.expose.clone(),
+            updates,
+            gauges,
+            OperationExemplars::new(spans),
+        ))
     }
 
     /// Reads the rollups of the hour that ends with `minute`, and says what is missing from them.
@@ -107,42 +111,52 @@ impl MetricsSource {
         minute: Minute,
     ) -> Result<(HourlyCounts, Option<String>), ServiceError> {
         let (mut counts, mut missing) = (HourlyCounts::new(minute), None);
-        let mut unread = counts.minutes();
-        while !unread.is_empty() {
-            let length = self.minutes_per_read.min(unread.end - unread.start);
-            let families = FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]);
-            let minutes = unread.end - length..unread.end;
-            let selection = RollupSelection { minutes, families, ..RollupSelection::ALL };
-            let read =
-                self.ruler.coordinator.rollups(std::slice::from_ref(&self.tenant), &selection);
-            let read =
-                match self.ruler.deps.reads.run_root(self.tenant.as_str(), Box::pin(read)).await {
-                    Ok(read) => read,
-                    Err(error) if error.kind == ErrorKind::Invalid && length > 1 => {
-                        self.minutes_per_read = length / 2;
-                        continue;
-                    }
-                    // Not even one minute fits. Waiting for it would stop remote write for good.
+        let (ruler, tenants) = (&self.ruler, std::slice::from_ref(&self.tenant));
+        let mut pending = self.selections(&counts);
+        while !pending.is_empty() {
+            let read = Box::pin(ruler.coordinator.next_rollups(tenants, &mut pending));
+            let (selection, read) =
+                match ruler.deps.reads.run_root(self.tenant.as_str(), read).await {
+                    Ok(Some(read)) => read,
+                    Ok(None) => break,
+                    // Waiting for a part that never fits would stop remote write for good.
                     Err(error) if error.kind == ErrorKind::Invalid => {
                         missing = Some(error.message);
-                        unread.end -= length;
                         continue;
                     }
                     Err(error) => return Err(error),
                 };
             missing = missing.or_else(|| read.missing.message());
             let (counters, rollups) = (Arc::clone(&self.counters), read.value);
+            let is_combined = selection.step == RollupSelection::WHOLE_RANGE;
             let observe = move || {
-                counters.lock().observe(&mut counts, &rollups.rollup);
+                let combined_at = is_combined.then_some(selection.minutes.start);
+                counters.lock().observe(&mut counts, &rollups.rollup, combined_at);
                 drop(rollups);
                 counts
             };
-            counts = self.ruler.coordinator.compute(observe).await?;
-            unread.end -= length;
+            counts = ruler.coordinator.compute(observe).await?;
         }
-        // Try longer reads again, because the cause may have passed.
-        self.minutes_per_read = self.minutes_per_read.saturating_add(1);
         Ok((counts, missing))
+    }
+
+    /// What to read for an hour, oldest first. Long spans count when they end, because by then the
+    /// minute of their start may be out of reach.
+    fn selections(&self, counts: &HourlyCounts) -> Vec<RollupSelection> {
+        let Range { start, end } = counts.minutes();
+        let dimensions = self.expose.schema.dimensions().iter();
+        let detail = RollupSelection {
+            families: FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]),
+            dimensions: Some(dimensions.map(|dimension| dimension.attribute.clone()).collect()),
+            clock: SpanClock::End,
+            ..RollupSelection::ALL
+        };
+        let is_combined = self.counters.lock().accepts_combined(counts);
+        let step = if is_combined { RollupSelection::WHOLE_RANGE } else { 1 };
+        let (second, newest) = ((start + 1).min(end - 1), end - 1);
+        let parts = [(start..second, 1), (second..newest, step), (newest..end, 1)];
+        let parts = parts.into_iter().filter(|(minutes, _)| !minutes.is_empty());
+        parts.map(|(minutes, step)| RollupSelection { minutes, step, ..detail.clone() }).collect()
     }
 
     /// The series of SLOs at the end of a minute.

@@ -5,12 +5,12 @@ use std::collections::BTreeMap;
 
 use clew_coordinator::queries::budgeted::reserve;
 use clew_coordinator::queries::exemplars::{
-    CODES, KINDS, OPERATION, exemplar_label, to_prometheus_labels,
+    CODES, KINDS, OPERATION, exemplar_label, to_prometheus_labels, unscoped_attribute,
 };
 use clew_coordinator::request::metrics::MetricsParams;
 use clew_coordinator::{MissingSources, SeriesProgress};
-use clew_promql::{CONNECTOR_PREFIX, EvalGrid, LabelMatcher, SeriesSelector};
-use clew_rollup::id_pattern;
+use clew_promql::{CONNECTOR_PREFIX, EvalGrid, LabelMatcher, MetricSchema, SeriesSelector};
+use clew_rollup::{ENVIRONMENT_ATTRIBUTES, id_pattern};
 use clew_traceql::series::{Exemplar, StepSeries};
 use serde_json::{Value, json};
 
@@ -39,7 +39,7 @@ pub(super) async fn query_exemplars(
     let (mut reservation, mut entries) = (clew_runtime::memory_budget::new_reservation(), 0);
     let (mut found, mut missing) = (Vec::new(), MissingSources::default());
     let mut queries: Vec<(String, BTreeMap<&str, String>)> =
-        plan.selectors().filter_map(to_traceql).collect();
+        plan.selectors().filter_map(|selector| to_traceql(selector, plan.schema())).collect();
     queries.sort();
     queries.dedup();
     for (query, labels) in queries {
@@ -70,7 +70,10 @@ fn nanos(millis: i64) -> u64 {
 
 /// The metrics query for the spans that a selector counts, and the labels that are known from the
 /// selector. `None` if the selector cannot match any series.
-fn to_traceql(selector: &SeriesSelector) -> Option<(String, BTreeMap<&str, String>)> {
+fn to_traceql<'a>(
+    selector: &'a SeriesSelector,
+    schema: &MetricSchema,
+) -> Option<(String, BTreeMap<&'a str, String>)> {
     let conditions: Vec<LabelMatcher<'_>> = selector.conditions()?.collect();
     let is_connector = selector.metric()?.starts_with(CONNECTOR_PREFIX);
     let service_label = if is_connector { "service_name" } else { "service" };
@@ -112,9 +115,14 @@ fn to_traceql(selector: &SeriesSelector) -> Option<(String, BTreeMap<&str, Strin
             (SPAN_METRICS_PREFIX, "status_code") => {
                 span_conditions.push(enum_condition("status", &CODES, condition)?)
             }
-            // All other labels are absent, or have no field of their own.
-            _ if condition.holds("") => continue,
-            _ => return None,
+            _ => match schema.dimensions().iter().find(|dimension| dimension.label == label) {
+                Some(dimension) => {
+                    span_conditions.push(dimension_condition(&dimension.attribute, condition))
+                }
+                // All other labels are absent, or have no field of their own.
+                None if condition.holds("") => continue,
+                None => return None,
+            },
         }
         if condition.operator() == "=" {
             labels.insert(label, condition.value().to_owned());
@@ -149,6 +157,16 @@ fn string_condition(field: &str, condition: LabelMatcher<'_>) -> String {
             format!("{field} {operator} \"{value}\"")
         }
     }
+}
+
+/// A condition on a dimension, under any of its names.
+fn dimension_condition(attribute: &str, condition: LabelMatcher<'_>) -> String {
+    let names = match ENVIRONMENT_ATTRIBUTES.contains(&attribute) {
+        true => &ENVIRONMENT_ATTRIBUTES[..],
+        false => &[attribute],
+    };
+    let on_name = |name: &&str| string_condition(&unscoped_attribute(name), condition);
+    format!("({})", names.iter().map(on_name).collect::<Vec<_>>().join(" || "))
 }
 
 /// A condition on a field with a few fixed values, or `None` if none of them meets it.
@@ -194,7 +212,8 @@ mod tests {
     use super::*;
 
     fn query(selector: &str) -> Option<String> {
-        to_traceql(&SeriesSelector::parse(selector).unwrap()).map(|(query, _)| query)
+        let schema = MetricSchema::new(&["region".into()], &[], &[]);
+        to_traceql(&SeriesSelector::parse(selector).unwrap(), &schema).map(|(query, _)| query)
     }
 
     #[test]
@@ -220,6 +239,8 @@ mod tests {
             assert_eq!(made, expected);
             clew_traceql::parse(&made).unwrap();
         }
+        let in_region = query("traces_spanmetrics_calls_total{region=\"eu\"}").unwrap();
+        assert!(in_region.starts_with("{ (.\"region\" = \"eu\") }"), "{in_region}");
         assert_eq!(query("test"), None);
         assert_eq!(query("traces_spanmetrics_calls_total{cluster=\"x\"}"), None);
         assert!(query("traces_spanmetrics_calls_total{cluster=\"\"}").is_some());

@@ -125,7 +125,14 @@ impl PrometheusRequest {
     /// Rejects queries that read more minutes than the settings allow.
     pub(super) fn check_range(&self, wanted: &[RollupSelection]) -> Result<(), ApiError> {
         let longest = self.limits.metrics_range_max;
-        let minutes = wanted.iter().map(|part| part.minutes.len() as u64).sum::<u64>();
+        // Several parts may read the same minutes in different detail.
+        let mut ranges: Vec<_> = wanted.iter().map(|part| part.minutes.clone()).collect();
+        ranges.sort_unstable_by_key(|range| range.start);
+        let (mut minutes, mut counted_until) = (0, 0);
+        for range in ranges {
+            minutes += u64::from(range.end.saturating_sub(range.start.max(counted_until)));
+            counted_until = counted_until.max(range.end);
+        }
         // A range that does not start at a full minute overlaps one more.
         if longest.0.is_zero() || minutes * 60 <= longest.0.as_secs() + 60 {
             return Ok(());

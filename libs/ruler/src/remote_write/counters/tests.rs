@@ -1,6 +1,5 @@
 //! Tests of the counters that remote write sends.
 
-use clew_promql::expose_series;
 use clew_rollup::{ConnectionType, ServiceIdentity};
 use proptest::prelude::*;
 
@@ -11,7 +10,13 @@ fn service(name: &str) -> ServiceIdentity {
 }
 
 fn operation(name: &str) -> RollupSeries {
-    RollupSeries::Operation { service: service(name), name: "x".into(), kind: 2, status: 0 }
+    RollupSeries::Operation {
+        service: service(name),
+        name: "x".into(),
+        kind: 2,
+        status: 0,
+        detail: Default::default(),
+    }
 }
 
 /// Advances the counters to `minute`, reading the spans in chunks of seven minutes.
@@ -28,7 +33,7 @@ fn advance(
             let stats = rollup.stats_mut(*minute, series);
             (0..*count).for_each(|_| stats.count(1, false, 0));
         }
-        counters.observe(&mut counts, &rollup);
+        counters.observe(&mut counts, &rollup, None);
     }
     counters.advance(counts, is_complete)
 }
@@ -46,7 +51,7 @@ fn show(
         format!(
             "{}{}={total}",
             if is_new { "+" } else { "" },
-            exposed_labels(expose_series, &series)[0].get("service")
+            exposed_labels(SeriesExposition::default(), &series)[0].get("service")
         )
     };
     let updates = advance(counters, minute, &spans, is_complete);
@@ -55,7 +60,7 @@ fn show(
 
 #[test]
 fn counters_begin_at_zero_and_only_rise() {
-    let counters = &mut CumulativeCounters::new(expose_series, usize::MAX);
+    let counters = &mut CumulativeCounters::new(SeriesExposition::default(), usize::MAX);
     assert_eq!(show(counters, 100, &[(100, "a", 3)], true), "+a=3");
     // Two more arrive late, and another service begins.
     let spans = [(100, "a", 5), (101, "a", 1), (101, "b", 1)];
@@ -69,8 +74,10 @@ fn counters_begin_at_zero_and_only_rise() {
 
 #[test]
 fn series_of_an_earlier_sender_continue_from_zero_and_end_an_hour_after_their_last_span() {
-    let (counters, spans) =
-        (&mut CumulativeCounters::new(expose_series, usize::MAX), [(100, "a", 3), (130, "b", 1)]);
+    let (counters, spans) = (
+        &mut CumulativeCounters::new(SeriesExposition::default(), usize::MAX),
+        [(100, "a", 3), (130, "b", 1)],
+    );
     assert_eq!(show(counters, 130, &spans, true), "+a=0 +b=1");
     for minute in 131..160 {
         assert_eq!(show(counters, minute, &spans, true), "a=0 b=1");
@@ -81,7 +88,7 @@ fn series_of_an_earlier_sender_continue_from_zero_and_end_an_hour_after_their_la
 
 #[test]
 fn spans_that_cannot_be_read_for_a_while_count_once() {
-    let counters = &mut CumulativeCounters::new(expose_series, usize::MAX);
+    let counters = &mut CumulativeCounters::new(SeriesExposition::default(), usize::MAX);
     let spans = [(90, "a", 50), (101, "a", 4), (101, "b", 1), (102, "a", 2), (102, "a", 1)];
     assert_eq!(show(counters, 100, &[], false), "");
     assert_eq!(show(counters, 101, &spans, true), "+a=4 +b=1");
@@ -104,8 +111,8 @@ proptest! {
             })),
         };
         let overflow = [SeriesFamily::Operations, SeriesFamily::Calls].map(RollupSeries::Other);
-        let spare: usize = overflow.iter().map(|own| series_memory(own, exposed_labels(expose_series, own).len())).sum();
-        let (mut counters, mut spans) = (CumulativeCounters::new(expose_series, bytes_max), Vec::new());
+        let spare: usize = overflow.iter().map(|own| series_memory(own, exposed_labels(SeriesExposition::default(), own).len())).sum();
+        let (mut counters, mut spans) = (CumulativeCounters::new(SeriesExposition::default(), bytes_max), Vec::new());
         let (mut sent, mut increase) = (HashMap::new(), 0.0);
         for minute in 0..100 {
             for (_, delay, number, count) in arrivals.iter().filter(|span| span.0 == minute) {
