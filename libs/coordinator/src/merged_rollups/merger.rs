@@ -218,7 +218,7 @@ impl QueryCoordinator {
         snapshot.head_split_ids.clear();
         let mut partitions = 1;
         loop {
-            let merge = self.merge_partitions(&snapshot, &plan, key, partitions);
+            let merge = Box::pin(self.merge_partitions(&snapshot, &plan, key, partitions));
             match self.reads.run_root(tenant.as_str(), merge).await {
                 Err(error)
                     if memory_budget::is_too_large(&error) && partitions < PARTITIONS_MAX =>

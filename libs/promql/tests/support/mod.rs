@@ -4,7 +4,7 @@ use clew_promql::{RollupRead, SeriesLoader};
 use clew_rollup::Rollup;
 
 /// The reads of a query, each with exactly the part of `stored` that it selects.
-pub fn reads(loader: &SeriesLoader, stored: &Rollup) -> Vec<(RollupRead, Rollup)> {
+pub(crate) fn reads(loader: &SeriesLoader, stored: &Rollup) -> Vec<(RollupRead, Rollup)> {
     let select = |read: RollupRead| {
         let (mut part, series) = (Rollup::default(), stored.series());
         for (minute, cells) in stored.indexed() {

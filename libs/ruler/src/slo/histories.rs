@@ -6,7 +6,7 @@ use clew_coordinator::{MissingSources, RecountBounds};
 use clew_model::TenantId;
 use clew_rollup::{RollupSelection, ServiceSet};
 use clew_runtime::ServiceError;
-use clew_slo::{MinuteRange, RollupBySeries, RollupIndicator, Slo, SloHistory};
+use clew_slo::{MinuteRange, RollupBySeries, RollupIndicator, Slo};
 
 use super::state::{CachedSloHistory, SloHistories};
 use crate::ruler::Ruler;

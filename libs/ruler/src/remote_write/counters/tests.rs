@@ -51,7 +51,7 @@ fn show(
         format!(
             "{}{}={total}",
             if is_new { "+" } else { "" },
-            exposed_labels(SeriesExposition::default(), &series)[0].get("service")
+            SeriesExposition::default().labels(&series)[0].get("service")
         )
     };
     let updates = advance(counters, minute, &spans, is_complete);
@@ -107,11 +107,11 @@ proptest! {
             0 => vec![operation(&number.to_string())],
             _ => Vec::from([CallSide::Client, CallSide::Server].map(|side| {
                 let (client, server) = (service("web"), service(&number.to_string()));
-                RollupSeries::Call { client, server, connection: ConnectionType::Direct, side }
+                RollupSeries::Call { client, server, connection: ConnectionType::Direct, side, detail: Default::default() }
             })),
         };
         let overflow = [SeriesFamily::Operations, SeriesFamily::Calls].map(RollupSeries::Other);
-        let spare: usize = overflow.iter().map(|own| series_memory(own, exposed_labels(SeriesExposition::default(), own).len())).sum();
+        let spare: usize = overflow.iter().map(|own| series_memory(own, SeriesExposition::default().labels(own).len())).sum();
         let (mut counters, mut spans) = (CumulativeCounters::new(SeriesExposition::default(), bytes_max), Vec::new());
         let (mut sent, mut increase) = (HashMap::new(), 0.0);
         for minute in 0..100 {
