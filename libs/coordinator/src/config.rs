@@ -57,7 +57,11 @@ pub struct QueryConfig {
     /// Longest time range of a metrics query, from `start` to `end`. 0: unlimited.
     pub metrics_range_max: HumanDuration,
     /// Maximum number of series in a metrics query, before `topk` or `bottomk` leave some out.
-    pub series_max: u32,
+    /// By default, 10,000 for TraceQL, and 250,000 for PromQL, where a service map has one per edge.
+    pub series_max: Option<u32>,
+    /// The tenant's own limit, which can only be lower.
+    #[serde(skip)]
+    pub tenant_series_max: Option<u32>,
     /// Maximum number of values in all series of a metrics query. Each takes up to 16 bytes of
     /// memory.
     pub samples_max: usize,
@@ -65,6 +69,20 @@ pub struct QueryConfig {
     /// `SampleRate`. Empty: none. Thresholds in `tracestate` always count. See
     /// [sampling](../guides/sampling.md).
     pub weight_attribute: String,
+}
+
+impl QueryConfig {
+    pub fn traceql_series_max(&self) -> u32 {
+        self.series_max_or(10_000)
+    }
+
+    pub fn promql_series_max(&self) -> u32 {
+        self.series_max_or(250_000)
+    }
+
+    fn series_max_or(&self, default: u32) -> u32 {
+        self.series_max.unwrap_or(default).min(self.tenant_series_max.unwrap_or(u32::MAX))
+    }
 }
 
 impl Default for QueryConfig {
@@ -82,7 +100,8 @@ impl Default for QueryConfig {
             inspected_spans_max: 50_000_000,
             fetched_bytes_max: ByteSize::mebi(256),
             metrics_range_max: HumanDuration::seconds(0),
-            series_max: 10_000,
+            series_max: None,
+            tenant_series_max: None,
             samples_max: 10_000_000,
             weight_attribute: String::new(),
         }

@@ -54,15 +54,16 @@ impl LabelDemand<'_> {
             }
         };
         let dimensions = schema.dimensions().iter().filter(|one| self.needs(&one.label));
-        Some(RollupSelection {
+        let mut selection = RollupSelection {
             families: FamilySet::from_slice(&[family]),
             histograms: FamilySet::NONE,
             services,
             servers,
             names,
-            dimensions: Some(dimensions.map(|one| one.attribute.clone()).collect()),
             ..RollupSelection::ALL
-        })
+        };
+        dimensions.for_each(|dimension| selection.add_label(&dimension.attribute));
+        Some(selection)
     }
 }
 

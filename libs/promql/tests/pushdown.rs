@@ -43,7 +43,11 @@ fn fleet() -> Rollup {
     for minute in 0..10 {
         for number in 0..300 {
             let environment = Static::string(["prod", "test"][number % 2]);
-            let values = [(AttributeScope::Resource, "deployment.environment.name", environment)];
+            let values = [
+                ("deployment.environment.name", Static::Nil),
+                ("deployment.environment", environment),
+            ];
+            let values = values.map(|(name, value)| (AttributeScope::Resource, name, value));
             let detail = SeriesDetail {
                 dimensions: Dimensions::new(values, 1.0),
                 ..SeriesDetail::default()

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use clew_model::wire::put_varint;
 
 use crate::codec::input::{RollupDecodeError, RollupInput, put_texts, read_texts, reader};
+use crate::dimensions::ENVIRONMENT_ATTRIBUTES;
 use crate::families::FamilySet;
 use crate::minute::Minute;
 
@@ -177,6 +178,14 @@ impl RollupSelection {
             && !names.iter().any(|known| **known == *name)
         {
             names.push(name.into());
+        }
+    }
+
+    /// Adds what the [label](crate::Dimensions::label_value) for an attribute depends on.
+    pub fn add_label(&mut self, attribute: &str) {
+        match ENVIRONMENT_ATTRIBUTES.contains(&attribute) {
+            true => ENVIRONMENT_ATTRIBUTES.into_iter().for_each(|name| self.add_dimension(name)),
+            false => self.add_dimension(attribute),
         }
     }
 

@@ -299,7 +299,12 @@ impl QuerierConfig {
                 query.expression_bytes_max.to_string(),
                 "1 to 128KiB",
             ),
-            ("query.series_max", query.series_max > 0, query.series_max.to_string(), at_least_one),
+            (
+                "query.series_max",
+                query.series_max != Some(0),
+                query.traceql_series_max().to_string(),
+                at_least_one,
+            ),
             (
                 "query.samples_max",
                 query.samples_max > 0,

@@ -66,7 +66,7 @@ impl TenantQueryLimits {
         QueryConfig {
             search_range_max: strictest(general.search_range_max, |own| own.search_range_max),
             metrics_range_max: strictest(general.metrics_range_max, |own| own.metrics_range_max),
-            series_max: series.unwrap_or(u32::MAX).min(general.series_max),
+            tenant_series_max: series,
             ..general.clone()
         }
     }
@@ -108,7 +108,7 @@ impl TenantQueryLimits {
     /// cause. The engine does not know whose limit it has reached.
     pub(crate) fn to_api_error(&self, tenants: &[TenantId], error: ServiceError) -> ApiError {
         let own = own_series_max(&self.overrides(tenants));
-        let own = own.filter(|max| *max < u64::from(self.general.series_max));
+        let own = own.filter(|max| *max < u64::from(self.general.traceql_series_max()));
         match own.filter(|_| error.reason == TOO_MANY_SERIES) {
             Some(max) => too_many_series(&format!("more than {max}"), max),
             None => error.into(),
@@ -204,7 +204,7 @@ mod tests {
             let tenants: Vec<_> = names.iter().map(|name| TenantId::parse(name).unwrap()).collect();
             let query = limits.for_tenants(&tenants);
             let at_once = limits.queries_at_once(&tenants);
-            (query.search_range_max.0.as_secs(), query.series_max, at_once)
+            (query.search_range_max.0.as_secs(), query.traceql_series_max(), at_once)
         };
         let week = 168 * 3_600;
         assert_eq!(of(&["b"]), (week, 10_000, 32));

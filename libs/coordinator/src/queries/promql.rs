@@ -62,7 +62,7 @@ impl QueryCoordinator {
         check: impl Fn(&[RollupSelection]) -> Result<(), E>,
     ) -> Result<PromqlResult, E> {
         let limits = PromqlLimits {
-            series_max: usize::try_from(limits.series_max).unwrap_or(usize::MAX),
+            series_max: usize::try_from(limits.promql_series_max()).unwrap_or(usize::MAX),
             values_max: limits.samples_max,
         };
         // A query for the current time has to count all of the current minute, although some time

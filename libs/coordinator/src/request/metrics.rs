@@ -136,7 +136,7 @@ impl MetricsParams {
             window: step,
             exemplars: exemplars.min(EXEMPLARS_MAX),
             series: self.series,
-            series_max: limits.series_max,
+            series_max: limits.traceql_series_max(),
             as_stored,
         })
     }

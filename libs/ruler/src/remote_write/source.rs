@@ -145,12 +145,12 @@ impl MetricsSource {
     fn selections(&self, counts: &HourlyCounts) -> Vec<RollupSelection> {
         let Range { start, end } = counts.minutes();
         let dimensions = self.expose.schema.dimensions().iter();
-        let detail = RollupSelection {
+        let mut detail = RollupSelection {
             families: FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]),
-            dimensions: Some(dimensions.map(|dimension| dimension.attribute.clone()).collect()),
             clock: SpanClock::End,
             ..RollupSelection::ALL
         };
+        dimensions.for_each(|dimension| detail.add_label(&dimension.attribute));
         let is_combined = self.counters.lock().accepts_combined(counts);
         let step = if is_combined { RollupSelection::WHOLE_RANGE } else { 1 };
         let (second, newest) = ((start + 1).min(end - 1), end - 1);

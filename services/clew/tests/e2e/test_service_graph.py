@@ -148,12 +148,14 @@ def test_dimensions_and_buckets_outlive_the_spans(clew: Start) -> None:
 def test_traceql_metrics_from_rollups_count_the_traces_that_sampling_dropped(
         clew: Start, rule: str, block_spans: int) -> None:
     # With one span per block, the last block of the merge has none.
-    count = 200 if block_spans > 1 else 16
-    server = clew(*FAST, "compactor.fan_in=100", "ingester.trace_horizon=2s",
+    count = 201 if block_spans > 1 else 15
+    server = clew(*FAST, "ingester.trace_horizon=2s",
                   "compactor.sampling.traces_per_hour_min=0", f"compactor.block_spans_max={block_spans}")
     sender = Sender(server)
-    sender.send("shop", [sender.span(SERVER) for _ in range(count)])
-    server.flush()
+    # Only merged blocks are sampled.
+    for _ in range(3):
+        sender.send("shop", [sender.span(SERVER) for _ in range(count // 3)])
+        server.flush()
     rules = json.dumps({"rules": [f"keep {rule} after 4s"]}).encode()
     assert http("PUT", f"{server.url}/api/sampling", body=rules).status == 200
     wait_for(lambda: len(server.found_ids("{}", limit=count)) < count, "traces are dropped")

@@ -105,7 +105,8 @@ def test_estimates_do_not_replace_recorded_counts(clew):
     ledger = Ledger(server)
     for minutes_ago in range(2, 12):
         send(ledger, 40, minutes_ago=minutes_ago)
-    server.flush()
+        if minutes_ago in (4, 8, 11):
+            server.flush()
     define(server, "gold", filter=BY_ATTRIBUTE)
     wait_until(lambda: stored_records(server), "a stored record")
     rules = json.dumps({"rules": ["keep 10% after 4s"]}).encode()

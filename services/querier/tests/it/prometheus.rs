@@ -128,7 +128,7 @@ async fn exemplars_name_traces() {
 
 #[tokio::test]
 async fn errors_have_the_format_of_prometheus() {
-    let query = QueryConfig { series_max: 1, ..QueryConfig::default() };
+    let query = QueryConfig { series_max: Some(1), ..QueryConfig::default() };
     let cluster = TestCluster::with(1, QuerierConfig { query, ..QuerierConfig::default() });
     cluster.append(0, &requests());
     for (path, pairs, status, kind, part) in [
