@@ -103,10 +103,9 @@ impl QueryEngine {
         let mut meter = QueryMeter::new(&self.limits, sources);
         let (mut rolled_up, mut failed) = (PartialRollup::default(), BTreeMap::new());
         let (mut reservation, sum) = (memory_budget::new_reservation(), RollupSum::default());
-        let range = plan.range();
         let is_asked = |at: &usize| {
             let info = sources[*at].info();
-            range.overlaps(info.min_time, info.max_time)
+            plan.overlaps(info.min_time, info.max_time, info.spans)
         };
         let asked: Vec<usize> = (0..sources.len()).filter(is_asked).collect();
         let shared = &sum;

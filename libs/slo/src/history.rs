@@ -13,7 +13,7 @@ use crate::counts::{RequestCounts, StepCounts};
 use crate::definition::{MINUTES_MAX, Slo};
 use crate::indicator::RollupIndicator;
 
-const HOUR: u32 = 60;
+pub(crate) const HOUR: u32 = 60;
 pub(crate) const DAY: u32 = 24 * HOUR;
 
 /// For each level, finest first: the length of its steps, and how far back it reaches at least.

@@ -13,7 +13,7 @@ use clew_rollup::Minute;
 use crate::counts::{RequestCounts, StepCounts};
 use crate::definition::MINUTES_MAX;
 use crate::history::{
-    DAY, LATE_ARRIVAL_MINUTES, LEVELS, MinuteRange, READ_AGAIN_AFTER, SloHistory, levels,
+    DAY, HOUR, LATE_ARRIVAL_MINUTES, LEVELS, MinuteRange, READ_AGAIN_AFTER, SloHistory, levels,
 };
 
 /// The clock of the node that wrote a record may be this many minutes ahead.
@@ -171,8 +171,12 @@ impl RecordedHistory {
         stored: &BTreeMap<Minute, StoredSpanCounts>,
     ) {
         let Some(level) = part.level() else { return };
-        let steps = &mut self.history.steps[level];
         for (minute, rollup) in rollups.steps_in(part) {
+            // These requests were counted in their own minutes, while their spans were there.
+            if self.expired_minutes(minute, part.step, rollups).next().is_some() {
+                continue;
+            }
+            let steps = &mut self.history.steps[level];
             let counts = match stored.get(&minute).filter(|_| rollup.unknown > 0) {
                 Some(stored) if stored.service_spans >= rollup.spans => stored.requests,
                 Some(stored) => {
@@ -195,17 +199,23 @@ impl RecordedHistory {
         let mut history = rollups.clone();
         for (steps, (step, _)) in history.steps.iter_mut().zip(LEVELS) {
             for (minute, counts) in steps.iter_mut().filter(|(_, counts)| counts.unknown > 0) {
-                *counts = self.complete_step(*minute, step, *counts);
+                *counts = self.complete_step(*minute, step, *counts, rollups);
             }
         }
         history
     }
 
     /// The counts of a step of which rollups know only a part.
-    pub fn complete_step(&self, minute: Minute, step: u32, known: StepCounts) -> StepCounts {
+    pub fn complete_step(&self, minute: Minute, step: u32, known: StepCounts, rollups: &SloHistory) -> StepCounts {
         let part = MinuteRange { start: minute, end: minute.saturating_add(step), step };
         let Some(level) = part.level() else { return known };
-        let Some(recorded) = self.history.steps[level].get(&minute) else {
+        let own = self.history.steps[level].get(&minute);
+        let recorded = own.into_iter().chain(self.expired_minutes(minute, step, rollups)).copied();
+        let sum = |mut sum: StepCounts, more| {
+            sum.add(more);
+            sum
+        };
+        let Some(recorded) = recorded.reduce(sum) else {
             // While recording, a step without requests may get no entry.
             let (minutes, until) = (levels(MINUTES_MAX, self.history.until), self.history.until);
             let is_empty = (self.began.saturating_add(1)..until).contains(&minute)
@@ -218,6 +228,19 @@ impl RecordedHistory {
             unknown: if recorded.unknown > 0 { known.unknown } else { 0 },
             spans: known.spans,
         }
+    }
+
+    /// Rollups move expired spans to the first minute of their hour. If a step is such a minute, this
+    /// returns the record's counts of the later minutes that rollups no longer have.
+    fn expired_minutes<'a>(
+        &'a self,
+        minute: Minute,
+        step: u32,
+        rollups: &'a SloHistory,
+    ) -> impl Iterator<Item = &'a StepCounts> {
+        let length = if step == 1 && minute.is_multiple_of(HOUR) { HOUR } else { 1 };
+        let later = self.history.steps[0].range(minute + 1..minute + length);
+        later.filter(|(minute, _)| !rollups.steps[0].contains_key(minute)).map(|(_, counts)| counts)
     }
 
     /// Notes that a range was counted.

@@ -105,7 +105,8 @@ impl ExpectedSlo {
         if slo["source"] != "rollups" {
             differences.push(format!("the source is {}, expected rollups", slo["source"]));
         }
-        if !slo["note"].is_null() {
+        // The fleet is in the past, so its requests have stopped.
+        if slo["incomplete"] == true || !slo["note"].is_null() && slo["absent"] != true {
             differences.push(format!("unexpected note: {}", slo["note"]));
         }
         differences

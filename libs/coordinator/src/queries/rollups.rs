@@ -5,11 +5,11 @@
 mod split_traces;
 
 use async_trait::async_trait;
-use clew_model::{TenantId, UnixNanos};
+use clew_model::TenantId;
 use clew_promql::halve_selection;
 use clew_proto::query::v1::Inspected;
 use clew_query::{PartialRollup, RollupPlan, RollupSum, SplitSet};
-use clew_rollup::{Rollup, RollupSelection, to_minute};
+use clew_rollup::{Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
@@ -18,7 +18,6 @@ use crate::coordinator::QueryCoordinator;
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::RollupLeafQuery;
 use crate::fanout::run::{ReadStep, SnapshotRead};
-use crate::merged_rollups::period::{HOUR, RollupPeriod, time_range};
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::RequestRange;
 use crate::snapshot::block_ref::BlockRef;
@@ -145,11 +144,7 @@ impl QueryCoordinator {
         let plan = &plan.with_split(split.ids().iter().copied());
         // Every span counts at its own start or end, so blocks outside of the range have none.
         let mut blocks = snapshot.remaining_blocks(range, 0, false, missing);
-        // Expired spans count in the first minute of their hour.
-        let overlaps = |kept: &&BlockRef| {
-            let hour = RollupPeriod::containing(to_minute(kept.block.min_time.0), HOUR);
-            range.overlaps(UnixNanos(time_range(&hour.minutes()).start.0 + 1), kept.block.max_time)
-        };
+        let overlaps = |kept: &&BlockRef| plan.overlaps(kept.block.min_time, kept.block.max_time, 0);
         blocks.extend(snapshot.rollups.iter().filter(overlaps).cloned());
         let query = RollupLeafQuery(plan);
         let (of_blocks, heads) = futures::join!(

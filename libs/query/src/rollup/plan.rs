@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::RollupRequest;
-use clew_rollup::{FamilySet, MINUTE_NANOS, RollupBuilder, RollupOptions, RollupSelection};
+use clew_rollup::{to_minute, FamilySet, MINUTE_NANOS, RollupBuilder, RollupOptions, RollupSelection};
 
 use crate::error::QueryError;
 use crate::select::candidates::TimeRange;
@@ -122,5 +122,13 @@ impl RollupPlan {
             start: UnixNanos(begin(self.selection.minutes.start).saturating_add(1)),
             end: UnixNanos(begin(self.selection.minutes.end)),
         }
+    }
+
+    /// Whether a source with these times and this many spans may have stats in the range. Spans that
+    /// have expired count in the first minute of their hour.
+    pub fn overlaps(&self, min_time: UnixNanos, max_time: UnixNanos, spans: u64) -> bool {
+        let hour = u64::from(to_minute(min_time.0) / 60 * 60);
+        let first = if spans == 0 { UnixNanos(hour * MINUTE_NANOS + 1).min(min_time) } else { min_time };
+        self.range().overlaps(first, max_time)
     }
 }

@@ -110,8 +110,8 @@ fn add_record(
         let (added, unknown) = match rollups {
             None => (known, known.unknown),
             Some(_) if known.unknown == 0 => continue,
-            Some(_) => {
-                let all = record.complete_step(minute, step, known);
+            Some(rollups) => {
+                let all = record.complete_step(minute, step, known, rollups);
                 let (good, total) = (all.good - known.good, all.total - known.total);
                 (StepCounts { good, total, ..all }, all.unknown)
             }
