@@ -51,6 +51,12 @@ impl From<ApplyError> for ServiceError {
     }
 }
 
+/// Whether a call to the metastore may succeed if it is repeated: it did not get through, took too
+/// long, or found no leader.
+pub fn is_transient(error: &ServiceError) -> bool {
+    error.kind.is_retryable() || matches!(error.kind, ErrorKind::Fenced | ErrorKind::Cancelled)
+}
+
 /// Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct MetastoreClient {

@@ -7,7 +7,7 @@ use clew_model::ErrorKind;
 use clew_net::rpc::Channel;
 use clew_runtime::{Clock, ServiceError};
 
-use crate::metastore::{fetch_topology, set_state};
+use crate::metastore::{fetch_topology, set_state, with_retries};
 
 /// Number of replicas of a shard.
 pub(crate) const REPLICAS: usize = 3;
@@ -20,20 +20,20 @@ pub(crate) async fn drain(
     node: &str,
     waits: bool,
 ) -> Result<String, ServiceError> {
-    let topology = fetch_topology(channel).await?;
+    let clock = Clock::system();
+    let topology = with_retries(&clock, async || fetch_topology(channel).await).await?;
     let ingesters = ingesters_without(node, &topology);
     if ingesters == Some(0) {
         let message =
             format!("no other node can take the replicas of {node}: start another ingester first");
         return Err(ServiceError::new(ErrorKind::Conflict, "nowhere_to_go", message));
     }
-    set_state(channel, node, NodeState::Draining).await?;
+    with_retries(&clock, async || set_state(channel, node, NodeState::Draining).await).await?;
     if !waits {
         return Ok(String::new());
     }
-    let clock = Clock::system();
     loop {
-        let topology = fetch_topology(channel).await?;
+        let topology = with_retries(&clock, async || fetch_topology(channel).await).await?;
         let left = topology
             .shards
             .values()

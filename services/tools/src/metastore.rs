@@ -5,18 +5,22 @@ use std::time::Duration;
 
 use clap::Args;
 use clew_catalog::{CatalogRequest, NodeId, NodeState, SetNodeState, SharedTopology, Topology};
-use clew_metastore_client::MetastoreClient;
+use clew_metastore_client::{MetastoreClient, is_transient};
 use clew_model::ErrorKind;
 use clew_net::rpc::{Channel, Dialer, MESSAGE_BYTES_MAX};
 use clew_net::tls::{MutualTlsConfig, TlsMetrics};
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::{StatusRequest, StatusResponse, WatchRequest};
-use clew_runtime::{Clock, MetricsRegistry, ServiceError};
+use clew_runtime::{Backoff, Clock, MetricsRegistry, ServiceError};
 
 /// The port that nodes use among themselves, unless `rpc_addr` says otherwise.
 const INTERNAL_PORT: u16 = 9095;
 /// How long to wait for the metastore. Sending the whole catalog may take a while.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// How long [`with_retries`] waits for a metastore that is unavailable.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(5));
 
 /// How to reach the metastore.
 #[derive(Debug, Args)]
@@ -98,9 +102,30 @@ pub(crate) async fn fetch_topology(channel: &Channel) -> Result<SharedTopology, 
         ClusterServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
     let mut news = client.watch(WatchRequest::default()).await?.into_inner();
     let unreadable = |what: String| ServiceError::new(ErrorKind::Internal, "topology", what);
-    let first = news.message().await?.ok_or_else(|| unreadable("no answer".to_owned()))?;
+    let ended = || ServiceError::new(ErrorKind::Unavailable, "topology", "no answer");
+    let first = news.message().await?.ok_or_else(ended)?;
     let topology = Topology::decode(&first.topology);
     Ok(Arc::new(topology.map_err(|error| unreadable(error.to_string()))?))
+}
+
+/// Repeats a call while the metastore is unavailable, for commands that run unattended.
+#[allow(clippy::print_stderr, reason = "commands have no logger")]
+pub(crate) async fn with_retries<T>(
+    clock: &Clock,
+    call: impl AsyncFn() -> Result<T, ServiceError>,
+) -> Result<T, ServiceError> {
+    let deadline = clock.monotonic().saturating_add(RETRY_TIMEOUT);
+    let mut failures = 0;
+    loop {
+        match call().await {
+            Err(error) if is_transient(&error) && clock.monotonic() < deadline => {
+                eprintln!("clew: waiting for the metastore: {error}");
+            }
+            result => return result,
+        }
+        clock.sleep(BACKOFF.delay(failures)).await;
+        failures += 1;
+    }
 }
 
 /// Applies a command to the catalog.
@@ -132,6 +157,18 @@ pub(crate) fn node_id(name: &str) -> Result<NodeId, ServiceError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn retries_end_at_a_refusal_or_after_the_timeout() {
+        let time = clew_runtime::clock::ManualTime::default();
+        let clock = time.clock();
+        let fail = |kind| Err::<(), _>(ServiceError::new(kind, "test", ""));
+        assert!(with_retries(&clock, async || fail(ErrorKind::Conflict)).await.is_err());
+        let mut call = std::pin::pin!(with_retries(&clock, async || fail(ErrorKind::Unavailable)));
+        assert!(futures::poll!(&mut call).is_pending());
+        time.advance(RETRY_TIMEOUT);
+        assert!(call.await.is_err());
+    }
 
     #[test]
     fn an_address_may_be_a_url_or_a_host() {

@@ -8,10 +8,10 @@ use std::fmt::Write as _;
 
 use clew_catalog::{NodeState, Topology};
 use clew_net::rpc::Channel;
-use clew_runtime::ServiceError;
+use clew_runtime::{Clock, ServiceError};
 
 use crate::drain::drain;
-use crate::metastore::{fetch_topology, set_state};
+use crate::metastore::{fetch_topology, set_state, with_retries};
 
 /// The new number of pods of a StatefulSet.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,16 +34,17 @@ pub(crate) async fn run(
     channel: &Channel,
     targets: &[ScaleTarget],
 ) -> Result<String, ServiceError> {
-    let topology = fetch_topology(channel).await?;
+    let clock = Clock::system();
+    let topology = with_retries(&clock, async || fetch_topology(channel).await).await?;
     let mut output = String::new();
     let (leaving, staying) = partition_nodes(&topology, targets);
     for node in staying {
-        set_state(channel, &node, NodeState::Active).await?;
+        with_retries(&clock, async || set_state(channel, &node, NodeState::Active).await).await?;
         let _ = writeln!(output, "{node} can hold replicas again");
     }
     // Mark all of them first, so that no replica moves to another node that will go.
     for node in &leaving {
-        set_state(channel, node, NodeState::Draining).await?;
+        with_retries(&clock, async || set_state(channel, node, NodeState::Draining).await).await?;
     }
     for node in &leaving {
         output += &drain(channel, node, true).await?;

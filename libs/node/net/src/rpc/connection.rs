@@ -31,6 +31,10 @@ impl DialTarget {
         DialTarget { addr: addr.to_owned(), log_limiter, refusal: Mutex::default() }
     }
 
+    pub(super) fn addr(&self) -> &str {
+        &self.addr
+    }
+
     /// Why there is no connection, if certificates are the cause.
     pub(super) fn refusal(&self) -> Option<String> {
         self.refusal.lock().clone()
@@ -83,8 +87,8 @@ impl NodeConnection {
             return Ok(());
         }
         if matches!(self.wire, NodeStream::Plain(_)) && bytes.starts_with(&ALERT) {
-            let why =
-                "it uses TLS, but this process has no certificate (set rpc.tls, or --tls-cert)";
+            let why = "it uses TLS, but this process has no certificate (set rpc.tls, or --tls-cert; \
+                       in the Helm chart, rpc.tls.existingSecret)";
             return Err(Error::new(ErrorKind::InvalidData, self.target.record_refusal(why)));
         }
         self.is_accepted = true;
