@@ -66,6 +66,15 @@ pub struct NodeInfo {
     pub replica: Option<ReplicaId>,
 }
 
+impl NodeInfo {
+    /// Whether it keeps no data, so that nothing is missing once it has stopped.
+    pub fn is_stateless(&self) -> bool {
+        self.replica.is_none()
+            && !self.roles.contains(RoleSet::INGESTER)
+            && !self.roles.contains(RoleSet::METASTORE)
+    }
+}
+
 /// A replica ID and where its disk is.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReplicaInfo {

@@ -72,7 +72,8 @@ impl AccessControl {
                     addr,
                     "access control is off: anybody who reaches this machine can read, write and delete \
                      traces. Create credentials with `clew token new NAME --rights read,write --file \
-                     access.yaml`, and start with --set access.file=access.yaml"
+                     access.yaml`, and name that file in access.file or, in the Helm chart, put it into \
+                     the Secret access.existingSecret"
                 );
             }
             return Ok(AccessControl(None));
@@ -90,7 +91,7 @@ impl AccessControl {
             tracing::warn!(
                 path,
                 "clients show no certificates, so credentials with one do not count here: set \
-                 server.tls.client_ca_file"
+                 server.tls.client_ca_file or, in the Helm chart, server.tls.clientSecret"
             );
         }
         let issuer = issuer.map(|issuer| {

@@ -6,7 +6,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{CatalogCommand, CatalogState, NodeId, RoleSet, Topology, plan_placements};
+use clew_catalog::{
+    CatalogCommand, CatalogState, ForgetNode, NodeId, RoleSet, Topology, plan_placements,
+};
 use clew_runtime::StopToken;
 
 use crate::MetastoreError;
@@ -20,6 +22,9 @@ const FIRST_WAIT: Duration = Duration::from_secs(15);
 
 /// Ingesters that a new cluster waits for.
 const FIRST_NODES: usize = 3;
+
+/// How many nodes are forgotten in one round, so that moves of shards do not wait long.
+const FORGOTTEN_PER_ROUND_MAX: usize = 16;
 
 /// A topology, by its revision, and the nodes that were alive.
 type SettledTopology = (u64, BTreeSet<NodeId>);
@@ -95,7 +100,8 @@ impl Metastore {
         }
         // A deposed leader must not act on stale state.
         inner.group.read_index().await?;
-        let commands = plan_placements(&topology, &alive);
+        let mut commands = plan_placements(&topology, &alive);
+        commands.extend(forget_stopped_nodes(&topology, &alive));
         *settled = commands.is_empty().then_some(now);
         for command in commands {
             log_plan(&topology, &alive, &command);
@@ -116,6 +122,20 @@ impl Metastore {
     }
 }
 
+/// Commands that remove the dead nodes without data. On Kubernetes, each replaced pod leaves one
+/// behind. A node that returns registers again.
+fn forget_stopped_nodes(
+    topology: &Topology,
+    alive: &BTreeSet<NodeId>,
+) -> impl Iterator<Item = CatalogCommand> {
+    let stopped =
+        topology.nodes.iter().filter(|info| info.is_stateless() && !alive.contains(&info.node));
+    stopped
+        .map(|info| CatalogCommand::ForgetNode(ForgetNode { node: info.node.clone() }))
+        .filter(|command| command.feature_level() <= topology.feature_level)
+        .take(FORGOTTEN_PER_ROUND_MAX)
+}
+
 fn log_plan(topology: &Topology, alive: &BTreeSet<NodeId>, command: &CatalogCommand) {
     let names = |replicas: &[clew_catalog::ReplicaId]| {
         let name = |replica: &clew_catalog::ReplicaId| match topology.node_for_replica(*replica) {
@@ -134,6 +154,9 @@ fn log_plan(topology: &Topology, alive: &BTreeSet<NodeId>, command: &CatalogComm
         ),
         CatalogCommand::OpenShardLog(open) => {
             tracing::info!(shard = open.shard.0, on = names(&open.replicas), "opened a shard");
+        }
+        CatalogCommand::ForgetNode(forget) => {
+            tracing::info!(node = %forget.node, "removed a stopped node that has no data");
         }
         _ => {}
     }

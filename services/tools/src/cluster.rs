@@ -10,7 +10,7 @@ use clew_model::time::format_rfc3339;
 use clew_model::{ErrorKind, UnixNanos};
 use clew_net::rpc::Channel;
 use clew_net::tls::MutualTlsConfig;
-use clew_proto::metastore::v1::{ReplicaReport, StatusResponse};
+use clew_proto::metastore::v1::{NodeStatus, ReplicaReport, StatusResponse};
 use clew_runtime::{Rng, ServiceError};
 use serde_json::{Value, json};
 
@@ -19,6 +19,7 @@ use crate::clocks;
 use crate::drain::{REPLICAS, drain};
 pub use crate::metastore::fetch_status;
 use crate::metastore::{MetastoreConnection, apply, fetch_topology, node_id, set_state};
+use crate::table::format_table;
 
 /// Runs `clew cluster` and returns what to print.
 pub async fn run(cluster: ClusterArgs) -> Result<String, String> {
@@ -304,44 +305,66 @@ pub(crate) fn text(topology: &Topology, cluster_status: &StatusResponse) -> Stri
         );
     }
     let _ = writeln!(out, "clocks     {}\n", clocks::summary_line(cluster_status));
-    let _ = writeln!(out, "{:<20} {:<22} {:<10} {:<9} health", "node", "address", "zone", "state");
+    out + &node_table(topology, cluster_status) + "\n" + &shard_table(topology, cluster_status)
+}
+
+/// Leaves out stopped nodes without data, such as replaced pods: nothing waits for them.
+fn node_table(topology: &Topology, cluster_status: &StatusResponse) -> String {
+    let mut rows = Vec::new();
     for info in &topology.nodes {
         let status = cluster_status.nodes.iter().find(|status| status.node == info.node.as_str());
-        let health = match status {
-            Some(status) if status.leaving => "leaving".to_owned(),
-            Some(status) if status.alive => "alive".to_owned(),
-            Some(status) => match status.silent_millis {
-                Some(silent) => format!("unreachable for {} s", silent / 1000),
-                None => "never seen".to_owned(),
-            },
-            None => "never seen".to_owned(),
-        };
+        if info.is_stateless() && !status.is_some_and(|status| status.alive) {
+            continue;
+        }
         let clock = status.and_then(clocks::describe_offset);
         let clock = clock.map_or(String::new(), |wrong| format!(", its clock is {wrong}"));
-        let (zone, state) = (&info.zone, state_name(info.state));
-        let (node, addr) = (info.node.as_str(), &info.addr);
-        let _ = writeln!(out, "{node:<20} {addr:<22} {zone:<10} {state:<9} {health}{clock}");
+        rows.push([
+            info.node.to_string(),
+            info.addr.clone(),
+            if info.zone.is_empty() { "-".to_owned() } else { info.zone.clone() },
+            state_name(info.state).to_owned(),
+            node_health(status) + &clock,
+        ]);
     }
-    let _ = writeln!(
-        out,
-        "\n{:<6} {:<10} {:<10} {:<7} replicas",
-        "shard", "health", "watermark", "lag"
-    );
-    for placement in topology.shards.values() {
+    let table = format_table(["node", "address", "zone", "state", "health"], &rows);
+    match topology.nodes.len() - rows.len() {
+        0 => table,
+        stopped => format!("{table}stopped nodes without data: {stopped} (not listed)\n"),
+    }
+}
+
+fn node_health(status: Option<&NodeStatus>) -> String {
+    match status {
+        Some(NodeStatus { alive: true, leaving: true, .. }) => "leaving".to_owned(),
+        Some(NodeStatus { alive: true, .. }) => "alive".to_owned(),
+        Some(NodeStatus { silent_millis: Some(silent), .. }) => {
+            format!("unreachable for {} s", silent / 1000)
+        }
+        // A new leader does not know when it was last seen.
+        _ => "unreachable".to_owned(),
+    }
+}
+
+fn shard_table(topology: &Topology, cluster_status: &StatusResponse) -> String {
+    let row = |placement: &ShardPlacement| {
         let rows = replica_rows(topology, cluster_status, placement);
         let health = match (is_healthy(placement, &rows), placement.is_settled()) {
             (true, _) => "ok",
             (false, false) => "moving",
             (false, true) => "degraded",
         };
-        let lag = lag(&rows).map_or_else(|| "-".to_owned(), |lag| lag.to_string());
         let replicas: Vec<String> =
             rows.iter().map(|row| format!("{}:{}", row.node, row.role)).collect();
-        let (shard, watermark) = (placement.shard.0, watermark(cluster_status, placement));
-        let replicas = replicas.join(" ");
-        let _ = writeln!(out, "{shard:<6} {health:<10} {watermark:<10} {lag:<7} {replicas}");
-    }
-    out
+        [
+            placement.shard.0.to_string(),
+            health.to_owned(),
+            watermark(cluster_status, placement).to_string(),
+            lag(&rows).map_or_else(|| "-".to_owned(), |lag| lag.to_string()),
+            replicas.join(" "),
+        ]
+    };
+    let rows: Vec<_> = topology.shards.values().map(row).collect();
+    format_table(["shard", "health", "watermark", "lag", "replicas"], &rows)
 }
 
 fn paused_since(cluster_status: &StatusResponse) -> Option<String> {
@@ -351,7 +374,7 @@ fn paused_since(cluster_status: &StatusResponse) -> Option<String> {
 /// The feature level, and the nodes that keep it from rising.
 fn feature_line(cluster_status: &StatusResponse) -> String {
     let StatusResponse { feature_level, feature_level_next, held_by, .. } = cluster_status;
-    if held_by.is_empty() {
+    if held_by.is_empty() || feature_level_next <= feature_level {
         return format!("level {feature_level}");
     }
     let nodes = held_by.join(" ");

@@ -20,5 +20,6 @@ pub mod migrate;
 mod parquet;
 pub mod probe;
 mod scale;
+mod table;
 pub mod tenant;
 pub mod token;

@@ -69,14 +69,14 @@ impl HeartbeatSender {
                         );
                     }
                     error if error.kind == ErrorKind::NotFound => {
-                        // The catalog was restored from a backup that is older than this node.
+                        // The catalog was restored from a backup that is older than this node, or
+                        // the node has no data and was unreachable for so long that it was removed.
                         let registered =
                             stop.run_until_stopped(catalog.apply(self.node.clone())).await;
                         tracing::warn!(
                             target: LOG_TARGET,
                             ok = matches!(registered, Some(Ok(()))),
-                            "this node is missing from the catalog, probably after a restore: \
-                             registering it again"
+                            "this node is missing from the catalog: registering it again"
                         );
                     }
                     error => {

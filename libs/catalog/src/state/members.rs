@@ -9,7 +9,7 @@ use crate::changes::ChangeLog;
 use crate::command::{CreateCluster, IssueReplicaId, RegisterNode, SetNodeState};
 use crate::generation::Generation;
 use crate::ids::ReplicaId;
-use crate::member::{NodeInfo, NodeState, ReplicaInfo, RoleSet};
+use crate::member::{NodeInfo, NodeState, ReplicaInfo};
 use crate::outcome::{ClusterOutcome, CommandError, CommandOutcome};
 
 /// Maximum number of nodes the catalog remembers.
@@ -91,13 +91,7 @@ impl CatalogState {
 
     /// Forgets the least recently registered stateless node, if their limit is reached.
     fn evict_stateless_node(&mut self) {
-        let is_stateless = |info: &&NodeInfo| {
-            let roles = info.roles;
-            info.replica.is_none()
-                && !roles.contains(RoleSet::INGESTER)
-                && !roles.contains(RoleSet::METASTORE)
-        };
-        let stateless = || self.nodes.values().filter(is_stateless);
+        let stateless = || self.nodes.values().filter(|info| info.is_stateless());
         if stateless().count() < STATELESS_NODES_MAX {
             return;
         }
