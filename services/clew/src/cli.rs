@@ -2,9 +2,9 @@
 
 use clap::{Args, Parser, Subcommand};
 use clew_tools::cli::{
-    AnalyseArgs, BlockArgs, CatalogArgs, ClusterArgs, ConfigArgs, DeleteArgs, DiagnoseArgs,
-    ExplainArgs, FsckArgs, HealthArgs, MigrateConfigArgs, ProbeArgs, SamplingArgs, TenantArgs,
-    TokenArgs,
+    AnalyseArgs, BlockArgs, CatalogArgs, CheckRollbackArgs, ClusterArgs, ConfigArgs, DeleteArgs,
+    DiagnoseArgs, ExplainArgs, FsckArgs, HealthArgs, MigrateConfigArgs, ProbeArgs, SamplingArgs,
+    TenantArgs, TokenArgs,
 };
 
 /// A horizontally scaled trace store and query cluster: OTLP in, the Tempo API out.
@@ -48,6 +48,8 @@ pub(crate) enum ClewCommand {
     Probe(ProbeArgs),
     /// Check whether a process is ready; exits with 0 if it is
     Health(HealthArgs),
+    /// Check that a Helm rollback keeps a release with its data; a hook of the chart runs this
+    CheckRollback(CheckRollbackArgs),
     /// Convert the configuration of Grafana Tempo 2 or 3, with a report on every key on standard
     /// error
     MigrateConfig(MigrateConfigArgs),

@@ -17,7 +17,8 @@ use clap::{CommandFactory as _, Parser};
 use clew_config::LoadedConfig;
 use clew_tools::cli::{MigrateConfigArgs, ProbeArgs};
 use clew_tools::{
-    blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, probe, tenant, token,
+    blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, probe, rollback, tenant,
+    token,
 };
 use clew_wiring::Config;
 
@@ -73,6 +74,7 @@ fn main() -> ExitCode {
         ClewCommand::Fsck(command) => run_streaming(async |out| fsck::run(command, out).await),
         ClewCommand::Probe(options) => probe(options),
         ClewCommand::Health(options) => run_and_print(async |_| probe::health(options).await),
+        ClewCommand::CheckRollback(options) => run_and_print(async |_| rollback::check(&options)),
         ClewCommand::MigrateConfig(options) => migrate(options),
         ClewCommand::Completion(options) => completion(options.shell),
         ClewCommand::Version => print(&format!("clew {}\n", env!("CARGO_PKG_VERSION"))),

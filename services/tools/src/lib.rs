@@ -19,6 +19,7 @@ mod metastore;
 pub mod migrate;
 mod parquet;
 pub mod probe;
+pub mod rollback;
 mod scale;
 mod table;
 pub mod tenant;

@@ -72,6 +72,18 @@ pub(crate) enum ClusterCommand {
     },
 }
 
+/// Which revisions of a Helm release to compare.
+#[derive(Debug, Args)]
+pub struct CheckRollbackArgs {
+    /// YAML file with the keys and values of the running revision. If it does not exist, the check
+    /// passes
+    #[arg(long, value_name = "FILE")]
+    pub(crate) current: PathBuf,
+    /// A key and its value in the revision to go back to; may be repeated
+    #[arg(long = "target", value_name = "KEY=VALUE", value_parser = crate::rollback::target)]
+    pub(crate) targets: Vec<(String, String)>,
+}
+
 /// What to do with the catalog.
 #[derive(Debug, Args)]
 pub struct CatalogArgs {
