@@ -24,6 +24,9 @@ impl BucketMarker {
     /// The prefix of temporary objects with which nodes probe the capabilities of the store.
     pub const PROBE_PREFIX: &'static str = "cluster/trial";
 
+    /// The prefix of the objects with which an operator accepts a bucket as it is.
+    pub const ADOPTION_PREFIX: &'static str = "cluster/adopted";
+
     /// Number of leading bytes that are enough to decode the marker.
     pub const HEAD_BYTES: u64 = 47;
 
@@ -38,10 +41,22 @@ impl BucketMarker {
         ClusterId::parse(id).map(|cluster| BucketMarker { cluster })
     }
 
-    /// Whether `name` is the marker or a probe object.
-    pub fn is_marker_or_probe(name: &str) -> bool {
+    /// The name of the object that says that the bucket may lack objects up to `revision`.
+    pub fn adoption_key(revision: u64) -> String {
+        format!("{}/{revision}", BucketMarker::ADOPTION_PREFIX)
+    }
+
+    /// The revision in a name from [`BucketMarker::adoption_key`].
+    pub fn adopted_revision(name: &str) -> Option<u64> {
+        name.strip_prefix(BucketMarker::ADOPTION_PREFIX)?.strip_prefix('/')?.parse().ok()
+    }
+
+    /// Whether `name` is the marker, a probe object, or the record of an adoption.
+    pub fn is_reserved(name: &str) -> bool {
         let trial = name.strip_prefix(BucketMarker::PROBE_PREFIX);
-        name == BucketMarker::KEY || trial.is_some_and(|rest| rest.starts_with('/'))
+        name == BucketMarker::KEY
+            || trial.is_some_and(|rest| rest.starts_with('/'))
+            || BucketMarker::adopted_revision(name).is_some()
     }
 }
 
@@ -78,10 +93,14 @@ mod tests {
 
     #[test]
     fn names_of_the_buckets_own_objects_are_known() {
-        assert!(BucketMarker::is_marker_or_probe("cluster/owner"));
-        assert!(BucketMarker::is_marker_or_probe("cluster/trial/00ff"));
-        for other in ["cluster/owners", "cluster/trial", "cluster/trials/1", "flush/1"] {
-            assert!(!BucketMarker::is_marker_or_probe(other), "{other}");
+        assert!(BucketMarker::is_reserved("cluster/owner"));
+        assert!(BucketMarker::is_reserved("cluster/trial/00ff"));
+        assert!(BucketMarker::is_reserved(&BucketMarker::adoption_key(7)));
+        assert_eq!(BucketMarker::adopted_revision("cluster/adopted/7"), Some(7));
+        for other in
+            ["cluster/owners", "cluster/adopted/x", "cluster/trial", "cluster/trials/1", "flush/1"]
+        {
+            assert!(!BucketMarker::is_reserved(other), "{other}");
         }
     }
 }

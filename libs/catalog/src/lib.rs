@@ -106,7 +106,7 @@ pub use planner::{
 };
 pub use restore::{
     BucketListing, DiscoveredObject, LogRange, RebuildOptions, RestoreReport, RestoredCatalog,
-    ShardRestoreReport, restore,
+    ShardRestoreReport, is_restored_since, restore,
 };
 pub use sampling::TenantSampling;
 pub use shard::{ShardLeadership, ShardLog, ShardPlacement, ShardView};

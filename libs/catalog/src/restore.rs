@@ -45,6 +45,12 @@ const REVISION_JUMP: u64 = 1 << 32;
 /// How far incarnations and replica IDs jump.
 const ID_JUMP: u64 = 1 << 20;
 
+/// Whether `revision` belongs to a catalog that was restored after another one had reached `earlier`.
+pub fn is_restored_since(revision: u64, earlier: u64) -> bool {
+    // The jump starts at a backup, which the earlier catalog may have passed since.
+    revision.saturating_sub(earlier) > REVISION_JUMP / 2
+}
+
 /// Parameters for rebuilding a catalog without a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RebuildOptions {

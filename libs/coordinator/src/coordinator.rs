@@ -76,6 +76,14 @@ impl QueryCoordinator {
         (coordinator, reporter)
     }
 
+    /// Reads the catalog, on which queries fall back while the metastore is unavailable.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the metastore is unavailable, or the catalog is too large to be sent.
+    pub async fn preload_catalog(&self) -> Result<(), ServiceError> {
+        self.views.preload().await
+    }
+
     /// The limits of a request, unless its tenant has its own.
     pub fn query_limits(&self) -> &QueryConfig {
         &self.config.query

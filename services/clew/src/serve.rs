@@ -114,7 +114,12 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
     let router = access.guard(PortKind::Api, status.router());
     serve(listeners.http, router, config.server.limits(), &deps, &stages.api);
     let platform = open_platform(&config, &deps, &certificates, stages.clone())?;
-    let server = clew_wiring::build(config.clone(), deps.clone(), platform).await?;
+    let mut signalled = std::pin::pin!(wait_for_signal());
+    let server = tokio::select! {
+        // This may wait for DNS. Nothing has started yet that would have to be shut down.
+        server = clew_wiring::build(config.clone(), deps.clone(), platform) => server?,
+        ended = &mut signalled => return ended,
+    };
     if let Some(listener) = listeners.rpc {
         serve(listener, server.internal_router(), ListenerLimits::default(), &deps, &stages.api);
     }
@@ -136,7 +141,7 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
     };
     // Starting may take long or never finish, so this also has to work before the process is ready.
     let ended = tokio::select! {
-        ended = wait_for_signal() => ended,
+        ended = signalled => ended,
         error = server.failed() => Err(error.into()),
         failed = serving => failed,
     };

@@ -12,6 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_catalog::{BackupKey, CatalogBackup};
 use clew_proto::metastore::v1::BackupResponse;
+use clew_runtime::Backoff;
 use clew_storage::Bucket;
 use futures::TryStreamExt;
 
@@ -22,8 +23,9 @@ use crate::member::Metastore;
 /// How often the leader checks whether a backup is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The pause after a failure, unless backups are made more often.
-const RETRY_DELAY: Duration = Duration::from_secs(30);
+/// The pauses after failures, unless backups are made more often. The first is short, because only
+/// the backup of a restored catalog tells the owners of the old one that they are superseded.
+const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 
 /// The backups in the bucket, oldest first, with their sizes.
 pub(crate) async fn list(bucket: &Bucket) -> Result<Vec<(BackupKey, u64)>, MetastoreError> {
@@ -50,16 +52,21 @@ impl Metastore {
         }
         // Another member may have led meanwhile.
         *inner.backups.last.lock() = None;
+        let mut failures = 0u32;
         loop {
             let pause = match self.back_up_if_due().await {
-                Ok(()) => POLL_INTERVAL.min(inner.backups.interval),
+                Ok(()) => {
+                    failures = 0;
+                    POLL_INTERVAL
+                }
                 Err(error) => {
                     inner.backups.failures.inc();
                     tracing::warn!(%error, "cannot back up the catalog");
-                    RETRY_DELAY.min(inner.backups.interval)
+                    failures = failures.saturating_add(1);
+                    BACKOFF.delay(failures - 1)
                 }
             };
-            clock.sleep(pause).await;
+            clock.sleep(pause.min(inner.backups.interval)).await;
         }
     }
 

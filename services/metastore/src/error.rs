@@ -80,6 +80,16 @@ pub enum MetastoreError {
         /// The member with the later catalog.
         there: String,
     },
+    /// The disk of a member is used without the list of members.
+    #[error(
+        "this data directory belongs to a cluster whose metastore runs on {members}, but \
+         metastore.members is empty. A single process would not have the data of that cluster: \
+         start this node with the settings of the cluster"
+    )]
+    MembersMissing {
+        /// The voters in the log on this disk.
+        members: String,
+    },
     /// The operation would override an existing catalog.
     #[error("{0}")]
     HasCatalog(String),
@@ -100,6 +110,7 @@ impl MetastoreError {
             MetastoreError::OtherCluster(_)
             | MetastoreError::DuplicateNodeName { .. }
             | MetastoreError::Superseded { .. }
+            | MetastoreError::MembersMissing { .. }
             | MetastoreError::RetentionPaused
             | MetastoreError::HasCatalog(_) => ErrorKind::Conflict,
             MetastoreError::Bucket(error) => error.kind(),
@@ -135,6 +146,7 @@ impl MetastoreError {
             MetastoreError::Disk { .. } => "metastore_disk",
             MetastoreError::Task(_) => "metastore_task",
             MetastoreError::Superseded { .. } => "metastore_passed_over",
+            MetastoreError::MembersMissing { .. } => "members_missing",
             MetastoreError::HasCatalog(_) => "has_catalog",
             MetastoreError::NoBackup(_) => "no_backup",
         }

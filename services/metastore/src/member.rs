@@ -86,7 +86,8 @@ impl MetastoreConfig {
     /// Opens this member's replica. Call [`Metastore::bootstrap`] next.
     ///
     /// # Errors
-    /// [`MetastoreError`] when the log cannot be opened.
+    /// [`MetastoreError`] when the log cannot be opened, or is that of a cluster while the settings
+    /// are those of a single process.
     pub async fn build(
         self,
         deps: Deps,
@@ -112,6 +113,10 @@ impl MetastoreConfig {
             },
         };
         let group = parts.host.open(spec, CatalogMachine::new(parts.features)).await?;
+        let voters: Vec<String> = group.members().voters.into_values().map(|addr| addr.0).collect();
+        if is_alone && self.members.is_empty() && voters.len() > 1 {
+            return Err(MetastoreError::MembersMissing { members: voters.join(", ") });
+        }
         let metrics = MetastoreMetrics {
             requests: deps.metrics.counters(
                 "clew_metastore_requests_total",

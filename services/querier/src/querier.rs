@@ -13,7 +13,7 @@ use clew_proto::tempopb::streaming_querier_server::{
 use clew_query::{DiskCache, DiskCacheOptions};
 use clew_ruler::Ruler;
 use clew_ruler::http_client::HttpClient;
-use clew_runtime::{Deps, StopToken};
+use clew_runtime::{Deps, ServiceError, StopToken};
 use clew_storage::Bucket;
 use parking_lot::Mutex;
 use tower_http::compression::CompressionLayer;
@@ -132,6 +132,14 @@ impl Querier {
     /// Reads blocks for other queriers. For the internal port.
     pub fn block_server(&self) -> BlockServiceServer<LeafService> {
         LeafService::new(Arc::clone(&self.api.coordinator)).server()
+    }
+
+    /// See [`QueryCoordinator::preload_catalog`].
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the catalog cannot be read.
+    pub async fn preload_catalog(&self) -> Result<(), ServiceError> {
+        self.api.coordinator.preload_catalog().await
     }
 
     /// Runs background work until `stop`: reports damaged blocks to the metastore, removes old

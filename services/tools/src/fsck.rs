@@ -29,6 +29,9 @@ use crate::metastore::{MetastoreConnection, apply};
 /// Number of objects in one request to the metastore.
 const CHECK_BATCH_SIZE: usize = 2_000;
 
+/// For people who find the record of an adoption. Only its name matters.
+const ADOPTION_NOTE: &str = "`clew fsck --adopt` accepted that this bucket may lack objects.\n";
+
 type ListedObjects = BTreeMap<ObjectKey, Arc<ObjectMeta>>;
 
 /// Runs `clew fsck`.
@@ -44,7 +47,7 @@ pub async fn run(fsck: FsckArgs, print: &mut dyn FnMut(&str)) -> Result<(), Stri
     let listed: Vec<_> = bucket.list("").try_collect().await.map_err(|e| e.to_string())?;
     let mut listed: BTreeMap<String, u64> =
         listed.into_iter().map(|object| (object.key, object.size)).collect();
-    listed.retain(|name, _| !BucketMarker::is_marker_or_probe(name));
+    listed.retain(|name, _| !BucketMarker::is_reserved(name));
     report.listed = listed.len();
     let seen = fetch_view(&metastore, None).await?;
     let objects = all_objects(&seen);
@@ -70,18 +73,19 @@ pub async fn run(fsck: FsckArgs, print: &mut dyn FnMut(&str)) -> Result<(), Stri
     report.verdict()
 }
 
-/// Marks the bucket as the cluster's.
+/// Marks the bucket as the cluster's, and accepts that it may lack the objects written so far.
 async fn adopt(
     bucket: &Bucket,
     metastore: &MetastoreConnection,
     print: &mut dyn FnMut(&str),
 ) -> Result<(), String> {
-    let cluster = fetch_view(metastore, None).await?.cluster;
-    let cluster =
-        cluster.ok_or_else(|| format!("{}: the cluster does not exist yet", metastore.addr))?;
+    let view = fetch_view(metastore, None).await?;
+    let cluster = view
+        .cluster
+        .ok_or_else(|| format!("{}: the cluster does not exist yet", metastore.addr))?;
     let mark = BucketMarker { cluster }.encode().into();
     match bucket.put_new(BucketMarker::KEY, mark).await {
-        Ok(_) => print(&format!("cluster {cluster} now uses this bucket\n")),
+        Ok(_) => {}
         Err(clew_storage::BucketError::Conflict { key }) => {
             return Err(format!(
                 "the bucket belongs to another cluster; if that cluster is gone, delete {key} from \
@@ -90,6 +94,9 @@ async fn adopt(
         }
         Err(error) => return Err(error.to_string()),
     }
+    let key = BucketMarker::adoption_key(view.revision);
+    bucket.put_new(&key, ADOPTION_NOTE.into()).await.map_err(|error| error.to_string())?;
+    print(&format!("cluster {cluster} now uses this bucket\n"));
     Ok(())
 }
 

@@ -1,9 +1,12 @@
 //! All settings of a process. A single node and the nodes of a cluster can share one file.
 
+use std::time::Duration;
+
 use clap::ValueEnum;
 use clew_access::JwtIssuer;
 use clew_config::ConfigError;
 use clew_net::http_server::ListenerLimits;
+use clew_runtime::Clock;
 use clew_runtime::units::{AutoBytes, HumanDuration};
 use serde::{Deserialize, Serialize};
 
@@ -211,19 +214,18 @@ impl Config {
     }
 
     /// The addresses of the metastore's members, with names resolved. A single node is the only
-    /// member.
-    pub(crate) async fn metastore_members(&self) -> Result<Vec<String>, ConfigError> {
+    /// member. Waits for names that cannot be resolved yet.
+    pub(crate) async fn metastore_members(
+        &self,
+        clock: &Clock,
+    ) -> Result<Vec<String>, ConfigError> {
         let mut members = Vec::new();
         for member in &self.metastore.members {
             let Some(name) = member.strip_prefix(DNS) else {
                 members.push(member.clone());
                 continue;
             };
-            let found = tokio::net::lookup_host(name).await;
-            let found = found.map_err(|error| {
-                config_error("metastore.members", &format!("cannot resolve {name}: {error}"))
-            })?;
-            members.extend(found.map(|addr| addr.to_string()));
+            members.extend(resolve(name, clock).await);
         }
         if members.is_empty() {
             members.push(self.advertised_addr().to_owned());
@@ -259,6 +261,15 @@ impl Config {
     /// The URL of the bucket, without its password.
     pub fn redacted_bucket_url(&self) -> String {
         clew_config::hide_password(&self.bucket().url)
+    }
+
+    /// The settings that say where the bucket is. One in `data_dir` moves with that directory.
+    pub(crate) fn bucket_location(&self) -> String {
+        let clew_storage::BucketConfig { url, endpoint, account_name, .. } = &self.bucket;
+        let url = if url.is_empty() { "the bucket in data_dir" } else { url };
+        let parts = [url, endpoint.as_str(), account_name.as_str()];
+        let parts = parts.into_iter().filter(|part| !part.is_empty());
+        parts.map(clew_config::hide_password).collect::<Vec<_>>().join(" at ")
     }
 
     /// Checks the settings, alone and together.
@@ -369,6 +380,24 @@ impl Config {
 
 /// Prefix of a name that stands for all its addresses.
 const DNS: &str = "dns:";
+
+/// The delay between attempts to resolve such a name.
+const LOOKUP_DELAY: Duration = Duration::from_secs(1);
+
+/// The addresses of `host:port`, as soon as there are any.
+async fn resolve(name: &str, clock: &Clock) -> Vec<String> {
+    loop {
+        match tokio::net::lookup_host(name).await {
+            Ok(found) => return found.map(|addr| addr.to_string()).collect(),
+            Err(error) => tracing::warn!(
+                target: "clew::roles",
+                %error,
+                "waiting for the metastore: cannot resolve {name}"
+            ),
+        }
+        clock.sleep(LOOKUP_DELAY).await;
+    }
+}
 
 fn is_address(member: &str) -> bool {
     let address = member.strip_prefix(DNS).unwrap_or(member);

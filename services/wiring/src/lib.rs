@@ -5,6 +5,8 @@
 //! Log lines have targets below `clew::`, because operators filter by them.
 
 mod config;
+mod data_dir;
+mod disk_check;
 mod error;
 mod heartbeat;
 mod horizon;

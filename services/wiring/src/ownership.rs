@@ -10,40 +10,44 @@
 //! Before the first flush, the catalog does not show that the cluster already has a bucket. So
 //! nodes keep a copy of the marker in their data directory, and then refuse an empty bucket.
 //!
+//! When a process starts, it also checks that bucket and catalog are up to date with each other
+//! ([`freshness`]).
+//!
 //! Only a response counts. As long as the store does not respond, nothing is known and nothing is
 //! changed.
 
+mod freshness;
+
 use std::collections::BTreeSet;
-use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_catalog::{
-    BACKUP_HEAD_BYTES, BackupKey, BackupSummary, BucketMarker, CatalogView, ClusterId, ObjectKey,
-    SharedTopology,
-};
+use clew_catalog::{BucketMarker, CatalogView, ClusterId, ObjectKey, SharedTopology};
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::ViewRequest;
 use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
-use clew_runtime::disk::write_synced;
 use clew_runtime::{Clock, Deps, ServiceError, StopToken, TaskSpawner};
 use clew_storage::{Bucket, BucketError, OwnershipCheck, RetryPolicy};
 use futures::TryStreamExt;
 use futures::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tonic::Code;
+
+use self::freshness::ListedBackup;
+use crate::data_dir::DataDir;
 
 const LOG_TARGET: &str = "clew::ownership";
-
-/// The file in the data directory with a copy of the marker.
-const COPY_FILE: &str = "bucket-owner";
 
 /// The number of the catalog's objects that are looked up in an unmarked bucket.
 const SAMPLE_SIZE: usize = 16;
 
 /// The delay between checks at startup.
 const STARTUP_CHECK_DELAY: Duration = Duration::from_millis(200);
+
+/// The delay between checks while a bucket that has moved does not respond.
+const MOVED_CHECK_DELAY: Duration = Duration::from_secs(1);
 
 /// The delay between checks after startup.
 const CHECK_DELAY: Duration = Duration::from_secs(5);
@@ -64,8 +68,11 @@ pub(crate) struct BucketAccess {
     /// Whether this is the first member of the metastore, which chooses the bucket of a new
     /// cluster. The leader cannot do that: the next leader may have another bucket.
     pub(crate) claims_new_bucket: bool,
+    pub(crate) runs_metastore: bool,
+    /// Where the settings say that the bucket is.
+    pub(crate) location: String,
     /// `None` if the process keeps nothing on disk.
-    pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) data_dir: Option<DataDir>,
 }
 
 /// Verifies that the bucket belongs to this cluster. Cheap to clone.
@@ -78,6 +85,8 @@ struct BucketOwnershipInner {
     clock: Clock,
     tasks: TaskSpawner,
     usage: BucketAccess,
+    /// Where the bucket was when this node last ran, if it has recorded that.
+    previous_location: Option<String>,
     topology: watch::Receiver<SharedTopology>,
     metastore: OnceLock<Channel>,
     /// Held during a check, so that only one runs at a time.
@@ -96,7 +105,7 @@ struct OwnershipState {
 /// Steps that run only once, after the bucket has passed its first check.
 #[derive(Default)]
 struct OneTimeSteps {
-    has_copied_marker: bool,
+    has_checked_freshness: bool,
     has_probed_store: bool,
 }
 
@@ -120,6 +129,7 @@ impl BucketOwnership {
             bucket: bucket.clone().with_retry_policy(policy),
             clock: deps.clock.clone(),
             tasks: deps.tasks.limited(1),
+            previous_location: usage.data_dir.as_ref().and_then(DataDir::bucket_location),
             usage,
             topology,
             metastore: OnceLock::new(),
@@ -139,10 +149,21 @@ impl BucketOwnership {
     ///
     /// # Errors
     /// [`BucketError::Refused`] if the bucket is the wrong one, or its store lacks a feature. No
-    /// response is not an error.
+    /// response is not an error, but if the bucket has moved, this waits for one.
     pub(crate) async fn check_at_startup(&self, timeout: Duration) -> Result<(), BucketError> {
         let clock = &self.0.clock;
-        let mut last = undecided_error("no answer");
+        if let Some(previous) = self.0.moved_from() {
+            // A rolling restart must stop at the first node if the new location is wrong.
+            while let Err(error) = self.check().await {
+                if let BucketError::Refused { .. } = error {
+                    break;
+                }
+                tracing::warn!(target: LOG_TARGET, %error, previous, "waiting for the new bucket");
+                clock.sleep(MOVED_CHECK_DELAY).await;
+            }
+        }
+        let last = self.0.cached_verdict(Duration::ZERO).and_then(Result::err);
+        let mut last = last.unwrap_or_else(|| undecided_error("no answer"));
         let checks = async {
             while let Err(error) = self.check().await {
                 last = error;
@@ -185,9 +206,10 @@ impl OwnershipCheck for BucketOwnership {
             let cluster = inner.topology.borrow().cluster;
             let cluster = cluster.ok_or_else(|| undecided_error("the cluster is not known yet"))?;
             Box::pin(inner.check_marker(cluster)).await?;
-            if !done.has_copied_marker {
-                inner.copy_marker(cluster).await;
-                done.has_copied_marker = true;
+            if !done.has_checked_freshness {
+                Box::pin(inner.check_freshness()).await?;
+                inner.record_bucket(cluster).await;
+                done.has_checked_freshness = true;
             }
             if inner.usage.writes && !done.has_probed_store {
                 Box::pin(inner.bucket.probe(BucketMarker::PROBE_PREFIX)).await?;
@@ -256,7 +278,7 @@ impl BucketOwnershipInner {
 
     /// Identifies a bucket without a marker by its contents, and marks it if it is this cluster's.
     async fn identify_unmarked_bucket(&self, cluster: ClusterId) -> Result<(), BucketError> {
-        let view = self.view().await?;
+        let view = self.view().await?.ok_or_else(|| undecided_error("the catalog is too large"))?;
         let (sampled, present) = self.count_objects(&view).await?;
         if sampled > 0 {
             // Some objects may be lost, and some may be in the directory below a missing mount.
@@ -288,26 +310,47 @@ impl BucketOwnershipInner {
         ))
     }
 
-    fn copy_path(&self) -> Option<PathBuf> {
-        self.usage.data_dir.as_ref().map(|directory| directory.join(COPY_FILE))
+    /// The previous location of the bucket, if the settings name another one now.
+    fn moved_from(&self) -> Option<&str> {
+        self.previous_location.as_deref().filter(|previous| *previous != self.usage.location)
+    }
+
+    async fn check_freshness(&self) -> Result<(), BucketError> {
+        let backup = ListedBackup::newest(&self.bucket).await?;
+        if let Some(backup) = &backup {
+            backup.check_not_superseded(self.topology.borrow().revision)?;
+        }
+        let moved_from = self.moved_from();
+        // If a member refused because an object is lost, nobody could make the backup that says so.
+        let is_trusted = self.previous_location.is_some() || self.usage.runs_metastore;
+        if is_trusted && moved_from.is_none() {
+            return Ok(());
+        }
+        let Some(view) = self.view().await? else {
+            tracing::warn!(target: LOG_TARGET, "the catalog is too large to compare with the bucket");
+            return Ok(());
+        };
+        match moved_from {
+            Some(previous) => freshness::check_all_objects(&self.bucket, &view, previous).await,
+            None => {
+                let backup_revision = backup.map_or(0, |backup| backup.key.revision);
+                freshness::check_newest_object(&self.bucket, &view, backup_revision).await
+            }
+        }
     }
 
     /// Whether this node has seen a bucket with the marker of the cluster.
     fn has_copy(&self, cluster: ClusterId) -> bool {
-        let copy = self.copy_path().and_then(|path| std::fs::read(path).ok());
-        copy.and_then(|copy| BucketMarker::decode(&copy)) == Some(BucketMarker { cluster })
+        self.usage.data_dir.as_ref().and_then(DataDir::cluster) == Some(cluster)
     }
 
     /// A failure does not stop flushes, because they are what frees a full disk.
-    async fn copy_marker(&self, cluster: ClusterId) {
-        let Some(path) = self.copy_path().filter(|_| !self.has_copy(cluster)) else { return };
-        let write = move || write_synced(&path, &BucketMarker { cluster }.encode());
+    async fn record_bucket(&self, cluster: ClusterId) {
+        let Some(data_dir) = self.usage.data_dir.clone() else { return };
+        let location = self.usage.location.clone();
+        let write = move || data_dir.set_bucket(cluster, &location);
         if let Ok(Err(error)) = self.tasks.compute(write).await {
-            tracing::warn!(
-                target: LOG_TARGET,
-                %error,
-                "cannot write {COPY_FILE} in the data directory"
-            );
+            tracing::warn!(target: LOG_TARGET, %error, "cannot record the bucket in data_dir");
         }
     }
 
@@ -333,11 +376,8 @@ impl BucketOwnershipInner {
 
     /// The cluster of the newest backup of a catalog in the bucket.
     async fn backed_up_cluster(&self) -> Result<Option<ClusterId>, BucketError> {
-        let listed: Vec<_> = self.bucket.list(BackupKey::PREFIX).try_collect().await?;
-        let backups = listed.iter().filter_map(|o| Some((BackupKey::parse(&o.key)?, o.size)));
-        let Some((key, size)) = backups.max() else { return Ok(None) };
-        let head = self.bucket.get_range(&key.to_string(), 0..size.min(BACKUP_HEAD_BYTES)).await?;
-        Ok(BackupSummary::decode(&head).ok().map(|summary| summary.cluster))
+        let Some(backup) = ListedBackup::newest(&self.bucket).await? else { return Ok(None) };
+        backup.cluster(&self.bucket).await
     }
 
     async fn holds_objects(&self) -> Result<bool, BucketError> {
@@ -374,7 +414,8 @@ impl BucketOwnershipInner {
         }
     }
 
-    async fn view(&self) -> Result<CatalogView, BucketError> {
+    /// The catalog of all tenants; `None` if it does not fit in a message.
+    async fn view(&self) -> Result<Option<CatalogView>, BucketError> {
         let metastore = self.metastore.get().cloned();
         let metastore =
             metastore.ok_or_else(|| undecided_error("the metastore has not started yet"))?;
@@ -383,10 +424,14 @@ impl BucketOwnershipInner {
         let response =
             self.clock.timeout(RESPONSE_TIMEOUT, client.view(ViewRequest::default())).await;
         let response = response.ok_or_else(|| undecided_error("the metastore does not answer"))?;
+        if response.as_ref().is_err_and(|status| status.code() == Code::OutOfRange) {
+            return Ok(None);
+        }
         let response = response.map_err(|status| {
             undecided_error(&format!("the metastore: {}", ServiceError::from(status)))
         })?;
         CatalogView::decode(&response.into_inner().view)
+            .map(Some)
             .map_err(|error| undecided_error(&format!("the metastore: {error}")))
     }
 }

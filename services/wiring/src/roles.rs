@@ -18,6 +18,7 @@ use tokio::sync::watch;
 use tonic::service::{Routes, RoutesBuilder};
 
 use crate::config::{Config, Role};
+use crate::disk_check::DiskCheck;
 use crate::error::StartupError;
 use crate::heartbeat::HeartbeatSender;
 use crate::router::ClusterRouter;
@@ -54,10 +55,11 @@ impl Server {
         if let Some(host) = &self.host {
             routes.add_service(PeerServer::server(host.clone()));
         }
-        self.start_metastore(&mut routes).await?;
+        let disk = self.log().map(|log| DiskCheck::new(config, log)).transpose()?;
+        self.start_metastore(disk.as_ref(), &mut routes).await?;
         self.internal_router.set_services(routes.clone().routes());
         let metastore = self.follow_metastore()?;
-        let ingester = self.join(&metastore).await?;
+        let ingester = self.join(disk.as_ref(), &metastore).await?;
         if let Some(ingester) = &ingester {
             routes.add_service(ingester.server());
         }
@@ -73,6 +75,7 @@ impl Server {
         let otlp = self.start_distributor(&router)?;
         let querier = self.start_querier(&metastore, &router)?;
         if let Some(querier) = &querier {
+            self.querier.get_or_init(|| querier.clone());
             routes.add_service(querier.server()).add_service(querier.block_server());
         }
         self.internal_router.set_services(routes.routes());
@@ -86,9 +89,14 @@ impl Server {
         Ok(PublicServices { otlp, queries, metastore, topology: self.topology.subscribe(), router })
     }
 
-    async fn start_metastore(&self, routes: &mut RoutesBuilder) -> Result<(), StartupError> {
+    async fn start_metastore(
+        &self,
+        disk: Option<&DiskCheck>,
+        routes: &mut RoutesBuilder,
+    ) -> Result<(), StartupError> {
         let Server { config, deps, platform, .. } = self;
-        let Some(host) = self.host().filter(|_| config.runs(Role::Metastore)) else {
+        let Some((host, disk)) = self.host().zip(disk).filter(|_| config.runs(Role::Metastore))
+        else {
             return Ok(());
         };
         let parts = clew_metastore::MetastoreDeps {
@@ -106,6 +114,8 @@ impl Server {
         if let Some(awaiting_restore) = config.metastore.check_needs_restore(deps, &parts).await? {
             self.internal_router.set_services(Routes::new(awaiting_restore.server()));
             awaiting_restore.wait().await;
+        } else {
+            disk.check_not_new_cluster()?;
         }
         let metastore = config.metastore.clone().build(deps.clone(), parts).await?;
         self.metastore.get_or_init(|| metastore.clone());
@@ -117,6 +127,7 @@ impl Server {
             .add_service(metastore.catalog_server());
         self.internal_router.set_services(routes.clone().routes());
         metastore.bootstrap().await?;
+        disk.check_own_catalog(&metastore)?;
         platform.stages.background.spawn(|stop| async move { metastore.run(stop).await });
         Ok(())
     }
@@ -146,9 +157,13 @@ impl Server {
     }
 
     /// Registers this node as soon as the metastore is available.
-    async fn join(&self, metastore: &Channel) -> Result<Option<Ingester>, StartupError> {
+    async fn join(
+        &self,
+        disk: Option<&DiskCheck>,
+        metastore: &Channel,
+    ) -> Result<Option<Ingester>, StartupError> {
         loop {
-            match self.try_to_join(metastore.clone()).await {
+            match self.try_to_join(disk, metastore.clone()).await {
                 Err(error) if error.is_metastore_unavailable() => {
                     let members = self.members.join(", ");
                     tracing::warn!(
@@ -165,11 +180,18 @@ impl Server {
     }
 
     /// An ingester registers its node while it is built.
-    async fn try_to_join(&self, metastore: Channel) -> Result<Option<Ingester>, StartupError> {
+    async fn try_to_join(
+        &self,
+        disk: Option<&DiskCheck>,
+        metastore: Channel,
+    ) -> Result<Option<Ingester>, StartupError> {
         let Server { config, deps, platform, .. } = self;
         let registration = self.registration()?;
+        let catalog = MetastoreClient::new(metastore.clone(), deps.clock.clone());
+        if let Some(disk) = disk {
+            disk.check_metastore(&catalog).await?;
+        }
         let Some(host) = self.host().filter(|_| config.runs(Role::Ingester)) else {
-            let catalog = MetastoreClient::new(metastore, deps.clock.clone());
             catalog.apply(registration).await.map_err(ServiceError::from)?;
             return Ok(None);
         };

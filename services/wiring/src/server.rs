@@ -7,13 +7,16 @@ use std::time::Duration;
 use axum::Router;
 use clew_catalog::SharedTopology;
 use clew_metastore::Metastore;
+use clew_metastore_client::is_transient;
 use clew_net::rpc::ChannelPool;
+use clew_querier::Querier;
 use clew_raft::{AddressResolver, LogStore, RaftHost, Transport};
 use clew_runtime::{Deps, StopToken};
 use clew_storage::Bucket;
 use tokio::sync::watch;
 
 use crate::config::{Config, Role};
+use crate::data_dir::DataDir;
 use crate::error::StartupError;
 use crate::internal_router::InternalRouter;
 use crate::ownership::{BucketAccess, BucketOwnership};
@@ -24,6 +27,12 @@ const LOG_TARGET: &str = "clew::serve";
 
 /// How long startup waits for the ownership check before the process serves without it.
 const BUCKET_CHECK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The delay between attempts to read the catalog at startup.
+const PRELOAD_DELAY: Duration = Duration::from_millis(500);
+
+/// How often a process logs that it still has no topology.
+const TOPOLOGY_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The timeout of the metastore's leader transfer.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(4);
@@ -62,6 +71,7 @@ pub struct Server {
     pub(crate) members: Vec<String>,
     pub(crate) metastore: OnceLock<Metastore>,
     pub(crate) ingester: OnceLock<clew_ingester::IngesterHandle>,
+    pub(crate) querier: OnceLock<Querier>,
     /// Triggered when the process has to restart.
     pub(crate) restart: StopToken,
     /// Triggered when the shutdown begins.
@@ -72,7 +82,7 @@ pub struct Server {
 /// [`Server::start`], because the members of the metastore need that port to find each other.
 ///
 /// # Errors
-/// The members of the metastore cannot be resolved.
+/// This node runs the metastore, but is not one of its members.
 pub async fn build(
     mut config: Config,
     deps: Deps,
@@ -80,7 +90,7 @@ pub async fn build(
 ) -> Result<Server, StartupError> {
     config.resolve_trace_horizon();
     let topology = watch::Sender::new(SharedTopology::default());
-    let members = config.metastore_members().await?;
+    let members = config.metastore_members(&deps.clock).await?;
     let ownership =
         ownership_check(&config, &members, &deps, &platform.bucket, topology.subscribe());
     if let Some(ownership) = &ownership {
@@ -98,6 +108,7 @@ pub async fn build(
         internal_router: InternalRouter::new(),
         metastore: OnceLock::new(),
         ingester: OnceLock::new(),
+        querier: OnceLock::new(),
         restart: StopToken::new(),
         leaving: StopToken::new(),
     })
@@ -117,7 +128,9 @@ fn ownership_check(
     let usage = BucketAccess {
         writes,
         claims_new_bucket: config.runs(Role::Metastore) && is_first,
-        data_dir: config.has_log().then(|| config.data_dir.clone().into()),
+        runs_metastore: config.runs(Role::Metastore),
+        location: config.bucket_location(),
+        data_dir: config.has_log().then(|| DataDir::new(&config.data_dir)),
     };
     // A bucket in memory cannot belong to anyone else.
     (is_used && !config.bucket().is_in_memory())
@@ -149,18 +162,46 @@ impl Server {
         self.ingester.get()
     }
 
-    /// After [`Server::start`], waits until the bucket is checked and the logs are read back.
+    /// After [`Server::start`], waits until the topology is known, the bucket is checked, the logs
+    /// are read back, and the querier has a catalog.
     ///
     /// # Errors
     /// The bucket is not the cluster's, its store lacks a feature, or a log cannot be read.
     pub async fn ready(&self) -> Result<(), StartupError> {
+        self.wait_for_topology().await;
         let is_read_back = async {
             match self.ingester() {
                 Some(ingester) => Ok(ingester.ready().await?),
                 None => Ok(()),
             }
         };
-        futures::try_join!(self.check_bucket(), is_read_back).map(drop)
+        futures::try_join!(self.check_bucket(), is_read_back)?;
+        self.preload_catalog().await;
+        Ok(())
+    }
+
+    async fn wait_for_topology(&self) {
+        let mut topology = self.topology.subscribe();
+        loop {
+            let known = topology.wait_for(|topology| topology.cluster.is_some());
+            if self.deps.clock.timeout(TOPOLOGY_LOG_INTERVAL, known).await.is_some() {
+                return;
+            }
+            tracing::warn!(target: LOG_TARGET, "waiting for the metastore to send the topology");
+        }
+    }
+
+    async fn preload_catalog(&self) {
+        let Some(querier) = self.querier.get() else { return };
+        while let Err(error) = querier.preload_catalog().await {
+            if !is_transient(&error) {
+                // The catalogs of single tenants may still be small enough to be sent.
+                tracing::warn!(target: LOG_TARGET, %error, "cannot preload the catalog");
+                return;
+            }
+            tracing::warn!(target: LOG_TARGET, %error, "waiting for the catalog");
+            self.deps.clock.sleep(PRELOAD_DELAY).await;
+        }
     }
 
     async fn check_bucket(&self) -> Result<(), StartupError> {

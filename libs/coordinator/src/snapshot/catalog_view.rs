@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::CatalogView;
-use clew_metastore_client::MetastoreClient;
+use clew_metastore_client::{MetastoreClient, is_transient};
 use clew_model::{ErrorKind, TenantId};
 use clew_proto::metastore::v1::{ViewRequest, ViewResponse};
 use clew_runtime::{Clock, ServiceError};
@@ -36,6 +36,9 @@ pub(crate) struct CatalogViewCache {
 struct CachedViews {
     views: BTreeMap<TenantId, CachedView>,
     objects: usize,
+    /// The view of all tenants from the start of the process, and when it was confirmed. It stands
+    /// in for the tenants that have not been queried since.
+    preloaded: Option<(Arc<CatalogView>, Duration)>,
     /// Since when all attempts to reach the metastore have failed.
     unavailable_since: Option<Duration>,
 }
@@ -61,6 +64,18 @@ impl CatalogViewCache {
         CatalogViewCache { client, clock, wait, age_max, objects_max, cached: Mutex::default() }
     }
 
+    /// Reads the catalog of all tenants, so that their first queries get an answer even if the
+    /// metastore is unavailable by then. A catalog that is larger than the cache is not kept.
+    pub(crate) async fn preload(&self) -> Result<(), ServiceError> {
+        let requested_at = self.clock.monotonic();
+        let view = self.client.view(None).await?;
+        let objects: usize = view.tenants().map(|tenant| view.blocks(tenant).count()).sum();
+        if objects <= self.objects_max {
+            self.cached.lock().preloaded = Some((Arc::new(view), requested_at));
+        }
+        Ok(())
+    }
+
     /// The catalog for `tenant`, as of some time after the start of this call. If the metastore is
     /// unavailable, this returns the last known view, unless it is too old, and adds the metastore
     /// to `missing`.
@@ -78,11 +93,16 @@ impl CatalogViewCache {
             },
             Err(error) => error,
         };
-        let now = self.clock.monotonic();
-        let usable = known.filter(|cached| now.saturating_sub(cached.confirmed_at) <= self.age_max);
-        let Some(cached) = usable else { return Err(failure) };
+        let last = known.map(|cached| (cached.view, cached.confirmed_at));
+        let last = last.or_else(|| self.cached.lock().preloaded.clone());
+        let usable = last.filter(|(_, confirmed_at)| self.is_recent(*confirmed_at));
+        let Some((view, _)) = usable else { return Err(failure) };
         missing.add("metastore", "metastore".to_owned(), failure.message);
-        Ok(cached.view)
+        Ok(view)
+    }
+
+    fn is_recent(&self, confirmed_at: Duration) -> bool {
+        self.clock.monotonic().saturating_sub(confirmed_at) <= self.age_max
     }
 
     fn accept(
@@ -120,6 +140,7 @@ impl CatalogViewCache {
     fn insert(&self, tenant: &TenantId, view: CachedView) {
         let mut cached = self.cached.lock();
         cached.unavailable_since = None;
+        cached.preloaded.take_if(|(_, confirmed_at)| !self.is_recent(*confirmed_at));
         // A slower query may return with an older response.
         if cached.views.get(tenant).is_some_and(|newer| newer.revision > view.revision) {
             return;
@@ -133,6 +154,8 @@ impl CatalogViewCache {
             let oldest = oldest.min_by_key(|(_, view)| view.used_at).map(|(t, _)| t.clone());
             let Some(gone) = oldest.and_then(|oldest| cached.views.remove(&oldest)) else { break };
             cached.objects -= gone.objects;
+            // That tenant must not go back to an older view.
+            cached.preloaded = None;
         }
     }
 
@@ -160,10 +183,8 @@ impl CatalogViewCache {
                 Some(Err(error)) => error,
                 None => metastore_unavailable("the metastore does not respond"),
             };
-            let retryable = error.kind.is_retryable()
-                || matches!(error.kind, ErrorKind::Fenced | ErrorKind::Cancelled);
             let over = self.clock.monotonic().saturating_add(RETRY_DELAY) >= deadline;
-            if !retryable || over {
+            if !is_transient(&error) || over {
                 self.cached.lock().unavailable_since.get_or_insert(began);
                 return Err(error);
             }
@@ -261,6 +282,19 @@ mod tests {
         views.accept(&a, None, response(&a, 7)).unwrap();
         views.accept(&a, None, response(&a, 5)).unwrap();
         assert_eq!(views.cached.lock().views[&a].revision, 7);
+    }
+
+    #[tokio::test]
+    async fn the_preloaded_view_stands_in_until_it_is_too_old() {
+        let (mut views, time) = views(10);
+        views.wait = Duration::ZERO;
+        let (a, mut missing) = (tenant("a"), MissingSources::default());
+        assert!(views.fresh_view(&a, &mut missing).await.is_err());
+        let all = Arc::new(CatalogState::new().view(&[]));
+        views.cached.lock().preloaded = Some((all, views.clock.monotonic()));
+        assert!(views.fresh_view(&a, &mut missing).await.is_ok());
+        time.advance(views.age_max + Duration::from_secs(1));
+        assert!(views.fresh_view(&a, &mut missing).await.is_err());
     }
 
     #[test]

@@ -162,7 +162,7 @@ pub struct FsckArgs {
     /// quarantined blocks that are intact
     #[arg(long)]
     pub(crate) repair: bool,
-    /// Use this bucket from now on, in place of one that was lost
+    /// Use this bucket from now on, in place of one that was lost, even if it lacks objects
     #[arg(long, conflicts_with_all = ["verify", "repair"])]
     pub(crate) adopt: bool,
     #[command(flatten)]

@@ -1,9 +1,9 @@
 //! Tests of which buckets a process accepts.
 
 use clew_catalog::{
-    CommitFlush, CreateCluster, DiskId, DropBlocks, FeatureRange, Incarnation, IssueReplicaId,
-    LogPosition, MemoryCatalog, NodeId, ObjectMeta, OpenShardLog, RegisterNode, ReplicaId,
-    RequestId, RoleSet, ShardId, TenantBlock, Topology,
+    BackupKey, CommitFlush, CreateCluster, DiskId, DropBlocks, FeatureRange, Incarnation,
+    IssueReplicaId, LogPosition, MemoryCatalog, NodeId, ObjectMeta, OpenShardLog, RegisterNode,
+    ReplicaId, RequestId, RoleSet, ShardId, TenantBlock, Topology,
 };
 use clew_model::{TenantId, UnixNanos};
 use clew_proto::metastore::v1 as proto;
@@ -13,11 +13,24 @@ use tonic::service::Routes;
 use tonic::{Request, Response, Status};
 
 use super::*;
+use crate::data_dir::MARKER_FILE;
 
 const OWN: ClusterId = ClusterId([1; 16]);
 
-const FIRST: BucketAccess = BucketAccess { writes: true, claims_new_bucket: true, data_dir: None };
-const OTHER: BucketAccess = BucketAccess { writes: true, claims_new_bucket: false, data_dir: None };
+const OTHER: BucketAccess = BucketAccess {
+    writes: true,
+    claims_new_bucket: false,
+    runs_metastore: false,
+    location: String::new(),
+    data_dir: None,
+};
+const FIRST: BucketAccess = BucketAccess {
+    writes: true,
+    claims_new_bucket: true,
+    runs_metastore: true,
+    location: String::new(),
+    data_dir: None,
+};
 
 #[derive(Clone)]
 struct Metastore(MemoryCatalog);
@@ -119,6 +132,20 @@ impl Fixture {
     }
 }
 
+async fn put(bucket: &Bucket, key: &str) {
+    bucket.put_new(key, Bytes::from_static(b"0123456789")).await.unwrap();
+}
+
+/// A bucket with the marker of the cluster and these objects.
+async fn copy_of(fixture: &Fixture, keys: &[String]) -> Bucket {
+    let copy = Bucket::memory(&fixture.deps);
+    copy.put_new(BucketMarker::KEY, BucketMarker { cluster: OWN }.encode().into()).await.unwrap();
+    for key in keys {
+        put(&copy, key).await;
+    }
+    copy
+}
+
 async fn is_marked(bucket: &Bucket) -> bool {
     bucket.head(BucketMarker::KEY).await.is_ok()
 }
@@ -147,10 +174,10 @@ async fn only_the_first_member_decides_which_bucket_a_new_cluster_has() {
 #[tokio::test]
 async fn an_empty_bucket_is_refused_after_a_restart_before_the_first_flush() {
     let (fixture, directory) = (Fixture::new(), tempfile::tempdir().unwrap());
-    let first = || BucketAccess { data_dir: Some(directory.path().into()), ..FIRST };
+    let first = || BucketAccess { data_dir: Some(DataDir::new(directory.path())), ..FIRST };
     // Left by a cluster that used this directory before.
     let earlier = BucketMarker { cluster: ClusterId([2; 16]) };
-    std::fs::write(directory.path().join(COPY_FILE), earlier.encode()).unwrap();
+    std::fs::write(directory.path().join(MARKER_FILE), earlier.encode()).unwrap();
     fixture.check(first(), &fixture.bucket).await.unwrap();
     let empty = Bucket::memory(&fixture.deps);
     assert!(reason(fixture.check(first(), &empty).await).contains("it is empty"));
@@ -161,7 +188,8 @@ async fn an_empty_bucket_is_refused_after_a_restart_before_the_first_flush() {
 #[tokio::test]
 async fn a_copy_of_the_mark_that_cannot_be_written_does_not_stop_flushes() {
     let (fixture, directory) = (Fixture::new(), tempfile::tempdir().unwrap());
-    let usage = BucketAccess { data_dir: Some(directory.path().join("missing")), ..FIRST };
+    let usage =
+        BucketAccess { data_dir: Some(DataDir::new(directory.path().join("missing"))), ..FIRST };
     fixture.check(usage, &fixture.bucket).await.unwrap();
 }
 
@@ -224,4 +252,38 @@ async fn nothing_is_changed_in_a_bucket_that_is_refused() {
     let owner = BucketOwnership::new(&empty, &fixture.deps, FIRST, topology);
     owner.check_at_startup(Duration::from_millis(300)).await.unwrap();
     assert!(owner.check().await.is_err());
+}
+
+#[tokio::test]
+async fn a_bucket_at_a_new_location_needs_every_object_that_was_not_given_up() {
+    let (mut fixture, directory) = (Fixture::new(), tempfile::tempdir().unwrap());
+    let at = |location: &str| BucketAccess {
+        location: location.to_owned(),
+        data_dir: Some(DataDir::new(directory.path())),
+        ..FIRST
+    };
+    let keys = [fixture.flush().await, fixture.flush().await];
+    fixture.check(at("s3://old"), &fixture.bucket).await.unwrap();
+    let copy = copy_of(&fixture, &keys[1..]).await;
+    let why = reason(fixture.check(at("s3://new"), &copy).await);
+    assert!(why.contains("lacks 1 of 2") && why.contains("s3://old"), "{why}");
+    // Objects that are lost in the same place do not keep a node from starting.
+    fixture.check(at("s3://old"), &copy).await.unwrap();
+    put(&copy, &BucketMarker::adoption_key(fixture.catalog.read(|state| state.revision()))).await;
+    fixture.check(at("s3://new"), &copy).await.unwrap();
+    fixture.flush().await;
+    reason(fixture.check(at("s3://third"), &copy).await);
+}
+
+#[tokio::test]
+async fn a_node_without_a_disk_needs_the_newest_object_or_a_later_backup() {
+    let mut fixture = Fixture::new();
+    let keys = [fixture.flush().await, fixture.flush().await];
+    fixture.check(OTHER, &copy_of(&fixture, &keys[1..]).await).await.unwrap();
+    let copy = copy_of(&fixture, &keys[..1]).await;
+    let revision = fixture.catalog.read(|state| state.revision());
+    put(&copy, &BackupKey { revision: revision - 1, random: 1 }.to_string()).await;
+    assert!(reason(fixture.check(OTHER, &copy).await).contains(&keys[1]));
+    put(&copy, &BackupKey { revision, random: 1 }.to_string()).await;
+    fixture.check(OTHER, &copy).await.unwrap();
 }
