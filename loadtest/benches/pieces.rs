@@ -69,7 +69,7 @@ impl Workload {
             tenants: 1,
             faults: Vec::new(),
         };
-        let topology = data_set.world();
+        let topology = data_set.topology();
         let (mut requests, mut spans) = (Vec::new(), 0);
         for number in 0..data_set.waves() {
             let wave = TraceWave::new(&topology, &data_set, number);

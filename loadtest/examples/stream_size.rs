@@ -23,7 +23,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         tenants: 1,
         faults: Vec::new(),
     };
-    let topology = data_set.world();
+    let topology = data_set.topology();
     let (mut stream, mut spans, mut requests) = (Vec::new(), 0, 0);
     for number in 0..data_set.waves() {
         let wave = TraceWave::new(&topology, &data_set, number);

@@ -81,7 +81,7 @@ impl GroundTruth {
                 "nothing was sent, so nothing can be checked".to_owned(),
             ));
         }
-        let topology = Arc::new(data_set.world());
+        let topology = Arc::new(data_set.topology());
         let classes = Arc::new(classes(&topology, data_set));
         let results = collect(&ledger, &topology, &classes, tasks).await?;
         let range = SecondsRange::around(&results.time_range().unwrap_or(0..0));

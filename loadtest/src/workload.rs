@@ -84,7 +84,7 @@ impl DataSet {
         in_range("traces", self.traces, 1..(1 << 40))?;
         // More than an hour between traces makes no sense, and the total must not overflow.
         in_range("interval in nanoseconds", self.interval_nanos, 1..3_600_000_000_001)?;
-        let topology = self.world();
+        let topology = self.topology();
         if let Some(fault) = self.faults.iter().find(|fault| !fault.has_service_in(&topology)) {
             let names: Vec<&str> = topology.services.iter().map(|service| &*service.name).collect();
             let (service, names) = (&fault.service, names.join(", "));
@@ -98,7 +98,7 @@ impl DataSet {
     }
 
     /// The simulated system that produces the traces.
-    pub fn world(&self) -> ServiceTopology {
+    pub fn topology(&self) -> ServiceTopology {
         let mut topology = ServiceTopology::new(self.seed, self.services);
         let bad = self.faults.iter().filter(|fault| fault.kind == FaultKind::BadVersion);
         bad.for_each(|fault| topology.deploy(&fault.service, fault::bad_version()));
@@ -168,7 +168,7 @@ pub(crate) mod tests {
     #[test]
     fn the_reference_workload_is_as_stated() {
         let data_set = data_set(20_000);
-        let topology = data_set.world();
+        let topology = data_set.topology();
         let encoder = |level| zstd::Encoder::new(Vec::new(), level).unwrap();
         let mut streams = [1, 3].map(encoder);
         let mut totals = WorkloadTotals::default();

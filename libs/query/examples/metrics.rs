@@ -61,7 +61,7 @@ async fn measure(traces: u64) -> Result<(), Box<dyn std::error::Error>> {
     let mut out = std::io::stdout();
     writeln!(out, "{:34} {:>8} {:>8}", "CPU ms per query", "heads", "blocks")?;
     let wanted = std::env::args().nth(2).unwrap_or_default();
-    let classes = SeriesClass::all(&data_set.world()).into_iter();
+    let classes = SeriesClass::all(&data_set.topology()).into_iter();
     for class in classes.filter(|class| class.name.contains(&wanted)) {
         let step = SECOND * 15;
         let request = MetricsRequest {
@@ -92,16 +92,16 @@ async fn sources(
     data_set: &DataSet,
     deps: &Deps,
 ) -> Result<(Sources, Sources), Box<dyn std::error::Error>> {
-    let (world, waves) = (data_set.world(), data_set.waves());
+    let (topology, waves) = (data_set.topology(), data_set.waves());
     let bucket = Bucket::memory(deps);
     let reader = BlockReader::new(bucket.clone(), BlockCache::new(4 << 30), deps.tasks.clone());
     let (mut heads, mut blocks) = (Sources::new(), Sources::new());
     for part in 0..PARTS {
         let mut table = SpanTable::new(part);
         for number in waves * part / PARTS..waves * (part + 1) / PARTS {
-            let wave = TraceWave::new(&world, data_set, number);
+            let wave = TraceWave::new(&topology, data_set, number);
             for request in 0..wave.requests.len() {
-                table.push(&Bytes::from(wave.encode_request(&world, request)))?;
+                table.push(&Bytes::from(wave.encode_request(&topology, request)))?;
             }
         }
         let name = format!("part-{part}");

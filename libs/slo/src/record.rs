@@ -206,7 +206,13 @@ impl RecordedHistory {
     }
 
     /// The counts of a step of which rollups know only a part.
-    pub fn complete_step(&self, minute: Minute, step: u32, known: StepCounts, rollups: &SloHistory) -> StepCounts {
+    pub fn complete_step(
+        &self,
+        minute: Minute,
+        step: u32,
+        known: StepCounts,
+        rollups: &SloHistory,
+    ) -> StepCounts {
         let part = MinuteRange { start: minute, end: minute.saturating_add(step), step };
         let Some(level) = part.level() else { return known };
         let own = self.history.steps[level].get(&minute);

@@ -62,10 +62,10 @@ mod tests {
     #[test]
     fn every_measured_search_has_a_goal() {
         let data_set = data_set(100);
-        for class in classes(&data_set.world(), &data_set) {
+        for class in classes(&data_set.topology(), &data_set) {
             assert_eq!(query_goal(class.name).is_some(), class.timed, "{}", class.name);
         }
-        for class in SeriesClass::all(&data_set.world()) {
+        for class in SeriesClass::all(&data_set.topology()) {
             assert!(query_goal(class.name).is_some(), "{}", class.name);
         }
     }

@@ -207,7 +207,7 @@ struct DataSetStats {
 
 impl DataSetStats {
     fn from_data_set(data_set: &DataSet) -> DataSetStats {
-        let (topology, mut sent) = (data_set.world(), DataSetStats::default());
+        let (topology, mut sent) = (data_set.topology(), DataSetStats::default());
         for wave in 0..data_set.waves() {
             for trace in TraceWave::new(&topology, data_set, wave).traces {
                 sent.spans += trace.spans.len() as u64;

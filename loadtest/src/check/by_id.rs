@@ -233,10 +233,10 @@ mod tests {
 
     fn generate_trace() -> (ServiceTopology, TraceWave<'static>, usize) {
         let data_set = data_set(64);
-        let topology: &'static ServiceTopology = Box::leak(Box::new(data_set.world()));
+        let topology: &'static ServiceTopology = Box::leak(Box::new(data_set.topology()));
         let wave = TraceWave::new(topology, &data_set, 0);
         let trace = wave.traces.iter().position(|trace| trace.spans.len() > 5).unwrap();
-        (data_set.world(), wave, trace)
+        (data_set.topology(), wave, trace)
     }
 
     fn response(parts: &[Vec<u8>], partial: bool) -> Bytes {

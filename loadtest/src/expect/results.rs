@@ -318,7 +318,7 @@ mod tests {
     #[test]
     fn chunks_give_the_same_results_as_one_pass() {
         let data_set = DataSet { tenants: 2, ..data_set(1000) };
-        let topology = data_set.world();
+        let topology = data_set.topology();
         let classes = classes(&topology, &data_set);
         let none = BTreeSet::new();
         let part = |waves| ExpectedResults::collect(&topology, &data_set, &classes, waves, &none);
@@ -334,7 +334,7 @@ mod tests {
     #[test]
     fn a_lost_request_makes_its_traces_uncertain() {
         let data_set = data_set(200);
-        let topology = data_set.world();
+        let topology = data_set.topology();
         let unknown_requests = BTreeSet::from([(1, 0)]);
         let mut results = ExpectedResults::collect(
             &topology,
@@ -357,7 +357,7 @@ mod tests {
     #[test]
     fn shares_of_the_reference_queries_are_as_stated() {
         let data_set = data_set(10_000);
-        let topology = data_set.world();
+        let topology = data_set.topology();
         let classes = classes(&topology, &data_set);
         let none = BTreeSet::new();
         let results =

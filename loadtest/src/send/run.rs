@@ -140,7 +140,7 @@ fn make_feed(
     deps: &Deps,
 ) -> WaveGenerator {
     WaveGenerator {
-        topology: Arc::new(plan.data_set.world()),
+        topology: Arc::new(plan.data_set.topology()),
         data_set: Arc::new(plan.data_set.clone()),
         otlp: Arc::clone(otlp),
         ledger_writer: Arc::clone(ledger_writer),

@@ -397,7 +397,7 @@ mod tests {
 
     #[test]
     fn faults_keep_traces_well_formed() {
-        let topology = data_set(1).world();
+        let topology = data_set(1).topology();
         let service = topology.services[topology.services[0].callees[0]].name.clone();
         for kind in [
             "slow-service",
@@ -413,7 +413,7 @@ mod tests {
             let fault: InjectedFault = format!("{kind},service={service}").parse().unwrap();
             let healthy = data_set(640);
             let faulty = DataSet { faults: vec![fault], ..healthy.clone() };
-            let topology = faulty.world();
+            let topology = faulty.topology();
             let mut changed = 0;
             for number in 0..healthy.waves() {
                 let (was, is) = (

@@ -155,7 +155,7 @@ mod tests {
     fn waves_are_fixed_by_seed_and_number() {
         let bytes = |seed, number| {
             let data_set = DataSet { seed, ..data_set(1000) };
-            let topology = data_set.world();
+            let topology = data_set.topology();
             let wave = TraceWave::new(&topology, &data_set, number);
             (0..wave.requests.len())
                 .flat_map(|index| wave.encode_request(&topology, index))
@@ -170,7 +170,7 @@ mod tests {
     #[test]
     fn requests_carry_every_span_once_and_decode() {
         let data_set = data_set(1000);
-        let topology = data_set.world();
+        let topology = data_set.topology();
         for number in [0, 1, data_set.waves() - 1] {
             let wave = TraceWave::new(&topology, &data_set, number);
             let mut found = BTreeMap::new();
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn requests_have_200_to_500_spans() {
         let data_set = data_set(20_000);
-        let topology = data_set.world();
+        let topology = data_set.topology();
         for number in 0..data_set.waves() - 1 {
             for request in &TraceWave::new(&topology, &data_set, number).requests {
                 assert!(

@@ -24,7 +24,7 @@ fn rollups_take_less_than_two_bytes_per_span() {
         tenants: 1,
         faults: Vec::new(),
     };
-    let topology = data_set.world();
+    let topology = data_set.topology();
     let mut table = SpanTable::new(7);
     for number in 0..data_set.waves() {
         let wave = TraceWave::new(&topology, &data_set, number);

@@ -144,7 +144,8 @@ impl QueryCoordinator {
         let plan = &plan.with_split(split.ids().iter().copied());
         // Every span counts at its own start or end, so blocks outside of the range have none.
         let mut blocks = snapshot.remaining_blocks(range, 0, false, missing);
-        let overlaps = |kept: &&BlockRef| plan.overlaps(kept.block.min_time, kept.block.max_time, 0);
+        let overlaps =
+            |kept: &&BlockRef| plan.overlaps(kept.block.min_time, kept.block.max_time, 0);
         blocks.extend(snapshot.rollups.iter().filter(overlaps).cloned());
         let query = RollupLeafQuery(plan);
         let (of_blocks, heads) = futures::join!(

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::RollupRequest;
-use clew_rollup::{to_minute, FamilySet, MINUTE_NANOS, RollupBuilder, RollupOptions, RollupSelection};
+use clew_rollup::{
+    FamilySet, MINUTE_NANOS, RollupBuilder, RollupOptions, RollupSelection, to_minute,
+};
 
 use crate::error::QueryError;
 use crate::select::candidates::TimeRange;
@@ -128,7 +130,8 @@ impl RollupPlan {
     /// have expired count in the first minute of their hour.
     pub fn overlaps(&self, min_time: UnixNanos, max_time: UnixNanos, spans: u64) -> bool {
         let hour = u64::from(to_minute(min_time.0) / 60 * 60);
-        let first = if spans == 0 { UnixNanos(hour * MINUTE_NANOS + 1).min(min_time) } else { min_time };
+        let first =
+            if spans == 0 { UnixNanos(hour * MINUTE_NANOS + 1).min(min_time) } else { min_time };
         self.range().overlaps(first, max_time)
     }
 }
