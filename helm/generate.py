@@ -138,6 +138,7 @@ RULES = [
     ("service.type", words("ClusterIP", "NodePort", "LoadBalancer")),
     ("externalTrafficPolicy", words("", "Cluster", "Local")),
     ("sessionAffinity", words("", "None", "ClientIP")),
+    ("trafficDistribution", words("", "PreferClose", "PreferSameZone", "PreferSameNode")),
     ("loadBalancerSourceRanges", TEXTS),
     ("autoscaling.type", words("hpa", "keda")),
     ("minReplicas", {"type": "integer", "minimum": 1}),
@@ -278,13 +279,13 @@ generates it from `values.yaml`.
 
 ```sh
 helm install clew helm/clew --namespace clew --create-namespace --wait --timeout 10m
-helm test clew --namespace clew
+helm test clew --namespace clew --logs
 ```
 
 A cluster on a bucket:
 
 ```sh
-helm install clew helm/clew --namespace clew --create-namespace \\
+helm install clew helm/clew --namespace clew --create-namespace --wait --timeout 10m \\
   --set mode=distributed --set preset=medium \\
   --set bucket.url=s3://traces/prod --set bucket.region=eu-central-1
 ```

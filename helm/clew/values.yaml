@@ -10,6 +10,10 @@ mode: single
 # (docs/operations/sizing.md).
 preset: small
 
+# -- Stop all pods except the collector's, and keep their volumes. Some changes need that
+# (docs/operations/kubernetes-upgrades.md).
+stopped: false
+
 # -- Replaces the chart's name in the names of all objects. Cannot be changed later.
 nameOverride: ""
 # -- Replaces the whole prefix of the names of all objects. Cannot be changed later.
@@ -36,7 +40,7 @@ global:
   # -- Sources of environment variables of every Clew container.
   extraEnvFrom: []
 
-# Defaults for every pod of Clew: all roles, the prober, the hook that moves data, and `helm test`.
+# Defaults for every pod of Clew: all roles, the prober, the hooks, and `helm test`.
 # A role's own value replaces the default. The collector runs on every node and ignores them.
 podDefaults:
   # -- Used where a role sets none, like everything in `podDefaults`.
@@ -64,7 +68,7 @@ image:
   pullPolicy: IfNotPresent
 
 # -- Settings of Clew, as in docs/reference/configuration.md. They override what the chart sets,
-# except for addresses, roles, members and secrets.
+# except for addresses, roles, members and secrets. A change restarts the roles that read it.
 config: {}
 # -- Where the chart stores `clew.yaml`: `ConfigMap` or `Secret`.
 configStorageType: ConfigMap
@@ -223,8 +227,10 @@ single:
     accessModes: [ReadWriteOnce]
     annotations: {}
     labels: {}
-    # -- What happens to the PVCs when the release is deleted or scaled in: `Retain` or `Delete`.
+    # -- What happens to the PVCs when the release is deleted: `Retain` or `Delete`.
     whenDeleted: Retain
+    # -- Ingesters only: what happens to the PVCs of the pods that a smaller `replicas` removes. With
+    # `Delete`, never use `kubectl scale`, which deletes PVCs without moving their data.
     whenScaled: Retain
   podDisruptionBudget: &pdbOne
     enabled: true
@@ -244,6 +250,9 @@ single:
     loadBalancerSourceRanges: []
     externalTrafficPolicy: ""
     sessionAffinity: ""
+    # -- `PreferClose` keeps connections in the zone of the client if it has a ready pod. Needs
+    # Kubernetes 1.31; 1.34 also has `PreferSameZone` and `PreferSameNode`.
+    trafficDistribution: ""
   autoscaling: &noScaling
     # -- Not supported for this role: its pods hold data. Change `replicas` instead.
     enabled: false
@@ -275,6 +284,7 @@ single:
   minReadySeconds: 0
   # -- Empty to replace one pod after the other.
   updateStrategy: {}
+  # -- Empty for an `ndots` with which the full names of services skip the search domains.
   dnsConfig: {}
   hostAliases: []
   networkPolicy: &policy
@@ -674,6 +684,13 @@ monitoring:
     # -- UIDs of other data sources to link to. Empty for no link.
     lokiUid: ""
     pyroscopeUid: ""
+
+rollbackCheck:
+  # -- Run a hook that fails a rollback across a migration (docs/operations/kubernetes-upgrades.md).
+  enabled: true
+  resources:
+    requests: {cpu: 10m, memory: 32Mi}
+    limits: {cpu: 200m, memory: 64Mi}
 
 tests:
   # -- Whether `helm test` sends a trace and queries it.

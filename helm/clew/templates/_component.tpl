@@ -31,6 +31,21 @@
 {{- toYaml (dict "sets" $sets) -}}
 {{- end -}}
 
+{{/* All StatefulSets, as YAML: a list of {name, role, zone, replicas} under `sets`. */}}
+{{- define "clew.statefulSets" -}}
+{{- $sets := list -}}
+{{- range $role := splitList " " (include "clew.roles" .) -}}
+{{- if eq $role "ingester" -}}
+{{- range (include "clew.ingesterSets" $ | fromYaml).sets }}{{ $sets = append $sets (set . "role" $role) }}{{ end -}}
+{{- else if has $role (list "single" "metastore") -}}
+{{- $context := dict "root" $ "role" $role -}}
+{{- $replicas := (include "clew.component" $context | fromYaml).replicas -}}
+{{- $sets = append $sets (dict "name" (include "clew.roleName" $context) "role" $role "zone" "" "replicas" $replicas) -}}
+{{- end -}}
+{{- end -}}
+{{- toYaml (dict "sets" $sets) -}}
+{{- end -}}
+
 {{/* The address of all interfaces. */}}
 {{- define "clew.anyAddress" -}}
 {{ ternary "[::]" "0.0.0.0" .Values.global.ipv6 }}
@@ -64,8 +79,9 @@
       "ingester" (dict "head_bytes_max" (ternary $single.headBytes $ingester.headBytes $isSingle))
       "querier" (dict "cache_bytes" (ternary $single.cacheBytes $querier.cacheBytes $isSingle)) -}}
 {{- if $bucket }}{{ $_ := set $config "bucket" $bucket }}{{ end -}}
-{{- if .Values.slos }}{{ $_ := set $config.querier "slo" (dict "path" "/etc/clew/slos.yaml") }}{{ end -}}
-{{- if .Values.redaction }}{{ $_ := set $config "distributor" (dict "redaction" (dict "file" "/etc/clew/redaction.yaml")) }}{{ end -}}
+{{- /* Also while the files are empty, so that the first SLO or rule needs no restart. */ -}}
+{{- $_ := set $config.querier "slo" (dict "path" "/etc/clew/slos.yaml") -}}
+{{- $_ := set $config "distributor" (dict "redaction" (dict "file" "/etc/clew/redaction.yaml")) -}}
 {{- if .Values.access.existingSecret.name }}{{ $_ := set $config "access" (dict "file" "/etc/clew-access/access.yaml") }}{{ end -}}
 {{- if .Values.server.tls.existingSecret.name -}}
 {{- $tls := dict "cert_file" "/etc/clew-server-tls/tls.crt" "key_file" "/etc/clew-server-tls/tls.key" -}}
@@ -85,9 +101,39 @@
 {{- toYaml (mergeOverwrite $config (deepCopy .Values.config)) -}}
 {{- end -}}
 
+{{/* The checksum of the settings that a role reads, so that the others do not restart its pods:
+     (dict "root" $ "role" "querier") */}}
+{{- define "clew.configChecksum" -}}
+{{- $config := include "clew.config" .root | fromYaml -}}
+{{- $all := list "distributor" "ingester" "metastore" "compactor" "querier" -}}
+{{- $roles := list .role -}}
+{{- if eq .role "single" -}}
+{{- $roles = ternary $all (list "distributor" "ingester" "querier") (eq .root.Values.mode "single") -}}
+{{- end -}}
+{{- /* What roles read from the sections of others. */ -}}
+{{- $borrowed := dict "ingester" (list "trace_horizon") "querier" (list "trace_horizon") "metastore" (list "members") -}}
+{{- if has .role (list "querier" "compactor") }}{{ $_ := set $borrowed "ingester" (list "trace_horizon" "replace_ids") }}{{ end -}}
+{{- range $section := $all -}}
+{{- if not (has $section $roles) -}}
+{{- $read := dict -}}
+{{- range $key, $value := get $config $section | default dict -}}
+{{- if has $key (get $borrowed $section | default list) }}{{ $_ := set $read $key $value }}{{ end -}}
+{{- end -}}
+{{- $_ := set $config $section $read -}}
+{{- end -}}
+{{- end -}}
+{{- if eq .role "distributor" }}{{ $_ := unset $config "bucket" }}{{ end -}}
+{{- toYaml $config | sha256sum -}}
+{{- end -}}
+
 {{/* The name of the object that holds clew.yaml. */}}
 {{- define "clew.configName" -}}
 {{ include "clew.fullname" . }}-config
+{{- end -}}
+
+{{/* The name in the certificates for port 9095; empty without them. */}}
+{{- define "clew.rpcServerName" -}}
+{{- if .Values.rpc.tls.existingSecret.name }}{{ .Values.rpc.tls.serverName }}{{ end -}}
 {{- end -}}
 
 {{/* The certificate for port 9095: environment variables of a container, which commands in it take up, too. */}}

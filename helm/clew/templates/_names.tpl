@@ -135,6 +135,14 @@ metastore ingester distributor {{ if .Values.compactor.enabled }}compactor {{ en
 {{- end -}}
 {{- end -}}
 
+{{/* Where the objects are, in the same words for every spelling: (dict "url" "…" "accountName" "" "existingClaim" "").
+     The endpoint is not part of it, because one store can have several. */}}
+{{- define "clew.bucketLocation" -}}
+{{- default "/var/lib/clew/bucket" .url | trimPrefix "file://" | trimSuffix "/" -}}
+{{- with .accountName }} of account {{ . }}{{ end -}}
+{{- with .existingClaim }} on PVC {{ . }}{{ end -}}
+{{- end -}}
+
 {{/* A number of bytes, from `1.5Gi` or `512MiB` or `1000`; 0 if it cannot be read. */}}
 {{- define "clew.bytes" -}}
 {{- $text := ternary (toString .) (int64 . | toString) (kindIs "string" .) -}}

@@ -17,7 +17,7 @@ httpGet: {path: {{ .path }}, port: {{ default "http" .port }}}
 {{- end -}}
 {{- end -}}
 
-{{/* Which nodes pods may run on, as YAML for the pod's spec: (dict "root" $ "component" map "defaults" map) */}}
+{{/* Where pods run and how they look up names, as YAML for the pod's spec: (dict "root" $ "component" map "defaults" map) */}}
 {{- define "clew.scheduling" -}}
 {{- $c := .component -}}
 {{- $defaults := default dict .defaults -}}
@@ -33,9 +33,9 @@ priorityClassName: {{ . }}
 {{- with $c.schedulerName }}
 schedulerName: {{ . }}
 {{- end }}
-{{- with $c.dnsConfig }}
-dnsConfig: {{- toYaml . | nindent 2 }}
-{{- end }}
+{{- /* With the default of 5, the full name of a service would be tried in every search domain first. */}}
+{{- $ndots := dict "name" "ndots" "value" (include "clew.domain" .root | splitList "." | len | toString) }}
+dnsConfig: {{- default (dict "options" (list $ndots)) $c.dnsConfig | toYaml | nindent 2 }}
 {{- with $c.hostAliases }}
 hostAliases: {{- toYaml . | nindent 2 }}
 {{- end }}
@@ -99,7 +99,7 @@ metadata:
     {{- include "clew.labels" (dict "root" $root "role" .role "labels" $more) | nindent 4 }}
   annotations:
     kubectl.kubernetes.io/default-container: clew
-    checksum/config: {{ include "clew.config" $root | sha256sum }}
+    checksum/config: {{ include "clew.configChecksum" . }}
     {{- with merge (dict) $c.podAnnotations $root.Values.podDefaults.podAnnotations }}
     {{- toYaml . | nindent 4 }}
     {{- end }}

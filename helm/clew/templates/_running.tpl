@@ -1,8 +1,8 @@
 {{/* What runs of this release now. `lookup` answers only where helm talks to a cluster: with `helm
      template` nothing is found, and nothing is refused. */}}
 
-{{/* The StatefulSets of the release, as YAML: under `sets` a list of {name, role, app, replicas,
-     encrypted, serverName}. */}}
+{{/* The StatefulSets of the release, as YAML: under `sets` a list of {name, role, app, created, replicas,
+     replicasWithData, isKept, serverName, bucketClaim}. */}}
 {{- define "clew.running" -}}
 {{- $sets := list -}}
 {{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items -}}
@@ -14,7 +14,21 @@
     {{- range (first .spec.template.spec.containers).env -}}
       {{- if eq .name "CLEW_RPC_TLS_SERVER_NAME" }}{{ $serverName = .value }}{{ end -}}
     {{- end -}}
-    {{- $sets = append $sets (dict "name" .metadata.name "role" $role "app" (get $labels "app.kubernetes.io/name") "replicas" (int .spec.replicas) "serverName" $serverName) -}}
+    {{- $bucketClaim := "" -}}
+    {{- range .spec.template.spec.volumes -}}
+      {{- if eq .name "bucket" }}{{ $bucketClaim = dig "persistentVolumeClaim" "claimName" "" . }}{{ end -}}
+    {{- end -}}
+    {{- $annotations := default dict .metadata.annotations -}}
+    {{- $sets = append $sets (dict
+          "name" .metadata.name
+          "role" $role
+          "app" (get $labels "app.kubernetes.io/name")
+          "created" .metadata.creationTimestamp
+          "replicas" (int .spec.replicas)
+          "replicasWithData" (get $annotations "clew.dev/replicas" | default .spec.replicas | int)
+          "isKept" (eq (get $annotations "helm.sh/resource-policy") "keep")
+          "serverName" $serverName
+          "bucketClaim" $bucketClaim) -}}
   {{- end -}}
 {{- end -}}
 {{- toYaml (dict "sets" $sets) -}}
@@ -34,12 +48,7 @@
 {{/* The StatefulSets that this upgrade removes, as YAML: a list of names under `names`. */}}
 {{- define "clew.leaving" -}}
 {{- $stay := list -}}
-{{- if ne .Values.mode "single" -}}
-  {{- range (include "clew.ingesterSets" . | fromYaml).sets }}{{ $stay = append $stay .name }}{{ end -}}
-{{- end -}}
-{{- if has "single" (splitList " " (include "clew.roles" .)) -}}
-  {{- $stay = append $stay (include "clew.roleName" (dict "root" . "role" "single")) -}}
-{{- end -}}
+{{- range (include "clew.statefulSets" . | fromYaml).sets }}{{ $stay = append $stay .name }}{{ end -}}
 {{- $names := list -}}
 {{- range (include "clew.running" . | fromYaml).sets -}}
   {{- if and (has .role (list "single" "ingester")) (not (has .name $stay)) }}{{ $names = append $names .name }}{{ end -}}

@@ -1,12 +1,17 @@
-{{/* A StatefulSet: (dict "root" $ "role" "ingester" "component" map "name" "…" "zone" "" "replicas" 3) */}}
+{{/* A StatefulSet: (dict "root" $ "role" "ingester" "component" map "name" "…" "zone" "" "replicas" 3
+     "resourcePolicy" map) */}}
 {{- define "clew.statefulSet" -}}
 {{- $headless := printf "%s-headless" (include "clew.roleName" .) -}}
+{{- /* With a partition, the pods of a stopped zone would start from their old template. */ -}}
+{{- $isStopped := eq 0 (lookup "apps/v1" "StatefulSet" .root.Release.Namespace .name | dig "spec" "replicas" 1 | int) -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  {{- include "clew.metadata" (dict "root" .root "role" .role "name" .name "annotations" .component.annotations) | nindent 2 }}
+  {{- /* Tells a later upgrade how many pods have data, even if the release is stopped. */}}
+  {{- $annotations := merge (dict "clew.dev/replicas" (toString .replicas)) (default dict .resourcePolicy) .component.annotations }}
+  {{- include "clew.metadata" (dict "root" .root "role" .role "name" .name "annotations" $annotations) | nindent 2 }}
 spec:
-  replicas: {{ .replicas }}
+  replicas: {{ if .root.Values.stopped }}0{{ else }}{{ .replicas }}{{ end }}
   serviceName: {{ $headless }}
   # Members wait for each other at the first start; one after the other would wait for ever.
   podManagementPolicy: Parallel
@@ -14,7 +19,7 @@ spec:
   updateStrategy:
     {{- if .component.updateStrategy }}
     {{- toYaml .component.updateStrategy | nindent 4 }}
-    {{- else if and .zone (not (has .zone .root.Values.ingester.rollZones)) }}
+    {{- else if and .zone (not (has .zone .root.Values.ingester.rollZones)) (not $isStopped) }}
     # The StatefulSets of zones do not wait for each other: each is replaced when it is told to.
     type: RollingUpdate
     rollingUpdate: {partition: {{ .replicas }}}
@@ -31,7 +36,9 @@ spec:
     {{- include "clew.pod" (merge (dict "headless" $headless) .) | nindent 4 }}
   {{- with .component.persistence }}
   {{- if .enabled }}
-  persistentVolumeClaimRetentionPolicy: {whenDeleted: {{ .whenDeleted }}, whenScaled: {{ .whenScaled }}}
+  {{- /* Only ingesters give up their data before they go. Any other pod that is scaled away is being stopped. */}}
+  {{- $scalesIn := and (eq $.role "ingester") (not $.root.Values.stopped) }}
+  persistentVolumeClaimRetentionPolicy: {whenDeleted: {{ .whenDeleted }}, whenScaled: {{ ternary .whenScaled "Retain" $scalesIn }}}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim
@@ -53,21 +60,47 @@ spec:
   {{- end }}
 {{- end -}}
 
+{{/* `replicas` of a Deployment with an autoscaler; empty to leave the field out, so that neither an upgrade nor a
+     rollback touches it: (dict "root" $ "name" "…" "autoscaling" map)
+
+     Kubernetes resets the field to 1 when it disappears from the manifest. So a manifest that has it goes on
+     with the current number, until dropping it costs no more than an eviction does: one pod. */}}
+{{- define "clew.autoscaledReplicas" -}}
+{{- with lookup "apps/v1" "Deployment" .root.Release.Namespace .name -}}
+  {{- $isLeftOut := hasKey (default dict .metadata.annotations) "clew.dev/autoscaled" -}}
+  {{- /* Chart 0.1.0 has no such annotation, and left the field out only when it was installed. */ -}}
+  {{- if and (not $isLeftOut) (eq $.root.Release.Revision 2) -}}
+    {{- $autoscaler := ternary (list "keda.sh/v1alpha1" "ScaledObject") (list "autoscaling/v2" "HorizontalPodAutoscaler") (eq $.autoscaling.type "keda") -}}
+    {{- $isLeftOut = lookup (first $autoscaler) (last $autoscaler) $.root.Release.Namespace $.name | empty | not -}}
+  {{- end -}}
+  {{- /* With server-side apply, the field is no longer Helm's once the autoscaler has changed it. */ -}}
+  {{- range .metadata.managedFields -}}
+    {{- $fields := dig "fieldsV1" "f:spec" dict . -}}
+    {{- if and (eq .operation "Apply") (hasKey $fields "f:selector") (not (hasKey $fields "f:replicas")) }}{{ $isLeftOut = true }}{{ end -}}
+  {{- end -}}
+  {{- $replicas := int .spec.replicas -}}
+  {{- /* An autoscaler does not start a Deployment that has no pods. */ -}}
+  {{- if ternary (eq $replicas 0) (gt $replicas 2) $isLeftOut }}{{ max $replicas $.autoscaling.minReplicas }}{{ end -}}
+{{- end -}}
+{{- end -}}
+
 {{/* A Deployment: (dict "root" $ "role" "querier" "component" map) */}}
 {{- define "clew.deployment" -}}
 {{- $name := include "clew.roleName" . -}}
+{{- $replicas := toString .component.replicas -}}
+{{- if .root.Values.stopped -}}
+  {{- $replicas = "0" -}}
+{{- else if .component.autoscaling.enabled -}}
+  {{- $replicas = include "clew.autoscaledReplicas" (dict "root" .root "name" $name "autoscaling" .component.autoscaling) -}}
+{{- end -}}
+{{- $annotations := merge (ternary (dict "clew.dev/autoscaled" "true") dict (empty $replicas)) .component.annotations -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
-  {{- include "clew.metadata" (dict "root" .root "role" .role "name" $name "annotations" .component.annotations) | nindent 2 }}
+  {{- include "clew.metadata" (dict "root" .root "role" .role "name" $name "annotations" $annotations) | nindent 2 }}
 spec:
-  {{- if not .component.autoscaling.enabled }}
-  replicas: {{ .component.replicas }}
-  {{- else }}
-  {{- /* The autoscaler's number stays. Without one, Kubernetes would go to a single pod when autoscaling is switched on. */}}
-  {{- with lookup "apps/v1" "Deployment" .root.Release.Namespace $name }}
-  replicas: {{ max (int .spec.replicas) (int $.component.autoscaling.minReplicas) }}
-  {{- end }}
+  {{- with $replicas }}
+  replicas: {{ . }}
   {{- end }}
   minReadySeconds: {{ .component.minReadySeconds }}
   strategy:

@@ -1,5 +1,5 @@
 {{- $root := . -}}
-{{- if eq .Values.mode "distributed" }}
+{{- if and (eq .Values.mode "distributed") (not .Values.stopped) }}
 {{- range $role := list "distributor" "compactor" "querier" }}
 {{- $component := index $root.Values $role }}
 {{- $scaling := $component.autoscaling }}

@@ -5,11 +5,7 @@ metadata:
 {{ if eq .Values.configStorageType "Secret" }}stringData{{ else }}data{{ end }}:
   clew.yaml: |
     {{- include "clew.config" . | nindent 4 }}
-  {{- with .Values.slos }}
   slos.yaml: |
-    {{- dict "slos" . | toYaml | nindent 4 }}
-  {{- end }}
-  {{- with .Values.redaction }}
+    {{- dict "slos" (default list .Values.slos) | toYaml | nindent 4 }}
   redaction.yaml: |
-    {{- toYaml . | nindent 4 }}
-  {{- end }}
+    {{- default list .Values.redaction | toYaml | nindent 4 }}

@@ -1,6 +1,7 @@
 {{- if .Values.networkPolicy.enabled }}
 {{- $root := . -}}
 {{- $policy := .Values.networkPolicy }}
+{{- $resourcePolicies := (include "clew.resourcePolicies" . | fromYaml).roles }}
 {{- $nodes := list "metastore" "ingester" "distributor" "compactor" "querier" }}
 {{- $called := list "metastore" "ingester" "querier" }}
 {{- if and (eq .Values.mode "distributed") .Values.single.keep }}
@@ -14,7 +15,7 @@
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
-  {{- include "clew.metadata" (dict "root" $root "role" $role "name" $name) | nindent 2 }}
+  {{- include "clew.metadata" (dict "root" $root "role" $role "name" $name "annotations" (index $resourcePolicies $role)) | nindent 2 }}
 spec:
   podSelector:
     matchLabels: {{- include "clew.selectorLabels" (dict "root" $root "role" $role) | nindent 6 }}

@@ -8,7 +8,7 @@ kind: Deployment
 metadata:
   {{- include "clew.metadata" (dict "root" . "role" "prober" "name" $name "annotations" $c.annotations) | nindent 2 }}
 spec:
-  replicas: 1
+  replicas: {{ if .Values.stopped }}0{{ else }}1{{ end }}
   strategy: {type: Recreate}
   selector:
     matchLabels: {{- include "clew.selectorLabels" $context | nindent 6 }}

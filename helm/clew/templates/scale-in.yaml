@@ -13,12 +13,13 @@
 {{- if $leaving }}{{ $changes = true }}{{ end }}
 {{- /* Without a look at the cluster: nobody else has this name. */}}
 {{- if not .Values.single.keep }}{{ $leaving = append $leaving (include "clew.roleName" (dict "root" . "role" "single")) | uniq }}{{ end }}
-{{- if $changes }}{{ $hooks = append $hooks "pre-upgrade" }}{{ end }}
 {{- $metastore := include "clew.roleName" (dict "root" . "role" "metastore") }}
+{{- $isStopped := eq 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $metastore | dig "spec" "replicas" 1 | int) }}
+{{- if and $changes (not $isStopped) }}{{ $hooks = append $hooks "pre-upgrade" }}{{ end }}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- $annotations := dict "helm.sh/hook" (join "," $hooks) "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+  {{- $annotations := dict "helm.sh/hook" (join "," $hooks) "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" "helm.sh/hook-output-log-policy" "hook-failed" }}
   {{- include "clew.metadata" (dict "root" . "role" "operator" "name" (printf "%s-scale-in" (include "clew.fullname" .)) "annotations" $annotations) | nindent 2 }}
 spec:
   backoffLimit: 3

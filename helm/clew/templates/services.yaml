@@ -1,13 +1,15 @@
 {{- $root := . -}}
+{{- $policies := include "clew.resourcePolicies" . | fromYaml }}
 {{- range $role := splitList " " (include "clew.roles" .) }}
 {{- $component := include "clew.component" (dict "root" $root "role" $role) | fromYaml }}
 {{- $name := include "clew.roleName" (dict "root" $root "role" $role) }}
 {{- $service := $component.service }}
+{{- $resourcePolicy := index $policies.roles $role | default dict }}
 ---
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "clew.metadata" (dict "root" $root "role" $role "name" $name "labels" $service.labels "annotations" $service.annotations) | nindent 2 }}
+  {{- include "clew.metadata" (dict "root" $root "role" $role "name" $name "labels" $service.labels "annotations" (merge dict $resourcePolicy $service.annotations)) | nindent 2 }}
 spec:
   type: {{ $service.type }}
   {{- with $service.clusterIP }}
@@ -24,6 +26,9 @@ spec:
   {{- end }}
   {{- with $service.sessionAffinity }}
   sessionAffinity: {{ . }}
+  {{- end }}
+  {{- with $service.trafficDistribution }}
+  trafficDistribution: {{ . }}
   {{- end }}
   {{- with $service.loadBalancerClass }}
   loadBalancerClass: {{ . }}
@@ -50,7 +55,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata:
-  {{- include "clew.metadata" (dict "root" $root "role" $role "name" (printf "%s-headless" $name) "labels" (dict "clew.dev/headless" "true")) | nindent 2 }}
+  {{- include "clew.metadata" (dict "root" $root "role" $role "name" (printf "%s-headless" $name) "labels" (dict "clew.dev/headless" "true") "annotations" $resourcePolicy) | nindent 2 }}
 spec:
   type: ClusterIP
   clusterIP: None

@@ -2,13 +2,16 @@
 {{- $fullname := include "clew.fullname" . -}}
 {{- $sets := (include "clew.running" . | fromYaml).sets -}}
 {{- $busy := list -}}
-{{- $names := list -}}
 {{- $roles := list -}}
 {{- range $sets -}}
   {{- $roles = append $roles .role -}}
-  {{- $names = append $names .name -}}
-  {{- if int .replicas }}{{ $busy = append $busy .name }}{{ end -}}
+  {{- if int .replicas }}{{ $busy = append $busy .role }}{{ end -}}
 {{- end -}}
+{{- $had := include "clew.runningConfig" . | fromYaml -}}
+{{- $members := dig "metastore" "members" list $had -}}
+{{- /* A metastore can outlast the settings of its cluster: running after a rollback, stopped after a migration. */ -}}
+{{- $isCluster := and (has "metastore" $roles) (or (not $had) $members (has "metastore" $busy)) -}}
+{{- $stop := printf "helm upgrade %s helm/clew --namespace %s --reset-then-reuse-values --set stopped=true" .Release.Name .Release.Namespace -}}
 
 {{- /* Names are in the labels that select pods, and in those of claims. */ -}}
 {{- range $sets -}}
@@ -22,12 +25,12 @@
 {{- end -}}
 
 {{- $distributed := eq .Values.mode "distributed" -}}
-{{- if and $distributed (has "single" $roles) (not (has "metastore" $roles)) -}}
-  {{- if or (not .Values.single.keep) (has $fullname $busy) -}}
-    {{- fail (printf "mode: this release runs as one process, and a new cluster would start without its data. To take the data over, back up the catalog, stop the process (kubectl scale statefulset %s --namespace %s --replicas 0), and upgrade with mode: distributed and single.keep: true; see \"From one process to a cluster\" in docs/operations/kubernetes-migrations.md" $fullname .Release.Namespace) -}}
+{{- if and $distributed (has "single" $roles) (not $isCluster) -}}
+  {{- if or (not .Values.single.keep) (has "single" $busy) -}}
+    {{- fail (printf "mode: this release runs as one process, and a new cluster would start without its data. To take the data over, back up the catalog, stop the process (%s), and upgrade with mode: distributed and single.keep: true; see \"From one process to a cluster\" in docs/operations/kubernetes-migrations.md" $stop) -}}
   {{- end -}}
 {{- end -}}
-{{- if and (not $distributed) (has "metastore" $roles) -}}
+{{- if and (not $distributed) $isCluster -}}
   {{- if or (not (has "single" $roles)) $busy -}}
     {{- fail "mode: this release runs as a cluster, and one new process would start without its data. Set mode: distributed. To end up with one process, move the data to it first; see \"From a cluster to one process\" in docs/operations/kubernetes-migrations.md" -}}
   {{- end -}}
@@ -47,26 +50,39 @@
   {{- end -}}
 {{- end -}}
 
-{{- if and $distributed (has "metastore" $roles) -}}
-  {{- $serverName := ternary .Values.rpc.tls.serverName "" (not (empty .Values.rpc.tls.existingSecret.name)) -}}
+{{- if and $distributed $isCluster (not (has "metastore" $busy)) -}}
+  {{- $counts := dict -}}
+  {{- range (include "clew.statefulSets" . | fromYaml).sets }}{{ $_ := set $counts .name .replicas }}{{ end -}}
+  {{- range $sets -}}
+    {{- if and (ne .role "metastore") (not .replicas) (lt (get $counts .name | int) (int .replicasWithData)) -}}
+      {{- fail (printf "this upgrade would remove pods of StatefulSet %s, whose data cannot move while the release is stopped. Start the release with all %d of them first; see \"Stop a release\" in docs/operations/kubernetes-upgrades.md" .name (int .replicasWithData)) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
+{{- if and $distributed $isCluster (not .Values.stopped) -}}
+  {{- $serverName := include "clew.rpcServerName" . -}}
   {{- range $sets -}}
     {{- if and (int .replicas) (ne .serverName $serverName) -}}
       {{- $change := printf "change the serverName from %s to %s" .serverName $serverName -}}
       {{- if not .serverName }}{{ $change = "turn certificates on" }}{{ end -}}
       {{- if not $serverName }}{{ $change = "turn certificates off" }}{{ end -}}
-      {{- fail (printf "rpc.tls: to %s, stop the release first, because old and new pods cannot talk to each other. Scale it to 0, then upgrade: kubectl scale deployment,statefulset --namespace %s --selector app.kubernetes.io/instance=%s --replicas 0; see \"Certificates between pods\" in docs/operations/kubernetes.md" $change $.Release.Namespace $.Release.Name) -}}
+      {{- fail (printf "rpc.tls: to %s, stop the release first, because old and new pods cannot talk to each other. Stop it (%s), wait until its pods are gone, and upgrade then; see \"Stop a release\" in docs/operations/kubernetes-upgrades.md" $change $stop) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}
 
-{{- $had := include "clew.runningConfig" . | fromYaml -}}
-{{- if and $had $sets -}}
-  {{- $was := dig "bucket" "url" "" $had | default "/var/lib/clew/bucket" | trimPrefix "file://" | trimSuffix "/" -}}
-  {{- $is := default "/var/lib/clew/bucket" .Values.bucket.url | trimPrefix "file://" | trimSuffix "/" -}}
-  {{- if and (ne $was $is) $busy -}}
-    {{- fail (printf "bucket.url: this release keeps its objects in %s, and would not find them in %s. Set bucket.url back, or stop the release, copy the objects and upgrade then; see \"Another bucket\" in docs/operations/kubernetes-migrations.md" $was $is) -}}
+{{- /* After a rollback to one process, the settings no longer say anything about the cluster. */ -}}
+{{- if and $had $sets (or $members (not $isCluster)) -}}
+  {{- $is := include "clew.bucketLocation" .Values.bucket -}}
+  {{- range $sets -}}
+    {{- /* An account that only one side names may come from the environment. */ -}}
+    {{- $account := and $.Values.bucket.accountName (dig "bucket" "account_name" "" $had | default $.Values.bucket.accountName) -}}
+    {{- $was := include "clew.bucketLocation" (dict "url" (dig "bucket" "url" "" $had) "accountName" $account "existingClaim" .bucketClaim) -}}
+    {{- if and (int .replicas) (ne $was $is) (not $.Values.stopped) -}}
+      {{- fail (printf "bucket.url: this release keeps its objects in %s, and would not find them in %s. Set the values of bucket back, or stop the release (%s), copy the objects and upgrade then; see \"Another bucket\" in docs/operations/kubernetes-migrations.md" $was $is $stop) -}}
+    {{- end -}}
   {{- end -}}
-  {{- $members := dig "metastore" "members" list $had -}}
   {{- $new := dig "metastore" "members" list (include "clew.config" . | fromYaml) -}}
   {{- if and $members $new (ne (len $members) (len $new)) -}}
     {{- fail (printf "metastore.replicas: a cluster cannot change the number of its members from %d to %d. Set metastore.replicas back" (len $members) (len $new)) -}}

@@ -33,6 +33,9 @@
   {{- if ne (int .Values.single.replicas) 1 -}}
     {{- fail "single.replicas: a second process would be a separate store with other traces. Use mode: distributed" -}}
   {{- end -}}
+  {{- if and .Values.stopped (not .Values.single.persistence.enabled) -}}
+    {{- fail "stopped: without single.persistence.enabled, the process would lose its data when it stops. Install a second release with a volume instead, as for \"Another name\" in docs/operations/kubernetes-migrations.md" -}}
+  {{- end -}}
   {{- if and $folder (ne $folder "/var/lib/clew/bucket") (not .Values.bucket.existingClaim) -}}
     {{- fail (printf "bucket.url: the directory %s is lost with the pod. Leave bucket.url empty to store objects on the data volume, or set bucket.existingClaim" .Values.bucket.url) -}}
   {{- end -}}
@@ -151,20 +154,12 @@
     {{- fail (printf "config.bucket.%s: do not put credentials into values. Use bucket.existingSecret" $key) -}}
   {{- end -}}
 {{- end -}}
-{{- range $role := splitList " " (include "clew.roles" .) -}}
-  {{- $c := include "clew.component" (dict "root" $ "role" $role) | fromYaml -}}
-  {{- $sets := list -}}
-  {{- if has $role (list "single" "metastore") -}}
-    {{- $sets = list (dict "name" (include "clew.roleName" (dict "root" $ "role" $role))) -}}
-  {{- else if eq $role "ingester" -}}
-    {{- $sets = (include "clew.ingesterSets" $ | fromYaml).sets -}}
+{{- range (include "clew.statefulSets" . | fromYaml).sets -}}
+  {{- if gt (len .name) 52 -}}
+    {{- fail (printf "ingester.zones: the name of StatefulSet %s has %d characters, and Kubernetes allows 52. Use a shorter release name or fullnameOverride" .name (len .name)) -}}
   {{- end -}}
-  {{- range $set := $sets -}}
-    {{- if gt (len $set.name) 52 -}}
-      {{- fail (printf "ingester.zones: the name of StatefulSet %s has %d characters, and Kubernetes allows 52. Use a shorter release name or fullnameOverride" $set.name (len $set.name)) -}}
-    {{- end -}}
-    {{- include "clew.keepsClaims" (dict "root" $ "role" $role "name" $set.name "persistence" $c.persistence) -}}
-  {{- end -}}
+  {{- $c := include "clew.component" (dict "root" $ "role" .role) | fromYaml -}}
+  {{- include "clew.keepsClaims" (dict "root" $ "role" .role "name" .name "persistence" $c.persistence) -}}
 {{- end -}}
 {{- if and .Values.networkPolicy.enabled .Values.networkPolicy.queryFrom (not .Values.networkPolicy.metricsFrom) -}}
   {{- fail "networkPolicy.metricsFrom: queries and metrics share port 3200, so queryFrom needs metricsFrom, too. Those who may scrape can also query" -}}

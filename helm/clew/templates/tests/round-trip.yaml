@@ -3,7 +3,8 @@
 apiVersion: v1
 kind: Pod
 metadata:
-  {{- $annotations := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+  {{- /* The pod stays until the next test, because `helm test --logs` reads its log after the hook has ended. */}}
+  {{- $annotations := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}
   {{- include "clew.metadata" (dict "root" . "role" "test" "name" (printf "%s-test" (include "clew.fullname" .)) "annotations" (merge $annotations .Values.podDefaults.podAnnotations)) | nindent 2 }}
 spec:
   {{- include "clew.task" . | nindent 2 }}

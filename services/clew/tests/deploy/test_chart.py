@@ -532,7 +532,7 @@ def test_whoever_calls_clew_has_a_token():
             if container.get("args", [])[:1] == ["serve"]:
                 (volume,) = [each for each in spec["volumes"] if each["name"] == "access"]
                 assert volume["secret"]["items"] == [{"key": "users", "path": "access.yaml"}]
-            elif container["name"] != "scale-in":
+            elif container["name"] not in ("scale-in", "rollback-check"):
                 assert env["CLEW_TOKEN"]["valueFrom"]["secretKeyRef"] == reference
                 seen.add(container["name"])
     assert seen == {"prober", "probe", "collector"}

@@ -1,0 +1,75 @@
+{{/* What protects the data from `helm rollback`, which renders nothing and so skips all validation. */}}
+
+{{- define "clew.layoutName" -}}
+{{ include "clew.fullname" . }}-layout
+{{- end -}}
+
+{{/* The values that tie a release to its data, and that only a migration can change: a YAML map of texts. */}}
+{{- define "clew.layout" -}}
+{{- $layout := dict "mode" .Values.mode "bucket" (include "clew.bucketLocation" .Values.bucket) -}}
+{{- if eq .Values.mode "distributed" -}}
+  {{- $_ := set $layout "rpc.tls" (include "clew.rpcServerName" . | default "off") -}}
+  {{- $_ := set $layout "ingester.zones" (sortAlpha (deepCopy .Values.ingester.zones) | join ", " | default "none") -}}
+{{- end -}}
+{{- range (include "clew.statefulSets" . | fromYaml).sets -}}
+  {{- $claim := (include "clew.component" (dict "root" $ "role" .role) | fromYaml).persistence -}}
+  {{- $text := "none" -}}
+  {{- if $claim.enabled -}}
+    {{- $class := $claim.storageClass | default $.Values.global.storageClass | default "of the cluster" -}}
+    {{- $text = printf "%s bytes, storage class %s, %s" (include "clew.bytes" $claim.size) $class (join " " $claim.accessModes) -}}
+    {{- with $claim.labels }}{{ $text = printf "%s, labels %s" $text (toJson .) }}{{ end -}}
+    {{- with $claim.annotations }}{{ $text = printf "%s, annotations %s" $text (toJson .) }}{{ end -}}
+  {{- end -}}
+  {{- $_ := set $layout (printf "%s.persistence" .role) $text -}}
+{{- end -}}
+{{- toYaml $layout -}}
+{{- end -}}
+
+{{/* The StatefulSets that every revision of the release has, separated by spaces. No rollback deletes them. */}}
+{{- define "clew.originalSets" -}}
+{{- $names := list -}}
+{{- range (include "clew.statefulSets" . | fromYaml).sets }}{{ $names = append $names .name }}{{ end -}}
+{{- if .Release.IsUpgrade -}}
+  {{- $layout := lookup "v1" "ConfigMap" .Release.Namespace (include "clew.layoutName" .) -}}
+  {{- $before := "" -}}
+  {{- if $layout }}{{ $before = dig "data" "original-statefulsets" "" $layout }}{{ else }}{{ $before = include "clew.setsOfOldestRevision" . }}{{ end -}}
+  {{- range $name := $names }}{{ if not (has $name (splitList " " $before)) }}{{ $names = without $names $name }}{{ end }}{{ end -}}
+{{- end -}}
+{{- join " " $names -}}
+{{- end -}}
+
+{{/* The same for a release of chart 0.1.0, which has no layout: those that were there before Helm recorded
+     its second oldest revision. */}}
+{{- define "clew.setsOfOldestRevision" -}}
+{{- $times := list -}}
+{{- range (lookup "v1" "Secret" .Release.Namespace "").items -}}
+  {{- if and (eq .type "helm.sh/release.v1") (eq (dig "labels" "name" "" .metadata) $.Release.Name) -}}
+    {{- $times = append $times .metadata.creationTimestamp -}}
+  {{- end -}}
+{{- end -}}
+{{- $times = sortAlpha $times -}}
+{{- $names := list -}}
+{{- range (include "clew.running" . | fromYaml).sets -}}
+  {{- /* Times are in whole seconds, so the first two revisions may have the same. */ -}}
+  {{- if or (lt (len $times) 2) (lt .created (index $times 1)) (eq .created (first $times)) -}}
+    {{- $names = append $names .name -}}
+  {{- end -}}
+{{- end -}}
+{{- join " " $names -}}
+{{- end -}}
+
+{{/* Annotations, as YAML, that keep Helm from deleting the StatefulSets that an upgrade added. The map has
+     them by the name of the StatefulSet under `sets`, and under `roles` for the services and the network
+     policy that its pods need. Other StatefulSets go without, because `helm uninstall` obeys them, too. */}}
+{{- define "clew.resourcePolicies" -}}
+{{- $original := include "clew.originalSets" . | splitList " " -}}
+{{- $keep := dict "helm.sh/resource-policy" "keep" -}}
+{{- $policies := dict "sets" dict "roles" dict -}}
+{{- range (include "clew.statefulSets" . | fromYaml).sets -}}
+  {{- if not (has .name $original) -}}
+    {{- $_ := set $policies.sets .name $keep -}}
+    {{- $_ := set $policies.roles .role $keep -}}
+  {{- end -}}
+{{- end -}}
+{{- toYaml $policies -}}
+{{- end -}}
