@@ -110,10 +110,11 @@ DEPLOY_TOOLS := $(CACHE)/prometheus
 deploy-tools: system
 	@.ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt
 	@.ci/prometheus $(DEPLOY_TOOLS)
+	@.ci/kubernetes $(CACHE)/kubernetes
 
 .PHONY: deploy-test
 deploy-test: test-build deploy-tools ## Test the chart, the image, dashboards, alerts and docs
-	PATH="$$PATH:$(DEPLOY_TOOLS)/usr/bin" $(TESTED) $(DEPLOY_VENV)/bin/python \
+	PATH="$$PATH:$(DEPLOY_TOOLS)/usr/bin:$(CACHE)/kubernetes/bin" $(TESTED) $(DEPLOY_VENV)/bin/python \
 	  $(PYTEST) -n 2 --dist loadfile services/clew/tests/deploy $(ARGS)
 
 .PHONY: web

@@ -17,6 +17,8 @@ MONITORING = {"monitoring": {
         "enabled": True, "prometheusUid": "prometheus", "lokiUid": "loki", "pyroscopeUid": "pyroscope"},
 }}
 
+RESTRICTED = {"allowPrivilegeEscalation": False, "capabilities": {"drop": ["ALL"]}}
+
 POD = {
     "resources": {"requests": {"cpu": 2, "memory": "8Gi"}, "limits": {"memory": "16Gi"}},
     "nodeSelector": {"disk": "fast"},
@@ -28,8 +30,8 @@ POD = {
     "extraEnvFrom": [{"secretRef": {"name": "more"}}],
     "extraVolumes": [{"name": "more", "emptyDir": {}}],
     "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
-    "extraContainers": [{"name": "beside", "image": "busybox:1"}],
-    "initContainers": [{"name": "before", "image": "busybox:1"}],
+    "extraContainers": [{"name": "beside", "image": "busybox:1", "securityContext": RESTRICTED}],
+    "initContainers": [{"name": "before", "image": "busybox:1", "securityContext": RESTRICTED}],
     "extraPorts": [{"name": "more", "containerPort": 9999}],
     "affinity": "nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}",
     "topologySpreadConstraints": [{"maxSkew": 2, "topologyKey": "kubernetes.io/hostname",

@@ -1,13 +1,19 @@
 """Fixtures of the deployment tests; servers come from the end-to-end tests beside them."""
 
+import os
 import pathlib
+import shutil
 import sys
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "e2e"))
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 
 import pytest  # noqa: E402
 
+from api_server import ApiServer  # noqa: E402
 from harness import Clew  # noqa: E402
+from helm_release import FEWER_OBJECTS, HelmRelease  # noqa: E402
+from kube.control_plane import ControlPlane  # noqa: E402
 
 
 @pytest.fixture(scope="module")
@@ -23,3 +29,25 @@ def start():
     yield start_one
     for server in started:
         server.close()
+
+
+@pytest.fixture(scope="session")
+def api_server(tmp_path_factory):
+    helm = shutil.which("helm4")
+    if helm is None:
+        missing = pytest.fail if os.environ.get("CI") == "true" else pytest.skip
+        missing("the programs of .ci/kubernetes are not on the PATH")
+    plane = ControlPlane(tmp_path_factory.mktemp("control-plane"), pathlib.Path(helm).parent)
+    # The servers and Helm would spend a third of their time on garbage collection.
+    plane.environment["GOGC"] = "400"
+    with plane:
+        yield ApiServer(plane)
+
+
+@pytest.fixture(scope="session")
+def new_release(api_server, tmp_path_factory):
+    """Makes releases that are not installed yet."""
+    def make(helm="helm3", all_objects=False):
+        return HelmRelease(api_server, tmp_path_factory.mktemp("release"), helm, {} if all_objects else FEWER_OBJECTS)
+
+    return make

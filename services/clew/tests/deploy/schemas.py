@@ -9,7 +9,10 @@ import jsonschema
 from kubernetes_validate.utils import schema_contents
 from referencing import Registry, Resource
 
-VERSIONS = [f"1.{minor}" for minor in range(28, 38)]
+from harness import THOROUGH
+
+# The oldest and the newest. A real API server checks one in between.
+VERSIONS = [f"1.{minor}" for minor in (range(28, 38) if THOROUGH else (28, 37))]
 
 
 @functools.cache

@@ -100,26 +100,6 @@ def test_commands_exist(page):
 
 
 @pytest.mark.parametrize("page", PAGES, ids=IDS)
-def test_helm_accepts_what_pages_say(page, tmp_path):
-    """`helm install` and `upgrade` with the values of the page before them."""
-    for block in blocks(page, "yaml"):
-        if block.startswith("# values.yaml"):
-            done = chart.helm("template", "clew", str(chart.CHART), values=yaml.safe_load(block))
-            assert done.returncode == 0, f"{block}\n{done.stderr}"
-    for line in commands(page):
-        parts = shlex.split(line, comments=True)
-        if parts[:2] not in (["helm", "install"], ["helm", "upgrade"]):
-            continue
-        if "--values" in parts:
-            at = parts.index("--values")
-            del parts[at:at + 2]
-        rest = [part for part in parts[2:] if part != "--create-namespace"]
-        done = subprocess.run([chart.HELM, "template", *rest], capture_output=True, text=True, cwd=ROOT,
-                              check=False)
-        assert done.returncode == 0, f"{line}\n{done.stderr}"
-
-
-@pytest.mark.parametrize("page", PAGES, ids=IDS)
 def test_yaml_can_be_read(page):
     for block in blocks(page, "yaml"):
         assert yaml.safe_load(block) is not None

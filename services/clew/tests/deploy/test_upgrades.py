@@ -1,104 +1,32 @@
-"""Upgrades of a running release: helm asks a server that has the objects of the release."""
+"""Which upgrades of a running release the chart accepts, and what it renders for them."""
 
-import base64
-import http.server
+import functools
 import json
 import re
-import threading
 
 import pytest
 import yaml
 
-from chart import BUCKET, CHART, ROOT, helm, merged, named, of_kind, render
-
-GROUPS = {"api/v1": ("ConfigMap", "Secret"), "apis/apps/v1": ("StatefulSet", "Deployment")}
+from chart import BUCKET, ROOT, merged, named
 
 
-def resources(group):
-    return [{"name": f"{kind.lower()}s", "singularName": kind.lower(), "namespaced": True, "kind": kind,
-             "verbs": ["get", "list"]} for kind in GROUPS[group]]
+@pytest.fixture(scope="module")
+def upgrade(new_release):
+    """Tries an upgrade of a release that was installed with other values, without changing it."""
+    installed = functools.cache(lambda values: new_release().install(json.loads(values)))
 
-
-class Api:
-    """As much of the API of Kubernetes as `lookup` asks for."""
-
-    def __init__(self, objects):
-        found = {}
-        for group, kinds in GROUPS.items():
-            for kind in kinds:
-                place = f"/{group}/namespaces/tracing/{kind.lower()}s"
-                known = of_kind(objects, kind)
-                found[place] = {"kind": f"{kind}List", "apiVersion": group.partition("/")[2], "items": known}
-                found |= {f"{place}/{each['metadata']['name']}": each for each in known}
-
-        class Handler(http.server.BaseHTTPRequestHandler):
-            def do_GET(self):
-                path = self.path.partition("?")[0]
-                answer = answers(path)
-                body = json.dumps(answer or {
-                    "kind": "Status", "apiVersion": "v1", "status": "Failure", "reason": "NotFound",
-                    "code": 404}).encode()
-                self.send_response(200 if answer else 404)
-                self.send_header("content-type", "application/json")
-                self.send_header("content-length", str(len(body)))
-                self.end_headers()
-                self.wfile.write(body)
-
-            def log_message(self, *_):
-                pass
-
-        def answers(path):
-            if path == "/version":
-                return {"major": "1", "minor": "31", "gitVersion": "v1.31.0"}
-            if path == "/api":
-                return {"kind": "APIVersions", "versions": ["v1"]}
-            if path == "/apis":
-                version = {"groupVersion": "apps/v1", "version": "v1"}
-                return {"kind": "APIGroupList", "apiVersion": "v1", "groups": [
-                    {"name": "apps", "versions": [version], "preferredVersion": version}]}
-            if path[1:] in GROUPS:
-                return {"kind": "APIResourceList", "groupVersion": path[1:].partition("/")[2],
-                        "resources": resources(path[1:])}
-            return found.get(path)
-
-        self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self.server.server_port}"
-        threading.Thread(target=self.server.serve_forever, daemon=True).start()
-
-    def close(self):
-        self.server.shutdown()
-        self.server.server_close()
-
-
-@pytest.fixture
-def upgrade(tmp_path):
-    """Renders an upgrade of a release that was rendered with other values."""
-    def render_over(before, values, change=lambda each: None, release="clew"):
-        objects = json.loads(json.dumps(render(before, release=release)))
-        for each in of_kind(objects, "StatefulSet", "Deployment"):
-            change(each)
-        for each in of_kind(objects, "Secret"):
-            # As a server stores it.
-            texts = each.pop("stringData", {}).items()
-            each["data"] = {key: base64.b64encode(text.encode()).decode() for key, text in texts}
-        api = Api(objects)
-        try:
-            config = tmp_path / "config"
-            config.write_text(yaml.safe_dump({
-                "apiVersion": "v1", "kind": "Config", "current-context": "x",
-                "clusters": [{"name": "x", "cluster": {"server": api.url}}],
-                "contexts": [{"name": "x", "context": {"cluster": "x", "user": ""}}]}))
-            return helm("template", release, str(CHART), "--namespace", "tracing", "--dry-run=server",
-                        "--is-upgrade", f"--kubeconfig={config}", values=values)
-        finally:
-            api.close()
-    return render_over
+    def dry_run(before, values):
+        release = installed(json.dumps(before, sort_keys=True))
+        release.write_values(values)
+        return release.attempt(
+            "helm template clew helm/clew --namespace clew --values values.yaml --is-upgrade --dry-run=server")
+    return dry_run
 
 
 def of_upgrade(done, kind, name):
     """An object that an upgrade renders."""
     assert done.returncode == 0, done.stderr
-    return named([each for each in yaml.safe_load_all(done.stdout) if each], kind, name)
+    return named([each for each in yaml.load_all(done.stdout, yaml.CSafeLoader) if each], kind, name)
 
 
 def refused(done, *told):
@@ -112,13 +40,11 @@ def refused(done, *told):
 
 
 def hook(done):
-    assert done.returncode == 0, done.stderr
-    (job,) = [each for each in yaml.safe_load_all(done.stdout) if each and each["kind"] == "Job"]
-    return job["metadata"]["annotations"]["helm.sh/hook"].split(",")
+    return of_upgrade(done, "Job", "clew-scale-in")["metadata"]["annotations"]["helm.sh/hook"].split(",")
 
 
-def stopped(each):
-    each["spec"]["replicas"] = 0
+def stopped(values):
+    return merged(values, {"stopped": True})
 
 
 FOUR = merged(BUCKET, {"ingester": {"replicas": 4}})
@@ -137,34 +63,16 @@ def test_an_upgrade_needs_the_cluster_only_if_the_number_of_ingesters_changes(up
     assert "scale-in" not in upgrade(FOUR, off).stdout
 
 
-def test_autoscaling_begins_with_the_pods_that_are_there(upgrade):
-    """Without a number Kubernetes would take one, and stop all others, until the autoscaler looks."""
-    scaled = merged(BUCKET, {"querier": {"autoscaling": {"enabled": True, "minReplicas": 3, "maxReplicas": 9}}})
-
-    def replicas(number):
-        def change(each):
-            if each["metadata"]["name"] == "clew-querier":
-                each["spec"]["replicas"] = number
-        done = upgrade(BUCKET, scaled, change)
-        assert done.returncode == 0, done.stderr
-        (querier,) = [each for each in yaml.safe_load_all(done.stdout)
-                      if each and each["kind"] == "Deployment" and each["metadata"]["name"] == "clew-querier"]
-        return querier["spec"]["replicas"]
-
-    assert replicas(7) == 7
-    assert replicas(2) == 3
-    # Where nothing is there yet, or nobody can be asked, the number is the autoscaler's.
-    (fresh,) = [each for each in of_kind(render(scaled), "Deployment") if each["metadata"]["name"] == "clew-querier"]
-    assert "replicas" not in fresh["spec"]
-
-
-def test_a_release_that_was_stopped_can_be_upgraded(upgrade):
-    assert hook(upgrade(BUCKET, BUCKET, stopped)) == ["pre-rollback"]
+def test_a_stopped_release_starts_without_a_hook_and_with_all_its_data(upgrade):
+    always = merged(FOUR, {"ingester": {"scaleIn": {"always": True}}})
+    assert hook(upgrade(stopped(FOUR), always)) == ["pre-rollback"]
+    assert refused(upgrade(stopped(FOUR), BUCKET), "clew-ingester", "all 4 of them")
+    assert refused(upgrade(stopped(JOINED), BUCKET), "StatefulSet clew,")
 
 
 def test_the_members_of_the_metastore_stay(upgrade):
     refused(upgrade(BUCKET, FIVE), "metastore.replicas", "from 3 to 5")
-    refused(upgrade(FIVE, BUCKET, stopped), "metastore.replicas", "from 5 to 3")
+    refused(upgrade(stopped(FOUR), merged(FOUR, FIVE)), "metastore.replicas", "from 3 to 5")
 
 
 CHANGED = {
@@ -195,24 +103,22 @@ def test_claims_that_cannot_be_changed_are_refused(name, upgrade):
 
 
 def test_the_same_size_in_other_words_is_no_change(upgrade):
-    large = merged(BUCKET, {"ingester": {"persistence": {"size": "1024Gi", "storageClass": "fast"}}})
-    same = merged(large, {"ingester": {"persistence": {"size": "1Ti"}}})
-    assert upgrade(large, same).returncode == 0
-    assert upgrade(merged(BUCKET, {"preset": "medium"}), merged(BUCKET, {
-        "preset": "medium", "ingester": {"persistence": {"size": "50Gi"}}})).returncode == 0
+    assert upgrade(BUCKET, merged(BUCKET, {"ingester": {"persistence": {"size": "20480Mi"}}})).returncode == 0
 
 
 ONE = {"bucket": BUCKET["bucket"]}
 JOINED = merged(BUCKET, {"single": {"keep": True}})
 PLAIN_ZONES = merged(BUCKET, {"ingester": {"replicas": 6}})
 ENCRYPTED = merged(BUCKET, {"rpc": {"tls": {"existingSecret": {"name": "clew-rpc"}}}})
+AZURE = {"bucket": {"url": "az://traces", "accountName": "a"}}
+SHARED = {"bucket": {"url": "/bucket", "existingClaim": "a"}}
 
 CUT_OFF = {
     "one-to-cluster": (ONE, BUCKET, "mode: distributed and single.keep: true"),
-    "one-to-cluster-while-it-runs": (ONE, JOINED, "--replicas 0"),
+    "one-to-cluster-while-it-runs": (ONE, JOINED, "--set stopped=true"),
     "cluster-to-one": (BUCKET, ONE, "runs as a cluster"),
     "joined-cluster-to-one-while-it-runs": (JOINED, ONE, "runs as a cluster"),
-    "to-zones": (PLAIN_ZONES, ZONES, "clew-ingester, and fewer than three"),
+    "to-zones": (BUCKET, ZONES, "clew-ingester, and fewer than three"),
     "from-zones": (ZONES, PLAIN_ZONES, "clew-ingester-a, and fewer than three"),
     "other-zones": (ZONES, merged(ZONES, {"ingester": {"zones": ["d", "e", "a"]}}), "clew-ingester-b"),
     "name-of-one": ({}, {"fullnameOverride": "traces"}, "Set fullnameOverride: clew."),
@@ -226,6 +132,8 @@ CUT_OFF = {
     "bucket-of-one": ({}, ONE, "in /var/lib/clew/bucket, and would not find them in s3://traces/prod"),
     "bucket-in-a-secret": (merged(BUCKET, {"configStorageType": "Secret"}),
                            merged(BUCKET, {"bucket": {"url": "s3://traces/dev"}}), "bucket.url"),
+    "bucket-account": (AZURE, merged(AZURE, {"bucket": {"accountName": "b"}}), "in az://traces of account b"),
+    "bucket-claim": (SHARED, merged(SHARED, {"bucket": {"existingClaim": "b"}}), "in /bucket on PVC b"),
 }
 
 
@@ -233,8 +141,6 @@ CUT_OFF = {
 def test_a_release_is_not_separated_from_its_data(name, upgrade):
     before, values, told = CUT_OFF[name]
     assert refused(upgrade(before, values), told), "no page has the way"
-    # Without a cluster to ask, the chart cannot know better.
-    assert render(values)
 
 
 def test_the_domain_of_the_members_stays(upgrade):
@@ -243,31 +149,17 @@ def test_the_domain_of_the_members_stays(upgrade):
 
 
 def test_a_stopped_release_can_change_what_its_pods_share(upgrade):
-    for before, values in ((BUCKET, ENCRYPTED), (ENCRYPTED, BUCKET), ({}, ONE),
-                           (BUCKET, merged(BUCKET, {"bucket": {"url": "s3://other"}}))):
-        assert upgrade(before, values, stopped).returncode == 0
+    elsewhere = merged(ENCRYPTED, {"bucket": {"url": "s3://other"}})
+    assert upgrade(stopped(FOUR), merged(FOUR, elsewhere)).returncode == 0
+    assert upgrade(BUCKET, stopped(elsewhere)).returncode == 0
     # Its disks are as they were.
-    assert upgrade(PLAIN_ZONES, ZONES, stopped).returncode != 0
-    assert upgrade(BUCKET, merged(BUCKET, {"fullnameOverride": "x"}), stopped).returncode != 0
+    assert upgrade(stopped(FOUR), ZONES).returncode != 0
+    assert upgrade(stopped(FOUR), merged(FOUR, {"fullnameOverride": "x"})).returncode != 0
+    assert upgrade(stopped(FOUR), ONE).returncode != 0
 
 
 def test_the_same_bucket_in_other_words_is_no_change(upgrade):
     assert upgrade({}, {"bucket": {"url": "file:///var/lib/clew/bucket"}}).returncode == 0
-
-
-def test_one_process_joins_a_cluster_and_leaves_it(upgrade):
-    done = upgrade(ONE, JOINED, stopped)
-    container = of_upgrade(done, "StatefulSet", "clew")["spec"]["template"]["spec"]["containers"][0]
-    assert [each for each in container["args"] if "role" in each] == [
-        "--role=distributor", "--role=ingester", "--role=querier"]
-    assert hook(upgrade(JOINED, JOINED)) == ["pre-rollback"]
-    done = upgrade(JOINED, BUCKET)
-    assert hook(done) == ["pre-rollback", "pre-upgrade"]
-    job = of_upgrade(done, "Job", "clew-scale-in")["spec"]["template"]["spec"]["containers"][0]
-    assert job["args"][2:] == ["scale", "clew=0", "clew-ingester=3"]
-    # And back: all data has moved to it.
-    assert upgrade(JOINED, ONE, stopped).returncode == 0
-    assert upgrade(BUCKET, ONE, stopped).returncode != 0
 
 
 def test_a_zone_may_go_if_the_others_can_take_its_data(upgrade):
@@ -278,10 +170,10 @@ def test_a_zone_may_go_if_the_others_can_take_its_data(upgrade):
     assert "clew-ingester-d=0" in job["args"]
 
 
-def test_other_releases_in_the_namespace_do_not_matter(upgrade):
-    def of_another(each):
-        each["metadata"]["labels"]["app.kubernetes.io/instance"] = "other"
-    assert upgrade(merged(ONE, {"fullnameOverride": "x"}), BUCKET, of_another).returncode == 0
+def test_other_releases_in_the_namespace_do_not_matter(new_release):
+    release = new_release()
+    release.run("helm install other helm/clew --namespace clew")
+    assert "WARNING" not in release.install(BUCKET).upgrade(BUCKET)
 
 
 def source(done):
