@@ -35,7 +35,7 @@ POD = {
     "extraPorts": [{"name": "more", "containerPort": 9999}],
     "affinity": "nodeAffinity: {preferredDuringSchedulingIgnoredDuringExecution: []}",
     "topologySpreadConstraints": [{"maxSkew": 2, "topologyKey": "kubernetes.io/hostname",
-                                   "whenUnsatisfiable": "DoNotSchedule"}],
+                                   "whenUnsatisfiable": "DoNotSchedule", "labelSelector": {}}],
     "terminationGracePeriodSeconds": 120,
     "livenessProbe": {"tcpSocket": {"port": "http"}, "periodSeconds": 20},
     "dnsConfig": {"options": [{"name": "ndots", "value": "2"}]},

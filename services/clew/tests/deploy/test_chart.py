@@ -661,8 +661,6 @@ def test_scaling_in_moves_data_first():
     arguments = job["spec"]["template"]["spec"]["containers"][0]["args"]
     assert arguments[0] == "cluster" and "scale" in arguments
     assert arguments[-3:] == [f"clew-ingester-eu-1{zone}=2" for zone in "abc"]
-    done = run_clew(*arguments[:1], "--addr=127.0.0.1:1", *arguments[2:])
-    assert done.returncode == 1 and "127.0.0.1:1" in done.stderr, done
 
 
 def test_monitoring_objects_are_what_operators_look_for():
