@@ -70,12 +70,12 @@ impl Mismatches {
 
 /// A list of differences that keeps the first few and counts the rest.
 #[derive(Default)]
-pub(crate) struct Differences {
+pub(crate) struct ResponseDifferences {
     shown: Vec<String>,
     more: u64,
 }
 
-impl Differences {
+impl ResponseDifferences {
     const SHOWN_MAX: usize = 6;
 
     pub(crate) fn add(&mut self, difference: String) {

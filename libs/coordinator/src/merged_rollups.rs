@@ -9,6 +9,7 @@
 //! - A query only uses one if the heads have no spans near its period.
 //! - If one is missing or damaged, the query reads the blocks. The response is the same.
 
+mod fingerprint;
 pub(crate) mod merger;
 pub(crate) mod period;
 pub(crate) mod reader;

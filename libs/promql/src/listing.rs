@@ -14,7 +14,7 @@ use crate::objective::{SloObjective, selects};
 use crate::plan::{Grouping, MINUTE};
 use crate::pushdown::{self, LabelDemand};
 use crate::rollup_selection::rollups_between;
-use crate::schema::{ExposedMetric, MetricSchema, SeriesLabels};
+use crate::schema::{ExposedMetric, LazySeriesLabels, MetricSchema};
 use crate::selector::SeriesSelector;
 
 /// Approximate memory of a listed name or value besides its text, here and in the response.
@@ -135,7 +135,7 @@ impl LabelListing {
         budget: &mut QueryBudget,
     ) -> Result<(), PromqlError> {
         budget.check_cancelled()?;
-        let mut labels = SeriesLabels::new(series, &self.schema);
+        let mut labels = LazySeriesLabels::new(series, &self.schema);
         for (metric, named_by) in
             self.metrics.iter().filter(|(one, _)| one.definition.includes(series))
         {

@@ -16,7 +16,7 @@ use crate::pushdown;
 use crate::queue_wait::QueueWaitSample;
 use crate::rollup_selection::rollups_between;
 use crate::row::{PromqlValue, SeriesRow};
-use crate::schema::{MinuteQuantities, SeriesLabels};
+use crate::schema::{LazySeriesLabels, MinuteQuantities};
 use crate::series_set::{SeriesSet, selected_metrics};
 use crate::timeline::{CellOverlaps, TimePartition};
 
@@ -259,7 +259,8 @@ impl SeriesLoader {
         budget: &mut QueryBudget,
     ) -> Result<Vec<CounterTarget>, PromqlError> {
         budget.check_cancelled()?;
-        let (mut labels, mut targets) = (SeriesLabels::new(series, &self.plan.schema), Vec::new());
+        let (mut labels, mut targets) =
+            (LazySeriesLabels::new(series, &self.plan.schema), Vec::new());
         for selection in selections.iter().copied() {
             let (set, wanted) =
                 (&mut self.series_sets[selection], &self.plan.selections[selection]);

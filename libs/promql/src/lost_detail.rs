@@ -9,7 +9,7 @@ use crate::histogram::BUCKET_LABEL;
 use crate::labels::NAME;
 use crate::metric::MetricDefinition;
 use crate::pushdown::LabelDemand;
-use crate::schema::{OVERFLOW_LABELS, SPAN_NAME, SeriesLabels, dimensions_of};
+use crate::schema::{LazySeriesLabels, OVERFLOW_LABELS, SPAN_NAME, dimensions_of};
 
 /// Number of services that a warning names.
 const NAMED_MAX: usize = 10;
@@ -34,7 +34,7 @@ impl LostDetail {
     /// that it does have rule it out. `is_without_ids` says that IDs are replaced by a setting.
     pub(crate) fn check(
         &mut self,
-        labels: &mut SeriesLabels<'_>,
+        labels: &mut LazySeriesLabels<'_>,
         metric: &MetricDefinition,
         demand: LabelDemand<'_>,
         is_without_ids: bool,

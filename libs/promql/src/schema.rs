@@ -179,7 +179,7 @@ impl MetricSchema {
         with_connector_names: bool,
     ) -> Vec<(Labels, f64)> {
         let (mut measured, mut exposed) = (MinuteQuantities::new(series, stats, self), Vec::new());
-        let mut labels = SeriesLabels::new(series, self);
+        let mut labels = LazySeriesLabels::new(series, self);
         for definition in metrics_for_series(series) {
             if !definition.is_alias() || with_connector_names && definition.is_connector_metric() {
                 let metric = ExposedMetric::new(definition, self);
@@ -216,18 +216,18 @@ pub(crate) const fn dimensions_of(series: &RollupSeries) -> Option<&Dimensions> 
 }
 
 /// The labels of a rollup series, built once for Tempo's metrics and once for the connector's.
-pub(crate) struct SeriesLabels<'a> {
+pub(crate) struct LazySeriesLabels<'a> {
     pub(crate) series: &'a RollupSeries,
     pub(crate) schema: &'a MetricSchema,
     built: [Option<Labels>; 2],
 }
 
-impl<'a> SeriesLabels<'a> {
+impl<'a> LazySeriesLabels<'a> {
     /// Work units for building and matching them, apart from the selector's own.
     pub(crate) const WORK: usize = 100;
 
     pub(crate) const fn new(series: &'a RollupSeries, schema: &'a MetricSchema) -> Self {
-        SeriesLabels { series, schema, built: [None, None] }
+        LazySeriesLabels { series, schema, built: [None, None] }
     }
 
     pub(crate) fn of(&mut self, metric: &MetricDefinition) -> &Labels {
@@ -286,7 +286,7 @@ impl ExposedMetric {
     /// Work units for [`ExposedMetric::matching_samples`].
     pub(crate) fn match_work(&self, selector: &SeriesSelector) -> usize {
         let times = if selector.constrains(BUCKET_LABEL) { self.samples.len() } else { 1 };
-        SeriesLabels::WORK + times * selector.match_work()
+        LazySeriesLabels::WORK + times * selector.match_work()
     }
 }
 

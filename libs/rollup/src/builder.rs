@@ -3,16 +3,18 @@
 //! Names are numbers here, so the name of a service with a million spans is hashed only once.
 
 pub(crate) mod attributes;
+pub(crate) mod dimension_cache;
 pub(crate) mod peer;
-pub(crate) mod trace;
+mod trace;
+mod walker;
 
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use clew_model::log_buckets::integer_bucket;
 
-use self::attributes::DimensionCache;
-use self::trace::{TraceWalker, USER_SERVICE};
+use self::dimension_cache::DimensionCache;
+use self::walker::{RequestClassId, TraceWalker};
 use crate::buckets::{duration_bucket, from_legacy_bucket};
 use crate::families::SeriesFamily;
 use crate::histogram::DurationHistogram;
@@ -25,7 +27,7 @@ use crate::rollup::Rollup;
 use crate::selection::{RollupSelection, ServiceSet};
 use crate::series::{
     CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, SeriesTiming, ServiceIdentity,
-    TEXT_BYTES_MAX,
+    TEXT_BYTES_MAX, USER_SERVICE,
 };
 use crate::span::{CONSUMER, RollupSpan, ServiceId, StringId};
 use crate::stats::SeriesStats;
@@ -38,9 +40,6 @@ fn truncate_text(text: &str) -> &str {
     let end = (0..=TEXT_BYTES_MAX).rev().find(|end| text.is_char_boundary(*end));
     &text[..end.unwrap_or(0)]
 }
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) struct RequestClassId(u32);
 
 /// A series with numbers instead of names.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -39,9 +39,9 @@ mod subtract;
 
 pub use buckets::effective_threshold;
 pub use builder::RollupBuilder;
-pub use builder::attributes::{AttributeColumns, AttributeValue, RollupField, RollupResource};
+pub use builder::attributes::{AttributeColumns, RollupField, RollupResource};
+pub use builder::dimension_cache::InternedValue;
 pub use builder::peer::PEER_ATTRIBUTES;
-pub use builder::trace::USER_SERVICE;
 pub use cardinality::{CardinalityLimits, ServiceOverflow};
 pub use codec::input::RollupDecodeError;
 pub use dimensions::{DEFAULT_DIMENSIONS, DIMENSIONS_MAX, Dimensions, ENVIRONMENT_ATTRIBUTES};
@@ -56,7 +56,7 @@ pub use rollup::Rollup;
 pub use selection::{RollupSelection, ServiceSet, SpanClock, service_hash};
 pub use series::{
     CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, OVERFLOW_NAME, RequestClass,
-    RollupSeries, SeriesDetail, SeriesTiming, ServiceIdentity, TEXT_BYTES_MAX,
+    RollupSeries, SeriesDetail, SeriesTiming, ServiceIdentity, TEXT_BYTES_MAX, USER_SERVICE,
 };
 pub use span::{RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
 pub use span_trees::{LinkedSpan, SpanTrees};

@@ -11,6 +11,9 @@ pub const TEXT_BYTES_MAX: usize = 256;
 /// Stands for all names that were dropped to limit cardinality.
 pub const OVERFLOW_NAME: &str = "<other>";
 
+/// The client of requests that enter the system, as in Tempo's service graph.
+pub const USER_SERVICE: &str = "user";
+
 /// Spans and calls that take longer are counted at their start and at their end.
 pub const LONG_SPAN_NANOS: u64 = crate::minute::MINUTE_NANOS;
 

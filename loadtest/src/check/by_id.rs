@@ -12,7 +12,7 @@ use clew_model::wire::{ProtobufReader, WireError};
 use clew_model::{Trace, TraceId, UnixNanos};
 use http::StatusCode;
 
-use super::{Differences, excerpt};
+use super::{ResponseDifferences, excerpt};
 
 /// The content of a span, independent of how it is encoded and in which order its attributes are.
 type SpanContent = String;
@@ -51,7 +51,7 @@ fn decode(bytes: &Bytes) -> Result<Vec<SpanRecord>, WireError> {
 
 /// The differences between a response of `/api/v2/traces/{id}` and the expected trace.
 pub fn compare_trace(expected: &ExpectedTrace, status: StatusCode, body: &Bytes) -> Vec<String> {
-    let mut differences = Differences::default();
+    let mut differences = ResponseDifferences::default();
     // If no span was acknowledged, the trace may be absent.
     let may_be_absent = !expected.spans.values().any(|(_, is_acked)| *is_acked);
     if may_be_absent && is_absent(status, body) {

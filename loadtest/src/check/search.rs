@@ -6,7 +6,7 @@ use clew_model::TraceId;
 use http::StatusCode;
 use serde::Deserialize;
 
-use super::{Differences, SearchOrder, parse_json};
+use super::{ResponseDifferences, SearchOrder, parse_json};
 use crate::expect::{ExpectedHit, ExpectedSummary};
 use crate::target::SPANS_PER_SET;
 
@@ -100,7 +100,7 @@ pub fn compare_search(
         Ok(response) => response,
         Err(reason) => return vec![reason],
     };
-    let mut differences = Differences::default();
+    let mut differences = ResponseDifferences::default();
     if response.status.as_deref() == Some("PARTIAL") {
         differences.add(format!("partial: {}", response.message.unwrap_or_default()));
     }
@@ -143,7 +143,7 @@ fn compare_order(
     expected: &[&ExpectedHit],
     found: &[(TraceId, &TraceBody)],
     index: &ExpectedSummaryIndex<'_>,
-    differences: &mut Differences,
+    differences: &mut ResponseDifferences,
 ) {
     let expected: Vec<TraceId> = expected.iter().map(|hit| index.traces[hit.trace].id).collect();
     let ids: Vec<TraceId> = found.iter().map(|(id, _)| *id).collect();
@@ -181,7 +181,7 @@ fn compare_choice(
     found: &[(TraceId, &TraceBody)],
     count: usize,
     index: &ExpectedSummaryIndex<'_>,
-    differences: &mut Differences,
+    differences: &mut ResponseDifferences,
 ) {
     let expected: HashSet<TraceId> =
         expected.iter().map(|hit| index.traces[hit.trace].id).collect();
@@ -197,7 +197,7 @@ fn compare_summaries(
     expected: &[&ExpectedHit],
     found: &[(TraceId, &TraceBody)],
     index: &ExpectedSummaryIndex<'_>,
-    differences: &mut Differences,
+    differences: &mut ResponseDifferences,
 ) {
     let matched: HashMap<TraceId, u32> =
         expected.iter().map(|hit| (index.traces[hit.trace].id, hit.matched)).collect();

@@ -6,7 +6,7 @@ use http::StatusCode;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Differences, parse_json};
+use super::{ResponseDifferences, parse_json};
 use crate::expect::{ExpectedDurations, SeriesClass, SeriesFunction};
 
 /// The relative error that quantiles may have.
@@ -60,7 +60,7 @@ pub fn compare_series(
         Ok(response) => response,
         Err(differences) => return vec![differences],
     };
-    let mut differences = Differences::default();
+    let mut differences = ResponseDifferences::default();
     if response.status.is_some() {
         differences.add("the response is partial".to_owned());
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use http::StatusCode;
 use serde::Deserialize;
 
-use super::{Differences, parse_json};
+use super::{ResponseDifferences, parse_json};
 use crate::expect::ExpectedTags;
 
 #[derive(Deserialize)]
@@ -48,7 +48,7 @@ pub fn compare_names(
         Ok(response) => response,
         Err(reason) => return vec![reason],
     };
-    let mut differences = Differences::default();
+    let mut differences = ResponseDifferences::default();
     for (scope, expected) in tags.names.iter().filter(|(_, expected)| !expected.is_empty()) {
         let found = response.scopes.iter().filter(|found| found.name == *scope);
         let found: Vec<&String> = found.flat_map(|found| &found.tags).collect();
@@ -68,7 +68,7 @@ pub fn compare_values(
         Ok(response) => response,
         Err(reason) => return vec![reason],
     };
-    let mut differences = Differences::default();
+    let mut differences = ResponseDifferences::default();
     let expected: Vec<String> =
         expected.iter().map(|(kind, value)| format!("{kind} {value}")).collect();
     let found: Vec<String> =
@@ -83,7 +83,7 @@ fn compare<'a>(
     expected: impl Iterator<Item = &'a String>,
     found: &[&String],
     closed: bool,
-    differences: &mut Differences,
+    differences: &mut ResponseDifferences,
 ) {
     let expected: BTreeSet<&String> = expected.collect();
     let mut seen = BTreeSet::new();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use http::StatusCode;
 use serde::Deserialize;
 
-use crate::check::{Differences, parse_json};
+use crate::check::{ResponseDifferences, parse_json};
 
 pub(super) const SPAN_CALLS: &str = "traces_spanmetrics_calls_total";
 pub(super) const GRAPH_REQUESTS: &str = "traces_service_graph_request_total";
@@ -61,7 +61,7 @@ impl PromqlCheck {
             Ok(response) => response,
             Err(reason) => return vec![reason],
         };
-        let mut differences = Differences::default();
+        let mut differences = ResponseDifferences::default();
         for warning in &response.warnings {
             if !self.warning_about.as_ref().is_some_and(|service| warning.contains(service)) {
                 differences.add(format!("unexpected warning: {warning}"));

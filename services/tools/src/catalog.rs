@@ -74,7 +74,7 @@ async fn back_up(channel: Channel) -> Result<String, ServiceError> {
 }
 
 /// A backup in the bucket and its summary.
-struct ListedBackup {
+struct SummarizedBackup {
     key: BackupKey,
     bytes: u64,
     summary: Result<BackupSummary, String>,
@@ -92,7 +92,7 @@ async fn list(options: ConfigArgs, as_json: bool) -> Result<String, String> {
             Ok(head) => BackupSummary::decode(&head).map_err(|error| error.to_string()),
             Err(error) => Err(error.to_string()),
         };
-        backups.push(ListedBackup { key, bytes: object.size, summary });
+        backups.push(SummarizedBackup { key, bytes: object.size, summary });
     }
     backups.sort_by_key(|backup| std::cmp::Reverse(backup.key));
     Ok(match as_json {
@@ -101,9 +101,9 @@ async fn list(options: ConfigArgs, as_json: bool) -> Result<String, String> {
     })
 }
 
-fn backups_text(backups: &[ListedBackup]) -> String {
+fn backups_text(backups: &[SummarizedBackup]) -> String {
     let mut text = String::from("BACKUP\tREVISION\tTAKEN\tOBJECTS\tBYTES\tCLUSTER\n");
-    for ListedBackup { key, bytes, summary } in backups {
+    for SummarizedBackup { key, bytes, summary } in backups {
         // Writing into a string does not fail.
         let _ = match summary {
             Ok(summary) => writeln!(
@@ -120,8 +120,8 @@ fn backups_text(backups: &[ListedBackup]) -> String {
     text
 }
 
-fn backup_json(backup: &ListedBackup) -> Value {
-    let ListedBackup { key, bytes, summary } = backup;
+fn backup_json(backup: &SummarizedBackup) -> Value {
+    let SummarizedBackup { key, bytes, summary } = backup;
     let named = json!({
         "backup": key.to_string(),
         "revision": key.revision,

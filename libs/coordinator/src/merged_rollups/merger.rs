@@ -17,7 +17,8 @@ use clew_rollup::{
 };
 use clew_runtime::{ServiceError, StopToken, memory_budget};
 
-use super::period::{DAY, HOUR, PeriodInputs, RollupPeriod, period_inputs};
+use super::fingerprint::{PeriodInputs, period_inputs};
+use super::period::{DAY, HOUR, RollupPeriod};
 use super::reader::MERGED_FAMILIES;
 use super::store::MergedRollupKey;
 use crate::coordinator::QueryCoordinator;

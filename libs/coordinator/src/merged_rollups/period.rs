@@ -1,15 +1,11 @@
-//! The periods for which rollups are merged, and the fingerprints of their blocks.
+//! The periods for which rollups are merged.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
-use clew_model::{UnixNanos, inject_bug};
-use clew_ring::hash::hash;
-use clew_rollup::{MINUTE_NANOS, Minute, RollupOptions, RollupSelection, to_minute};
+use clew_model::UnixNanos;
+use clew_rollup::{MINUTE_NANOS, Minute, RollupSelection};
 
 use crate::request::RequestRange;
-use crate::snapshot::block_ref::BlockRef;
-use crate::snapshot::tenant::TenantSnapshot;
 
 pub(crate) const HOUR: u32 = 60;
 pub(crate) const DAY: u32 = 24 * HOUR;
@@ -40,65 +36,6 @@ impl RollupPeriod {
 pub(crate) fn time_range(minutes: &Range<Minute>) -> RequestRange {
     let time = |minute: Minute| UnixNanos(u64::from(minute).saturating_mul(MINUTE_NANOS));
     RequestRange { start: time(minutes.start), end: time(minutes.end) }
-}
-
-/// What the rollup of a period is computed from.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct PeriodInputs {
-    /// Covers the tenant, the options, and the blocks near the period with their deletions.
-    pub(crate) fingerprint: u128,
-    /// The size of the blocks that overlap the period.
-    pub(crate) block_bytes: u64,
-}
-
-fn digest(bytes: &[u8]) -> u128 {
-    u128::from(hash(1, bytes)) << 64 | u128::from(hash(2, bytes))
-}
-
-fn tombstones_digest(block: &BlockRef) -> u128 {
-    let traces = block.deleted.iter().map(|id| digest(&id.0));
-    let names = block.deleted_names.hashes().iter().map(|name| digest(&name.to_le_bytes()));
-    traces.chain(names).fold(0, u128::wrapping_add)
-}
-
-/// The inputs of some periods. Blocks up to `horizon` nanoseconds away count, because they may have
-/// other fragments of the traces in a period.
-pub(crate) fn period_inputs(
-    snapshot: &TenantSnapshot,
-    periods: impl IntoIterator<Item = RollupPeriod>,
-    options: &RollupOptions,
-    horizon: u64,
-) -> BTreeMap<RollupPeriod, PeriodInputs> {
-    let mut settings = format!("{}\0{horizon}\0", snapshot.tenant).into_bytes();
-    options.encode(&mut settings);
-    let empty = PeriodInputs { fingerprint: digest(&settings), block_bytes: 0 };
-    let mut inputs = BTreeMap::from_iter(periods.into_iter().map(|period| (period, empty)));
-    // Blocks with the same deletions share their lists, which may be long.
-    let mut tombstones = BTreeMap::new();
-    for block in snapshot.blocks.iter().chain(&snapshot.rollups) {
-        let (place, mut block_digest) = (&block.block, None);
-        let near = RequestRange { start: place.min_time, end: place.max_time }.widened(horizon);
-        for length in [HOUR, DAY] {
-            let [first, last] = [near.start, near.end.max(near.start)]
-                .map(|time| RollupPeriod::containing(to_minute(time.0), length));
-            for (period, inputs) in inputs.range_mut(first..=last) {
-                let block_digest = *block_digest.get_or_insert_with(|| {
-                    let lists = (block.deleted.as_ptr(), block.deleted_names.hashes().as_ptr());
-                    let deleted =
-                        *tombstones.entry(lists).or_insert_with(|| tombstones_digest(block));
-                    inject_bug!("bug::merged_rollup_of_deleted", let deleted = 0);
-                    let (object, offset, length) = (block.object, place.offset, place.length);
-                    digest(format!("{object} {offset} {length} {deleted}").as_bytes())
-                });
-                // A sum does not depend on the order of the blocks.
-                inputs.fingerprint = inputs.fingerprint.wrapping_add(block_digest);
-                if time_range(&period.minutes()).overlaps(place.min_time, place.max_time) {
-                    inputs.block_bytes = inputs.block_bytes.saturating_add(place.length);
-                }
-            }
-        }
-    }
-    inputs
 }
 
 /// Some minutes that can be read from the merged rollup of a period.

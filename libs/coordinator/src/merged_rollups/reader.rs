@@ -9,7 +9,8 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::stream::{self, StreamExt};
 
-use super::period::{PeriodSlice, cover, period_inputs, time_range};
+use super::fingerprint::period_inputs;
+use super::period::{PeriodSlice, cover, time_range};
 use super::store::{DAMAGED, MergedRollupKey, damaged};
 use crate::coordinator::QueryCoordinator;
 use crate::fanout::leaf_query::RollupLeafQuery;

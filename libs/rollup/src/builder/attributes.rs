@@ -9,9 +9,9 @@ use std::sync::Arc;
 use clew_model::otlp::view::resource_attributes;
 use clew_model::otlp::{AnyValueView, sender_weight};
 use clew_traceql::{AttributeScope, Static};
-use hashbrown::HashMap;
 
 use super::RollupBuilder;
+use super::dimension_cache::{DimensionCache, InternedValue};
 use super::peer::{PEER_ATTRIBUTES, PeerName, TEMPORARY_FLAGS, TEMPORARY_QUEUE, choose_peer};
 use crate::dimensions::{self, DEFAULT_DIMENSIONS, encode_value, put_entry, put_weight};
 use crate::families::SeriesFamily;
@@ -41,26 +41,12 @@ impl RollupField {
     }
 }
 
-/// The value of a [`RollupField`], as far as it matters.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct AttributeValue(u32);
-
-impl AttributeValue {
-    const ABSENT: AttributeValue = AttributeValue(u32::MAX);
-    /// It cannot be a dimension, such as an array or one of several values.
-    const UNKNOWN: AttributeValue = AttributeValue(u32::MAX - 1);
-
-    const fn text(self) -> Option<StringId> {
-        if self.0 < AttributeValue::UNKNOWN.0 { Some(StringId(self.0)) } else { None }
-    }
-}
-
 /// The values of fields for some spans, which are numbered from zero.
 #[derive(Debug, Default)]
 pub struct AttributeColumns {
     spans: usize,
     /// Empty for fields that no span has.
-    columns: Vec<Vec<AttributeValue>>,
+    columns: Vec<Vec<InternedValue>>,
 }
 
 impl AttributeColumns {
@@ -74,28 +60,28 @@ impl AttributeColumns {
         &mut self,
         field: &RollupField,
         span: usize,
-        value: AttributeValue,
+        value: InternedValue,
         builder: &RollupBuilder,
     ) {
         if self.columns.len() <= field.column {
             self.columns.resize(field.column + 1, Vec::new());
         }
         let column = &mut self.columns[field.column];
-        column.resize(self.spans, AttributeValue::ABSENT);
+        column.resize(self.spans, InternedValue::ABSENT);
         let Some(cell) = column.get_mut(span) else { return };
-        let text = |value: &AttributeValue| value.text().map(|text| builder.resolve_text(text));
+        let text = |value: &InternedValue| value.text().map(|text| builder.resolve_text(text));
         *cell = match *cell {
-            AttributeValue::ABSENT => value,
+            InternedValue::ABSENT => value,
             earlier if earlier == value => value,
-            _ if field.column >= FIRST_DIMENSION => AttributeValue::UNKNOWN,
+            _ if field.column >= FIRST_DIMENSION => InternedValue::UNKNOWN,
             earlier => std::cmp::min_by_key(earlier, value, text),
         };
     }
 
     #[inline]
-    fn get(&self, column: usize, span: usize) -> AttributeValue {
+    fn get(&self, column: usize, span: usize) -> InternedValue {
         let value = self.columns.get(column).and_then(|column| column.get(span));
-        value.copied().unwrap_or(AttributeValue::ABSENT)
+        value.copied().unwrap_or(InternedValue::ABSENT)
     }
 }
 
@@ -105,16 +91,6 @@ pub struct RollupResource {
     pub service: ServiceId,
     /// The dimensions of the resource alone, and of a span that has no attributes.
     dimensions: Option<(StringId, StringId)>,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct DimensionCache {
-    /// By the dimensions of the resource, followed by the weight and the values of the span.
-    of_spans: HashMap<Vec<AttributeValue>, StringId>,
-    key: Vec<AttributeValue>,
-    /// The same dimensions without a weight, by their number.
-    unweighted: Vec<Option<StringId>>,
-    empty: Option<StringId>,
 }
 
 impl RollupBuilder {
@@ -152,12 +128,12 @@ impl RollupBuilder {
         &mut self,
         field: &RollupField,
         value: Option<&Static>,
-    ) -> Option<AttributeValue> {
+    ) -> Option<InternedValue> {
         let weight = |weight: f64| sender_weight(weight).unwrap_or(1.0).to_string();
         let text = match (field.column, value) {
             (FIRST_DIMENSION.., _) => match value.and_then(encode_value) {
                 Some(text) => self.intern_whole(&text),
-                None => return Some(AttributeValue::UNKNOWN),
+                None => return Some(InternedValue::UNKNOWN),
             },
             (TRACE_STATE_WEIGHT.., Some(Static::Int(number))) => {
                 self.intern_whole(&weight(*number as f64))
@@ -173,7 +149,7 @@ impl RollupBuilder {
             (_, Some(Static::String(text))) if !text.is_empty() => self.intern_text(text),
             _ => return None,
         };
-        Some(AttributeValue(text.0))
+        Some(InternedValue(text.0))
     }
 
     /// Reads an encoded resource. If a key is repeated, the first one counts.
@@ -262,7 +238,7 @@ impl RollupBuilder {
     ) -> StringId {
         let DimensionCache { of_spans, key, .. } = &mut self.dimensions;
         key.clear();
-        key.push(AttributeValue(of_resource.0));
+        key.push(InternedValue(of_resource.0));
         key.extend(
             (TRACE_STATE_WEIGHT..attributes.columns.len()).map(|at| attributes.get(at, span)),
         );
@@ -285,7 +261,7 @@ impl RollupBuilder {
             |column| attributes.get(column, span).text().map(|text| &**self.resolve_text(text));
         let mut entries = self.resolve_text(of_resource).to_string();
         for (column, name) in self.span_dimensions() {
-            if attributes.get(column, span) != AttributeValue::UNKNOWN {
+            if attributes.get(column, span) != InternedValue::UNKNOWN {
                 put_entry(
                     &mut entries,
                     AttributeScope::Span,

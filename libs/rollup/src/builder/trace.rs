@@ -4,61 +4,14 @@
 //! that it makes. Own time is computed per visit and not per span, because gateways report the
 //! handler's span and that of the outgoing call as overlapping siblings.
 
-use super::{InternedSeries, RequestClassId, RollupBuilder};
+use super::walker::{
+    ASTRAY, CALL_BELOW, CONSUMER_BELOW, CallerState, DISTINCT_CALL_BELOW, ON_PATH, RequestClassId,
+    SpanVisit, TraceWalker, UNSEEN,
+};
+use super::{InternedSeries, RollupBuilder};
 use crate::families::SeriesFamily;
 use crate::series::ConnectionType;
 use crate::span::{CONSUMER, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId, StringId};
-
-/// The client of requests that enter the system, as in Tempo's service graph.
-pub const USER_SERVICE: &str = "user";
-
-/// Working memory for the current trace. It is reused, because most traces are small.
-#[derive(Debug, Default)]
-pub(crate) struct TraceWalker {
-    /// The visit that each span belongs to, or one of the marks below.
-    visit_of: Vec<u32>,
-    visits: Vec<SpanVisit>,
-    /// One entry for each span.
-    callers: Vec<CallerState>,
-    /// When visits waited for calls: the number of the visit, start and end.
-    waits: Vec<(u32, u64, u64)>,
-    path: Vec<usize>,
-    is_legacy: bool,
-}
-
-/// Not visited yet.
-const UNSEEN: u32 = u32::MAX;
-/// On the path from the current span to its root.
-const ON_PATH: u32 = u32::MAX - 1;
-/// The parents form a cycle, so the span does not belong to any visit.
-const ASTRAY: u32 = u32::MAX - 2;
-
-#[derive(Debug, Clone, Copy)]
-struct SpanVisit {
-    entry: usize,
-    class: RequestClassId,
-    call_failed: bool,
-}
-
-#[derive(Debug, Clone, Copy, Default)]
-struct CallerState {
-    /// Number of entry spans directly below.
-    servers: u32,
-    /// Total duration of those that the caller waited for.
-    served: u64,
-    /// What there is further down in the same visit: some of the flags below.
-    below: u8,
-    /// Whether this span or one above it in the same visit is a call to a database.
-    in_database_call: bool,
-}
-
-/// Any call, whether or not its server is instrumented.
-const CALL_BELOW: u8 = 1;
-/// A call that is counted even within a call to a database: to an instrumented server, or to a
-/// database again.
-const DISTINCT_CALL_BELOW: u8 = 2;
-/// A consumer's span, such as one that processes what the span above it has received.
-const CONSUMER_BELOW: u8 = 4;
 
 fn has_connection(span: &RollupSpan, connection: ConnectionType) -> bool {
     span.peer.is_some_and(|peer| peer.connection == connection)
@@ -66,27 +19,6 @@ fn has_connection(span: &RollupSpan, connection: ConnectionType) -> bool {
 
 fn calls_database(span: &RollupSpan) -> bool {
     span.is_call() && has_connection(span, ConnectionType::Database)
-}
-
-impl TraceWalker {
-    /// The visit of a span, unless its parents form a cycle.
-    fn visit(&self, at: usize) -> Option<u32> {
-        self.visit_of.get(at).copied().filter(|visit| *visit < ASTRAY)
-    }
-
-    /// Marks a span and its ancestors in the same visit with what is below them.
-    fn mark_ancestors(&mut self, spans: &[RollupSpan], from: usize, flags: u8) {
-        let mut at = from;
-        while self.callers[at].below & flags != flags {
-            self.callers[at].below |= flags;
-            match spans[at].parent {
-                RollupParent::Span(above) if self.visit(above as usize) == self.visit(from) => {
-                    at = above as usize;
-                }
-                _ => return,
-            }
-        }
-    }
 }
 
 impl RollupBuilder {

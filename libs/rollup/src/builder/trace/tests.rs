@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use clew_model::otlp::view::kind;
 
 use super::*;
+use crate::series::USER_SERVICE;
 use crate::span::{ERROR, number};
 use crate::{Rollup, RollupSelection, RollupSeries, UninstrumentedPeer};
 
