@@ -119,7 +119,7 @@ def page(binary):
         if isinstance(default, list):
             kind = "list"
             default = "[" + ", ".join(map(str, default)) + "]"
-        if default == {}:
+        if default in ({}, None):
             default = ""
         shown = {True: "true", False: "false"}.get(default, default) if isinstance(default, bool) else default
         shown = f"`{shown}`" if shown != "" else "empty"

@@ -87,7 +87,9 @@ async fn queries_are_answered_from_heads_and_blocks() {
     let edges = "sum by (client, server, connection_type) (increase(traces_service_graph_request_total[10m]))";
     let data = post_ok(&cluster, "query", &[("query", edges), ("time", &end)]).await;
     let labels = json!({"client": "shop", "connection_type": "database", "server": "postgres"});
-    assert_eq!(data["result"], json!([{"metric": labels, "value": [time, "60"]}]));
+    let entry = json!({"client": "user", "connection_type": "virtual_node", "server": "shop"});
+    let edges = [labels, entry].map(|labels| json!({"metric": labels, "value": [time, "60"]}));
+    assert_eq!(data["result"], json!(edges));
 }
 
 #[tokio::test]

@@ -1,18 +1,12 @@
 //! Queries stay within the memory that is reserved for them, and their work is bounded.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that meets the unexpected has failed"
-)]
-
-mod support;
-
 use clew_promql::{
     EvalGrid, LabelListing, ListingKind, MetricSchema, PromqlError, PromqlLimits, PromqlPlan,
     PromqlValue, QueryBudget, SeriesLoader,
 };
 use clew_rollup::{Rollup, RollupSeries, ServiceIdentity};
+
+use crate::support;
 
 const MINUTE: i64 = 60_000;
 const NOW: i64 = 10_000 * MINUTE;

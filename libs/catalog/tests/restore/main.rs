@@ -2,13 +2,13 @@
 //! be read exactly once, or be reported as missing.
 #![allow(clippy::unwrap_used, clippy::panic, reason = "a test stops at what it did not expect")]
 
-mod restore_model;
+mod model;
 
 use clew_catalog::*;
 use clew_model::{TenantId, UnixNanos};
 use proptest::prelude::*;
 
-use self::restore_model::*;
+use self::model::*;
 
 /// Every entry that the lost catalog had is read, and once unless the report says otherwise. What
 /// it had not registered may be read, too: it was committed to a log and uploaded.

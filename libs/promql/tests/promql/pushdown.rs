@@ -1,13 +1,5 @@
 //! Queries over many services read little, and say when their result is not exact.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that meets the unexpected has failed"
-)]
-
-mod support;
-
 use std::time::Duration;
 
 use clew_promql::{
@@ -19,6 +11,8 @@ use clew_rollup::{
     SeriesDetail, ServiceIdentity,
 };
 use clew_traceql::{AttributeScope, Static};
+
+use crate::support;
 
 const MINUTE: i64 = 60_000;
 const SECOND: u64 = 1_000_000_000;

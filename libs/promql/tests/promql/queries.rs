@@ -1,18 +1,12 @@
 //! Queries on rollups, as users write them.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that meets the unexpected has failed"
-)]
-
-mod support;
-
 use clew_promql::{
     EvalGrid, LabelListing, ListingKind, MetricSchema, PromqlError, PromqlLimits, PromqlPlan,
     PromqlValue, QueryBudget, SeriesLoader, SeriesSelector,
 };
 use clew_rollup::{CallSide, ConnectionType, Rollup, RollupSeries, ServiceIdentity};
+
+use crate::support;
 
 const MINUTE: i64 = 60_000;
 const LIMITS: PromqlLimits = PromqlLimits { series_max: 100, values_max: 100_000 };

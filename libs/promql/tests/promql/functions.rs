@@ -1,12 +1,6 @@
 //! What Prometheus 3 has added or changed. All other functions are compared with a running
 //! Prometheus 2, in `services/clew/tests/deploy/test_promql.py`.
 
-#![allow(
-    clippy::unwrap_used,
-    clippy::panic,
-    reason = "a test that meets the unexpected has failed"
-)]
-
 use clew_promql::{
     EvalGrid, PromqlError, PromqlLimits, PromqlPlan, PromqlValue, QueryBudget, SeriesLoader,
     SeriesRow, format_query,
