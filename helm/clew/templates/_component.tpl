@@ -113,6 +113,9 @@
 {{- /* What roles read from the sections of others. */ -}}
 {{- $borrowed := dict "ingester" (list "trace_horizon") "querier" (list "trace_horizon") "metastore" (list "members") -}}
 {{- if has .role (list "querier" "compactor") }}{{ $_ := set $borrowed "ingester" (list "trace_horizon" "replace_ids") }}{{ end -}}
+{{- $weight := dig "querier" "query" "weight_attribute" "" $config -}}
+{{- if and $weight (has .role (list "ingester" "compactor")) }}{{ $_ := set $config "weight_attribute" $weight }}{{ end -}}
+{{- if has .role (list "distributor" "metastore") }}{{ $_ := unset $config "span_metrics" }}{{ end -}}
 {{- range $section := $all -}}
 {{- if not (has $section $roles) -}}
 {{- $read := dict -}}

@@ -17,6 +17,8 @@ RESTARTS = {
     "metastore": ({"config": {"metastore": {"dead_after": "9m"}}}, {"metastore"}),
     "compactor": ({"config": {"compactor": {"retention": {"age": "30d"}}}}, {"compactor"}),
     "replace-ids": ({"config": {"ingester": {"replace_ids": True}}}, {"ingester", "querier", "compactor", "single"}),
+    "dimensions": ({"config": {"span_metrics": {"dimensions": ["a"]}}}, SERVERS - {"distributor", "metastore"}),
+    "weights": ({"config": {"querier": {"query": {"weight_attribute": "a"}}}}, SERVERS - {"distributor", "metastore"}),
     "bucket": ({"bucket": {"region": "eu-west-1"}}, SERVERS - {"distributor"}),
     "telemetry": ({"config": {"telemetry": {"log_level": "debug"}}}, SERVERS),
     "horizon-of-the-ingester": ({"config": {"ingester": {"trace_horizon": "2h"}}}, SERVERS),
