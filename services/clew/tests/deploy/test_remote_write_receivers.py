@@ -25,12 +25,13 @@ OBSTACLES = [
 ]
 
 
-def send(server, names, tenant="single-tenant"):
+def send(server, names, tenant="single-tenant", seconds=0):
     start = time.time_ns()
     spans = [{"traceId": f"{number:032x}", "spanId": f"{number:016x}", "name": name, "kind": 2,
-              "startTimeUnixNano": str(start), "endTimeUnixNano": str(start + 1_000_000)}
+              "startTimeUnixNano": str(start - seconds * 10**9), "endTimeUnixNano": str(start + 1_000_000)}
              for number, name in enumerate(names, 1)]
-    resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]}
+    resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}},
+                               {"key": "region", "value": {"stringValue": "eu"}}]}
     body = json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": spans}]}]})
     answer = http("POST", server.otlp_http, body.encode(),
                   {"content-type": "application/json", "X-Scope-OrgID": tenant})
@@ -67,7 +68,9 @@ def site(start, tmp_path_factory):
             for count, twin in enumerate(twins, 1):
                 send(twin, ["GET /"] * count)
             crowded = cluster("crowded", "querier.remote_write.memory_max=256KiB")
-            send(crowded, ["GET /"] * 5 + [f"GET /user/{number}" for number in range(2_000)])
+            send(crowded, ["GET /"] * 5 + [f"GET /user/{number}" for number in range(900)])
+            hanging = cluster("hanging", "span_metrics.dimensions=region")
+            send(hanging, ["GET /"] * 2, seconds=2 * 3600)
             yield types.SimpleNamespace(
                 proxy=proxy, values=values, guarded=guarded, tenants=tenants, twins=twins, crowded=crowded)
     finally:
@@ -104,9 +107,14 @@ def test_two_clusters_with_the_same_series_are_told_what_to_set(site):
     assert "rejected samples" not in site.tenants.log_text()
 
 
+def test_a_request_that_took_hours_is_sent_when_it_ends(site):
+    calls = 'traces_spanmetrics_calls_total{cluster="hanging"}'
+    wait_until(lambda: site.values(calls, "region") == {"eu": 2}, "the calls", PATIENCE)
+
+
 def test_series_beyond_the_memory_are_added_up(site):
     calls = 'traces_spanmetrics_calls_total{cluster="crowded"}'
-    wait_until(lambda: site.values(f"sum by (cluster) ({calls})") == {"crowded": 2_005}, "the calls", PATIENCE)
+    wait_until(lambda: site.values(f"sum by (cluster) ({calls})") == {"crowded": 905}, "the calls", PATIENCE)
     by_name = site.values(calls, "span_name")
     assert by_name["GET /"] == 5 and 50 < len(by_name) < 500
     assert site.values(f"sum by (metric_overflow) ({calls})", "metric_overflow")["true"] == by_name[None]

@@ -109,6 +109,41 @@ def test_consumers_are_connected_to_their_producer_or_their_queue(server: Clew) 
         assert increase(server, waited, "client") == {("shop",): 3}, state
 
 
+def test_the_wait_across_a_link_is_estimated_from_a_sample(server: Clew) -> None:
+    sender, queue = Sender(server), {"messaging.destination.name": "invoices"}
+    producers = [sender.span(PRODUCER, duration=SECOND, **queue) for _ in range(400)]
+    consumers = [sender.span(CONSUMER, after=8 * SECOND, **queue) for _ in producers]
+    for producer, consumer in zip(producers, consumers, strict=True):
+        consumer.links.add(trace_id=producer.trace_id, span_id=producer.span_id)
+    sender.send("shop", producers)
+    sender.send("billing", consumers)
+    for state in fresh_and_flushed(server):
+        for suffix, selector, expected in [("count", "", 400), ("sum", '{server="billing"}', 400 * 7)]:
+            query = f"increase({GRAPH}_messaging_system_seconds_{suffix}{selector}[1h])"
+            response = server.get("/prometheus/api/v1/query", query=query).json()
+            [series] = response["data"]["result"]
+            assert (series["metric"]["client"], series["metric"]["server"]) == ("invoices", "billing"), state
+            assert float(series["value"][1]) == pytest.approx(expected), state
+            assert "is an estimate" in response["warnings"][0], state
+
+
+def test_a_service_with_too_many_names_loses_only_its_own(server: Clew) -> None:
+    sender = Sender(server)
+    words = ["".join(sender.random.choices("ghijklmnopqrstuvwxyz", k=8)) for _ in range(1_500)]
+    sender.send("noisy", [sender.span(SERVER, name=name) for name in [*words, *["GET /"] * 9]])
+    sender.send("shop", [sender.span(SERVER, name=f"GET /item/{number}") for number in range(1_200)])
+    sender.send("quiet", [sender.span(SERVER, name="GET /item/1")])
+    for state in fresh_and_flushed(server):
+        assert increase(server, CALLS, "service") == {("noisy",): 1_509, ("shop",): 1_200, ("quiet",): 1}, state
+        assert increase(server, f'{CALLS}{{service="quiet"}}', "span_name") == {("GET /item/1",): 1}, state
+        response = server.get("/prometheus/api/v1/query", query=f"sum by (span_name) (increase({CALLS}[1h]))").json()
+        names = {series["metric"]["span_name"]: round(float(series["value"][1]))
+                 for series in response["data"]["result"]}
+        assert (names["GET /"], names["GET /item/*"], sum(names.values())) == (9, 1_200, 2_710), state
+        replaced, dropped = response["warnings"]
+        assert 'in "shop":' in replaced and 'in "noisy":' in dropped, state
+
+
 @pytest.mark.parametrize(("setting", "expected"), [
     ("span_metrics.prefer_peer_address=true", {("user", "shop", "virtual_node"): 1, ("shop", "pg-1", "database"): 1}),
     # Nodes of the previous release must be able to read what is written.
