@@ -58,6 +58,7 @@ pub struct QueryConfig {
     pub metrics_range_max: HumanDuration,
     /// Maximum number of series in a metrics query, before `topk` or `bottomk` leave some out.
     /// By default, 10,000 for TraceQL, and 250,000 for PromQL, where a service map has one per edge.
+    #[serde(deserialize_with = "clew_config::deserialize_optional_number")]
     pub series_max: Option<u32>,
     /// The tenant's own limit, which can only be lower.
     #[serde(skip)]

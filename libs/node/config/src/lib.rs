@@ -96,6 +96,23 @@ fn read_file(path: &Path) -> Result<YamlDocument, ConfigError> {
     read.map_err(|source| ConfigError::Yaml { path: name, source })
 }
 
+/// Reads a whole number that has no default, and so arrives as text.
+///
+/// # Errors
+/// If it is not one, or too large.
+pub fn deserialize_optional_number<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
+where
+    D: Deserializer<'de>,
+    T: Deserialize<'de>,
+{
+    let given = match Value::deserialize(deserializer)? {
+        Value::String(text) if text.trim().is_empty() => Value::Null,
+        Value::String(text) => yaml::as_number(&text).map_or(Value::String(text), Value::Number),
+        other => other,
+    };
+    Option::deserialize(given).map_err(serde::de::Error::custom)
+}
+
 /// Reads a word of a fixed list in any letter case; for `#[serde(deserialize_with = …)]`.
 ///
 /// # Errors
