@@ -148,7 +148,9 @@ class Cluster:
         try:
             wait_until(lambda: self.healthy(on), "every shard healthy")
         except AssertionError as error:
-            raise AssertionError(f"{error}\n{self.try_status()}") from error
+            logs = "".join(f"\n{node.name} (exit code {node.process and node.process.poll()}):\n{node.tail()}"
+                           for node in self.nodes)
+            raise AssertionError(f"{error}\n{self.try_status()}{logs}") from error
 
     def flush(self):
         wait_until(lambda: self.alive()[0].flush() or True, "a flush")
