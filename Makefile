@@ -116,6 +116,16 @@ deploy-test: test-build deploy-tools ## Test the chart, the image, dashboards, a
 	PATH="$$PATH:$(DEPLOY_TOOLS)/usr/bin" $(TESTED) $(DEPLOY_VENV)/bin/python \
 	  $(PYTEST) -n 2 --dist loadfile services/clew/tests/deploy $(ARGS)
 
+KUBE_TEST = PYTHONPATH=services/clew/tests $(TESTED) $(1) -m kube --tools $(CACHE)/kubernetes $(ARGS)
+
+.PHONY: kube-test kube-check
+kube-test: kube-check test-build deploy-tools ## Test the chart under load on a real Kubernetes (needs root, ARGS="-k drain")
+	$(call KUBE_TEST,$(DEPLOY_VENV)/bin/python)
+
+# Refuses an unsupported machine before the build, not after it.
+kube-check: system
+	@$(call KUBE_TEST,python3) --check
+
 .PHONY: web
 web: ## Build the web UI after a change in services/web (needs Node)
 	.ci/web build

@@ -42,6 +42,7 @@ class ControlPlane:
         self.environment = {
             "PATH": f"{tools}:{os.environ['PATH']}",
             "HOME": str(directory),
+            "TMPDIR": str(directory),
             "KUBECONFIG": str(self.kubeconfig),
         }
         self.authority = CertificateAuthority(directory / "pki")
@@ -52,7 +53,7 @@ class ControlPlane:
 
     def __enter__(self) -> Self:
         try:
-            self._start()
+            self.start()
         except BaseException:
             self.daemons.stop()
             raise
@@ -61,7 +62,7 @@ class ControlPlane:
     def __exit__(self, *_: object) -> None:
         self.daemons.stop()
 
-    def _start(self) -> None:
+    def start(self) -> None:
         self._write_kubeconfig()
         server = self.authority.issue("apiserver", f"IP:{self._address}", f"IP:{_API_SERVICE_ADDRESS}")
         signer = self.authority.issue("service-accounts")

@@ -20,8 +20,8 @@ class DaemonGroup:
         self.logs = directory / "logs"
         self.logs.mkdir(parents=True, exist_ok=True)
 
-    def start(self, name: str, *command: str | Path) -> None:
-        """The process is killed when the calling thread ends, so that not even a crash leaves it behind."""
+    def start(self, name: str, *command: str | Path) -> int:
+        """Returns the PID. The process is killed when the calling thread ends, so not even a crash leaves it behind."""
         with (self.logs / f"{name}.log").open("ab") as log:
             self._processes[name] = subprocess.Popen(
                 ["setpriv", "--pdeathsig=KILL", *command],
@@ -32,6 +32,7 @@ class DaemonGroup:
                 stderr=log,
                 start_new_session=True,
             )
+        return self._processes[name].pid
 
     def wait_for(self, what: str, check: Callable[[], object]) -> None:
         """Waits for a condition, but fails at once, with the end of its log, if a process has exited."""
