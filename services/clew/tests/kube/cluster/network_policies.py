@@ -42,7 +42,8 @@ class NetworkState:
 
     def ruleset(self) -> str:
         """Replaces the table in one transaction."""
-        egress, ingress = self._rules("Egress", "saddr", "daddr", "to"), self._rules("Ingress", "daddr", "saddr", "from")
+        egress = self._rules("Egress", "saddr", "daddr", "to")
+        ingress = self._rules("Ingress", "daddr", "saddr", "from")
         return f"""
             table ip policies
             delete table ip policies

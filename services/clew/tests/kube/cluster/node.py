@@ -68,8 +68,8 @@ class Node:
         return "; ".join([*binds, "mount --make-rshared /"])
 
     def _containerd_config(self) -> Path:
-        subnet = f"10.200.{self._number}"
-        addresses = {"subnet": POD_NETWORK, "gateway": GATEWAY, "rangeStart": f"{subnet}.2", "rangeEnd": f"{subnet}.250"}
+        first, last = (f"10.200.{self._number}.{host}" for host in (2, 250))
+        addresses = {"subnet": POD_NETWORK, "gateway": GATEWAY, "rangeStart": first, "rangeEnd": last}
         ipam = {"type": "host-local", "ranges": [[addresses]], "routes": [{"dst": "0.0.0.0/0", "gw": GATEWAY}]}
         bridge = {"type": "bridge", "bridge": BRIDGE, "hairpinMode": True, "ipam": ipam}
         cni = self._write("cni/pods.conflist", json.dumps({"cniVersion": "1.0.0", "name": "pods", "plugins": [bridge]}))
