@@ -16,9 +16,9 @@ _FIELDS = (
 
 class PodMonitor:
     def __init__(self, kubectl: Kubectl, directory: Path) -> None:
-        self._path = directory / "pods.tsv"
+        self._path = directory / "pods.log"
         self._expected: tuple[str, ...] = ()
-        line = r'{"\t"}'.join(f"{{{field}}}" for field in _FIELDS) + r'{"\n"}'
+        line = "|".join(f"{{{field}}}" for field in _FIELDS) + r'{"\n"}'
         with self._path.open("w") as output:
             command = kubectl.command("get", "pods", "--watch", f"--output=jsonpath={line}")
             self._watch = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=output)
@@ -37,9 +37,9 @@ class PodMonitor:
         failures = {}
         *lines, _unfinished = self._path.read_text().split("\n")
         for line in lines:
-            name, restart_policy, phase, restarts, last_state = line.split("\t")
+            name, restart_policy, phase, restarts, last_state = line.split("|", maxsplit=len(_FIELDS) - 1)
             if any(map(int, restarts.split())):
                 failures[name] = f"restarted after {last_state}"
-            elif restart_policy == "Never" and phase == "Failed" and not name.startswith(self._expected):
+            elif restart_policy == "Never" and phase == "Failed":
                 failures[name] = "failed"
-        return failures
+        return {name: failure for name, failure in failures.items() if not name.startswith(self._expected)}

@@ -24,6 +24,14 @@ def selector(*roles: str) -> str:
     return f"app.kubernetes.io/instance={NAME},app.kubernetes.io/component in ({','.join(roles or ROLES)})"
 
 
+def _is_ready(workload: Manifest) -> bool:
+    counts = ["replicas", "readyReplicas"]
+    # The StatefulSet of a zone may be waiting for its turn to be updated.
+    if workload["kind"] == "Deployment":
+        counts.append("updatedReplicas")
+    return all(workload["status"].get(count, 0) == workload["spec"]["replicas"] for count in counts)
+
+
 class Release:
     """Changes of values add up, as in a user's `values.yaml`."""
 
@@ -79,9 +87,8 @@ class Release:
         """Until all pods are ready, and every shard is `ok` with no replica on the move."""
 
         def healthy() -> bool:
-            for workload in self.kubectl.list_objects("statefulsets,deployments"):
-                if workload["status"].get("readyReplicas", 0) != workload["spec"]["replicas"]:
-                    return False
+            if not all(map(_is_ready, self.kubectl.list_objects("statefulsets,deployments"))):
+                return False
             try:
                 shards = self.status()["shards"]
             except CommandError:

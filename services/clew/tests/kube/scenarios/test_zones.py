@@ -40,7 +40,7 @@ def test_zones(zones: list[str], distributed: None, release: Release, ledger: Le
     placement = {pod["metadata"]["name"]: zone_of_node[pod["spec"]["nodeName"]] for pod in release.pods("ingester")}
     assert placement == zone_of_pod
     status = release.status()
-    assert zone_of_pod.items() <= {node["name"]: node["zone"] for node in status["nodes"]}.items()
+    assert zone_of_pod.items() <= {node["node"]: node["zone"] for node in status["nodes"]}.items()
     for shard in status["shards"]:
         assert {replica["node"] for replica in shard["replicas"]} == zone_of_pod.keys()
 
