@@ -17,6 +17,8 @@ from kube.cluster.host import unmet_requirements
 from kube.cluster.sandbox import run_in_sandbox
 from kube.control_plane import CONTEXT
 
+TERMINATION_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
 
 def parse_arguments() -> tuple[argparse.Namespace, list[str]]:
     parser = argparse.ArgumentParser(prog="make kube-test", description=__doc__, allow_abbrev=False)
@@ -32,6 +34,13 @@ def parse_arguments() -> tuple[argparse.Namespace, list[str]]:
     if options.context and options.shell:
         parser.error("--shell is for the test cluster, and cannot be used with --context")
     return options, pytest_arguments
+
+
+def exit_with_cleanup(received: int, _: object) -> None:
+    """Further signals are ignored, so that they cannot interrupt the cleanup."""
+    for number in TERMINATION_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    sys.exit(128 + received)
 
 
 def run_on_test_cluster(tools: Path, command: list[str], state: Path) -> int:
@@ -61,16 +70,20 @@ def main() -> int:
     pytest += [f"--helm={options.helm}", *pytest_arguments]
     install = [REPOSITORY / ".ci/kubernetes", tools]
     if options.context:
-        subprocess.run(install, check=True)
         os.environ["PATH"] += f":{tools / 'bin'}"
+        programs = ("kubectl", options.helm)
+        if not all(map(shutil.which, programs)):
+            subprocess.run(install)
+        if missing := [program for program in programs if not shutil.which(program)]:
+            sys.exit(f"Not installed: {', '.join(missing)}. To use your own Helm, add --helm helm.")
         cluster = [f"--context={options.context}", f"--values={options.values}", "--port-forward"]
-        return subprocess.run([*pytest, *cluster]).returncode
+        # Nothing stands between pytest and Ctrl-C, so that it can delete its namespace.
+        os.execv(sys.executable, [*pytest, *cluster])
 
     if status := subprocess.run([*install, "--nodes"]).returncode:
         return status
-    # The cleanup has to run however the command is ended.
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda received, _: sys.exit(128 + received))
+    for number in TERMINATION_SIGNALS:
+        signal.signal(number, exit_with_cleanup)
     state = Path(tempfile.mkdtemp(prefix="clew-kube-"))
     cluster = [f"--context={CONTEXT}", f"--values={state / 'values.json'}"]
     return run_on_test_cluster(tools, ["bash"] if options.shell else [*pytest, *cluster], state)

@@ -1,6 +1,8 @@
 """Runs inside the sandbox: starts the cluster, and then a command that uses it.
 
     python -m kube.cluster STATE TOOLS COMMAND...
+
+The command gets the chart's values for the bucket in STATE/values.json, which $BUCKET_VALUES names.
 """
 
 import json

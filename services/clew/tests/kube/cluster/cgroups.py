@@ -9,8 +9,8 @@ from pathlib import Path
 from kube.waiting import wait_for
 
 ROOT = Path("/sys/fs/cgroup")
-# A process has 1024. With less, a build beside the cluster makes liveness probes time out, and containers restart.
-CLUSTER_CPU_SHARES = 16384
+# The default of 1024 is the weight of one process. Beside a build, liveness probes would time out with that.
+CLUSTER_CPU_SHARES = 2048
 # Pods, against the daemons of the cluster.
 POD_CPU_SHARES = 4096
 

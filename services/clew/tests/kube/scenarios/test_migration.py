@@ -42,6 +42,7 @@ def test_from_one_process_to_a_cluster(release: Release, ledger: Ledger, monitor
             release.roll_back(single_revision)
         assert "mode" in kubectl("logs", "job/clew-rollback-check")
         kubectl("delete", "secret", "--selector=owner=helm,name=clew,status=pending-rollback")
+        kubectl("delete", "job", "clew-rollback-check")
         release.upgrade({})
         release.test()
     assert release.pod_uids() == pods
