@@ -137,7 +137,11 @@ class Pod:
             if (code := self.process.poll()) is not None:
                 raise RuntimeError(f"{self.name} ended with {code}: {self.tail()}")
             return self.probe(probe)
-        wait_until(good, f"{self.name}: {probe}")
+        try:
+            wait_until(good, f"{self.name}: {probe}")
+        except AssertionError as error:
+            logs = "".join(f"\n{pod.name}:\n{pod.tail()}" for pod in self.nodes.pods if pod.process)
+            raise AssertionError(f"{error}{logs}") from error
 
     def wait_ready(self):
         self.wait_for("readinessProbe")
