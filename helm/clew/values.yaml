@@ -68,7 +68,7 @@ image:
   pullPolicy: IfNotPresent
 
 # -- Settings of Clew, as in docs/reference/configuration.md. They override what the chart sets,
-# except for addresses, roles, members and secrets. A change restarts the roles that read it.
+# except for addresses, roles, members and secrets. Changing a setting restarts only the roles that use it.
 config: {}
 # -- Where the chart stores `clew.yaml`: `ConfigMap` or `Secret`.
 configStorageType: ConfigMap

@@ -59,7 +59,7 @@ pub use self::metric::{CONNECTOR_PREFIX, METADATA, MetricMetadata};
 pub use self::objective::{AlertRule, BurnRateCondition, Indicator, IndicatorCounts, SloObjective};
 pub use self::plan::PromqlPlan;
 pub use self::queue_wait::QueueWaitSample;
-pub use self::rollup_selection::{halve_selection, selection_steps};
+pub use self::rollup_selection::halve_selection;
 pub use self::row::{PromqlValue, SeriesRow, format_value};
 pub use self::schema::{DimensionLabel, MetricSchema};
 pub use self::selector::{LabelMatcher, SeriesSelector};

@@ -250,7 +250,7 @@ impl SeriesLoader {
         self.objectives.mark_incomplete(key, &period(minute, step, self.now));
     }
 
-    /// Finds the counters of these selections that a rollup series contributes to.
+    /// Finds the counters that a rollup series adds to, in each of `selections`.
     fn resolve(
         &mut self,
         series: &RollupSeries,

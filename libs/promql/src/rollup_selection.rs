@@ -122,7 +122,7 @@ const fn gcd(a: u32, b: u32) -> u32 {
 }
 
 /// The number of stats that each series of a selection can have.
-pub fn selection_steps(selection: &RollupSelection) -> u32 {
+fn selection_steps(selection: &RollupSelection) -> u32 {
     (selection.minutes.end - selection.minutes.start).div_ceil(selection.step.max(1))
 }
 

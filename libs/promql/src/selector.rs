@@ -138,7 +138,7 @@ impl SeriesSelector {
         self.alternatives.iter().flatten().any(|one| one.name == label && !is_any(one))
     }
 
-    /// The values that a label can have in matching series, if the selector lists them.
+    /// The allowed values of a label, if the selector restricts it to a fixed list.
     pub(crate) fn values(&self, label: &str) -> Option<Vec<Arc<str>>> {
         let listed = |matcher: &Matcher| match matcher.op {
             MatchOp::Equal => Some(vec![matcher.value.clone()]),

@@ -23,8 +23,8 @@ use crate::member::Metastore;
 /// How often the leader checks whether a backup is due.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
-/// The pauses after failures, unless backups are made more often. The first is short, because only
-/// the backup of a restored catalog tells the owners of the old one that they are superseded.
+/// Retry delays, capped at the backup interval. The first is short, because nodes with an old
+/// catalog only learn of a restore from the first backup after it.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(30));
 
 /// The backups in the bucket, oldest first, with their sizes.

@@ -8,7 +8,7 @@ use clew_model::ErrorKind;
 use clew_runtime::ServiceError;
 
 /// The reason of an error that no Clew service has sent. It comes from a proxy, for instance, or
-/// from another program that has got the address of a member.
+/// from another program that now listens at a member's address.
 const FOREIGN_REASON: &str = "remote";
 
 #[derive(Debug, thiserror::Error)]

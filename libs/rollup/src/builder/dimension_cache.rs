@@ -23,7 +23,7 @@ pub(super) struct DimensionCache {
     /// By the dimensions of the resource, followed by the weight and the values of the span.
     pub(super) of_spans: HashMap<Vec<InternedValue>, StringId>,
     pub(super) key: Vec<InternedValue>,
-    /// The same dimensions without a weight, by their number.
+    /// For each interned set of dimensions, the same set without its sampling weight.
     pub(super) unweighted: Vec<Option<StringId>>,
     pub(super) empty: Option<StringId>,
 }

@@ -37,7 +37,7 @@ pub(super) struct SpanVisit {
 pub(super) struct CallerState {
     /// Number of entry spans directly below.
     pub(super) servers: u32,
-    /// Total duration of those that the caller waited for.
+    /// Total duration of these entry spans, except consumers, which the caller does not wait for.
     pub(super) served: u64,
     /// What there is further down in the same visit: some of the flags below.
     pub(super) below: u8,
