@@ -198,15 +198,41 @@ impl RecordedHistory {
     pub fn complete(&self, rollups: &SloHistory) -> SloHistory {
         let mut history = rollups.clone();
         for (steps, (step, _)) in history.steps.iter_mut().zip(LEVELS) {
-            for (minute, counts) in steps.iter_mut().filter(|(_, counts)| counts.unknown > 0) {
-                *counts = self.complete_step(*minute, step, *counts, rollups);
-            }
+            let undecided = steps.iter().filter(|(_, counts)| counts.unknown > 0);
+            let completed: Vec<_> = undecided
+                .flat_map(|(minute, counts)| self.complete_step(*minute, step, *counts, rollups))
+                .collect();
+            steps.extend(completed);
         }
         history
     }
 
-    /// The counts of a step of which rollups know only a part.
+    /// The counts of a step of which rollups know only a part, by first minute. If rollups have moved
+    /// expired requests to this step and decide none of them, these get their own minutes back, so
+    /// that they stay in the short windows.
     pub fn complete_step(
+        &self,
+        minute: Minute,
+        step: u32,
+        known: StepCounts,
+        rollups: &SloHistory,
+    ) -> Vec<(Minute, StepCounts)> {
+        let mut first = self.sum_step(minute, step, known, rollups);
+        let mut steps = Vec::new();
+        if known.total == 0.0 {
+            for (later, StepCounts { good, total, .. }) in
+                self.expired_minutes(minute, step, rollups)
+            {
+                (first.good, first.total) = (first.good - good, first.total - total);
+                steps.push((later, StepCounts { good, total, ..StepCounts::default() }));
+            }
+        }
+        steps.push((minute, first));
+        steps
+    }
+
+    /// The counts of a step, including the expired requests that rollups have moved to it.
+    fn sum_step(
         &self,
         minute: Minute,
         step: u32,
@@ -216,7 +242,8 @@ impl RecordedHistory {
         let part = MinuteRange { start: minute, end: minute.saturating_add(step), step };
         let Some(level) = part.level() else { return known };
         let own = self.history.steps[level].get(&minute);
-        let recorded = own.into_iter().chain(self.expired_minutes(minute, step, rollups)).copied();
+        let expired = self.expired_minutes(minute, step, rollups).map(|(_, counts)| counts);
+        let recorded = own.copied().into_iter().chain(expired);
         let sum = |mut sum: StepCounts, more| {
             sum.add(more);
             sum
@@ -243,10 +270,11 @@ impl RecordedHistory {
         minute: Minute,
         step: u32,
         rollups: &'a SloHistory,
-    ) -> impl Iterator<Item = &'a StepCounts> {
+    ) -> impl Iterator<Item = (Minute, StepCounts)> + 'a {
         let length = if step == 1 && minute.is_multiple_of(HOUR) { HOUR } else { 1 };
         let later = self.history.steps[0].range(minute + 1..minute + length);
-        later.filter(|(minute, _)| !rollups.steps[0].contains_key(minute)).map(|(_, counts)| counts)
+        let later = later.map(|(minute, counts)| (*minute, *counts));
+        later.filter(|(minute, _)| !rollups.steps[0].contains_key(minute))
     }
 
     /// Notes that a range was counted.

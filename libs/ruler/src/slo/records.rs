@@ -107,18 +107,18 @@ fn add_record(
     rollups: Option<&SloHistory>,
 ) {
     for (minute, step, known) in rollups.unwrap_or(record.history()).steps() {
-        let (added, unknown) = match rollups {
-            None => (known, known.unknown),
+        let (steps, counted) = match rollups {
+            None => (vec![(minute, known)], StepCounts::default()),
             Some(_) if known.unknown == 0 => continue,
-            Some(rollups) => {
-                let all = record.complete_step(minute, step, known, rollups);
-                let (good, total) = (all.good - known.good, all.total - known.total);
-                (StepCounts { good, total, ..all }, all.unknown)
-            }
+            Some(rollups) => (record.complete_step(minute, step, known, rollups), known),
         };
-        loader.add_recorded(key, minute, step, (round_count(added.good), round_count(added.total)));
-        if unknown > 0 {
-            loader.mark_incomplete(key, minute, step);
+        for (minute, all) in steps {
+            let added =
+                (round_count(all.good - counted.good), round_count(all.total - counted.total));
+            loader.add_recorded(key, minute, step, added);
+            if all.unknown > 0 {
+                loader.mark_incomplete(key, minute, step);
+            }
         }
     }
 }

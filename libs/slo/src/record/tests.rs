@@ -82,6 +82,18 @@ fn steps_that_rollups_cannot_decide_are_complete_if_all_spans_were_stored() {
 }
 
 #[test]
+fn expired_requests_keep_their_minutes() {
+    let mut record = RecordedHistory::new(NOW);
+    round(&mut record, NOW, NOW - 2..NOW);
+    let mut rollups = SloHistory { until: NOW, ..SloHistory::default() };
+    let moved = StepCounts { spans: 20, unknown: 20, ..StepCounts::default() };
+    rollups.steps[0].insert(NOW - NOW % HOUR, moved);
+    let history = record.complete(&rollups);
+    assert_eq!([1, 5, HOUR].map(|minutes| history.last(minutes).total), [10, 20, 20]);
+    assert!(history.is_complete());
+}
+
+#[test]
 fn late_spans_count() {
     let mut record = RecordedHistory::new(NOW);
     assert_eq!(round(&mut record, NOW, 0..0), 0);
