@@ -1,7 +1,7 @@
 //! Blocks: as a whole, and their pages and their index within a block that is otherwise intact.
 
 use std::ops::{Bound, ControlFlow, Range};
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
 use bytes::Bytes;
 use clew_block::{
@@ -11,8 +11,8 @@ use clew_block::{
 };
 use clew_model::TenantId;
 use clew_rollup::{RollupOptions, RollupSelection};
-use clew_traceql::Static;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
+use clew_traceql::{RegexPattern, Static};
 
 use crate::seeds::encoded_request;
 
@@ -37,6 +37,9 @@ static SMALL: LazyLock<Bytes> = LazyLock::new(|| build_block(6, RollupOptions::D
 /// Has enough rows for the encodings of long posting lists and of rare values.
 static LARGE: LazyLock<Bytes> = LazyLock::new(|| build_block(200, RollupOptions::DEFAULT));
 
+static PHRASE: LazyLock<RegexPattern> =
+    LazyLock::new(|| RegexPattern::new("(?i).*rder 1 fail.*").unwrap());
+
 fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
     let mut table = SpanTable::new(1);
     table.push(&encoded_request(spans).into()).unwrap();
@@ -46,6 +49,7 @@ fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
         page_bytes: 20_000,
         rollup: Some(rollup),
         open_percent_max: 100,
+        text_index: true,
     };
     let meta = BlockMeta {
         tenant: TenantId::parse("a").unwrap(),
@@ -74,7 +78,8 @@ pub(crate) fn check(data: &[u8]) {
 pub(crate) fn seeds() -> Vec<Vec<u8>> {
     let first_format = include_bytes!("../../libs/block/tests/golden/v2.block");
     let legacy_rollup = build_block(6, RollupOptions::legacy(false));
-    vec![SMALL.to_vec(), legacy_rollup.to_vec(), first_format.to_vec()]
+    let text_index = include_bytes!("../../libs/block/tests/golden/v2-text-index.block");
+    vec![SMALL.to_vec(), legacy_rollup.to_vec(), first_format.to_vec(), text_index.to_vec()]
 }
 
 pub(crate) fn check_pages(data: &[u8]) {
@@ -151,7 +156,7 @@ fn read_pages(block: &Block, bytes: &Bytes) {
 
 fn read_index(block: &Block, bytes: &Bytes) -> Result<(), BlockError> {
     let ranges = block.search_ranges()?;
-    let search = block.search(&SearchSections {
+    let mut search = block.search(&SearchSections {
         traces: slice(bytes, &ranges.traces),
         dictionary: slice(bytes, &ranges.dictionary),
         postings: slice(bytes, &ranges.postings),
@@ -160,12 +165,13 @@ fn read_index(block: &Block, bytes: &Bytes) -> Result<(), BlockError> {
         columns: slice(bytes, &ranges.columns),
         links: slice(bytes, &ranges.links),
     })?;
+    block.add_text_index(&mut search, &slice(bytes, &block.text_index_range()))?;
     let _ = search.tag_names(None);
     let rows = Vec::from_iter(0..search.row_count().min(ROWS_MAX));
     for row in &rows {
         let _ = (search.row_start_end(*row), search.columns().parent(*row));
     }
-    let attributes = ["url", "code", "size", "ratio", "list"];
+    let attributes = ["url", "message", "code", "size", "ratio", "list"];
     let attributes =
         attributes.map(|name| ScopedField::Attribute(AttributeScope::Span, name.into()));
     let intrinsics = [Intrinsic::Name, Intrinsic::Duration, Intrinsic::LinkTraceId];
@@ -178,6 +184,7 @@ fn read_index(block: &Block, bytes: &Bytes) -> Result<(), BlockError> {
 fn read_field(search: &BlockSearcher, field: &ScopedField, rows: &RowSet) {
     for test in [
         ValuePredicate::Exists,
+        ValuePredicate::Matches(Arc::clone(PHRASE.regex())),
         ValuePredicate::Equals(Static::string("postgres://shop:0@db")),
         ValuePredicate::Equals(Static::Int(200)),
         ValuePredicate::NumberRange(Bound::Excluded(0.1), Bound::Included(8_000.0)),

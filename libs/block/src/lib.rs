@@ -32,6 +32,7 @@ mod reader;
 mod row_columns;
 mod rowset;
 mod term;
+mod text;
 mod writer;
 
 pub use columns::quantized_duration::QuantizedDuration;

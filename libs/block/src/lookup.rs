@@ -106,8 +106,14 @@ fn probe_terms(
     key: u32,
     probes: &[TermProbe],
 ) -> Result<LookupResult, BlockError> {
-    let mut found = LookupResult::from_exact(RowSet::new());
-    for probe in probes {
+    let texts = match probes.iter().find_map(|probe| probe.pattern.as_ref()) {
+        Some(pattern) => source.lookup_texts(key, pattern)?,
+        None => None,
+    };
+    // The text index stands in for the terms of long texts and for the list of rare ones.
+    let has_texts = texts.is_some();
+    let mut found = texts.unwrap_or_else(|| LookupResult::from_exact(RowSet::new()));
+    for probe in probes.iter().filter(|probe| !has_texts || probe.pattern.is_some()) {
         source.visit_terms(key, Some(probe), &mut |term| {
             if probe.matches(term.value) {
                 source.add_rows(&term.address, &mut found.rows)?;
@@ -115,7 +121,9 @@ fn probe_terms(
             }
             Ok(ControlFlow::Continue(()))
         })?;
-        probe_rare(source, key, probe, &mut found)?;
+        if !has_texts {
+            probe_rare(source, key, probe, &mut found)?;
+        }
     }
     Ok(found)
 }

@@ -6,6 +6,7 @@
 mod index_directory;
 mod parts;
 mod rollup;
+mod text;
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
@@ -31,6 +32,7 @@ use crate::index::{
 };
 use crate::page::{BlockRecords, PageDirectory, SpanPage, SpanShapes};
 use crate::term::{KeyScope, SENDER_WEIGHT};
+use crate::text::TextDirectory;
 
 /// The ascending IDs of split traces, which may have spans in other sources.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -70,6 +72,7 @@ pub struct Block {
     keys: Arc<BlockKeys>,
     /// The offsets of the index parts. Blocks of earlier releases have none.
     directory: Option<IndexDirectory>,
+    text: Option<Arc<TextDirectory>>,
 }
 
 impl Block {
@@ -101,11 +104,19 @@ impl Block {
         } else {
             None
         };
+        let text = if footer.has_section(SectionKind::TextDirectory) {
+            let lists = footer.section_range(SectionKind::TextLists)?;
+            let raw = read(SectionKind::TextDirectory)?;
+            Some(Arc::new(TextDirectory::parse(&raw, lists.end - lists.start)?))
+        } else {
+            None
+        };
         let second = SectionKind::SecondFilter;
         let second = footer.has_section(second).then(|| read(second)).transpose()?;
         let filter = TraceFilter::from_bytes(&read(SectionKind::Filter)?, second.as_deref())?;
         Ok(Block {
             directory,
+            text,
             pages: Arc::new(PageDirectory::parse(&page_directory, pages, columns)?),
             records: Arc::new(BlockRecords {
                 resources: read_records::<ResourceRecord>(
@@ -247,8 +258,12 @@ impl Block {
         }
         let postings = self.verify_section(SectionKind::Postings, &sections.postings)?;
         let postings = Postings::parse(&postings)?;
-        let counts =
-            IndexPartCounts { frames: postings.len(), pages: self.pages.entries().len(), slots: 0 };
+        let counts = IndexPartCounts {
+            frames: postings.len(),
+            pages: self.pages.entries().len(),
+            slots: 0,
+            text_chunks: self.text_chunk_count(),
+        };
         let parts = LoadedIndexParts::new(counts, None);
         parts.supply(IndexPart::Traces, OpenIndexPart(IndexPartContent::Traces(traces)));
         let locator = RareValueLocator::parse(

@@ -83,6 +83,7 @@ const IMPURE: [&str; 9] = [
 const OWNERS: [(&str, &str); 9] = [
     ("openraft", "clew-raft"),
     ("rocksdb", "clew-raft"),
+    ("tantivy", "clew-block"),
     ("tantivy-common", "clew-block"),
     ("tantivy-sstable", "clew-block"),
     ("object_store", "clew-storage"),

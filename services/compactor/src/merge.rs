@@ -10,7 +10,7 @@ use clew_block::{
     BlockError, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockWriter, CompactionMeta,
     MergeStep, MergedTrace, PageRequest, TraceFlags,
 };
-use clew_catalog::{DeletionCounts, DeletionId, JobSpec, ObjectKey, TenantJobSpec};
+use clew_catalog::{DeletionCounts, DeletionId, FeatureLevel, JobSpec, ObjectKey, TenantJobSpec};
 use clew_model::{ErrorKind, TraceId};
 use clew_query::DeletedNames;
 use clew_storage::Bucket;
@@ -89,6 +89,7 @@ impl TenantMerge {
         let options = BlockOptions {
             page_level: config.zstd_level,
             rollup: Some(context.rollup_options(&inputs)),
+            text_index: context.feature_level >= FeatureLevel::TEXT_INDEX,
             ..BlockOptions::default()
         };
         let meta = BlockMeta {

@@ -154,6 +154,7 @@ impl Shard {
             rollup: Some(
                 self.config.rollups.compatible(level >= FeatureLevel::PARTITIONED_ROLLUPS),
             ),
+            text_index: level >= FeatureLevel::TEXT_INDEX,
             ..BlockOptions::default()
         };
         let origin = BlockOrigin {

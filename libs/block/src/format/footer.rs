@@ -85,11 +85,18 @@ pub enum SectionKind {
     SpanTrees = 23,
     /// The rollup in chunks that are read on their own. It replaces [`SectionKind::Rollup`].
     PartitionedRollup = 24,
+    /// The dictionary of the text index. Earlier writers left the text index out, and so do blocks
+    /// without rare or long texts.
+    TextTerms = 25,
+    /// The posting lists, positions and rows of the text index, in chunks.
+    TextLists = 26,
+    /// The keys of the text index, and the offsets and checksums of its chunks.
+    TextDirectory = 27,
 }
 
 impl SectionKind {
     /// Every kind that this release knows.
-    pub const ALL: [SectionKind; 24] = [
+    pub const ALL: [SectionKind; 27] = [
         SectionKind::Pages,
         SectionKind::PageDirectory,
         SectionKind::Traces,
@@ -114,6 +121,9 @@ impl SectionKind {
         SectionKind::SecondFilter,
         SectionKind::SpanTrees,
         SectionKind::PartitionedRollup,
+        SectionKind::TextTerms,
+        SectionKind::TextLists,
+        SectionKind::TextDirectory,
     ];
 
     /// The name of the section that a footer lists as `kind`, if this release knows it.
@@ -148,6 +158,9 @@ impl SectionKind {
             SectionKind::SecondFilter => "second filter",
             SectionKind::SpanTrees => "skeletons",
             SectionKind::PartitionedRollup => "partitioned rollup",
+            SectionKind::TextTerms => "text terms",
+            SectionKind::TextLists => "text lists",
+            SectionKind::TextDirectory => "text directory",
         }
     }
 }

@@ -19,12 +19,17 @@ use crate::columns::ColumnChunk;
 use crate::columns::narrow::NarrowColumn;
 use crate::columns::start_seconds::StartSecondsColumn;
 use crate::format::trace_table::TraceTable;
+use crate::text::TextTerms;
 
 /// A part of a block's index that can be loaded separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum IndexPart {
     /// The trace table.
     Traces,
+    /// A chunk of the lists of the text index, by its number.
+    TextChunk(u32),
+    /// The dictionary of the text index.
+    TextTerms,
     /// The term dictionary.
     Dictionary,
     /// The locator of rare strings; for some blocks, only its header.
@@ -54,6 +59,8 @@ pub struct OpenIndexPart(pub(crate) IndexPartContent);
 #[derive(Debug, Clone)]
 pub(crate) enum IndexPartContent {
     Traces(Arc<TraceTable>),
+    TextChunk(Bytes),
+    TextTerms(Arc<TextTerms>),
     Dictionary(Arc<TermDictionary>),
     Locator(Arc<RareValueLocator>),
     Slots(Bytes),
@@ -72,12 +79,14 @@ impl OpenIndexPart {
         match &self.0 {
             IndexPartContent::Traces(traces) => traces.memory_bytes(),
             IndexPartContent::Dictionary(dictionary) => dictionary.memory_bytes(),
+            IndexPartContent::TextTerms(terms) => terms.memory_bytes(),
             IndexPartContent::Locator(locator) => locator.memory_bytes(),
             IndexPartContent::Links(links) => links.memory_bytes(),
             IndexPartContent::Seconds(seconds) => seconds.memory_bytes(),
             IndexPartContent::RowResources(column)
             | IndexPartContent::QuantizedDurations(column) => column.memory_bytes(),
             IndexPartContent::Numbers(bytes)
+            | IndexPartContent::TextChunk(bytes)
             | IndexPartContent::Postings(bytes)
             | IndexPartContent::Slots(bytes) => bytes.len(),
             IndexPartContent::Columns(chunk) => chunk.memory_bytes(),
@@ -99,6 +108,8 @@ pub(crate) struct IndexPartCounts {
     pub(crate) frames: usize,
     /// Pages with columns.
     pub(crate) pages: usize,
+    /// Chunks of the text index.
+    pub(crate) text_chunks: usize,
 }
 
 /// The parts of one index that are loaded.
@@ -108,6 +119,8 @@ pub(crate) struct LoadedIndexParts {
     traces: OnceLock<Arc<TraceTable>>,
     dictionary: OnceLock<Arc<TermDictionary>>,
     locator: OnceLock<Arc<RareValueLocator>>,
+    text_terms: OnceLock<Arc<TextTerms>>,
+    text_chunks: Box<[OnceLock<Bytes>]>,
     numbers: OnceLock<Bytes>,
     links: OnceLock<Arc<SpanLinkIndex>>,
     /// Whether the block has the next three columns.
@@ -146,6 +159,7 @@ impl LoadedIndexParts {
         }
         LoadedIndexParts {
             cache,
+            text_chunks: empty_cells(counts.text_chunks),
             slots: empty_cells(counts.slots),
             postings: empty_cells(counts.frames),
             columns: empty_cells(counts.pages),
@@ -157,6 +171,7 @@ impl LoadedIndexParts {
         traces as Traces -> Arc<TraceTable>;
         dictionary as Dictionary -> Arc<TermDictionary>;
         locator as Locator -> Arc<RareValueLocator>;
+        text_terms as TextTerms -> Arc<TextTerms>;
         numbers as Numbers -> Bytes;
         links as Links -> Arc<SpanLinkIndex>;
         seconds as Seconds -> Arc<StartSecondsColumn>;
@@ -186,6 +201,15 @@ impl LoadedIndexParts {
         let part = IndexPart::Postings(u32::try_from(number).ok()?);
         self.get_or_load(self.postings.get(number)?, part, |part| match part {
             IndexPartContent::Postings(raw) => Some(raw),
+            _ => None,
+        })
+    }
+
+    /// The unpacked chunk of the text index with that number.
+    pub(crate) fn text_chunk(&self, number: usize) -> Option<&Bytes> {
+        let part = IndexPart::TextChunk(u32::try_from(number).ok()?);
+        self.get_or_load(self.text_chunks.get(number)?, part, |part| match part {
+            IndexPartContent::TextChunk(raw) => Some(raw),
             _ => None,
         })
     }
@@ -246,6 +270,10 @@ impl LoadedIndexParts {
             }
             (_, IndexPartContent::QuantizedDurations(durations)) => {
                 drop(self.quantized_durations.set(durations))
+            }
+            (_, IndexPartContent::TextTerms(terms)) => drop(self.text_terms.set(terms)),
+            (IndexPart::TextChunk(number), IndexPartContent::TextChunk(raw)) => {
+                self.text_chunks.get(number as usize).map(|cell| cell.set(raw));
             }
             (IndexPart::Slots(chunk), IndexPartContent::Slots(slots)) => {
                 self.slots.get(chunk as usize).map(|cell| cell.set(slots));

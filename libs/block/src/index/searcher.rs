@@ -7,6 +7,7 @@ use std::sync::{Arc, LazyLock};
 use clew_model::TraceId;
 use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
+use regex::Regex;
 
 use super::keys::BlockKeys;
 use super::postings::Postings;
@@ -23,6 +24,7 @@ use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup, row_values};
 use crate::page::{BlockRecords, PageDirectory};
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::{KeyScope, STRING_BYTES_MAX, code, intrinsic};
+use crate::text::{TextDirectory, TextSearcher};
 
 /// Evaluates conditions and tag requests on a block. Opened by
 /// [`Block::search`](crate::Block::search).
@@ -38,6 +40,7 @@ pub struct BlockSearcher {
     records: Arc<BlockRecords>,
     pages: Arc<PageDirectory>,
     has_links: bool,
+    text: Option<Arc<TextSearcher>>,
 }
 
 /// The arguments of [`BlockSearcher::new`].
@@ -60,7 +63,12 @@ impl BlockSearcher {
         let SearcherInputs { keys, postings, parts, pages, records, rows, has_links } = search;
         let parts = Arc::new(parts);
         let index = AttributeIndex::new(keys, postings, Arc::clone(&parts), rows);
-        BlockSearcher { index, parts, records, pages, has_links }
+        BlockSearcher { index, parts, records, pages, has_links, text: None }
+    }
+
+    pub(crate) fn use_text_index(&mut self, directory: Arc<TextDirectory>) {
+        let text = TextSearcher::new(directory, Arc::clone(&self.parts), self.row_count());
+        self.text = Some(Arc::new(text));
     }
 
     /// Returns and clears the parts that were needed but not loaded.
@@ -277,6 +285,14 @@ impl IndexSource for BlockSearcher {
             rare.range(page).for_each(|row| rows.insert(row));
         }
         Ok(false)
+    }
+
+    fn lookup_texts(
+        &self,
+        key: u32,
+        pattern: &Arc<Regex>,
+    ) -> Result<Option<LookupResult>, BlockError> {
+        self.text.as_ref().map_or(Ok(None), |text| text.lookup(key, pattern))
     }
 
     fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError> {

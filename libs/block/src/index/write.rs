@@ -18,6 +18,7 @@ use crate::format::records::{InternedRecord, RecordInterner};
 use crate::page::PageEntry;
 use crate::term::store::{KeyEntry, RareValues, TermStore};
 use crate::term::{KeyScope, code, intrinsic};
+use crate::text::{TextIndexWriter, TextSections};
 
 /// Keys with more terms than this get a posting list of their own.
 const UNITED_TERMS_MAX: u32 = 32;
@@ -59,6 +60,7 @@ pub(crate) struct IndexSections {
     /// Offsets and checksums of the postings frames and locator chunks.
     pub(crate) directory: Vec<u8>,
     pub(crate) keys: Vec<BlockKey>,
+    pub(crate) text: Option<TextSections>,
 }
 
 /// A key in one of the stores.
@@ -78,8 +80,9 @@ pub(crate) fn write_index(
     resources: &RecordInterner<ResourceRecord>,
     scopes: &RecordInterner<ScopeRecord>,
     pages: &[PageEntry],
+    text: Option<TextIndexWriter>,
 ) -> Result<IndexSections, BlockError> {
-    let mut writer = IndexWriter::new(pages)?;
+    let mut writer = IndexWriter::new(pages, text)?;
     for (ordinal, name) in (0..).zip(intrinsic::NAMES) {
         writer.begin_key(KeyScope::Intrinsic, name);
         match ordinal {
@@ -141,16 +144,18 @@ struct IndexWriter {
     pages: u32,
     locator_entries: Vec<LocatorEntry>,
     numbers: Vec<u8>,
+    text: Option<TextIndexWriter>,
 }
 
 impl IndexWriter {
-    fn new(pages: &[PageEntry]) -> Result<IndexWriter, BlockError> {
+    fn new(pages: &[PageEntry], text: Option<TextIndexWriter>) -> Result<IndexWriter, BlockError> {
         let mut row_pages = Vec::new();
         for (page, entry) in (0u32..).zip(pages) {
             row_pages.resize(row_pages.len() + entry.rows as usize, page);
         }
         let rows = to_u32(row_pages.len());
         Ok(IndexWriter {
+            text,
             key_hash: 0,
             row_pages,
             pages: to_u32(pages.len()),
@@ -226,6 +231,9 @@ impl IndexWriter {
             match self.common_page(&rows) {
                 Some(page) if rare_texts && first.code == code::STRING => {
                     self.add_to_locator(hash64(0, first.value), page);
+                    if let Some(text) = &mut self.text {
+                        text.add_text(first.value, &rows);
+                    }
                     rare.append(&mut rows);
                 }
                 _ => self.put_term(first.code, first.value, &mut rows)?,
@@ -233,6 +241,10 @@ impl IndexWriter {
             self.rows = rows;
         }
         self.put_rare_texts(stores, store_keys, rare)?;
+        if let Some(text) = &mut self.text {
+            store_keys.iter().for_each(|(at, key)| text.add_stored_texts(&stores[*at], key));
+            text.end_key(to_u32(self.keys.len() - 1))?;
+        }
         if unite { self.put_key_rows() } else { Ok(()) }
     }
 
@@ -394,6 +406,7 @@ impl IndexWriter {
             links: put_links(links),
             numbers: self.numbers,
             keys: self.keys,
+            text: self.text.map(TextIndexWriter::finish).transpose()?.flatten(),
         })
     }
 }

@@ -2,12 +2,14 @@
 //! tag requests for both.
 
 use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
 
 use clew_model::TraceId;
+use regex::Regex;
 
 use super::probe::TermProbe;
 use crate::error::BlockError;
-use crate::rowset::row_set::{RowSet, ValueRows};
+use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::KeyScope;
 
 /// The result of looking up a key in an index.
@@ -91,6 +93,13 @@ pub(crate) trait IndexSource {
     /// Adds the rows that may have a rare string, which is one without a term. Returns whether the
     /// result is exact.
     fn add_rare_text(&self, key: u32, text: &[u8], rows: &mut RowSet) -> Result<bool, BlockError>;
+
+    /// The rows whose rare or long texts may match. `None` if any of them may.
+    fn lookup_texts(
+        &self,
+        key: u32,
+        pattern: &Arc<Regex>,
+    ) -> Result<Option<LookupResult>, BlockError>;
 
     /// The rows that have rare texts.
     fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError>;

@@ -8,6 +8,7 @@ use clew_model::otlp::view::LINK_TYPE;
 use clew_model::trace::{ResourceRecord, RootRank, SpanRecord, Trace, TraceSummary};
 use clew_model::{TimeInterval, TraceId};
 use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField};
+use regex::Regex;
 
 use super::{SpanTable, SpanTableTrace};
 use crate::encoding::codec::to_u32;
@@ -401,6 +402,16 @@ impl IndexSource for TableView<'_> {
             }
         }
         Ok(true)
+    }
+
+    fn lookup_texts(
+        &self,
+        key: u32,
+        pattern: &Arc<Regex>,
+    ) -> Result<Option<LookupResult>, BlockError> {
+        let terms = &self.table.terms;
+        let key = terms.keys().get(key as usize);
+        Ok(key.and_then(|key| key.templates.as_ref()?.lookup((terms, key), self.rows_max, pattern)))
     }
 
     fn rare_text_rows(&self, key: u32) -> Result<RowSet, BlockError> {

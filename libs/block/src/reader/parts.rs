@@ -16,6 +16,7 @@ use crate::index::{
     BlockSearcher, IndexPart, IndexPartContent, IndexPartCounts, LoadedIndexParts, OpenIndexPart,
     PartCache, RareValueLocator, SpanLinkIndex, TermDictionary,
 };
+use crate::text::TextTerms;
 
 impl Block {
     /// Opens a searcher that loads index parts lazily from `cache`. Returns `None` for blocks of
@@ -23,10 +24,19 @@ impl Block {
     pub fn search_lazily(&self, cache: Arc<dyn PartCache>) -> Option<BlockSearcher> {
         let IndexDirectory { postings, locator } = self.directory.clone()?;
         let pages = self.pages.entries().len();
-        let counts = IndexPartCounts { frames: postings.len(), pages, slots: locator.len() };
+        let counts = IndexPartCounts {
+            frames: postings.len(),
+            pages,
+            slots: locator.len(),
+            text_chunks: self.text_chunk_count(),
+        };
         let mut parts = LoadedIndexParts::new(counts, Some(cache));
         parts.has_narrow_columns = self.footer.has_section(SectionKind::QuantizedDurations);
-        self.new_searcher(postings, parts).ok()
+        let mut searcher = self.new_searcher(postings, parts).ok()?;
+        if let Some(directory) = &self.text {
+            searcher.use_text_index(Arc::clone(directory));
+        }
+        Some(searcher)
     }
 
     /// The byte range of the block that [`Block::open_part`] takes.
@@ -54,6 +64,10 @@ impl Block {
                 let page = self.pages.entries().get(page as usize).ok_or_else(missing)?;
                 Ok(page.columns.clone())
             }
+            IndexPart::TextChunk(chunk) => {
+                within(SectionKind::TextLists, self.text_directory()?.chunk_range(chunk))
+            }
+            IndexPart::TextTerms => self.footer.section_range(SectionKind::TextTerms),
             IndexPart::Traces => self.footer.section_range(SectionKind::Traces),
             IndexPart::Dictionary => self.footer.section_range(SectionKind::Dictionary),
             IndexPart::Numbers => self.footer.section_range(SectionKind::Numbers),
@@ -75,6 +89,16 @@ impl Block {
         let directory = || self.directory.as_ref().ok_or_else(missing);
         Ok(OpenIndexPart(match part {
             IndexPart::Traces => IndexPartContent::Traces(Arc::new(self.trace_table(bytes)?)),
+            IndexPart::TextChunk(chunk) => {
+                IndexPartContent::TextChunk(self.text_directory()?.open_chunk(chunk, bytes)?)
+            }
+            IndexPart::TextTerms => {
+                let section = self.verify_section(SectionKind::TextTerms, bytes)?;
+                IndexPartContent::TextTerms(Arc::new(TextTerms::parse(
+                    &section,
+                    self.text_directory()?,
+                )?))
+            }
             IndexPart::Dictionary => {
                 let section = self.verify_section(SectionKind::Dictionary, bytes)?;
                 IndexPartContent::Dictionary(Arc::new(TermDictionary::open(section)?))

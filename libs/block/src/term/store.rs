@@ -17,6 +17,7 @@ use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::index::link_hash;
 use crate::term::{KeyScope, TermBytes, code, intrinsic, with_bytes};
+use crate::text::{KeyTemplates, TemplateBudget};
 
 /// Position of a key in its store.
 pub(crate) type KeyOrdinal = u32;
@@ -61,6 +62,8 @@ pub(crate) struct KeyEntry {
     pub(crate) rare_ints: RareValues,
     /// Its rare doubles.
     pub(crate) rare_floats: RareValues,
+    /// The templates of its rare and long texts, if it has any.
+    pub(crate) templates: Option<Box<KeyTemplates>>,
 }
 
 /// Values that are not interned, each with its row. Rows ascend; a row may have several.
@@ -166,6 +169,7 @@ pub(crate) struct TermStore {
     rare_values: usize,
     /// Rows with links, and the hash of each linked trace ID.
     links: RareValues,
+    template_budget: TemplateBudget,
 }
 
 /// Expands a stored 32-bit hash to the 64 bits that the hash table uses.
@@ -194,6 +198,7 @@ impl TermStore {
             listed_rows: 0,
             rare_values: 0,
             links: RareValues::default(),
+            template_budget: TemplateBudget::default(),
         };
         for name in intrinsic::NAMES {
             store.intern_key(KeyScope::Intrinsic, name.as_bytes());
@@ -244,6 +249,7 @@ impl TermStore {
             rare_texts: RareValues::default(),
             rare_ints: RareValues::default(),
             rare_floats: RareValues::default(),
+            templates: None,
         });
         self.key_bytes.extend_from_slice(name);
         self.key_index
@@ -296,7 +302,15 @@ impl TermStore {
         value: &TermBytes<'_>,
         row: u32,
     ) -> Option<TermOrdinal> {
-        with_bytes(value, |bytes| self.add_bytes(key, code, bytes, row))
+        let next = to_u32(self.terms.len());
+        let term = with_bytes(value, |bytes| self.add_bytes(key, code, bytes, row));
+        if let TermBytes::Long(text) = value
+            && term == Some(next)
+        {
+            let templates = self.keys[key as usize].templates.get_or_insert_default();
+            templates.add_long(next, text, self.seed, &mut self.template_budget);
+        }
+        term
     }
 
     /// Notes that the span of `row` has a link to a trace. Rows come in ascending order.
@@ -344,6 +358,10 @@ impl TermStore {
         let entry = &mut self.keys[key as usize];
         if entry.is_rare() && entry.add_rare(code, value, row) {
             self.rare_values += 1;
+            if code == code::STRING {
+                let templates = entry.templates.get_or_insert_default();
+                templates.add_rare(value, self.seed, &mut self.template_budget);
+            }
             return None;
         }
         let ordinal = to_u32(self.terms.len());
@@ -414,7 +432,7 @@ impl TermStore {
             // Lists double as they grow; each term is also in its key's list.
             + self.listed_rows * 6
             + self.terms.len() * 6
-            + (self.rare_values + self.links.rows.len()) * 18
+            + self.rare_values * 24 + self.links.rows.len() * 18 + self.template_budget.used_bytes()
     }
 }
 

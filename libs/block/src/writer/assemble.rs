@@ -30,6 +30,7 @@ use crate::page::{CopiedRow, PageSections, PageSpan, PageTrace, PagesWriter, Row
 use crate::term::extract::KeyPredictor;
 use crate::term::store::TermStore;
 use crate::term::{kind_byte, status_byte};
+use crate::text::TextIndexWriter;
 
 /// The zstd level of small sections.
 const SECTION_LEVEL: i32 = 3;
@@ -38,6 +39,7 @@ const SECTION_LEVEL: i32 = 3;
 pub(super) struct BlockAssembler {
     meta: BlockMeta,
     rollup_options: Option<RollupOptions>,
+    has_text_index: bool,
     /// A rollup that also has spans that are not in the block.
     kept_rollup: Option<EncodedRollup>,
     removed: RemovedTraces,
@@ -68,6 +70,7 @@ impl BlockAssembler {
         Ok(BlockAssembler {
             meta,
             rollup_options: options.rollup.clone(),
+            has_text_index: options.text_index,
             kept_rollup: None,
             removed: RemovedTraces::default(),
             open: Vec::new(),
@@ -324,10 +327,16 @@ impl BlockAssembler {
             Some(rollup) => input.span_trees(&self.open, &rollup.options)?,
             None => None,
         };
-        let index = write_index(stores, resources, scopes, &entries)?;
+        let text = self.has_text_index.then(TextIndexWriter::default);
+        let index = write_index(stores, resources, scopes, &entries, text)?;
         let IndexSections { dictionary, postings, locator, numbers, links, .. } = index;
         let mut out = SectionBuffer::default();
         out.put_parts(SectionKind::Pages, pages);
+        if let Some(text) = &index.text {
+            // The terms are next to the dictionary, because a lookup reads both.
+            out.append_section(SectionKind::TextLists, SectionCodec::Raw, &text.lists)?;
+            out.append_section(SectionKind::TextTerms, SectionCodec::Zstd, &text.terms)?;
+        }
         out.append_section(SectionKind::Dictionary, SectionCodec::Raw, &dictionary)?;
         drop(dictionary);
         out.append_section(SectionKind::Postings, SectionCodec::Raw, &postings)?;
@@ -376,6 +385,9 @@ impl BlockAssembler {
         out.append_section(SectionKind::Shapes, SectionCodec::Zstd, &shapes)?;
         out.append_section(SectionKind::Keys, SectionCodec::Zstd, &put_keys(&index.keys))?;
         out.append_section(SectionKind::IndexDirectory, SectionCodec::Raw, &index.directory)?;
+        if let Some(text) = &index.text {
+            out.append_section(SectionKind::TextDirectory, SectionCodec::Raw, &text.directory)?;
+        }
         let (first, second) = filter.to_bytes();
         out.append_section(SectionKind::Filter, SectionCodec::Raw, &first)?;
         if let Some(second) = second {

@@ -18,6 +18,8 @@ pub struct BlockOptions {
     /// A flush stores the span trees of its open traces if they have at most this percentage of its
     /// spans. They take about 25 bytes per span.
     pub open_percent_max: u8,
+    /// Whether rare and long texts are indexed for regular expressions.
+    pub text_index: bool,
 }
 
 impl Default for BlockOptions {
@@ -27,6 +29,7 @@ impl Default for BlockOptions {
             page_bytes: 512 << 10,
             rollup: Some(RollupOptions::DEFAULT),
             open_percent_max: 25,
+            text_index: true,
         }
     }
 }

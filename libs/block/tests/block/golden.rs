@@ -90,7 +90,7 @@ fn write_golden_block(rollup: RollupOptions) -> Vec<u8> {
     let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     write_block(
         &rows,
-        &BlockOptions { open_percent_max: 100, rollup: Some(rollup), ..OPTIONS },
+        &BlockOptions { open_percent_max: 100, rollup: Some(rollup), text_index: false, ..OPTIONS },
         meta(),
     )
     .unwrap()

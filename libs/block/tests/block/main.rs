@@ -11,3 +11,4 @@ mod parts;
 mod rare;
 mod round_trip;
 mod spans;
+mod text;

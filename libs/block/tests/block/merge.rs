@@ -20,6 +20,7 @@ const WIDE: BlockOptions = BlockOptions {
     page_bytes: 6_000,
     rollup: Some(clew_rollup::RollupOptions::DEFAULT),
     open_percent_max: 0,
+    text_index: true,
 };
 
 fn build_block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {
@@ -38,18 +39,18 @@ fn build_block(buffer: &Bytes, split: bool) -> Bytes {
     build_block_with(buffer, split, &OPTIONS)
 }
 
-struct MergeOutcome {
+pub(crate) struct MergeOutcome {
     traces: Vec<Trace>,
     split: Vec<TraceId>,
     duplicates: u64,
     /// The number of traces that lay in a single page.
     stored: usize,
     /// The block that was written from the merge.
-    written: Bytes,
+    pub(crate) written: Bytes,
 }
 
 /// Runs a merge, with at most two pages of each block in memory.
-fn merge_with(
+pub(crate) fn merge_with(
     blocks: &[Bytes],
     keep: impl Fn(&TraceId) -> bool,
     options: &BlockOptions,

@@ -35,7 +35,7 @@ fn lazy_searcher(block: &Block) -> BlockSearcher {
 
 /// Repeats `work` until no index part is missing. Returns its output and the parts that were
 /// loaded.
-fn run_until_loaded<R>(
+pub(crate) fn run_until_loaded<R>(
     (block, bytes): (&Block, &Bytes),
     work: impl Fn(&BlockSearcher) -> R,
 ) -> (R, Vec<IndexPart>) {

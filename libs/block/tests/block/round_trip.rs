@@ -27,6 +27,7 @@ pub(crate) const OPTIONS: BlockOptions = BlockOptions {
     page_bytes: 700,
     rollup: Some(clew_rollup::RollupOptions::DEFAULT),
     open_percent_max: 0,
+    text_index: true,
 };
 
 pub(crate) fn meta() -> BlockMeta {
@@ -61,7 +62,8 @@ pub(crate) fn open(bytes: &Bytes) -> Result<OpenedBlock, clew_block::BlockError>
         columns: slice(bytes, &ranges.columns),
         links: slice(bytes, &ranges.links),
     };
-    let search = block.search(&sections)?;
+    let mut search = block.search(&sections)?;
+    block.add_text_index(&mut search, &slice(bytes, &block.text_index_range()))?;
     let pages = block
         .pages()
         .entries()

@@ -10,7 +10,9 @@ use clew_model::{ErrorKind, Trace};
 use clew_storage::Bucket;
 
 /// Sections that are neither in the tail nor opened with the index.
-const OPTIONAL_SECTIONS: [SectionKind; 7] = [
+const OPTIONAL_SECTIONS: [SectionKind; 9] = [
+    SectionKind::TextLists,
+    SectionKind::TextTerms,
     SectionKind::Seconds,
     SectionKind::RowResources,
     SectionKind::QuantizedDurations,

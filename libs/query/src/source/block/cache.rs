@@ -63,7 +63,10 @@ impl CachedPartKind {
             | CachedPartKind::Rollup
             | CachedPartKind::RollupChunks(..)
             | CachedPartKind::Index(
-                IndexPart::Postings(_) | IndexPart::RowResources | IndexPart::QuantizedDurations,
+                IndexPart::Postings(_)
+                | IndexPart::TextChunk(_)
+                | IndexPart::RowResources
+                | IndexPart::QuantizedDurations,
             ) => 8,
             CachedPartKind::Search
             | CachedPartKind::Traces

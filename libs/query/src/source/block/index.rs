@@ -89,10 +89,18 @@ impl BlockSource {
     ) -> Result<(), QueryError> {
         // These are quick to open, and adjacent ones are read together.
         let is_small = |part: &IndexPart| {
-            use IndexPart::{Columns, Postings, QuantizedDurations, RowResources, Seconds, Slots};
+            use IndexPart::{
+                Columns, Postings, QuantizedDurations, RowResources, Seconds, Slots, TextChunk,
+            };
             matches!(
                 part,
-                Slots(_) | Postings(_) | Columns(_) | Seconds | RowResources | QuantizedDurations
+                Slots(_)
+                    | Postings(_)
+                    | TextChunk(_)
+                    | Columns(_)
+                    | Seconds
+                    | RowResources
+                    | QuantizedDurations
             )
         };
         let (small, large): (Vec<_>, Vec<_>) = absent.into_iter().partition(is_small);
@@ -206,6 +214,7 @@ impl BlockSource {
     ) -> Result<BlockCacheEntry, QueryError> {
         let ranges = block.search_ranges().map_err(QueryError::block(&self.info.name))?;
         let wanted = [
+            block.text_index_range(),
             ranges.dictionary,
             ranges.postings,
             ranges.locator,
@@ -214,8 +223,8 @@ impl BlockSource {
             ranges.links,
         ];
         let sections = self.read_all(&wanted, via).await?;
-        let Ok([dictionary, postings, locator, numbers, columns, links]) =
-            <[UnverifiedBytes; 6]>::try_from(sections)
+        let Ok([text, dictionary, postings, locator, numbers, columns, links]) =
+            <[UnverifiedBytes; 7]>::try_from(sections)
         else {
             return Err(self.wrong_part_error());
         };
@@ -231,9 +240,15 @@ impl BlockSource {
             columns: columns.bytes.clone(),
             links: links.bytes.clone(),
         };
-        let search = self.compute(move || block.search_with(traces, &sections)).await?;
-        self.write_disk_cache([dictionary, postings, locator, numbers, columns, links]);
-        let bytes = bytes.saturating_add(search.postings_bytes());
+        let text_index = text.bytes.clone();
+        let open = move || {
+            let mut search = block.search_with(traces, &sections)?;
+            let text_bytes = block.add_text_index(&mut search, &text_index)?;
+            Ok((search, text_bytes))
+        };
+        let (search, text_bytes) = self.compute(open).await?;
+        self.write_disk_cache([text, dictionary, postings, locator, numbers, columns, links]);
+        let bytes = bytes.saturating_add(search.postings_bytes()).saturating_add(text_bytes);
         Ok(BlockCacheEntry { cached: CachedPart::Search(Arc::new(search)), bytes })
     }
 }
@@ -241,6 +256,8 @@ impl BlockSource {
 /// Size of a block's index in bytes, without the trace table.
 fn index_length(block: &Block) -> u64 {
     let kinds = [
+        SectionKind::TextLists,
+        SectionKind::TextTerms,
         SectionKind::Dictionary,
         SectionKind::Postings,
         SectionKind::Locator,

@@ -1,0 +1,31 @@
+//! The text index: finds the rows whose long or rare texts may match a regular expression.
+//!
+//! The term dictionary cannot do that, because it has only the start of a long text, and no rare
+//! ones. Most of these texts differ in their IDs alone. So a document of the index is not a text but
+//! a [template], with a list of the rows that have it. tantivy maps the
+//! [tokens](tokenizer) of templates to documents and positions.
+//!
+//! A [`TextQuery`](query::TextQuery) has the literals that every match of an expression contains, as phrases of
+//! tokens. Templates keep case and punctuation, so a phrase that touches no ID is decided exactly.
+
+mod directory;
+mod phrase;
+mod query;
+mod searcher;
+mod segment;
+mod template;
+mod tokenizer;
+mod write;
+
+pub(crate) use self::directory::TextDirectory;
+pub(crate) use self::searcher::{TextSearcher, TextTerms};
+pub(crate) use self::template::{KeyTemplates, TemplateBudget};
+pub(crate) use self::write::{TextIndexWriter, TextSections};
+
+/// How sure it is that a text matches.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum MatchCertainty {
+    /// It depends on what the template leaves out, or on more than the literals of the expression.
+    Possible,
+    Certain,
+}
