@@ -5,6 +5,7 @@
 //! results. Values that the index cannot decide (strings too long for a term, numbers near the
 //! limits of doubles, nested arrays) never lose a row. They only make the result inexact.
 
+pub(crate) mod any_field;
 pub(crate) mod probe;
 pub(crate) mod row_values;
 pub(crate) mod source;

@@ -8,4 +8,5 @@ mod queue_waits;
 pub(crate) mod rollups;
 pub(crate) mod search;
 pub(crate) mod tags;
+mod text_search;
 pub(crate) mod trace_by_id;

@@ -3,7 +3,10 @@
 
 use std::ops::Bound;
 
-use clew_traceql::plan::{FieldCondition, Prefilter, ScopedField, ValuePredicate};
+use clew_traceql::plan::{
+    AnyFieldCondition, FieldCondition, Prefilter, ScopedField, ValuePredicate,
+};
+use clew_traceql::{FieldExpr, Static};
 
 use crate::eval::pipeline::{CompiledPipeline, PipelineFilter, TraceCondition};
 use crate::metrics::MetricsPlan;
@@ -129,6 +132,12 @@ fn explain_prefilter(prefilter: &Prefilter) -> String {
         Prefilter::All => "every span".to_owned(),
         Prefilter::None => "no span".to_owned(),
         Prefilter::Condition(condition) => explain_condition(condition),
+        Prefilter::AnyField(AnyFieldCondition::Phrase(phrase)) => {
+            format!("any text contains {}", Static::string(phrase.text()))
+        }
+        Prefilter::AnyField(AnyFieldCondition::Wildcard(scope, test)) => {
+            explain_test(&FieldExpr::Wildcard(*scope).to_string(), test)
+        }
         Prefilter::And(parts) => joined(parts, " and "),
         Prefilter::Or(parts) => joined(parts, " or "),
     }
@@ -143,7 +152,11 @@ fn explain_condition(condition: &FieldCondition) -> String {
             .unwrap_or_default()
             .to_owned(),
     };
-    match &condition.test {
+    explain_test(&field, &condition.test)
+}
+
+fn explain_test(field: &str, test: &ValuePredicate) -> String {
+    match test {
         ValuePredicate::Exists => format!("{field} exists"),
         ValuePredicate::Equals(value) => format!("{field} = {value}"),
         ValuePredicate::NumberRange(low, high) => format!("{field} in {}", format_range(low, high)),

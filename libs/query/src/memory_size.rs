@@ -10,6 +10,7 @@ use clew_proto::tempopb::{ServiceStats, Span, SpanSet};
 use prost::Message;
 
 use crate::plan::SearchPlan;
+use crate::search::highlight::HIGHLIGHT_BYTES;
 
 /// Average overhead of an allocation.
 const ALLOCATION: usize = 16;
@@ -62,7 +63,10 @@ pub(crate) fn found_trace_bytes(found: &FoundTrace) -> u64 {
 pub(crate) fn estimate_result_bytes(plan: &SearchPlan, spans: u32) -> u64 {
     let fixed = size_of::<FoundTrace>() + size_of::<SpanSet>() + MAP_NODE + 8 * ALLOCATION;
     let shown = plan.spans_per_spanset().min(spans as usize);
-    let span = size_of::<Span>() + 4 * ALLOCATION + plan.shown().len() * ATTRIBUTE;
+    let span = size_of::<Span>()
+        + 4 * ALLOCATION
+        + plan.shown().len() * ATTRIBUTE
+        + plan.highlighter().matches_max() * HIGHLIGHT_BYTES;
     (fixed + shown.saturating_mul(span)) as u64
 }
 

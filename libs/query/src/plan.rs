@@ -8,7 +8,7 @@ use std::sync::Arc;
 use clew_model::TraceId;
 use clew_proto::query::v1::SearchRequest;
 use clew_traceql::ast::{self, PipelineStage, Query, QueryBody, SpansetExpr};
-use clew_traceql::eval::{EventLinkCursor, SpanFilter, SpanValues};
+use clew_traceql::eval::{EventLinkCursor, Highlighter, SpanFilter, SpanValues};
 use clew_traceql::plan::{Intrinsic, Prefilter, ScopedField, ValuePredicate, prefilter};
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static, referenced_fields};
 
@@ -45,6 +45,7 @@ pub struct SearchPlan(Arc<SearchPlanInner>);
 struct SearchPlanInner {
     matcher: Arc<TraceMatcher>,
     shown: Arc<[ProjectedField]>,
+    highlighter: Arc<Highlighter>,
     selection: Arc<TraceSelection>,
     max_duration: u64,
     limit: usize,
@@ -105,6 +106,7 @@ impl SearchPlan {
                 || selection.pipeline.as_ref().is_some_and(|pipeline| pipeline.is_never()),
             matcher: Arc::new(compiled.matcher),
             shown: compiled.shown.into(),
+            highlighter: Arc::new(compiled.highlighter),
             selection: Arc::new(selection),
             max_duration: if max == 0 { u64::MAX } else { max },
             limit,
@@ -125,6 +127,7 @@ impl SearchPlan {
         SearchPlan(Arc::new(SearchPlanInner {
             matcher: Arc::clone(&self.0.matcher),
             shown: Arc::clone(&self.0.shown),
+            highlighter: Arc::clone(&self.0.highlighter),
             selection: Arc::new(selection),
             max_duration: self.0.max_duration,
             limit: self.0.limit,
@@ -245,6 +248,10 @@ impl SearchPlan {
         &self.0.shown
     }
 
+    pub(crate) fn highlighter(&self) -> &Highlighter {
+        &self.0.highlighter
+    }
+
     pub(crate) fn spans_per_spanset(&self) -> usize {
         self.0.spans_per_spanset
     }
@@ -269,6 +276,7 @@ struct CompiledSearch {
     conditions: Vec<Prefilter>,
     fragment: Prefilter,
     shown: Vec<ProjectedField>,
+    highlighter: Highlighter,
     decisive: bool,
     pipeline: Option<Arc<CompiledPipeline>>,
 }
@@ -291,6 +299,7 @@ impl CompiledSearch {
                 fragment: fragment.unwrap_or(Prefilter::All),
                 conditions,
                 shown: Vec::new(),
+                highlighter: Highlighter::default(),
                 decisive: false,
                 pipeline: None,
             });
@@ -302,6 +311,7 @@ impl CompiledSearch {
             return Err(QueryError::bad_request("q", message));
         };
         let shown = shown_fields(&query, pipeline);
+        let highlighter = Highlighter::new(collect_filters(pipeline));
         let describable = shown.iter().all(|shown| is_span_level(&shown.field));
         if let Some(filter) = as_single_filter(pipeline) {
             let condition = prefilter(filter);
@@ -311,6 +321,7 @@ impl CompiledSearch {
                 decisive: describable && is_exact_prefilter(&condition, filter),
                 conditions: vec![condition],
                 shown,
+                highlighter,
                 pipeline: None,
             });
         }
@@ -319,6 +330,7 @@ impl CompiledSearch {
             fragment: pipeline.condition().fragment_condition(pipeline.filters()),
             conditions: Vec::new(),
             shown,
+            highlighter,
             decisive: describable && pipeline.is_indexed(),
             matcher: TraceMatcher::Pipeline(Arc::clone(&pipeline)),
             pipeline: Some(pipeline),

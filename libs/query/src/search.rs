@@ -7,6 +7,7 @@
 //! For split traces, only the IDs are returned. A whole trace starts no later than any of its
 //! fragments, so fragments that are older than the last match can be skipped.
 
+pub(crate) mod highlight;
 pub(crate) mod merge;
 pub(crate) mod trace_match;
 

@@ -417,6 +417,10 @@ impl SpanValues for SeriesValues<'_> {
     fn parent_attribute(&self, _: AttributeScope, _: &str) -> Option<Static> {
         self.unknown()
     }
+
+    fn visit_attributes(&self, _: AttributeScope, _: usize, _: &mut dyn FnMut(&str, Static)) {
+        self.unknown()
+    }
 }
 
 #[cfg(test)]

@@ -2,12 +2,14 @@
 //! the parser and the printer, which are inverse to each other.
 //!
 //! Trees are in a normal form that the parser keeps: a conjunction holds no conjunction, a minus
-//! before a number literal is part of the literal, parentheses are not represented.
+//! before a number literal is part of the literal, a string in the place of a condition is a phrase,
+//! parentheses are not represented.
 
 use std::sync::Arc;
 
-use crate::field::FieldRef;
+use crate::field::{AttributeScope, FieldRef};
 use crate::pattern::RegexPattern;
+use crate::phrase::Phrase;
 use crate::value::{CompareOp, Static};
 
 /// A whole query.
@@ -109,6 +111,11 @@ pub enum FieldExpr {
     Literal(Static),
     /// A field's value.
     Field(FieldRef),
+    /// `"text"` in the place of a condition: whether any text of the span contains it.
+    Phrase(Phrase),
+    /// `span.*`: all attributes of the scope, unless one of them is named `*`. Only as the value of
+    /// a `Match`, or in a `Compare` with a literal other than nil.
+    Wildcard(Option<AttributeScope>),
     /// `!e`
     Not(Box<FieldExpr>),
     /// `-e`; never of a number literal.

@@ -30,8 +30,10 @@ pub(crate) fn value_type(expr: &FieldExpr) -> ValueType {
             Static::Array(_) => ValueType::Any,
         },
         FieldExpr::Field(field) => field.value_type(),
+        FieldExpr::Wildcard(_) => ValueType::Any,
         FieldExpr::Negate(_) | FieldExpr::Arithmetic { .. } => ValueType::Number,
         FieldExpr::Not(_)
+        | FieldExpr::Phrase(_)
         | FieldExpr::Compare { .. }
         | FieldExpr::Match { .. }
         | FieldExpr::And(_)
@@ -150,7 +152,7 @@ fn always_present(field: &FieldRef) -> bool {
 fn uses_span(expr: &FieldExpr) -> bool {
     match expr {
         FieldExpr::Literal(_) => false,
-        FieldExpr::Field(_) => true,
+        FieldExpr::Field(_) | FieldExpr::Phrase(_) | FieldExpr::Wildcard(_) => true,
         FieldExpr::Not(inner) | FieldExpr::Negate(inner) => uses_span(inner),
         FieldExpr::Match { value, .. } => uses_span(value),
         FieldExpr::Arithmetic { left, right, .. } | FieldExpr::Compare { left, right, .. } => {

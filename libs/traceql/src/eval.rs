@@ -8,6 +8,7 @@
 //! - Conditions on event fields inside one filter are about the same event, links alike: the filter
 //!   holds if there is an event and a link for which the whole expression holds. A span without
 //!   events is evaluated once, with every condition on event fields false.
+//! - A phrase is searched in all events and links, whichever one the other conditions are about.
 //! - `!` of something that is not boolean is not true.
 
 use crate::ast::{ArithmeticOp, FieldExpr};
@@ -15,15 +16,19 @@ use crate::error::EvalError;
 use crate::plan::{Prefilter, ScopedField};
 use crate::value::Static;
 
+mod any_field;
 mod arithmetic;
 mod choice;
 mod compile;
+mod highlight;
 mod predicate;
 
+pub use self::any_field::FieldMatch;
 pub use self::choice::EVENT_LINK_PAIRS_MAX;
 use self::choice::{
     EventLinkSearch, check_pair_limit, event_positions, link_positions, plan_event_link_search,
 };
+pub use self::highlight::{HIGHLIGHTS_MAX, Highlighter};
 use self::predicate::all_hold;
 pub use self::predicate::{EventLinkCursor, SpanValues};
 pub(crate) use self::predicate::{FieldSlot, Predicate, ValueExpr, ValueTest};

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use smallvec::{SmallVec, smallvec};
 
+/// The name that stands for all attributes of a scope, as in `span.*`.
+pub const WILDCARD: &str = "*";
+
 /// The scope of an attribute; unscoped names are expanded into `Span` or `Resource`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum AttributeScope {
@@ -125,6 +128,12 @@ impl AttributeScope {
             AttributeScope::Link => "link",
             AttributeScope::Instrumentation => "instrumentation",
         }
+    }
+
+    /// The scopes to look in: the given one, or else the span and then its resource.
+    pub fn expand(scope: Option<AttributeScope>) -> impl Iterator<Item = AttributeScope> {
+        let fallback = scope.is_none().then_some(AttributeScope::Resource);
+        std::iter::once(scope.unwrap_or(AttributeScope::Span)).chain(fallback)
     }
 
     pub fn from_word(word: &str) -> Option<AttributeScope> {

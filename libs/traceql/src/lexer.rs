@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::error::ErrorAtOffset;
-use crate::field::ends_name;
+use crate::field::{WILDCARD, ends_name};
 use crate::lexer::number::NumberLiteral;
 use crate::plan::AttributeScope;
 
@@ -28,6 +28,8 @@ pub(crate) enum Token {
         scope: Option<AttributeScope>,
         name: Arc<str>,
     },
+    /// The attribute name `*` without quotes, and not of the parent.
+    Wildcard(Option<AttributeScope>),
     /// The magnitude of an integer. It may only fit an `i64` if a minus precedes it.
     Int(u64),
     /// A double; finite.
@@ -226,6 +228,10 @@ impl<'a> Lexer<'a> {
         if name.is_empty() {
             return Err(ErrorAtOffset::new(start, "attribute has no name"));
         }
+        let is_quoted = self.at - start > name.len();
+        if name == WILDCARD && !is_quoted && !parent {
+            return Ok(Token::Wildcard(scope));
+        }
         Ok(Token::Attribute { parent, scope, name: Arc::from(name) })
     }
 
@@ -356,6 +362,7 @@ impl Token {
         match self {
             Token::Word(word) | Token::Scoped(word) => format!("`{word}`"),
             Token::Attribute { name, .. } => format!("attribute `{name}`"),
+            Token::Wildcard(_) => format!("attribute `{WILDCARD}`"),
             Token::Int(value) => format!("`{value}`"),
             Token::Float(value) => format!("`{value:?}`"),
             Token::Duration(_) => "a duration".to_owned(),

@@ -24,6 +24,7 @@ mod field;
 mod lexer;
 mod parser;
 mod pattern;
+mod phrase;
 pub mod plan;
 mod print;
 mod referenced;
@@ -35,13 +36,15 @@ pub use ast::{FieldExpr, Query};
 pub use check::{COMPARE_TOP_MAX, GROUP_FIELDS_BUCKETED_MAX, GROUP_FIELDS_MAX};
 pub use error::{EvalError, ParseError};
 pub use eval::{SpanFilter, SpanValues};
-pub use field::{FieldRef, ValueType};
+pub use field::{FieldRef, ValueType, WILDCARD};
 pub use parser::{
     DEPTH_MAX, PATTERNS_MAX, QUERY_BYTES_MAX, parse, parse_field, parse_unchecked, parse_unfinished,
 };
 pub use pattern::{PatternError, RegexPattern};
+pub use phrase::{PHRASE_BYTES_MAX, Phrase, PhraseError};
 pub use plan::{
-    AttributeScope, FieldCondition, Intrinsic, Prefilter, ScopedField, ValuePredicate, prefilter,
+    AnyFieldCondition, AttributeScope, FieldCondition, Intrinsic, Prefilter, ScopedField,
+    ValuePredicate, prefilter,
 };
 pub use referenced::referenced_fields;
 pub use tags::tag_filter;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use crate::ast::Query;
 use crate::check;
 use crate::error::{ErrorAtOffset, ParseError};
-use crate::field::FieldRef;
+use crate::field::{FieldRef, WILDCARD};
 use crate::lexer::{SpannedToken, Token, tokenize};
 use crate::pattern::RegexPattern;
 use crate::value::Static;
@@ -18,12 +18,13 @@ mod field;
 mod metrics;
 mod pipeline;
 mod query;
+mod text_search;
 
 /// The longest query, in bytes.
 pub const QUERY_BYTES_MAX: usize = 128 * 1024;
 /// The deepest nesting of parentheses, signs and mixed operators.
 pub const DEPTH_MAX: usize = 128;
-/// The most regular expressions in a query: compiled, each may take a mebibyte.
+/// The most regular expressions and phrases in a query: compiled, each may take a mebibyte.
 pub const PATTERNS_MAX: usize = 64;
 
 /// Parses and checks a query.
@@ -228,6 +229,7 @@ impl Parser {
             Token::Attribute { parent, scope, name } => {
                 Some(FieldRef::Attribute { parent: *parent, scope: *scope, name: Arc::clone(name) })
             }
+            Token::Wildcard(scope) => Some(FieldRef::attribute(*scope, WILDCARD)),
             Token::Scoped(text) => match crate::plan::Intrinsic::from_scoped(text) {
                 Some(intrinsic) => Some(FieldRef::Intrinsic { intrinsic, short: false }),
                 None => return Err(self.error_here(format!("unknown intrinsic: {text}"))),

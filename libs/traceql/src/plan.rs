@@ -8,7 +8,9 @@ mod build;
 mod conditions;
 
 pub(crate) use self::build::from_predicate;
-pub use self::conditions::{CONDITIONS_MAX, FieldCondition, Prefilter, ValuePredicate};
+pub use self::conditions::{
+    AnyFieldCondition, CONDITIONS_MAX, FieldCondition, Prefilter, ValuePredicate,
+};
 pub use crate::field::{AttributeScope, Intrinsic, ScopedField};
 
 /// The prefilter of a filter: index conditions that hold for every matching span.

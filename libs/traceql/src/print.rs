@@ -8,6 +8,7 @@ use crate::ast::{
     Aggregate, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, PipelineStage,
     Query, QueryBody, ScalarExpr, ScalarFilter, SpansetExpr,
 };
+use crate::field::{AttributeScope, FieldRef, WILDCARD};
 use crate::value::Static;
 
 impl Display for Query {
@@ -72,6 +73,8 @@ impl Display for FieldExpr {
         match self {
             FieldExpr::Literal(value) => write!(f, "{value}"),
             FieldExpr::Field(field) => write!(f, "{field}"),
+            FieldExpr::Phrase(phrase) => write!(f, "{}", Static::string(phrase.text())),
+            FieldExpr::Wildcard(scope) => write!(f, "{}", FieldRef::attribute(*scope, WILDCARD)),
             FieldExpr::Not(inner) => write_prefix(f, "!", inner),
             FieldExpr::Negate(inner) => write_prefix(f, "-", inner),
             FieldExpr::Arithmetic { op, left, right } => {
@@ -80,12 +83,12 @@ impl Display for FieldExpr {
                 write_wrapped(f, !is_operand(right), right)
             }
             FieldExpr::Compare { op, left, right } => {
-                write_wrapped(f, !is_comparand(left), left)?;
+                write_comparand(f, left)?;
                 write!(f, " {} ", op.as_str())?;
-                write_wrapped(f, !is_comparand(right), right)
+                write_comparand(f, right)
             }
             FieldExpr::Match { negated, value, pattern } => {
-                write_wrapped(f, !is_comparand(value), value)?;
+                write_comparand(f, value)?;
                 let op = if *negated { "!~" } else { "=~" };
                 write!(f, " {op} {}", Static::string(pattern.source()))
             }
@@ -105,6 +108,18 @@ fn write_terms(f: &mut Formatter<'_>, separator: &str, terms: &[FieldExpr]) -> f
     Ok(())
 }
 
+/// Quotes the name `*`, which could be a wildcard here.
+fn write_comparand(f: &mut Formatter<'_>, expr: &FieldExpr) -> fmt::Result {
+    match expr {
+        FieldExpr::Field(FieldRef::Attribute { parent: false, scope, name })
+            if **name == *WILDCARD =>
+        {
+            write!(f, "{}.\"{WILDCARD}\"", scope.map_or("", AttributeScope::as_str))
+        }
+        _ => write_wrapped(f, !is_comparand(expr), expr),
+    }
+}
+
 fn write_prefix(f: &mut Formatter<'_>, sign: &str, inner: &FieldExpr) -> fmt::Result {
     f.write_str(sign)?;
     let plain = is_operand(inner) || matches!(inner, FieldExpr::Not(_) | FieldExpr::Negate(_));
@@ -116,7 +131,7 @@ fn write_prefix(f: &mut Formatter<'_>, sign: &str, inner: &FieldExpr) -> fmt::Re
 fn is_operand(expr: &FieldExpr) -> bool {
     match expr {
         FieldExpr::Literal(value) => !is_negative(value),
-        FieldExpr::Field(_) => true,
+        FieldExpr::Field(_) | FieldExpr::Phrase(_) => true,
         _ => false,
     }
 }
@@ -127,6 +142,7 @@ fn is_comparand(expr: &FieldExpr) -> bool {
         expr,
         FieldExpr::Literal(_)
             | FieldExpr::Field(_)
+            | FieldExpr::Wildcard(_)
             | FieldExpr::Not(_)
             | FieldExpr::Negate(_)
             | FieldExpr::Arithmetic { .. }
@@ -262,7 +278,7 @@ impl MetricsFunction {
     }
 
     /// The field that the function uses, if any.
-    pub const fn field(&self) -> Option<&crate::field::FieldRef> {
+    pub const fn field(&self) -> Option<&FieldRef> {
         match self {
             MetricsFunction::Rate
             | MetricsFunction::CountOverTime

@@ -4,24 +4,36 @@ use crate::ast::{
     Aggregate, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, Pipeline, PipelineStage,
     Query, QueryBody, ScalarExpr, SpansetExpr,
 };
-use crate::field::FieldRef;
+use crate::field::{AttributeScope, FieldRef, Intrinsic, WILDCARD};
 
 /// The fields a query mentions or selects, each once, in the order of their first mention. Two
 /// spellings of one intrinsic are one field; `.a` and `span.a` are two.
 pub fn referenced_fields(query: &Query) -> Vec<FieldRef> {
-    let mut found = ReferencedFields::default();
-    match &query.body {
-        QueryBody::Search(pipeline) => found.visit_pipeline(pipeline),
-        QueryBody::Metrics(metrics) => found.visit_metrics(metrics),
+    ReferencedFields::from_query(query).fields
+}
+
+impl Query {
+    /// Whether the query has a phrase or a wildcard.
+    pub fn uses_text_search(&self) -> bool {
+        let found = ReferencedFields::from_query(self);
+        found.has_phrase || found.has_wildcard
     }
-    found.fields
 }
 
 impl FieldExpr {
-    /// The fields the expression mentions, each once, in the order of their first mention.
+    /// The fields the expression reads, each once, in the order of their first mention. The
+    /// attributes that a wildcard or a phrase reads appear as the name `*` in their scope.
     pub fn fields(&self) -> Vec<FieldRef> {
         let mut found = ReferencedFields::default();
         found.visit_expr(self);
+        if found.has_phrase {
+            for intrinsic in [Intrinsic::Name, Intrinsic::StatusMessage, Intrinsic::EventName] {
+                found.visit_field(&FieldRef::intrinsic(intrinsic));
+            }
+            for scope in AttributeScope::ALL {
+                found.visit_field(&FieldRef::attribute(Some(scope), WILDCARD));
+            }
+        }
         found.fields
     }
 }
@@ -30,9 +42,20 @@ impl FieldExpr {
 struct ReferencedFields {
     fields: Vec<FieldRef>,
     seen: std::collections::HashSet<FieldRef>,
+    has_phrase: bool,
+    has_wildcard: bool,
 }
 
 impl ReferencedFields {
+    fn from_query(query: &Query) -> ReferencedFields {
+        let mut found = ReferencedFields::default();
+        match &query.body {
+            QueryBody::Search(pipeline) => found.visit_pipeline(pipeline),
+            QueryBody::Metrics(metrics) => found.visit_metrics(metrics),
+        }
+        found
+    }
+
     fn visit_field(&mut self, field: &FieldRef) {
         let canonical = match field {
             FieldRef::Intrinsic { intrinsic, .. } => FieldRef::intrinsic(*intrinsic),
@@ -47,6 +70,11 @@ impl ReferencedFields {
         match expr {
             FieldExpr::Literal(_) => {}
             FieldExpr::Field(field) => self.visit_field(field),
+            FieldExpr::Phrase(_) => self.has_phrase = true,
+            FieldExpr::Wildcard(scope) => {
+                self.has_wildcard = true;
+                self.visit_field(&FieldRef::attribute(*scope, WILDCARD));
+            }
             FieldExpr::Not(inner) | FieldExpr::Negate(inner) => self.visit_expr(inner),
             FieldExpr::Match { value, .. } => self.visit_expr(value),
             FieldExpr::Arithmetic { left, right, .. } | FieldExpr::Compare { left, right, .. } => {

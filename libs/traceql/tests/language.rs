@@ -5,9 +5,11 @@
 
 use std::collections::BTreeMap;
 
+use clew_traceql::eval::Highlighter;
 use clew_traceql::{
-    AttributeScope, EvalError, Intrinsic, Prefilter, QUERY_BYTES_MAX, SpanFilter, SpanKind,
-    SpanStatus, SpanValues, Static, parse, parse_field, prefilter,
+    AnyFieldCondition, AttributeScope, EvalError, Intrinsic, PATTERNS_MAX, Prefilter,
+    QUERY_BYTES_MAX, SpanFilter, SpanKind, SpanStatus, SpanValues, Static, parse, parse_field,
+    prefilter,
 };
 
 #[test]
@@ -140,6 +142,23 @@ impl SpanValues for Span {
         let mut all = self.parent.iter();
         all.find(|((at, key), _)| *at == scope && *key == name).map(|(_, value)| value.clone())
     }
+
+    fn visit_attributes(
+        &self,
+        scope: AttributeScope,
+        index: usize,
+        visit: &mut dyn FnMut(&str, Static),
+    ) {
+        let (_, pairs) = match scope {
+            AttributeScope::Event => &self.events[index],
+            AttributeScope::Link => &self.links[index],
+            _ => {
+                let in_scope = self.attributes.iter().filter(|((at, _), _)| *at == scope);
+                return in_scope.for_each(|((_, key), value)| visit(key, value.clone()));
+            }
+        };
+        pairs.iter().for_each(|(key, value)| visit(key, value.clone()));
+    }
 }
 
 fn sample_span() -> Span {
@@ -205,6 +224,59 @@ fn these_filters_match_the_known_span() {
             assert_eq!(matches(filter, &span), Ok(expected), "{filter}");
         }
     }
+}
+
+#[test]
+fn an_attribute_named_like_the_wildcard_hides_the_others() {
+    let mut span = sample_span();
+    span.attributes.insert((AttributeScope::Resource, "*"), Static::string("star"));
+    span.events[0].1.push(("*", Static::Int(1)));
+    for (filter, expected) in [
+        ("{ resource.* = `star` }", true),
+        ("{ resource.* = `shop` }", false),
+        ("{ resource.* != `shop` }", true),
+        ("{ .* = `star` }", true),
+        ("{ .* = 500 }", false),
+        ("{ span.* = 500 }", true),
+        ("{ event.* = `IO` }", false),
+        ("{ event.* = `net` }", true),
+        ("{ `shop` }", true),
+    ] {
+        assert_eq!(matches(filter, &span), Ok(expected), "{filter}");
+    }
+}
+
+#[test]
+fn matches_of_phrases_and_wildcards_are_located() {
+    let span = sample_span();
+    for (text, expected) in [
+        ("{ `WORLD` }", "span.text: world"),
+        ("{ `CART` && `sho` }", "span:name: cart, resource.service.name: sho"),
+        ("{ `hello` || `world` || `absent` }", "span.text: hello"),
+        (
+            "{ `retr` && `batch` && `otel` }",
+            "event:name: retr, link.why: batch, instrumentation.lib: otel",
+        ),
+        ("{ !`cart` || .* = `b` }", "span.texts: b"),
+        ("{ !(!`cart` || span.* != 1) }", "span:name: cart"),
+        ("{ span.* =~ `.*wor.*` && 100 < .* }", "span.text: wor, span.int: 500"),
+        ("{ event.* =~ `IO|net` && event.count = 3 }", "event.type: net"),
+        ("{ span.text != nil }", ""),
+    ] {
+        let query = parse(text).unwrap();
+        let filter = query.as_filter().unwrap();
+        let cursor = SpanFilter::new(filter).matching_cursor(&span).unwrap().unwrap_or_default();
+        let found = Highlighter::new([filter]).find_matches(&span, cursor).into_iter();
+        let found = found.map(|found| format!("{}: {}", found.field, &found.text[found.range]));
+        assert_eq!(found.collect::<Vec<_>>().join(", "), expected, "{text}");
+    }
+}
+
+#[test]
+fn phrases_count_as_regular_expressions() {
+    let phrases = |count| format!("{{ {} }}", vec!["`x`"; count].join(" || "));
+    assert!(parse(&phrases(PATTERNS_MAX)).is_ok());
+    assert!(parse(&phrases(PATTERNS_MAX + 1)).unwrap_err().message.contains("and phrases"));
 }
 
 #[test]
@@ -292,6 +364,11 @@ fn prefilters_use_what_an_index_knows() {
         ("{ span.a = 1 && span.b = nil }", "span.a = 1"),
         ("{ span.a = 1 || span.b = nil }", "all"),
         ("{ span.a = 1 && false }", "none"),
+        ("{ `a` && span.* = 1 }", "(phrase a and any Some(Span))"),
+        ("{ `a` || .* =~ `b` }", "(phrase a or any None)"),
+        ("{ !`a` }", "all"),
+        ("{ span.* != 1 }", "all"),
+        ("{ span.\"*\" = 1 }", "span.* = 1"),
         ("{ trace:id = \"BEEF\" }", "trace:id = \"0000000000000000000000000000beef\""),
         ("{ trace:duration > 1s }", "trace:duration in (1000000000, inf)"),
         ("{ span.a > 9007199254740993 }", "span.a in [9007199254740992, inf)"),
@@ -312,6 +389,10 @@ fn format_prefilter(prefilter: &Prefilter) -> String {
         Prefilter::And(parts) => joined(parts, " and "),
         Prefilter::Or(parts) => joined(parts, " or "),
         Prefilter::Condition(condition) => format_condition(condition),
+        Prefilter::AnyField(AnyFieldCondition::Phrase(phrase)) => {
+            format!("phrase {}", phrase.text())
+        }
+        Prefilter::AnyField(AnyFieldCondition::Wildcard(scope, _)) => format!("any {scope:?}"),
     }
 }
 

@@ -41,6 +41,9 @@ fn token_soup() -> impl Strategy<Value = String> {
         ".a",
         "span.b",
         "event.c",
+        "span.*",
+        ".\"*\"",
+        "\"\"",
         "parent.d",
         "parent",
         "name",
@@ -115,7 +118,7 @@ proptest! {
 
     #[test]
     fn filters_agree_with_the_naive_evaluator(
-        expr in tree::expr(&tree::small_leaves()),
+        expr in tree::filter(&tree::small_leaves()),
         spans in prop::collection::vec(span::any_span(), 1..4),
     ) {
         let filter = SpanFilter::new(&expr);
@@ -137,7 +140,7 @@ proptest! {
 
     #[test]
     fn a_tag_filter_keeps_what_the_query_matches(
-        expr in tree::expr(&tree::small_leaves()),
+        expr in tree::filter(&tree::small_leaves()),
         span in span::any_span(),
         cut in 0usize..3,
     ) {

@@ -127,4 +127,8 @@ impl SpanValues for DecodedSpanValues<'_> {
     fn parent_attribute(&self, _: AttributeScope, name: &str) -> Option<Static> {
         panic!("no query asks for parent.{name}")
     }
+
+    fn visit_attributes(&self, _: AttributeScope, _: usize, _: &mut dyn FnMut(&str, Static)) {
+        panic!("no query has a phrase or a wildcard")
+    }
 }

@@ -5,7 +5,9 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, LazyLock};
 
 use clew_model::TraceId;
-use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField, ValuePredicate};
+use clew_traceql::plan::{
+    AnyFieldCondition, AttributeScope, FieldCondition, ScopedField, ValuePredicate,
+};
 use clew_traceql::value::Static;
 
 use super::keys::BlockKeys;
@@ -14,6 +16,7 @@ use super::{AttributeIndex, IndexPart, LoadedIndexParts, OpenIndexPart};
 use crate::columns::{BlockColumns, ParentLocation};
 use crate::error::BlockError;
 use crate::format::trace_table::TraceTable;
+use crate::lookup::any_field::lookup_any_field;
 use crate::lookup::probe::{TermProbe, scalar_probe};
 use crate::lookup::source::{
     IndexSource, IndexedTraceInfo, KeyInfo, PostingsAddress, RecordKind, TermVisitor,
@@ -84,6 +87,17 @@ impl BlockSearcher {
     /// [`BlockError::Corrupt`] when the index is damaged.
     pub fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
         lookup(self, condition)
+    }
+
+    /// The rows that may match a phrase or a wildcard.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn lookup_any_field(
+        &self,
+        condition: &AnyFieldCondition,
+    ) -> Result<LookupResult, BlockError> {
+        lookup_any_field(self, condition)
     }
 
     /// The indexes of the pages to read for an exact result, if the condition is an equality with a

@@ -7,7 +7,7 @@ use clew_model::otlp::SpanView;
 use clew_model::otlp::view::LINK_TYPE;
 use clew_model::trace::{ResourceRecord, RootRank, SpanRecord, Trace, TraceSummary};
 use clew_model::{TimeInterval, TraceId};
-use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField};
+use clew_traceql::plan::{AnyFieldCondition, AttributeScope, FieldCondition, ScopedField};
 
 use super::{SpanTable, SpanTableTrace};
 use crate::encoding::codec::to_u32;
@@ -15,6 +15,7 @@ use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::format::trace_table::TraceExtent;
 use crate::index::link_hash;
+use crate::lookup::any_field::lookup_any_field;
 use crate::lookup::probe::{ProbeValues, TermProbe};
 use crate::lookup::source::{
     IndexSource, IndexedTraceInfo, KeyInfo, PostingsAddress, RecordKind, TermRef, TermVisitor,
@@ -37,6 +38,18 @@ impl SpanTable {
         rows_max: u32,
     ) -> Result<LookupResult, BlockError> {
         lookup(&self.view(rows_max), condition)
+    }
+
+    /// The rows below `rows_max` that may match a phrase or a wildcard.
+    ///
+    /// # Errors
+    /// Never fails for a table in memory.
+    pub fn lookup_any_field(
+        &self,
+        condition: &AnyFieldCondition,
+        rows_max: u32,
+    ) -> Result<LookupResult, BlockError> {
+        lookup_any_field(&self.view(rows_max), condition)
     }
 
     /// Retains the rows that may match a condition, and returns whether the result is exact.

@@ -98,6 +98,9 @@ impl SnapshotRead for MetricsRead<'_> {
         last: bool,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<TenantPartials>, ServiceError> {
+        for part in self.parts {
+            coordinator.check_text_search(&part.request.query)?;
+        }
         let range = self.range;
         snapshot.report_known_missing(range, missing);
         let (split, nanos) =

@@ -142,6 +142,7 @@ impl QueryCoordinator {
     ) -> Result<PartialResult<SearchResult>, ServiceError> {
         let request = to_leaf_request(search, &self.config.query);
         let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
+        self.check_text_search(&search.query)?;
         if plan.is_empty() {
             let response = tempopb::SearchResponse {
                 metrics: Some(tempopb::SearchMetrics::default()),

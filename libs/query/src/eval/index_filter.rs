@@ -18,7 +18,14 @@ fn count_tests(filter: &FieldExpr) -> Option<usize> {
         FieldExpr::And(parts) | FieldExpr::Or(parts) => {
             parts.iter().map(count_tests).sum::<Option<usize>>()
         }
+        FieldExpr::Phrase(_) => Some(1),
         FieldExpr::Compare { op, left, right } => match (left.as_ref(), right.as_ref()) {
+            (FieldExpr::Wildcard(scope), FieldExpr::Literal(_))
+            | (FieldExpr::Literal(_), FieldExpr::Wildcard(scope))
+                if *op != CompareOp::Ne =>
+            {
+                count_wildcard_lookups(*scope)
+            }
             (FieldExpr::Field(field), FieldExpr::Literal(literal))
             | (FieldExpr::Literal(literal), FieldExpr::Field(field)) => {
                 // An index can look up that an attribute exists, but neither that it is absent nor
@@ -33,6 +40,7 @@ fn count_tests(filter: &FieldExpr) -> Option<usize> {
         },
         FieldExpr::Match { negated: false, value, .. } => match value.as_ref() {
             FieldExpr::Field(field) => count_field_lookups(field),
+            FieldExpr::Wildcard(scope) => count_wildcard_lookups(*scope),
             _ => None,
         },
         _ => None,
@@ -63,10 +71,15 @@ fn count_field_lookups(field: &FieldRef) -> Option<usize> {
     }
 }
 
+/// The same for a wildcard, which is one lookup even if it has no scope.
+fn count_wildcard_lookups(scope: Option<AttributeScope>) -> Option<usize> {
+    (!matches!(scope, Some(AttributeScope::Event | AttributeScope::Link))).then_some(1)
+}
+
 fn count_lookups(condition: &Prefilter) -> usize {
     match condition {
         Prefilter::All | Prefilter::None => 0,
-        Prefilter::Condition(_) => 1,
+        Prefilter::Condition(_) | Prefilter::AnyField(_) => 1,
         Prefilter::And(parts) | Prefilter::Or(parts) => parts.iter().map(count_lookups).sum(),
     }
 }

@@ -9,6 +9,7 @@ use clew_model::otlp::view::{ScopeView, resource_attributes};
 use clew_model::otlp::{EventView, KeyValueView, LinkView, SpanView};
 use clew_model::wire::WireError;
 use clew_model::{TimeInterval, Trace, TraceSummary, id};
+use clew_traceql::Phrase;
 use clew_traceql::eval::{EventLinkCursor, SpanValues};
 use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::value::Static;
@@ -308,6 +309,40 @@ impl SpanValues for SpanRef<'_, '_> {
 
     fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
         self.parent()?.attribute(scope, name)
+    }
+
+    fn visit_attributes(
+        &self,
+        scope: AttributeScope,
+        index: usize,
+        visit: &mut dyn FnMut(&str, Static),
+    ) {
+        let mut visit_pair = |pair: KeyValueView<'_>| {
+            if let Some(value) = self.view.record_damage(to_static(&pair.value)).flatten() {
+                visit(pair.key, value);
+            }
+        };
+        let readable = |pair| self.view.record_damage(pair);
+        match scope {
+            AttributeScope::Event => {
+                let pairs =
+                    self.events().get(index).into_iter().flat_map(|event| event.attributes());
+                pairs.filter_map(readable).for_each(visit_pair);
+            }
+            AttributeScope::Link => {
+                let pairs = self.links().get(index).into_iter().flat_map(|link| link.attributes());
+                pairs.filter_map(readable).for_each(visit_pair);
+            }
+            _ => self.each_attribute(scope, &mut visit_pair),
+        }
+    }
+
+    /// Protobuf stores strings as they are, so the messages can be searched without parsing them.
+    fn may_contain(&self, phrase: &Phrase) -> bool {
+        let record = &self.view.trace.spans[self.at];
+        phrase.occurs_in(&record.bytes)
+            || phrase.occurs_in(&record.resource.bytes)
+            || phrase.occurs_in(&record.scope.bytes)
     }
 }
 

@@ -13,6 +13,7 @@ use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::value::Static;
 use clew_traceql::{EvalError, FieldRef};
 
+use super::highlight::add_highlights;
 use crate::eval::pipeline::{DecodedTraceSpans, Spanset};
 use crate::eval::trace_view::{SpanRef, TraceView, any_value_message, span_values};
 use crate::plan::{ProjectedField, SearchPlan, TraceMatcher};
@@ -189,15 +190,15 @@ pub(crate) fn shown_span(values: &SpanRef<'_, '_>, plan: &SearchPlan) -> Span {
     let (span, fields) = (values.span(), plan.shown());
     let cursor = plan.matched_cursor(values);
     let named = fields.iter().any(|field| as_intrinsic(&field.field) == Some(Intrinsic::Name));
+    let mut attributes =
+        fields.iter().filter_map(|field| shown_attribute(values, field, cursor)).collect();
+    add_highlights(&mut attributes, plan.highlighter().find_matches(values, cursor));
     Span {
         span_id: span.span().map_or_else(|| id::to_hex(span.span_id), |id: SpanId| id.to_string()),
         name: if named { span.name.to_owned() } else { String::new() },
         start_time_unix_nano: span.period().start,
         duration_nanos: span.duration_nanos(),
-        attributes: fields
-            .iter()
-            .filter_map(|field| shown_attribute(values, field, cursor))
-            .collect(),
+        attributes,
     }
 }
 

@@ -1,7 +1,7 @@
 //! What a search needs from the index of a source.
 
 use clew_block::{BlockError, LookupResult, RowBitmap, RowColumns, RowSet};
-use clew_traceql::plan::FieldCondition;
+use clew_traceql::plan::{AnyFieldCondition, FieldCondition};
 
 use super::candidates::CandidateTrace;
 use crate::eval::structure::SpanParent;
@@ -10,6 +10,9 @@ use crate::eval::structure::SpanParent;
 pub(crate) trait RowIndex {
     /// The rows that may match a condition.
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError>;
+
+    /// The rows that may match a phrase or a wildcard.
+    fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError>;
 
     /// Removes rows that do not match a condition, and returns whether the remaining ones all
     /// match. `None` if a lookup is just as cheap.

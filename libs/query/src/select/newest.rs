@@ -74,7 +74,7 @@ mod tests {
 
     use clew_block::{BlockError, LookupResult, RowColumns};
     use clew_model::{TraceId, UnixNanos};
-    use clew_traceql::plan::{FieldCondition, Prefilter};
+    use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter};
     use proptest::prelude::*;
 
     use super::*;
@@ -89,6 +89,10 @@ mod tests {
 
     impl RowIndex for FakeIndex {
         fn lookup(&self, _: &FieldCondition) -> Result<LookupResult, BlockError> {
+            unreachable!("the rows are given")
+        }
+
+        fn lookup_any_field(&self, _: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
             unreachable!("the rows are given")
         }
 

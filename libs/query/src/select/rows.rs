@@ -103,6 +103,10 @@ pub(super) fn condition_rows(
             let LookupResult { rows, exact } = index.lookup(condition)?;
             Ok(CandidateRows { set: OrdinalSet::Some(rows), exact })
         }
+        Prefilter::AnyField(condition) => {
+            let LookupResult { rows, exact } = index.lookup_any_field(condition)?;
+            Ok(CandidateRows { set: OrdinalSet::Some(rows), exact })
+        }
         Prefilter::And(parts) => rows_for_all_conditions(index, parts, OrdinalSet::All),
         Prefilter::Or(parts) => {
             let mut rows = RowSet::new();
@@ -137,7 +141,7 @@ pub(super) fn rows_for_all_conditions(
     within: OrdinalSet,
 ) -> Result<CandidateRows, BlockError> {
     let mut all = CandidateRows { set: within, exact: !parts.is_empty() };
-    // Conditions that need a pass over all rows come last, when there may be few rows left.
+    // Conditions that need a pass over all rows or keys come last, when there may be few rows left.
     let (last, first): (Vec<_>, Vec<_>) = parts.iter().partition(|part| is_scan(part));
     for part in first.into_iter().chain(last) {
         if let (Prefilter::Condition(condition), OrdinalSet::Some(rows)) = (part, &mut all.set)
@@ -164,7 +168,7 @@ fn is_scan(part: &Prefilter) -> bool {
         Prefilter::Condition(FieldCondition {
             field: ScopedField::Intrinsic(Intrinsic::Duration),
             ..
-        })
+        }) | Prefilter::AnyField(_)
     )
 }
 

@@ -11,7 +11,7 @@ use clew_model::{Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::FoundTrace;
 use clew_rollup::RollupOptions;
 use clew_runtime::TaskSpawner;
-use clew_traceql::plan::{AttributeScope, FieldCondition};
+use clew_traceql::plan::{AnyFieldCondition, AttributeScope, FieldCondition};
 use clew_traceql::value::Static;
 use parking_lot::RwLock;
 
@@ -117,6 +117,10 @@ struct TableSnapshot<'a> {
 impl RowIndex for TableSnapshot<'_> {
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
         self.table.lookup(condition, self.rows_max)
+    }
+
+    fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
+        self.table.lookup_any_field(condition, self.rows_max)
     }
 
     fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {

@@ -15,7 +15,10 @@ pub(crate) fn compile_predicate(expr: &FieldExpr) -> Predicate {
     match expr {
         FieldExpr::Literal(value) => Predicate::Const(*value == Static::Bool(true)),
         FieldExpr::Field(field) => field_test(FieldSlot::from_field(field), ValueTest::Is(true)),
-        FieldExpr::Negate(_) | FieldExpr::Arithmetic { .. } => Predicate::Const(false),
+        FieldExpr::Phrase(phrase) => Predicate::Phrase(phrase.clone()),
+        FieldExpr::Wildcard(_) | FieldExpr::Negate(_) | FieldExpr::Arithmetic { .. } => {
+            Predicate::Const(false)
+        }
         FieldExpr::Not(inner) => compile_not(inner),
         FieldExpr::Compare { op, left, right } => compile_comparison(*op, left, right),
         FieldExpr::Match { negated, value, pattern } => {
@@ -59,6 +62,7 @@ pub(crate) fn compile_value(expr: &FieldExpr) -> ValueExpr {
     match expr {
         FieldExpr::Literal(value) => ValueExpr::Literal(value.clone()),
         FieldExpr::Field(field) => ValueExpr::Field(FieldSlot::from_field(field)),
+        FieldExpr::Wildcard(scope) => ValueExpr::Field(FieldSlot::Wildcard(*scope)),
         FieldExpr::Not(inner) => match compile_value(inner) {
             ValueExpr::Literal(Static::Bool(value)) => ValueExpr::Literal(Static::Bool(!value)),
             other => ValueExpr::Not(Box::new(other)),

@@ -4,10 +4,12 @@ use std::sync::Arc;
 
 use regex::Regex;
 
+use super::any_field::{find_phrase, wildcard_value};
 use super::arithmetic;
 use crate::ast::ArithmeticOp;
 use crate::error::EvalError;
-use crate::field::{AttributeScope, FieldRef, Intrinsic, ScopedField};
+use crate::field::{AttributeScope, FieldRef, Intrinsic, ScopedField, WILDCARD};
+use crate::phrase::Phrase;
 use crate::value::{CompareOp, Static, compare_any};
 
 /// Gives a filter access to the fields of a span. Absent is `None`; an array attribute is one
@@ -34,6 +36,18 @@ pub trait SpanValues {
     fn link_intrinsic(&self, link: usize, intrinsic: Intrinsic) -> Option<Static>;
     /// An attribute of the parent span, or of its resource; absent if there is no parent.
     fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static>;
+    /// Visits the names and values of all attributes of a scope, including repeated names. `index`
+    /// selects the event or the link, and means nothing in other scopes.
+    fn visit_attributes(
+        &self,
+        scope: AttributeScope,
+        index: usize,
+        visit: &mut dyn FnMut(&str, Static),
+    );
+    /// False if it is cheap to tell that no text of the span contains the phrase.
+    fn may_contain(&self, _phrase: &Phrase) -> bool {
+        true
+    }
 }
 
 /// The indexes of the event and link that a filter is evaluated on.
@@ -52,6 +66,7 @@ pub(crate) enum Predicate {
     All(Vec<Predicate>),
     Any(Vec<Predicate>),
     Not(Box<Predicate>),
+    Phrase(Phrase),
     /// All or any of the tests on the value of one field.
     Tests {
         slot: FieldSlot,
@@ -97,6 +112,8 @@ pub(crate) enum FieldSlot {
     Unscoped(Arc<str>),
     /// In one scope.
     At(ScopedField),
+    /// In all attributes of a scope, or else of the span and its resource.
+    Wildcard(Option<AttributeScope>),
     /// On the parent span: in the given scope, or else on the span and then on its resource.
     OfParent(Option<AttributeScope>, Arc<str>),
     /// Nowhere: the parent span as a whole, which is not a value.
@@ -142,6 +159,7 @@ impl Predicate {
                 Ok(false)
             }
             Predicate::Not(inner) => Ok(!inner.holds(span, cursor)?),
+            Predicate::Phrase(phrase) => Ok(find_phrase(phrase, span).is_some()),
             Predicate::Tests { slot, all, tests } => {
                 let found = slot.look_up(span, cursor);
                 Ok(if *all {
@@ -162,7 +180,7 @@ impl Predicate {
     /// Whether evaluation can end in an error.
     pub(super) fn can_fail(&self) -> bool {
         match self {
-            Predicate::Const(_) | Predicate::Tests { .. } => false,
+            Predicate::Const(_) | Predicate::Phrase(_) | Predicate::Tests { .. } => false,
             Predicate::All(terms) | Predicate::Any(terms) => terms.iter().any(Predicate::can_fail),
             Predicate::Not(inner) => inner.can_fail(),
             Predicate::Compare { left, right, .. } => left.can_fail() || right.can_fail(),
@@ -173,7 +191,7 @@ impl Predicate {
     /// Whether the predicate refers to a field for which `is_of_kind` is true.
     pub(super) fn references(&self, is_of_kind: fn(&ScopedField) -> bool) -> bool {
         match self {
-            Predicate::Const(_) => false,
+            Predicate::Const(_) | Predicate::Phrase(_) => false,
             Predicate::All(terms) | Predicate::Any(terms) => {
                 terms.iter().any(|term| term.references(is_of_kind))
             }
@@ -195,10 +213,7 @@ impl ValueExpr {
     ) -> Result<Static, EvalError> {
         match self {
             ValueExpr::Literal(value) => Ok(value.clone()),
-            ValueExpr::Field(slot) => Ok(match slot.look_up(span, cursor) {
-                FieldLookup::Value(value) => value,
-                FieldLookup::NoEventOrLink | FieldLookup::Absent => Static::Nil,
-            }),
+            ValueExpr::Field(slot) => Ok(slot.value(span, cursor).unwrap_or(Static::Nil)),
             ValueExpr::Not(inner) => Ok(match inner.get(span, cursor)? {
                 Static::Bool(value) => Static::Bool(!value),
                 _ => Static::Nil,
@@ -236,19 +251,21 @@ impl ValueExpr {
 
 impl ValueTest {
     fn passes(&self, found: &FieldLookup) -> bool {
-        match (self, found) {
-            (ValueTest::Absent, found) => matches!(found, FieldLookup::Absent),
-            (_, FieldLookup::NoEventOrLink | FieldLookup::Absent) => false,
-            (ValueTest::Present, FieldLookup::Value(_)) => true,
-            (ValueTest::Is(expected), FieldLookup::Value(value)) => {
-                *value == Static::Bool(*expected)
-            }
-            (ValueTest::Compare(op, literal), FieldLookup::Value(value)) => {
-                compare_any(*op, value, literal)
-            }
-            (ValueTest::Match { negated, regex }, FieldLookup::Value(value)) => {
-                matches_regex(*negated, regex, value)
-            }
+        match found {
+            FieldLookup::NoEventOrLink => false,
+            FieldLookup::Absent => matches!(self, ValueTest::Absent),
+            FieldLookup::Value(value) => self.accepts(value),
+        }
+    }
+
+    /// Whether a field with this value passes.
+    pub(super) fn accepts(&self, value: &Static) -> bool {
+        match self {
+            ValueTest::Absent => false,
+            ValueTest::Present => true,
+            ValueTest::Is(expected) => *value == Static::Bool(*expected),
+            ValueTest::Compare(op, literal) => compare_any(*op, value, literal),
+            ValueTest::Match { negated, regex } => matches_regex(*negated, regex, value),
         }
     }
 }
@@ -294,7 +311,20 @@ impl FieldSlot {
     }
 
     fn matches_kind(&self, is_of_kind: fn(&ScopedField) -> bool) -> bool {
-        matches!(self, FieldSlot::At(field) if is_of_kind(field))
+        match self {
+            FieldSlot::At(field) => is_of_kind(field),
+            FieldSlot::Wildcard(Some(scope)) => {
+                is_of_kind(&ScopedField::Attribute(*scope, Arc::from(WILDCARD)))
+            }
+            _ => false,
+        }
+    }
+
+    pub(super) fn value(&self, span: &dyn SpanValues, cursor: EventLinkCursor) -> Option<Static> {
+        match self.look_up(span, cursor) {
+            FieldLookup::Value(value) => Some(value),
+            FieldLookup::NoEventOrLink | FieldLookup::Absent => None,
+        }
     }
 
     fn look_up(&self, span: &dyn SpanValues, cursor: EventLinkCursor) -> FieldLookup {
@@ -302,6 +332,7 @@ impl FieldSlot {
             FieldSlot::Nowhere => return FieldLookup::NoEventOrLink,
             FieldSlot::Unscoped(name) => unless_absent(span.attribute(AttributeScope::Span, name))
                 .or_else(|| span.attribute(AttributeScope::Resource, name)),
+            FieldSlot::Wildcard(scope) => Some(wildcard_value(*scope, span, cursor)),
             FieldSlot::OfParent(Some(scope), name) => span.parent_attribute(*scope, name),
             FieldSlot::OfParent(None, name) => {
                 unless_absent(span.parent_attribute(AttributeScope::Span, name))

@@ -20,6 +20,7 @@ impl Parser {
         }
         let offset = self.offset();
         let mut filter = self.parse_field_expr()?.tree;
+        self.resolve_phrase(offset, &mut filter)?;
         let result = self.check(offset, || check::check_filter(&filter));
         if self.mode == ParseMode::Lenient {
             filter = if result.is_ok() { drop_true_terms(filter) } else { FieldExpr::TRUE };
@@ -54,7 +55,8 @@ impl Parser {
     }
 
     /// A term of a conjunction or disjunction must be boolean.
-    fn check_term(&self, offset: usize, term: &mut FieldExprWithHeight) -> ParseResult<()> {
+    fn check_term(&mut self, offset: usize, term: &mut FieldExprWithHeight) -> ParseResult<()> {
+        self.resolve_phrase(offset, &mut term.tree)?;
         match self.check(offset, || check::check_term(&term.tree)) {
             Err(_) if self.mode == ParseMode::Lenient => {
                 term.tree = FieldExpr::TRUE;
@@ -140,7 +142,7 @@ impl Parser {
 
     /// Operators that bind at least as tightly as `min_precedence`.
     fn parse_operators(&mut self, min_precedence: Precedence) -> ParseResult<FieldExprWithHeight> {
-        let start = self.offset();
+        let (start, first) = (self.offset(), self.at);
         let mut left = self.parse_prefix()?;
         while let Some(symbol) = self.peek_symbol() {
             let Some(level) = Precedence::from_operator(symbol)
@@ -151,9 +153,10 @@ impl Parser {
             let offset = self.offset();
             self.advance();
             left = if let "=~" | "!~" = symbol {
+                left.tree = self.resolve_wildcard(first, left.tree);
                 self.parse_matching(start, symbol == "!~", left)?
             } else if level == Precedence::Compare {
-                self.parse_comparison(offset, symbol, left)?
+                self.parse_comparison(offset, symbol, first, left)?
             } else {
                 self.parse_arithmetic(offset, level, symbol, left)?
             };
@@ -177,16 +180,20 @@ impl Parser {
         &mut self,
         offset: usize,
         symbol: &str,
+        left_first: usize,
         left: FieldExprWithHeight,
     ) -> ParseResult<FieldExprWithHeight> {
         let Some(op) = CompareOp::ALL.into_iter().find(|op| op.as_str() == symbol) else {
             let message = format!("operator `{symbol}` cannot compare fields");
             return Err(ErrorAtOffset::new(offset, message));
         };
+        let right_first = self.at;
         let right = self.nested(|parser| parser.parse_operators(Precedence::Compare.tighter()))?;
         self.check(offset, || check::check_comparison(op, &left.tree, &right.tree))?;
         let height = left.height.max(right.height);
-        let (left, right) = (Box::new(left.tree), Box::new(right.tree));
+        let (left, right) =
+            self.resolve_compared_wildcard((left_first, left.tree), (right_first, right.tree));
+        let (left, right) = (Box::new(left), Box::new(right));
         self.check_height(offset, FieldExpr::Compare { op, left, right }, height)
     }
 
@@ -213,7 +220,9 @@ impl Parser {
         match self.peek_symbol() {
             Some("!") => {
                 self.advance();
-                let inner = self.nested(|parser| parser.parse_operators(Precedence::Product))?;
+                let mut inner =
+                    self.nested(|parser| parser.parse_operators(Precedence::Product))?;
+                self.resolve_phrase(offset, &mut inner.tree)?;
                 self.check(offset, || check::check_not(&inner.tree))?;
                 self.check_height(offset, FieldExpr::Not(Box::new(inner.tree)), inner.height)
             }

@@ -8,7 +8,9 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use super::{AttributeScope, CONDITIONS_MAX, Prefilter, ScopedField, ValuePredicate};
+use super::{
+    AnyFieldCondition, AttributeScope, CONDITIONS_MAX, Prefilter, ScopedField, ValuePredicate,
+};
 use crate::eval::{FieldSlot, Predicate, ValueExpr, ValueTest};
 use crate::value::{CompareOp, Static};
 
@@ -25,6 +27,7 @@ fn may_hold(node: &Predicate) -> Prefilter {
         Predicate::All(terms) => Prefilter::and(terms.iter().map(may_hold)),
         Predicate::Any(terms) => Prefilter::or(terms.iter().map(may_hold)),
         Predicate::Not(inner) => may_fail(inner),
+        Predicate::Phrase(phrase) => Prefilter::AnyField(AnyFieldCondition::Phrase(phrase.clone())),
         Predicate::Tests { slot, all: true, tests } => {
             Prefilter::and(tests.iter().map(|test| test_holds(slot, test)))
         }
@@ -50,7 +53,9 @@ fn may_fail(node: &Predicate) -> Prefilter {
             [ValueTest::Absent] if !is_multivalued(slot) => require_field(slot),
             _ => Prefilter::All,
         },
-        Predicate::Compare { .. } | Predicate::Match { .. } => Prefilter::All,
+        Predicate::Phrase(_) | Predicate::Compare { .. } | Predicate::Match { .. } => {
+            Prefilter::All
+        }
     }
 }
 
@@ -59,7 +64,7 @@ fn is_multivalued(slot: &FieldSlot) -> bool {
     match slot {
         FieldSlot::At(field) => field.is_event() || field.is_link(),
         FieldSlot::Unscoped(_) => false,
-        FieldSlot::OfParent(..) | FieldSlot::Nowhere => true,
+        FieldSlot::Wildcard(_) | FieldSlot::OfParent(..) | FieldSlot::Nowhere => true,
     }
 }
 
@@ -86,6 +91,11 @@ fn test_on_slot(slot: &FieldSlot, test: &ValuePredicate) -> Prefilter {
         FieldSlot::Nowhere => Prefilter::None,
         // Indexes know the attributes of a span, not those of its parent.
         FieldSlot::OfParent(..) => Prefilter::All,
+        // Nearly every span has some attribute.
+        FieldSlot::Wildcard(_) if matches!(test, ValuePredicate::Exists) => Prefilter::All,
+        FieldSlot::Wildcard(scope) => {
+            Prefilter::AnyField(AnyFieldCondition::Wildcard(*scope, test.clone()))
+        }
         FieldSlot::At(field) => Prefilter::condition(field.clone(), test.clone()),
         FieldSlot::Unscoped(name) => {
             Prefilter::or([AttributeScope::Span, AttributeScope::Resource].map(|scope| {

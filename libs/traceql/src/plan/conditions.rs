@@ -3,7 +3,8 @@
 use std::ops::Bound;
 use std::sync::Arc;
 
-use crate::field::ScopedField;
+use crate::field::{AttributeScope, ScopedField};
+use crate::phrase::Phrase;
 use crate::value::Static;
 
 /// The maximum number of conditions in a prefilter. The filter evaluates the rest.
@@ -34,6 +35,27 @@ pub struct FieldCondition {
     pub test: ValuePredicate,
 }
 
+/// A test on many fields: true for a span if any value of any of them passes.
+#[derive(Debug, Clone)]
+pub enum AnyFieldCondition {
+    /// On the name, the status message, the names of events, and the attributes of all scopes.
+    Phrase(Phrase),
+    /// On the attributes of a scope, or else of the span and its resource.
+    Wildcard(Option<AttributeScope>, ValuePredicate),
+}
+
+impl AnyFieldCondition {
+    /// The test that a value has to pass.
+    pub fn predicate(&self) -> ValuePredicate {
+        match self {
+            AnyFieldCondition::Phrase(phrase) => {
+                ValuePredicate::Matches(Arc::clone(phrase.pattern().regex()))
+            }
+            AnyFieldCondition::Wildcard(_, test) => test.clone(),
+        }
+    }
+}
+
 /// A combination of conditions that holds for every span the filter matches, and maybe for more.
 #[derive(Debug, Clone)]
 pub enum Prefilter {
@@ -43,6 +65,8 @@ pub enum Prefilter {
     None,
     /// Spans that pass one condition.
     Condition(FieldCondition),
+    /// Spans that pass a phrase or a wildcard.
+    AnyField(AnyFieldCondition),
     /// Spans in all of these.
     And(Vec<Prefilter>),
     /// Spans in any of these.
@@ -104,7 +128,7 @@ impl Prefilter {
     pub fn conditions(&self) -> usize {
         match self {
             Prefilter::All | Prefilter::None => 0,
-            Prefilter::Condition(_) => 1,
+            Prefilter::Condition(_) | Prefilter::AnyField(_) => 1,
             Prefilter::And(parts) | Prefilter::Or(parts) => {
                 parts.iter().map(Prefilter::conditions).sum()
             }

@@ -8,11 +8,11 @@ use std::ops::RangeBounds;
 
 use clew_traceql::ast::ArithmeticOp;
 use clew_traceql::{
-    AttributeScope, CompareOp, FieldCondition, FieldExpr, FieldRef, Intrinsic, Prefilter,
-    ScopedField, Static, ValuePredicate,
+    AnyFieldCondition, AttributeScope, CompareOp, FieldCondition, FieldExpr, FieldRef, Intrinsic,
+    Prefilter, ScopedField, Static, ValuePredicate,
 };
 
-use crate::span::{EventOrLink, Span, find};
+use crate::span::{Attributes, EventOrLink, Span, find};
 
 /// Evaluation failed.
 #[derive(Debug, PartialEq)]
@@ -98,6 +98,20 @@ fn eval(expr: &FieldExpr, view: EvalContext<'_>) -> EvalResult<Static> {
     Ok(match expr {
         FieldExpr::Literal(value) => value.clone(),
         FieldExpr::Field(field) => look_up(field, view).unwrap_or(Static::Nil),
+        FieldExpr::Phrase(phrase) => Static::Bool(contains_phrase(view.span, phrase.text())),
+        FieldExpr::Wildcard(scope) => match look_up(&FieldRef::attribute(*scope, "*"), view) {
+            None => Static::Nil,
+            Some(Static::Nil) => Static::Array(all_values(match scope {
+                Some(AttributeScope::Event) => {
+                    view.event.iter().map(|event| &event.attributes).collect()
+                }
+                Some(AttributeScope::Link) => {
+                    view.link.iter().map(|link| &link.attributes).collect()
+                }
+                _ => attribute_sets(view.span, *scope),
+            })),
+            Some(value) => value,
+        },
         FieldExpr::Not(inner) => match eval(inner, view)? {
             Static::Bool(value) => Static::Bool(!value),
             _ => Static::Nil,
@@ -140,6 +154,24 @@ fn eval(expr: &FieldExpr, view: EvalContext<'_>) -> EvalResult<Static> {
             Static::Bool(!texts.is_empty() && any != *negated)
         }
         FieldExpr::Compare { op, left, right } => Static::Bool(comparison(*op, left, right, view)?),
+    })
+}
+
+fn attribute_sets(span: &Span, scope: Option<AttributeScope>) -> Vec<&Attributes> {
+    scope.map_or(vec![&span.span, &span.resource], |scope| span.attribute_sets(scope))
+}
+
+fn all_values(sets: Vec<&Attributes>) -> Vec<Static> {
+    sets.into_iter().flat_map(|set| set.values()).flat_map(elements).collect()
+}
+
+/// The texts of these spans are ASCII, for which lower case is the same as case folding.
+fn contains_phrase(span: &Span, phrase: &str) -> bool {
+    let attributes = AttributeScope::ALL.map(|scope| all_values(span.attribute_sets(scope)));
+    let intrinsics = [Intrinsic::Name, Intrinsic::StatusMessage, Intrinsic::EventName]
+        .map(|intrinsic| stored_values(&ScopedField::Intrinsic(intrinsic), span));
+    attributes.iter().chain(&intrinsics).flatten().any(|value| {
+        matches!(value, Static::String(text) if text.to_lowercase().contains(&phrase.to_lowercase()))
     })
 }
 
@@ -318,13 +350,23 @@ pub(crate) fn passes(prefilter: &Prefilter, span: &Span) -> bool {
         Prefilter::And(parts) => parts.iter().all(|part| passes(part, span)),
         Prefilter::Or(parts) => parts.iter().any(|part| passes(part, span)),
         Prefilter::Condition(condition) => condition_passes(condition, span),
+        Prefilter::AnyField(AnyFieldCondition::Phrase(phrase)) => {
+            contains_phrase(span, phrase.text())
+        }
+        Prefilter::AnyField(AnyFieldCondition::Wildcard(scope, test)) => {
+            any_passes(test, &all_values(attribute_sets(span, *scope)))
+        }
     }
 }
 
 fn condition_passes(condition: &FieldCondition, span: &Span) -> bool {
     let values: Vec<Static> =
         stored_values(&condition.field, span).iter().flat_map(elements).collect();
-    values.iter().any(|value| match &condition.test {
+    any_passes(&condition.test, &values)
+}
+
+fn any_passes(test: &ValuePredicate, values: &[Static]) -> bool {
+    values.iter().any(|value| match test {
         ValuePredicate::Exists => true,
         ValuePredicate::Equals(expected) => compare(CompareOp::Eq, value, expected) == Some(true),
         ValuePredicate::Matches(regex) => {

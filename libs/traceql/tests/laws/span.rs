@@ -31,6 +31,19 @@ pub(crate) fn find(intrinsics: &[(Intrinsic, Static)], expected: Intrinsic) -> O
     intrinsics.iter().find(|(intrinsic, _)| *intrinsic == expected).map(|(_, value)| value.clone())
 }
 
+impl Span {
+    /// The attributes of a scope: one set, or one per event or link.
+    pub(crate) fn attribute_sets(&self, scope: AttributeScope) -> Vec<&Attributes> {
+        match scope {
+            AttributeScope::Span => vec![&self.span],
+            AttributeScope::Resource => vec![&self.resource],
+            AttributeScope::Instrumentation => vec![&self.instrumentation],
+            AttributeScope::Event => self.events.iter().map(|event| &event.attributes).collect(),
+            AttributeScope::Link => self.links.iter().map(|link| &link.attributes).collect(),
+        }
+    }
+}
+
 impl SpanValues for Span {
     fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
         match scope {
@@ -77,6 +90,17 @@ impl SpanValues for Span {
             other => panic!("parents have no {other:?} scope"),
         }
     }
+
+    fn visit_attributes(
+        &self,
+        scope: AttributeScope,
+        index: usize,
+        visit: &mut dyn FnMut(&str, Static),
+    ) {
+        self.attribute_sets(scope)[index]
+            .iter()
+            .for_each(|(name, value)| visit(name, value.clone()));
+    }
 }
 
 /// Few enough values that two of them are often equal.
@@ -109,7 +133,7 @@ fn stored() -> BoxedStrategy<Static> {
 }
 
 pub(crate) fn attribute_name() -> BoxedStrategy<String> {
-    "[abc]".boxed()
+    prop_oneof![9 => "[abc]", 1 => "\\*"].boxed()
 }
 
 fn attributes() -> impl Strategy<Value = Attributes> {
@@ -145,6 +169,7 @@ fn intrinsic_value(intrinsic: Intrinsic, seed: u8) -> Option<Static> {
 pub(crate) const SPAN_INTRINSICS: &[Intrinsic] = &[
     Intrinsic::Duration,
     Intrinsic::Name,
+    Intrinsic::StatusMessage,
     Intrinsic::Status,
     Intrinsic::Kind,
     Intrinsic::SpanId,

@@ -6,8 +6,8 @@ use clew_traceql::ast::{
     StructuralForm,
 };
 use clew_traceql::{
-    AttributeScope, CompareOp, FieldExpr, FieldRef, Intrinsic, RegexPattern, SpanKind, SpanStatus,
-    Static,
+    AttributeScope, CompareOp, FieldExpr, FieldRef, Intrinsic, Phrase, RegexPattern, SpanKind,
+    SpanStatus, Static,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -65,7 +65,7 @@ pub(crate) fn wide_leaves() -> LeafStrategies {
         Some(AttributeScope::Span),
         Some(AttributeScope::Resource),
     ]);
-    let name = prop_oneof!["[a-z._-]{1,8}", "span\\.[a-z]", any::<String>()]
+    let name = prop_oneof!["[a-z._-]{1,8}", "\\*", "span\\.[a-z]", any::<String>()]
         .prop_filter("a name has characters", |name| !name.is_empty());
     let intrinsic = (prop::sample::select(Intrinsic::all().collect::<Vec<_>>()), any::<bool>())
         .prop_map(|(intrinsic, short)| FieldRef::Intrinsic {
@@ -141,14 +141,51 @@ fn on_one_field(leaves: &LeafStrategies) -> BoxedStrategy<FieldExpr> {
         .boxed()
 }
 
+/// A wildcard compared with a value, or matched with a regular expression.
+fn wildcard_test(leaves: &LeafStrategies) -> BoxedStrategy<FieldExpr> {
+    let scope = prop::option::weighted(0.8, prop::sample::select(AttributeScope::ALL.to_vec()));
+    let wildcard = scope.prop_map(|scope| Box::new(FieldExpr::Wildcard(scope)));
+    let value = leaves.literal.clone().prop_filter("nil is no value", |value| !value.is_nil());
+    prop_oneof![
+        3 => (compare_op(), wildcard.clone(), value, any::<bool>()).prop_map(
+            |(op, wildcard, value, swap)| {
+                let value = Box::new(FieldExpr::Literal(value));
+                let (left, right) = if swap { (value, wildcard) } else { (wildcard, value) };
+                FieldExpr::Compare { op, left, right }
+            }
+        ),
+        1 => (any::<bool>(), wildcard, pattern()).prop_map(|(negated, value, pattern)| {
+            FieldExpr::Match { negated, value, pattern }
+        }),
+    ]
+    .boxed()
+}
+
+/// The expression in the place of a condition, where a string is a phrase.
+fn to_condition(expr: FieldExpr) -> FieldExpr {
+    match expr {
+        FieldExpr::Literal(Static::String(text)) => {
+            Phrase::new(&text).map_or(FieldExpr::TRUE, FieldExpr::Phrase)
+        }
+        other => other,
+    }
+}
+
+/// Any expression between braces, well-typed or not.
+pub(crate) fn filter(leaves: &LeafStrategies) -> BoxedStrategy<FieldExpr> {
+    expr(leaves).prop_map(to_condition).boxed()
+}
+
 /// Any expression, well-typed or not.
-pub(crate) fn expr(leaves: &LeafStrategies) -> BoxedStrategy<FieldExpr> {
-    prop_oneof![4 => simple_comparison(leaves), 1 => on_one_field(leaves)]
+fn expr(leaves: &LeafStrategies) -> BoxedStrategy<FieldExpr> {
+    let text = "[abAB0]{1,2}".prop_map(|text| FieldExpr::Literal(Static::string(&text)));
+    prop_oneof![8 => simple_comparison(leaves), 2 => on_one_field(leaves), 2 => wildcard_test(leaves), 1 => text]
         .prop_recursive(4, 24, 4, |inner| {
+            let condition = inner.clone().prop_map(to_condition);
             prop_oneof![
-                4 => vec(inner.clone(), 2..4).prop_map(FieldExpr::and),
-                4 => vec(inner.clone(), 2..4).prop_map(FieldExpr::or),
-                3 => inner.clone().prop_map(|expr| FieldExpr::Not(Box::new(expr))),
+                4 => vec(condition.clone(), 2..4).prop_map(FieldExpr::and),
+                4 => vec(condition.clone(), 2..4).prop_map(FieldExpr::or),
+                3 => condition.prop_map(|expr| FieldExpr::Not(Box::new(expr))),
                 1 => inner.clone().prop_map(FieldExpr::negate),
                 2 => (arithmetic_op(), inner.clone(), inner.clone()).prop_map(|(op, l, r)| {
                     FieldExpr::Arithmetic { op, left: Box::new(l), right: Box::new(r) }
@@ -221,7 +258,7 @@ fn spanset(
     expr: BoxedStrategy<FieldExpr>,
     inner: Option<BoxedStrategy<Pipeline>>,
 ) -> BoxedStrategy<SpansetExpr> {
-    let filter = expr.prop_map(SpansetExpr::Filter).boxed();
+    let filter = expr.prop_map(to_condition).prop_map(SpansetExpr::Filter).boxed();
     let leaf = match inner {
         None => filter,
         Some(pipeline) => {
@@ -249,7 +286,8 @@ fn stages(
     inner: Option<BoxedStrategy<Pipeline>>,
 ) -> BoxedStrategy<Pipeline> {
     let spanset = spanset(expr.clone(), inner.clone());
-    let filters = inner.unwrap_or_else(|| expr.clone().prop_map(Pipeline::filter).boxed());
+    let filters = inner
+        .unwrap_or_else(|| expr.clone().prop_map(to_condition).prop_map(Pipeline::filter).boxed());
     let scalar = scalar_expr(expr.clone(), filters);
     let stage = prop_oneof![
         4 => spanset.prop_map(PipelineStage::Spanset),
@@ -284,7 +322,7 @@ fn function(
         (field, vec(finite(), 1..3))
             .prop_map(|(field, qs)| MetricsFunction::QuantileOverTime(field, qs)),
         arguments.prop_map(|(arguments, selection)| MetricsFunction::Compare {
-            selection,
+            selection: to_condition(selection),
             top: arguments.map(|(top, _)| top),
             window: arguments.and_then(|(_, window)| window),
         }),

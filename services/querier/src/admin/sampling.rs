@@ -11,7 +11,7 @@ use clew_model::TenantId;
 use clew_net::http_server::ConnectionId;
 use clew_query::SearchPlan;
 use clew_runtime::units::{ByteSize, HumanDuration};
-use clew_sampling::SamplingRuleSet;
+use clew_sampling::{SamplingRule, SamplingRuleSet};
 use http::{HeaderMap, Method, StatusCode};
 use serde::{Deserialize, Serialize};
 
@@ -62,6 +62,10 @@ pub(crate) async fn handle_sampling(
                 document.map_err(|error| ApiError::bad_request(format!("invalid body: {error}")))?;
             let document = SamplingDocument::new(rules, bytes_per_day);
             let sampling = validate_rules(&document, api.config.trace_horizon)?;
+            let rules = document.rules.iter().filter_map(|rule| SamplingRule::parse(rule).ok());
+            for query in rules.filter_map(|rule| rule.when) {
+                api.coordinator.check_text_search(&query.to_string())?;
+            }
             if !sampling.ages.is_empty() {
                 check_deletions_enabled(&api, "these rules remove traces")?;
             }

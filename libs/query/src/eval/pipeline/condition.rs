@@ -91,7 +91,7 @@ pub(crate) fn fragment_prefilter(condition: &Prefilter) -> Prefilter {
                 ),
             ..
         }) => Prefilter::All,
-        Prefilter::Condition(condition) => Prefilter::Condition(condition.clone()),
+        Prefilter::Condition(_) | Prefilter::AnyField(_) => condition.clone(),
         Prefilter::And(parts) => {
             let mut parts: Vec<_> = parts.iter().map(fragment_prefilter).collect();
             parts.retain(|part| !matches!(part, Prefilter::All));
@@ -118,6 +118,7 @@ fn estimate_breadth(prefilter: &Prefilter) -> u8 {
             (_, ValuePredicate::StringRange(..) | ValuePredicate::NumberRange(..)) => 4,
             (_, ValuePredicate::Matches(_)) => 2,
         },
+        Prefilter::AnyField(_) => 2,
         Prefilter::And(parts) => parts.iter().map(estimate_breadth).min().unwrap_or(u8::MAX),
         Prefilter::Or(parts) => parts.iter().map(estimate_breadth).max().unwrap_or(0),
         Prefilter::All => u8::MAX,
@@ -219,7 +220,7 @@ pub(super) fn parent_conditions(filter: &FieldExpr) -> Vec<Prefilter> {
 fn without_parent_scope(expr: &FieldExpr) -> FieldExpr {
     let boxed = |expr: &FieldExpr| Box::new(without_parent_scope(expr));
     match expr {
-        FieldExpr::Literal(value) => FieldExpr::Literal(value.clone()),
+        FieldExpr::Literal(_) | FieldExpr::Phrase(_) | FieldExpr::Wildcard(_) => expr.clone(),
         FieldExpr::Field(FieldRef::Attribute { scope, name, .. }) => {
             FieldExpr::Field(FieldRef::Attribute {
                 parent: false,

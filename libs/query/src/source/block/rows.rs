@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use clew_block::{BlockError, BlockSearcher, LookupResult, RowColumns, RowSet};
 use clew_model::TraceId;
-use clew_traceql::plan::FieldCondition;
+use clew_traceql::plan::{AnyFieldCondition, FieldCondition};
 
 use crate::eval::structure::SpanParent;
 use crate::select::candidates::CandidateTrace;
@@ -13,6 +13,10 @@ use crate::select::{FilterRows, RowIndex, TraceRows};
 impl RowIndex for BlockSearcher {
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
         BlockSearcher::lookup(self, condition)
+    }
+
+    fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
+        BlockSearcher::lookup_any_field(self, condition)
     }
 
     fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {

@@ -188,7 +188,9 @@ fn shown_rows(
 ) -> Result<(Vec<Option<Span>>, RowSet), BlockError> {
     index.columns().require(rows);
     let set = RowSet::from_ascending(rows);
-    let mut unknown = RowSet::new();
+    // Only the span itself tells which of its fields matched a phrase or a wildcard.
+    let mut unknown =
+        if plan.highlighter().matches_max() > 0 { set.clone() } else { RowSet::new() };
     let mut values: Vec<ShownFieldValues> = plan
         .shown()
         .iter()

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use clew_block::{BlockError, BlockSearcher, LookupResult, RowColumns, RowSet};
 use clew_model::TraceId;
-use clew_traceql::plan::{AttributeScope, FieldCondition, Prefilter, ScopedField, ValuePredicate};
+use clew_traceql::plan::{
+    AnyFieldCondition, AttributeScope, FieldCondition, Prefilter, ScopedField, ValuePredicate,
+};
 use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 use parking_lot::Mutex;
@@ -160,7 +162,7 @@ fn attribute_and_text(condition: &FieldCondition) -> Option<(&Arc<str>, &Arc<str
 
 fn visit_conditions(prefilter: &Prefilter, found: &mut dyn FnMut(&FieldCondition)) {
     match prefilter {
-        Prefilter::All | Prefilter::None => {}
+        Prefilter::All | Prefilter::None | Prefilter::AnyField(_) => {}
         Prefilter::Condition(condition) => found(condition),
         Prefilter::And(parts) | Prefilter::Or(parts) => {
             parts.iter().for_each(|part| visit_conditions(part, found));
@@ -190,6 +192,10 @@ impl RowIndex for VerifiedIndex<'_> {
             values.push((field.clone(), value, found.clone()));
         }
         Ok(found)
+    }
+
+    fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
+        self.index.lookup_any_field(condition)
     }
 
     fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
