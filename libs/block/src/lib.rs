@@ -55,7 +55,7 @@ pub use lookup::row_values::{BorrowedValue, ValueRowsVisitor, ValueVisitor};
 pub use lookup::tags::{IndexedTagValue, TagName, TagValueSink, TagValuesEnd};
 pub use memtable::{ROWS_MAX, RowSummary, SpanTable, TRACES_PER_START_BOUND, TablePushStats};
 pub use merge::{BlockMerger, MergeInputError, MergeStep, MergedTrace, PageRequest};
-pub use page::{BlockRecords, PageDirectory, PageEntry, SpanPage};
+pub use page::{BlockRecords, PageDirectory, PageEntry, PageScanner, SpanPage};
 pub use reader::{Block, KeyCost, SearchSections, SplitIds};
 pub use row_columns::{RowColumns, TraceVisitor};
 pub use rowset::bitmap::RowBitmap;

@@ -9,6 +9,7 @@ pub(crate) mod probe;
 pub(crate) mod row_values;
 pub(crate) mod source;
 pub(crate) mod tags;
+mod unindexed;
 
 use std::ops::{Bound, ControlFlow};
 

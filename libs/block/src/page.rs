@@ -16,7 +16,10 @@
 mod assemble;
 mod copy;
 mod decode;
+mod fields;
 mod read_values;
+mod row_shapes;
+mod scan;
 mod shapes;
 mod shred;
 mod values;
@@ -32,6 +35,7 @@ use clew_model::wire::put_varint;
 pub(crate) use self::copy::{CopiedRow, RowCopier};
 pub(crate) use self::decode::PageCursor;
 pub use self::decode::SpanPage;
+pub use self::scan::PageScanner;
 pub(crate) use self::shapes::SpanShapes;
 pub(crate) use self::write::{PageSpan, PageTrace, PagesWriter};
 use crate::encoding::codec::SectionReader;

@@ -49,7 +49,15 @@ impl Default for QueryLimits {
     }
 }
 
+/// Probing an index takes a few small reads, so this many probes count as reading one source.
+const PROBES_PER_SOURCE: usize = 8;
+
 impl QueryLimits {
+    /// Number of sources that are opened, or whose indexes a search probes, concurrently.
+    pub(crate) fn probes_at_once(&self) -> usize {
+        self.sources_at_once.max(1).saturating_mul(PROBES_PER_SOURCE)
+    }
+
     /// Maximum number of names or values in a response, given the request's `limit` (0 for none).
     pub(crate) fn tags_max(&self, limit: u32) -> usize {
         match limit {
@@ -116,6 +124,7 @@ pub(crate) struct QueryMeter<'a> {
     inspected: Inspected,
     /// Spans that were counted by an index. This is cheap, so it has no limit.
     counted: u64,
+    decoded_traces: u64,
 }
 
 impl<'a> QueryMeter<'a> {
@@ -124,7 +133,14 @@ impl<'a> QueryMeter<'a> {
         sources: &'a [Arc<dyn SpanSource>],
     ) -> QueryMeter<'a> {
         let reads_before = read_totals(sources);
-        QueryMeter { limits, sources, reads_before, inspected: Inspected::default(), counted: 0 }
+        QueryMeter {
+            limits,
+            sources,
+            reads_before,
+            inspected: Inspected::default(),
+            counted: 0,
+            decoded_traces: 0,
+        }
     }
 
     /// Records decoded traces.
@@ -133,6 +149,7 @@ impl<'a> QueryMeter<'a> {
     /// [`QueryError::LimitExceeded`].
     pub(crate) fn record_decoded(&mut self, traces: &[Trace]) -> Result<(), QueryError> {
         self.inspected.traces += traces.len() as u64;
+        self.decoded_traces += traces.len() as u64;
         for trace in traces {
             self.inspected.spans += trace.spans.len() as u64;
             self.inspected.bytes += trace_bytes(trace);
@@ -149,6 +166,10 @@ impl<'a> QueryMeter<'a> {
             });
         }
         Ok(())
+    }
+
+    pub(crate) const fn decoded_traces(&self) -> u64 {
+        self.decoded_traces
     }
 
     /// Records traces whose results were built from an index, without decoding.

@@ -78,7 +78,7 @@ impl QueryEngine {
     pub async fn split_ids(&self, sources: &[Arc<dyn SpanSource>]) -> LeafOutcome<Vec<TraceId>> {
         let mut lists = stream::iter(0..sources.len())
             .map(|at| async move { (at, sources[at].split_ids().await) })
-            .buffer_unordered(self.limits.sources_at_once.max(1));
+            .buffer_unordered(self.limits.probes_at_once());
         let mut outcome = LeafOutcome { response: Vec::new(), failed: Vec::new() };
         while let Some((at, list)) = lists.next().await {
             match list {

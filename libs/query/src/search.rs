@@ -8,7 +8,9 @@
 //! fragments, so fragments that are older than the last match can be skipped.
 
 pub(crate) mod merge;
+mod sweep;
 pub(crate) mod trace_match;
+mod waves;
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -22,6 +24,7 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::stream::{self, StreamExt};
 
 use self::trace_match::{TraceEvalError, add_attributes, evaluate_trace, multiply_weight};
+use self::waves::{SourceWaves, open_ahead};
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
 use crate::memory_size::{decoded_bytes, estimate_result_bytes, found_trace_bytes};
@@ -32,9 +35,6 @@ use crate::split::split_set::{SplitSet, encode_ids, trace_ids};
 
 /// Minimum number of traces that are evaluated in the first step.
 const FIRST_BATCH: usize = 16;
-
-/// The first wave of sources has this many times more traces than requested.
-const FIRST_WAVE_FACTOR: u64 = 16;
 
 /// Approximate maximum size in memory of the traces in one step, so that many searches can run with
 /// little memory.
@@ -62,7 +62,7 @@ impl QueryEngine {
             return Ok(LeafOutcome { response: SearchResponse::default(), failed: Vec::new() });
         }
         let mut leaf = LeafSearch::new(self, sources, plan);
-        leaf.run().await?;
+        futures::join!(open_ahead(sources, plan, &self.limits), leaf.run()).1?;
         if !leaf.needs_unlimited_pass {
             return Ok(leaf.finish());
         }
@@ -214,8 +214,7 @@ struct LeafSearch<'a> {
     reservation: MemoryReservation,
     failed: BTreeMap<usize, QueryError>,
     batch: usize,
-    /// Total number of traces that the next wave of sources should have.
-    wave_traces: u64,
+    waves: SourceWaves,
 }
 
 impl<'a> LeafSearch<'a> {
@@ -243,12 +242,15 @@ impl<'a> LeafSearch<'a> {
             reservation: memory_budget::new_reservation(),
             failed: BTreeMap::new(),
             batch: plan.limit().max(FIRST_BATCH).min(engine.limits.batch_traces_max.max(1)),
-            wave_traces: (plan.limit() as u64).saturating_mul(FIRST_WAVE_FACTOR),
+            waves: SourceWaves::new(plan.limit()),
         }
     }
 
     async fn run(&mut self) -> Result<(), QueryError> {
         loop {
+            if self.should_sweep() {
+                self.sweep().await?;
+            }
             let batch = self.next_batch();
             if !batch.is_empty() {
                 self.evaluate_candidates(batch).await?;
@@ -334,9 +336,10 @@ impl<'a> LeafSearch<'a> {
 
     /// Queries the next wave of sources for their candidates.
     async fn query_sources(&mut self) -> Result<(), QueryError> {
-        let wave = self.engine.limits.sources_at_once.max(1);
-        let requested = self.next_sources(wave);
-        let (sources, plan) = (self.sources, self.plan);
+        let (sources, plan, before) = (self.sources, self.plan, self.meter.snapshot());
+        let unread = self.unread_sources.iter().rev().map(|at| sources[*at].info());
+        let wave = self.waves.next_size(unread, &self.engine.limits).max(1);
+        let requested = self.unread_sources.split_off(self.unread_sources.len() - wave);
         let responses: Vec<(usize, Result<SelectedTraces, QueryError>)> = stream::iter(requested)
             .map(|at| async move { (at, sources[at].select(plan.selection()).await) })
             .buffer_unordered(wave)
@@ -348,23 +351,9 @@ impl<'a> LeafSearch<'a> {
                 Err(error) => self.record_failure(source, error.into_source_error()?),
             }
         }
+        let after = self.meter.snapshot();
+        self.waves.record(after.candidates, after.reads > before.reads);
         self.reserve_memory(0).await
-    }
-
-    /// The latest sources that may together have enough matches. Usually the newest one does, and
-    /// every skipped source saves work. Each wave covers twice as many traces as the last.
-    fn next_sources(&mut self, wave: usize) -> Vec<usize> {
-        let mut traces = 0u64;
-        let mut count = 0;
-        for at in self.unread_sources.iter().rev().take(wave) {
-            count += 1;
-            traces = traces.saturating_add(self.sources[*at].info().traces);
-            if traces >= self.wave_traces {
-                break;
-            }
-        }
-        self.wave_traces = self.wave_traces.saturating_mul(2).max(traces.saturating_mul(2));
-        self.unread_sources.split_off(self.unread_sources.len() - count)
     }
 
     fn add_candidates(&mut self, source: usize, selected: SelectedTraces) {

@@ -72,6 +72,14 @@ pub trait SpanSource: Send + Sync {
         0
     }
 
+    /// Whether the source can be used without being [opened](SpanSource::open) first.
+    fn is_open(&self) -> bool {
+        true
+    }
+
+    /// Reads what every operation on the source begins with. This is only an optimization.
+    async fn open(&self) {}
+
     /// A superset of the matching traces, in no particular order.
     async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError>;
 

@@ -330,6 +330,11 @@ impl Bucket {
         })
     }
 
+    /// Whether the bucket is a local directory, where a read costs little more than its bytes.
+    pub fn is_local(&self) -> bool {
+        self.backend.is_local()
+    }
+
     /// The reads that [`Bucket::get_ranges`] makes.
     pub fn plan_reads(&self, wanted: &[Range<u64>]) -> Vec<Range<u64>> {
         let is_local = self.backend.is_local();

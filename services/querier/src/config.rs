@@ -43,7 +43,8 @@ pub struct QuerierConfig {
     pub tenant_queries_percent: u32,
     /// Maximum number of queued queries. Further ones are refused with status 429.
     pub queued_queries_max: usize,
-    /// Maximum number of blocks that a query reads at the same time.
+    /// Maximum number of blocks whose spans or columns a query reads at the same time. Eight times
+    /// as many may be opened, or probed by a search.
     pub concurrent_reads_max: usize,
     /// How long a query may take, including its time in the queue.
     pub query_timeout: HumanDuration,

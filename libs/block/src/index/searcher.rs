@@ -202,6 +202,10 @@ impl BlockSearcher {
         self.index.keys().get(key).is_some_and(|key| !key.postings.is_empty())
     }
 
+    pub(crate) fn has_rare_texts(&self, key: u32) -> bool {
+        self.index.keys().get(key).is_some_and(|key| key.rare_texts.is_some())
+    }
+
     pub(crate) fn parts(&self) -> &LoadedIndexParts {
         &self.parts
     }

@@ -10,12 +10,15 @@ use clew_model::otlp::{AnyValueView, KeyValueView};
 use clew_model::trace::{SpanRecord, Trace};
 
 use super::assemble::{PageTraceRows, SpanAssembler};
-use super::read_values::{FieldValues, IntColumnReader, StreamReaders, StringColumnReader};
-use super::shapes::{ColumnType, FieldEncoding, SpanShapes};
+use super::fields::PageFields;
+use super::read_values::{FieldValues, IntColumnReader, StringColumnReader};
+use super::row_shapes::RowShapes;
+use super::shapes::{FieldEncoding, SpanShapes};
 use super::{BlockRecords, PAGE, PageEntry};
 use crate::columns::ColumnChunk;
-use crate::encoding::codec::{Decompressor, SectionReader, to_u32, verify_checksum};
+use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
+use crate::index::{IndexPartContent, OpenIndexPart};
 use crate::rowset::row_set::RowSet;
 
 /// Attributes of an OTLP `Span`.
@@ -26,10 +29,7 @@ const SPAN_ATTRIBUTES: u32 = 9;
 pub struct SpanPage {
     first_row: u32,
     traces: Vec<PageTraceRows>,
-    /// The shape of each row, as an index into `used_shapes`.
-    shapes: Vec<u16>,
-    /// The shapes that occur, by their ordinals in the block.
-    used_shapes: Vec<u32>,
+    shapes: RowShapes,
     pub(super) scopes: IntColumnReader,
     pub(super) columns: Vec<FieldValues>,
     pub(super) chunk: ColumnChunk,
@@ -58,129 +58,33 @@ impl SpanPage {
         entry: &PageEntry,
         records: &BlockRecords,
     ) -> Result<SpanPage, BlockError> {
-        verify_checksum(PAGE, packed, entry.crc32c)?;
-        let mut reader = SectionReader::new(PAGE, packed);
-        let codes = read_stream(&mut reader)?;
-        let text = read_stream(&mut reader)?;
-        let mut zstd = Decompressor::default();
-        let codes = unpack_stream(&mut reader, codes, &mut zstd)?;
-        let text = unpack_stream(&mut reader, text, &mut zstd)?;
-        let plain = Bytes::copy_from_slice(reader.take(reader.remaining())?);
-        let mut from = StreamReaders::new(PAGE, &codes, &text, &plain);
-        let mut page = SpanPage {
+        let PageFields { traces, shapes, scopes, columns: fields, stream_bytes } =
+            PageFields::read(packed, entry, &records.shapes, usize::MAX)?;
+        let column_bytes = |values: &FieldValues| match values {
+            FieldValues::Empty => 0,
+            FieldValues::Bytes(strings) => strings.memory_bytes(),
+            FieldValues::Ints(values) => values.memory_bytes(),
+        };
+        let field_bytes: usize = fields.iter().map(column_bytes).sum();
+        Ok(SpanPage {
             first_row: entry.first_row,
-            traces: Vec::new(),
-            shapes: Vec::new(),
-            used_shapes: Vec::new(),
-            scopes: IntColumnReader::One { value: 0, count: 0 },
-            columns: Vec::new(),
+            traces,
+            shapes,
+            scopes,
+            columns: fields,
             chunk: ColumnChunk::parse(columns, entry)?,
-            memory_bytes: codes.len() + text.len() + plain.len() + columns.len(),
-        };
-        page.read_traces(&mut from, entry)?;
-        page.read_shapes(&mut from, entry, &records.shapes)?;
-        page.read_columns(&mut from, entry, &records.shapes)?;
-        from.codes.finish()?;
-        from.text.finish()?;
-        from.plain.finish()?;
-        Ok(page)
+            memory_bytes: stream_bytes + field_bytes + columns.len(),
+        })
     }
 
-    fn read_traces(
-        &mut self,
-        from: &mut StreamReaders<'_>,
-        entry: &PageEntry,
-    ) -> Result<(), BlockError> {
-        let base = from.codes.u64()?;
-        let count = from.codes.count(2)?;
-        let mut row = entry.first_row;
-        for _ in 0..count {
-            let id = TraceId(from.plain.array()?);
-            let start = base.saturating_add(from.codes.short_varint()?);
-            let end = row.checked_add(from.codes.varint_u32()?);
-            let end = end.ok_or_else(|| from.codes.corrupt("it has too many rows"))?;
-            self.traces.push(PageTraceRows { id, start, rows: row..end });
-            row = end;
-        }
-        if row - entry.first_row != entry.rows {
-            return Err(from.codes.corrupt("it has a different number of rows than stated"));
-        }
-        Ok(())
-    }
-
-    fn read_shapes(
-        &mut self,
-        from: &mut StreamReaders<'_>,
-        entry: &PageEntry,
-        shapes: &SpanShapes,
-    ) -> Result<(), BlockError> {
-        let rows = entry.rows as usize;
-        let ordinals = IntColumnReader::read(from, rows)?;
-        let ordinals: Vec<i64> = (0..rows).filter_map(|at| ordinals.get(at)).collect();
-        if ordinals.len() != rows {
-            return Err(from.codes.corrupt("a value is missing"));
-        }
-        let mut used_shapes = ordinals.clone();
-        used_shapes.sort_unstable();
-        used_shapes.dedup();
-        for ordinal in &used_shapes {
-            let known = u32::try_from(*ordinal).ok().filter(|at| shapes.shape(*at).is_some());
-            self.used_shapes.push(known.ok_or_else(|| from.codes.corrupt("a shape is missing"))?);
-        }
-        let shape_index = |ordinal: &i64| {
-            // There are at most 2^16 shapes, and the search always succeeds.
-            used_shapes.binary_search(ordinal).ok().and_then(|at| u16::try_from(at).ok())
-        };
-        let shape_indexes: Option<Vec<u16>> = ordinals.iter().map(shape_index).collect();
-        self.shapes = shape_indexes.ok_or_else(|| from.codes.corrupt("it has too many shapes"))?;
-        self.scopes = IntColumnReader::read(from, rows)?;
-        Ok(())
-    }
-
-    fn read_columns(
-        &mut self,
-        from: &mut StreamReaders<'_>,
-        entry: &PageEntry,
-        shapes: &SpanShapes,
-    ) -> Result<(), BlockError> {
-        let counts = self.values_before(to_u32(self.shapes.len()), shapes);
-        // Every field takes at least one byte of its span.
-        let all = counts.iter().fold(0u64, |sum, count| sum.saturating_add(*count as u64));
-        if all > u64::from(entry.raw_length) {
-            return Err(from.codes.corrupt("it has more values than bytes"));
-        }
-        self.columns = Vec::with_capacity(counts.len());
-        for (count, field) in counts.into_iter().zip(shapes.fields()) {
-            let values = match field.encoding.column_type() {
-                _ if count == 0 => FieldValues::Empty,
-                ColumnType::Empty => FieldValues::Empty,
-                ColumnType::Bytes => FieldValues::Bytes(StringColumnReader::read(from, count)?),
-                ColumnType::Ints => FieldValues::Ints(IntColumnReader::read(from, count)?),
-            };
-            self.memory_bytes += match &values {
-                FieldValues::Empty => 0,
-                FieldValues::Bytes(strings) => strings.memory_bytes(),
-                FieldValues::Ints(values) => values.memory_bytes(),
-            };
-            self.columns.push(values);
-        }
-        Ok(())
+    /// The columns of the page as a part of the index, which then need not be read again.
+    pub fn columns_part(&self) -> OpenIndexPart {
+        OpenIndexPart(IndexPartContent::Columns(Arc::new(self.chunk.clone())))
     }
 
     /// The number of values of each field in the first `rows` rows of the page.
     fn values_before(&self, rows: u32, shapes: &SpanShapes) -> Vec<usize> {
-        let mut by_shape = vec![0usize; self.used_shapes.len()];
-        for shape_index in self.shapes.iter().take(rows as usize) {
-            by_shape[usize::from(*shape_index)] += 1;
-        }
-        let mut counts = vec![0usize; shapes.fields().len()];
-        for (ordinal, count) in self.used_shapes.iter().zip(by_shape) {
-            for field in shapes.shape(*ordinal).unwrap_or_default() {
-                let field_count = &mut counts[*field as usize];
-                *field_count = field_count.saturating_add(count);
-            }
-        }
-        counts
+        self.shapes.values_before(rows as usize, shapes)
     }
 
     /// Moves a cursor to a page-relative row. Seeking forward is cheap.
@@ -191,11 +95,8 @@ impl SpanPage {
             cursor.next.clear();
             cursor.next.resize(shapes.fields().len(), 0);
         }
-        for shape_index in self.shapes.iter().take(row_offset).skip(cursor.row_offset) {
-            let shape = self
-                .used_shapes
-                .get(usize::from(*shape_index))
-                .and_then(|shape| shapes.shape(*shape));
+        for at in cursor.row_offset..row_offset {
+            let shape = self.shapes.get(at).and_then(|shape| shapes.shape(shape));
             for field in shape.unwrap_or_default() {
                 cursor.next[*field as usize] += 1;
             }
@@ -206,7 +107,7 @@ impl SpanPage {
     /// The shape ordinal of a page-relative row.
     #[inline]
     pub(super) fn shape_at(&self, at: usize) -> Option<u32> {
-        self.used_shapes.get(usize::from(*self.shapes.get(at)?)).copied()
+        self.shapes.get(at)
     }
 
     /// The trace at this index in the page.
@@ -350,18 +251,8 @@ impl SpanPage {
     /// Calls `visit` with each row that has the field and the position of its value, as often as
     /// the row has it.
     fn visit_positions(&self, field: u32, records: &BlockRecords, mut visit: impl FnMut(u32, u32)) {
-        let count = |ordinal: &u32| {
-            let steps = records.shapes.shape(*ordinal).unwrap_or_default();
-            steps.iter().filter(|step| **step == field).count()
-        };
-        let counts: Vec<usize> = self.used_shapes.iter().map(count).collect();
-        let mut position = 0;
-        for (row, shape_index) in (self.first_row..).zip(&self.shapes) {
-            for _ in 0..counts[usize::from(*shape_index)] {
-                visit(row, position);
-                position += 1;
-            }
-        }
+        let first = self.first_row;
+        self.shapes.visit_positions(field, &records.shapes, |at, value| visit(first + at, value));
     }
 
     /// The span at a row of the page.
@@ -420,8 +311,8 @@ impl SpanPage {
         let mut ends = Vec::with_capacity(part.rows.len());
         for row in part.rows.clone() {
             let at = (row - self.first_row) as usize;
-            let shape = self.shapes.get(at).and_then(|at| self.used_shapes.get(usize::from(*at)));
-            let steps = shape.and_then(|shape| shapes.shape(*shape)).unwrap_or_default();
+            let shape = self.shapes.get(at);
+            let steps = shape.and_then(|shape| shapes.shape(shape)).unwrap_or_default();
             assembler.append_span(row, steps, shapes.fields())?;
             ends.push(assembler.len());
         }
@@ -448,18 +339,4 @@ impl SpanPage {
     pub fn memory_bytes(&self) -> usize {
         self.memory_bytes + self.shapes.len() * 10 + self.traces.len() * 40
     }
-}
-
-/// The raw and the packed length of a stream.
-fn read_stream(reader: &mut SectionReader<'_>) -> Result<(usize, usize), BlockError> {
-    let number = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
-    Ok((number(reader.short_varint()?), number(reader.short_varint()?)))
-}
-
-fn unpack_stream(
-    reader: &mut SectionReader<'_>,
-    (raw, packed): (usize, usize),
-    zstd: &mut Decompressor,
-) -> Result<Bytes, BlockError> {
-    zstd.decompress(PAGE, reader.take(packed)?, raw)
 }

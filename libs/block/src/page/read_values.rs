@@ -9,6 +9,8 @@ use super::values::{
 use crate::encoding::codec::{SectionReader, to_u32};
 use crate::error::BlockError;
 
+const DIGITS: &[u8; 16] = b"0123456789abcdef";
+
 /// The values of one field, in the order of the rows that have it.
 #[derive(Debug, Clone, Default)]
 pub(super) enum FieldValues {
@@ -97,7 +99,44 @@ fn value_between<'t>(text: &'t Bytes, ends: &[u32], at: usize) -> Option<&'t [u8
     text.get(start as usize..end)
 }
 
+/// Reads many values of a [`StringColumnReader`] without copying more than their digits.
+pub(super) struct StringCursor<'a> {
+    column: &'a StringColumnReader,
+    /// For hexadecimal values: the pattern with the latest digits, and where they go.
+    value: Vec<u8>,
+    digit_offsets: Vec<usize>,
+}
+
+impl StringCursor<'_> {
+    /// The value at a position.
+    #[inline]
+    pub(super) fn get(&mut self, at: usize) -> Option<&[u8]> {
+        let StringEncoding::Hex { digits, packed, .. } = &self.column.encoding else {
+            return self.column.contiguous_value(at);
+        };
+        let digits = digits.get(at * packed..(at + 1) * packed)?;
+        let (pairs, odd) = self.digit_offsets.as_chunks::<2>();
+        for ([high, low], pair) in pairs.iter().zip(digits) {
+            self.value[*high] = DIGITS[usize::from(pair >> 4)];
+            self.value[*low] = DIGITS[usize::from(pair & 15)];
+        }
+        if let ([high], Some(pair)) = (odd, digits.last()) {
+            self.value[*high] = DIGITS[usize::from(pair >> 4)];
+        }
+        Some(&self.value)
+    }
+}
+
 impl StringColumnReader {
+    pub(super) fn cursor(&self) -> StringCursor<'_> {
+        let value = match &self.encoding {
+            StringEncoding::Hex { pattern, .. } => pattern.to_vec(),
+            _ => Vec::new(),
+        };
+        let digit_offsets = (0..value.len()).filter(|at| value[*at] == 0).collect();
+        StringCursor { column: self, value, digit_offsets }
+    }
+
     /// The size of the dictionary, if the column has one.
     pub(super) fn distinct_count(&self) -> Option<usize> {
         match &self.encoding {
@@ -137,7 +176,6 @@ impl StringColumnReader {
     /// Appends the value at a position; false if there is none.
     #[inline]
     pub(crate) fn append(&self, at: usize, out: &mut Vec<u8>) -> bool {
-        const DIGITS: &[u8; 16] = b"0123456789abcdef";
         let StringEncoding::Hex { pattern, digits, packed } = &self.encoding else {
             return self.contiguous_value(at).map(|value| out.extend_from_slice(value)).is_some();
         };
@@ -449,8 +487,9 @@ mod tests {
         let stored = StoredStreams::new(streams);
         let mut from = stored.readers();
         let read = StringColumnReader::read(&mut from, values.len()).unwrap();
-        let mut buffer = Vec::new();
+        let (mut buffer, mut cursor) = (Vec::new(), read.cursor());
         for (at, value) in values.iter().enumerate() {
+            assert_eq!(cursor.get(at), Some(value.as_slice()));
             buffer.clear();
             assert!(read.append(at, &mut buffer));
             assert_eq!((read.length(at), &buffer), (Some(value.len()), value));

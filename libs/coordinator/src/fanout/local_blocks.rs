@@ -52,7 +52,9 @@ impl BlockExecutor {
         let share = (deps.memory / CACHE_SHARE).max(CACHE_BYTES_MIN);
         let cache = BlockCache::new(config.cache_bytes.bytes_or(share));
         let tasks = deps.tasks.clone();
-        let reader = BlockReader::new(bucket, cache.clone(), tasks.clone()).with_disk_cache(disk);
+        let reader = BlockReader::new(bucket, cache.clone(), tasks.clone())
+            .with_disk_cache(disk)
+            .with_read_memory(deps.reads.limit());
         let engine = QueryEngine::new(tasks.clone(), limits);
         let filters = TraceFilterCache::new(config.filter_cache_bytes.0);
         BlockExecutor { reader, cache, filters, engine, tasks }

@@ -7,11 +7,15 @@ mod disk_cache;
 mod fetch;
 mod index;
 mod open;
+mod page_budget;
 mod pages;
+mod read_ahead;
 mod reader;
 mod reads;
 mod rollup;
 mod rows;
+mod scan;
+mod scan_plan;
 mod search_results;
 mod span_trees;
 mod verified;
@@ -85,9 +89,18 @@ impl SpanSource for BlockSource {
         self.read_bytes.load(Ordering::Relaxed)
     }
 
+    fn is_open(&self) -> bool {
+        self.cached_filter().is_some()
+    }
+
+    async fn open(&self) {
+        // The operation that needs the block tries again, and reports the error.
+        drop(self.open_block().await);
+    }
+
     async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError> {
         let index = self.borrow_index().await?;
-        let verified = self.verify_texts(&index, selection).await?;
+        let verified = self.verify_conditions(&index, selection, selection.limit).await?;
         let (selection, deleted) = (Arc::clone(selection), Arc::clone(&self.block.deleted));
         let chosen = move |index: &BlockSearcher| {
             select(&VerifiedIndex::new(index, &verified, &deleted), &selection)
@@ -117,7 +130,7 @@ impl SpanSource for BlockSource {
             return Ok(stored);
         }
         let index = self.borrow_index().await?;
-        let verified = self.verify_texts(&index, plan.selection()).await?;
+        let verified = self.verify_conditions(&index, plan.selection(), usize::MAX).await?;
         let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
         let counted_spans = self.counted_span_ids(&index, &plan).await?;
         let measured = move |index: &BlockSearcher| {

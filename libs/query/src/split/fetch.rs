@@ -112,6 +112,7 @@ impl QueryEngine {
         let (mut fragments, mut weights) = (Vec::new(), BTreeMap::new());
         let mut bytes = 0u64;
         let mut reservation = clew_runtime::memory_budget::new_reservation();
+        self.open_sources(sources).await;
         {
             let wanted = ids.ids();
             let mut fetched = stream::iter(0..sources.len())
@@ -149,6 +150,14 @@ impl QueryEngine {
             },
             failed: failures(sources, failed),
         })
+    }
+
+    /// Opens more sources at once than may be read at once. Their filters rule out most of them.
+    pub(crate) async fn open_sources(&self, sources: &[Arc<dyn SpanSource>]) {
+        if sources.len() > self.limits.sources_at_once {
+            let sources = sources.iter().take(self.limits.probes_at_once());
+            futures::future::join_all(sources.map(|source| source.open())).await;
+        }
     }
 
     /// Handles the same request from another process.

@@ -50,6 +50,7 @@ impl QueryEngine {
         let mut bytes = 0usize;
         let limit = self.limits.fetched_bytes_max;
         let mut reservation = clew_runtime::memory_budget::new_reservation();
+        self.open_sources(sources).await;
         {
             let wanted = ids.ids();
             let mut result = stream::iter(0..sources.len())

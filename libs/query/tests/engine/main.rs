@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, unreachable_pub, reason = "tests fail by panicking")]
 
+mod cold_reads;
 mod disk;
 mod failures;
 mod filters;
@@ -13,6 +14,7 @@ mod partial_matches;
 mod pipelines;
 mod responses;
 mod rollups;
+mod scans;
 mod search;
 mod spans;
 mod tags;

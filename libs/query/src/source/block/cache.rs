@@ -36,6 +36,8 @@ pub(super) enum CachedPartKind {
     Index(IndexPart),
     /// A page by its number.
     Page(u32),
+    /// The stored bytes of a page that was scanned.
+    PackedPage(u32),
     /// A rollup in the legacy format.
     Rollup,
     RollupDirectory,
@@ -56,7 +58,8 @@ impl CachedPartKind {
     /// need it.
     const fn priority(self) -> CachePriority {
         let factor = match self {
-            CachedPartKind::Index(IndexPart::Columns(_) | IndexPart::Numbers) => 1,
+            CachedPartKind::Index(IndexPart::Columns(_) | IndexPart::Numbers)
+            | CachedPartKind::PackedPage(_) => 1,
             CachedPartKind::Page(_)
             | CachedPartKind::SpanTrees(_)
             | CachedPartKind::OpenSpanTrees
@@ -79,6 +82,7 @@ impl CachedPartKind {
             is_expendable: matches!(
                 self,
                 CachedPartKind::Page(_)
+                    | CachedPartKind::PackedPage(_)
                     | CachedPartKind::SpanTrees(_)
                     | CachedPartKind::OpenSpanTrees
             ),

@@ -103,9 +103,9 @@ impl BlockSource {
                 CachedPart::Index(opened) => Ok((part, opened)),
                 _ => Err(self.wrong_part_error()),
             }
-        }))
-        .await?;
-        let small = self.retry_if_corrupt(|via| self.read_parts(block, &small, via)).await?;
+        }));
+        let small = self.retry_if_corrupt(|via| self.read_parts(block, &small, via));
+        let (large, small) = futures::try_join!(large, small)?;
         for (part, opened) in large.into_iter().chain(small) {
             index.search.supply(part, opened);
         }

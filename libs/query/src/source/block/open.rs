@@ -11,14 +11,14 @@ use crate::QueryError;
 
 impl BlockSource {
     pub(super) async fn open_block(&self) -> Result<Arc<Block>, QueryError> {
-        let make = self.retry_if_corrupt(|via| self.open(via));
+        let make = self.retry_if_corrupt(|via| self.read_tail(via));
         match Box::pin(self.get_or_load_part(CachedPartKind::Block, make)).await? {
             CachedPart::Block(block) => Ok(block),
             _ => Err(self.wrong_part_error()),
         }
     }
 
-    async fn open(&self, via: ReadPath) -> Result<BlockCacheEntry, QueryError> {
+    async fn read_tail(&self, via: ReadPath) -> Result<BlockCacheEntry, QueryError> {
         let mut tail_length = u64::from(self.block.place.tail_length).min(self.block.place.length);
         loop {
             let tail = self

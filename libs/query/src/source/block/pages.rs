@@ -18,7 +18,7 @@ use super::reads::{ReadPath, UnverifiedBytes};
 use crate::QueryError;
 
 /// Maximum gap between pages that are read together, in bytes.
-const GAP_BYTES_MAX: u64 = 64 << 10;
+const GAP_BYTES_MAX: u64 = 128 << 10;
 
 /// Maximum size of a read in bytes, unless a single page is larger.
 const RUN_BYTES_MAX: u64 = 2 << 20;
@@ -38,6 +38,12 @@ pub(super) fn group_for_decoding(numbers: &BTreeSet<usize>) -> Vec<BTreeSet<usiz
     numbers.chunks(PAGES_AT_ONCE).map(|group| group.iter().copied().collect()).collect()
 }
 
+/// The memory that these pages need.
+pub(super) fn decoded_page_bytes(block: &Block, numbers: &BTreeSet<usize>) -> u64 {
+    let entries = numbers.iter().filter_map(|number| block.pages().entries().get(*number));
+    entries.map(|entry| u64::from(entry.raw_length)).sum()
+}
+
 impl BlockSource {
     /// Reserves memory for these pages.
     pub(super) async fn reserve_for_pages(
@@ -45,9 +51,8 @@ impl BlockSource {
         block: &Block,
         numbers: &BTreeSet<usize>,
     ) -> Result<MemoryReservation, QueryError> {
-        let entries = numbers.iter().filter_map(|number| block.pages().entries().get(*number));
         let mut reservation = memory_budget::new_reservation();
-        reservation.grow(entries.map(|entry| u64::from(entry.raw_length)).sum()).await?;
+        reservation.grow(decoded_page_bytes(block, numbers)).await?;
         Ok(reservation)
     }
 
@@ -79,6 +84,19 @@ impl BlockSource {
         if via == ReadPath::Disk && self.reader.disk.is_some() && !missing.is_empty() {
             missing = self.pages_on_disk(block, missing, &mut pages).await?;
         }
+        if via == ReadPath::Bucket {
+            self.discard_read_ahead();
+        }
+        while let Some(first) = missing.first().filter(|_| via == ReadPath::Disk)
+            && let Some(window) = self.read_ahead(block, *first).await?
+        {
+            let covered = missing.partition_point(|number| window.pages.contains(number));
+            let run = PageRun { pages: missing.drain(..covered).collect(), ..window.run.clone() };
+            self.access.lock().record(&run.pages);
+            let (bytes, columns) = (window.bytes.clone(), window.columns.clone());
+            pages.extend(self.decode_run(Arc::clone(block), run, bytes, columns).await?);
+        }
+        self.access.lock().record(&missing);
         let runs = page_runs(block.pages(), &missing);
         let read = stream::iter(runs)
             .map(|run| self.read_run(Arc::clone(block), run))
@@ -95,6 +113,17 @@ impl BlockSource {
         run: PageRun,
     ) -> Result<Vec<(usize, Arc<SpanPage>)>, QueryError> {
         let (bytes, columns) = self.fetch_pair(&run.bytes, &run.columns).await?;
+        self.decode_run(block, run, bytes, columns).await
+    }
+
+    /// Decodes and caches the pages of a run, from the bytes of its two ranges.
+    async fn decode_run(
+        &self,
+        block: Arc<Block>,
+        run: PageRun,
+        bytes: Bytes,
+        columns: Bytes,
+    ) -> Result<Vec<(usize, Arc<SpanPage>)>, QueryError> {
         let sections = self.cacheable_sections(&block, &run, &bytes, &columns)?;
         let decoded = self
             .compute(move || {
@@ -245,10 +274,18 @@ pub(super) fn ordinal_in_page(
 }
 
 /// Pages that are read together.
-struct PageRun {
-    bytes: Range<u64>,
-    columns: Range<u64>,
-    pages: Vec<usize>,
+#[derive(Clone)]
+pub(super) struct PageRun {
+    pub(super) bytes: Range<u64>,
+    pub(super) columns: Range<u64>,
+    pub(super) pages: Vec<usize>,
+}
+
+impl PageRun {
+    /// The number of bytes in both ranges.
+    pub(super) const fn length(&self) -> u64 {
+        (self.bytes.end - self.bytes.start) + (self.columns.end - self.columns.start)
+    }
 }
 
 fn page_runs(directory: &PageDirectory, numbers: &[usize]) -> Vec<PageRun> {
@@ -275,7 +312,7 @@ fn page_runs(directory: &PageDirectory, numbers: &[usize]) -> Vec<PageRun> {
 }
 
 /// Cuts the range `part` out of the bytes of the range `whole`.
-fn slice_range(bytes: &Bytes, whole: &Range<u64>, part: &Range<u64>) -> Option<Bytes> {
+pub(super) fn slice_range(bytes: &Bytes, whole: &Range<u64>, part: &Range<u64>) -> Option<Bytes> {
     let start = usize::try_from(part.start.checked_sub(whole.start)?).ok()?;
     let end = usize::try_from(part.end.checked_sub(whole.start)?).ok()?;
     (start <= end && end <= bytes.len()).then(|| bytes.slice(start..end))

@@ -7,9 +7,12 @@ use clew_block::{BlockError, BlockIdentity};
 use clew_model::{TenantBlock, TraceId};
 use clew_runtime::TaskSpawner;
 use clew_storage::Bucket;
+use parking_lot::Mutex;
 
 use super::cache::{BlockCache, BlockCacheEntry, BlockCacheKey, CachedPart, CachedPartKind};
 use super::disk_cache::DiskCache;
+use super::page_budget::PageBudget;
+use super::read_ahead::{AccessPattern, PageWindows};
 use crate::QueryError;
 use crate::source::{SourceInfo, SourceKind};
 
@@ -44,6 +47,8 @@ pub struct BlockReader {
     pub(super) tasks: TaskSpawner,
     /// Indexes of up to this many bytes are read as a whole.
     pub(super) whole_max: u64,
+    /// The memory budget for all reads of the process, in bytes.
+    read_memory: u64,
 }
 
 /// It takes longer to read a small index in parts than as a whole.
@@ -52,7 +57,21 @@ const WHOLE_MAX: u64 = 1 << 20;
 impl BlockReader {
     /// A reader that runs CPU-heavy work on `tasks`.
     pub fn new(bucket: Bucket, cache: BlockCache, tasks: TaskSpawner) -> BlockReader {
-        BlockReader { bucket, cache, disk: None, tasks, whole_max: WHOLE_MAX }
+        BlockReader {
+            bucket,
+            cache,
+            disk: None,
+            tasks,
+            whole_max: WHOLE_MAX,
+            read_memory: u64::MAX,
+        }
+    }
+
+    /// Sets the memory budget for all reads of the process, which bounds how much a query reads at
+    /// once.
+    #[must_use]
+    pub fn with_read_memory(self, read_memory: u64) -> BlockReader {
+        BlockReader { read_memory, ..self }
     }
 
     /// Sets the size above which indexes are read in parts.
@@ -67,17 +86,29 @@ impl BlockReader {
         BlockReader { disk, ..self }
     }
 
-    /// The blocks of one step of a query, which share its part of the cache.
+    /// The blocks of one step of a query, which share its part of the cache and of the memory.
     pub fn sources(
         &self,
         blocks: impl Iterator<Item = BlockLocation>,
     ) -> impl Iterator<Item = BlockSource> {
-        let added = Arc::default();
-        blocks.map(move |block| BlockSource { added: Arc::clone(&added), ..self.source(block) })
+        let step = self.new_step();
+        blocks.map(move |block| self.source_in_step(block, Arc::clone(&step)))
     }
 
     /// The block as a source. This does not read anything yet.
     pub fn source(&self, block: BlockLocation) -> BlockSource {
+        self.source_in_step(block, self.new_step())
+    }
+
+    fn new_step(&self) -> Arc<QueryStep> {
+        Arc::new(QueryStep {
+            added: AtomicU64::new(0),
+            page_budget: PageBudget::new(self.read_memory),
+            windows: PageWindows::default(),
+        })
+    }
+
+    fn source_in_step(&self, block: BlockLocation, step: Arc<QueryStep>) -> BlockSource {
         let info = SourceInfo {
             name: Arc::from(format!("{}@{}", block.object, block.place.offset)),
             kind: SourceKind::Block,
@@ -91,11 +122,21 @@ impl BlockReader {
             reader: self.clone(),
             info,
             block,
-            added: Arc::default(),
+            step,
+            access: Mutex::default(),
             reads: AtomicU64::new(0),
             read_bytes: AtomicU64::new(0),
         }
     }
+}
+
+/// What the blocks of one step of a query share.
+#[derive(Debug)]
+pub(super) struct QueryStep {
+    /// Bytes that the step has added to a full cache.
+    added: AtomicU64,
+    pub(super) page_budget: PageBudget,
+    pub(super) windows: PageWindows,
 }
 
 #[derive(Debug)]
@@ -103,8 +144,8 @@ pub struct BlockSource {
     pub(super) reader: BlockReader,
     pub(super) info: SourceInfo,
     pub(super) block: BlockLocation,
-    /// Bytes that the query has added to a full cache.
-    added: Arc<AtomicU64>,
+    pub(super) step: Arc<QueryStep>,
+    pub(super) access: Mutex<AccessPattern>,
     pub(super) reads: AtomicU64,
     pub(super) read_bytes: AtomicU64,
 }
@@ -131,7 +172,7 @@ impl BlockSource {
     }
 
     pub(super) fn admits(&self, bytes: usize) -> bool {
-        self.reader.cache.admits(bytes, &self.added)
+        self.reader.cache.admits(bytes, &self.step.added)
     }
 
     pub(super) fn cache_part(&self, part: CachedPartKind, entry: BlockCacheEntry) {

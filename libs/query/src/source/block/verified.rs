@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use clew_block::{BlockError, BlockSearcher, LookupResult, RowColumns, RowSet};
+use clew_block::{BlockError, BlockSearcher, IndexPart, LookupResult, RowColumns, RowSet};
 use clew_model::TraceId;
 use clew_traceql::plan::{AttributeScope, FieldCondition, Prefilter, ScopedField, ValuePredicate};
 use clew_traceql::series::LabelValue;
@@ -16,7 +16,9 @@ use rustc_hash::FxBuildHasher;
 
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
 use super::index::BorrowedIndex;
+use super::pages::decoded_page_bytes;
 use super::reader::BlockSource;
+use super::scan_plan::{ConditionRows, prefilters};
 use super::verified_rows::VerifiedRows;
 use crate::QueryError;
 use crate::select::candidates::{CandidateTrace, TraceSelection};
@@ -29,7 +31,7 @@ const PAGES_MAX: usize = 32;
 /// Maximum number of lookups that one operation remembers.
 const VALUES_MAX: usize = 16;
 
-/// An index that finds the rows of some rare strings exactly.
+/// An index that knows what the pages have shown about rare strings and regular expressions.
 pub(super) struct VerifiedIndex<'a> {
     index: &'a BlockSearcher,
     known: &'a VerifiedRowsCache,
@@ -41,9 +43,16 @@ pub(super) struct VerifiedIndex<'a> {
 #[derive(Default)]
 pub(super) struct VerifiedRowsCache {
     pub(super) texts: Vec<VerifiedRows>,
+    pub(super) scanned: Vec<ConditionRows>,
     /// Lookups of single values. Work that lacked a part of the index is restarted, and reuses
     /// them.
     values: Mutex<Vec<(ScopedField, LabelValue, LookupResult)>>,
+}
+
+impl VerifiedRowsCache {
+    pub(super) fn with_texts(texts: Vec<VerifiedRows>) -> VerifiedRowsCache {
+        VerifiedRowsCache { texts, ..VerifiedRowsCache::default() }
+    }
 }
 
 /// Texts, each with the pages that may contain it.
@@ -59,11 +68,11 @@ impl BlockSource {
     ) -> Result<VerifiedRowsCache, QueryError> {
         let mut to_verify = loop {
             let to_verify = texts_to_verify(&index.search, selection);
-            let absent = index.search.take_missing_parts();
-            if absent.is_empty() {
+            if !index.search.is_missing_parts() {
                 break to_verify;
             }
-            self.load_parts(index, absent).await?;
+            request_lookup_parts(&index.search, selection);
+            self.load_parts(index, index.search.take_missing_parts()).await?;
         };
         let mut known = VerifiedRowsCache::default();
         to_verify.retain(|(text, _)| match self.cached(text.part()) {
@@ -73,7 +82,7 @@ impl BlockSource {
             }
             _ => true,
         });
-        for text in self.read_texts(to_verify).await? {
+        for text in self.read_texts(index, selection, to_verify).await? {
             let bytes = text.name.len() + text.text.len() + size_of_val(&*text.rows);
             self.cache_part(
                 text.part(),
@@ -84,15 +93,32 @@ impl BlockSource {
         Ok(known)
     }
 
-    async fn read_texts(&self, to_verify: TextsToVerify) -> Result<Vec<VerifiedRows>, QueryError> {
+    async fn read_texts(
+        &self,
+        index: &BorrowedIndex,
+        selection: &TraceSelection,
+        to_verify: TextsToVerify,
+    ) -> Result<Vec<VerifiedRows>, QueryError> {
         let numbers: BTreeSet<usize> =
             to_verify.iter().flat_map(|(_, pages)| pages).copied().collect();
         if numbers.is_empty() || numbers.len() > PAGES_MAX {
             return Ok(Vec::new());
         }
-        let block = self.open_block().await?;
-        let _room = self.reserve_for_pages(&block, &numbers).await?;
-        let pages = self.pages(&block, numbers).await?;
+        let block = Arc::clone(&index.block);
+        let _permit = self.step.page_budget.acquire(decoded_page_bytes(&block, &numbers)).await?;
+        // The locator is rarely wrong, so what a match needs is read together with the pages.
+        request_lookup_parts(&index.search, selection);
+        index.search.traces();
+        let parts = self.load_parts(index, index.search.take_missing_parts());
+        let (pages, ()) = futures::try_join!(self.pages(&block, numbers), parts)?;
+        for (number, page) in &pages {
+            let (Ok(number), opened) = (u32::try_from(*number), page.columns_part()) else {
+                continue;
+            };
+            let entry =
+                BlockCacheEntry { bytes: opened.memory_bytes(), cached: CachedPart::Index(opened) };
+            self.cache_part(CachedPartKind::Index(IndexPart::Columns(number)), entry);
+        }
         let verify = move || {
             let verified = to_verify.into_iter().map(|(mut verified, mut numbers)| {
                 numbers.sort_unstable();
@@ -109,11 +135,22 @@ impl BlockSource {
     }
 }
 
+/// Requests the parts that the lookups of strings will need, so that they take no rounds of their
+/// own.
+fn request_lookup_parts(index: &BlockSearcher, selection: &TraceSelection) {
+    for prefilter in prefilters(selection) {
+        visit_conditions(prefilter, &mut |condition| {
+            if attribute_and_text(condition).is_some() {
+                // An error occurs again when the result is needed.
+                drop(index.lookup(condition));
+            }
+        });
+    }
+}
+
 fn texts_to_verify(index: &BlockSearcher, selection: &TraceSelection) -> TextsToVerify {
     let mut to_verify = TextsToVerify::new();
-    let filters = selection.pipeline.iter().flat_map(|pipeline| pipeline.filters());
-    let of_filters = filters.map(|leaf| &leaf.prefilter);
-    for condition in selection.conditions.iter().chain([&selection.fragment]).chain(of_filters) {
+    for condition in prefilters(selection) {
         visit_conditions(condition, &mut |condition| {
             let Some((name, text)) = attribute_and_text(condition) else { return };
             let pages = index.pages_to_verify(condition);
@@ -158,7 +195,7 @@ fn attribute_and_text(condition: &FieldCondition) -> Option<(&Arc<str>, &Arc<str
     }
 }
 
-fn visit_conditions(prefilter: &Prefilter, found: &mut dyn FnMut(&FieldCondition)) {
+pub(super) fn visit_conditions(prefilter: &Prefilter, found: &mut dyn FnMut(&FieldCondition)) {
     match prefilter {
         Prefilter::All | Prefilter::None => {}
         Prefilter::Condition(condition) => found(condition),
@@ -170,6 +207,9 @@ fn visit_conditions(prefilter: &Prefilter, found: &mut dyn FnMut(&FieldCondition
 
 impl RowIndex for VerifiedIndex<'_> {
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
+        if let Some(scanned) = self.known.scanned.iter().find(|known| known.is_for(condition)) {
+            return Ok(scanned.found.clone());
+        }
         let ValuePredicate::Equals(value) = &condition.test else {
             return self.index.lookup(condition);
         };

@@ -1,0 +1,41 @@
+//! Finds out whether a field has texts that only the pages contain in full.
+
+use std::ops::{Bound, ControlFlow};
+
+use clew_traceql::plan::{Intrinsic, ScopedField};
+
+use super::probe::{ProbeValues, TermProbe, scalar_probe};
+use super::source::IndexSource;
+use crate::error::BlockError;
+use crate::index::BlockSearcher;
+use crate::term::{KeyScope, code, intrinsic};
+
+impl BlockSearcher {
+    /// Whether a field of spans or events has long or rare texts. If not, its pages know no more
+    /// about a text than the dictionary does.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn has_unindexed_texts(&self, field: &ScopedField) -> Result<bool, BlockError> {
+        let key = match field {
+            ScopedField::Attribute(scope, name) => KeyScope::from_scope(*scope)
+                .and_then(|scope| self.key(scope, name.as_bytes()))
+                .map(|key| key.handle),
+            ScopedField::Intrinsic(Intrinsic::Name) => Some(intrinsic::NAME),
+            ScopedField::Intrinsic(Intrinsic::StatusMessage) => Some(intrinsic::STATUS_MESSAGE),
+            ScopedField::Intrinsic(Intrinsic::EventName) => Some(intrinsic::EVENT_NAME),
+            _ => None,
+        };
+        let Some(key) = key else { return Ok(false) };
+        let mut any = self.has_rare_texts(key);
+        for code in [code::LONG_STRING, code::LONG_STRING | code::ARRAY] {
+            let values = ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);
+            let probe = TermProbe { values, ..scalar_probe(code, &[]) };
+            self.visit_terms(key, Some(&probe), &mut |_| {
+                any = true;
+                Ok(ControlFlow::Break(()))
+            })?;
+        }
+        Ok(any)
+    }
+}

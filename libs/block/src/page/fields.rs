@@ -1,0 +1,98 @@
+//! Unpacks a page into the value columns of its fields.
+
+use bytes::Bytes;
+use clew_model::TraceId;
+
+use super::assemble::PageTraceRows;
+use super::read_values::{FieldValues, IntColumnReader, StreamReaders, StringColumnReader};
+use super::row_shapes::RowShapes;
+use super::shapes::{ColumnType, SpanShapes};
+use super::{PAGE, PageEntry};
+use crate::encoding::codec::{Decompressor, SectionReader, verify_checksum};
+use crate::error::BlockError;
+
+/// The content of a page, without what the columns section has.
+pub(super) struct PageFields {
+    pub(super) traces: Vec<PageTraceRows>,
+    pub(super) shapes: RowShapes,
+    pub(super) scopes: IntColumnReader,
+    /// The values of each field that was read, by its ordinal.
+    pub(super) columns: Vec<FieldValues>,
+    /// The size of the unpacked streams, which the columns share.
+    pub(super) stream_bytes: usize,
+}
+
+impl PageFields {
+    /// Verifies a page, and reads its first `fields` fields. The streams have no offsets, so a field
+    /// can only be found by reading those before it.
+    pub(super) fn read(
+        packed: &[u8],
+        entry: &PageEntry,
+        shapes: &SpanShapes,
+        fields: usize,
+    ) -> Result<PageFields, BlockError> {
+        verify_checksum(PAGE, packed, entry.crc32c)?;
+        let mut reader = SectionReader::new(PAGE, packed);
+        let codes = read_stream_lengths(&mut reader)?;
+        let text = read_stream_lengths(&mut reader)?;
+        let mut zstd = Decompressor::default();
+        let codes = zstd.decompress(PAGE, reader.take(codes.1)?, codes.0)?;
+        let text = zstd.decompress(PAGE, reader.take(text.1)?, text.0)?;
+        let plain = Bytes::copy_from_slice(reader.take(reader.remaining())?);
+        let mut from = StreamReaders::new(PAGE, &codes, &text, &plain);
+        let traces = read_traces(&mut from, entry)?;
+        let row_shapes = RowShapes::read(&mut from, entry.rows as usize, shapes)?;
+        let scopes = IntColumnReader::read(&mut from, entry.rows as usize)?;
+        let counts = row_shapes.values_before(row_shapes.len(), shapes);
+        // Every field takes at least one byte of its span.
+        let all = counts.iter().fold(0u64, |sum, count| sum.saturating_add(*count as u64));
+        if all > u64::from(entry.raw_length) {
+            return Err(from.codes.corrupt("it has more values than bytes"));
+        }
+        let mut columns = Vec::with_capacity(counts.len().min(fields));
+        for (count, field) in counts.into_iter().zip(shapes.fields()).take(fields) {
+            columns.push(match field.encoding.column_type() {
+                _ if count == 0 => FieldValues::Empty,
+                ColumnType::Empty => FieldValues::Empty,
+                ColumnType::Bytes => {
+                    FieldValues::Bytes(StringColumnReader::read(&mut from, count)?)
+                }
+                ColumnType::Ints => FieldValues::Ints(IntColumnReader::read(&mut from, count)?),
+            });
+        }
+        if columns.len() == shapes.fields().len() {
+            from.codes.finish()?;
+            from.text.finish()?;
+            from.plain.finish()?;
+        }
+        let stream_bytes = codes.len() + text.len() + plain.len();
+        Ok(PageFields { traces, shapes: row_shapes, scopes, columns, stream_bytes })
+    }
+}
+
+fn read_traces(
+    from: &mut StreamReaders<'_>,
+    entry: &PageEntry,
+) -> Result<Vec<PageTraceRows>, BlockError> {
+    let base = from.codes.u64()?;
+    let count = from.codes.count(2)?;
+    let (mut traces, mut row) = (Vec::new(), entry.first_row);
+    for _ in 0..count {
+        let id = TraceId(from.plain.array()?);
+        let start = base.saturating_add(from.codes.short_varint()?);
+        let end = row.checked_add(from.codes.varint_u32()?);
+        let end = end.ok_or_else(|| from.codes.corrupt("it has too many rows"))?;
+        traces.push(PageTraceRows { id, start, rows: row..end });
+        row = end;
+    }
+    if row - entry.first_row != entry.rows {
+        return Err(from.codes.corrupt("it has a different number of rows than stated"));
+    }
+    Ok(traces)
+}
+
+/// The raw and the packed length of a stream.
+fn read_stream_lengths(reader: &mut SectionReader<'_>) -> Result<(usize, usize), BlockError> {
+    let number = |value: u64| usize::try_from(value).unwrap_or(usize::MAX);
+    Ok((number(reader.short_varint()?), number(reader.short_varint()?)))
+}

@@ -1,0 +1,227 @@
+//! Finds the regular expressions of a selection that the index cannot decide, and the rows on which
+//! they have to be tested.
+//!
+//! A row is only tested if the rest of the query admits it. The result is therefore only valid
+//! within that query, and belongs to one occurrence of an expression, not to its text.
+
+use std::sync::Arc;
+
+use clew_block::{BlockError, BlockSearcher, LookupResult, PageScanner, RowSet};
+use clew_traceql::plan::{FieldCondition, Prefilter, ValuePredicate};
+
+use super::verified::{VerifiedIndex, VerifiedRowsCache, visit_conditions};
+use super::verified_rows::VerifiedRows;
+use crate::select::candidates::{TimeRange, TraceSelection};
+use crate::select::{RowIndex, select};
+
+/// A condition, and the rows that may match both it and the rest of the query.
+#[derive(Debug, Clone)]
+pub(super) struct ConditionRows {
+    pub(super) condition: FieldCondition,
+    pub(super) found: LookupResult,
+}
+
+impl ConditionRows {
+    pub(super) fn is_for(&self, condition: &FieldCondition) -> bool {
+        match (&self.condition.test, &condition.test) {
+            (ValuePredicate::Matches(own), ValuePredicate::Matches(other)) => {
+                Arc::ptr_eq(own, other) && self.condition.field == condition.field
+            }
+            _ => false,
+        }
+    }
+}
+
+/// The conditions of a selection that are worth a scan, and the filters that contain them.
+#[derive(Default)]
+pub(super) struct ScanPlan {
+    pub(super) conditions: Vec<ConditionRows>,
+    filters: Vec<CandidateTree>,
+}
+
+/// A prefilter whose conditions were looked up.
+enum CandidateTree {
+    Rows(RowSet),
+    /// An index into the conditions of the plan.
+    Scanned(usize),
+    And(Vec<CandidateTree>),
+    Or(Vec<CandidateTree>),
+}
+
+/// All prefilters that a source looks up for a selection.
+pub(super) fn prefilters(selection: &TraceSelection) -> impl Iterator<Item = &Prefilter> {
+    let filters = selection.pipeline.iter().flat_map(|pipeline| pipeline.filters());
+    let of_filters =
+        filters.flat_map(|leaf| leaf.other_span_conditions().iter().chain([&leaf.prefilter]));
+    selection.conditions.iter().chain([&selection.fragment]).chain(of_filters)
+}
+
+/// Whether a scan could verify a condition of the selection.
+pub(super) fn has_scannable_conditions(selection: &TraceSelection) -> bool {
+    let mut any = false;
+    for prefilter in prefilters(selection) {
+        visit_conditions(prefilter, &mut |condition| any |= PageScanner::supports(condition));
+    }
+    any
+}
+
+/// Whether a trace that has a row of some filter can still be ruled out without reading pages.
+fn restricts_traces(selection: &TraceSelection, period: TimeRange) -> bool {
+    let filters = selection.pipeline.as_ref().map_or(0, |pipeline| pipeline.filters().len());
+    filters + selection.conditions.len() > 1
+        || selection.min_duration > 0
+        || selection.range.start > period.start
+        || selection.range.end < period.end
+}
+
+/// The rows of all traces that may match. `None` if the index has decided, because it then returns
+/// only some of the traces.
+fn candidate_trace_rows(
+    index: &impl RowIndex,
+    selection: &TraceSelection,
+) -> Result<Option<RowSet>, BlockError> {
+    let selected = select(index, selection)?;
+    let mut rows = RowSet::new();
+    for trace in selected.whole.iter().chain(&selected.split) {
+        index.add_rows(trace.ordinal, &mut rows);
+    }
+    Ok(selected.matches.is_none().then_some(rows))
+}
+
+impl ScanPlan {
+    /// Plans the scan of a block whose spans are within `period`. `texts` are the rare strings that
+    /// were verified.
+    pub(super) fn new(
+        index: &BlockSearcher,
+        texts: &[VerifiedRows],
+        selection: &TraceSelection,
+        period: TimeRange,
+    ) -> Result<ScanPlan, BlockError> {
+        let mut known = VerifiedRowsCache::with_texts(texts.to_vec());
+        let mut plan = ScanPlan::default();
+        for prefilter in prefilters(selection) {
+            if plan.add_conditions(index, prefilter)? {
+                let tree = plan.look_up(&VerifiedIndex::new(index, &known, &[]), prefilter)?;
+                plan.filters.push(tree);
+            }
+        }
+        let is_undecided = |known: &ConditionRows| !known.found.exact;
+        let mut within = None;
+        if plan.conditions.iter().any(is_undecided) && restricts_traces(selection, period) {
+            known.scanned.clone_from(&plan.conditions);
+            within = candidate_trace_rows(&VerifiedIndex::new(index, &known, &[]), selection)?;
+        }
+        let mut needed = vec![RowSet::new(); plan.conditions.len()];
+        for filter in &plan.filters {
+            filter.add_needed_rows(&plan.conditions, within.as_ref(), &mut needed);
+        }
+        for (ConditionRows { found, .. }, rows) in plan.conditions.iter_mut().zip(needed) {
+            *found = LookupResult { exact: found.exact || rows.is_empty(), rows };
+        }
+        Ok(plan)
+    }
+
+    /// Looks up the conditions of a prefilter on long or rare texts, and returns whether it has any.
+    fn add_conditions(
+        &mut self,
+        index: &BlockSearcher,
+        prefilter: &Prefilter,
+    ) -> Result<bool, BlockError> {
+        let mut scannable = Vec::new();
+        visit_conditions(prefilter, &mut |condition| {
+            scannable.extend(PageScanner::supports(condition).then(|| condition.clone()));
+        });
+        let mut any = false;
+        for condition in scannable {
+            // While parts are missing, the lookup requests its own in the same round.
+            if index.has_unindexed_texts(&condition.field)? || index.is_missing_parts() {
+                any = true;
+                if !self.conditions.iter().any(|known| known.is_for(&condition)) {
+                    let found = index.lookup(&condition)?;
+                    self.conditions.push(ConditionRows { condition, found });
+                }
+            }
+        }
+        Ok(any)
+    }
+
+    fn look_up(
+        &self,
+        index: &impl RowIndex,
+        prefilter: &Prefilter,
+    ) -> Result<CandidateTree, BlockError> {
+        let look_up_all = |parts: &[Prefilter]| {
+            parts.iter().map(|part| self.look_up(index, part)).collect::<Result<Vec<_>, _>>()
+        };
+        Ok(match prefilter {
+            Prefilter::All => CandidateTree::Rows(RowSet::from_range(0..index.row_count())),
+            Prefilter::None => CandidateTree::Rows(RowSet::new()),
+            Prefilter::And(parts) => CandidateTree::And(look_up_all(parts)?),
+            Prefilter::Or(parts) => CandidateTree::Or(look_up_all(parts)?),
+            Prefilter::Condition(condition) => {
+                match self.conditions.iter().position(|known| known.is_for(condition)) {
+                    Some(at) => CandidateTree::Scanned(at),
+                    None => CandidateTree::Rows(index.lookup(condition)?.rows),
+                }
+            }
+        })
+    }
+
+    /// How many candidates in `sample` there are for each one that passes its filter, in the most
+    /// selective filter. `scanned` has the conditions after a scan of these rows. `None` if no row
+    /// of some filter passes.
+    pub(super) fn candidates_per_match(
+        &self,
+        sample: &RowSet,
+        scanned: &[ConditionRows],
+    ) -> Option<u64> {
+        self.filters.iter().try_fold(1, |most: u64, filter| {
+            let candidates = filter.rows(&self.conditions).intersection_len(sample);
+            let matches = filter.rows(scanned).intersection_len(sample);
+            Some(most.max(candidates.checked_div(matches)?))
+        })
+    }
+}
+
+impl CandidateTree {
+    fn rows(&self, conditions: &[ConditionRows]) -> RowSet {
+        let combine = |parts: &[CandidateTree], add: fn(&mut RowSet, &RowSet)| {
+            let all = parts.iter().map(|part| part.rows(conditions)).reduce(|mut rows, more| {
+                add(&mut rows, &more);
+                rows
+            });
+            all.unwrap_or_default()
+        };
+        match self {
+            CandidateTree::Rows(rows) => rows.clone(),
+            CandidateTree::Scanned(at) => conditions[*at].found.rows.clone(),
+            CandidateTree::And(parts) => combine(parts, RowSet::intersect),
+            CandidateTree::Or(parts) => combine(parts, RowSet::union_with),
+        }
+    }
+
+    /// Adds to each scanned condition the rows among `within` whose result can depend on it.
+    fn add_needed_rows(
+        &self,
+        conditions: &[ConditionRows],
+        within: Option<&RowSet>,
+        needed: &mut [RowSet],
+    ) {
+        let rows = || {
+            let mut rows = self.rows(conditions);
+            within.inspect(|within| rows.intersect(within));
+            rows
+        };
+        match self {
+            CandidateTree::Rows(_) => {}
+            CandidateTree::Scanned(at) => needed[*at].union_with(&rows()),
+            CandidateTree::And(parts) => {
+                let rows = rows();
+                parts.iter().for_each(|part| part.add_needed_rows(conditions, Some(&rows), needed));
+            }
+            CandidateTree::Or(parts) => {
+                parts.iter().for_each(|part| part.add_needed_rows(conditions, within, needed));
+            }
+        }
+    }
+}
