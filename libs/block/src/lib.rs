@@ -52,6 +52,7 @@ pub use format::services::ServiceDictionary;
 pub use format::trace_filter::TraceFilter;
 pub use format::trace_table::{TraceEntry, TraceExtent, TraceTable};
 pub use index::{BlockSearcher, IndexPart, OpenIndexPart, PartCache};
+pub use lookup::any_field::AnyFieldLookup;
 pub use lookup::row_values::{BorrowedValue, ValueRowsVisitor, ValueVisitor};
 pub use lookup::tags::{IndexedTagValue, TagName, TagValueSink, TagValuesEnd};
 pub use memtable::{ROWS_MAX, RowSummary, SpanTable, TRACES_PER_START_BOUND, TablePushStats};

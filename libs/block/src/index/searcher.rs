@@ -17,7 +17,7 @@ use super::{AttributeIndex, IndexPart, LoadedIndexParts, OpenIndexPart};
 use crate::columns::{BlockColumns, ParentLocation};
 use crate::error::BlockError;
 use crate::format::trace_table::TraceTable;
-use crate::lookup::any_field::lookup_any_field;
+use crate::lookup::any_field::{AnyFieldLookup, lookup_any_field, lookup_each_field};
 use crate::lookup::probe::{TermProbe, scalar_probe};
 use crate::lookup::source::{
     IndexSource, IndexedTraceInfo, KeyInfo, PostingsAddress, RecordKind, TermVisitor,
@@ -106,6 +106,17 @@ impl BlockSearcher {
         condition: &AnyFieldCondition,
     ) -> Result<LookupResult, BlockError> {
         lookup_any_field(self, condition)
+    }
+
+    /// Like [`BlockSearcher::lookup_any_field`], for a caller that verifies candidates in the pages.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn lookup_each_field(
+        &self,
+        condition: &AnyFieldCondition,
+    ) -> Result<AnyFieldLookup, BlockError> {
+        lookup_each_field(self, condition)
     }
 
     /// The indexes of the pages to read for an exact result, if the condition is an equality with a

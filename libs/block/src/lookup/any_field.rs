@@ -6,45 +6,96 @@
 use clew_model::otlp::KeyValueView;
 use clew_model::otlp::view::{ScopeView, resource_attributes};
 use clew_model::wire::WireError;
-use clew_traceql::plan::{AnyFieldCondition, AttributeScope, ValuePredicate};
+use clew_traceql::plan::{
+    AnyFieldCondition, AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate,
+};
 use clew_traceql::{Phrase, WILDCARD};
 
 use super::probe::{ProbePlan, TermProbe, plan_probes};
 use super::source::{IndexSource, RecordKind};
 use super::{RecordMatch, inexact_all_rows, probe_terms, term_match};
 use crate::error::BlockError;
+use crate::page::PageScanner;
 use crate::rowset::row_set::{LookupResult, RowSet};
 use crate::term::{KeyScope, TermBytes, intrinsic, value_terms, with_bytes};
 
 /// The intrinsics in which phrases are searched.
-const TEXT_INTRINSICS: [u32; 3] =
-    [intrinsic::NAME, intrinsic::STATUS_MESSAGE, intrinsic::EVENT_NAME];
+const TEXT_INTRINSICS: [(u32, Intrinsic); 3] = [
+    (intrinsic::NAME, Intrinsic::Name),
+    (intrinsic::STATUS_MESSAGE, Intrinsic::StatusMessage),
+    (intrinsic::EVENT_NAME, Intrinsic::EventName),
+];
+
+/// The rows that may match a phrase or a wildcard, with the fields apart that a [`PageScanner`] can
+/// verify.
+#[derive(Debug, Clone)]
+pub struct AnyFieldLookup {
+    /// The condition on each field that the index cannot decide, with its candidates.
+    pub undecided: Vec<(FieldCondition, RowSet)>,
+    /// The result in all other fields.
+    pub rest: LookupResult,
+    /// Whether a span matches if any of its fields does.
+    pub is_union: bool,
+}
+
+impl AnyFieldLookup {
+    /// The result in all fields, given that in each of the undecided ones.
+    pub fn unite<'a>(&'a self, fields: impl Iterator<Item = (&'a RowSet, bool)>) -> LookupResult {
+        let (mut certain, mut possible) = (RowSet::new(), RowSet::new());
+        for (rows, exact) in fields.chain([(&self.rest.rows, self.rest.exact)]) {
+            if exact && self.is_union {
+                certain.union_with(rows)
+            } else {
+                possible.union_with(rows)
+            }
+        }
+        unite(certain, &possible)
+    }
+}
+
+fn unite(mut certain: RowSet, possible: &RowSet) -> LookupResult {
+    let count = certain.len();
+    certain.union_with(possible);
+    LookupResult { exact: certain.len() == count, rows: certain }
+}
 
 pub(crate) fn lookup_any_field(
     source: &impl IndexSource,
     condition: &AnyFieldCondition,
 ) -> Result<LookupResult, BlockError> {
+    let found = lookup_each_field(source, condition)?;
+    Ok(found.unite(found.undecided.iter().map(|(_, rows)| (rows, false))))
+}
+
+pub(crate) fn lookup_each_field(
+    source: &impl IndexSource,
+    condition: &AnyFieldCondition,
+) -> Result<AnyFieldLookup, BlockError> {
     let test = condition.predicate();
     let plan = plan_probes(&test);
-    let ProbePlan::Probes(probes) = &plan else { return Ok(inexact_all_rows(source)) };
+    let ProbePlan::Probes(probes) = &plan else {
+        let rest = inexact_all_rows(source);
+        return Ok(AnyFieldLookup { undecided: Vec::new(), rest, is_union: false });
+    };
     let mut union = AnyFieldUnion {
         test: &test,
         plan: &plan,
         probes,
         certain: RowSet::new(),
         possible: RowSet::new(),
+        undecided: Vec::new(),
         has_wildcard_name: false,
     };
-    match condition {
+    let is_union = match condition {
         AnyFieldCondition::Phrase(phrase) => {
-            for key in TEXT_INTRINSICS {
-                union.add_key(source, key)?;
+            for (key, field) in TEXT_INTRINSICS {
+                union.add_key(source, key, ScopedField::Intrinsic(field))?;
             }
             for scope in AttributeScope::ALL {
                 union.add_scope(source, scope, Some(phrase))?;
             }
             // It does not matter which event or link has a phrase, or which value of a repeated key.
-            Ok(union.into_result())
+            true
         }
         AnyFieldCondition::Wildcard(scope, _) => {
             for scope in AttributeScope::expand(*scope) {
@@ -52,13 +103,12 @@ pub(crate) fn lookup_any_field(
             }
             // Only the query can decide which event or link a test refers to, and whether an
             // attribute named `*` hides the others.
-            let is_decided = !union.has_wildcard_name
-                && !matches!(scope, Some(AttributeScope::Event | AttributeScope::Link));
-            let mut found = union.into_result();
-            found.exact &= is_decided || found.rows.is_empty();
-            Ok(found)
+            !union.has_wildcard_name
+                && !matches!(scope, Some(AttributeScope::Event | AttributeScope::Link))
         }
-    }
+    };
+    let rest = unite(union.certain, &union.possible);
+    Ok(AnyFieldLookup { undecided: union.undecided, rest, is_union })
 }
 
 /// The rows that have a matching value in any of the fields added so far.
@@ -68,8 +118,9 @@ struct AnyFieldUnion<'a> {
     probes: &'a [TermProbe],
     /// Rows from exact lookups.
     certain: RowSet,
-    /// Rows from all other lookups.
+    /// Rows from other lookups that a scan cannot verify.
     possible: RowSet,
+    undecided: Vec<(FieldCondition, RowSet)>,
     /// Whether one of the fields is an attribute named `*`.
     has_wildcard_name: bool,
 }
@@ -79,9 +130,19 @@ impl AnyFieldUnion<'_> {
         if exact { self.certain.union_with(rows) } else { self.possible.union_with(rows) }
     }
 
-    fn add_key(&mut self, source: &impl IndexSource, key: u32) -> Result<(), BlockError> {
+    fn add_key(
+        &mut self,
+        source: &impl IndexSource,
+        key: u32,
+        field: ScopedField,
+    ) -> Result<(), BlockError> {
         let found = probe_terms(source, key, self.probes)?;
-        self.add_rows(&found.rows, found.exact);
+        let condition = FieldCondition { field, test: self.test.clone() };
+        if found.exact || !PageScanner::supports(&condition) {
+            self.add_rows(&found.rows, found.exact);
+        } else {
+            self.undecided.push((condition, found.rows));
+        }
         Ok(())
     }
 
@@ -97,13 +158,16 @@ impl AnyFieldUnion<'_> {
             return self.add_records(source, kind, phrase);
         };
         let mut keys = Vec::new();
-        source.visit_keys(&mut |scope, name, _| {
-            if scope == key_scope {
+        source.visit_keys(&mut |own_scope, name, _| {
+            if own_scope == key_scope {
                 self.has_wildcard_name |= name == WILDCARD;
-                keys.extend(source.key(scope, name.as_bytes()));
+                let key = source.key(key_scope, name.as_bytes());
+                keys.extend(
+                    key.map(|key| (key.handle, ScopedField::Attribute(scope, name.into()))),
+                );
             }
         });
-        keys.into_iter().try_for_each(|key| self.add_key(source, key.handle))
+        keys.into_iter().try_for_each(|(key, field)| self.add_key(source, key, field))
     }
 
     fn add_records(
@@ -156,12 +220,5 @@ impl AnyFieldUnion<'_> {
             }
             _ => with_bytes(value, |bytes| term_match(self.plan, code, bytes)),
         }
-    }
-
-    fn into_result(self) -> LookupResult {
-        let mut rows = self.certain;
-        let certain = rows.len();
-        rows.union_with(&self.possible);
-        LookupResult { exact: rows.len() == certain, rows }
     }
 }

@@ -101,6 +101,7 @@ fn may_be_rare(prefilter: &Prefilter) -> bool {
     use Intrinsic::{Duration, Kind, Name, NestedSetParent, Status};
     match prefilter {
         Prefilter::All | Prefilter::None => false,
+        Prefilter::AnyField(_) => true,
         Prefilter::And(parts) | Prefilter::Or(parts) => parts.iter().any(may_be_rare),
         Prefilter::Condition(condition) => !matches!(
             condition.field,

@@ -63,6 +63,7 @@ impl BlockSource {
             Ok((plan, scanner))
         };
         if let (plan, Some(scanner)) = self.look_up(index, plan).await? {
+            known.any_fields.clone_from(&plan.any_fields);
             known.scanned = self.scan(&index.block, plan, Arc::new(scanner), limit).await?;
         }
         Ok(known)

@@ -6,8 +6,8 @@
 
 use std::sync::Arc;
 
-use clew_block::{BlockError, BlockSearcher, LookupResult, PageScanner, RowSet};
-use clew_traceql::plan::{FieldCondition, Prefilter, ValuePredicate};
+use clew_block::{AnyFieldLookup, BlockError, BlockSearcher, LookupResult, PageScanner, RowSet};
+use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter, ValuePredicate};
 
 use super::verified::{VerifiedIndex, VerifiedRowsCache, visit_conditions};
 use super::verified_rows::VerifiedRows;
@@ -32,10 +32,42 @@ impl ConditionRows {
     }
 }
 
+/// A phrase or a wildcard with a regular expression. Its undecided fields are scanned like conditions
+/// of their own.
+#[derive(Debug, Clone)]
+pub(super) struct AnyFieldRows {
+    condition: AnyFieldCondition,
+    found: AnyFieldLookup,
+}
+
+impl AnyFieldRows {
+    pub(super) fn is_for(&self, condition: &AnyFieldCondition) -> bool {
+        match (self.condition.predicate(), condition.predicate()) {
+            (ValuePredicate::Matches(own), ValuePredicate::Matches(other)) => {
+                Arc::ptr_eq(&own, &other)
+            }
+            _ => false,
+        }
+    }
+
+    /// The positions of its undecided fields in `conditions`.
+    fn positions(&self, conditions: &[ConditionRows]) -> impl Iterator<Item = usize> {
+        let position = |(field, _): &_| conditions.iter().position(|known| known.is_for(field));
+        self.found.undecided.iter().filter_map(position)
+    }
+
+    /// Its rows, with those of the undecided fields from `conditions`.
+    pub(super) fn rows(&self, conditions: &[ConditionRows]) -> LookupResult {
+        let fields = self.positions(conditions).map(|at| &conditions[at].found);
+        self.found.unite(fields.map(|found| (&found.rows, found.exact)))
+    }
+}
+
 /// The conditions of a selection that are worth a scan, and the filters that contain them.
 #[derive(Default)]
 pub(super) struct ScanPlan {
     pub(super) conditions: Vec<ConditionRows>,
+    pub(super) any_fields: Vec<AnyFieldRows>,
     filters: Vec<CandidateTree>,
 }
 
@@ -61,8 +93,24 @@ pub(super) fn has_scannable_conditions(selection: &TraceSelection) -> bool {
     let mut any = false;
     for prefilter in prefilters(selection) {
         visit_conditions(prefilter, &mut |condition| any |= PageScanner::supports(condition));
+        any |= !any_field_patterns(prefilter).is_empty();
     }
     any
+}
+
+/// The phrases of a prefilter, and its wildcards with a regular expression.
+fn any_field_patterns(prefilter: &Prefilter) -> Vec<&AnyFieldCondition> {
+    match prefilter {
+        Prefilter::AnyField(condition)
+            if matches!(condition.predicate(), ValuePredicate::Matches(_)) =>
+        {
+            vec![condition]
+        }
+        Prefilter::And(parts) | Prefilter::Or(parts) => {
+            parts.iter().flat_map(any_field_patterns).collect()
+        }
+        _ => Vec::new(),
+    }
 }
 
 /// Whether a trace that has a row of some filter can still be ruled out without reading pages.
@@ -109,6 +157,7 @@ impl ScanPlan {
         let mut within = None;
         if plan.conditions.iter().any(is_undecided) && restricts_traces(selection, period) {
             known.scanned.clone_from(&plan.conditions);
+            known.any_fields.clone_from(&plan.any_fields);
             within = candidate_trace_rows(&VerifiedIndex::new(index, &known, &[]), selection)?;
         }
         let mut needed = vec![RowSet::new(); plan.conditions.len()];
@@ -142,6 +191,16 @@ impl ScanPlan {
                 }
             }
         }
+        for condition in any_field_patterns(prefilter) {
+            any = true;
+            if !self.any_fields.iter().any(|known| known.is_for(condition)) {
+                let found = index.lookup_each_field(condition)?;
+                self.conditions.extend(found.undecided.iter().cloned().map(|(condition, rows)| {
+                    ConditionRows { condition, found: LookupResult::from_superset(rows) }
+                }));
+                self.any_fields.push(AnyFieldRows { condition: condition.clone(), found });
+            }
+        }
         Ok(any)
     }
 
@@ -158,6 +217,16 @@ impl ScanPlan {
             Prefilter::None => CandidateTree::Rows(RowSet::new()),
             Prefilter::And(parts) => CandidateTree::And(look_up_all(parts)?),
             Prefilter::Or(parts) => CandidateTree::Or(look_up_all(parts)?),
+            Prefilter::AnyField(condition) => {
+                match self.any_fields.iter().find(|known| known.is_for(condition)) {
+                    Some(known) => {
+                        let scanned = known.positions(&self.conditions).map(CandidateTree::Scanned);
+                        let rest = CandidateTree::Rows(known.found.rest.rows.clone());
+                        CandidateTree::Or(scanned.chain([rest]).collect())
+                    }
+                    None => CandidateTree::Rows(index.lookup_any_field(condition)?.rows),
+                }
+            }
             Prefilter::Condition(condition) => {
                 match self.conditions.iter().position(|known| known.is_for(condition)) {
                     Some(at) => CandidateTree::Scanned(at),

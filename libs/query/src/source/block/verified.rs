@@ -20,7 +20,7 @@ use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
 use super::index::BorrowedIndex;
 use super::pages::decoded_page_bytes;
 use super::reader::BlockSource;
-use super::scan_plan::{ConditionRows, prefilters};
+use super::scan_plan::{AnyFieldRows, ConditionRows, prefilters};
 use super::verified_rows::VerifiedRows;
 use crate::QueryError;
 use crate::select::candidates::{CandidateTrace, TraceSelection};
@@ -46,6 +46,7 @@ pub(super) struct VerifiedIndex<'a> {
 pub(super) struct VerifiedRowsCache {
     pub(super) texts: Vec<VerifiedRows>,
     pub(super) scanned: Vec<ConditionRows>,
+    pub(super) any_fields: Vec<AnyFieldRows>,
     /// Lookups of single values. Work that lacked a part of the index is restarted, and reuses
     /// them.
     values: Mutex<Vec<(ScopedField, LabelValue, LookupResult)>>,
@@ -235,7 +236,10 @@ impl RowIndex for VerifiedIndex<'_> {
     }
 
     fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
-        self.index.lookup_any_field(condition)
+        match self.known.any_fields.iter().find(|known| known.is_for(condition)) {
+            Some(known) => Ok(known.rows(&self.known.scanned)),
+            None => self.index.lookup_any_field(condition),
+        }
     }
 
     fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
