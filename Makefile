@@ -152,9 +152,15 @@ BENCH_PROGRAMS = $(CARGO_TARGET_DIR)/$(if $(filter dev,$(BENCH_PROFILE)),debug,$
 bench-build: system
 	.ci/cargo build --locked --profile $(BENCH_PROFILE) --workspace --bins
 
+# ClickHouse is large, so it is only installed when ARGS asks for it.
+CLICKHOUSE_VENV := $(CACHE)/venv-clickhouse
+WITH_CLICKHOUSE = $(filter --clickhouse,$(ARGS))
+
 .PHONY: bench
 bench: bench-build ## Measure the cost of ingest, storage and queries (ARGS="--json FILE --traces 5000")
-	loadtest/pinned $(BENCH_PROGRAMS) bench --label $(shell git rev-parse --short HEAD) $(ARGS)
+	$(if $(WITH_CLICKHOUSE),.ci/python $(CLICKHOUSE_VENV) loadtest/clickhouse/requirements.txt)
+	loadtest/pinned $(BENCH_PROGRAMS) bench --label $(shell git rev-parse --short HEAD) \
+	  $(if $(WITH_CLICKHOUSE),--python $(CLICKHOUSE_VENV)/bin/python) $(ARGS)
 
 MINUTES ?= 10
 

@@ -68,6 +68,7 @@ impl Workload {
             traces: TRACES,
             tenants: 1,
             faults: Vec::new(),
+            long_texts: false,
         };
         let topology = data_set.topology();
         let (mut requests, mut spans) = (Vec::new(), 0);

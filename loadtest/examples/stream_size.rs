@@ -22,6 +22,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         traces,
         tenants: 1,
         faults: Vec::new(),
+        long_texts: false,
     };
     let topology = data_set.topology();
     let (mut stream, mut spans, mut requests) = (Vec::new(), 0, 0);

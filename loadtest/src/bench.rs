@@ -6,6 +6,7 @@
 //! second keeps all spans in memory. It shows how soon a span is found, and queries of recent data.
 
 mod cache;
+mod clickhouse;
 mod compare;
 mod diagnose;
 mod goals;
@@ -23,6 +24,7 @@ use std::time::Duration;
 use clew_runtime::Deps;
 
 pub use self::cache::{CacheCost, CacheReport, run_cache};
+pub use self::clickhouse::{ClickHouseReport, run_clickhouse};
 pub use self::compare::compare;
 pub use self::diagnose::{DiagnoseCost, DiagnoseReport, run_diagnose};
 pub use self::nodes::{NodesCost, NodesReport, run_nodes};
@@ -63,6 +65,8 @@ const KEEP_FRESH: [&str; 5] = [
 pub struct BenchOptions {
     pub setup: ServerSetup,
     pub traces: u64,
+    /// See [`DataSet::long_texts`].
+    pub long_texts: bool,
     /// How often each query class is repeated.
     pub repeats: RepeatCounts,
     /// The number of traces to fetch by ID.
@@ -102,6 +106,7 @@ fn build_data_set(options: &BenchOptions) -> DataSet {
         traces: options.traces,
         tenants: 1,
         faults: Vec::new(),
+        long_texts: options.long_texts,
     }
 }
 

@@ -19,6 +19,9 @@ pub(crate) struct BenchArgs {
     /// Number of traces to send; the goals are for the default
     #[arg(long, default_value_t = REFERENCE_TRACES)]
     traces: u64,
+    /// Give some spans long SQL statements, and others LLM prompts of a few kilobytes
+    #[arg(long)]
+    long_texts: bool,
     /// Only measure the cost of ingest with this number of nodes, compared with one
     #[arg(long, value_parser = clap::value_parser!(u8).range(2..=9))]
     nodes: Option<u8>,
@@ -33,6 +36,12 @@ pub(crate) struct BenchArgs {
     /// Only measure the cost of diagnosing a fault that lasts for all these traces
     #[arg(long, conflicts_with_all = ["nodes", "cache_share", "sampling"])]
     diagnose: bool,
+    /// Only compare text searches and aggregations with ClickHouse, on the same data
+    #[arg(long, conflicts_with_all = ["nodes", "cache_share", "sampling", "diagnose"])]
+    clickhouse: bool,
+    /// A Python interpreter that has the package `chdb`, for --clickhouse
+    #[arg(long, default_value = "python3")]
+    python: PathBuf,
     /// Minimum number of queries of each class
     #[arg(long, default_value_t = 5)]
     repeat: u64,
@@ -66,6 +75,7 @@ pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Loadtes
     let options = BenchOptions {
         setup: args.server.setup()?,
         traces: args.traces,
+        long_texts: args.long_texts,
         repeats: RepeatCounts { queries: args.repeat, time: args.class_time },
         by_id: args.sample,
         label: args.label.clone(),
@@ -83,6 +93,9 @@ pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Loadtes
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else if args.diagnose {
         let report = bench::run_diagnose(&options, deps, on_progress).await?;
+        (report.to_string(), report.is_clean(), write_json(json, &report))
+    } else if args.clickhouse {
+        let report = bench::run_clickhouse(&options, &args.python, deps, on_progress).await?;
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else {
         let report = bench::run(&options, deps, on_progress).await?;

@@ -165,6 +165,9 @@ pub(crate) struct WorkloadArgs {
     /// slow-call, bad-instance, bad-version, failing, retry-storm, n-plus-one, mix, slow-tenant
     #[arg(long = "fault", value_name = "FAULT")]
     faults: Vec<InjectedFault>,
+    /// Give some spans long SQL statements, and others LLM prompts of a few kilobytes
+    #[arg(long)]
+    long_texts: bool,
 }
 
 impl WorkloadArgs {
@@ -204,6 +207,7 @@ impl WorkloadArgs {
             traces,
             tenants: self.tenants.max(1),
             faults: self.faults.clone(),
+            long_texts: self.long_texts,
         };
         data_set.validate()?;
         Ok(data_set)

@@ -35,6 +35,9 @@ pub enum LoadtestError {
     /// A server that the load test started has failed.
     #[error("the server: {0}")]
     Server(String),
+    /// The ClickHouse that the benchmark started has failed.
+    #[error("ClickHouse: {0}")]
+    ClickHouse(String),
     /// A background task ended without a result.
     #[error("background work failed: {0}")]
     Task(#[from] clew_runtime::tasks::TaskError),
@@ -48,7 +51,9 @@ impl LoadtestError {
             | LoadtestError::Usage(_)
             | LoadtestError::Generator { .. }
             | LoadtestError::Address { .. } => ErrorKind::Invalid,
-            LoadtestError::NoResponse { .. } | LoadtestError::Server(_) => ErrorKind::Unavailable,
+            LoadtestError::NoResponse { .. }
+            | LoadtestError::Server(_)
+            | LoadtestError::ClickHouse(_) => ErrorKind::Unavailable,
             LoadtestError::File { .. } => ErrorKind::Invalid,
             LoadtestError::Task(_) => ErrorKind::Internal,
         }

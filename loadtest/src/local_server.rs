@@ -221,14 +221,7 @@ fn spawn(
         |what: &str, error: std::io::Error| LoadtestError::Server(format!("{what}: {error}"));
     let log = OpenOptions::new().create(true).append(true).open(log_path(directory));
     let log = log.map_err(|error| failed("cannot write its log", error))?;
-    let mut command = match setup.core {
-        Some(core) => {
-            let mut command = Command::new("taskset");
-            command.arg("-c").arg(core.to_string()).arg(&setup.program);
-            command
-        }
-        None => Command::new(&setup.program),
-    };
+    let mut command = pinned_command(&setup.program, setup.core);
     command.arg("serve").arg("--data-dir").arg(directory.join("data"));
     for (name, address) in [
         ("--http-addr", &addresses.http),
@@ -248,6 +241,14 @@ fn spawn(
     // `taskset` execs the program, so this is the server's own PID.
     let pid = child.id().ok_or_else(|| LoadtestError::Server("it exited at once".to_owned()))?;
     Ok((child, pid))
+}
+
+/// A command that runs `program` on `core`, or on any core.
+pub(crate) fn pinned_command(program: &Path, core: Option<usize>) -> Command {
+    let Some(core) = core else { return Command::new(program) };
+    let mut command = Command::new("taskset");
+    command.arg("-c").arg(core.to_string()).arg(program);
+    command
 }
 
 fn log_path(directory: &Path) -> PathBuf {

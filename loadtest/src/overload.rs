@@ -167,6 +167,7 @@ fn data_set(deps: &Deps) -> DataSet {
         traces: 1 << 36,
         tenants: 1,
         faults: Vec::new(),
+        long_texts: false,
     }
 }
 

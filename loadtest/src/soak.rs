@@ -210,5 +210,6 @@ fn data_set(options: &SoakOptions, now: UnixNanos) -> DataSet {
         traces: ((1 << 61) / interval_nanos).clamp(1, 1 << 36),
         tenants: options.tenants,
         faults: Vec::new(),
+        long_texts: false,
     }
 }

@@ -4,6 +4,7 @@
 mod attributes;
 mod encode;
 mod fault;
+mod long_texts;
 mod rng;
 mod shape;
 mod span;
@@ -57,6 +58,9 @@ pub struct DataSet {
     /// Faults that are injected into the simulated system.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub faults: Vec<InjectedFault>,
+    /// Whether some spans have long SQL statements or LLM prompts.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub long_texts: bool,
 }
 
 impl DataSet {
@@ -150,6 +154,7 @@ pub(crate) mod tests {
             traces,
             tenants: 1,
             faults: Vec::new(),
+            long_texts: false,
         }
     }
 

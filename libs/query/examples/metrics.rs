@@ -54,6 +54,7 @@ async fn measure(traces: u64) -> Result<(), Box<dyn std::error::Error>> {
         traces,
         tenants: 1,
         faults: Vec::new(),
+        long_texts: false,
     };
     let deps = Deps::system(1);
     let (heads, blocks) = sources(&data_set, &deps).await?;

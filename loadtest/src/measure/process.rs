@@ -1,6 +1,7 @@
 //! CPU time and memory of a process on this machine, from `/proc`.
 
 use std::collections::BTreeMap;
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -24,6 +25,18 @@ pub struct ResourceUsage {
     pub cpu: Duration,
     pub rss_bytes: u64,
     pub peak_rss_bytes: u64,
+}
+
+/// The CPU time of each thread of a process, by thread ID, to the nanosecond.
+#[derive(Debug, Clone)]
+pub struct ThreadCpuTimes(BTreeMap<OsString, Duration>);
+
+impl ThreadCpuTimes {
+    /// The time used since `earlier`, without that of threads that have ended in between.
+    pub fn since(&self, earlier: &ThreadCpuTimes) -> Duration {
+        let before = |id| earlier.0.get(id).copied().unwrap_or_default();
+        self.0.iter().map(|(id, time)| time.saturating_sub(before(id))).sum()
+    }
 }
 
 impl ProcessMonitor {
@@ -90,6 +103,28 @@ impl ProcessMonitor {
         }
         Ok(found)
     }
+
+    /// CPU time of the threads that are alive, precise enough to measure a single request.
+    ///
+    /// # Errors
+    /// [`LoadtestError::File`] as for [`ProcessMonitor::usage`], or if the kernel has no `schedstat`.
+    pub fn thread_times(&self) -> Result<ThreadCpuTimes, LoadtestError> {
+        let directory = self.directory().join("task");
+        let threads =
+            std::fs::read_dir(&directory).map_err(|error| file_error(&directory, &error))?;
+        // A thread may end meanwhile.
+        let times = threads.flatten().filter_map(|thread| {
+            let schedstat = read(&thread.path().join("schedstat")).ok()?;
+            let nanos = schedstat.split(' ').next()?.parse().ok()?;
+            Some((thread.file_name(), Duration::from_nanos(nanos)))
+        });
+        let times: BTreeMap<_, _> = times.collect();
+        if times.values().all(Duration::is_zero) {
+            let (path, reason) = (directory.display().to_string(), "no schedstat".to_owned());
+            return Err(LoadtestError::File { path, reason });
+        }
+        Ok(ThreadCpuTimes(times))
+    }
 }
 
 fn read(path: &Path) -> Result<String, LoadtestError> {
@@ -137,6 +172,15 @@ mod tests {
         assert_eq!(parse_status(status, "VmHWM:"), Some(2 << 20));
         assert_eq!(parse_status(status, "VmRSS:"), Some(12 << 10));
         assert_eq!(parse_status(status, "VmSwap:"), None);
+    }
+
+    #[test]
+    fn threads_that_end_do_not_reduce_the_time_of_the_others() {
+        let times = |threads: [(&str, u64); 2]| {
+            ThreadCpuTimes(threads.map(|(id, n)| (id.into(), Duration::from_nanos(n))).into())
+        };
+        let (before, after) = (times([("1", 10), ("2", 900)]), times([("1", 15), ("3", 7)]));
+        assert_eq!(after.since(&before), Duration::from_nanos(12));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use clew_model::{TraceId, wire};
 
 use super::attributes::AttributeGenerator;
 use super::encode::put_span;
+use super::long_texts::add_long_texts;
 use super::rng::WorkloadRng;
 use super::span::GeneratedTrace;
 use super::topology::{ServiceTopology, scope_bytes};
@@ -53,6 +54,9 @@ impl<'w> TraceWave<'w> {
             let spans = AttributeGenerator::new(topology, &mut rng, id)
                 .generate_spans(&nodes, &mut last_producer);
             let mut generated = GeneratedTrace { id, spans };
+            if data_set.long_texts {
+                add_long_texts(&mut generated);
+            }
             for fault in &data_set.faults {
                 fault.apply(topology, start - data_set.base_unix_nanos, &mut generated);
             }

@@ -58,6 +58,7 @@ impl TestScenario {
             traces: self.traces,
             tenants: self.tenants,
             faults: Vec::new(),
+            long_texts: false,
         }
     }
 

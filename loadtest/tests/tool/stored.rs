@@ -23,6 +23,7 @@ fn rollups_take_less_than_two_bytes_per_span() {
         traces: TRACES,
         tenants: 1,
         faults: Vec::new(),
+        long_texts: false,
     };
     let topology = data_set.topology();
     let mut table = SpanTable::new(7);

@@ -46,6 +46,12 @@ def test_the_benchmark_measures_and_checks_everything(tmp_path):
     assert report["wrong"] == []
 
 
+def test_long_statements_and_prompts_are_stored_and_found(tmp_path):
+    report = loadtest(tmp_path, "bench", "--long-texts", "--traces", "64", "--repeat", "1", "--class-time", "1ms")
+    assert report["data_set"]["long_texts"]
+    assert report["wrong"] == []
+
+
 def test_a_crash_in_the_middle_of_a_soak_loses_and_doubles_nothing(tmp_path):
     report = loadtest(tmp_path, "soak", "--duration", "6s", "--rate", "1500", "--reads", "10")
     assert report["data_set"]["tenants"] == 3

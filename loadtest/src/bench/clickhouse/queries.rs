@@ -1,0 +1,238 @@
+//! The queries of the comparison, each in TraceQL and in SQL.
+
+use std::collections::BTreeSet;
+
+use super::report::CpuTarget;
+use super::session::quote_sql;
+use super::terms::{SearchTerms, TextField};
+use crate::workload::{DataSet, WorkloadRng};
+
+/// The number of traces that Grafana asks for.
+const NEWEST: usize = 20;
+/// The RNG stream for the choice of terms.
+const TERMS_STREAM: u64 = u64::MAX - 2;
+
+const TEXT_FIELDS: [TextField; 3] = [
+    TextField::on_spans("URL", "url.full"),
+    TextField::on_spans("statement", "db.statement"),
+    TextField { name: "stack trace", key: "exception.stacktrace", is_on_events: true },
+];
+const PROMPTS: TextField = TextField::on_spans("prompt", "gen_ai.input.messages");
+const REQUEST_IDS: TextField = TextField::on_spans("ID", "request.id");
+/// The numeric attributes that are long enough to contain a searched number. They are text in
+/// ClickHouse, but phrases match only strings.
+const LARGE_NUMBER_KEYS: &str = "'db.query.parameter.0', 'messaging.kafka.offset'";
+
+/// Queries that are measured together, and make one line of the report.
+#[derive(Debug)]
+pub(super) struct ComparedClass {
+    pub(super) name: String,
+    pub(super) target: CpuTarget,
+    /// The first one warms up both sides, and is not measured.
+    pub(super) queries: Vec<ComparedQuery>,
+}
+
+#[derive(Debug, Clone)]
+pub(super) struct ComparedQuery {
+    pub(super) traceql: String,
+    /// Its rows are a trace ID or a label, and a number of spans.
+    pub(super) sql: String,
+    pub(super) kind: QueryKind,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum QueryKind {
+    /// A search for all matching traces.
+    SearchAll,
+    /// A search for the newest traces. ClickHouse is measured with the newest spans, which is much
+    /// less work for it; `reference_sql` lists all matching traces in Clew's order.
+    SearchNewest { limit: usize, reference_sql: String },
+    /// A metrics query with a single step.
+    Metrics,
+}
+
+/// All classes with up to `count` queries each. No search occurs twice, so a class has fewer if its
+/// field has too few terms.
+pub(super) fn build_classes(data_set: &DataSet, count: usize) -> Vec<ComparedClass> {
+    let mut rng = WorkloadRng::new(data_set.seed, TERMS_STREAM);
+    let mut builder = ClassBuilder { count, used_terms: BTreeSet::new(), classes: Vec::new() };
+    let fields = TEXT_FIELDS.into_iter().chain(data_set.long_texts.then_some(PROMPTS));
+    for field in fields {
+        let terms = SearchTerms::choose(&field.sample_texts(data_set), &mut rng);
+        for (kind, terms, limit) in [
+            ("word, newest 20", &terms.common_words, Some(NEWEST)),
+            ("phrase, all", &terms.common_phrases, None),
+            ("rare word", &terms.rare_words, None),
+            ("rare phrase", &terms.rare_phrases, None),
+            ("absent word", &terms.absent_words, None),
+            ("absent phrase", &terms.absent_phrases, None),
+        ] {
+            // Taking turns, so that both forms get terms of about the same frequency.
+            let name = format!("{}: {kind}", field.name);
+            let regex_terms = terms.iter().step_by(2).map(String::as_str);
+            builder.add(format!("{name}, regex"), CpuTarget::Text, regex_terms, |term| {
+                regex_search(field, term, limit)
+            });
+            let phrase_terms = terms.iter().skip(1).step_by(2).map(String::as_str);
+            builder.add(format!("{name}, any text"), CpuTarget::Text, phrase_terms, |term| {
+                phrase_search(term, limit)
+            });
+        }
+    }
+    let mut ids = REQUEST_IDS.sample_texts(data_set);
+    rng.shuffle(&mut ids);
+    let mut parts = ids.iter().filter_map(|id| id.get(2..9));
+    builder.add("part of an ID, regex".to_owned(), CpuTarget::Scan, &mut parts, |part| {
+        regex_search(REQUEST_IDS, part, None)
+    });
+    builder.add("part of an ID, any text".to_owned(), CpuTarget::Scan, parts, |part| {
+        phrase_search(part, None)
+    });
+    let metrics = metrics_queries().map(|(name, query)| ComparedClass {
+        name: name.to_owned(),
+        target: CpuTarget::Scan,
+        queries: vec![query; count],
+    });
+    builder.classes.into_iter().chain(metrics).collect()
+}
+
+struct ClassBuilder {
+    count: usize,
+    /// In lower case.
+    used_terms: BTreeSet<String>,
+    classes: Vec<ComparedClass>,
+}
+
+impl ClassBuilder {
+    /// Adds a class that searches for the first of `terms` that no other class has.
+    fn add<'t>(
+        &mut self,
+        name: String,
+        target: CpuTarget,
+        terms: impl Iterator<Item = &'t str>,
+        to_query: impl Fn(&str) -> ComparedQuery,
+    ) {
+        let unused = terms.filter(|term| self.used_terms.insert(term.to_lowercase()));
+        let queries = unused.take(self.count).map(to_query).collect();
+        self.classes.push(ComparedClass { name, target, queries });
+    }
+}
+
+/// A search for `term` anywhere in one attribute, in exactly this case.
+fn regex_search(field: TextField, term: &str, limit: Option<usize>) -> ComparedQuery {
+    let scope = if field.is_on_events { "event" } else { "span" };
+    let pattern = quote_traceql(&format!(".*{}.*", regex::escape(term)));
+    let (key, like) = (quote_sql(field.key), like_pattern(term));
+    let condition = match field.is_on_events {
+        true => format!("arrayExists(map -> map[{key}] LIKE {like}, Events.Attributes)"),
+        false => format!("SpanAttributes[{key}] LIKE {like}"),
+    };
+    search(format!("{{ {scope}.{} =~ {pattern} }}", field.key), &condition, limit)
+}
+
+/// A search for `term` in all texts of a span, in any case.
+fn phrase_search(term: &str, limit: Option<usize>) -> ComparedQuery {
+    let like = like_pattern(term);
+    let has_phrase = |text: &str| format!("{text} ILIKE {like}");
+    let in_any = |texts: &str| format!("arrayExists(text -> {}, {texts})", has_phrase("text"));
+    let in_maps = |maps: &str| format!("arrayExists(map -> {}, {maps})", in_any("mapValues(map)"));
+    let in_attributes = match term.contains(char::is_alphabetic) {
+        true => in_any("mapValues(SpanAttributes)"),
+        false => format!(
+            "arrayExists((key, text) -> {} AND key NOT IN ({LARGE_NUMBER_KEYS}), \
+             mapKeys(SpanAttributes), mapValues(SpanAttributes))",
+            has_phrase("text")
+        ),
+    };
+    let condition = [
+        has_phrase("SpanName"),
+        has_phrase("StatusMessage"),
+        in_attributes,
+        in_any("mapValues(ResourceAttributes)"),
+        in_any("Events.Name"),
+        in_maps("Events.Attributes"),
+        in_maps("Links.Attributes"),
+    ];
+    search(format!("{{ {} }}", quote_traceql(term)), &condition.join(" OR "), limit)
+}
+
+fn search(traceql: String, condition: &str, limit: Option<usize>) -> ComparedQuery {
+    let traces = format!(
+        "SELECT TraceId, count() AS spans FROM otel_traces WHERE {condition} GROUP BY TraceId"
+    );
+    let Some(limit) = limit else {
+        return ComparedQuery { traceql, sql: traces, kind: QueryKind::SearchAll };
+    };
+    let sql = format!(
+        "SELECT TraceId, 1 FROM otel_traces WHERE {condition} ORDER BY Timestamp DESC LIMIT {limit}"
+    );
+    let reference_sql = format!(
+        "SELECT TraceId, spans FROM ({traces}) AS matches \
+         JOIN (SELECT TraceId, min(Timestamp) AS start FROM otel_traces GROUP BY TraceId) AS starts \
+         USING TraceId ORDER BY start DESC, TraceId"
+    );
+    ComparedQuery { traceql, sql, kind: QueryKind::SearchNewest { limit, reference_sql } }
+}
+
+/// Spans without the attribute are a group of their own on both sides.
+fn metrics_queries() -> [(&'static str, ComparedQuery); 2] {
+    let query = |traceql: &str, label: &str, tail: &str| ComparedQuery {
+        traceql: traceql.to_owned(),
+        sql: format!(
+            "SELECT {label} AS label, count() AS spans FROM otel_traces GROUP BY label{tail}"
+        ),
+        kind: QueryKind::Metrics,
+    };
+    let users = query(
+        "{} | count_over_time() by (span.user.id) | topk(10)",
+        "SpanAttributes['user.id']",
+        " ORDER BY spans DESC, label LIMIT 10",
+    );
+    let exceptions = query(
+        "{} | count_over_time() by (event.exception.type)",
+        "arrayFirst(type -> type != '', arrayMap(map -> map['exception.type'], Events.Attributes))",
+        "",
+    );
+    [("top 10 users", users), ("count by exception type", exceptions)]
+}
+
+/// The SQL pattern for texts that contain `term`.
+fn like_pattern(term: &str) -> String {
+    let escaped = term.replace('\\', r"\\").replace('%', r"\%").replace('_', r"\_");
+    quote_sql(&format!("%{escaped}%"))
+}
+
+/// `text` as a string literal of TraceQL.
+pub(super) fn quote_traceql(text: &str) -> String {
+    format!("\"{}\"", text.replace('\\', r"\\").replace('"', "\\\""))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::workload::tests::data_set;
+
+    #[test]
+    fn every_class_has_queries_to_measure_and_no_search_is_repeated() {
+        let long = DataSet { long_texts: true, ..data_set(256) };
+        for (data_set, fields, count) in [(data_set(1024), 3, 6), (long, 4, 3)] {
+            let classes = build_classes(&data_set, count);
+            assert_eq!(classes.len(), fields * 12 + 4);
+            for class in &classes {
+                assert_eq!(class.queries.len(), count, "{}", class.name);
+            }
+            let mut seen = BTreeSet::new();
+            let queries = classes.iter().flat_map(|class| &class.queries);
+            for query in queries.filter(|query| !matches!(query.kind, QueryKind::Metrics)) {
+                assert!(seen.insert(&query.traceql), "{}", query.traceql);
+            }
+        }
+    }
+
+    #[test]
+    fn terms_are_escaped_for_both_languages() {
+        let query = regex_search(TEXT_FIELDS[0], "a.b_c 'd'", None);
+        assert_eq!(query.traceql, r#"{ span.url.full =~ ".*a\\.b_c 'd'.*" }"#);
+        assert!(query.sql.contains(r"['url.full'] LIKE '%a.b\\_c \'d\'%'"), "{}", query.sql);
+    }
+}
