@@ -31,6 +31,7 @@ mod page;
 mod reader;
 mod row_columns;
 mod rowset;
+mod stored_attribute;
 mod term;
 mod writer;
 
@@ -55,12 +56,13 @@ pub use lookup::row_values::{BorrowedValue, ValueRowsVisitor, ValueVisitor};
 pub use lookup::tags::{IndexedTagValue, TagName, TagValueSink, TagValuesEnd};
 pub use memtable::{ROWS_MAX, RowSummary, SpanTable, TRACES_PER_START_BOUND, TablePushStats};
 pub use merge::{BlockMerger, MergeInputError, MergeStep, MergedTrace, PageRequest};
-pub use page::{BlockRecords, PageDirectory, PageEntry, SpanPage};
+pub use page::{BlockRecords, PageAttributeReader, PageDirectory, PageEntry, SpanPage};
 pub use reader::{Block, KeyCost, SearchSections, SplitIds};
 pub use row_columns::{RowColumns, TraceVisitor};
 pub use rowset::bitmap::RowBitmap;
 pub use rowset::row_set::{LookupResult, RowSet, ValueRows};
 pub use rowset::segments::RowSegments;
+pub use stored_attribute::{StoredAttribute, StoredValueVisitor};
 pub use writer::{
     BlockMeta, BlockOptions, BlockWriter, TablePrefix, TraceFlags, write_block, write_rollup,
 };

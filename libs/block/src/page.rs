@@ -14,6 +14,7 @@
 //! in [`values`]. A trace larger than a page has pages of its own; the parts repeat its ID.
 
 mod assemble;
+mod attribute;
 mod copy;
 mod decode;
 mod read_values;
@@ -29,6 +30,7 @@ use clew_model::TraceId;
 use clew_model::trace::{ResourceRecord, ScopeRecord};
 use clew_model::wire::put_varint;
 
+pub use self::attribute::PageAttributeReader;
 pub(crate) use self::copy::{CopiedRow, RowCopier};
 pub(crate) use self::decode::PageCursor;
 pub use self::decode::SpanPage;

@@ -17,7 +17,7 @@ use crate::format::services::ServiceDictionary;
 use crate::format::trace_table::TraceEntry;
 use crate::index::BlockSearcher;
 use crate::lookup::row_values::{
-    ValueRowsVisitor, ValueVisitor, sender_weights, visit_by_value, visit_every_value,
+    ValueRowsVisitor, ValueVisitor, sender_weights, visit_every_value, visit_with_events,
 };
 use crate::lookup::source::IndexSource;
 use crate::memtable::{SpanTable, TableView};
@@ -107,9 +107,9 @@ pub trait RowColumns {
     /// The encoded message of a resource.
     fn resource_message(&self, ordinal: u32) -> &[u8];
 
-    /// Visits the values of a span attribute, name or status message, for all rows or those
-    /// `within`. Returns the rows whose complete value is not in the index. All other rows have no
-    /// value.
+    /// Visits the values of a span attribute, name or status message, or of an attribute or the
+    /// name of events, for all rows or those `within`. Returns the rows whose complete value is not
+    /// in the index, or whose events have different values. All other rows have no value.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
@@ -346,7 +346,7 @@ impl RowColumns for &BlockSearcher {
         within: Option<&RowSet>,
         visit: &mut ValueVisitor<'_>,
     ) -> Result<RowSet, BlockError> {
-        visit_by_value(*self, field, within, None, visit)
+        visit_with_events(*self, field, within, visit)
     }
 
     fn attribute_names(&self) -> Vec<Arc<str>> {
@@ -496,7 +496,7 @@ impl RowColumns for TableView<'_> {
         within: Option<&RowSet>,
         visit: &mut ValueVisitor<'_>,
     ) -> Result<RowSet, BlockError> {
-        visit_by_value(self, field, within, None, visit)
+        visit_with_events(self, field, within, visit)
     }
 
     fn attribute_names(&self) -> Vec<Arc<str>> {

@@ -45,6 +45,8 @@ impl FeatureLevel {
     pub const SAMPLING_API: FeatureLevel = FeatureLevel(4);
     /// A gap is cleared when its missing entries are flushed again.
     pub const GAP_FILLING: FeatureLevel = FeatureLevel(4);
+    /// Leaves count a partition of the groups of a metrics query.
+    pub const GROUP_PARTITIONS: FeatureLevel = FeatureLevel(5);
     /// Members of the metastore honour a [`crate::RetentionPause`].
     pub const RETENTION_PAUSE: FeatureLevel = FeatureLevel(5);
     /// Series of rollups can be deleted by name.

@@ -56,7 +56,7 @@ pub struct QueryConfig {
     pub fetched_bytes_max: ByteSize,
     /// Longest time range of a metrics query, from `start` to `end`. 0: unlimited.
     pub metrics_range_max: HumanDuration,
-    /// Maximum number of series in a metrics query, before `topk` or `bottomk` leave some out.
+    /// Maximum number of series in a metrics query: for TraceQL after `topk`, for PromQL before it.
     /// By default, 10,000 for TraceQL, and 250,000 for PromQL, where a service map has one per edge.
     #[serde(deserialize_with = "clew_config::deserialize_optional_number")]
     pub series_max: Option<u32>,

@@ -40,7 +40,9 @@ pub use error::{QueryError, TOO_MANY_SERIES};
 pub use eval::sample_weights::SampleWeightSource;
 pub use eval::trace_view::{SpanRef, TraceView, span_values};
 pub use memory_size::{response_bytes, traces_bytes};
-pub use metrics::{MetricsPlan, PartialMetrics, SourceMetrics};
+pub use metrics::{
+    GroupPartition, MetricsEvaluator, MetricsPlan, PartialMetrics, SeriesOptions, SourceMetrics,
+};
 pub use plan::SearchPlan;
 pub use rollup::{
     DELETED_NAME, DeletedNames, IndexRollup, LinkedMessage, PartialRollup, RollupPlan, RollupSum,

@@ -15,16 +15,19 @@ mod compare;
 mod counted_spans;
 mod counts;
 mod error;
+mod evaluator;
 mod exemplars;
 mod finalize;
 mod from_rollup;
 mod lanes;
+mod partition;
 mod plan;
 mod rows;
 mod sample_buffer;
 mod scan;
 mod sketch;
 mod spans;
+mod stored_values;
 mod wire;
 
 use std::collections::BTreeMap;
@@ -39,17 +42,23 @@ use parking_lot::Mutex;
 pub(crate) use self::counted_spans::CountedSpanIds;
 use self::counts::SpanAggregates;
 use self::error::MetricsEvalError;
+pub use self::evaluator::{MetricsEvaluator, SeriesOptions};
 pub(crate) use self::from_rollup::aggregate_rollup;
+pub use self::partition::GroupPartition;
 pub use self::plan::MetricsPlan;
 pub use self::rows::SourceMetrics;
 pub(crate) use self::rows::aggregate_source;
 use self::spans::aggregate_trace;
+pub(crate) use self::stored_values::{MissingValues, StoredColumn};
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures};
 use crate::memory_size::traces_bytes;
 use crate::search::trace_match::TraceEvalError;
 use crate::source::SpanSource;
 use crate::split::split_set::trace_ids;
+
+/// One more source is read at a time for this much memory of a partition.
+const PARTITION_BYTES_PER_SOURCE: usize = 8 << 20;
 
 /// A partial result of a metrics query.
 #[derive(Debug, Clone)]
@@ -126,7 +135,9 @@ impl QueryEngine {
             .map(|at| async move {
                 (at, self.metrics_from_source(sources[at].as_ref(), plan, meter).await)
             })
-            .buffer_unordered(self.limits.sources_at_once.max(1));
+            .buffer_unordered(
+                plan.concurrency(PARTITION_BYTES_PER_SOURCE, self.limits.sources_at_once),
+            );
         while let Some((at, result)) = responses.next().await {
             match result {
                 Ok(SourceMetrics { counts, split, counted_spans, .. }) => {

@@ -216,6 +216,8 @@ pub enum MetricsExpr {
         /// A number or duration.
         value: Static,
     },
+    /// `input | count()`: the number of series that have a value.
+    Count { input: Box<MetricsExpr> },
 }
 
 /// One metrics function over the spans of a pipeline.

@@ -249,6 +249,11 @@ pub(crate) fn check_rank(input: &MetricsExpr, limit: i64) -> TypeCheckResult {
     reject_compare(input, "topk and bottomk cannot be used with compare()")
 }
 
+/// `input | count()`
+pub(crate) fn check_count(input: &MetricsExpr) -> TypeCheckResult {
+    reject_compare(input, "count() cannot be used with compare()")
+}
+
 /// `input > value`
 pub(crate) fn check_threshold(input: &MetricsExpr) -> TypeCheckResult {
     reject_compare(input, "comparisons cannot be used with compare()")

@@ -197,6 +197,10 @@ impl Display for MetricsExpr {
                 write_wrapped(f, matches!(**input, MetricsExpr::Arithmetic { .. }), input)?;
                 write!(f, " | {}({limit})", if *top { "topk" } else { "bottomk" })
             }
+            MetricsExpr::Count { input } => {
+                write_wrapped(f, matches!(**input, MetricsExpr::Arithmetic { .. }), input)?;
+                f.write_str(" | count()")
+            }
             MetricsExpr::Threshold { input, op, value } => {
                 write_wrapped(f, matches!(**input, MetricsExpr::Arithmetic { .. }), input)?;
                 write!(f, " {op} {value}")

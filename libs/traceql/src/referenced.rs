@@ -120,7 +120,9 @@ impl ReferencedFields {
                 self.visit_metrics(left);
                 self.visit_metrics(right);
             }
-            MetricsExpr::Rank { input, .. } | MetricsExpr::Threshold { input, .. } => {
+            MetricsExpr::Rank { input, .. }
+            | MetricsExpr::Threshold { input, .. }
+            | MetricsExpr::Count { input } => {
                 self.visit_metrics(input);
             }
         }

@@ -1,11 +1,14 @@
-//! The time series of a metrics query, and its second stages: comparisons, `topk`, `bottomk` and
-//! arithmetic.
+//! The time series of a metrics query, and its second stages: comparisons, `topk`, `bottomk`,
+//! `count` and arithmetic.
+
+mod reduction;
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
+pub use self::reduction::{MetricsOperand, SeriesReducer};
 use crate::ast::{ArithmeticOp, MetricsExpr, MetricsQuery};
 use crate::value::{CompareOp, Static};
 
@@ -129,6 +132,24 @@ enum SeriesOperand {
     Number(f64),
 }
 
+/// The series that an expression is evaluated on, in the order of the text.
+struct ExprInputs {
+    results: std::vec::IntoIter<Vec<StepSeries>>,
+    /// Whether a reduction has one result, rather than one for each of its queries.
+    is_reduced: bool,
+    steps: usize,
+}
+
+impl ExprInputs {
+    fn for_queries(results: Vec<Vec<StepSeries>>, steps: usize) -> ExprInputs {
+        ExprInputs { results: results.into_iter(), is_reduced: false, steps }
+    }
+
+    fn take_next(&mut self) -> SeriesOperand {
+        SeriesOperand::Series(self.results.next().unwrap_or_default())
+    }
+}
+
 impl MetricsExpr {
     /// The queries in it, in the order of the text.
     pub fn queries(&self) -> Vec<&MetricsQuery> {
@@ -140,9 +161,9 @@ impl MetricsExpr {
                 queries.append(&mut right.queries());
                 queries
             }
-            MetricsExpr::Rank { input, .. } | MetricsExpr::Threshold { input, .. } => {
-                input.queries()
-            }
+            MetricsExpr::Rank { input, .. }
+            | MetricsExpr::Threshold { input, .. }
+            | MetricsExpr::Count { input } => input.queries(),
         }
     }
 
@@ -150,7 +171,17 @@ impl MetricsExpr {
     /// same order. Series without values are dropped. The rest are sorted by number of labels, then
     /// by labels.
     pub fn combine(&self, results: Vec<Vec<StepSeries>>) -> Vec<StepSeries> {
-        let mut series = match self.operand(&mut results.into_iter()) {
+        let steps = results.iter().flatten().map(|series| series.values.len()).max().unwrap_or(0);
+        self.evaluate(ExprInputs::for_queries(results, steps))
+    }
+
+    /// Like [`MetricsExpr::combine`], on the results of its [operands](MetricsExpr::operands).
+    pub fn combine_operands(&self, results: Vec<Vec<StepSeries>>, steps: usize) -> Vec<StepSeries> {
+        self.evaluate(ExprInputs { results: results.into_iter(), is_reduced: true, steps })
+    }
+
+    fn evaluate(&self, mut inputs: ExprInputs) -> Vec<StepSeries> {
+        let mut series = match self.operand(&mut inputs) {
             SeriesOperand::Series(series) => series,
             // The parser rejects a query that is only a number.
             SeriesOperand::Number(_) => Vec::new(),
@@ -160,9 +191,15 @@ impl MetricsExpr {
         series
     }
 
-    fn operand(&self, results: &mut dyn Iterator<Item = Vec<StepSeries>>) -> SeriesOperand {
+    fn operand(&self, results: &mut ExprInputs) -> SeriesOperand {
         match self {
-            MetricsExpr::Query(_) => SeriesOperand::Series(results.next().unwrap_or_default()),
+            _ if results.is_reduced && self.is_reduction() => results.take_next(),
+            MetricsExpr::Query(_) => results.take_next(),
+            MetricsExpr::Count { input } => {
+                let steps = results.steps;
+                let count = |series: &mut Vec<_>| *series = vec![count_values(series, steps)];
+                map_series(input.operand(results), count)
+            }
             MetricsExpr::Number(value) => SeriesOperand::Number(literal_to_f64(value)),
             MetricsExpr::Arithmetic { op, left, right } => {
                 let left = left.operand(results);
@@ -243,6 +280,18 @@ fn rank(series: &mut [StepSeries], top: bool, limit: usize) {
             series[at].values[step] = f64::NAN;
         }
     }
+}
+
+/// How many of the series have a value in each step.
+fn count_values(series: &[StepSeries], steps: usize) -> StepSeries {
+    let mut values = vec![0.0; steps];
+    for series in series {
+        for (count, value) in values.iter_mut().zip(&series.values) {
+            *count += f64::from(u8::from(!value.is_nan()));
+        }
+    }
+    let labels = vec![(Arc::from(NAME_LABEL), LabelValue(Static::string("count")))];
+    StepSeries { labels, values, exemplars: Vec::new() }
 }
 
 pub(crate) fn calculate(op: ArithmeticOp, left: f64, right: f64) -> f64 {

@@ -51,6 +51,36 @@ pub(crate) fn visit_by_value(
     }
 }
 
+/// Like [`visit_by_value`], but also for the attributes and names of events. The index does not
+/// know the order of a span's events, so rows with different values are returned as unknown, even
+/// though they were visited.
+pub(crate) fn visit_with_events(
+    source: &impl IndexSource,
+    field: &ScopedField,
+    within: Option<&RowSet>,
+    visit: &mut ValueVisitor<'_>,
+) -> Result<RowSet, BlockError> {
+    let (scope, name) = match field {
+        ScopedField::Attribute(AttributeScope::Event, name) => (KeyScope::Event, &**name),
+        ScopedField::Intrinsic(Intrinsic::EventName) => {
+            (KeyScope::Intrinsic, intrinsic::NAMES[intrinsic::EVENT_NAME as usize])
+        }
+        _ => return visit_by_value(source, field, within, None, visit),
+    };
+    let Some(key) = source.key(scope, name.as_bytes()) else { return Ok(RowSet::new()) };
+    let (mut seen, mut ambiguous) = (vec![false; source.row_limit() as usize], RowSet::new());
+    let mut unknown = visit_key(source, key, within, None, &mut |value, rows| {
+        rows.for_each(|row| {
+            if seen.get_mut(row as usize).is_some_and(|seen| std::mem::replace(seen, true)) {
+                ambiguous.insert(row);
+            }
+        });
+        visit(value, rows);
+    })?;
+    unknown.union_with(&ambiguous);
+    Ok(unknown)
+}
+
 /// The key whose terms are the values of a field, if there is one.
 fn index_key(field: &ScopedField) -> Option<(KeyScope, &str)> {
     let ordinal = match field {

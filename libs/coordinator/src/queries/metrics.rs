@@ -1,6 +1,8 @@
 //! Runs TraceQL metrics queries. Leaves count the spans of traces that are in a single source, and
 //! the coordinator counts those of split traces. The merged counts become series.
 
+mod passes;
+
 use async_trait::async_trait;
 use clew_block::StepGrid;
 use clew_catalog::FeatureLevel;
@@ -207,15 +209,20 @@ impl SubqueryRun<'_> {
         }
         tenant_partials.extent = SearchExtent::from_blocks(&blocks);
         progress.add_steps(blocks.len() + snapshot.cuts.len());
-        let request = plan.request(&part.request);
-        let leaf_query = MetricsLeafQuery { request: &request, plan };
         let mut sum = MergedPartials::new(plan, blocks.len());
         let queriers = coordinator.router.queriers().len().max(1);
+        // All responses arrive together. Those of blocks get half as much memory as the sum, and so
+        // do those of heads.
+        let [block_plan, head_plan] =
+            [queriers, snapshot.cuts.len()].map(|leaves| plan.with_memory_share(2 * leaves));
+        let [request, head_request] = [&block_plan, &head_plan].map(|of| of.request(&part.request));
+        let leaf_query = MetricsLeafQuery { request: &request, plan: &block_plan };
+        let head_query = MetricsLeafQuery { request: &head_request, plan: &head_plan };
         let mut rounds = blocks.chunks(BLOCKS_AT_ONCE * queriers);
         let newest = rounds.next().unwrap_or_default();
         let ((newest_parts, blocks_nanos), (heads, heads_nanos)) = futures::join!(
             coordinator.timed(coordinator.query_blocks(snapshot, newest, &leaf_query, missing)),
-            coordinator.timed(coordinator.query_heads(snapshot, &leaf_query))
+            coordinator.timed(coordinator.query_heads(snapshot, &head_query))
         );
         let ReadStep::Done(heads) = collect_head_responses(heads, last, missing)? else {
             return Ok(ReadStep::Moved);
@@ -353,59 +360,6 @@ impl SplitMetricsRun<'_> {
 }
 
 impl QueryCoordinator {
-    /// The series of a metrics query over the spans of `tenants`.
-    ///
-    /// # Errors
-    /// [`ServiceError`] if the query is invalid or exceeds a limit, or if nothing can be read.
-    pub async fn metrics(
-        &self,
-        tenants: &[TenantId],
-        metrics: &MetricsRequest,
-        progress: &SeriesProgress,
-    ) -> Result<PartialResult<MetricsOutput>, ServiceError> {
-        let parts =
-            metrics.expr.queries().into_iter().map(|query| self.subquery_for(query, metrics));
-        let parts = parts.collect::<Result<Vec<_>, _>>().map_err(to_service_error)?;
-        let streamed = (tenants.len() == 1 && metrics.is_monotonic()).then_some(metrics);
-        let read = MetricsRead { parts: &parts, range: metrics.range(), progress, streamed };
-        let (all_partials, missing) = self.run(tenants, &read).await?;
-        let (mut extent, mut explanation) = (SearchExtent::default(), QueryExplanation::default());
-        for part in &parts {
-            if parts.len() > 1 {
-                explanation.plan.push(format!("for {}", part.request.query));
-            }
-            explanation.plan.extend(part.plan.explain());
-        }
-        let mut sums: Vec<PartialMetrics> =
-            parts.iter().map(|part| PartialMetrics::empty(&part.plan)).collect();
-        let mut reservations = Vec::new();
-        for TenantPartials { partials, extent: tenant_extent, costs, reservation } in all_partials {
-            extent.add(tenant_extent);
-            reservations.push(reservation);
-            explanation.steps.extend(costs);
-            for (sum, partials) in sums.iter_mut().zip(partials) {
-                sum.merge(partials).map_err(to_service_error)?;
-            }
-        }
-        let mut inspected = StepCost::new("all", 0);
-        sums.iter().for_each(|sum| inspected.add(0, Some(&sum.inspected)));
-        let values = sums.iter().map(PartialMetrics::values).sum::<Result<u64, _>>();
-        let mut reservation = memory_budget::new_reservation();
-        reservation
-            .grow(values.map_err(to_service_error)?.saturating_mul(size_of::<f64>() as u64))
-            .await?;
-        let (expr, window) = (metrics.expr.clone(), metrics.window);
-        let finish = move || {
-            let each: Result<_, _> = sums.into_iter().map(|sum| sum.finish(window)).collect();
-            each.map(|each| expr.combine(each))
-        };
-        let series: Vec<StepSeries> = self.compute(finish).await?.map_err(to_service_error)?;
-        drop(reservations);
-        let inspected = inspected.inspected;
-        let value = MetricsOutput { series, inspected, extent, explanation, reservation };
-        Ok(PartialResult { value, missing })
-    }
-
     /// For each query, the number of matching spans in each step. All read the same snapshot. As in
     /// rollups, [long](LONG_SPAN_NANOS) spans count when they end.
     ///

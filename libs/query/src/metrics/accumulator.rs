@@ -8,6 +8,7 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 use hashbrown::{DefaultHashBuilder, HashTable};
 
+use super::partition::GroupPartition;
 use super::sketch::{Distribution, QuantileSketch, SketchBucket};
 use crate::QueryError;
 
@@ -161,6 +162,8 @@ pub(super) struct SeriesLimits {
 pub(crate) struct SeriesAccumulator {
     fold: FoldOp,
     bounds: SeriesLimits,
+    /// If set, other groups are ignored, and it is narrowed rather than exceeding a limit.
+    partition: Option<GroupPartition>,
     /// The series, each with its group and the hash of that.
     groups: Vec<(u64, GroupKey, GroupSeries)>,
     /// Hashes, and positions in `groups`.
@@ -173,8 +176,11 @@ pub(crate) struct SeriesAccumulator {
 /// Maximum size of a cell in memory.
 const CELL_BYTES: usize = size_of::<(SketchBucket, u64)>();
 
+/// Maximum size of the groups and cells of a partition, so that they fit into one message.
+const PARTITION_PAYLOAD_BYTES_MAX: usize = 48 << 20;
+
 /// Size of a group's values in memory.
-fn group_bytes(group: &[LabelValue]) -> usize {
+pub(super) fn group_bytes(group: &[LabelValue]) -> usize {
     let more = |value: &LabelValue| match &value.0 {
         Static::String(text) => text.len(),
         Static::Array(elements) => size_of_val::<[Static]>(elements),
@@ -188,6 +194,7 @@ impl SeriesAccumulator {
         SeriesAccumulator {
             fold,
             bounds,
+            partition: None,
             groups: Vec::new(),
             positions: HashTable::new(),
             cells: 0,
@@ -195,9 +202,59 @@ impl SeriesAccumulator {
         }
     }
 
+    /// Restricts an empty accumulator to a partition.
+    pub(super) fn with_partition(self, partition: Option<GroupPartition>) -> SeriesAccumulator {
+        SeriesAccumulator { partition, ..self }
+    }
+
+    /// The groups for which the series are complete, if not all.
+    pub(super) const fn partition(&self) -> Option<GroupPartition> {
+        self.partition
+    }
+
+    /// Lowers the end of the partition, if there is one, and drops the groups beyond it.
+    pub(super) fn truncate(&mut self, end: u64) {
+        let Some(partition) = self.partition.and_then(|partition| partition.truncate(end)) else {
+            return;
+        };
+        self.partition = Some(partition);
+        self.groups.retain(|(_, group, _)| partition.contains(group));
+        self.positions.clear();
+        (self.cells, self.names) = (0, 0);
+        for (at, (hash, group, series)) in self.groups.iter().enumerate() {
+            self.positions.insert_unique(*hash, (*hash, at), |(hash, _)| *hash);
+            self.cells += series.cells();
+            self.names += group_bytes(group);
+        }
+    }
+
+    /// Narrows the partition until its groups fit, or until they all have the same hash.
+    fn narrow_to_fit(&mut self) -> Result<(), QueryError> {
+        while let Some(partition) = self.partition
+            && (self.bytes() > partition.bytes_max()
+                || self.cells > self.bounds.cells
+                || self.names + self.cells * CELL_BYTES > PARTITION_PAYLOAD_BYTES_MAX)
+        {
+            match partition.narrow(self.groups.iter().map(|(_, group, _)| &**group)) {
+                Some(narrower) => self.truncate(narrower.end()),
+                None if self.groups.len() > self.bounds.series => {
+                    return Err(QueryError::TooManySeries { limit: self.bounds.series as u64 });
+                }
+                None => break,
+            }
+        }
+        Ok(())
+    }
+
+    /// Maximum size of a table with a cell for every group and step.
+    pub(super) fn dense_cells_max(&self) -> usize {
+        let fitting = self.partition.map(|partition| partition.bytes_max() / CELL_BYTES);
+        self.bounds.cells.min(fitting.unwrap_or(usize::MAX))
+    }
+
     /// An empty accumulator with the same function and limits.
     pub(super) fn empty_clone(&self) -> SeriesAccumulator {
-        SeriesAccumulator::new(self.fold, self.bounds)
+        SeriesAccumulator::new(self.fold, self.bounds).with_partition(self.partition)
     }
 
     pub(super) const fn fold(&self) -> FoldOp {
@@ -234,7 +291,10 @@ impl SeriesAccumulator {
             |(existing, at): &(u64, usize)| *existing == hash && *self.groups[*at].1 == *group;
         let at = match self.positions.find(hash, is_it) {
             Some((_, at)) => *at,
-            None if self.groups.len() >= self.bounds.series => {
+            None if self.partition.is_some_and(|partition| !partition.contains(group)) => {
+                return Ok(());
+            }
+            None if self.partition.is_none() && self.groups.len() >= self.bounds.series => {
                 return Err(QueryError::TooManySeries { limit: self.bounds.series as u64 });
             }
             None => self.push(hash, owned(), GroupSeries::default()),
@@ -243,6 +303,7 @@ impl SeriesAccumulator {
         let before = series.cells();
         change(series);
         self.cells = (self.cells + series.cells()).saturating_sub(before);
+        self.narrow_to_fit()?;
         if self.cells > self.bounds.cells { self.compact_sketches() } else { Ok(()) }
     }
 
@@ -265,14 +326,26 @@ impl SeriesAccumulator {
         value: f64,
         weight: u64,
     ) -> Result<(), QueryError> {
+        self.add_spans(group, [(step, value, weight)])
+    }
+
+    /// Counts spans of one group, each with its step, value and sample weight.
+    pub(super) fn add_spans(
+        &mut self,
+        group: &[LabelValue],
+        spans: impl IntoIterator<Item = (u32, f64, u64)>,
+    ) -> Result<(), QueryError> {
         let fold = self.fold;
-        self.update_group(group, |series| match fold {
-            FoldOp::Sketch => {
-                let mut one = Distribution::default();
-                one.add(value, weight);
-                series.sketch.add(step, one);
+        self.update_group(group, |series| {
+            for (step, value, weight) in spans {
+                if fold == FoldOp::Sketch {
+                    let mut one = Distribution::default();
+                    one.add(value, weight);
+                    series.sketch.add(step, one);
+                } else {
+                    series.add(step, weight, fold.repeat(value, weight), fold);
+                }
             }
-            _ => series.add(step, weight, fold.repeat(value, weight), fold),
         })
     }
 
@@ -327,10 +400,14 @@ impl SeriesAccumulator {
         })
     }
 
-    pub(super) fn merge(&mut self, other: SeriesAccumulator) -> Result<(), QueryError> {
+    pub(super) fn merge(&mut self, mut other: SeriesAccumulator) -> Result<(), QueryError> {
+        if let (Some(own), Some(theirs)) = (self.partition, other.partition) {
+            self.truncate(theirs.end());
+            other.truncate(own.end());
+        }
         if self.groups.is_empty() {
-            *self = SeriesAccumulator { bounds: self.bounds, ..other };
-            return Ok(());
+            *self = SeriesAccumulator { bounds: self.bounds, partition: self.partition, ..other };
+            return self.narrow_to_fit();
         }
         let fold = self.fold;
         for (hash, group, more) in other.groups {

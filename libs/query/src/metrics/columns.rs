@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use clew_block::{BlockError, RowColumns, RowSet, ServiceDictionary};
+use clew_block::{BlockError, RowColumns, RowSet, ServiceDictionary, ValueRows};
 use clew_model::otlp::view::resource_attributes;
 use clew_model::trace::SERVICE_NAME;
 use clew_traceql::FieldRef;
@@ -13,6 +13,7 @@ use clew_traceql::series::LabelValue;
 use clew_traceql::value::Static;
 use hashbrown::HashMap;
 
+use super::stored_values::StoredValues;
 use crate::eval::trace_view::{kind_from_code, status_from_code, to_static};
 
 /// If fewer than one in this many rows are selected, binary search is cheaper than a vector with an
@@ -26,6 +27,7 @@ pub(crate) struct SelectedRows<'a> {
     pub(super) rows: &'a [u32],
     /// The same rows as a set, or `None` if looking at all rows is no more work.
     pub(super) within: Option<&'a RowSet>,
+    pub(super) stored: &'a StoredValues<'a>,
 }
 
 /// Assigns ordinals to distinct values, in the order in which they are first seen.
@@ -68,10 +70,18 @@ impl SelectedRows<'_> {
             FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {
                 (self.resource_codes(name, &mut names), RowSet::new())
             }
-            FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Span), name } => {
-                let field = ScopedField::Attribute(AttributeScope::Span, name.clone());
+            FieldRef::Attribute {
+                parent: false,
+                scope: Some(scope @ (AttributeScope::Span | AttributeScope::Event)),
+                name,
+            } => {
+                let field = ScopedField::Attribute(*scope, name.clone());
                 let none = names.intern(&Static::Nil);
                 self.span_codes(&field, none, &mut names)?
+            }
+            FieldRef::Intrinsic { intrinsic: Intrinsic::EventName, .. } => {
+                let none = names.intern(&Static::Nil);
+                self.span_codes(&ScopedField::Intrinsic(Intrinsic::EventName), none, &mut names)?
             }
             // The attribute of the span or, if it has none, that of its resource.
             FieldRef::Attribute { parent: false, scope: None, name } => {
@@ -224,14 +234,16 @@ impl SelectedRows<'_> {
         let count = self.columns.row_count() as usize;
         let are_few = self.within.is_some() && self.rows.len() < count / SEARCHED_SHARE;
         let mut values = vec![none; if are_few { self.rows.len() } else { count }];
-        let unknown = self.columns.values(field, self.within, &mut |value, rows| {
+        let mut visit = |value: &Static, rows: ValueRows<'_>| {
             let taken = take(value);
             let mut put = |at: usize| values.get_mut(at).into_iter().for_each(|of| *of = taken);
             match are_few {
                 true => rows.for_each(|row| put(self.rows.binary_search(&row).unwrap_or(count))),
                 false => rows.for_each(|row| put(row as usize)),
             }
-        })?;
+        };
+        let mut unknown = self.columns.values(field, self.within, &mut visit)?;
+        self.stored.resolve(field, &mut unknown, &mut visit);
         Ok((self.gather_selected(values), unknown))
     }
 

@@ -9,7 +9,8 @@ use clew_traceql::value::Static;
 
 use super::accumulator::{GroupKey, GroupSeries};
 use super::counts::SpanAggregates;
-use super::exemplars::ExemplarCandidate;
+use super::exemplars::{ExemplarCandidate, ExemplarSampler};
+use super::partition::partition_hash;
 use super::plan::{MetricsPlan, is_duration};
 use super::{PartialMetrics, compare};
 use crate::QueryError;
@@ -51,19 +52,24 @@ impl PartialMetrics {
     /// # Errors
     /// [`QueryError`] if there are too many values.
     pub fn finish(self, window: u64) -> Result<Vec<StepSeries>, QueryError> {
+        self.into_series(window, false)
+    }
+
+    /// Like [`Self::finish`], with what an operand needs if it [is
+    /// counted](clew_traceql::series::MetricsOperand::is_counted).
+    pub(super) fn into_series(
+        self,
+        window: u64,
+        is_counted: bool,
+    ) -> Result<Vec<StepSeries>, QueryError> {
         let PartialMetrics {
             plan,
-            counts: SpanAggregates { mut accumulator, pending, exemplars: chosen },
+            counts: SpanAggregates { mut accumulator, pending, exemplars },
             ..
         } = self;
-        let plan = &plan;
         if let Some(selected) = plan.compare_selection() {
             pending.add_top_values(selected, &mut accumulator)?;
             return Ok(compare::finish(accumulator, selected, plan.grid().count()));
-        }
-        let mut exemplars: BTreeMap<GroupKey, Vec<ExemplarCandidate>> = BTreeMap::new();
-        for exemplar in chosen.into_exemplars().take(plan.exemplars()) {
-            exemplars.entry(Arc::clone(&exemplar.group)).or_default().push(exemplar);
         }
         let mut groups: BTreeMap<GroupKey, GroupSeries> = accumulator.into_groups().collect();
         let query = plan.query();
@@ -73,18 +79,25 @@ impl PartialMetrics {
             // Counting nothing gives zero, not an empty result.
             groups.insert(Arc::from([]), GroupSeries::default());
         }
-        let finish = SeriesFinalizer { plan, unit: unit_divisor(plan), window: seconds(window) };
-        let series = |(group, group_series): (GroupKey, GroupSeries)| {
-            let exemplars = exemplars.remove(&group).unwrap_or_default();
-            let mut series = finish.series(&group, group_series);
-            // If there are several quantiles, the last one shows the exemplars.
-            if let Some(last) = series.last_mut() {
-                let shown = exemplars.iter().map(|each| finish.exemplar(each, last)).collect();
-                last.exemplars = shown;
-            }
-            series
-        };
-        Ok(groups.into_iter().flat_map(series).collect())
+        Ok(SeriesFinalizer::new(plan, exemplars, window, is_counted).finish_groups(groups))
+    }
+
+    /// The series of a grouped query, in `count` chunks that are computed on demand. A group is in
+    /// the same chunk for every query.
+    pub(super) fn into_series_chunks(
+        self,
+        count: usize,
+        window: u64,
+        is_counted: bool,
+    ) -> impl Iterator<Item = Vec<StepSeries>> {
+        let PartialMetrics { plan, counts: SpanAggregates { accumulator, exemplars, .. }, .. } =
+            self;
+        let mut chunks = vec![Vec::new(); count];
+        for (group, series) in accumulator.into_groups() {
+            chunks[partition_hash(&group) as usize % count].push((group, series));
+        }
+        let mut finalizer = SeriesFinalizer::new(plan, exemplars, window, is_counted);
+        chunks.into_iter().map(move |groups| finalizer.finish_groups(groups))
     }
 }
 
@@ -102,13 +115,54 @@ fn seconds(nanos: u64) -> f64 {
     nanos as f64 / NANOS
 }
 
-struct SeriesFinalizer<'a> {
-    plan: &'a MetricsPlan,
+struct SeriesFinalizer {
+    plan: MetricsPlan,
+    /// The label of each field that the query groups by.
+    names: Vec<Arc<str>>,
+    exemplars: BTreeMap<GroupKey, Vec<ExemplarCandidate>>,
     unit: f64,
     window: f64,
+    /// Whether groups and steps are left out if they have nothing to count.
+    is_counted: bool,
 }
 
-impl SeriesFinalizer<'_> {
+impl SeriesFinalizer {
+    fn new(plan: MetricsPlan, chosen: ExemplarSampler, window: u64, is_counted: bool) -> Self {
+        let mut exemplars: BTreeMap<GroupKey, Vec<ExemplarCandidate>> = BTreeMap::new();
+        for exemplar in chosen.into_exemplars().take(plan.exemplars()) {
+            exemplars.entry(Arc::clone(&exemplar.group)).or_default().push(exemplar);
+        }
+        SeriesFinalizer {
+            names: plan.query().by.iter().map(|field| Arc::from(field.to_string())).collect(),
+            exemplars,
+            unit: unit_divisor(&plan),
+            window: seconds(window),
+            is_counted: is_counted && plan.group_width() > 0,
+            plan,
+        }
+    }
+
+    fn finish_groups(
+        &mut self,
+        groups: impl IntoIterator<Item = (GroupKey, GroupSeries)>,
+    ) -> Vec<StepSeries> {
+        let mut all = Vec::new();
+        for (group, group_series) in groups {
+            let mut values = group.iter().take(self.names.len());
+            if self.is_counted && !self.names.is_empty() && values.all(|value| value.0.is_nil()) {
+                continue;
+            }
+            let exemplars = self.exemplars.remove(&group).unwrap_or_default();
+            let mut series = self.series(&group, group_series);
+            // If there are several quantiles, the last one shows the exemplars.
+            if let Some(last) = series.last_mut() {
+                last.exemplars = exemplars.iter().map(|each| self.exemplar(each, last)).collect();
+            }
+            all.append(&mut series);
+        }
+        all
+    }
+
     fn series(&self, group: &[LabelValue], group_series: GroupSeries) -> Vec<StepSeries> {
         let mut labels = self.labels(group);
         if let MetricsFunction::QuantileOverTime(_, shares) = &self.plan.query().function {
@@ -162,9 +216,11 @@ impl SeriesFinalizer<'_> {
             | MetricsFunction::QuantileOverTime(..) => None,
         };
         if let Some(divisor) = divisor {
-            values.fill(0.0);
+            values.fill(if self.is_counted { f64::NAN } else { 0.0 });
             let slots = values.iter_mut().skip(first).zip(&group_series.counts);
-            slots.for_each(|(slot, count)| *slot = *count as f64 / divisor);
+            slots
+                .filter(|(_, count)| **count > 0)
+                .for_each(|(slot, count)| *slot = *count as f64 / divisor);
             return values;
         }
         let is_mean = matches!(function, MetricsFunction::AvgOverTime(_));
@@ -178,10 +234,10 @@ impl SeriesFinalizer<'_> {
 
     /// Leaves out absent values. If all are absent, the first one is shown as `nil`.
     fn labels(&self, group: &[LabelValue]) -> SeriesLabels {
-        let by = &self.plan.query().by;
+        let by = &self.names;
         let named = by.iter().zip(group).filter(|(_, value)| !value.0.is_nil());
         let mut labels: SeriesLabels =
-            named.map(|(field, value)| (Arc::from(field.to_string()), value.clone())).collect();
+            named.map(|(name, value)| (Arc::clone(name), value.clone())).collect();
         if self.plan.has_buckets()
             && let Some(LabelValue(Static::Float(bucket))) = group.get(by.len())
         {
@@ -189,7 +245,7 @@ impl SeriesFinalizer<'_> {
         }
         match by.first() {
             Some(first) if labels.is_empty() => {
-                vec![(Arc::from(first.to_string()), LabelValue(Static::string("nil")))]
+                vec![(Arc::clone(first), LabelValue(Static::string("nil")))]
             }
             _ => labels,
         }

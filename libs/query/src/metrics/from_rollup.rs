@@ -48,6 +48,7 @@ pub(crate) fn aggregate_rollup(
     Some(Ok(SourceMetrics {
         counts,
         undecided: Vec::new(),
+        missing: Vec::new(),
         split: Vec::new(),
         counted_spans,
         rows,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clew_block::{BlockError, RowColumns, RowSet, StepGrid};
+use clew_block::{BlockError, RowColumns, RowSet, StepGrid, StoredAttribute};
 use clew_model::otlp::round_weight;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::MetricsRequest;
@@ -16,6 +16,7 @@ use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static};
 
 use super::accumulator::{FoldOp, SeriesAccumulator, SeriesLimits};
 use super::compare::CompareSelection;
+use super::partition::GroupPartition;
 use crate::QueryError;
 use crate::eval::pipeline::CompiledPipeline;
 use crate::eval::sample_weights::{SampleWeightSource, SampleWeights};
@@ -61,6 +62,8 @@ pub struct MetricsPlan {
     selection: Arc<TraceSelection>,
     /// Traces whose spans are counted where they are stored, and whose span IDs are reported.
     reported_traces: SplitSet,
+    /// The groups to count. `None` for all, within the limit on series.
+    partition: Option<GroupPartition>,
 }
 
 #[derive(Debug)]
@@ -140,7 +143,9 @@ impl MetricsPlan {
             pipeline,
             grid,
         });
-        let plan = MetricsPlan { compiled, selection, reported_traces: SplitSet::default() };
+        let partition = request.partition.map(GroupPartition::decode).transpose()?;
+        let plan =
+            MetricsPlan { compiled, selection, reported_traces: SplitSet::default(), partition };
         let split = decode_ids(&request.split_ids)?;
         Ok(if request.counts_split {
             plan.reporting_span_ids(split)
@@ -171,18 +176,54 @@ impl MetricsPlan {
         self.compiled.local
     }
 
+    /// The same query for a partition of its groups, or for all of them.
+    #[must_use]
+    pub fn with_partition(&self, partition: Option<GroupPartition>) -> MetricsPlan {
+        MetricsPlan { partition, ..self.clone() }
+    }
+
+    /// The same query with a share of the memory for its partition, if it has one.
+    #[must_use]
+    pub fn with_memory_share(&self, shares: usize) -> MetricsPlan {
+        self.with_partition(self.partition.map(|partition| partition.divide_memory(shares)))
+    }
+
+    pub(super) const fn partition(&self) -> Option<GroupPartition> {
+        self.partition
+    }
+
+    /// How many things to read at a time: `max`, or one for every `bytes_each` of the memory of the
+    /// partition, but at least one.
+    pub(crate) fn concurrency(&self, bytes_each: usize, max: usize) -> usize {
+        let fitting = self.partition.map_or(max, |partition| partition.bytes_max() / bytes_each);
+        fitting.min(max).max(1)
+    }
+
+    /// Whether the value of this attribute is the whole group of the spans that have it.
+    pub(super) fn groups_only_by(&self, attribute: &StoredAttribute) -> bool {
+        let [FieldRef::Attribute { parent: false, scope, name }] = &*self.query().by else {
+            return false;
+        };
+        let has_scope = match attribute.in_event {
+            true => *scope == Some(AttributeScope::Event),
+            false => matches!(scope, None | Some(AttributeScope::Span)),
+        };
+        has_scope && *name == attribute.name && !self.has_buckets()
+    }
+
     /// The traces that are left out.
     pub fn split(&self) -> &SplitSet {
         &self.selection.split
     }
 
-    /// Adapts the request that the plan was made from to the plan's current set of split traces.
+    /// Adapts the request that the plan was made from to its current split traces and partition.
     pub fn request(&self, request: &MetricsRequest) -> MetricsRequest {
         let counts_split = !self.reported_traces.is_empty();
         let split = if counts_split { &self.reported_traces } else { &self.selection.split };
         MetricsRequest {
             split_ids: encode_ids(split.ids()).into(),
             counts_split,
+            partition: self.partition.map(GroupPartition::encode),
             ..request.clone()
         }
     }
@@ -374,7 +415,7 @@ impl MetricsPlan {
             MetricsFunction::AvgOverTime(_) | MetricsFunction::SumOverTime(_) => FoldOp::Sum,
             MetricsFunction::QuantileOverTime(..) => FoldOp::Sketch,
         };
-        SeriesAccumulator::new(fold, self.compiled.bounds)
+        SeriesAccumulator::new(fold, self.compiled.bounds).with_partition(self.partition)
     }
 }
 

@@ -20,6 +20,7 @@ use super::plan::MetricsPlan;
 use super::sample_buffer::SampleBuffer;
 use super::scan::NarrowColumnScan;
 use super::sketch::Distribution;
+use super::stored_values::{MissingValues, StoredColumn, StoredValues};
 use crate::QueryError;
 use crate::select::{MatchingRows, RowIndex, matching_rows};
 
@@ -38,6 +39,8 @@ pub struct SourceMetrics {
     pub(super) counts: SpanAggregates,
     /// Ordinals of the traces that have to be decoded. None of their spans was counted.
     pub(super) undecided: Vec<u32>,
+    /// If there are any, nothing was counted. The source has to read them and try again.
+    pub(crate) missing: Vec<MissingValues>,
     /// Split traces with spans that may count.
     pub(super) split: Vec<TraceId>,
     pub(super) counted_spans: CountedSpanIds,
@@ -46,10 +49,12 @@ pub struct SourceMetrics {
 }
 
 /// Counts the spans of a source. The inner error belongs to the query, the outer one to the source.
+/// `stored` has the values that the first attempt was [missing](SourceMetrics::missing).
 pub(crate) fn aggregate_source(
     index: &impl RowIndex,
     plan: &MetricsPlan,
     counted_spans: CountedSpanIds,
+    stored: Option<&[StoredColumn]>,
 ) -> Result<Result<SourceMetrics, QueryError>, BlockError> {
     let found = matching_rows(index, plan.selection(), plan.pipeline(), plan.is_single_filter())?;
     let MatchingRows { rows, set, all, mut undecided, split } = found;
@@ -61,6 +66,8 @@ pub(crate) fn aggregate_source(
     let split = split.iter().filter(inside).map(|split| split.id).collect();
     let count = rows.len();
     let mut counts = SpanAggregates::empty(plan);
+    let stored = StoredValues::new(plan, stored);
+    stored.partitions().for_each(|partition| counts.accumulator.truncate(partition.end()));
     if plan.reads_columns() {
         index.require(&rows);
     }
@@ -75,12 +82,18 @@ pub(crate) fn aggregate_source(
         let columns = index.columns();
         let needs_set = !all && !plan.needs_only_columns();
         let within = needs_set.then(|| set.unwrap_or_else(|| RowSet::from_ascending(&rows)));
-        let rows = SelectedRows { columns: columns.as_ref(), rows: &rows, within: within.as_ref() };
+        let rows = SelectedRows {
+            columns: columns.as_ref(),
+            rows: &rows,
+            within: within.as_ref(),
+            stored: &stored,
+        };
         match count_rows(index, plan, rows, &mut undecided, &mut counts)? {
             Some(Ok(())) => {}
             Some(Err(error)) => return Ok(Err(error)),
             // The index does not have a field that the query groups by or measures.
             None => {
+                stored.retain_missing(|_| false);
                 let traces = index.traces_with_rows(&RowSet::from_ascending(rows.rows));
                 undecided.extend(traces.iter());
             }
@@ -89,7 +102,8 @@ pub(crate) fn aggregate_source(
     if index.is_missing_index_parts() {
         prefetch_postings(index, plan)?;
     }
-    Ok(Ok(SourceMetrics { counts, undecided, split, counted_spans, rows: count }))
+    let missing = stored.into_missing();
+    Ok(Ok(SourceMetrics { counts, undecided, missing, split, counted_spans, rows: count }))
 }
 
 /// Requests the postings that the next pass will need, so that they are read together.
@@ -99,9 +113,13 @@ fn prefetch_postings(index: &impl RowIndex, plan: &MetricsPlan) -> Result<(), Bl
             FieldRef::Attribute { scope: None | Some(AttributeScope::Span), name, .. } => {
                 ScopedField::Attribute(AttributeScope::Span, name.clone())
             }
-            FieldRef::Intrinsic { intrinsic: Intrinsic::Name, .. } => {
-                ScopedField::Intrinsic(Intrinsic::Name)
+            FieldRef::Attribute { scope: Some(AttributeScope::Event), name, .. } => {
+                ScopedField::Attribute(AttributeScope::Event, name.clone())
             }
+            FieldRef::Intrinsic {
+                intrinsic: name @ (Intrinsic::Name | Intrinsic::EventName),
+                ..
+            } => ScopedField::Intrinsic(*name),
             _ => continue,
         };
         index.columns().values(&field, Some(&RowSet::new()), &mut |_, _| {})?;
@@ -137,6 +155,9 @@ fn count_rows(
         return Ok(Some(Ok(())));
     }
     let Some(metrics_batch) = MetricsBatch::new(index, plan, rows)? else { return Ok(None) };
+    if rows.stored.is_missing_values() {
+        return Ok(Some(Ok(())));
+    }
     undecided.extend_from_slice(&metrics_batch.undecided);
     if plan.exemplars() > 0 {
         let (sample, steps): (Vec<u32>, Vec<u32>) =
@@ -205,8 +226,11 @@ impl MetricsBatch {
         if let Some(measured) = plan.value_field() {
             let Some((numbers, more)) = rows.numbers(&measured.field)? else { return Ok(None) };
             unknown.union_with(&more);
-            for (step, number) in steps.iter_mut().zip(&numbers) {
-                *step = if number.is_nan() { NO_STEP } else { *step };
+            for ((step, number), row) in steps.iter_mut().zip(&numbers).zip(rows.rows) {
+                // A value that is unknown may turn out to be a number.
+                if number.is_nan() && !more.contains(*row) {
+                    *step = NO_STEP;
+                }
             }
             values = numbers;
         }
@@ -221,15 +245,21 @@ impl MetricsBatch {
         }
         let (weights, unknown_weights) = plan.weights(rows.columns, rows.rows)?;
         unknown.union_with(&unknown_weights);
-        let undecided = exclude_undecided(index, rows.rows, &unknown, &mut steps);
+        rows.stored.retain_missing(|row| is_counted(*row, rows.rows, &steps));
+        skip_rows(rows.stored.excluded_rows(), rows.rows, &mut steps);
+        let undecided = match rows.stored.is_missing_values() {
+            true => Vec::new(),
+            false => exclude_undecided(index, rows.rows, &unknown, &mut steps),
+        };
         Ok(Some(MetricsBatch { steps, values, groups, weights, undecided }))
     }
 
     fn count(mut self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
         let Some(steps) = step_extent(&self.steps) else { return Ok(()) };
         let size = steps.len().saturating_mul(self.groups.len());
-        if size > self.steps.len().saturating_mul(CELLS_PER_ROW).min(accumulator.bounds().cells) {
-            return self.add_row_by_row(accumulator);
+        if size > self.steps.len().saturating_mul(CELLS_PER_ROW).min(accumulator.dense_cells_max())
+        {
+            return self.add_group_by_group(accumulator);
         }
         let cells =
             GroupStepCells::new(std::mem::take(&mut self.steps), &self.groups.codes, steps, size);
@@ -295,11 +325,16 @@ impl MetricsBatch {
     }
 
     /// Used if there are many groups with few spans each.
-    fn add_row_by_row(&self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
-        let inside = self.steps.iter().enumerate().filter(|(_, step)| **step != NO_STEP);
-        for (at, step) in inside {
-            let (value, group) = self.value_and_group(at);
-            accumulator.add(&group, *step, value, self.weight(at))?;
+    fn add_group_by_group(&self, accumulator: &mut SeriesAccumulator) -> Result<(), QueryError> {
+        let inside = (0u32..).zip(&self.steps).filter(|(_, step)| **step != NO_STEP);
+        let group = |at: u32| self.groups.codes.get(at as usize).copied().unwrap_or(0);
+        let mut rows: Vec<(u32, u32)> = inside.map(|(at, _)| (group(at), at)).collect();
+        rows.sort_unstable();
+        for of_group in rows.chunk_by(|a, b| a.0 == b.0) {
+            let spans = of_group.iter().map(|(_, at)| *at as usize).map(|at| {
+                (self.steps[at], self.values.get(at).copied().unwrap_or(0.0), self.weight(at))
+            });
+            accumulator.add_spans(&self.groups.values(of_group[0].0 as usize), spans)?;
         }
         Ok(())
     }
@@ -371,6 +406,26 @@ fn bucket_column(values: &[f64]) -> DictionaryColumn {
     DictionaryColumn { codes, names, unknown: RowSet::new() }
 }
 
+/// Whether a row is one of `rows`, and has a step.
+fn is_counted(row: u32, rows: &[u32], steps: &[u32]) -> bool {
+    let position = match rows.get(row as usize) {
+        // Often, all rows of the source are selected.
+        Some(there) if *there == row => Some(row as usize),
+        _ => rows.binary_search(&row).ok(),
+    };
+    position.is_some_and(|at| steps[at] != NO_STEP)
+}
+
+/// Makes the `skipped` rows not count. Both lists of rows are in ascending order.
+fn skip_rows(skipped: impl Iterator<Item = u32>, rows: &[u32], steps: &mut [u32]) {
+    let mut rest = rows.iter().zip(steps);
+    for skipped in skipped {
+        if let Some((_, step)) = rest.find(|(row, _)| **row == skipped) {
+            *step = NO_STEP;
+        }
+    }
+}
+
 /// Excludes traces in which a counted row has an unknown value, and returns their ordinals.
 fn exclude_undecided(
     index: &impl RowIndex,
@@ -378,8 +433,7 @@ fn exclude_undecided(
     unknown: &RowSet,
     steps: &mut [u32],
 ) -> Vec<u32> {
-    let counts = |row: &u32| rows.binary_search(row).is_ok_and(|at| steps[at] != NO_STEP);
-    let unknown: RowSet = unknown.iter().filter(counts).collect();
+    let unknown: RowSet = unknown.iter().filter(|row| is_counted(*row, rows, steps)).collect();
     if unknown.is_empty() {
         return Vec::new();
     }

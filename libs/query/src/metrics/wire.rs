@@ -15,6 +15,7 @@ use super::accumulator::{FoldOp, GroupSeries};
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
 use super::exemplars::ExemplarCandidate;
+use super::partition::GroupPartition;
 use super::plan::MetricsPlan;
 use super::sample_buffer::SampleBuffer;
 use super::sketch::{BUCKET_MAX, Distribution};
@@ -36,6 +37,7 @@ impl PartialMetrics {
             inspected,
             ..
         } = self;
+        let partition_end = accumulator.partition().map_or(0, GroupPartition::end);
         let series = accumulator.into_groups().map(|(group, line)| {
             let GroupSeries { first, counts, values, sketch } = line;
             MetricsSeries {
@@ -51,6 +53,7 @@ impl PartialMetrics {
             split_candidates: encode_ids(&split).into(),
             split_spans: counted_spans.encode(),
             inspected: Some(inspected),
+            partition_end,
             exemplars: exemplars.into_exemplars().map(encode_exemplar).collect(),
         })
     }
@@ -63,9 +66,19 @@ impl PartialMetrics {
         plan: &MetricsPlan,
         response: MetricsResponse,
     ) -> Result<PartialMetrics, QueryError> {
-        let MetricsResponse { series, split_candidates, split_spans, inspected, exemplars } =
-            response;
+        let MetricsResponse {
+            series,
+            split_candidates,
+            split_spans,
+            inspected,
+            exemplars,
+            partition_end,
+        } = response;
         let mut measured = PartialMetrics::empty(plan);
+        measured.counts.accumulator.truncate(partition_end);
+        if measured.counts.accumulator.partition().map_or(0, GroupPartition::end) != partition_end {
+            return Err(malformed_error());
+        }
         measured.split = decode_ids(&split_candidates)?;
         measured.counted_spans = CountedSpanIds::decode(split_spans)?;
         measured.inspected = inspected.unwrap_or_default();

@@ -14,6 +14,7 @@ mod rollup;
 mod rows;
 mod search_results;
 mod span_trees;
+mod stored_values;
 mod verified;
 mod verified_rows;
 
@@ -27,6 +28,7 @@ use clew_block::{Block, BlockError, BlockSearcher, RowSet, SpanPage};
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::FoundTrace;
 use clew_rollup::RollupOptions;
+use clew_runtime::memory_budget;
 use clew_traceql::plan::{AttributeScope, ScopedField};
 use clew_traceql::value::Static;
 
@@ -34,7 +36,7 @@ pub use self::cache::BlockCache;
 pub use self::disk_cache::{DiskCache, DiskCacheOptions};
 pub use self::reader::{BlockLocation, BlockReader, BlockSource};
 use self::verified::{VerifiedIndex, VerifiedRowsCache};
-use crate::metrics::{MetricsPlan, SourceMetrics, aggregate_source};
+use crate::metrics::{MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, roll_up};
 use crate::select::candidates::{SelectedTraces, TraceSelection};
@@ -117,17 +119,23 @@ impl SpanSource for BlockSource {
             return Ok(stored);
         }
         let index = self.borrow_index().await?;
-        let verified = self.verify_texts(&index, plan.selection()).await?;
-        let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
-        let counted_spans = self.counted_span_ids(&index, &plan).await?;
-        let measured = move |index: &BlockSearcher| {
-            aggregate_source(
-                &VerifiedIndex::new(index, &verified, &deleted),
-                &plan,
-                counted_spans.clone(),
-            )
+        let verified = Arc::new(self.verify_texts(&index, plan.selection()).await?);
+        let counted_spans = self.counted_span_ids(&index, plan).await?;
+        let aggregate = |stored: Option<Vec<StoredColumn>>| {
+            let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
+            let (verified, counted_spans) = (Arc::clone(&verified), counted_spans.clone());
+            self.look_up(&index, move |index: &BlockSearcher| {
+                let index = VerifiedIndex::new(index, &verified, &deleted);
+                aggregate_source(&index, &plan, counted_spans.clone(), stored.as_deref())
+            })
         };
-        self.look_up(&index, measured).await?
+        let metrics = aggregate(None).await??;
+        if metrics.missing.is_empty() {
+            return Ok(metrics);
+        }
+        let mut reservation = memory_budget::new_reservation();
+        let stored = self.read_stored_values(&index.block, plan, metrics.missing, &mut reservation);
+        aggregate(Some(stored.await?)).await?
     }
 
     async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError> {

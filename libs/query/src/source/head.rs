@@ -16,7 +16,7 @@ use clew_traceql::value::Static;
 use parking_lot::RwLock;
 
 use crate::eval::structure::{ParentLink, SpanParent, parents};
-use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, aggregate_source};
+use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
 use crate::rollup::{
     IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, find_span_trees, roll_up,
@@ -339,11 +339,20 @@ impl SpanSource for TableSource {
         let plan = plan.clone();
         self.compute(move |table, rows_max| {
             let snapshot = TableSnapshot { table, rows_max };
-            aggregate_source(
-                &snapshot,
-                &plan,
-                CountedSpanIds::from_source(&snapshot, plan.reported_traces().ids()),
-            )
+            let counted_spans =
+                CountedSpanIds::from_source(&snapshot, plan.reported_traces().ids());
+            let missing = match aggregate_source(&snapshot, &plan, counted_spans.clone(), None)? {
+                Ok(metrics) if !metrics.missing.is_empty() => metrics.missing,
+                done => return Ok(done),
+            };
+            let columns = missing.into_iter().map(|missing| {
+                let mut column = StoredColumn::new(&plan, missing.attribute.clone());
+                let mut push = |row, value| column.push(row, value);
+                // If the column fills up, the remaining traces are decoded.
+                let _ = table.visit_attribute(&missing.attribute, &missing.rows, &mut push);
+                column
+            });
+            aggregate_source(&snapshot, &plan, counted_spans, Some(&Vec::from_iter(columns)))
         })
         .await?
     }

@@ -120,7 +120,7 @@ impl Parser {
         Ok(MetricsExpr::Query(Box::new(query)))
     }
 
-    /// After time series: any number of `| topk(n)`, `| bottomk(n)` and comparisons.
+    /// After time series: any number of `| topk(n)`, `| bottomk(n)`, `| count()` and comparisons.
     pub(super) fn parse_second_stages(
         &mut self,
         node: TreeWithHeight<PipelineNode>,
@@ -131,7 +131,7 @@ impl Parser {
         loop {
             let offset = self.offset();
             metrics = if self.eat("|") {
-                self.parse_rank(metrics)?
+                self.parse_second_stage(metrics)?
             } else if let Some(op) = self.compare_op() {
                 self.advance();
                 let bound = self.parse_binary_expr(Precedence::Sum)?;
@@ -152,12 +152,18 @@ impl Parser {
         CompareOp::ALL.into_iter().find(|op| op.as_str() == symbol)
     }
 
-    fn parse_rank(&mut self, input: MetricsExpr) -> ParseResult<MetricsExpr> {
+    fn parse_second_stage(&mut self, input: MetricsExpr) -> ParseResult<MetricsExpr> {
         let offset = self.offset();
         let top = match self.peek_word() {
             Some("topk") => true,
             Some("bottomk") => false,
-            _ => return Err(self.unexpected("topk or bottomk")),
+            Some("count") => {
+                self.advance();
+                self.expect_no_arguments()?;
+                self.check(offset, || check::check_count(&input))?;
+                return Ok(MetricsExpr::Count { input: Box::new(input) });
+            }
+            _ => return Err(self.unexpected("topk, bottomk or count")),
         };
         self.advance();
         self.expect("(")?;

@@ -318,6 +318,7 @@ fn metrics(
                 (inner.clone(), any::<bool>(), any::<i64>()).prop_map(|(input, top, limit)| {
                     MetricsExpr::Rank { input: Box::new(input), top, limit }
                 }),
+                inner.clone().prop_map(|input| MetricsExpr::Count { input: Box::new(input) }),
                 (inner, compare_op(), number()).prop_map(|(input, op, value)| {
                     MetricsExpr::Threshold { input: Box::new(input), op, value }
                 }),

@@ -91,8 +91,8 @@ def test_queries_of_a_tenant(server):
     assert refused.status == 400 and "start and end are missing" in refused.text, refused
     refused = ask(server, metrics, **by_name)
     assert refused.status == 400 and "more than 3 series, the limit is 3 (series_max)" in refused.text, refused
-    # Series take memory even if the result leaves them out.
-    for q in (f"{by_name['q']} | topk(2)", f"({by_name['q']}) * 2"):
+    assert ask(server, metrics, **{**by_name, "q": f"{by_name['q']} | topk(2)"}).status == 200
+    for q in (f"{by_name['q']} | topk(4)", f"({by_name['q']}) * 2"):
         refused = ask(server, metrics, **{**by_name, "q": q})
         assert refused.status == 400 and "more than 3 series" in refused.text, refused
     assert ask(server, metrics, **{**by_name, "q": "{} | rate() by (kind)"}).status == 200
