@@ -196,7 +196,7 @@ impl ScanPlan {
             if !self.any_fields.iter().any(|known| known.is_for(condition)) {
                 let found = index.lookup_each_field(condition)?;
                 self.conditions.extend(found.undecided.iter().cloned().map(|(condition, rows)| {
-                    ConditionRows { condition, found: LookupResult::from_superset(rows) }
+                    ConditionRows { condition, found: LookupResult { rows, exact: false } }
                 }));
                 self.any_fields.push(AnyFieldRows { condition: condition.clone(), found });
             }
