@@ -235,6 +235,17 @@ fn a_scan_reads_large_ranges_at_once_and_decodes_only_matches() {
 }
 
 #[test]
+fn after_a_scan_without_a_match_other_blocks_are_not_sampled() {
+    simulate(&LARGE, |mut bucket| async move {
+        let older = put_bytes(&bucket.bucket, "copy", &LARGE[0]).await;
+        bucket.blocks.push(older);
+        let cost = bucket.search_cold("{ event.stack =~ `.*NoSuchThing.*` }").await;
+        // Tails; dictionary, postings, sample and scan of one block; three of these for the other.
+        assert_eq!((cost.found.len(), cost.round_trips), (0, 8), "{cost:?}");
+    });
+}
+
+#[test]
 fn a_scan_skips_the_pages_that_the_rest_of_the_query_rules_out() {
     simulate(&LARGE, |mut bucket| async move {
         let part = part_of_id(10_000);

@@ -1,7 +1,7 @@
 //! Where a block is stored, and what is needed to read it.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use clew_block::{BlockError, BlockIdentity};
 use clew_model::{TenantBlock, TraceId};
@@ -103,6 +103,7 @@ impl BlockReader {
     fn new_step(&self) -> Arc<QueryStep> {
         Arc::new(QueryStep {
             added: AtomicU64::new(0),
+            has_empty_scan: AtomicBool::new(false),
             page_budget: PageBudget::new(self.read_memory),
             windows: PageWindows::default(),
         })
@@ -135,6 +136,8 @@ impl BlockReader {
 pub(super) struct QueryStep {
     /// Bytes that the step has added to a full cache.
     added: AtomicU64,
+    /// Whether a block was scanned without any match, so that others need not be sampled.
+    pub(super) has_empty_scan: AtomicBool,
     pub(super) page_budget: PageBudget,
     pub(super) windows: PageWindows,
 }

@@ -2,6 +2,7 @@
 //! are read in large ranges, several at once and without their columns, and no span is assembled.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use clew_block::{Block, BlockError, BlockSearcher, LookupResult, PageEntry, PageScanner, RowSet};
@@ -86,7 +87,8 @@ impl BlockSource {
         for ConditionRows { found, .. } in scanned.iter_mut().filter(|known| !known.found.exact) {
             *found = LookupResult { rows: RowSet::new(), exact: true };
         }
-        if pages.len() > limit.max(SAMPLED_PAGES_MIN) {
+        let is_large = pages.len() > limit.max(SAMPLED_PAGES_MIN);
+        if is_large && !self.step.has_empty_scan.load(Relaxed) {
             let sample = Vec::from_iter(pages.drain(..SAMPLE_PAGES));
             self.scan_pages(&scanner, &sample, &mut scanned).await?;
             let mut rows = RowSet::new();
@@ -100,6 +102,9 @@ impl BlockSource {
             }
         }
         self.scan_pages(&scanner, &pages, &mut scanned).await?;
+        if is_large && scanned.iter().all(|known| known.found.rows.is_empty()) {
+            self.step.has_empty_scan.store(true, Relaxed);
+        }
         Ok(scanned)
     }
 
