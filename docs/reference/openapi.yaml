@@ -276,6 +276,56 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
+  /api/export:
+    get:
+      operationId: exportSpans
+      summary: Stream all spans that match a query as a file
+      tags: [Search]
+      x-permission: read
+      description: Give both `start` and `end`, or `since`. Spans must start in this range, without its end. Unknown parameters are refused.
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Start"
+        - $ref: "#/components/parameters/End"
+        - name: q
+          in: query
+          required: true
+          description: A TraceQL search. Fields in `select()` become columns. `query` is an alias.
+          schema: {type: string}
+        - name: since
+          in: query
+          description: Export this far back from now. Overrides `start` and `end`.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: minDuration
+          in: query
+          description: The shortest duration of a trace.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: maxDuration
+          in: query
+          description: The longest duration of a trace.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: format
+          in: query
+          description: The format of the file.
+          schema: {type: string, enum: [jsonl, parquet, csv, otlp-json, otlp-proto], default: jsonl}
+        - name: whole_traces
+          in: query
+          description: Export all spans of the matching traces.
+          schema: {type: boolean, default: false}
+      responses:
+        "200":
+          description: Every span once, in no particular order. If the export fails later, the response is aborted.
+          content:
+            application/x-ndjson: {}
+            application/vnd.apache.parquet: {}
+            text/csv: {}
+            application/octet-stream: {}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
   /api/search/tags:
     get:
       operationId: listTagNamesV1

@@ -2,6 +2,7 @@
 
 pub mod budgeted;
 pub mod exemplars;
+pub mod export;
 pub(crate) mod metrics;
 pub mod promql;
 mod queue_waits;

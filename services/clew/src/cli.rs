@@ -27,6 +27,8 @@ pub(crate) enum ClewCommand {
     Explain(ExplainArgs),
     /// Find out why requests are slow, or fail
     Diagnose(DiagnoseArgs),
+    /// Write the spans that match a query as Parquet, JSON lines, CSV or OTLP
+    Export(clew_tools::cli::ExportArgs),
     /// Check the error budget of an SLO
     Slo(SloArgs),
     /// Back up the catalog, or restore it after the metastore has lost most or all of its disks

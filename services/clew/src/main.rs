@@ -58,6 +58,9 @@ fn main() -> ExitCode {
         ClewCommand::Cluster(command) => run_and_print(async |_| cluster::run(command).await),
         ClewCommand::Explain(explain) => run_and_print(async |_| explain::run(explain).await),
         ClewCommand::Diagnose(diagnose) => run_and_print(async |_| diagnose::run(diagnose).await),
+        ClewCommand::Export(command) => {
+            run_writing(async |out| clew_tools::export::run(command, out).await)
+        }
         ClewCommand::Slo(command) => check_slo(command),
         ClewCommand::Delete(command) => run_and_print(async |_| delete::run(command).await),
         ClewCommand::Tenant(command) => run_and_print(async |_| tenant::run(command).await),

@@ -26,6 +26,7 @@ const LAYERS: [&[&str]; 12] = [
         "clew-block",
         "clew-catalog",
         "clew-diagnose",
+        "clew-export",
         "clew-net",
         "clew-promql",
         "clew-sampling",
@@ -53,8 +54,9 @@ const LAYERS: [&[&str]; 12] = [
 const FEATURES: &str = "clew-test-features";
 
 /// Crates without clock, I/O or async runtime, and what they must not touch.
-const PURE: [&str; 12] = [
+const PURE: [&str; 13] = [
     "clew-access",
+    "clew-export",
     "clew-model",
     "clew-traceql",
     "clew-catalog",

@@ -14,6 +14,7 @@
 mod admin;
 mod config;
 mod diagnose;
+mod export;
 mod http;
 mod limits;
 mod metrics;

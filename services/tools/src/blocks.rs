@@ -6,7 +6,6 @@ mod parked;
 pub(crate) mod quarantined;
 mod read;
 pub mod sampling;
-mod spans;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

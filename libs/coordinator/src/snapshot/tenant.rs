@@ -124,6 +124,21 @@ impl TenantSnapshot {
         snapshot
     }
 
+    /// A snapshot of the same tenant with one head, and nothing else.
+    pub(crate) fn with_only_head(&self, cut: Cut) -> TenantSnapshot {
+        TenantSnapshot {
+            tenant: self.tenant.clone(),
+            blocks: Vec::new(),
+            rollups: Vec::new(),
+            sampled_out: Vec::new(),
+            cuts: vec![cut],
+            head_split_ids: Vec::new(),
+            quarantined: Vec::new(),
+            gaps: Vec::new(),
+            missing: MissingSources::default(),
+        }
+    }
+
     fn mark_shard_missing(&mut self, shard: u32, error: ShardSnapshotError) {
         let why = match error {
             ShardSnapshotError::TooOld => {

@@ -239,7 +239,7 @@ pub(crate) fn shown_value(shown: &ProjectedField, value: Option<AnyValue>) -> Op
 }
 
 /// An attribute. Without a scope, it is the span's or, if that counts as absent, the resource's.
-fn attribute(
+pub(crate) fn attribute(
     values: &SpanRef<'_, '_>,
     scope: Option<AttributeScope>,
     name: &str,

@@ -87,7 +87,7 @@ pub(crate) fn parse_explain(parameters: &QueryParams) -> Result<bool, ApiError> 
 }
 
 /// A boolean in any spelling that Go's parser accepts.
-fn parse_bool(parameters: &QueryParams, name: &str) -> Result<bool, ApiError> {
+pub(crate) fn parse_bool(parameters: &QueryParams, name: &str) -> Result<bool, ApiError> {
     match parameters.get(name) {
         None | Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(false),
         Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(true),

@@ -2,12 +2,12 @@
 
 use clew_block::Block;
 use clew_catalog::{ObjectKey, TenantBlock};
+use clew_export::{ExportError, ExtraColumns, ROW_GROUP_BYTES, SpanRow, SpanWriter};
 use clew_model::Trace;
 use clew_model::otlp::{IdStyle, write_resource_spans_json_as};
 use clew_storage::Bucket;
 
 use super::read::{object_error, open, page};
-use super::spans::SpanParquetWriter;
 use crate::cli::ExportFormat;
 
 /// Writes the blocks of an object in chunks.
@@ -18,9 +18,16 @@ pub(super) async fn run(
     format: ExportFormat,
     sink: &mut dyn FnMut(&[u8]),
 ) -> Result<(), String> {
+    let describe = |error: ExportError| error.to_string();
     let mut table = match format {
         ExportFormat::OtlpJson => None,
-        ExportFormat::Parquet => Some(SpanParquetWriter::new(sink)),
+        ExportFormat::Parquet => {
+            let format = clew_export::ExportFormat::Parquet;
+            Some(
+                SpanWriter::new(format, ExtraColumns::default(), ROW_GROUP_BYTES)
+                    .map_err(describe)?,
+            )
+        }
     };
     for block_meta in block_metas {
         let block =
@@ -31,15 +38,24 @@ pub(super) async fn run(
                 for number in 0..block.pages().entries().len() {
                     let traces = page(bucket, key, block_meta, &block, number).await;
                     for trace in traces.map_err(|error| object_error(key, &error))? {
-                        for span in &trace.spans {
-                            table.push(&block_meta.tenant, span, sink)?;
-                        }
+                        let row = |span| SpanRow {
+                            span,
+                            weight: 1.0,
+                            matched: true,
+                            selected: Vec::new(),
+                        };
+                        let rows: Vec<_> = trace.spans.into_iter().map(row).collect();
+                        table.write_trace(&block_meta.tenant, trace.id, &rows).map_err(describe)?;
                     }
+                    sink(&table.take_output());
                 }
             }
         }
     }
-    table.map_or(Ok(()), |table| table.finish(sink))
+    if let Some(table) = table {
+        sink(&table.finish().map_err(describe)?);
+    }
+    Ok(())
 }
 
 /// Writes each trace as a line of OTLP JSON (`TracesData`).

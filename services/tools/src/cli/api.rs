@@ -204,6 +204,6 @@ pub struct HealthArgs {
 
 /// Checked here, because the API takes an empty time as none: an unset shell variable would widen a
 /// deletion.
-fn timestamp(text: &str) -> Result<String, TimestampError> {
+pub(super) fn timestamp(text: &str) -> Result<String, TimestampError> {
     parse_timestamp(text).map(|_| text.to_owned())
 }

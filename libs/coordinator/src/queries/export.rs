@@ -1,0 +1,201 @@
+//! Runs exports: all matching spans, in batches, as slowly as the client reads them.
+//!
+//! An export may outlive any snapshot, so it has two phases that overlap. It *lists* the IDs of the
+//! traces that may match in one snapshot, each once. It then *fetches* these traces from wherever
+//! they are by then, and evaluates them. So flushes and merges neither repeat nor lose a trace, and
+//! deletions apply at once. IDs are fetched source by source and in ascending order, which is the
+//! order of pages, so the cost is linear.
+
+mod fetch;
+mod listing;
+
+use std::collections::VecDeque;
+
+use clew_model::{ErrorKind, TenantId, TraceId};
+use clew_proto::query::v1 as query;
+use clew_query::{ExportPlan, ExportedSpan, QueryError, merge_traces, traces_bytes};
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::{self, MemoryReservation};
+
+use self::listing::TraceListing;
+use crate::coordinator::QueryCoordinator;
+use crate::error::to_service_error;
+use crate::partial::missing::MissingSources;
+use crate::request::{RequestRange, SearchRequest, to_leaf_request};
+use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
+
+/// The size that a batch of traces should have, unless memory is scarce.
+const BATCH_BYTES: u64 = 4 << 20;
+
+/// Number of traces in the first batch, when their size is still unknown.
+const FIRST_BATCH_TRACES: usize = 64;
+
+/// Maximum size of the IDs that are listed ahead, unless memory is scarce.
+const LISTED_BYTES: u64 = 16 << 20;
+
+/// A batch and the listed IDs each take at most the memory for reads divided by this.
+const MEMORY_DIVISOR: u64 = 32;
+
+/// Spans take up to this many times their size while they are encoded.
+const ENCODING_GROWTH: u64 = 4;
+
+/// The memory of a selected value, apart from its text.
+const SELECTED_VALUE_BYTES: u64 = 96;
+
+/// How many snapshots a step takes if shards are flushed in the meantime.
+const SNAPSHOTS_MAX: usize = 5;
+
+/// The position of an export. It only moves when a step succeeds, so a failed step can be repeated.
+#[derive(Debug)]
+pub struct ExportCursor {
+    plan: ExportPlan,
+    request: query::SearchRequest,
+    range: RequestRange,
+    /// The tenants that have not been started.
+    tenants: VecDeque<TenantId>,
+    listing: Option<TraceListing>,
+    batch_traces: usize,
+}
+
+/// The result of one step of an export.
+#[derive(Debug)]
+pub enum ExportStep {
+    /// Traces were listed, and there is nothing to write yet.
+    Listed,
+    Batch(ExportBatch),
+    Finished,
+}
+
+/// The exported spans of some traces.
+#[derive(Debug)]
+pub struct ExportBatch {
+    pub tenant: TenantId,
+    /// May be empty, if none of the candidates matched.
+    pub traces: Vec<(TraceId, Vec<ExportedSpan>)>,
+    /// The memory for the spans, and for encoding them.
+    pub reservation: MemoryReservation,
+}
+
+impl ExportCursor {
+    /// The names of the selected fields, in TraceQL.
+    pub fn selected_names(&self) -> Vec<String> {
+        self.plan.selected().iter().map(ToString::to_string).collect()
+    }
+
+    /// The memory that the cursor keeps between steps.
+    pub fn memory_bytes(&self) -> u64 {
+        self.listing.as_ref().map_or(0, TraceListing::memory_bytes)
+    }
+}
+
+impl QueryCoordinator {
+    /// Prepares an export of the spans that match `search` and start in its range or, with
+    /// `whole_traces`, of all spans of their traces. Nothing is read yet.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the query is invalid.
+    pub fn start_export(
+        &self,
+        tenants: &[TenantId],
+        search: &SearchRequest,
+        whole_traces: bool,
+    ) -> Result<ExportCursor, ServiceError> {
+        let request = to_leaf_request(search, &self.config.query);
+        Ok(ExportCursor {
+            plan: ExportPlan::new(&request, whole_traces).map_err(to_service_error)?,
+            request,
+            range: search.range.unwrap_or(RequestRange::ALL),
+            tenants: tenants.iter().cloned().collect(),
+            listing: None,
+            batch_traces: FIRST_BATCH_TRACES,
+        })
+    }
+
+    /// Does a bounded amount of work on an export.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if anything cannot be read: an export is never partial.
+    pub async fn advance_export(
+        &self,
+        cursor: &mut ExportCursor,
+    ) -> Result<ExportStep, ServiceError> {
+        let memory_share = self.reads.limit() / MEMORY_DIVISOR;
+        let Some(listing) = cursor.listing.as_mut().filter(|listing| !listing.is_finished()) else {
+            let Some(tenant) = cursor.tenants.front() else { return Ok(ExportStep::Finished) };
+            cursor.listing = Some(self.start_listing(tenant, cursor).await?);
+            cursor.tenants.pop_front();
+            return Ok(ExportStep::Listed);
+        };
+        if listing.has_blocks() && listing.listed_bytes() < LISTED_BYTES.min(memory_share) {
+            self.list_blocks(listing).await?;
+            return Ok(ExportStep::Listed);
+        }
+        loop {
+            let count = cursor.batch_traces.min(listing.next_ids().len());
+            match self.read_batch(listing, count).await {
+                Ok((batch, bytes)) => {
+                    listing.advance(count);
+                    let fitting = BATCH_BYTES.min(memory_share) * count as u64 / bytes.max(1);
+                    let fitting = usize::try_from(fitting).unwrap_or(usize::MAX);
+                    // Growth is limited, because later traces may be larger.
+                    cursor.batch_traces = fitting.clamp(1, cursor.batch_traces.max(count * 4));
+                    return Ok(ExportStep::Batch(batch));
+                }
+                Err(error) if exceeds_fetch_limit(&error) && count > 1 => {
+                    cursor.batch_traces = count / 2;
+                }
+                Err(error) if exceeds_fetch_limit(&error) => {
+                    let id = listing.next_ids().first().map(ToString::to_string);
+                    let message = format!("trace {}: {}", id.unwrap_or_default(), error.message);
+                    return Err(ServiceError { message, ..error });
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    /// The spans of the next `count` listed traces, and the size of these traces.
+    async fn read_batch(
+        &self,
+        listing: &TraceListing,
+        count: usize,
+    ) -> Result<(ExportBatch, u64), ServiceError> {
+        let FetchedFragments { traces, weights, reservations, .. } =
+            self.fetch_listed(listing, count).await?;
+        let plan = listing.plan.clone();
+        let values = traces.iter().map(|t| t.spans.len()).sum::<usize>() * plan.selected().len();
+        // A resource is stored once, but every row repeats it.
+        let spans = traces.iter().flat_map(|trace| &trace.spans);
+        let resources = spans.map(|span| span.resource.bytes.len() as u64).sum::<u64>();
+        let bytes = traces_bytes(&traces) + resources + values as u64 * SELECTED_VALUE_BYTES;
+        drop(reservations);
+        let mut reservation = memory_budget::new_reservation();
+        reservation.grow(bytes * ENCODING_GROWTH).await?;
+        let evaluate = move || {
+            let mut exported = Vec::new();
+            for trace in merge_traces(traces) {
+                let spans = plan.evaluate(&trace, weights.get(&trace.id).copied().unwrap_or(1))?;
+                exported.extend((!spans.is_empty()).then_some((trace.id, spans)));
+            }
+            Ok::<_, QueryError>(exported)
+        };
+        let traces = self.compute(evaluate).await?.map_err(to_service_error)?;
+        Ok((ExportBatch { tenant: listing.snapshot.tenant.clone(), traces, reservation }, bytes))
+    }
+}
+
+/// Fails if a source is missing, with an error that says whether a retry can help.
+fn require_all_sources(missing: &MissingSources) -> Result<(), ServiceError> {
+    let Some(why) = missing.message() else { return Ok(()) };
+    let kind = match missing.is_temporary() {
+        true => ErrorKind::Unavailable,
+        false => ErrorKind::Corrupt,
+    };
+    Err(ServiceError::new(kind, "not_all_readable", format!("cannot read {why}")))
+}
+
+/// The error if shards were flushed during every attempt to read them.
+fn flushed_too_often() -> ServiceError {
+    let message = "a shard was flushed during every attempt to read it";
+    ServiceError::new(ErrorKind::Unavailable, "not_all_readable", message)
+}

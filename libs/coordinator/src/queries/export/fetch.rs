@@ -1,0 +1,104 @@
+//! Fetches listed traces from the sources that have them now.
+
+use clew_catalog::{ObjectKey, ShardId};
+use clew_query::DeletedNames;
+use clew_runtime::ServiceError;
+
+use super::listing::{TraceListing, TraceOrigin};
+use super::{SNAPSHOTS_MAX, flushed_too_often, require_all_sources};
+use crate::coordinator::QueryCoordinator;
+use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
+use crate::fanout::run::ReadStep;
+use crate::partial::missing::MissingSources;
+use crate::request::RequestRange;
+use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::fetch::FetchedFragments;
+
+impl QueryCoordinator {
+    /// The fragments of the next `count` listed traces. Deleted and expired traces have none.
+    pub(super) async fn fetch_listed(
+        &self,
+        listing: &TraceListing,
+        count: usize,
+    ) -> Result<FetchedFragments, ServiceError> {
+        let Some(group) = listing.next_group() else { return Ok(FetchedFragments::default()) };
+        let fetch =
+            FetchLeafQuery { ids: &listing.next_ids()[..count], detail: FetchDetail::Spans };
+        let shard = match group.origin {
+            TraceOrigin::Block(object) => {
+                match self.fetch_from_live_block(&listing.snapshot, object, fetch).await? {
+                    Some(fragments) => return Ok(fragments),
+                    None => Some(object.shard()),
+                }
+            }
+            TraceOrigin::Head(shard) => Some(shard),
+            TraceOrigin::Split => None,
+        };
+        // If all traces are in one shard, only those that may have the first need a cut.
+        let mut sample = shard.and(fetch.ids.first().copied());
+        for _ in 0..SNAPSHOTS_MAX {
+            let mut snapshot = self.snapshot(&listing.snapshot.tenant, sample).await?;
+            let has_shard = snapshot.cuts.iter().any(|cut| Some(ShardId(cut.shard)) == shard);
+            if !has_shard && sample.take().is_some() {
+                continue;
+            }
+            let mut missing = std::mem::take(&mut snapshot.missing);
+            snapshot.report_known_missing(group.range, &mut missing);
+            require_all_sources(&missing)?;
+            let (range, missing) = (group.range, &mut missing);
+            let step = match shard {
+                Some(shard) => self.fetch_from_shard(snapshot, shard, fetch, range, missing).await,
+                None => self.gather_fragments(&snapshot, fetch, range, false, missing).await,
+            };
+            if let ReadStep::Done(fragments) = step? {
+                require_all_sources(missing)?;
+                return Ok(fragments);
+            }
+            self.metrics.restarts.inc();
+        }
+        Err(flushed_too_often())
+    }
+
+    /// Reads a block with the deletions that apply now. `None` if the catalog no longer lists it.
+    async fn fetch_from_live_block(
+        &self,
+        snapshot: &TenantSnapshot,
+        key: ObjectKey,
+        fetch: FetchLeafQuery<'_>,
+    ) -> Result<Option<FetchedFragments>, ServiceError> {
+        let (tenant, mut missing) = (&snapshot.tenant, MissingSources::default());
+        let view = self.views.fresh_view(tenant, &mut missing).await?;
+        let live = view.blocks(tenant).find(|(object, block)| object.key == key && block.spans > 0);
+        let Some((object, block)) = live else { return Ok(None) };
+        let blocks = [BlockRef {
+            object: key,
+            block: block.clone(),
+            deleted: view.deleted(tenant, object.revision).into(),
+            // Only rollups have names.
+            deleted_names: DeletedNames::default(),
+        }];
+        let fragments = self.fragments_from_blocks(snapshot, &blocks, fetch, &mut missing).await?;
+        require_all_sources(&missing)?;
+        Ok(Some(fragments))
+    }
+
+    /// Reads the head of a shard and its blocks in `range`. Flushes and merges keep traces in their
+    /// shard.
+    async fn fetch_from_shard(
+        &self,
+        mut snapshot: TenantSnapshot,
+        shard: ShardId,
+        fetch: FetchLeafQuery<'_>,
+        range: RequestRange,
+        missing: &mut MissingSources,
+    ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
+        snapshot.cuts.retain(|cut| cut.shard == shard.0);
+        snapshot.blocks.retain(|block| block.object.shard() == shard);
+        let head = self.fragments_from_heads(&snapshot, fetch, false, missing).await?;
+        let ReadStep::Done(mut fragments) = head else { return Ok(ReadStep::Moved) };
+        let blocks = snapshot.blocks_in(range, 0, false);
+        fragments.add(self.fragments_from_blocks(&snapshot, &blocks, fetch, missing).await?);
+        Ok(ReadStep::Done(fragments))
+    }
+}

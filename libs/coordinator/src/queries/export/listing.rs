@@ -1,0 +1,254 @@
+//! Lists the traces of one snapshot that may match an export, each once.
+//!
+//! Heads are listed at once, because the next flush ends the cut. Blocks are listed ahead as far as
+//! memory allows. Those that a merge has replaced go first, because they stay in the bucket only
+//! for a grace period.
+
+use std::collections::{BTreeSet, VecDeque};
+
+use clew_catalog::{ObjectKey, ShardId};
+use clew_model::{ErrorKind, TenantId, TraceId, UnixNanos};
+use clew_proto::query::v1::{self as query, Cut};
+use clew_query::{ExportPlan, SearchPlan, SplitSet, decode_ids, encode_ids};
+use clew_runtime::ServiceError;
+use futures::future::join_all;
+use futures::stream::{self, StreamExt, TryStreamExt};
+
+use super::{ExportCursor, SNAPSHOTS_MAX, flushed_too_often, require_all_sources};
+use crate::coordinator::QueryCoordinator;
+use crate::error::to_service_error;
+use crate::fanout::heads::collect_head_responses;
+use crate::fanout::leaf_query::SearchLeafQuery;
+use crate::fanout::run::ReadStep;
+use crate::partial::missing::MissingSources;
+use crate::request::RequestRange;
+use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::tenant::TenantSnapshot;
+
+/// Number of blocks that one step lists.
+const BLOCKS_AT_ONCE: usize = 8;
+
+/// Number of heads that are listed concurrently.
+const HEADS_AT_ONCE: usize = 16;
+
+/// Number of traces that a head returns at a time.
+const HEAD_PAGE_TRACES: u32 = 4_096;
+
+/// Where listed traces were found.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum TraceOrigin {
+    Head(ShardId),
+    Block(ObjectKey),
+    /// They may have fragments in any source.
+    Split,
+}
+
+/// Listed traces of one origin.
+#[derive(Debug)]
+pub(super) struct TraceGroup {
+    pub(super) origin: TraceOrigin,
+    /// Every block that these traces may move to overlaps this range.
+    pub(super) range: RequestRange,
+    /// In ascending order.
+    ids: Vec<TraceId>,
+}
+
+/// The traces of one tenant that have not been exported yet.
+#[derive(Debug)]
+pub(super) struct TraceListing {
+    pub(super) plan: ExportPlan,
+    /// Its `blocks` are those that have not been listed.
+    pub(super) snapshot: TenantSnapshot,
+    split: SplitSet,
+    /// For each trace of the split set, whether it has been listed.
+    is_split_listed: Vec<bool>,
+    /// None of them is empty.
+    groups: VecDeque<TraceGroup>,
+    /// Number of traces of the first group that have been exported.
+    position: usize,
+    /// Number of IDs in all groups.
+    listed: usize,
+}
+
+/// The candidates in the head of one shard.
+struct HeadCandidates {
+    whole: TraceGroup,
+    split: Vec<TraceId>,
+}
+
+impl TraceListing {
+    pub(super) fn has_blocks(&self) -> bool {
+        !self.snapshot.blocks.is_empty()
+    }
+
+    pub(super) fn is_finished(&self) -> bool {
+        self.groups.is_empty() && !self.has_blocks()
+    }
+
+    pub(super) fn listed_bytes(&self) -> u64 {
+        (self.listed * size_of::<TraceId>()) as u64
+    }
+
+    pub(super) fn memory_bytes(&self) -> u64 {
+        // The plan has a copy of the split set.
+        let split = self.split.ids().len() * (2 * size_of::<TraceId>() + size_of::<bool>());
+        self.listed_bytes() + (split + self.snapshot.blocks.len() * size_of::<BlockRef>()) as u64
+    }
+
+    pub(super) fn next_group(&self) -> Option<&TraceGroup> {
+        self.groups.front()
+    }
+
+    /// The traces of the next group that have not been exported.
+    pub(super) fn next_ids(&self) -> &[TraceId] {
+        self.next_group().map_or(&[], |group| &group.ids[self.position..])
+    }
+
+    /// Marks the first `count` of the next IDs as exported.
+    pub(super) fn advance(&mut self, count: usize) {
+        self.position += count;
+        if self.next_ids().is_empty() {
+            self.listed -= std::mem::take(&mut self.position);
+            self.groups.pop_front();
+        }
+    }
+
+    fn add_group(&mut self, mut group: TraceGroup) {
+        group.ids.sort_unstable();
+        group.ids.dedup();
+        group.ids.shrink_to_fit();
+        self.listed += group.ids.len();
+        self.groups.extend((!group.ids.is_empty()).then_some(group));
+    }
+
+    /// Adds those split traces that no other source has listed.
+    fn add_split(&mut self, mut ids: Vec<TraceId>, range: RequestRange) {
+        ids.retain(|id| {
+            let at = self.split.ids().binary_search(id);
+            at.is_ok_and(|at| !std::mem::replace(&mut self.is_split_listed[at], true))
+        });
+        self.add_group(TraceGroup { origin: TraceOrigin::Split, range, ids });
+    }
+}
+
+impl QueryCoordinator {
+    /// Takes a snapshot, and lists its heads.
+    pub(super) async fn start_listing(
+        &self,
+        tenant: &TenantId,
+        cursor: &ExportCursor,
+    ) -> Result<TraceListing, ServiceError> {
+        for _ in 0..SNAPSHOTS_MAX {
+            let mut snapshot = self.snapshot(tenant, None).await?;
+            let mut missing = std::mem::take(&mut snapshot.missing);
+            snapshot.report_known_missing(cursor.range, &mut missing);
+            let split = self.split_set(&snapshot, cursor.range, &mut missing).await?;
+            require_all_sources(&missing)?;
+            let request = query::SearchRequest {
+                tenant: tenant.to_string(),
+                split_ids: encode_ids(split.ids()).into(),
+                limit: HEAD_PAGE_TRACES,
+                spans_per_spanset: 1,
+                ..cursor.request.clone()
+            };
+            let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
+            let heads = stream::iter(snapshot.cuts.clone())
+                .map(|cut| self.list_head(&snapshot, cut, request.clone(), &plan))
+                .buffered(HEADS_AT_ONCE);
+            let heads: Vec<Option<HeadCandidates>> = heads.try_collect().await?;
+            let Some(heads) = heads.into_iter().collect::<Option<Vec<_>>>() else {
+                self.metrics.restarts.inc();
+                continue;
+            };
+            snapshot.blocks = snapshot.blocks_in(cursor.range, self.horizon(), !split.is_empty());
+            let mut listing = TraceListing {
+                plan: cursor.plan.with_split(&split),
+                snapshot,
+                is_split_listed: vec![false; split.ids().len()],
+                split,
+                groups: VecDeque::new(),
+                position: 0,
+                listed: 0,
+            };
+            for HeadCandidates { whole, split } in heads {
+                listing.add_group(whole);
+                listing.add_split(split, cursor.range);
+            }
+            return Ok(listing);
+        }
+        Err(flushed_too_often())
+    }
+
+    /// Searches a head page by page, newest first. `None` if it was flushed in the meantime.
+    async fn list_head(
+        &self,
+        snapshot: &TenantSnapshot,
+        cut: Cut,
+        mut request: query::SearchRequest,
+        plan: &SearchPlan,
+    ) -> Result<Option<HeadCandidates>, ServiceError> {
+        let snapshot = snapshot.with_only_head(cut);
+        let (mut ids, mut split, mut oldest) = (Vec::new(), Vec::new(), u64::MAX);
+        loop {
+            let mut missing = MissingSources::default();
+            let search = SearchLeafQuery { request: &request, plan };
+            let responses = self.query_heads(&snapshot, &search).await;
+            let ReadStep::Done(pages) = collect_head_responses(responses, false, &mut missing)?
+            else {
+                return Ok(None);
+            };
+            require_all_sources(&missing)?;
+            let (_, page) = pages.into_iter().next().unwrap_or_default();
+            split.extend(decode_ids(&page.split_candidates).map_err(to_service_error)?);
+            for found in &page.traces {
+                ids.extend(TraceId::from_wire(&found.trace_id));
+                oldest = oldest.min(found.start_unix_nanos);
+            }
+            if page.traces.len() < request.limit as usize {
+                let range = RequestRange { start: UnixNanos(oldest), end: UnixNanos(u64::MAX) };
+                let origin = TraceOrigin::Head(ShardId(cut.shard));
+                return Ok(Some(HeadCandidates {
+                    whole: TraceGroup { origin, range, ids },
+                    split,
+                }));
+            }
+            // The next page includes the oldest start, which further traces may share. An end of
+            // zero would mean none.
+            let end = oldest.max(request.start_unix_nanos).max(1);
+            if end == request.end_unix_nanos {
+                request.limit = request.limit.saturating_mul(2);
+            }
+            request.end_unix_nanos = end;
+        }
+    }
+
+    /// Lists the next few blocks. This querier reads their indexes itself, because the response to
+    /// a search would have a summary of every trace.
+    pub(super) async fn list_blocks(&self, listing: &mut TraceListing) -> Result<(), ServiceError> {
+        let (tenant, mut missing) = (&listing.snapshot.tenant, MissingSources::default());
+        let view = self.views.fresh_view(tenant, &mut missing).await?;
+        require_all_sources(&missing)?;
+        let live: BTreeSet<ObjectKey> = view.blocks(tenant).map(|(object, _)| object.key).collect();
+        listing.snapshot.blocks.sort_by_key(|block| live.contains(&block.object));
+        let count = listing.snapshot.blocks.len().min(BLOCKS_AT_ONCE);
+        let sources = self.blocks.sources(&listing.snapshot.blocks[..count]);
+        let mut reads = Vec::new();
+        for source in &sources {
+            reads.push(listing.plan.find_candidates(source.as_ref()));
+        }
+        let found: Result<Vec<_>, _> = join_all(reads).await.into_iter().collect();
+        let found = found.map_err(to_service_error).map_err(|error| match error.kind {
+            // It is not the export that does not exist.
+            ErrorKind::NotFound => ServiceError { kind: ErrorKind::Unavailable, ..error },
+            _ => error,
+        })?;
+        let blocks: Vec<BlockRef> = listing.snapshot.blocks.drain(..count).collect();
+        for (BlockRef { object, block, .. }, candidates) in blocks.into_iter().zip(found) {
+            let range = RequestRange { start: block.min_time, end: block.max_time };
+            let ids = candidates.whole.iter().map(|trace| trace.id).collect();
+            listing.add_group(TraceGroup { origin: TraceOrigin::Block(object), range, ids });
+            listing.add_split(candidates.split.iter().map(|trace| trace.id).collect(), range);
+        }
+        Ok(())
+    }
+}
