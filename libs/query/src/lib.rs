@@ -23,6 +23,7 @@ mod engine;
 mod error;
 mod eval;
 mod explain;
+mod export;
 mod leaf;
 mod memory_size;
 mod metrics;
@@ -39,6 +40,7 @@ pub use engine::{LeafOutcome, QueryEngine, QueryLimits, SourceFailure};
 pub use error::{QueryError, TOO_MANY_SERIES};
 pub use eval::sample_weights::SampleWeightSource;
 pub use eval::trace_view::{SpanRef, TraceView, span_values};
+pub use export::{ExportPlan, ExportedSpan};
 pub use memory_size::{response_bytes, traces_bytes};
 pub use metrics::{
     GroupPartition, MetricsEvaluator, MetricsPlan, PartialMetrics, SeriesOptions, SourceMetrics,
