@@ -150,6 +150,12 @@ impl SpanPage {
         self.traces.iter().map(|trace| (trace.id, trace.rows.clone()))
     }
 
+    /// The position of a trace among those of the page.
+    pub fn trace_position(&self, id: &TraceId) -> Option<usize> {
+        let at = self.traces.partition_point(|trace| trace.id < *id);
+        self.traces.get(at).is_some_and(|trace| trace.id == *id).then_some(at)
+    }
+
     /// The rows of the page.
     pub fn rows(&self) -> Range<u32> {
         self.first_row..self.first_row + to_u32(self.shapes.len())

@@ -101,6 +101,7 @@ impl QueryCoordinator {
         whole_traces: bool,
     ) -> Result<ExportCursor, ServiceError> {
         let request = to_leaf_request(search, &self.config.query);
+        self.check_text_search(&search.query)?;
         Ok(ExportCursor {
             plan: ExportPlan::new(&request, whole_traces).map_err(to_service_error)?,
             request,

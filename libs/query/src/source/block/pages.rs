@@ -269,7 +269,7 @@ pub(super) fn ordinal_in_page(
     id: &TraceId,
 ) -> Option<u32> {
     let first = directory.entries().get(number)?.first_ordinal;
-    let at = page.traces().position(|(found, _)| found == *id)?;
+    let at = page.trace_position(id)?;
     first.checked_add(u32::try_from(at).ok()?)
 }
 
