@@ -215,7 +215,7 @@ paths:
   /api/search:
     get:
       operationId: search
-      summary: Find the newest traces that match a query
+      summary: Find the traces that match a query
       tags: [Search]
       x-permission: read
       description: Give both `start` and `end`, or `since`. Without them, the search covers all data.
@@ -253,13 +253,25 @@ paths:
           in: query
           description: The spans to show per spanset; 0 for the default.
           schema: {type: integer, minimum: 0}
+        - name: sort
+          in: query
+          description: What to sort whole traces by. Ties go to the smaller trace ID.
+          schema: {type: string, enum: [start, duration, spans], default: start}
+        - name: order
+          in: query
+          description: The direction of `sort`.
+          schema: {type: string, enum: [asc, desc], default: desc}
+        - name: cursor
+          in: query
+          description: "`nextCursor` of the previous page. The query and the time range must be the same."
+          schema: {type: string}
         - name: X-Clew-Allow-Partial
           in: header
           description: With `false`, the search fails if it cannot read a shard or a block. Overrides `querier.partial_search_enabled`.
           schema: {type: boolean}
       responses:
         "200":
-          description: The traces, latest start first.
+          description: The traces, by default latest start first.
           headers:
             X-Clew-Partial: {$ref: "#/components/headers/Partial"}
           content:
@@ -272,6 +284,7 @@ paths:
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
+        "409": {$ref: "#/components/responses/Error", description: "`sort`, `order` and `cursor` need feature level 5."}
         "422": {$ref: "#/components/responses/Error", description: "Partial results are not allowed, and a retry cannot help."}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
@@ -1747,6 +1760,7 @@ components:
       required: [traces, metrics]
       properties:
         traces: {type: array, items: {$ref: "#/components/schemas/TraceSummary"}}
+        nextCursor: {type: string, description: "Where the next page starts, if the request has `sort`, `order` or `cursor`, and more traces match."}
         metrics: {$ref: "#/components/schemas/QueryStats"}
         explain: {$ref: "#/components/schemas/Explanation"}
         status: {$ref: "#/components/schemas/PartialStatus"}

@@ -47,6 +47,8 @@ impl FeatureLevel {
     pub const GAP_FILLING: FeatureLevel = FeatureLevel(4);
     /// Members of the metastore honour a [`crate::RetentionPause`].
     pub const RETENTION_PAUSE: FeatureLevel = FeatureLevel(5);
+    /// Leaves sort the results of a search as requested, and continue after a cursor.
+    pub const SORTED_SEARCH: FeatureLevel = FeatureLevel(5);
     /// Series of rollups can be deleted by name.
     pub const SERIES_DELETION: FeatureLevel = FeatureLevel(5);
     /// Rollups are stored in chunks, with dimensions, and leaves select services and details.

@@ -27,7 +27,7 @@ pub struct ProgressUpdate<T> {
 #[derive(Debug, Clone, Default)]
 pub struct QueryProgress<T>(Option<Arc<Mutex<ProgressUpdate<T>>>>);
 
-/// For a search: the newest matches so far. If there are several tenants, their traces follow one
+/// For a search: the first matches so far. If there are several tenants, their traces follow one
 /// after the other.
 pub type SearchProgress = QueryProgress<Vec<TraceSearchMetadata>>;
 
@@ -85,10 +85,10 @@ impl SearchProgress {
         self.advance(steps);
         let mut bytes = 0;
         let traces = response.traces.iter().filter_map(|trace| trace.metadata.as_ref());
-        let newest = traces.take_while(|trace| {
+        let first = traces.take_while(|trace| {
             bytes += trace.encoded_len();
             bytes <= BYTES_MAX
         });
-        self.publish(newest.cloned().collect());
+        self.publish(first.cloned().collect());
     }
 }

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use clew_block::StepGrid;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1 as query;
+use clew_query::SearchPage;
 
 use crate::config::QueryConfig;
 
@@ -58,6 +59,8 @@ pub struct SearchRequest {
     pub exemplars_only: bool,
     /// Split traces that the caller does not want, and that are therefore not evaluated.
     pub skipped_split_traces: BTreeSet<TraceId>,
+    /// `None` for the newest traces, without a next page.
+    pub page: Option<SearchPage>,
 }
 
 /// Deletes the given traces, or all that a search finds.
@@ -157,7 +160,9 @@ pub(crate) fn to_leaf_request(ask: &SearchRequest, config: &QueryConfig) -> quer
         max_duration_nanos: ask.max_duration_nanos,
         start_unix_nanos,
         end_unix_nanos,
-        limit: ask.limit,
+        // One more trace shows whether there is a next page.
+        limit: ask.limit.saturating_add(u32::from(ask.page.is_some())),
+        page: ask.page.map(SearchPage::to_message),
         spans_per_spanset: ask.spans_per_spanset,
         split_ids: bytes::Bytes::new(),
         weight_attribute: config.weight_attribute.clone(),

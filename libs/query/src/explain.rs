@@ -61,10 +61,12 @@ impl SearchPlan {
             "of the {} traces that may have spans in several sources, {which} are {how}",
             selection.split.ids().len(),
         ));
-        lines.push(format!(
-            "return the newest {} traces, reading the newest blocks first",
-            self.limit()
-        ));
+        let (order, limit) = (self.page().order, self.limit());
+        let how = match order {
+            crate::SortOrder::NEWEST_FIRST => "reading the newest blocks first",
+            _ => "ranking candidates by the trace tables",
+        };
+        lines.push(format!("return the {} {limit} traces, {how}", order.superlative()));
         lines
     }
 }

@@ -47,6 +47,7 @@ pub use rollup::{
     SourceSpanTrees, count_span_trees, count_trace, encode_rollup_options, linked_messages,
 };
 pub use search::merge::{merge_search, merge_traces};
+pub use search::order::{SearchAfter, SearchPage, SortField, SortOrder};
 pub use search::search_traces;
 pub use search::trace_match::{multiply_weights, to_any_value};
 pub use select::candidates::{CandidateTrace, SelectedTraces, TimeRange, TraceSelection};
@@ -57,6 +58,7 @@ pub use source::head::TableSource;
 pub use source::{PartialMatches, SourceInfo, SourceKind, SpanSource};
 pub use split::fetch::{FetchedTraces, add_weights, fetched_bytes};
 pub use split::partial_match::evaluate_split_traces;
+pub use split::ranking::SplitCandidateQueue;
 pub use split::split_set::{SplitSet, decode_ids, encode_ids};
 pub use tags::{TagField, merge_tag_names, merge_tag_values, tag_query_needs_traces};
 pub use trace::alignment::SpanAlignment;

@@ -30,7 +30,7 @@ pub(crate) fn decoded_bytes(spans: u64) -> u64 {
 
 /// Size of the traces in a search response.
 pub fn response_bytes(response: &SearchResponse) -> u64 {
-    let ids = response.split_candidates.len() as u64;
+    let ids = (response.split_candidates.len() + size_of_val(&*response.split_extents)) as u64;
     response.traces.iter().map(found_trace_bytes).sum::<u64>().saturating_add(ids)
 }
 

@@ -17,6 +17,7 @@ use crate::QueryError;
 use crate::eval::index_filter::is_exact_prefilter;
 use crate::eval::pipeline::{CompiledPipeline, fragment_prefilter};
 use crate::eval::sample_weights::SampleWeightSource;
+use crate::search::order::SearchPage;
 use crate::select::candidates::{TimeRange, TraceSelection};
 use crate::select::is_unscoped;
 use crate::split::split_set::{SplitSet, decode_ids};
@@ -87,6 +88,7 @@ impl SearchPlan {
         if max != 0 && max < min {
             return Err(QueryError::bad_request("maxDuration", "is less than minDuration"));
         }
+        let page = request.page.as_ref().map(SearchPage::from_message).transpose()?;
         let compiled = CompiledSearch::from_request(request)?;
         let selection = TraceSelection {
             conditions: compiled.conditions,
@@ -98,6 +100,7 @@ impl SearchPlan {
             // Only the whole trace shows whether it exceeds the maximum duration, so candidates
             // must not be limited.
             limit: if max == 0 { limit } else { usize::MAX },
+            page: page.unwrap_or_default(),
             pipeline: compiled.pipeline,
         };
         Ok(SearchPlan(Arc::new(SearchPlanInner {
@@ -134,7 +137,7 @@ impl SearchPlan {
         }))
     }
 
-    /// The same search, but sources return all matching traces and not only the newest.
+    /// The same search, but sources return all matching traces and not only the first.
     pub(crate) fn without_limit(&self) -> SearchPlan {
         let mut selection = TraceSelection::clone(&self.0.selection);
         selection.limit = usize::MAX;
@@ -149,6 +152,11 @@ impl SearchPlan {
     /// Maximum number of traces to return.
     pub fn limit(&self) -> usize {
         self.0.limit
+    }
+
+    /// The order of the results, and where they start.
+    pub fn page(&self) -> SearchPage {
+        self.0.selection.page
     }
 
     pub fn range(&self) -> TimeRange {

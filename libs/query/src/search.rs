@@ -1,13 +1,17 @@
-//! Finds the newest matching traces in the sources of one leaf, while decoding as few as possible.
+//! Finds the first matching traces in the sources of one leaf, while decoding as few as possible.
 //!
-//! Sources are queried for candidates in descending order of their latest time. Candidates are
-//! evaluated newest first, as soon as no remaining source can have a newer one, until there are
-//! enough matches. So if new blocks have enough matches, older ones are not even opened.
+//! The trace table of a source ranks its candidates. They are evaluated best first, until no other
+//! can get into the response.
 //!
-//! For split traces, only the IDs are returned. A whole trace starts no later than any of its
-//! fragments, so fragments that are older than the last match can be skipped.
+//! For the newest traces, sources are queried in descending order of their latest time, and a
+//! candidate waits until no remaining source can have a newer one. So if new blocks have enough
+//! matches, older ones are not even opened. The slowest or largest trace can be in any source, so
+//! all are queried, and the candidates of each wave are evaluated before the next.
+//!
+//! For split traces, only the IDs are returned, and the extents that the root ranks them by.
 
 pub(crate) mod merge;
+pub(crate) mod order;
 pub(crate) mod trace_match;
 
 use std::cmp::{Ordering, Reverse};
@@ -19,15 +23,18 @@ use clew_model::{Trace, TraceId, UnixNanos};
 use clew_proto::common::v1::KeyValue;
 use clew_proto::query::v1::{FoundTrace, SearchResponse};
 use clew_runtime::memory_budget::{self, MemoryReservation};
+use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
+use self::order::{SortField, SortOrder, TraceRank};
 use self::trace_match::{TraceEvalError, add_attributes, evaluate_trace, multiply_weight};
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
 use crate::memory_size::{decoded_bytes, estimate_result_bytes, found_trace_bytes};
 use crate::plan::SearchPlan;
-use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceRank};
+use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
 use crate::source::SpanSource;
+use crate::split::ranking::SplitExtents;
 use crate::split::split_set::{SplitSet, encode_ids, trace_ids};
 
 /// Minimum number of traces that are evaluated in the first step.
@@ -47,7 +54,7 @@ const INDEXED_RESULTS_MAX: usize = 50_000;
 pub(crate) type RankedTraces = BTreeMap<TraceRank, Box<FoundTrace>>;
 
 impl QueryEngine {
-    /// The newest matching traces that are not split, up to the limit of the plan, and the IDs of
+    /// The first matching traces that are not split, up to the limit of the plan, and the IDs of
     /// split traces with a fragment here that may match.
     ///
     /// # Errors
@@ -88,7 +95,7 @@ impl QueryEngine {
     }
 }
 
-/// Evaluates whole, merged traces, and keeps the newest matches up to the limit.
+/// Evaluates whole, merged traces, and keeps the first matches up to the limit.
 ///
 /// # Errors
 /// [`QueryError`] if the query cannot be evaluated on the data or a trace is damaged.
@@ -103,7 +110,7 @@ pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchRespon
         let found = evaluate_trace(trace, plan)
             .map_err(|error| to_query_error(error, &gathered_source_name()))?;
         if let Some(found) = found {
-            drop(insert_ranked(&mut ranked, trace.id, found, plan.limit()));
+            drop(insert_ranked(&mut ranked, trace.id, found, plan));
         }
     }
     response.traces = ranked.into_values().map(|found| *found).collect();
@@ -135,27 +142,33 @@ fn to_query_error(error: TraceEvalError, source: &Arc<str>) -> QueryError {
     }
 }
 
-/// Inserts an entry, and returns the last one if there are now more than `limit`.
+/// Inserts an entry, and returns the one that is not on the page of the plan, if any.
 pub(crate) fn insert_ranked(
     ranked: &mut RankedTraces,
     id: TraceId,
     found: FoundTrace,
-    limit: usize,
+    plan: &SearchPlan,
 ) -> Option<Box<FoundTrace>> {
-    let replaced = ranked.insert((Reverse(UnixNanos(found.start_unix_nanos)), id), Box::new(found));
-    let last = (ranked.len() > limit).then(|| ranked.pop_last()).flatten();
+    let rank = plan.page().order.rank(id, &found);
+    if plan.page().is_passed(rank) {
+        return Some(Box::new(found));
+    }
+    let replaced = ranked.insert(rank, Box::new(found));
+    let last = (ranked.len() > plan.limit()).then(|| ranked.pop_last()).flatten();
     last.map(|(_, found)| found).or(replaced)
 }
 
 /// A candidate that has not been evaluated. The greatest is next.
 struct PendingCandidate {
     candidate: CandidateTrace,
+    /// The sort key of the best rank that it can have.
+    key: u64,
     source: usize,
 }
 
 impl PendingCandidate {
     fn rank(&self) -> TraceRank {
-        (Reverse(self.candidate.start), self.candidate.id)
+        (self.key, self.candidate.id)
     }
 }
 
@@ -193,16 +206,21 @@ struct LeafSearch<'a> {
     sources: &'a [Arc<dyn SpanSource>],
     plan: &'a SearchPlan,
     meter: QueryMeter<'a>,
-    /// Sources that have not been queried, in ascending order of their latest time.
+    /// Sources that have not been queried, the most promising one last.
     unread_sources: Vec<usize>,
+    /// Whether the times of sources can show that they need not be queried.
+    may_skip_sources: bool,
     waiting: BinaryHeap<PendingCandidate>,
     /// Split traces with fragments here that may match, and the latest possible start of each.
     split: BTreeMap<TraceId, UnixNanos>,
+    /// Selects the fragments for `split_extents`, if the root needs them.
+    all_fragments: Option<Arc<TraceSelection>>,
+    split_extents: SplitExtents,
     /// The matching rows of each source whose index could decide.
     matches: BTreeMap<usize, Arc<RowSet>>,
     /// The aggregates that these indexes computed for each trace's spanset.
     attributes: BTreeMap<TraceId, Vec<KeyValue>>,
-    /// Sources that returned only their newest candidates.
+    /// Sources that returned only their first candidates.
     cut: BTreeSet<usize>,
     /// Whether one of these had fewer matches than candidates, so that the search must be repeated
     /// without a limit.
@@ -224,16 +242,37 @@ impl<'a> LeafSearch<'a> {
         sources: &'a [Arc<dyn SpanSource>],
         plan: &'a SearchPlan,
     ) -> Self {
-        let mut unread_sources: Vec<usize> = (0..sources.len()).collect();
-        unread_sources.sort_by_key(|at| (sources[*at].info().max_time, Reverse(*at)));
+        let (page, has_split) = (plan.page(), !plan.split().is_empty());
+        // A split trace starts no later than its fragments, so one that starts early may have its
+        // only matching span in any later source.
+        let may_skip_sources =
+            page.order.field == SortField::Start && !(page.order.ascending && has_split);
+        let is_passed = |at: &usize| {
+            let info = sources[*at].info();
+            let bounds =
+                page.order.bounds(TraceId([u8::MAX; 16]), info.min_time.0, info.max_time.0);
+            may_skip_sources && !has_split && page.is_passed(bounds.worst)
+        };
+        let mut unread_sources: Vec<usize> =
+            (0..sources.len()).filter(|at| !is_passed(at)).collect();
+        unread_sources
+            .sort_by_key(|at| Reverse((page.order.source_key_min(sources[*at].info()), *at)));
+        let needs_extents = has_split && page.needs_split_extents();
+        let wave_traces = match may_skip_sources {
+            true => (plan.limit() as u64).saturating_mul(FIRST_WAVE_FACTOR),
+            false => u64::MAX,
+        };
         LeafSearch {
             engine,
             sources,
             plan,
             meter: QueryMeter::new(&engine.limits, sources),
             unread_sources,
+            may_skip_sources,
             waiting: BinaryHeap::new(),
             split: BTreeMap::new(),
+            all_fragments: needs_extents.then(|| Arc::new(plan.selection().all_fragments())),
+            split_extents: SplitExtents::default(),
             matches: BTreeMap::new(),
             attributes: BTreeMap::new(),
             cut: BTreeSet::new(),
@@ -243,7 +282,7 @@ impl<'a> LeafSearch<'a> {
             reservation: memory_budget::new_reservation(),
             failed: BTreeMap::new(),
             batch: plan.limit().max(FIRST_BATCH).min(engine.limits.batch_traces_max.max(1)),
-            wave_traces: (plan.limit() as u64).saturating_mul(FIRST_WAVE_FACTOR),
+            wave_traces,
         }
     }
 
@@ -265,7 +304,8 @@ impl<'a> LeafSearch<'a> {
     /// Reserves memory for the current state, and for `more` bytes.
     async fn reserve_memory(&mut self, more: u64) -> Result<(), QueryError> {
         let waiting = self.waiting.len() * size_of::<PendingCandidate>();
-        let split = self.split.len() * size_of::<(TraceId, UnixNanos)>();
+        let split = self.split.len() * size_of::<(TraceId, UnixNanos)>()
+            + self.split_extents.memory_bytes();
         let kept = self.ranked_bytes.saturating_add((waiting + split) as u64);
         Ok(self.reservation.set(kept.saturating_add(more)).await?)
     }
@@ -288,22 +328,22 @@ impl<'a> LeafSearch<'a> {
         self.ranked.last_key_value().map(|(rank, _)| *rank)
     }
 
-    /// The latest time of the sources that have not been queried.
-    fn unread_time_max(&self) -> Option<UnixNanos> {
-        self.unread_sources.last().map(|at| self.sources[*at].info().max_time)
+    /// The smallest sort key in the sources that have not been queried, if their times show it.
+    fn unread_key_min(&self) -> Option<u64> {
+        let next = self.unread_sources.last().filter(|_| self.may_skip_sources)?;
+        Some(self.plan.page().order.source_key_min(self.sources[*next].info()))
     }
 
     fn wants_more_sources(&self) -> bool {
-        match (self.unread_time_max(), self.threshold_rank()) {
-            (None, _) => false,
-            (Some(_), None) => true,
-            (Some(latest), Some((Reverse(start), _))) => latest >= start,
+        match (self.unread_key_min(), self.threshold_rank()) {
+            (Some(unread), Some((key, _))) => unread <= key,
+            _ => !self.unread_sources.is_empty(),
         }
     }
 
-    /// The newest candidates that no remaining source can beat.
+    /// The best candidates, except those that should wait for a remaining source.
     fn next_batch(&mut self) -> Vec<PendingCandidate> {
-        let (horizon, threshold) = (self.unread_time_max(), self.threshold_rank());
+        let (horizon, threshold) = (self.unread_key_min(), self.threshold_rank());
         let mut batch = Vec::new();
         let (mut decoded, mut spans, mut bytes) = (0, 0u64, 0u64);
         while let Some(next) = self.waiting.peek() {
@@ -315,7 +355,7 @@ impl<'a> LeafSearch<'a> {
                 || spans >= self.engine.limits.batch_spans_max
                 || bytes >= BATCH_BYTES_MAX
                 || batch.len() >= INDEXED_RESULTS_MAX.min(self.plan.limit().max(self.batch));
-            if full || horizon.is_some_and(|latest| latest >= next.candidate.start) {
+            if full || horizon.is_some_and(|unread| unread <= next.key) {
                 break;
             }
             if let Some(next) = self.waiting.pop() {
@@ -336,22 +376,35 @@ impl<'a> LeafSearch<'a> {
     async fn query_sources(&mut self) -> Result<(), QueryError> {
         let wave = self.engine.limits.sources_at_once.max(1);
         let requested = self.next_sources(wave);
-        let (sources, plan) = (self.sources, self.plan);
-        let responses: Vec<(usize, Result<SelectedTraces, QueryError>)> = stream::iter(requested)
-            .map(|at| async move { (at, sources[at].select(plan.selection()).await) })
+        let (sources, plan, all_fragments) = (self.sources, self.plan, self.all_fragments.as_ref());
+        let select = |at: usize| async move {
+            let selected = sources[at].select(plan.selection()).await?;
+            let fragments = match all_fragments {
+                Some(selection) => sources[at].select(selection).await?.split,
+                None => Vec::new(),
+            };
+            Ok::<_, QueryError>((selected, fragments))
+        };
+        let responses: Vec<_> = stream::iter(requested)
+            .map(|at| select(at).map(move |result| (at, result)))
             .buffer_unordered(wave)
             .collect()
             .await;
         for (source, result) in responses {
             match result {
-                Ok(selected) => self.add_candidates(source, selected),
+                Ok((selected, fragments)) => {
+                    self.add_candidates(source, selected);
+                    for fragment in &fragments {
+                        self.split_extents.add_fragment(fragment, sources[source].info().kind);
+                    }
+                }
                 Err(error) => self.record_failure(source, error.into_source_error()?),
             }
         }
         self.reserve_memory(0).await
     }
 
-    /// The latest sources that may together have enough matches. Usually the newest one does, and
+    /// The next sources that may together have enough matches. Usually the first one does, and
     /// every skipped source saves work. Each wave covers twice as many traces as the last.
     fn next_sources(&mut self, wave: usize) -> Vec<usize> {
         let mut traces = 0u64;
@@ -369,8 +422,11 @@ impl<'a> LeafSearch<'a> {
 
     fn add_candidates(&mut self, source: usize, selected: SelectedTraces) {
         self.meter.record_candidates(selected.whole.len() + selected.split.len());
-        let waiting =
-            selected.whole.into_iter().map(|candidate| PendingCandidate { candidate, source });
+        let order = self.plan.page().order;
+        let waiting = selected.whole.into_iter().map(|candidate| {
+            let (key, _) = order.candidate_bounds(&candidate).best;
+            PendingCandidate { candidate, key, source }
+        });
         self.waiting.extend(waiting);
         if let Some(matches) = selected.matches {
             self.matches.insert(source, matches);
@@ -437,7 +493,7 @@ impl<'a> LeafSearch<'a> {
     /// Adds an entry to the response, unless there are enough better ones.
     fn admit(&mut self, id: TraceId, found: FoundTrace) {
         self.ranked_bytes = self.ranked_bytes.saturating_add(found_trace_bytes(&found));
-        if let Some(out) = insert_ranked(&mut self.ranked, id, found, self.plan.limit()) {
+        if let Some(out) = insert_ranked(&mut self.ranked, id, found, self.plan) {
             self.ranked_bytes = self.ranked_bytes.saturating_sub(found_trace_bytes(&out));
         }
     }
@@ -487,12 +543,16 @@ impl<'a> LeafSearch<'a> {
     }
 
     fn finish(self) -> LeafOutcome<SearchResponse> {
-        let threshold = self.threshold_rank();
+        // A whole trace starts no later than any of its fragments. So if the root does not rank
+        // them, fragments that are older than the last match are left out here.
+        let threshold = self.threshold_rank().filter(|_| self.all_fragments.is_none());
         let split: SplitSet = self
             .split
             .iter()
             .filter(|(id, start)| {
-                threshold.is_none_or(|threshold| (Reverse(**start), **id) < threshold)
+                threshold.is_none_or(|threshold| {
+                    (SortOrder::NEWEST_FIRST.key(start.0), **id) < threshold
+                })
             })
             .map(|(id, _)| *id)
             .collect();
@@ -501,6 +561,7 @@ impl<'a> LeafSearch<'a> {
                 traces: self.ranked.into_values().map(|found| *found).collect(),
                 split_candidates: encode_ids(split.ids()).into(),
                 inspected: Some(self.meter.finish()),
+                split_extents: self.split_extents.into_messages(),
             },
             failed: failures(self.sources, self.failed),
         }

@@ -9,11 +9,10 @@ mod pipeline;
 mod row_list;
 mod rows;
 
-use std::cmp::Reverse;
 use std::sync::Arc;
 
 use clew_block::{BlockError, RowSet};
-use clew_model::UnixNanos;
+use clew_model::{TraceId, UnixNanos};
 use clew_traceql::SpanFilter;
 
 use self::candidates::{CandidateTrace, SelectedTraces, TimeRange, TraceSelection};
@@ -52,7 +51,7 @@ pub(crate) fn select(
     Ok(SelectedTraces { whole, split, ..SelectedTraces::default() })
 }
 
-/// The newest traces with any of the rows, all of which match.
+/// The first traces with any of the rows, all of which match.
 fn select_exactly(
     index: &impl RowIndex,
     selection: &TraceSelection,
@@ -66,12 +65,7 @@ fn select_exactly(
         None => {
             let traces = OrdinalSet::Some(index.traces_with_rows(&rows));
             let mut whole = whole_traces(index, selection, traces);
-            let cut = whole.len() > selection.limit;
-            if cut {
-                let rank = |candidate: &CandidateTrace| (Reverse(candidate.start), candidate.id);
-                whole.select_nth_unstable_by_key(selection.limit, rank);
-                whole.truncate(selection.limit);
-            }
+            let cut = keep_first(&mut whole, selection);
             (whole, cut)
         }
     };
@@ -96,6 +90,25 @@ fn select_exactly(
         cut,
         ..SelectedTraces::default()
     })
+}
+
+/// Removes the candidates that cannot be among the first ones, and returns whether there were any.
+fn keep_first(candidates: &mut Vec<CandidateTrace>, selection: &TraceSelection) -> bool {
+    let (count, page) = (candidates.len(), selection.page);
+    if count <= selection.limit {
+        return false;
+    }
+    let bounds = |candidate: &CandidateTrace| page.order.candidate_bounds(candidate);
+    // A trace that may turn out to belong to an earlier page displaces no other.
+    let worst = |candidate: &CandidateTrace| match bounds(candidate) {
+        bounds if page.is_passed(bounds.best) => (u64::MAX, TraceId([u8::MAX; 16])),
+        bounds => bounds.worst,
+    };
+    let (_, last, _) =
+        candidates.select_nth_unstable_by_key(selection.limit.saturating_sub(1), worst);
+    let threshold = worst(last);
+    candidates.retain(|candidate| bounds(candidate).best <= threshold);
+    candidates.len() < count
 }
 
 /// The rows that match a filter, or `None` if the index cannot decide it exactly.

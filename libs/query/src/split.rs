@@ -3,4 +3,5 @@
 
 pub(crate) mod fetch;
 pub(crate) mod partial_match;
+pub(crate) mod ranking;
 pub(crate) mod split_set;

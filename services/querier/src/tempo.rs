@@ -9,6 +9,7 @@ mod info;
 mod logfmt;
 pub(crate) mod metrics_params;
 mod outline;
+mod paging;
 pub(crate) mod params;
 mod responses;
 mod sse;

@@ -1,12 +1,16 @@
 //! Runs searches. Leaves evaluate traces that are in a single source, and the coordinator evaluates
-//! split traces. The response has the newest matches of both.
+//! split traces. The response has the first matches of both.
 
 use async_trait::async_trait;
-use clew_model::TenantId;
+use clew_catalog::FeatureLevel;
+use clew_model::{ErrorKind, TenantId};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
 use clew_proto::tempopb;
-use clew_query::{SearchPlan, SplitSet, decode_ids, encode_ids, merge_search, response_bytes};
+use clew_query::{
+    SearchAfter, SearchPlan, SplitCandidateQueue, SplitSet, decode_ids, encode_ids, merge_search,
+    response_bytes,
+};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
@@ -96,6 +100,8 @@ impl SnapshotRead for SearchRead<'_> {
         let candidates = std::mem::take(&mut merged.split_candidates);
         let mut candidates = decode_ids(&candidates).map_err(to_service_error)?;
         candidates.retain(|id| !search.skipped_split_traces.contains(id));
+        let extents = std::mem::take(&mut merged.split_extents);
+        let mut candidates = SplitCandidateQueue::new(candidates, extents, &plan);
         progress.report(leaves, &merged);
         let plan = &plan;
         let mut split = SplitSearch {
@@ -109,14 +115,17 @@ impl SnapshotRead for SearchRead<'_> {
             reservation,
             large: Vec::new(),
         };
-        let rest =
-            match split.evaluate_partial_matches(candidates, search, missing, &mut costs).await? {
-                ReadStep::Done(rest) => rest,
-                ReadStep::Moved => return Ok(ReadStep::Moved),
-            };
-        match split.evaluate_gathered(&rest, missing, &mut costs).await? {
-            ReadStep::Done(()) => {}
-            ReadStep::Moved => return Ok(ReadStep::Moved),
+        let mut ids = candidates.next_batch(&split.merged, plan);
+        loop {
+            let rest = split.evaluate_partial_matches(ids, search, missing, &mut costs).await?;
+            let ReadStep::Done(rest) = rest else { return Ok(ReadStep::Moved) };
+            if let ReadStep::Moved = split.evaluate_gathered(&rest, missing, &mut costs).await? {
+                return Ok(ReadStep::Moved);
+            }
+            ids = candidates.next_batch(&split.merged, plan);
+            if ids.is_empty() {
+                break;
+            }
         }
         let SplitSearch { merged: response, reservation, large, .. } = split;
         Ok(ReadStep::Done(TenantSearchResult {
@@ -130,7 +139,7 @@ impl SnapshotRead for SearchRead<'_> {
 }
 
 impl QueryCoordinator {
-    /// The newest matching traces of `tenants`.
+    /// The matching traces of `tenants`: the newest, or the requested page.
     ///
     /// # Errors
     /// [`ServiceError`] if the query is invalid, or if nothing can be read.
@@ -140,6 +149,9 @@ impl QueryCoordinator {
         search: &SearchRequest,
         progress: &SearchProgress,
     ) -> Result<PartialResult<SearchResult>, ServiceError> {
+        if search.page.is_some() {
+            self.check_sorting_supported()?;
+        }
         let request = to_leaf_request(search, &self.config.query);
         let plan = &SearchPlan::from_request(&request).map_err(to_service_error)?;
         if plan.is_empty() {
@@ -163,11 +175,35 @@ impl QueryCoordinator {
             reservations.push(reservation);
             explanation.steps.extend(costs);
         }
-        let response = to_tempo_response(merge_search(responses, plan), blocks);
+        let mut merged = merge_search(responses, plan);
+        let has_next_page = merged.traces.len() > search.limit as usize;
+        merged.traces.truncate(search.limit as usize);
+        let last = merged.traces.last().filter(|_| has_next_page);
+        let next_page = last.and_then(|last| plan.page().order.position(last));
+        let response = to_tempo_response(merged, blocks);
         Ok(PartialResult {
-            value: SearchResult { response, explanation, reservations, large_split_traces },
+            value: SearchResult {
+                response,
+                explanation,
+                reservations,
+                large_split_traces,
+                next_page,
+            },
             missing,
         })
+    }
+
+    /// Leaves of earlier releases would ignore the page, and return their newest traces.
+    fn check_sorting_supported(&self) -> Result<(), ServiceError> {
+        let (level, needs) = (self.router.feature_level(), FeatureLevel::SORTED_SEARCH);
+        if level >= needs {
+            return Ok(());
+        }
+        let message = format!(
+            "sorting and paging a search need feature level {needs}, but the cluster is at \
+             {level}: see `clew cluster status`"
+        );
+        Err(ServiceError::new(ErrorKind::Conflict, "feature_level", message))
     }
 
     /// The split set: the traces that may have spans in several sources, and may overlap `range`.
@@ -197,6 +233,8 @@ pub struct SearchResult {
     pub reservations: Vec<MemoryReservation>,
     /// The large split traces that were evaluated, whether they matched or not.
     pub large_split_traces: Vec<LargeSplitTrace>,
+    /// Where the next page starts, if the request has a page and more traces match.
+    pub next_page: Option<SearchAfter>,
 }
 
 /// How a search ran.

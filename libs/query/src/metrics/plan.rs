@@ -436,6 +436,7 @@ fn selection(pipeline: &Arc<CompiledPipeline>, grid: StepGrid, split: SplitSet) 
         split,
         decisive: false,
         limit: usize::MAX,
+        page: crate::SearchPage::default(),
         pipeline: Some(Arc::clone(pipeline)),
     }
 }

@@ -1,6 +1,5 @@
 //! Merges the responses of several leaves.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
 
 use clew_model::{Trace, TraceId};
@@ -10,18 +9,20 @@ use crate::engine::add_inspected;
 use crate::plan::SearchPlan;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
-/// The newest traces of all responses, up to the limit of the plan, sorted by start (newest first)
-/// and then by ID. If two leaves found a trace, the newer entry is kept. This only happens for
-/// traces of two tenants, because traces in two sources are in the split set and evaluated once.
+/// The first traces of all responses in the order of the plan, up to its limit. If two leaves found
+/// a trace, the entry that comes first is kept. This only happens for traces of two tenants,
+/// because traces in two sources are in the split set and evaluated once.
 pub fn merge_search(
     responses: impl IntoIterator<Item = SearchResponse>,
     plan: &SearchPlan,
 ) -> SearchResponse {
     let mut found: Vec<FoundTrace> = Vec::new();
     let mut split = Vec::new();
+    let mut split_extents = Vec::new();
     let mut inspected = Inspected::default();
     for mut response in responses {
         found.append(&mut response.traces);
+        split_extents.append(&mut response.split_extents);
         // A leaf that sends an incomplete ID runs another release. The complete ones still count.
         let whole = response.split_candidates.len() / 16 * 16;
         split.extend(decode_ids(&response.split_candidates[..whole]).unwrap_or_default());
@@ -32,24 +33,25 @@ pub fn merge_search(
     // Entries are large, so only their positions are sorted.
     let rank = |at: usize| {
         let id = TraceId::from_wire(&found[at].trace_id)?;
-        Some(((Reverse(found[at].start_unix_nanos), id), at))
+        Some((plan.page().order.rank(id, &found[at]), at))
     };
     let mut ranks: Vec<_> = (0..found.len()).filter_map(rank).collect();
     ranks.sort_unstable();
     let mut seen = HashSet::with_capacity(ranks.len());
-    let newest: Vec<usize> = ranks
+    let first: Vec<usize> = ranks
         .into_iter()
         .filter(|((_, id), _)| seen.insert(*id))
         .map(|(_, at)| at)
         .take(plan.limit())
         .collect();
     let mut found: Vec<Option<FoundTrace>> = found.into_iter().map(Some).collect();
-    let traces = newest.into_iter().filter_map(|at| found[at].take()).collect();
+    let traces = first.into_iter().filter_map(|at| found[at].take()).collect();
     let split: SplitSet = split.into_iter().collect();
     SearchResponse {
         traces,
         split_candidates: encode_ids(split.ids()).into(),
         inspected: Some(inspected),
+        split_extents,
     }
 }
 

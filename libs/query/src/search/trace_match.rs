@@ -128,6 +128,8 @@ pub(crate) fn found_trace(summary: &TraceSummary, mut span_sets: Vec<SpanSet>) -
     FoundTrace {
         trace_id: summary.id.0.to_vec().into(),
         start_unix_nanos: summary.start.0,
+        duration_nanos: summary.duration_nanos(),
+        span_count: summary.span_count,
         metadata: Some(metadata(summary, span_sets)),
     }
 }

@@ -1,6 +1,5 @@
 //! Which traces to find in a source, and which ones may match.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -10,6 +9,7 @@ use clew_proto::common::v1::KeyValue;
 use clew_traceql::plan::Prefilter;
 
 use crate::eval::pipeline::CompiledPipeline;
+use crate::search::order::SearchPage;
 use crate::split::split_set::SplitSet;
 
 /// A time range, including both ends.
@@ -46,17 +46,17 @@ pub struct CandidateTrace {
     pub end: UnixNanos,
     /// Number of its spans here, including duplicates.
     pub spans: u32,
+    /// Whether `spans` counts some twice. Only searches that sort by it find this out.
+    pub has_duplicates: bool,
 }
 
 impl CandidateTrace {
     pub(crate) fn new(ordinal: u32, extent: &TraceExtent) -> CandidateTrace {
         let TraceExtent { id, start, end, spans } = *extent;
-        CandidateTrace { ordinal, id, start: UnixNanos(start), end: UnixNanos(end), spans }
+        let (start, end) = (UnixNanos(start), UnixNanos(end));
+        CandidateTrace { ordinal, id, start, end, spans, has_duplicates: false }
     }
 }
-
-/// Sorts traces in a response: newest start first, then by ID.
-pub(crate) type TraceRank = (Reverse<UnixNanos>, TraceId);
 
 /// Which traces to find in a source.
 #[derive(Debug, Clone)]
@@ -74,10 +74,25 @@ pub struct TraceSelection {
     /// Whether a span matches if and only if it meets the conditions. Then exact lookups avoid
     /// decoding spans.
     pub decisive: bool,
-    /// Maximum number of traces to return, newest first, if they definitely match.
+    /// Maximum number of traces to return, if they definitely match.
     pub limit: usize,
+    /// Which traces come first, and which ones earlier pages had.
+    pub page: SearchPage,
     /// The pipeline, if the search is more than the conditions.
     pub(crate) pipeline: Option<Arc<CompiledPipeline>>,
+}
+
+impl TraceSelection {
+    /// Selects the fragments of all split traces, whether they match or not, and nothing else.
+    pub(crate) fn all_fragments(&self) -> TraceSelection {
+        TraceSelection {
+            conditions: vec![Prefilter::None],
+            fragment: Prefilter::All,
+            decisive: false,
+            pipeline: None,
+            ..self.clone()
+        }
+    }
 }
 
 /// The traces of a source that may match.

@@ -1,25 +1,29 @@
 //! Finds the newest traces that have a row in a set, without going through the whole set. The
 //! traces of a head are numbered in the order of arrival, so the newest ones are near the end.
 
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use clew_block::{RowSet, TRACES_PER_START_BOUND};
 
-use super::candidates::{CandidateTrace, TraceRank, TraceSelection};
+use super::candidates::{CandidateTrace, TraceSelection};
 use super::index::RowIndex;
 use super::rows::may_match;
+use crate::search::order::{SortOrder, TraceRank};
 
 /// If the set has fewer rows per requested trace, it is simply searched as a whole.
 const ROWS_PER_TRACE: u64 = 64;
 
 /// The newest traces, up to the limit of `selection`, and whether any were left out. `None` if it
-/// is no slower to go through all rows.
+/// asks for another order, or if it is no slower to go through all rows.
 pub(super) fn newest_traces(
     index: &impl RowIndex,
     selection: &TraceSelection,
     rows: &RowSet,
 ) -> Option<(Vec<CandidateTrace>, bool)> {
+    let order = selection.page.order;
+    if order != SortOrder::NEWEST_FIRST {
+        return None;
+    }
     let starts = index.newest_starts();
     let least = (selection.limit as u64).saturating_mul(ROWS_PER_TRACE);
     if starts.is_empty() || selection.limit == 0 || rows.len() < least {
@@ -40,14 +44,14 @@ pub(super) fn newest_traces(
     for (step, bound) in bounds.iter().enumerate().rev() {
         let threshold = best.last_key_value().map(|(rank, _)| *rank);
         let threshold = threshold.filter(|_| best.len() >= selection.limit);
-        if threshold.is_some_and(|(Reverse(start), _)| start.0 > *bound) {
+        if threshold.is_some_and(|(key, _)| key < order.key(*bound)) {
             return Some((best.into_values().collect(), true));
         }
         let first = u32::try_from(step).ok()?.checked_mul(TRACES_PER_START_BOUND)?;
         let end = first.saturating_add(TRACES_PER_START_BOUND).min(index.trace_count());
         for ordinal in (first..end).rev() {
             let Some(candidate) = index.candidate(ordinal) else { continue };
-            let rank = (Reverse(candidate.start), candidate.id);
+            let rank = order.candidate_bounds(&candidate).best;
             if !may_match(selection, &candidate)
                 || threshold.is_some_and(|threshold| rank > threshold)
             {
@@ -70,6 +74,7 @@ pub(super) fn newest_traces(
 
 #[cfg(test)]
 mod tests {
+    use std::cmp::Reverse;
     use std::sync::Arc;
 
     use clew_block::{BlockError, LookupResult, RowColumns};
@@ -109,7 +114,7 @@ mod tests {
             let mut id = [0; 16];
             id[12..].copy_from_slice(&(u32::MAX - ordinal).to_be_bytes());
             let (id, start) = (TraceId(id), UnixNanos(start));
-            Some(CandidateTrace { ordinal, id, start, end: start, spans: 2 })
+            Some(CandidateTrace { ordinal, id, start, end: start, spans: 2, has_duplicates: false })
         }
 
         fn add_rows(&self, _: u32, _: &mut RowSet) {}

@@ -2,7 +2,6 @@
 //! exactly, this finds the traces that do match and their resulting spans, without decoding any.
 
 use std::cell::OnceCell;
-use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -34,9 +33,10 @@ pub(super) fn select(
     };
     let mut decided = CandidateVerdicts::default();
     let mut candidates = whole.clone();
-    candidates.sort_unstable_by_key(|candidate| (Reverse(candidate.start), candidate.id));
+    let order = selection.page.order;
+    candidates.sort_unstable_by_key(|candidate| order.candidate_bounds(candidate).best);
     let mut candidates = candidates.into_iter();
-    while decided.kept.len() < selection.limit
+    while decided.ranked < selection.limit
         && let Some(candidate) = candidates.next()
     {
         if decided.take(candidate, index, pipeline, &filters).is_err() {
@@ -177,11 +177,18 @@ fn rows_to_traces(index: &impl RowIndex, rows: &OrdinalSet) -> OrdinalSet {
 struct CandidateVerdicts {
     /// Candidates that match, and those that have to be decoded.
     kept: Vec<CandidateTrace>,
+    /// Number of these whose rank is certain. Only they displace later candidates.
+    ranked: usize,
     rows: Vec<u32>,
     attributes: BTreeMap<clew_model::TraceId, Vec<KeyValue>>,
 }
 
 impl CandidateVerdicts {
+    fn keep(&mut self, candidate: CandidateTrace) {
+        self.ranked += usize::from(!candidate.has_duplicates);
+        self.kept.push(candidate);
+    }
+
     fn take(
         &mut self,
         candidate: CandidateTrace,
@@ -190,13 +197,13 @@ impl CandidateVerdicts {
         filters: &[Option<FilterRows>],
     ) -> Result<(), EvalError> {
         let Some(rows) = index.trace_rows(candidate.ordinal) else {
-            self.kept.push(candidate);
+            self.keep(candidate);
             return Ok(());
         };
         let trace = IndexedTraceSpans { index, rows, filters, structure: OnceCell::new() };
         // Without groups, there is at most one spanset.
         let Some(found) = pipeline.run(&trace)?.pop() else { return Ok(()) };
-        self.kept.push(candidate);
+        self.keep(candidate);
         self.rows.extend(found.spans.iter().map(|span| trace.rows.row(*span)));
         if !found.attributes.is_empty() {
             self.attributes.insert(candidate.id, spanset_attributes(&found.attributes));

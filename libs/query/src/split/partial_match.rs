@@ -78,7 +78,7 @@ impl QueryEngine {
     }
 }
 
-/// Evaluates traces, given all of their partial matches. Returns the newest ones that match, up to
+/// Evaluates traces, given all of their partial matches. Returns the first ones that match, up to
 /// the limit of the search, and the traces whose partial matches are not sufficient.
 pub fn evaluate_split_traces(
     mut pieces: Vec<Piece>,
@@ -97,7 +97,7 @@ pub fn evaluate_split_traces(
         match evaluate_split_trace(id, of_trace, plan) {
             None => unjudged.push(id),
             Some(None) => {}
-            Some(Some(found)) => drop(insert_ranked(&mut ranked, id, found, plan.limit())),
+            Some(Some(found)) => drop(insert_ranked(&mut ranked, id, found, plan)),
         }
     }
     let response = SearchResponse {

@@ -139,6 +139,7 @@ impl TagRestriction {
                 split,
                 decisive: false,
                 limit: usize::MAX,
+                page: crate::SearchPage::default(),
                 pipeline,
             })
         };

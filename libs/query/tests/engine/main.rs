@@ -14,6 +14,7 @@ mod pipelines;
 mod responses;
 mod rollups;
 mod search;
+mod sorting;
 mod spans;
 mod tags;
 mod world;

@@ -17,8 +17,8 @@ use clew_proto::query::v1::{
 use clew_query::{
     BlockCache, BlockLocation, BlockReader, FetchedTraces, MetricsPlan, PartialMetrics,
     PartialRollup, QueryEngine, QueryError, QueryLimits, RollupPlan, SearchPlan, SpanSource,
-    TableSource, count_span_trees, decode_ids, encode_ids, encode_rollup_options,
-    evaluate_split_traces, merge_search,
+    SplitCandidateQueue, TableSource, count_span_trees, decode_ids, encode_ids,
+    encode_rollup_options, evaluate_split_traces, merge_search,
 };
 use clew_rollup::{Rollup, RollupFormat, RollupOptions, RollupSelection};
 use clew_runtime::Deps;
@@ -231,15 +231,23 @@ impl World {
             assert!(outcome.failed.is_empty(), "{:?}", outcome.failed);
             responses.push(outcome.response);
         }
-        let merged = merge_search(responses, &plan);
+        let mut merged = merge_search(responses, &plan);
         let candidates = decode_ids(&merged.split_candidates)?;
-        let traces = self.gather(&merged.split_candidates).await;
-        let whole = self.engine.search_traces(traces, &plan).await?;
-        if plan.supports_partial_matches() {
-            let evaluated = self.evaluate_partial_matches(request, &plan, &candidates).await?;
-            assert_eq!(evaluated, whole.traces, "judged by pieces and by spans");
+        let extents = std::mem::take(&mut merged.split_extents);
+        let mut queue = SplitCandidateQueue::new(candidates, extents, &plan);
+        loop {
+            let candidates = queue.next_batch(&merged, &plan);
+            if candidates.is_empty() {
+                return Ok(merged);
+            }
+            let traces = self.gather(&encode_ids(&candidates)).await;
+            let whole = self.engine.search_traces(traces, &plan).await?;
+            if plan.supports_partial_matches() {
+                let evaluated = self.evaluate_partial_matches(request, &plan, &candidates).await?;
+                assert_eq!(evaluated, whole.traces, "judged by pieces and by spans");
+            }
+            merged = merge_search([merged, whole], &plan);
         }
-        Ok(merge_search([merged, whole], &plan))
     }
 
     /// Runs a metrics query with one function like its root.

@@ -61,6 +61,7 @@ impl ResponseFields {
     pub(crate) fn restrict_search(self, response: &mut SearchResponse) {
         if self == ResponseFields::Tempo {
             response.traces.iter_mut().for_each(|trace| trace.weight = 0);
+            response.next_cursor.clear();
             self.restrict_search_metrics(&mut response.metrics);
         }
     }

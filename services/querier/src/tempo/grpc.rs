@@ -353,7 +353,7 @@ impl SentTraces {
 
 /// The complete response. Each packet says that all steps are done.
 fn search_packets(whole: SearchResponse) -> impl Iterator<Item = SearchResponse> {
-    let SearchResponse { traces, metrics, status, message } = whole;
+    let SearchResponse { traces, metrics, status, message, next_cursor } = whole;
     let traces = traces.into_iter().map(|mut trace| {
         responses::show_first_spanset(&mut trace);
         trace
@@ -363,6 +363,7 @@ fn search_packets(whole: SearchResponse) -> impl Iterator<Item = SearchResponse>
         metrics: metrics.clone(),
         status,
         message: message.clone(),
+        next_cursor: next_cursor.clone(),
     })
 }
 

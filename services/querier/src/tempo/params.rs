@@ -14,6 +14,7 @@ use clew_query::SpanPruner;
 use clew_runtime::units::HumanDuration;
 
 use super::logfmt;
+use super::paging::{PageParams, is_page_parameter};
 use super::tag_path::TagInPath;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
@@ -122,8 +123,12 @@ pub(crate) fn parse_search(
     now: UnixNanos,
 ) -> Result<SearchRequest, ApiError> {
     let query = parse_expression(parameters, &["q", "query"], limits)?;
-    let request = SearchRequest {
-        tags: search_tags(parameters, query.is_some())?,
+    let tags = search_tags(parameters, query.is_some())?;
+    let is_tag = |name: &str| parameters.get("tags").is_none() && tags.contains_key(name);
+    let page = PageParams::parse(parameters, is_tag)?;
+    let now = page.range_end(now);
+    let mut request = SearchRequest {
+        tags,
         query: query.unwrap_or_default(),
         min_duration_nanos: duration(parameters, "minDuration")?.unwrap_or(0),
         max_duration_nanos: duration(parameters, "maxDuration")?.unwrap_or(0),
@@ -149,7 +154,9 @@ pub(crate) fn parse_search(
         },
         exemplars_only: false,
         skipped_split_traces: BTreeSet::new(),
+        page: None,
     };
+    request.page = page.resolve(&request)?;
     check_search(&request, limits)?;
     Ok(request)
 }
@@ -207,7 +214,8 @@ fn search_tags(
     }
     let mut tags = BTreeMap::new();
     for (name, value) in parameters.iter() {
-        if !RESERVED.contains(&name) && name != "query" && !name.is_empty() && !value.is_empty() {
+        let is_reserved = RESERVED.contains(&name) || is_page_parameter(name, value);
+        if !is_reserved && name != "query" && !name.is_empty() && !value.is_empty() {
             tags.entry(name.to_owned()).or_insert_with(|| value.to_owned());
         }
     }
@@ -238,6 +246,7 @@ pub(crate) fn parse_grpc_search(
         ),
         exemplars_only: false,
         skipped_split_traces: BTreeSet::new(),
+        page: None,
     };
     check_search(&request, limits)?;
     Ok(request)

@@ -20,13 +20,14 @@ use prost::Message;
 
 use super::client_options::PartialSearchPolicy;
 use super::encode::INTRINSIC_NAMES;
+use super::paging::encode_cursor;
 use crate::http::error::ApiError;
 use crate::state::QuerierState;
 
 /// Series take up this many times more space in memory than as a message.
 const MESSAGE_GROWTH: u64 = 2;
 
-/// The newest matching traces. For older clients, the first spanset has to be
+/// The matching traces. For older clients, the first spanset has to be
 /// [repeated](show_first_spanset).
 pub(crate) async fn run_search(
     api: &QuerierState,
@@ -38,6 +39,9 @@ pub(crate) async fn run_search(
     let mut result = api.coordinator.search(tenants, request, progress).await?;
     partial.check(&result.missing).inspect_err(|_| api.count_missing(&result.missing))?;
     let response = &mut result.value.response;
+    if let Some(after) = result.value.next_page {
+        response.next_cursor = encode_cursor(request, after);
+    }
     if let Some(message) = result.missing.message() {
         response.status = tempopb::PartialStatus::Partial.into();
         response.message = message;

@@ -22,8 +22,9 @@ const NO_TRACES: &[u8] = b"{\"traces\":[";
 impl SearchJson<'_> {
     /// The bytes before and after the traces.
     pub(crate) fn around_traces(&self) -> serde_json::Result<(Vec<u8>, Vec<u8>)> {
-        let metrics = self.response.metrics.clone();
-        let response = &SearchResponse { metrics, ..SearchResponse::default() };
+        let (metrics, next_cursor) =
+            (self.response.metrics.clone(), self.response.next_cursor.clone());
+        let response = &SearchResponse { metrics, next_cursor, ..SearchResponse::default() };
         let mut head = serde_json::to_vec(&SearchJson { response, ..*self })?;
         let tail = head.split_off(NO_TRACES.len());
         Ok((head, tail))
@@ -45,6 +46,9 @@ impl Serialize for SearchJson<'_> {
         let none = SearchMetrics::default();
         let metrics = self.response.metrics.as_ref().unwrap_or(&none);
         map.serialize_entry("metrics", &SearchMetricsJson(metrics))?;
+        if !self.response.next_cursor.is_empty() {
+            map.serialize_entry("nextCursor", &self.response.next_cursor)?;
+        }
         if let Some(message) = self.missing {
             map.serialize_entry("status", PARTIAL)?;
             map.serialize_entry("message", message)?;

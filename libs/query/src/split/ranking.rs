@@ -1,0 +1,148 @@
+//! Ranks split traces by what the trace tables know about their fragments, so that the root
+//! evaluates only those that can get onto the page.
+
+use std::collections::BTreeMap;
+
+use clew_model::{TimeInterval, TraceId, UnixNanos};
+use clew_proto::query::v1::{SearchResponse, SplitTraceExtent};
+
+use crate::plan::SearchPlan;
+use crate::search::order::{RankBounds, SortField, TraceRank};
+use crate::select::candidates::CandidateTrace;
+use crate::source::SourceKind;
+
+/// Minimum number of traces in the first batch.
+const FIRST_BATCH: usize = 64;
+
+/// Each batch costs round trips to all sources, so batches grow quickly.
+const BATCH_GROWTH: usize = 4;
+
+/// The known fragments of a split trace, taken together.
+#[derive(Debug, Clone, Copy, Default)]
+struct JoinedExtent {
+    period: TimeInterval,
+    spans_min: u32,
+    spans_max: u32,
+}
+
+/// The extents of split traces.
+#[derive(Debug, Default)]
+pub(crate) struct SplitExtents(BTreeMap<TraceId, JoinedExtent>);
+
+impl SplitExtents {
+    pub(crate) fn add_fragment(&mut self, fragment: &CandidateTrace, source: SourceKind) {
+        let period = TimeInterval { start: fragment.start.0, end: fragment.end.0 };
+        // Only blocks are free of duplicates.
+        let spans_min = if source == SourceKind::Block { fragment.spans } else { 1 };
+        self.add(fragment.id, JoinedExtent { period, spans_min, spans_max: fragment.spans });
+    }
+
+    fn add(&mut self, id: TraceId, part: JoinedExtent) {
+        let whole = self.0.entry(id).or_default();
+        whole.period = whole.period.covering(part.period);
+        // After a retry, several sources have the same spans.
+        whole.spans_min = whole.spans_min.max(part.spans_min);
+        whole.spans_max = whole.spans_max.saturating_add(part.spans_max);
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.0.len() * size_of::<(TraceId, JoinedExtent)>()
+    }
+
+    pub(crate) fn into_messages(self) -> Vec<SplitTraceExtent> {
+        let message = |(id, extent): (TraceId, JoinedExtent)| SplitTraceExtent {
+            trace_id: id.0.to_vec().into(),
+            start_unix_nanos: extent.period.start,
+            end_unix_nanos: extent.period.end,
+            spans_min: extent.spans_min,
+            spans_max: extent.spans_max,
+        };
+        self.0.into_iter().map(message).collect()
+    }
+
+    fn from_messages(messages: Vec<SplitTraceExtent>) -> SplitExtents {
+        let mut extents = SplitExtents::default();
+        for message in messages {
+            let Some(id) = TraceId::from_wire(&message.trace_id) else { continue };
+            let period =
+                TimeInterval::from_span_times(message.start_unix_nanos, message.end_unix_nanos);
+            let SplitTraceExtent { spans_min, spans_max, .. } = message;
+            extents.add(id, JoinedExtent { period, spans_min, spans_max });
+        }
+        extents
+    }
+}
+
+impl JoinedExtent {
+    /// The ranks that the trace may have, or `None` if it is outside of the time range.
+    fn rank_bounds(&self, id: TraceId, plan: &SearchPlan) -> Option<RankBounds> {
+        let (range, order) = (plan.range(), plan.page().order);
+        let (start, end) = (UnixNanos(self.period.start), UnixNanos(self.period.end));
+        if !range.overlaps(start, end) {
+            return None;
+        }
+        // Leaves read one trace horizon around the range. A trace that reaches out of the range may
+        // go on beyond that.
+        let is_complete = range.start <= start && end <= range.end;
+        let (min, max) = match (order.field, is_complete) {
+            (SortField::Start, true) => (start.0, start.0),
+            (SortField::Start, false) => (0, start.0),
+            (SortField::Duration, true) => (self.period.nanos(), self.period.nanos()),
+            (SortField::Duration, false) => (self.period.nanos(), u64::MAX),
+            (SortField::Spans, true) => (self.spans_min.into(), self.spans_max.into()),
+            (SortField::Spans, false) => (self.spans_min.into(), u64::MAX),
+        };
+        Some(order.bounds(id, min, max))
+    }
+}
+
+/// The split traces that may match a search, in the order in which the root evaluates them.
+#[derive(Debug)]
+pub struct SplitCandidateQueue {
+    /// The best rank that each trace can have. The last one is next.
+    waiting: Vec<TraceRank>,
+    batch: usize,
+}
+
+impl SplitCandidateQueue {
+    /// `extents` are those from all leaves.
+    pub fn new(
+        candidates: Vec<TraceId>,
+        extents: Vec<SplitTraceExtent>,
+        plan: &SearchPlan,
+    ) -> SplitCandidateQueue {
+        let page = plan.page();
+        if !page.needs_split_extents() {
+            let waiting = candidates.into_iter().rev().map(|id| (0, id)).collect();
+            return SplitCandidateQueue { waiting, batch: usize::MAX };
+        }
+        let extents = SplitExtents::from_messages(extents);
+        let bounds = |id: TraceId| match extents.0.get(&id) {
+            Some(extent) => extent.rank_bounds(id, plan),
+            None => Some(page.order.bounds(id, 0, u64::MAX)),
+        };
+        let ahead = candidates.into_iter().filter_map(bounds).filter(|b| !page.is_passed(b.worst));
+        let mut waiting: Vec<TraceRank> = ahead.map(|bounds| bounds.best).collect();
+        waiting.sort_unstable_by(|a, b| b.cmp(a));
+        SplitCandidateQueue { waiting, batch: plan.limit().max(FIRST_BATCH) }
+    }
+
+    /// The next traces that can get into `merged`, the results so far, in ascending order of their
+    /// IDs. Empty if there are none.
+    pub fn next_batch(&mut self, merged: &SearchResponse, plan: &SearchPlan) -> Vec<TraceId> {
+        let order = plan.page().order;
+        let last = merged.traces.get(plan.limit().saturating_sub(1));
+        let threshold =
+            last.and_then(|found| Some(order.rank(TraceId::from_wire(&found.trace_id)?, found)));
+        let mut ids = Vec::new();
+        while ids.len() < self.batch
+            && let Some((_, id)) =
+                self.waiting.pop_if(|best| threshold.is_none_or(|threshold| *best <= threshold))
+        {
+            ids.push(id);
+        }
+        self.batch = self.batch.saturating_mul(BATCH_GROWTH);
+        ids.sort_unstable();
+        ids
+    }
+}
