@@ -3,8 +3,8 @@
 use clap::{Args, Parser, Subcommand};
 use clew_tools::cli::{
     AnalyseArgs, BlockArgs, CatalogArgs, CheckRollbackArgs, ClusterArgs, ConfigArgs, DeleteArgs,
-    DiagnoseArgs, ExplainArgs, FsckArgs, HealthArgs, MigrateConfigArgs, ProbeArgs, SamplingArgs,
-    SloArgs, TenantArgs, TokenArgs,
+    DiagnoseArgs, ExplainArgs, FsckArgs, HealthArgs, MetricsArgs, MigrateConfigArgs, ProbeArgs,
+    SamplingArgs, SearchArgs, SloArgs, TenantArgs, TokenArgs, TraceArgs,
 };
 
 /// A horizontally scaled trace store and query cluster: OTLP in, the Tempo API out.
@@ -23,6 +23,12 @@ pub(crate) enum ClewCommand {
     Config(ConfigArgs),
     /// Show the state of a cluster, or change it
     Cluster(ClusterArgs),
+    /// Find the traces that match a TraceQL query
+    Search(SearchArgs),
+    /// Show a trace as a waterfall
+    Trace(TraceArgs),
+    /// Compute metrics from spans with a TraceQL query
+    Metrics(MetricsArgs),
     /// Run a query, and show its plan and what each step cost
     Explain(ExplainArgs),
     /// Find out why requests are slow, or fail

@@ -16,6 +16,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory as _, Parser};
 use clew_config::LoadedConfig;
 use clew_tools::cli::{MigrateConfigArgs, ProbeArgs, SloArgs};
+use clew_tools::query::{self, QueryCommandError, ResultStatus};
 use clew_tools::{
     blocks, catalog, cluster, delete, diagnose, explain, fsck, migrate, probe, rollback, slo,
     tenant, token,
@@ -56,6 +57,11 @@ fn main() -> ExitCode {
             text.map_or_else(|error| usage_error(&error), |text| print(&(text + ACCESS_SETUPS)))
         }
         ClewCommand::Cluster(command) => run_and_print(async |_| cluster::run(command).await),
+        ClewCommand::Search(search) => run_query(async |out| query::search::run(search, out).await),
+        ClewCommand::Trace(trace) => run_query(async |out| query::trace::run(trace, out).await),
+        ClewCommand::Metrics(metrics) => {
+            run_query(async |out| query::metrics::run(metrics, out).await)
+        }
         ClewCommand::Explain(explain) => run_and_print(async |_| explain::run(explain).await),
         ClewCommand::Diagnose(diagnose) => run_and_print(async |_| diagnose::run(diagnose).await),
         ClewCommand::Slo(command) => check_slo(command),
@@ -137,6 +143,25 @@ fn run_and_print(command: impl AsyncFnOnce(()) -> Result<String, String>) -> Exi
         out(&command(()).await?);
         Ok(())
     })
+}
+
+/// Runs a command that prints the result of a query.
+fn run_query(
+    command: impl AsyncFnOnce(&mut dyn std::io::Write) -> Result<ResultStatus, QueryCommandError>,
+) -> ExitCode {
+    let mut out = std::io::BufWriter::new(std::io::stdout().lock());
+    let result = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+        Ok(runtime) => runtime.block_on(command(&mut out)),
+        Err(error) => Err(QueryCommandError::Failed(error.to_string())),
+    };
+    match result {
+        Ok(status) => ExitCode::from(status.exit_code()),
+        Err(error) if error.is_closed_pipe() => ExitCode::SUCCESS,
+        Err(error) => {
+            print_error(&error.to_string());
+            ExitCode::from(error.exit_code())
+        }
+    }
 }
 
 fn check_slo(command: SloArgs) -> ExitCode {

@@ -3,6 +3,7 @@
 mod api;
 mod bucket;
 mod cluster;
+mod query;
 mod settings;
 mod tenants;
 
@@ -11,6 +12,7 @@ use std::time::Duration;
 pub use self::api::*;
 pub use self::bucket::*;
 pub use self::cluster::*;
+pub use self::query::*;
 pub use self::settings::*;
 pub use self::tenants::*;
 

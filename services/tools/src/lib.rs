@@ -19,6 +19,7 @@ mod metastore;
 pub mod migrate;
 mod parquet;
 pub mod probe;
+pub mod query;
 pub mod rollback;
 mod scale;
 pub mod slo;

@@ -1,0 +1,107 @@
+//! The options of the commands that run queries.
+
+use std::time::Duration;
+
+use clap::{ArgGroup, Args, value_parser};
+use clew_model::time::parse_timestamp;
+use clew_model::{TraceId, UnixNanos};
+
+use super::{ApiArgs, duration};
+
+const EXIT_CODES: &str = "Exit codes: 0 complete result, 1 failure, 2 invalid command line or \
+                          query, 3 partial result";
+
+/// Which traces to find.
+#[derive(Debug, Args)]
+#[command(after_help = EXIT_CODES, group(ArgGroup::new("beginning").args(["since", "start"])))]
+pub struct SearchArgs {
+    /// The TraceQL query, such as '{ status = error }'
+    #[arg(default_value = "{}")]
+    pub(crate) query: String,
+    /// Search this far back, such as 1h; default: all data
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(crate) since: Option<Duration>,
+    /// Start of the time range, in Unix seconds or RFC 3339
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
+    pub(crate) start: Option<UnixNanos>,
+    /// End of the time range; default: now
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, requires = "beginning")]
+    pub(crate) end: Option<UnixNanos>,
+    /// What to sort traces by; default: start
+    #[arg(long, value_name = "FIELD", ignore_case = true, value_parser = ["start", "duration", "spans"])]
+    pub(crate) sort: Option<String>,
+    /// The direction; default: desc
+    #[arg(long, ignore_case = true, value_parser = ["asc", "desc"])]
+    pub(crate) order: Option<String>,
+    /// Maximum number of traces
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = value_parser!(u64).range(1..))]
+    pub(crate) limit: u64,
+    /// Print all traces that match
+    #[arg(long, conflicts_with = "limit")]
+    pub(crate) all: bool,
+    /// Continue where an earlier search with the same query and time range ended
+    #[arg(long)]
+    pub(crate) cursor: Option<String>,
+    /// Maximum number of traces per request
+    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = value_parser!(u64).range(1..))]
+    pub(crate) page_size: u64,
+    /// Number of matching spans to show per spanset; default: 3
+    #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
+    pub(crate) spss: Option<u32>,
+    /// Print JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
+}
+
+/// Which trace to show.
+#[derive(Debug, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct TraceArgs {
+    /// The trace ID, in hexadecimal
+    #[arg(value_parser = trace_id)]
+    pub(crate) id: TraceId,
+    /// Maximum number of spans; those nearest to the root are shown
+    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = value_parser!(u32).range(1..=1_000_000))]
+    pub(crate) limit: u32,
+    /// Show only this span and those below it
+    #[arg(long, value_name = "SPAN_ID")]
+    pub(crate) below: Option<String>,
+    /// Print the whole trace as JSON, with all attributes
+    #[arg(long, conflicts_with_all = ["limit", "below"])]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
+}
+
+/// Which metrics to compute.
+#[derive(Debug, Args)]
+#[command(after_help = EXIT_CODES)]
+pub struct MetricsArgs {
+    /// The TraceQL metrics query, such as '{} | rate() by (resource.service.name)'
+    pub(crate) query: String,
+    /// Length of the time range, such as 30m; default: 1h
+    #[arg(long, value_name = "DURATION", value_parser = duration, conflicts_with = "start")]
+    pub(crate) since: Option<Duration>,
+    /// Start of the time range, in Unix seconds or RFC 3339
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
+    pub(crate) start: Option<UnixNanos>,
+    /// End of the time range; default: now
+    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
+    pub(crate) end: Option<UnixNanos>,
+    /// Print a value for every step of this length, such as 1m; default: one for the whole range
+    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    pub(crate) step: Option<Duration>,
+    /// Print JSON
+    #[arg(long)]
+    pub(crate) json: bool,
+    #[command(flatten)]
+    pub(crate) api: ApiArgs,
+}
+
+/// Some systems print trace IDs as UUIDs, or with `0x`.
+fn trace_id(text: &str) -> Result<TraceId, String> {
+    let digits = text.trim().trim_start_matches("0x").replace('-', "");
+    TraceId::parse_padded(&digits).map_err(|error| error.to_string())
+}

@@ -1,0 +1,81 @@
+//! `clew search`, `clew trace` and `clew metrics`: queries from the command line.
+//!
+//! Results go to standard output. Progress, warnings and hints go to standard error.
+
+mod client;
+pub mod metrics;
+pub mod search;
+mod text;
+pub mod trace;
+
+use std::io::{self, Write};
+
+use clew_traceql::ast::QueryBody;
+use serde_json::Value;
+
+use self::text::escape;
+
+/// Why a command did not print its whole result.
+#[derive(Debug, thiserror::Error)]
+pub enum QueryCommandError {
+    /// The query or an option has to be changed.
+    #[error("{0}")]
+    Invalid(String),
+    /// The cluster supports the request only after its upgrade is complete.
+    #[error("{0}")]
+    Unsupported(String),
+    #[error("{0}")]
+    Failed(String),
+    #[error("cannot write the result: {0}")]
+    Output(#[from] io::Error),
+}
+
+impl QueryCommandError {
+    /// Whether the reader has all that it wants, as `head` does. That is no failure.
+    pub fn is_closed_pipe(&self) -> bool {
+        matches!(self, QueryCommandError::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
+    }
+
+    /// An invalid query has the same code as an invalid command line.
+    pub fn exit_code(&self) -> u8 {
+        if matches!(self, QueryCommandError::Invalid(_)) { 2 } else { 1 }
+    }
+}
+
+/// Whether the server could read everything that a result depends on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ResultStatus {
+    Complete,
+    Partial,
+}
+
+impl ResultStatus {
+    pub fn exit_code(self) -> u8 {
+        match self {
+            ResultStatus::Complete => 0,
+            ResultStatus::Partial => 3,
+        }
+    }
+}
+
+/// What is missing from a response, if it is partial.
+fn missing_parts(response: &Value) -> Option<&str> {
+    (response["status"] == "PARTIAL").then(|| response["message"].as_str().unwrap_or_default())
+}
+
+/// Warns if a response is partial.
+fn report_status(response: &Value) -> ResultStatus {
+    let Some(missing) = missing_parts(response) else { return ResultStatus::Complete };
+    print_note(&format!("warning: the result is partial: {}", escape(missing)));
+    ResultStatus::Partial
+}
+
+fn print_note(text: &str) {
+    // If standard error is closed, there is nobody to tell.
+    let _ = writeln!(io::stderr(), "clew: {text}");
+}
+
+/// `None` if the query is invalid. The server then says what is wrong with it.
+fn is_metrics_query(query: &str) -> Option<bool> {
+    clew_traceql::parse(query).ok().map(|query| matches!(query.body, QueryBody::Metrics(_)))
+}

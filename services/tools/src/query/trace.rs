@@ -1,0 +1,222 @@
+//! `clew trace`: prints a trace as a waterfall.
+//!
+//! The server's outline lists the spans depth first. It makes roots of spans whose parent is
+//! missing, breaks cycles, and leaves out the deepest spans of a large trace.
+
+use std::io::{self, Write};
+
+use clew_model::UnixNanos;
+use clew_model::time::format_rfc3339;
+use clew_runtime::Clock;
+use console::{Term, measure_text_width, truncate_str};
+use serde_json::Value;
+
+use super::client::{QueryClient, required_list};
+use super::text::{escape, format_duration, format_json, integer_field, list_field, text_field};
+use super::{QueryCommandError, ResultStatus, missing_parts, print_note, report_status};
+use crate::cli::TraceArgs;
+
+/// Width of a line if the output is not a terminal.
+const LINE_WIDTH_DEFAULT: usize = 140;
+
+/// Width of the span ID, the start, the duration, and the spaces between all columns.
+const FIXED_WIDTH: usize = 16 + 6 + 8 + 4 * 2;
+
+const LABEL_WIDTH_MIN: usize = 24;
+const BAR_WIDTH_MIN: usize = 10;
+const BAR_WIDTH_MAX: usize = 60;
+
+/// The parent in an outline of a span whose parent is missing, or is its own descendant.
+const PARENT_ELSEWHERE: i64 = -2;
+
+/// The OTLP status code of a failed span.
+const STATUS_ERROR: u64 = 2;
+
+/// Writes the trace to `out`.
+///
+/// # Errors
+/// [`QueryCommandError`] if the request fails, or the trace is not found.
+pub async fn run(trace: TraceArgs, out: &mut dyn Write) -> Result<ResultStatus, QueryCommandError> {
+    let client = QueryClient::new(&trace.api, Clock::system())?;
+    let (path, activity) = (format!("/api/v2/traces/{}", trace.id), "reading the trace");
+    if trace.json {
+        let response = client.get(&path, &[], activity).await?;
+        if required_list(&response["trace"], "resourceSpans")?.is_empty() {
+            let cause = missing_parts(&response).map(|parts| format!(": {}", escape(parts)));
+            let cause = cause.unwrap_or_default();
+            return Err(QueryCommandError::Failed(format!("trace not found{cause}")));
+        }
+        writeln!(out, "{}", format_json(&response))?;
+        out.flush()?;
+        return Ok(report_status(&response));
+    }
+    let parameters = [("limit", Some(trace.limit.to_string())), ("below", trace.below.clone())];
+    let outline = client.get(&format!("{path}/outline"), &parameters, activity).await?;
+    let shown = required_list(&outline["spans"], "id")?.len() as u64;
+    if let (0, Some(span)) = (shown, &trace.below) {
+        return Err(QueryCommandError::Failed(format!("the trace has no span {}", escape(span))));
+    }
+    let rows = read_rows(&outline, trace.below.is_some());
+    let total = integer_field(&outline["spanCount"]);
+    print_summary(&outline, out)?;
+    let terminal_width = Term::stdout().size_checked().map(|(_, columns)| usize::from(columns));
+    print_waterfall(&rows, terminal_width, out)?;
+    out.flush()?;
+    if rows.iter().any(|row| row.hidden > 0) || trace.below.is_none() && shown < total {
+        print_note(&format!(
+            "{shown} of {total} spans are shown; raise --limit, or select a part with --below SPAN_ID"
+        ));
+    }
+    Ok(report_status(&outline))
+}
+
+/// A line of the waterfall. Times are in nanoseconds since the start of the trace.
+#[derive(Debug, Default)]
+struct WaterfallRow {
+    id: String,
+    depth: usize,
+    /// The service and the name of the span.
+    name: String,
+    start: u64,
+    duration: u64,
+    is_error: bool,
+    is_orphan: bool,
+    /// Number of spans below it that are not shown.
+    hidden: u64,
+}
+
+/// The parent of a subtree is never in the outline, so that is no sign of an orphan.
+fn read_rows(outline: &Value, is_subtree: bool) -> Vec<WaterfallRow> {
+    let spans = &outline["spans"];
+    let mut rows: Vec<WaterfallRow> = Vec::new();
+    for (at, id) in list_field(&spans["id"]).iter().enumerate() {
+        let number = |column: &str| integer_field(&spans[column][at]);
+        let text = |list: &str, column: &str| {
+            text_field(&outline[list][usize::try_from(number(column)).unwrap_or(usize::MAX)])
+        };
+        let parent = spans["parent"][at].as_i64().unwrap_or(PARENT_ELSEWHERE);
+        let above = usize::try_from(parent).ok().and_then(|parent| rows.get(parent));
+        rows.push(WaterfallRow {
+            id: text_field(id),
+            depth: above.map_or(0, |above| above.depth + 1),
+            name: match (text("services", "service"), text("names", "name")) {
+                (service, name) if service.is_empty() => name,
+                (service, name) => format!("{service}: {name}"),
+            },
+            start: number("start"),
+            duration: number("duration"),
+            is_error: number("status") == STATUS_ERROR,
+            is_orphan: parent == PARENT_ELSEWHERE && !is_subtree,
+            hidden: number("hidden"),
+        });
+    }
+    rows
+}
+
+fn print_summary(outline: &Value, out: &mut dyn Write) -> io::Result<()> {
+    let id = text_field(&outline["traceID"]);
+    let start = format_rfc3339(UnixNanos(integer_field(&outline["startTimeUnixNano"])));
+    let duration = format_duration(integer_field(&outline["durationNanos"]));
+    let spans = integer_field(&outline["spanCount"]);
+    let plural = if spans == 1 { "" } else { "s" };
+    write!(out, "trace {id}  {start}  {duration}  {spans} span{plural}")?;
+    if let weight @ 2.. = integer_field(&outline["weight"]) {
+        write!(out, "  (sampled, stands for {weight} traces)")?;
+    }
+    writeln!(out, "\n")
+}
+
+/// Names are shortened to fit a terminal. Otherwise they stay whole, so that `grep` finds them.
+fn print_waterfall(
+    rows: &[WaterfallRow],
+    terminal_width: Option<usize>,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let available = terminal_width.unwrap_or(LINE_WIDTH_DEFAULT).saturating_sub(FIXED_WIDTH);
+    let label_max = (available * 2 / 3).max(LABEL_WIDTH_MIN);
+    let label = |row: &WaterfallRow| row.label(label_max, terminal_width.is_some());
+    let longest = rows.iter().map(|row| measure_text_width(&label(row))).max().unwrap_or(0);
+    let label_width = longest.clamp("SPAN".len(), label_max);
+    let bar_width = available.saturating_sub(label_width).clamp(BAR_WIDTH_MIN, BAR_WIDTH_MAX);
+    let mut print = |[id, label, start, duration, bar]: [&str; 5]| {
+        let padding = " ".repeat(label_width.saturating_sub(measure_text_width(label)));
+        writeln!(out, "{id:<16}  {label}{padding}  {start:>6}  {duration:>8}  {bar}")
+    };
+    print(["SPAN ID", "SPAN", "START", "DURATION", "TIMELINE"])?;
+    let first = rows.iter().map(|row| row.start).min().unwrap_or(0);
+    let last = rows.iter().map(WaterfallRow::end).max().unwrap_or(0);
+    for row in rows {
+        let (start, duration) = (format_duration(row.start), format_duration(row.duration));
+        print([&row.id, &label(row), &start, &duration, &row.bar(first, last, bar_width)])?;
+    }
+    Ok(())
+}
+
+impl WaterfallRow {
+    fn end(&self) -> u64 {
+        self.start.saturating_add(self.duration)
+    }
+
+    /// The indented name with its marks. Indentation takes half of `width` at most; beyond that,
+    /// the depth is a number.
+    fn label(&self, width: usize, is_shortened: bool) -> String {
+        let levels_max = width / 4;
+        let mut indent = "  ".repeat(self.depth.min(levels_max));
+        if self.depth > levels_max {
+            indent = format!("{:>1$} ", format!("[{}]", self.depth), indent.len() - 1);
+        }
+        let marks = [
+            self.is_error.then(|| " [error]".to_owned()),
+            self.is_orphan.then(|| " [orphan]".to_owned()),
+            (self.hidden > 0).then(|| format!(" [+{}]", self.hidden)),
+        ];
+        let marks: String = marks.into_iter().flatten().collect();
+        let room = width.saturating_sub(indent.len() + marks.len()).max(1);
+        match is_shortened && measure_text_width(&self.name) > room {
+            true => format!("{indent}{}{marks}", truncate_str(&self.name, room, "…")),
+            false => format!("{indent}{}{marks}", self.name),
+        }
+    }
+
+    /// The span on a timeline from `first` to `last`. Even the shortest one takes a cell.
+    fn bar(&self, first: u64, last: u64, width: usize) -> String {
+        let whole = u128::from(last - first).max(1);
+        let scaled = |time: u64| u128::from(time - first) * width as u128;
+        let from = usize::try_from(scaled(self.start) / whole).unwrap_or(width).min(width - 1);
+        let to = usize::try_from(scaled(self.end()).div_ceil(whole)).unwrap_or(width);
+        " ".repeat(from) + &"█".repeat(to.saturating_sub(from).max(1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bars_are_to_scale() {
+        let bar = |start, duration| {
+            WaterfallRow { start, duration, ..WaterfallRow::default() }.bar(100, 200, 10)
+        };
+        assert_eq!(bar(100, 100), "██████████");
+        assert_eq!(bar(150, 20), "     ██");
+        assert_eq!(bar(200, 0), "         █");
+        assert_eq!(WaterfallRow::default().bar(0, 0, 10), "█");
+    }
+
+    #[test]
+    fn lines_fit_the_terminal_and_keep_their_marks() {
+        let row = |depth| WaterfallRow {
+            depth,
+            name: "连接".repeat(50),
+            duration: u64::MAX,
+            is_error: true,
+            ..WaterfallRow::default()
+        };
+        let mut out = Vec::new();
+        print_waterfall(&[row(0), row(3), row(50_000)], Some(80), &mut out).unwrap();
+        let text = String::from_utf8(out).unwrap();
+        assert!(text.lines().all(|line| measure_text_width(line) <= 80), "{text}");
+        assert_eq!(text.matches("… [error]").count(), 3, "{text}");
+        assert!(text.contains(" [50000] 连"), "{text}");
+    }
+}
