@@ -11,8 +11,8 @@
 //! | 1 | what there was before there were levels |
 //! | 2 | nodes that do not support the cluster's level are refused; [`crate::ForgetNode`], [`crate::Unpark`] |
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
-//! | 4 | one request foreverything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::AcquireLease`]; traces that are sampled by age; [`crate::SetTenantLimits`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
-//! | 5 | the current format of rollups, and merged rollups; sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased; phrases and wildcards in TraceQL |
+//! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::AcquireLease`]; traces that are sampled by age; [`crate::SetTenantLimits`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
+//! | 5 | the current format of rollups, and merged rollups; sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased; phrases and wildcards in TraceQL; the text index; partitions of groups in metrics; sorted searches |
 
 /// A feature level, starting at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -51,6 +51,8 @@ impl FeatureLevel {
     pub const RETENTION_PAUSE: FeatureLevel = FeatureLevel(5);
     /// Blocks have a text index.
     pub const TEXT_INDEX: FeatureLevel = FeatureLevel(5);
+    /// Leaves sort the results of a search as requested, and continue after a cursor.
+    pub const SORTED_SEARCH: FeatureLevel = FeatureLevel(5);
     /// Series of rollups can be deleted by name.
     pub const SERIES_DELETION: FeatureLevel = FeatureLevel(5);
     /// Rollups are stored in chunks, with dimensions, and leaves select services and details.

@@ -1,54 +1,42 @@
-//! Finds the newest matching traces in the sources of one leaf, while decoding as few as possible.
+//! Finds the first matching traces in the sources of one leaf, while decoding as few as possible.
 //!
-//! Sources are queried for candidates in descending order of their latest time. Candidates are
-//! evaluated newest first, as soon as no remaining source can have a newer one, until there are
-//! enough matches. So if new blocks have enough matches, older ones are not even opened.
+//! The trace table of a source ranks its candidates. They are evaluated best first, until no other
+//! can get into the response.
 //!
-//! For split traces, only the IDs are returned. A whole trace starts no later than any of its
-//! fragments, so fragments that are older than the last match can be skipped.
+//! For the newest traces, sources are queried in descending order of their latest time, and a
+//! candidate waits until no remaining source can have a newer one. So if new blocks have enough
+//! matches, older ones are not even opened. The slowest or largest trace can be in any source, so
+//! all are queried, and the candidates of each wave are evaluated before the next.
+//!
+//! For split traces, only the IDs are returned, and the extents that the root ranks them by.
 
 pub(crate) mod highlight;
+mod leaf_search;
 pub(crate) mod merge;
-mod sweep;
+pub(crate) mod order;
 pub(crate) mod trace_match;
 mod waves;
 
-use std::cmp::{Ordering, Reverse};
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_block::RowSet;
-use clew_model::{Trace, TraceId, UnixNanos};
-use clew_proto::common::v1::KeyValue;
+use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::{FoundTrace, SearchResponse};
-use clew_runtime::memory_budget::{self, MemoryReservation};
-use futures::stream::{self, StreamExt};
 
-use self::trace_match::{TraceEvalError, add_attributes, evaluate_trace, multiply_weight};
-use self::waves::{SourceWaves, open_ahead};
+use self::leaf_search::LeafSearch;
+use self::order::TraceRank;
+use self::trace_match::{TraceEvalError, evaluate_trace};
+use self::waves::open_ahead;
 use crate::QueryError;
-use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
-use crate::memory_size::{decoded_bytes, estimate_result_bytes, found_trace_bytes};
+use crate::engine::{LeafOutcome, QueryEngine};
 use crate::plan::SearchPlan;
-use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceRank};
 use crate::source::SpanSource;
-use crate::split::split_set::{SplitSet, encode_ids, trace_ids};
-
-/// Minimum number of traces that are evaluated in the first step.
-const FIRST_BATCH: usize = 16;
-
-/// Approximate maximum size in memory of the traces in one step, so that many searches can run with
-/// little memory.
-const BATCH_BYTES_MAX: u64 = 8 << 20;
-
-/// Maximum number of results that are built from indexes in one step.
-const INDEXED_RESULTS_MAX: usize = 50_000;
 
 /// Found traces by rank. Boxed, because entries are large.
 pub(crate) type RankedTraces = BTreeMap<TraceRank, Box<FoundTrace>>;
 
 impl QueryEngine {
-    /// The newest matching traces that are not split, up to the limit of the plan, and the IDs of
+    /// The first matching traces that are not split, up to the limit of the plan, and the IDs of
     /// split traces with a fragment here that may match.
     ///
     /// # Errors
@@ -89,7 +77,7 @@ impl QueryEngine {
     }
 }
 
-/// Evaluates whole, merged traces, and keeps the newest matches up to the limit.
+/// Evaluates whole, merged traces, and keeps the first matches up to the limit.
 ///
 /// # Errors
 /// [`QueryError`] if the query cannot be evaluated on the data or a trace is damaged.
@@ -104,7 +92,7 @@ pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchRespon
         let found = evaluate_trace(trace, plan)
             .map_err(|error| to_query_error(error, &gathered_source_name()))?;
         if let Some(found) = found {
-            drop(insert_ranked(&mut ranked, trace.id, found, plan.limit()));
+            drop(insert_ranked(&mut ranked, trace.id, found, plan));
         }
     }
     response.traces = ranked.into_values().map(|found| *found).collect();
@@ -136,363 +124,18 @@ fn to_query_error(error: TraceEvalError, source: &Arc<str>) -> QueryError {
     }
 }
 
-/// Inserts an entry, and returns the last one if there are now more than `limit`.
+/// Inserts an entry, and returns the one that is not on the page of the plan, if any.
 pub(crate) fn insert_ranked(
     ranked: &mut RankedTraces,
     id: TraceId,
     found: FoundTrace,
-    limit: usize,
+    plan: &SearchPlan,
 ) -> Option<Box<FoundTrace>> {
-    let replaced = ranked.insert((Reverse(UnixNanos(found.start_unix_nanos)), id), Box::new(found));
-    let last = (ranked.len() > limit).then(|| ranked.pop_last()).flatten();
+    let rank = plan.page().order.rank(id, &found);
+    if plan.page().is_passed(rank) {
+        return Some(Box::new(found));
+    }
+    let replaced = ranked.insert(rank, Box::new(found));
+    let last = (ranked.len() > plan.limit()).then(|| ranked.pop_last()).flatten();
     last.map(|(_, found)| found).or(replaced)
-}
-
-/// A candidate that has not been evaluated. The greatest is next.
-struct PendingCandidate {
-    candidate: CandidateTrace,
-    source: usize,
-}
-
-impl PendingCandidate {
-    fn rank(&self) -> TraceRank {
-        (Reverse(self.candidate.start), self.candidate.id)
-    }
-}
-
-impl PartialEq for PendingCandidate {
-    fn eq(&self, other: &Self) -> bool {
-        self.cmp(other).is_eq()
-    }
-}
-
-impl Eq for PendingCandidate {}
-
-impl PartialOrd for PendingCandidate {
-    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for PendingCandidate {
-    fn cmp(&self, other: &Self) -> Ordering {
-        other.rank().cmp(&self.rank()).then_with(|| other.source.cmp(&self.source))
-    }
-}
-
-/// What a source returned for a batch of candidates.
-enum CandidateBatchResult {
-    /// Traces to evaluate.
-    Fetched(Vec<Trace>),
-    /// Entries of traces that definitely match, and the number of traces requested.
-    Indexed { found: Vec<FoundTrace>, requested: usize },
-}
-
-/// A running search.
-struct LeafSearch<'a> {
-    engine: &'a QueryEngine,
-    sources: &'a [Arc<dyn SpanSource>],
-    plan: &'a SearchPlan,
-    meter: QueryMeter<'a>,
-    /// Sources that have not been queried, in ascending order of their latest time.
-    unread_sources: Vec<usize>,
-    waiting: BinaryHeap<PendingCandidate>,
-    /// Split traces with fragments here that may match, and the latest possible start of each.
-    split: BTreeMap<TraceId, UnixNanos>,
-    /// The matching rows of each source whose index could decide.
-    matches: BTreeMap<usize, Arc<RowSet>>,
-    /// The aggregates that these indexes computed for each trace's spanset.
-    attributes: BTreeMap<TraceId, Vec<KeyValue>>,
-    /// Sources that returned only their newest candidates.
-    cut: BTreeSet<usize>,
-    /// Whether one of these had fewer matches than candidates, so that the search must be repeated
-    /// without a limit.
-    needs_unlimited_pass: bool,
-    ranked: RankedTraces,
-    /// Size of these entries in memory.
-    ranked_bytes: u64,
-    /// Reserves memory for all of this.
-    reservation: MemoryReservation,
-    failed: BTreeMap<usize, QueryError>,
-    batch: usize,
-    waves: SourceWaves,
-}
-
-impl<'a> LeafSearch<'a> {
-    fn new(
-        engine: &'a QueryEngine,
-        sources: &'a [Arc<dyn SpanSource>],
-        plan: &'a SearchPlan,
-    ) -> Self {
-        let mut unread_sources: Vec<usize> = (0..sources.len()).collect();
-        unread_sources.sort_by_key(|at| (sources[*at].info().max_time, Reverse(*at)));
-        LeafSearch {
-            engine,
-            sources,
-            plan,
-            meter: QueryMeter::new(&engine.limits, sources),
-            unread_sources,
-            waiting: BinaryHeap::new(),
-            split: BTreeMap::new(),
-            matches: BTreeMap::new(),
-            attributes: BTreeMap::new(),
-            cut: BTreeSet::new(),
-            needs_unlimited_pass: false,
-            ranked: RankedTraces::new(),
-            ranked_bytes: 0,
-            reservation: memory_budget::new_reservation(),
-            failed: BTreeMap::new(),
-            batch: plan.limit().max(FIRST_BATCH).min(engine.limits.batch_traces_max.max(1)),
-            waves: SourceWaves::new(plan.limit()),
-        }
-    }
-
-    async fn run(&mut self) -> Result<(), QueryError> {
-        loop {
-            if self.should_sweep() {
-                self.sweep().await?;
-            }
-            let batch = self.next_batch();
-            if !batch.is_empty() {
-                self.evaluate_candidates(batch).await?;
-                // There are few matches so far. Larger steps make better use of pages and threads.
-                self.batch = (self.batch * 2).min(self.engine.limits.batch_traces_max.max(1));
-            } else if self.wants_more_sources() {
-                self.query_sources().await?;
-            } else {
-                return Ok(());
-            }
-        }
-    }
-
-    /// Reserves memory for the current state, and for `more` bytes.
-    async fn reserve_memory(&mut self, more: u64) -> Result<(), QueryError> {
-        let waiting = self.waiting.len() * size_of::<PendingCandidate>();
-        let split = self.split.len() * size_of::<(TraceId, UnixNanos)>();
-        let kept = self.ranked_bytes.saturating_add((waiting + split) as u64);
-        Ok(self.reservation.set(kept.saturating_add(more)).await?)
-    }
-
-    /// Memory needed to evaluate a candidate.
-    fn candidate_bytes(&self, waiting: &PendingCandidate) -> u64 {
-        let spans = waiting.candidate.spans;
-        if self.matches.contains_key(&waiting.source) {
-            estimate_result_bytes(self.plan, spans)
-        } else {
-            decoded_bytes(u64::from(spans))
-        }
-    }
-
-    /// The rank that a trace must beat to get into the response. `None` until the response is full.
-    fn threshold_rank(&self) -> Option<TraceRank> {
-        if self.ranked.len() < self.plan.limit() {
-            return None;
-        }
-        self.ranked.last_key_value().map(|(rank, _)| *rank)
-    }
-
-    /// The latest time of the sources that have not been queried.
-    fn unread_time_max(&self) -> Option<UnixNanos> {
-        self.unread_sources.last().map(|at| self.sources[*at].info().max_time)
-    }
-
-    fn wants_more_sources(&self) -> bool {
-        match (self.unread_time_max(), self.threshold_rank()) {
-            (None, _) => false,
-            (Some(_), None) => true,
-            (Some(latest), Some((Reverse(start), _))) => latest >= start,
-        }
-    }
-
-    /// The newest candidates that no remaining source can beat.
-    fn next_batch(&mut self) -> Vec<PendingCandidate> {
-        let (horizon, threshold) = (self.unread_time_max(), self.threshold_rank());
-        let mut batch = Vec::new();
-        let (mut decoded, mut spans, mut bytes) = (0, 0u64, 0u64);
-        while let Some(next) = self.waiting.peek() {
-            if threshold.is_some_and(|threshold| next.rank() >= threshold) {
-                self.waiting.clear();
-                break;
-            }
-            let full = decoded >= self.batch
-                || spans >= self.engine.limits.batch_spans_max
-                || bytes >= BATCH_BYTES_MAX
-                || batch.len() >= INDEXED_RESULTS_MAX.min(self.plan.limit().max(self.batch));
-            if full || horizon.is_some_and(|latest| latest >= next.candidate.start) {
-                break;
-            }
-            if let Some(next) = self.waiting.pop() {
-                bytes = bytes.saturating_add(self.candidate_bytes(&next));
-                if !self.matches.contains_key(&next.source) {
-                    decoded += 1;
-                    spans += u64::from(next.candidate.spans);
-                }
-                if !self.failed.contains_key(&next.source) {
-                    batch.push(next);
-                }
-            }
-        }
-        batch
-    }
-
-    /// Queries the next wave of sources for their candidates.
-    async fn query_sources(&mut self) -> Result<(), QueryError> {
-        let (sources, plan, before) = (self.sources, self.plan, self.meter.snapshot());
-        let unread = self.unread_sources.iter().rev().map(|at| sources[*at].info());
-        let wave = self.waves.next_size(unread, &self.engine.limits).max(1);
-        let requested = self.unread_sources.split_off(self.unread_sources.len() - wave);
-        let responses: Vec<(usize, Result<SelectedTraces, QueryError>)> = stream::iter(requested)
-            .map(|at| async move { (at, sources[at].select(plan.selection()).await) })
-            .buffer_unordered(wave)
-            .collect()
-            .await;
-        for (source, result) in responses {
-            match result {
-                Ok(selected) => self.add_candidates(source, selected),
-                Err(error) => self.record_failure(source, error.into_source_error()?),
-            }
-        }
-        let after = self.meter.snapshot();
-        self.waves.record(after.candidates, after.reads > before.reads);
-        self.reserve_memory(0).await
-    }
-
-    fn add_candidates(&mut self, source: usize, selected: SelectedTraces) {
-        self.meter.record_candidates(selected.whole.len() + selected.split.len());
-        let waiting =
-            selected.whole.into_iter().map(|candidate| PendingCandidate { candidate, source });
-        self.waiting.extend(waiting);
-        if let Some(matches) = selected.matches {
-            self.matches.insert(source, matches);
-        }
-        self.attributes.extend(selected.attributes);
-        if selected.cut {
-            self.cut.insert(source);
-        }
-        for fragment in selected.split {
-            let start = self.split.entry(fragment.id).or_insert(fragment.start);
-            *start = (*start).min(fragment.start);
-        }
-    }
-
-    fn record_failure(&mut self, source: usize, error: QueryError) {
-        self.failed.entry(source).or_insert(error);
-    }
-
-    async fn evaluate_candidates(
-        &mut self,
-        batch: Vec<PendingCandidate>,
-    ) -> Result<(), QueryError> {
-        let more = batch.iter().map(|waiting| self.candidate_bytes(waiting)).sum();
-        self.reserve_memory(more).await?;
-        let mut by_source: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
-        for waiting in batch {
-            by_source.entry(waiting.source).or_default().push(waiting.candidate.ordinal);
-        }
-        let (sources, plan, matches) = (self.sources, self.plan, &self.matches);
-        let read = |(at, ordinals): (usize, Vec<u32>)| async move {
-            let read = match matches.get(&at) {
-                Some(matches) => {
-                    let found = sources[at].build_results(plan, matches, &ordinals).await;
-                    found.map(|found| CandidateBatchResult::Indexed {
-                        found,
-                        requested: ordinals.len(),
-                    })
-                }
-                None => sources[at].fetch(&ordinals).await.map(CandidateBatchResult::Fetched),
-            };
-            (at, read)
-        };
-        let taken: Vec<(usize, Result<CandidateBatchResult, QueryError>)> = stream::iter(by_source)
-            .map(read)
-            .buffer_unordered(self.engine.limits.sources_at_once.max(1))
-            .collect()
-            .await;
-        for (source, taken) in taken {
-            match taken {
-                Ok(CandidateBatchResult::Fetched(traces)) => {
-                    self.evaluate_decoded(source, traces).await?
-                }
-                Ok(CandidateBatchResult::Indexed { found, requested }) => {
-                    self.needs_unlimited_pass |=
-                        found.len() < requested && self.cut.contains(&source);
-                    self.add_indexed_results(found);
-                }
-                Err(error) => self.record_failure(source, error.into_source_error()?),
-            }
-        }
-        self.reserve_memory(0).await
-    }
-
-    /// Adds an entry to the response, unless there are enough better ones.
-    fn admit(&mut self, id: TraceId, found: FoundTrace) {
-        self.ranked_bytes = self.ranked_bytes.saturating_add(found_trace_bytes(&found));
-        if let Some(out) = insert_ranked(&mut self.ranked, id, found, self.plan.limit()) {
-            self.ranked_bytes = self.ranked_bytes.saturating_sub(found_trace_bytes(&out));
-        }
-    }
-
-    fn add_indexed_results(&mut self, found: Vec<FoundTrace>) {
-        self.meter.record_indexed_results(found.len());
-        for mut found in found {
-            if let Some(id) = TraceId::from_wire(&found.trace_id) {
-                add_attributes(&mut found, self.attributes.remove(&id));
-                self.admit(id, found);
-            }
-        }
-    }
-
-    async fn evaluate_decoded(
-        &mut self,
-        source: usize,
-        traces: Vec<Trace>,
-    ) -> Result<(), QueryError> {
-        self.meter.record_decoded(&traces)?;
-        let weights = self.sources[source].weights(&trace_ids(&traces)).await;
-        let weights = weights.unwrap_or_default().into_iter().chain(std::iter::repeat(1));
-        let plan = self.plan.clone();
-        let evaluated: Vec<(TraceId, Result<Option<FoundTrace>, TraceEvalError>)> = self
-            .engine
-            .tasks
-            .compute(move || {
-                traces.iter().map(|trace| (trace.id, evaluate_trace(trace, &plan))).collect()
-            })
-            .await?;
-        let name = &self.sources[source].info().name;
-        for ((id, found), weight) in evaluated.into_iter().zip(weights) {
-            match found {
-                Ok(None) => {}
-                Ok(Some(mut found)) => {
-                    multiply_weight(&mut found, weight);
-                    self.admit(id, found);
-                }
-                Err(TraceEvalError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
-                Err(damage) => {
-                    let error = to_query_error(damage, name);
-                    self.failed.entry(source).or_insert(error);
-                }
-            }
-        }
-        Ok(())
-    }
-
-    fn finish(self) -> LeafOutcome<SearchResponse> {
-        let threshold = self.threshold_rank();
-        let split: SplitSet = self
-            .split
-            .iter()
-            .filter(|(id, start)| {
-                threshold.is_none_or(|threshold| (Reverse(**start), **id) < threshold)
-            })
-            .map(|(id, _)| *id)
-            .collect();
-        LeafOutcome {
-            response: SearchResponse {
-                traces: self.ranked.into_values().map(|found| *found).collect(),
-                split_candidates: encode_ids(split.ids()).into(),
-                inspected: Some(self.meter.finish()),
-            },
-            failed: failures(self.sources, self.failed),
-        }
-    }
 }

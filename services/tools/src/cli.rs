@@ -4,6 +4,7 @@ mod api;
 mod bucket;
 mod cluster;
 mod export;
+mod query;
 mod settings;
 mod tenants;
 
@@ -13,6 +14,7 @@ pub use self::api::*;
 pub use self::bucket::*;
 pub use self::cluster::*;
 pub use self::export::*;
+pub use self::query::*;
 pub use self::settings::*;
 pub use self::tenants::*;
 

@@ -19,6 +19,7 @@ pub mod http_client;
 mod metastore;
 pub mod migrate;
 pub mod probe;
+pub mod query;
 pub mod rollback;
 mod scale;
 pub mod slo;

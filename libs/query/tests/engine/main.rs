@@ -16,6 +16,7 @@ mod responses;
 mod rollups;
 mod scans;
 mod search;
+mod sorting;
 mod spans;
 mod tags;
 mod world;

@@ -1,0 +1,435 @@
+//! The state of one search in a leaf: the sources that it has probed, and the candidates that wait.
+
+mod sweep;
+
+use std::cmp::{Ordering, Reverse};
+use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::sync::Arc;
+
+use clew_block::RowSet;
+use clew_model::{Trace, TraceId, UnixNanos};
+use clew_proto::common::v1::KeyValue;
+use clew_proto::query::v1::{FoundTrace, SearchResponse};
+use clew_runtime::memory_budget::{self, MemoryReservation};
+use futures::FutureExt;
+use futures::stream::{self, StreamExt};
+
+use super::order::{SortField, SortOrder, TraceRank};
+use super::trace_match::{TraceEvalError, add_attributes, evaluate_trace, multiply_weight};
+use super::waves::SourceWaves;
+use crate::QueryError;
+use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
+use crate::memory_size::{decoded_bytes, estimate_result_bytes, found_trace_bytes};
+use crate::plan::SearchPlan;
+use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
+use crate::source::SpanSource;
+use crate::split::ranking::SplitExtents;
+use crate::split::split_set::{SplitSet, encode_ids, trace_ids};
+
+use super::{RankedTraces, insert_ranked, to_query_error};
+
+/// Minimum number of traces that are evaluated in the first step.
+const FIRST_BATCH: usize = 16;
+
+/// Approximate maximum size in memory of the traces in one step, so that many searches can run with
+/// little memory.
+const BATCH_BYTES_MAX: u64 = 8 << 20;
+
+/// Maximum number of results that are built from indexes in one step.
+const INDEXED_RESULTS_MAX: usize = 50_000;
+
+/// A candidate that has not been evaluated. The greatest is next.
+struct PendingCandidate {
+    candidate: CandidateTrace,
+    /// The sort key of the best rank that it can have.
+    key: u64,
+    source: usize,
+}
+
+impl PendingCandidate {
+    fn rank(&self) -> TraceRank {
+        (self.key, self.candidate.id)
+    }
+}
+
+impl PartialEq for PendingCandidate {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for PendingCandidate {}
+
+impl PartialOrd for PendingCandidate {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Ord for PendingCandidate {
+    fn cmp(&self, other: &Self) -> Ordering {
+        other.rank().cmp(&self.rank()).then_with(|| other.source.cmp(&self.source))
+    }
+}
+
+/// What a source returned for a batch of candidates.
+enum CandidateBatchResult {
+    /// Traces to evaluate.
+    Fetched(Vec<Trace>),
+    /// Entries of traces that definitely match, and the number of traces requested.
+    Indexed { found: Vec<FoundTrace>, requested: usize },
+}
+
+/// A running search.
+pub(super) struct LeafSearch<'a> {
+    engine: &'a QueryEngine,
+    sources: &'a [Arc<dyn SpanSource>],
+    plan: &'a SearchPlan,
+    meter: QueryMeter<'a>,
+    /// Sources that have not been queried, the most promising one last.
+    unread_sources: Vec<usize>,
+    /// Whether the times of sources can show that they need not be queried.
+    may_skip_sources: bool,
+    waiting: BinaryHeap<PendingCandidate>,
+    /// Split traces with fragments here that may match, and the latest possible start of each.
+    split: BTreeMap<TraceId, UnixNanos>,
+    /// Selects the fragments for `split_extents`, if the root needs them.
+    all_fragments: Option<Arc<TraceSelection>>,
+    split_extents: SplitExtents,
+    /// The matching rows of each source whose index could decide.
+    matches: BTreeMap<usize, Arc<RowSet>>,
+    /// The aggregates that these indexes computed for each trace's spanset.
+    attributes: BTreeMap<TraceId, Vec<KeyValue>>,
+    /// Sources that returned only their first candidates.
+    cut: BTreeSet<usize>,
+    /// Whether one of these had fewer matches than candidates, so that the search must be repeated
+    /// without a limit.
+    pub(super) needs_unlimited_pass: bool,
+    ranked: RankedTraces,
+    /// Size of these entries in memory.
+    ranked_bytes: u64,
+    /// Reserves memory for all of this.
+    reservation: MemoryReservation,
+    failed: BTreeMap<usize, QueryError>,
+    batch: usize,
+    waves: SourceWaves,
+}
+
+impl<'a> LeafSearch<'a> {
+    pub(super) fn new(
+        engine: &'a QueryEngine,
+        sources: &'a [Arc<dyn SpanSource>],
+        plan: &'a SearchPlan,
+    ) -> Self {
+        let (page, has_split) = (plan.page(), !plan.split().is_empty());
+        // A split trace starts no later than its fragments, so one that starts early may have its
+        // only matching span in any later source.
+        let may_skip_sources =
+            page.order.field == SortField::Start && !(page.order.ascending && has_split);
+        let is_passed = |at: &usize| {
+            let info = sources[*at].info();
+            let bounds =
+                page.order.bounds(TraceId([u8::MAX; 16]), info.min_time.0, info.max_time.0);
+            may_skip_sources && !has_split && page.is_passed(bounds.worst)
+        };
+        let mut unread_sources: Vec<usize> =
+            (0..sources.len()).filter(|at| !is_passed(at)).collect();
+        unread_sources
+            .sort_by_key(|at| Reverse((page.order.source_key_min(sources[*at].info()), *at)));
+        let needs_extents = has_split && page.needs_split_extents();
+        LeafSearch {
+            engine,
+            sources,
+            plan,
+            meter: QueryMeter::new(&engine.limits, sources),
+            unread_sources,
+            may_skip_sources,
+            waiting: BinaryHeap::new(),
+            split: BTreeMap::new(),
+            all_fragments: needs_extents.then(|| Arc::new(plan.selection().all_fragments())),
+            split_extents: SplitExtents::default(),
+            matches: BTreeMap::new(),
+            attributes: BTreeMap::new(),
+            cut: BTreeSet::new(),
+            needs_unlimited_pass: false,
+            ranked: RankedTraces::new(),
+            ranked_bytes: 0,
+            reservation: memory_budget::new_reservation(),
+            failed: BTreeMap::new(),
+            batch: plan.limit().max(FIRST_BATCH).min(engine.limits.batch_traces_max.max(1)),
+            waves: SourceWaves::new(if may_skip_sources { plan.limit() } else { usize::MAX }),
+        }
+    }
+
+    pub(super) async fn run(&mut self) -> Result<(), QueryError> {
+        loop {
+            if self.should_sweep() {
+                self.sweep().await?;
+            }
+            let batch = self.next_batch();
+            if !batch.is_empty() {
+                self.evaluate_candidates(batch).await?;
+                // There are few matches so far. Larger steps make better use of pages and threads.
+                self.batch = (self.batch * 2).min(self.engine.limits.batch_traces_max.max(1));
+            } else if self.wants_more_sources() {
+                self.query_sources().await?;
+            } else {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Reserves memory for the current state, and for `more` bytes.
+    async fn reserve_memory(&mut self, more: u64) -> Result<(), QueryError> {
+        let waiting = self.waiting.len() * size_of::<PendingCandidate>();
+        let split = self.split.len() * size_of::<(TraceId, UnixNanos)>()
+            + self.split_extents.memory_bytes();
+        let kept = self.ranked_bytes.saturating_add((waiting + split) as u64);
+        Ok(self.reservation.set(kept.saturating_add(more)).await?)
+    }
+
+    /// Memory needed to evaluate a candidate.
+    fn candidate_bytes(&self, waiting: &PendingCandidate) -> u64 {
+        let spans = waiting.candidate.spans;
+        if self.matches.contains_key(&waiting.source) {
+            estimate_result_bytes(self.plan, spans)
+        } else {
+            decoded_bytes(u64::from(spans))
+        }
+    }
+
+    /// The rank that a trace must beat to get into the response. `None` until the response is full.
+    fn threshold_rank(&self) -> Option<TraceRank> {
+        if self.ranked.len() < self.plan.limit() {
+            return None;
+        }
+        self.ranked.last_key_value().map(|(rank, _)| *rank)
+    }
+
+    /// The smallest sort key in the sources that have not been queried, if their times show it.
+    fn unread_key_min(&self) -> Option<u64> {
+        let next = self.unread_sources.last().filter(|_| self.may_skip_sources)?;
+        Some(self.plan.page().order.source_key_min(self.sources[*next].info()))
+    }
+
+    fn wants_more_sources(&self) -> bool {
+        match (self.unread_key_min(), self.threshold_rank()) {
+            (Some(unread), Some((key, _))) => unread <= key,
+            _ => !self.unread_sources.is_empty(),
+        }
+    }
+
+    /// The best candidates, except those that should wait for a remaining source.
+    fn next_batch(&mut self) -> Vec<PendingCandidate> {
+        let (horizon, threshold) = (self.unread_key_min(), self.threshold_rank());
+        let mut batch = Vec::new();
+        let (mut decoded, mut spans, mut bytes) = (0, 0u64, 0u64);
+        while let Some(next) = self.waiting.peek() {
+            if threshold.is_some_and(|threshold| next.rank() >= threshold) {
+                self.waiting.clear();
+                break;
+            }
+            let full = decoded >= self.batch
+                || spans >= self.engine.limits.batch_spans_max
+                || bytes >= BATCH_BYTES_MAX
+                || batch.len() >= INDEXED_RESULTS_MAX.min(self.plan.limit().max(self.batch));
+            if full || horizon.is_some_and(|unread| unread <= next.key) {
+                break;
+            }
+            if let Some(next) = self.waiting.pop() {
+                bytes = bytes.saturating_add(self.candidate_bytes(&next));
+                if !self.matches.contains_key(&next.source) {
+                    decoded += 1;
+                    spans += u64::from(next.candidate.spans);
+                }
+                if !self.failed.contains_key(&next.source) {
+                    batch.push(next);
+                }
+            }
+        }
+        batch
+    }
+
+    /// Queries the next wave of sources for their candidates.
+    async fn query_sources(&mut self) -> Result<(), QueryError> {
+        let (sources, plan, before) = (self.sources, self.plan, self.meter.snapshot());
+        let unread = self.unread_sources.iter().rev().map(|at| sources[*at].info());
+        let wave = self.waves.next_size(unread, &self.engine.limits).max(1);
+        let requested = self.unread_sources.split_off(self.unread_sources.len() - wave);
+        let all_fragments = self.all_fragments.as_ref();
+        let select = |at: usize| async move {
+            let selected = sources[at].select(plan.selection()).await?;
+            let fragments = match all_fragments {
+                Some(selection) => sources[at].select(selection).await?.split,
+                None => Vec::new(),
+            };
+            Ok::<_, QueryError>((selected, fragments))
+        };
+        let responses: Vec<_> = stream::iter(requested)
+            .map(|at| select(at).map(move |result| (at, result)))
+            .buffer_unordered(wave)
+            .collect()
+            .await;
+        for (source, result) in responses {
+            match result {
+                Ok((selected, fragments)) => {
+                    self.add_candidates(source, selected);
+                    for fragment in &fragments {
+                        self.split_extents.add_fragment(fragment, sources[source].info().kind);
+                    }
+                }
+                Err(error) => self.record_failure(source, error.into_source_error()?),
+            }
+        }
+        let after = self.meter.snapshot();
+        self.waves.record(after.candidates, after.reads > before.reads);
+        self.reserve_memory(0).await
+    }
+
+    fn add_candidates(&mut self, source: usize, selected: SelectedTraces) {
+        self.meter.record_candidates(selected.whole.len() + selected.split.len());
+        let order = self.plan.page().order;
+        let waiting = selected.whole.into_iter().map(|candidate| {
+            let (key, _) = order.candidate_bounds(&candidate).best;
+            PendingCandidate { candidate, key, source }
+        });
+        self.waiting.extend(waiting);
+        if let Some(matches) = selected.matches {
+            self.matches.insert(source, matches);
+        }
+        self.attributes.extend(selected.attributes);
+        if selected.cut {
+            self.cut.insert(source);
+        }
+        for fragment in selected.split {
+            let start = self.split.entry(fragment.id).or_insert(fragment.start);
+            *start = (*start).min(fragment.start);
+        }
+    }
+
+    fn record_failure(&mut self, source: usize, error: QueryError) {
+        self.failed.entry(source).or_insert(error);
+    }
+
+    async fn evaluate_candidates(
+        &mut self,
+        batch: Vec<PendingCandidate>,
+    ) -> Result<(), QueryError> {
+        let more = batch.iter().map(|waiting| self.candidate_bytes(waiting)).sum();
+        self.reserve_memory(more).await?;
+        let mut by_source: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
+        for waiting in batch {
+            by_source.entry(waiting.source).or_default().push(waiting.candidate.ordinal);
+        }
+        let (sources, plan, matches) = (self.sources, self.plan, &self.matches);
+        let read = |(at, ordinals): (usize, Vec<u32>)| async move {
+            let read = match matches.get(&at) {
+                Some(matches) => {
+                    let found = sources[at].build_results(plan, matches, &ordinals).await;
+                    found.map(|found| CandidateBatchResult::Indexed {
+                        found,
+                        requested: ordinals.len(),
+                    })
+                }
+                None => sources[at].fetch(&ordinals).await.map(CandidateBatchResult::Fetched),
+            };
+            (at, read)
+        };
+        let taken: Vec<(usize, Result<CandidateBatchResult, QueryError>)> = stream::iter(by_source)
+            .map(read)
+            .buffer_unordered(self.engine.limits.sources_at_once.max(1))
+            .collect()
+            .await;
+        for (source, taken) in taken {
+            match taken {
+                Ok(CandidateBatchResult::Fetched(traces)) => {
+                    self.evaluate_decoded(source, traces).await?
+                }
+                Ok(CandidateBatchResult::Indexed { found, requested }) => {
+                    self.needs_unlimited_pass |=
+                        found.len() < requested && self.cut.contains(&source);
+                    self.add_indexed_results(found);
+                }
+                Err(error) => self.record_failure(source, error.into_source_error()?),
+            }
+        }
+        self.reserve_memory(0).await
+    }
+
+    /// Adds an entry to the response, unless there are enough better ones.
+    fn admit(&mut self, id: TraceId, found: FoundTrace) {
+        self.ranked_bytes = self.ranked_bytes.saturating_add(found_trace_bytes(&found));
+        if let Some(out) = insert_ranked(&mut self.ranked, id, found, self.plan) {
+            self.ranked_bytes = self.ranked_bytes.saturating_sub(found_trace_bytes(&out));
+        }
+    }
+
+    fn add_indexed_results(&mut self, found: Vec<FoundTrace>) {
+        self.meter.record_indexed_results(found.len());
+        for mut found in found {
+            if let Some(id) = TraceId::from_wire(&found.trace_id) {
+                add_attributes(&mut found, self.attributes.remove(&id));
+                self.admit(id, found);
+            }
+        }
+    }
+
+    async fn evaluate_decoded(
+        &mut self,
+        source: usize,
+        traces: Vec<Trace>,
+    ) -> Result<(), QueryError> {
+        self.meter.record_decoded(&traces)?;
+        let weights = self.sources[source].weights(&trace_ids(&traces)).await;
+        let weights = weights.unwrap_or_default().into_iter().chain(std::iter::repeat(1));
+        let plan = self.plan.clone();
+        let evaluated: Vec<(TraceId, Result<Option<FoundTrace>, TraceEvalError>)> = self
+            .engine
+            .tasks
+            .compute(move || {
+                traces.iter().map(|trace| (trace.id, evaluate_trace(trace, &plan))).collect()
+            })
+            .await?;
+        let name = &self.sources[source].info().name;
+        for ((id, found), weight) in evaluated.into_iter().zip(weights) {
+            match found {
+                Ok(None) => {}
+                Ok(Some(mut found)) => {
+                    multiply_weight(&mut found, weight);
+                    self.admit(id, found);
+                }
+                Err(TraceEvalError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
+                Err(damage) => {
+                    let error = to_query_error(damage, name);
+                    self.failed.entry(source).or_insert(error);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn finish(self) -> LeafOutcome<SearchResponse> {
+        // A whole trace starts no later than any of its fragments. So if the root does not rank
+        // them, fragments that are older than the last match are left out here.
+        let threshold = self.threshold_rank().filter(|_| self.all_fragments.is_none());
+        let split: SplitSet = self
+            .split
+            .iter()
+            .filter(|(id, start)| {
+                threshold.is_none_or(|threshold| {
+                    (SortOrder::NEWEST_FIRST.key(start.0), **id) < threshold
+                })
+            })
+            .map(|(id, _)| *id)
+            .collect();
+        LeafOutcome {
+            response: SearchResponse {
+                traces: self.ranked.into_values().map(|found| *found).collect(),
+                split_candidates: encode_ids(split.ids()).into(),
+                inspected: Some(self.meter.finish()),
+                split_extents: self.split_extents.into_messages(),
+            },
+            failed: failures(self.sources, self.failed),
+        }
+    }
+}
