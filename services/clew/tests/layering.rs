@@ -82,7 +82,7 @@ const IMPURE: [&str; 9] = [
 ];
 
 /// Engines, each with the one crate that may use it.
-const OWNERS: [(&str, &str); 9] = [
+const OWNERS: [(&str, &str); 10] = [
     ("openraft", "clew-raft"),
     ("rocksdb", "clew-raft"),
     ("tantivy", "clew-block"),
