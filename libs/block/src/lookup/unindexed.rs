@@ -1,23 +1,24 @@
-//! Finds out whether a field has texts that only the pages contain in full.
+//! Finds out whether a condition depends on texts that only the pages contain in full.
 
 use std::ops::{Bound, ControlFlow};
 
-use clew_traceql::plan::{Intrinsic, ScopedField};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField};
 
-use super::probe::{ProbeValues, TermProbe, scalar_probe};
+use super::probe::{ProbePlan, ProbeValues, TermProbe, plan_probes, scalar_probe};
+use super::probe_terms;
 use super::source::IndexSource;
 use crate::error::BlockError;
 use crate::index::BlockSearcher;
 use crate::term::{KeyScope, code, intrinsic};
 
 impl BlockSearcher {
-    /// Whether a field of spans or events has long or rare texts. If not, its pages know no more
-    /// about a text than the dictionary does.
+    /// Whether the pages may know more than the index about which values pass a condition on spans or
+    /// events.
     ///
     /// # Errors
     /// [`BlockError::Corrupt`] when the index is damaged.
-    pub fn has_unindexed_texts(&self, field: &ScopedField) -> Result<bool, BlockError> {
-        let key = match field {
+    pub fn needs_scan(&self, condition: &FieldCondition) -> Result<bool, BlockError> {
+        let key = match &condition.field {
             ScopedField::Attribute(scope, name) => KeyScope::from_scope(*scope)
                 .and_then(|scope| self.key(scope, name.as_bytes()))
                 .map(|key| key.handle),
@@ -27,6 +28,12 @@ impl BlockSearcher {
             _ => None,
         };
         let Some(key) = key else { return Ok(false) };
+        // A lookup on events is never exact, even if the index has decided all values.
+        if let ScopedField::Attribute(AttributeScope::Event, _) = condition.field
+            && let ProbePlan::Probes(probes) = plan_probes(&condition.test)
+        {
+            return Ok(!probe_terms(self, key, &probes)?.exact);
+        }
         let mut any = self.has_rare_texts(key);
         for code in [code::LONG_STRING, code::LONG_STRING | code::ARRAY] {
             let values = ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);

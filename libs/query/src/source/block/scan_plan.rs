@@ -183,7 +183,7 @@ impl ScanPlan {
         let mut any = false;
         for condition in scannable {
             // While parts are missing, the lookup requests its own in the same round.
-            if index.has_unindexed_texts(&condition.field)? || index.is_missing_parts() {
+            if index.needs_scan(&condition)? || index.is_missing_parts() {
                 any = true;
                 if !self.conditions.iter().any(|known| known.is_for(&condition)) {
                     let found = index.lookup(&condition)?;
