@@ -59,6 +59,7 @@ const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
         PortKind::Api,
         &[
             "/api/diagnose",
+            "/api/export",
             "/api/echo",
             "/api/metrics/query",
             "/api/metrics/query_range",
