@@ -46,6 +46,10 @@ const ACCESS_SETUPS: &str = "
 #   rpc: {tls: {cert_file: node.crt, key_file: node.key, ca_file: nodes.crt}}
 ";
 
+/// Parsers recurse up to their limits on nesting. Without optimisation, as in `make run`, that takes
+/// all of the usual 2 MiB. Pages that are never touched cost no memory.
+const THREAD_STACK_BYTES: usize = 8 << 20;
+
 fn main() -> ExitCode {
     match Cli::parse().command {
         ClewCommand::Serve(options) => match options.load() {
@@ -95,7 +99,10 @@ fn serve(config: Config, warnings: &[String]) -> ExitCode {
     allocator::set_up();
     #[cfg(feature = "failpoints")]
     let _failpoints = fail::FailScenario::setup();
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = tokio::runtime::Builder::new_multi_thread()
+        .thread_stack_size(THREAD_STACK_BYTES)
+        .enable_all()
+        .build();
     let result = match runtime {
         Ok(runtime) => runtime.block_on(serve::run(config, warnings)),
         Err(error) => Err(serve::ServeError::Runtime(error)),
