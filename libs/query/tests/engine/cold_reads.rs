@@ -239,9 +239,9 @@ fn after_a_scan_without_a_match_other_blocks_are_not_sampled() {
     simulate(&LARGE, |mut bucket| async move {
         let older = put_bytes(&bucket.bucket, "copy", &LARGE[0]).await;
         bucket.blocks.push(older);
-        let cost = bucket.search_cold("{ event.stack =~ `.*NoSuchThing.*` }").await;
-        // Tails; dictionary, postings, sample and scan of one block; three of these for the other.
-        assert_eq!((cost.found.len(), cost.round_trips), (0, 8), "{cost:?}");
+        let cost = bucket.search_cold("{ event.stack =~ `.*order 701[.].*` }").await;
+        // Tails; terms, lists, rows, sample and scan of one block; four of these for the other.
+        assert_eq!((cost.found.len(), cost.round_trips), (0, 10), "{cost:?}");
     });
 }
 
