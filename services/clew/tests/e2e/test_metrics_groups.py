@@ -192,7 +192,7 @@ def test_groups_are_limited_as_series_until_all_nodes_know_partitions(clew):
 
 
 def test_queriers_and_shards_agree_on_the_partitions(clew):
-    cluster, all_visits = Cluster(clew, settings=[*TIGHT, "metastore.shards=6"]), list(visits(15_000))
+    cluster, all_visits = Cluster(clew, settings=[*TIGHT, "metastore.shards=6"]), list(visits(36_000))
     cluster.wait_healthy()
     wait_until(lambda: cluster.status()["feature_level"]["level"] >= 5, "the feature level")
     send_in_thirds(ClusterLedger(cluster).deliver, cluster.flush, all_visits)
