@@ -16,6 +16,8 @@ use super::registry::METASTORE_TIMEOUT;
 use super::state::SloHistories;
 use crate::ruler::Ruler;
 
+const HOUR_MINUTES: u32 = 60;
+
 /// Counts spans into the record of one SLO.
 pub(super) struct SloRecordUpdate<'a> {
     pub(super) ruler: &'a Ruler,
@@ -117,7 +119,10 @@ fn add_record(
                 (round_count(all.good - counted.good), round_count(all.total - counted.total));
             loader.add_recorded(key, minute, step, added);
             if all.unknown > 0 {
-                loader.mark_incomplete(key, minute, step);
+                // Rollups move expired spans to the first minute of their hour.
+                let may_be_moved = rollups.is_some() && minute.is_multiple_of(HOUR_MINUTES);
+                let length = if may_be_moved { step.max(HOUR_MINUTES) } else { step };
+                loader.mark_incomplete(key, minute, length);
             }
         }
     }
