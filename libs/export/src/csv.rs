@@ -4,17 +4,20 @@ use std::borrow::Cow;
 
 use csv::{QuoteStyle, WriterBuilder};
 
-use crate::table::{Cell, Column, format_timestamp};
+use crate::table::{ExportColumn, ExportValue, format_timestamp};
 use crate::writer::ExportError;
 
 /// What a formula starts with. Spreadsheets for East Asian languages also take the full-width forms.
 const FORMULA_STARTS: [char; 8] = ['=', '+', '-', '@', '＝', '＋', '－', '＠'];
 
-pub(crate) fn write_header(columns: &[Column], out: &mut Vec<u8>) -> Result<(), ExportError> {
-    write_row(&Vec::from_iter(columns.iter().map(|c| Cell::Text(c.name.as_str().into()))), out)
+pub(crate) fn write_header(columns: &[ExportColumn], out: &mut Vec<u8>) -> Result<(), ExportError> {
+    write_row(
+        &Vec::from_iter(columns.iter().map(|c| ExportValue::Text(c.name.as_str().into()))),
+        out,
+    )
 }
 
-pub(crate) fn write_row(cells: &[Cell<'_>], out: &mut Vec<u8>) -> Result<(), ExportError> {
+pub(crate) fn write_row(cells: &[ExportValue<'_>], out: &mut Vec<u8>) -> Result<(), ExportError> {
     // Unquoted text could be divided into cells at a semicolon or a tab, with a formula after it.
     let mut writer = WriterBuilder::new()
         .quote_style(QuoteStyle::NonNumeric)
@@ -22,14 +25,17 @@ pub(crate) fn write_row(cells: &[Cell<'_>], out: &mut Vec<u8>) -> Result<(), Exp
         .from_writer(out);
     for cell in cells {
         let field = match cell {
-            Cell::Null => "".into(),
-            Cell::Text(text) => escape_formula(text),
-            Cell::Timestamp(nanos) => format_timestamp(*nanos).into(),
-            Cell::Double(number) if !number.is_finite() => {
+            ExportValue::Null => "".into(),
+            ExportValue::Text(text) => escape_formula(text),
+            ExportValue::Timestamp(nanos) => format_timestamp(*nanos).into(),
+            ExportValue::Double(number) if !number.is_finite() => {
                 escape_formula(&number.to_string()).into_owned().into()
             }
             // JSON cells start with a bracket, a brace or a quote.
-            Cell::Json(_) | Cell::Int(_) | Cell::Double(_) | Cell::Bool(_) => cell.to_json(),
+            ExportValue::Json(_)
+            | ExportValue::Int(_)
+            | ExportValue::Double(_)
+            | ExportValue::Bool(_) => cell.to_json(),
         };
         writer.write_field(field.as_bytes())?;
     }

@@ -1,6 +1,6 @@
 //! Writes rows as JSON objects, one per line.
 
-use crate::table::{Cell, Column};
+use crate::table::{ExportColumn, ExportValue};
 
 pub(crate) struct JsonLinesWriter {
     /// The names of the columns, as JSON strings.
@@ -8,12 +8,13 @@ pub(crate) struct JsonLinesWriter {
 }
 
 impl JsonLinesWriter {
-    pub(crate) fn new(columns: &[Column]) -> JsonLinesWriter {
-        let quote = |column: &Column| serde_json::Value::from(column.name.as_str()).to_string();
+    pub(crate) fn new(columns: &[ExportColumn]) -> JsonLinesWriter {
+        let quote =
+            |column: &ExportColumn| serde_json::Value::from(column.name.as_str()).to_string();
         JsonLinesWriter { keys: columns.iter().map(quote).collect() }
     }
 
-    pub(crate) fn write_row(&self, cells: &[Cell<'_>], out: &mut Vec<u8>) {
+    pub(crate) fn write_row(&self, cells: &[ExportValue<'_>], out: &mut Vec<u8>) {
         for (at, (key, cell)) in self.keys.iter().zip(cells).enumerate() {
             out.push(if at == 0 { b'{' } else { b',' });
             out.extend_from_slice(key.as_bytes());

@@ -17,7 +17,7 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use parquet::schema::types::{SchemaDescriptor, Type, TypePtr};
 
-use crate::table::{Cell, Column, ColumnType};
+use crate::table::{ColumnType, ExportColumn, ExportValue};
 
 /// The types that a selected field may get, narrowest first. JSON holds every value.
 const CANDIDATE_TYPES: [ColumnType; 5] =
@@ -53,10 +53,10 @@ struct ColumnBuffer {
 
 impl ParquetWriter {
     pub(crate) fn new(
-        columns: &[Column],
+        columns: &[ExportColumn],
         row_group_bytes: usize,
     ) -> Result<ParquetWriter, ParquetError> {
-        let buffers = |column: &Column| {
+        let buffers = |column: &ExportColumn| {
             let types = column.column_type.as_ref().map(std::slice::from_ref);
             let types = types.unwrap_or(&CANDIDATE_TYPES).iter();
             types.map(|column_type| ColumnBuffer::new(column, *column_type)).collect()
@@ -79,7 +79,7 @@ impl ParquetWriter {
 
     pub(crate) fn write_row(
         &mut self,
-        cells: &[Cell<'_>],
+        cells: &[ExportValue<'_>],
         out: &mut Vec<u8>,
     ) -> Result<(), ParquetError> {
         for (buffers, cell) in self.columns.iter_mut().zip(cells) {
@@ -149,7 +149,7 @@ fn schema_error(field: &Type) -> ParquetError {
 }
 
 impl ColumnBuffer {
-    fn new(column: &Column, column_type: ColumnType) -> Result<ColumnBuffer, ParquetError> {
+    fn new(column: &ExportColumn, column_type: ColumnType) -> Result<ColumnBuffer, ParquetError> {
         let (physical, logical) = match column_type {
             ColumnType::Text => (PhysicalType::BYTE_ARRAY, Some(LogicalType::String)),
             ColumnType::Json => (PhysicalType::BYTE_ARRAY, Some(LogicalType::Json)),
@@ -180,7 +180,7 @@ impl ColumnBuffer {
     }
 
     /// Adds a cell, and returns about how much memory it takes.
-    fn push(&mut self, cell: &Cell<'_>) -> usize {
+    fn push(&mut self, cell: &ExportValue<'_>) -> usize {
         let mut bytes = size_of::<i16>() + size_of::<i64>();
         let mut push_text = |text: &str| {
             bytes += text.len() + TEXT_OVERHEAD;
@@ -188,21 +188,21 @@ impl ColumnBuffer {
         };
         match (self.column_type, cell) {
             _ if !self.holds_all => {}
-            (_, Cell::Null) => {}
-            (ColumnType::Text, Cell::Text(text)) => push_text(text),
+            (_, ExportValue::Null) => {}
+            (ColumnType::Text, ExportValue::Text(text)) => push_text(text),
             (ColumnType::Json, _) => push_text(&cell.to_json()),
-            (ColumnType::Int, Cell::Int(number))
-            | (ColumnType::Timestamp, Cell::Timestamp(number)) => self.ints.push(*number),
-            (ColumnType::Double, Cell::Double(number)) => self.doubles.push(*number),
-            (ColumnType::Double, Cell::Int(number))
+            (ColumnType::Int, ExportValue::Int(number))
+            | (ColumnType::Timestamp, ExportValue::Timestamp(number)) => self.ints.push(*number),
+            (ColumnType::Double, ExportValue::Double(number)) => self.doubles.push(*number),
+            (ColumnType::Double, ExportValue::Int(number))
                 if number.unsigned_abs() <= EXACT_INTEGER_MAX =>
             {
                 self.doubles.push(*number as f64);
             }
-            (ColumnType::Bool, Cell::Bool(truth)) => self.bools.push(*truth),
+            (ColumnType::Bool, ExportValue::Bool(truth)) => self.bools.push(*truth),
             _ => self.holds_all = false,
         }
-        self.definition_levels.push((self.holds_all && *cell != Cell::Null).into());
+        self.definition_levels.push((self.holds_all && *cell != ExportValue::Null).into());
         bytes
     }
 

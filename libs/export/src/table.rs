@@ -47,7 +47,7 @@ pub(crate) enum ColumnType {
 }
 
 #[derive(Debug, Clone)]
-pub(crate) struct Column {
+pub(crate) struct ExportColumn {
     pub(crate) name: String,
     /// `None` if it depends on the values.
     pub(crate) column_type: Option<ColumnType>,
@@ -56,7 +56,7 @@ pub(crate) struct Column {
 
 /// The value of a row in a column.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) enum Cell<'a> {
+pub(crate) enum ExportValue<'a> {
     Null,
     Text(Cow<'a, str>),
     Json(String),
@@ -88,16 +88,16 @@ const SPAN_COLUMNS: [(&str, ColumnType, bool); 17] = [
 ];
 
 /// All columns of a table.
-pub(crate) fn columns(extra: &ExtraColumns) -> Vec<Column> {
+pub(crate) fn columns(extra: &ExtraColumns) -> Vec<ExportColumn> {
     let weight = extra.weight.then_some(("weight", ColumnType::Double, false));
     let matched = extra.matched.then_some(("matched", ColumnType::Bool, false));
     let fixed = SPAN_COLUMNS.into_iter().chain(weight).chain(matched);
-    let fixed = fixed.map(|(name, column_type, is_nullable)| Column {
+    let fixed = fixed.map(|(name, column_type, is_nullable)| ExportColumn {
         name: name.to_owned(),
         column_type: Some(column_type),
         is_nullable,
     });
-    let selected = extra.selected.iter().map(|name| Column {
+    let selected = extra.selected.iter().map(|name| ExportColumn {
         name: name.clone(),
         column_type: None,
         is_nullable: true,
@@ -110,60 +110,61 @@ pub(crate) fn cells<'a>(
     tenant: &'a TenantId,
     row: &'a SpanRow,
     extra: &ExtraColumns,
-) -> Result<Vec<Cell<'a>>, WireError> {
+) -> Result<Vec<ExportValue<'a>>, WireError> {
     let record = &row.span;
     let span = SpanView::parse(&record.bytes)?;
     let resource = plain_json::attributes(resource_attributes(&record.resource.bytes))?;
     let mut cells = vec![
-        Cell::Text(tenant.as_str().into()),
-        Cell::Text(to_hex(span.trace_id).into()),
-        Cell::Text(to_hex(span.span_id).into()),
-        span.parent().map_or(Cell::Null, |parent| Cell::Text(parent.to_string().into())),
+        ExportValue::Text(tenant.as_str().into()),
+        ExportValue::Text(to_hex(span.trace_id).into()),
+        ExportValue::Text(to_hex(span.span_id).into()),
+        span.parent()
+            .map_or(ExportValue::Null, |parent| ExportValue::Text(parent.to_string().into())),
         non_empty_cell(record.resource.service_name().unwrap_or_default()),
-        Cell::Text(span.name.into()),
-        Cell::Text(kind_name(span.kind).into()),
-        Cell::Text(status_name(span.status_code).into()),
+        ExportValue::Text(span.name.into()),
+        ExportValue::Text(kind_name(span.kind).into()),
+        ExportValue::Text(status_name(span.status_code).into()),
         non_empty_cell(span.status_message),
-        Cell::Timestamp(clamp(span.start_unix_nanos)),
-        Cell::Int(clamp(span.duration_nanos())),
+        ExportValue::Timestamp(clamp(span.start_unix_nanos)),
+        ExportValue::Int(clamp(span.duration_nanos())),
         non_empty_cell(span.trace_state),
         non_empty_cell(ScopeView::parse(&record.scope.bytes)?.name),
-        Cell::Json(plain_json::attributes(span.attributes())?.to_string()),
-        Cell::Json(resource.to_string()),
-        Cell::Json(plain_json::events(&span)?.to_string()),
-        Cell::Json(plain_json::links(&span)?.to_string()),
+        ExportValue::Json(plain_json::attributes(span.attributes())?.to_string()),
+        ExportValue::Json(resource.to_string()),
+        ExportValue::Json(plain_json::events(&span)?.to_string()),
+        ExportValue::Json(plain_json::links(&span)?.to_string()),
     ];
-    cells.extend(extra.weight.then_some(Cell::Double(row.weight)));
-    cells.extend(extra.matched.then_some(Cell::Bool(row.matched)));
+    cells.extend(extra.weight.then_some(ExportValue::Double(row.weight)));
+    cells.extend(extra.matched.then_some(ExportValue::Bool(row.matched)));
     for at in 0..extra.selected.len() {
         let encoded = row.selected.get(at).map_or(&[][..], Vec::as_slice);
         cells.push(match AnyValueView::parse(encoded)? {
-            AnyValueView::Empty => Cell::Null,
-            AnyValueView::String(text) => Cell::Text(text.into()),
-            AnyValueView::Bool(truth) => Cell::Bool(truth),
-            AnyValueView::Int(number) => Cell::Int(number),
-            AnyValueView::Double(number) => Cell::Double(number),
-            other => Cell::Json(plain_json::value(other)?.to_string()),
+            AnyValueView::Empty => ExportValue::Null,
+            AnyValueView::String(text) => ExportValue::Text(text.into()),
+            AnyValueView::Bool(truth) => ExportValue::Bool(truth),
+            AnyValueView::Int(number) => ExportValue::Int(number),
+            AnyValueView::Double(number) => ExportValue::Double(number),
+            other => ExportValue::Json(plain_json::value(other)?.to_string()),
         });
     }
     Ok(cells)
 }
 
-impl Cell<'_> {
+impl ExportValue<'_> {
     /// The value in JSON. Infinities and NaN become strings.
     pub(crate) fn to_json(&self) -> Cow<'_, str> {
         let quote = |text: &str| serde_json::Value::from(text).to_string().into();
         match self {
-            Cell::Null => "null".into(),
-            Cell::Text(text) => quote(text),
-            Cell::Json(json) => json.into(),
-            Cell::Int(number) => number.to_string().into(),
-            Cell::Double(number) if number.is_finite() => {
+            ExportValue::Null => "null".into(),
+            ExportValue::Text(text) => quote(text),
+            ExportValue::Json(json) => json.into(),
+            ExportValue::Int(number) => number.to_string().into(),
+            ExportValue::Double(number) if number.is_finite() => {
                 serde_json::Value::from(*number).to_string().into()
             }
-            Cell::Double(number) => quote(&number.to_string()),
-            Cell::Bool(truth) => truth.to_string().into(),
-            Cell::Timestamp(nanos) => quote(&format_timestamp(*nanos)),
+            ExportValue::Double(number) => quote(&number.to_string()),
+            ExportValue::Bool(truth) => truth.to_string().into(),
+            ExportValue::Timestamp(nanos) => quote(&format_timestamp(*nanos)),
         }
     }
 }
@@ -176,8 +177,8 @@ pub(crate) fn format_timestamp(nanos: i64) -> String {
     format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{nanos:09}Z")
 }
 
-fn non_empty_cell(text: &str) -> Cell<'_> {
-    if text.is_empty() { Cell::Null } else { Cell::Text(text.into()) }
+fn non_empty_cell(text: &str) -> ExportValue<'_> {
+    if text.is_empty() { ExportValue::Null } else { ExportValue::Text(text.into()) }
 }
 
 fn clamp(value: u64) -> i64 {
@@ -220,7 +221,7 @@ mod tests {
     fn an_unknown_kind_is_its_number() {
         let (tenant, row) = (TenantId::single(), row(span()));
         let cells = cells(&tenant, &row, &ExtraColumns::default()).unwrap();
-        assert_eq!(cells[6..8], [Cell::Text("9".into()), Cell::Text("unset".into())]);
+        assert_eq!(cells[6..8], [ExportValue::Text("9".into()), ExportValue::Text("unset".into())]);
     }
 
     #[test]

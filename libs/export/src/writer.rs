@@ -29,12 +29,12 @@ pub enum ExportError {
 
 /// Writes one file. After an error, the file cannot be continued.
 pub struct SpanWriter {
-    encoder: Encoder,
+    encoder: FormatEncoder,
     extra: ExtraColumns,
     output: Vec<u8>,
 }
 
-enum Encoder {
+enum FormatEncoder {
     Parquet(Box<ParquetWriter>),
     JsonLines(JsonLinesWriter),
     Csv,
@@ -55,15 +55,15 @@ impl SpanWriter {
         let (columns, mut output) = (table::columns(&extra), Vec::new());
         let encoder = match format {
             ExportFormat::Parquet => {
-                Encoder::Parquet(Box::new(ParquetWriter::new(&columns, row_group_bytes)?))
+                FormatEncoder::Parquet(Box::new(ParquetWriter::new(&columns, row_group_bytes)?))
             }
-            ExportFormat::JsonLines => Encoder::JsonLines(JsonLinesWriter::new(&columns)),
+            ExportFormat::JsonLines => FormatEncoder::JsonLines(JsonLinesWriter::new(&columns)),
             ExportFormat::Csv => {
                 crate::csv::write_header(&columns, &mut output)?;
-                Encoder::Csv
+                FormatEncoder::Csv
             }
-            ExportFormat::OtlpJson => Encoder::OtlpJson,
-            ExportFormat::OtlpProtobuf => Encoder::OtlpProtobuf,
+            ExportFormat::OtlpJson => FormatEncoder::OtlpJson,
+            ExportFormat::OtlpProtobuf => FormatEncoder::OtlpProtobuf,
         };
         Ok(SpanWriter { encoder, extra, output })
     }
@@ -81,16 +81,18 @@ impl SpanWriter {
         let SpanWriter { encoder, extra, output } = self;
         let mut table = rows.iter().map(|row| table::cells(tenant, row, extra));
         match encoder {
-            Encoder::Parquet(file) => {
+            FormatEncoder::Parquet(file) => {
                 table.try_for_each(|cells| Ok(file.write_row(&cells?, output)?))
             }
-            Encoder::JsonLines(lines) => {
+            FormatEncoder::JsonLines(lines) => {
                 Ok(table
                     .try_for_each(|cells| cells.map(|cells| lines.write_row(&cells, output)))?)
             }
-            Encoder::Csv => table.try_for_each(|cells| crate::csv::write_row(&cells?, output)),
-            Encoder::OtlpJson => otlp::write_json(id, rows, output),
-            Encoder::OtlpProtobuf => otlp::write_protobuf(id, rows, output),
+            FormatEncoder::Csv => {
+                table.try_for_each(|cells| crate::csv::write_row(&cells?, output))
+            }
+            FormatEncoder::OtlpJson => otlp::write_json(id, rows, output),
+            FormatEncoder::OtlpProtobuf => otlp::write_protobuf(id, rows, output),
         }
     }
 
@@ -102,7 +104,7 @@ impl SpanWriter {
     /// The memory of the rows that are not part of the output yet.
     pub fn buffered_bytes(&self) -> usize {
         match &self.encoder {
-            Encoder::Parquet(file) => file.buffered_bytes(),
+            FormatEncoder::Parquet(file) => file.buffered_bytes(),
             _ => 0,
         }
     }
@@ -112,7 +114,7 @@ impl SpanWriter {
     /// # Errors
     /// [`ExportError`] if the last rows cannot be encoded.
     pub fn finish(mut self) -> Result<Vec<u8>, ExportError> {
-        if let Encoder::Parquet(file) = self.encoder {
+        if let FormatEncoder::Parquet(file) = self.encoder {
             file.finish(&mut self.output)?;
         }
         Ok(self.output)

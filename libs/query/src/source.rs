@@ -72,7 +72,7 @@ pub trait SpanSource: Send + Sync {
         0
     }
 
-    /// Whether the source can be used without being [opened](SpanSource::open) first.
+    /// Whether the source is already [open](SpanSource::open).
     fn is_open(&self) -> bool {
         true
     }

@@ -106,17 +106,17 @@ impl TokenPattern {
 
 /// Tokens that follow each other.
 #[derive(Debug, Clone)]
-pub(super) struct Phrase {
+pub(super) struct TokenPhrase {
     /// Not empty.
     pub(super) tokens: Vec<TokenPattern>,
     /// What it means for the expression if a template has the tokens.
     pub(super) certainty: MatchCertainty,
 }
 
-impl Phrase {
+impl TokenPhrase {
     /// `certainty` is that of a text that contains `literal`. Returns `None` if the literal has no
     /// token.
-    pub(super) fn new(literal: &[CharSet], mut certainty: MatchCertainty) -> Option<Phrase> {
+    pub(super) fn new(literal: &[CharSet], mut certainty: MatchCertainty) -> Option<TokenPhrase> {
         let (mut tokens, mut start) = (Vec::new(), 0usize);
         for token in literal.chunk_by(|a, b| a.is_word_char() && b.is_word_char()) {
             let before = start.checked_sub(1).map(|at| &literal[at]);
@@ -135,7 +135,7 @@ impl Phrase {
             tokens.truncate(TOKENS_MAX);
             certainty = MatchCertainty::Possible;
         }
-        (!tokens.is_empty()).then_some(Phrase { tokens, certainty })
+        (!tokens.is_empty()).then_some(TokenPhrase { tokens, certainty })
     }
 
     /// `None` if the tokens of a template do not contain the phrase.

@@ -4,7 +4,7 @@ use regex::Regex;
 use regex_syntax::hir::{Class, Dot, Hir, HirKind, Look};
 
 use super::MatchCertainty;
-use super::phrase::{CharSet, Phrase};
+use super::phrase::{CharSet, TokenPhrase};
 
 /// A class with more characters is not part of a literal.
 const CLASS_CHARS_MAX: usize = 10;
@@ -15,7 +15,7 @@ const PHRASES_MAX: usize = 32;
 /// A condition on templates that holds if their text matches an expression.
 #[derive(Debug, Clone)]
 pub(super) enum TextQuery {
-    Phrase(Phrase),
+    Phrase(TokenPhrase),
     And(Vec<TextQuery>),
     Or(Vec<TextQuery>),
 }
@@ -76,14 +76,15 @@ fn strip_wildcards<'a>(items: &'a [&'a Hir]) -> Option<&'a [&'a Hir]> {
 /// What a text needs to contain a match of `items`. `certainty` is that of a text that does.
 fn required_by_all(items: &[&Hir], certainty: MatchCertainty) -> Option<TextQuery> {
     if let Some(literals) = items.iter().map(|item| char_sets(item)).collect::<Option<Vec<_>>>() {
-        return Phrase::new(&literals.concat(), certainty).map(TextQuery::Phrase);
+        return TokenPhrase::new(&literals.concat(), certainty).map(TextQuery::Phrase);
     }
     if let [item] = items {
         return required_by_one(item, certainty);
     }
     let (mut parts, mut literal) = (Vec::new(), Vec::new());
-    let phrase =
-        |literal: &[CharSet]| Phrase::new(literal, MatchCertainty::Possible).map(TextQuery::Phrase);
+    let phrase = |literal: &[CharSet]| {
+        TokenPhrase::new(literal, MatchCertainty::Possible).map(TextQuery::Phrase)
+    };
     for item in items {
         if let Some(sets) = char_sets(item) {
             literal.extend(sets);

@@ -29,8 +29,9 @@ pub(crate) struct TextIndexWriter {
     templates: BTreeMap<Option<String>, Vec<u32>>,
     keys: Vec<KeyDocuments>,
     indexed_bytes: usize,
-    /// The rows of all documents, and the length of each list.
+    /// The encoded row lists of all documents, concatenated.
     row_lists: Vec<u8>,
+    /// The length of each row list in bytes.
     list_lengths: Vec<usize>,
 }
 

@@ -103,19 +103,19 @@ fn flush(table: &SpanTable, options: &BlockOptions) -> Bytes {
 }
 
 /// The same spans in each kind of source.
-struct Sources {
+struct TextSources {
     head: SpanTable,
     flushed: (Block, Bytes),
     merged: BlockSearcher,
 }
 
-static SOURCES: LazyLock<Sources> = LazyLock::new(|| {
+static SOURCES: LazyLock<TextSources> = LazyLock::new(|| {
     let head = table(0..SPANS);
     let flushed = flush(&head, &options(true));
     // The inputs of the merge are like the blocks of earlier releases.
     let halves = [0..3_015, 3_015..SPANS].map(|spans| flush(&table(spans), &options(false)));
     let merged = open(&merge_with(&halves, |_| true, &options(true)).written).unwrap().search;
-    Sources { head, flushed: (Block::open(&flushed).unwrap(), flushed), merged }
+    TextSources { head, flushed: (Block::open(&flushed).unwrap(), flushed), merged }
 });
 
 fn condition(key: &str, pattern: &RegexPattern) -> FieldCondition {
@@ -130,14 +130,14 @@ fn lookup_lazily(condition: &FieldCondition) -> (LookupResult, Vec<IndexPart>) {
     run_until_loaded((block, bytes), |search| search.lookup(condition).unwrap())
 }
 
-/// Replaces the rows of a block by the numbers of their spans, which are the rows of the head.
+/// Converts rows of a block to span numbers. In the head, the row of a span is its number.
 fn with_span_numbers(search: &BlockSearcher, found: &LookupResult) -> LookupResult {
     let number = |row| (search.row_start_end(row).unwrap().0 - START) as u32;
     LookupResult { rows: found.rows.iter().map(number).collect(), exact: found.exact }
 }
 
 fn lookup_everywhere(condition: &FieldCondition) -> [LookupResult; 3] {
-    let Sources { head, merged, .. } = &*SOURCES;
+    let TextSources { head, merged, .. } = &*SOURCES;
     // Both blocks have the same rows.
     let [flushed, merged] = [lookup_lazily(condition).0, merged.lookup(condition).unwrap()]
         .map(|found| with_span_numbers(merged, &found));

@@ -160,7 +160,7 @@ fn chunk_count(sum: &PartialMetrics, steps: usize) -> usize {
 }
 
 impl SeriesOptions {
-    /// Checks the number of series in the result, and the values of the series in memory.
+    /// Fails if the result has too many series, or the series in memory have too many samples.
     fn check_limits(self, result: usize, in_memory: usize) -> Result<(), QueryError> {
         if result > self.series_max {
             return Err(QueryError::TooManySeries { limit: self.series_max as u64 });

@@ -39,7 +39,7 @@ impl GroupPartition {
         (self.end < HASH_LIMIT).then_some(GroupPartition { start: self.end, end, ..self })
     }
 
-    /// The same groups with a share of the memory.
+    /// The same partition with its memory limit divided by `shares`.
     #[must_use]
     pub fn divide_memory(self, shares: usize) -> GroupPartition {
         GroupPartition { bytes_max: (self.bytes_max / shares.max(1)).max(BYTES_MIN), ..self }

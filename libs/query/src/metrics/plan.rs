@@ -62,7 +62,7 @@ pub struct MetricsPlan {
     selection: Arc<TraceSelection>,
     /// Traces whose spans are counted where they are stored, and whose span IDs are reported.
     reported_traces: SplitSet,
-    /// The groups to count. `None` for all, within the limit on series.
+    /// The groups to count. With `None`, all are counted and the limit on series applies.
     partition: Option<GroupPartition>,
 }
 

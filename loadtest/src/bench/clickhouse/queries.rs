@@ -104,7 +104,7 @@ struct ClassBuilder {
 }
 
 impl ClassBuilder {
-    /// Adds a class that searches for the first of `terms` that no other class has.
+    /// Adds a query class whose search terms are the first of `terms` that are still unused.
     fn add<'t>(
         &mut self,
         name: String,

@@ -12,7 +12,7 @@ use tantivy::termdict::TermDictionary;
 use tantivy::{DocId, DocSet, InvertedIndexReader, TERMINATED};
 
 use crate::text::MatchCertainty;
-use crate::text::phrase::Phrase;
+use crate::text::phrase::TokenPhrase;
 use crate::text::query::TextQuery;
 use crate::text::segment::postings_range;
 use crate::text::tokenizer::{KEY_PREFIX_BYTES, key_prefix};
@@ -111,7 +111,7 @@ impl TermQuery {
 
 /// Walks all terms of the key, because a token may be any part of a word, in any case.
 fn resolve_phrase(
-    phrase: &Phrase,
+    phrase: &TokenPhrase,
     dictionary: &TermDictionary,
     key: u32,
 ) -> io::Result<Option<TermQuery>> {
