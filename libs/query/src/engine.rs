@@ -147,10 +147,13 @@ impl<'a> QueryMeter<'a> {
     ///
     /// # Errors
     /// [`QueryError::LimitExceeded`].
-    pub(crate) fn record_decoded(&mut self, traces: &[Trace]) -> Result<(), QueryError> {
-        self.inspected.traces += traces.len() as u64;
-        self.decoded_traces += traces.len() as u64;
+    pub(crate) fn record_decoded<'t>(
+        &mut self,
+        traces: impl IntoIterator<Item = &'t Trace>,
+    ) -> Result<(), QueryError> {
         for trace in traces {
+            self.inspected.traces += 1;
+            self.decoded_traces += 1;
             self.inspected.spans += trace.spans.len() as u64;
             self.inspected.bytes += trace_bytes(trace);
         }

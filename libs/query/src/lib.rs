@@ -59,7 +59,7 @@ pub use source::block::{
     BlockCache, BlockLocation, BlockReader, BlockSource, DiskCache, DiskCacheOptions,
 };
 pub use source::head::TableSource;
-pub use source::{PartialMatches, SourceInfo, SourceKind, SpanSource};
+pub use source::{CandidateSpans, PartialMatches, SourceInfo, SourceKind, SpanSource};
 pub use split::fetch::{FetchedTraces, add_weights, fetched_bytes};
 pub use split::partial_match::evaluate_split_traces;
 pub use split::ranking::SplitCandidateQueue;

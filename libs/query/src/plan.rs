@@ -218,6 +218,12 @@ impl SearchPlan {
         }
     }
 
+    /// Whether the query is a single filter that looks at no relation between spans.
+    pub(crate) fn tests_spans_alone(&self) -> bool {
+        matches!(self.matcher(), TraceMatcher::Filter(_))
+            && self.shown().iter().all(|shown| is_span_level(&shown.field))
+    }
+
     /// Whether split traces can be evaluated from partial matches, without fetching their spans.
     pub fn supports_partial_matches(&self) -> bool {
         let selection = self.selection();

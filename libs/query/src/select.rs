@@ -31,7 +31,7 @@ pub(crate) fn select(
         return pipeline::select(index, selection, pipeline);
     }
     let may_decide = selection.decisive && selection.conditions.len() == 1;
-    let mut whole = OrdinalSet::All;
+    let (mut whole, mut candidate_rows) = (OrdinalSet::All, None);
     for condition in &selection.conditions {
         let found = condition_rows(index, condition)?;
         let traces = match found.set {
@@ -39,7 +39,11 @@ pub(crate) fn select(
             OrdinalSet::Some(rows) if may_decide && found.exact => {
                 return select_exactly(index, selection, rows);
             }
-            OrdinalSet::Some(rows) => OrdinalSet::Some(index.traces_with_rows(&rows)),
+            OrdinalSet::Some(rows) => {
+                let traces = index.traces_with_rows(&rows);
+                candidate_rows = (selection.conditions.len() == 1).then(|| Arc::new(rows));
+                OrdinalSet::Some(traces)
+            }
         };
         whole = whole.intersect(traces);
         if whole.is_empty() {
@@ -48,7 +52,7 @@ pub(crate) fn select(
     }
     let whole = whole_traces(index, selection, whole);
     let split = split_traces(index, selection)?;
-    Ok(SelectedTraces { whole, split, ..SelectedTraces::default() })
+    Ok(SelectedTraces { whole, split, candidate_rows, ..SelectedTraces::default() })
 }
 
 /// The first traces with any of the rows, all of which match.

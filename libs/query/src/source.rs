@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use clew_block::RowSet;
-use clew_model::{Trace, TraceId, UnixNanos};
+use clew_model::{Trace, TraceId, TraceSummary, UnixNanos};
 use clew_proto::query::v1::{FoundTrace, Piece};
 use clew_rollup::RollupOptions;
 use clew_traceql::plan::AttributeScope;
@@ -55,6 +55,17 @@ pub struct PartialMatches {
     pub pieces: Vec<Piece>,
     /// Traces that the source has, but for which its index is not sufficient.
     pub unjudged: Vec<TraceId>,
+}
+
+/// The spans of a trace that may match a filter.
+#[derive(Debug, Clone)]
+pub struct CandidateSpans {
+    /// The trace without its other spans.
+    pub spans: Trace,
+    /// Describes the whole trace.
+    pub summary: TraceSummary,
+    /// The sample weight of the whole trace, from its sender and from downsampling.
+    pub weight: u64,
 }
 
 /// The spans of one tenant in a block, or in a head up to some log index.
@@ -117,6 +128,17 @@ pub trait SpanSource: Send + Sync {
 
     /// The traces with these ordinals in no particular order, each merged from all its spans here.
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError>;
+
+    /// Like [`fetch`](SpanSource::fetch), but only the spans in `rows`. `None` if the source cannot
+    /// describe a trace without all its spans.
+    async fn fetch_candidate_spans(
+        &self,
+        _plan: &SearchPlan,
+        _rows: &Arc<RowSet>,
+        _ordinals: &[u32],
+    ) -> Result<Option<Vec<CandidateSpans>>, QueryError> {
+        Ok(None)
+    }
 
     /// The downsampling weight of each trace. Empty if all are 1.
     async fn weights(&self, _ids: &[TraceId]) -> Result<Vec<u64>, QueryError> {

@@ -42,6 +42,15 @@ impl<'a> TraceView<'a> {
         })
     }
 
+    /// A view of some spans of a trace, which `summary` describes as a whole. Relations between
+    /// spans must not be read from it.
+    pub(crate) fn with_summary(
+        spans: &'a Trace,
+        summary: TraceSummary,
+    ) -> Result<TraceView<'a>, WireError> {
+        Ok(TraceView { summary: OnceCell::from(summary), ..TraceView::new(spans)? })
+    }
+
     /// Reports damage that was found while values were read.
     ///
     /// # Errors

@@ -1,5 +1,6 @@
 //! The state of one search in a leaf: the sources that it has probed, and the candidates that wait.
 
+mod evaluate;
 mod sweep;
 
 use std::cmp::{Ordering, Reverse};
@@ -7,26 +8,25 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
 use std::sync::Arc;
 
 use clew_block::RowSet;
-use clew_model::{Trace, TraceId, UnixNanos};
+use clew_model::{TraceId, UnixNanos};
 use clew_proto::common::v1::KeyValue;
-use clew_proto::query::v1::{FoundTrace, SearchResponse};
+use clew_proto::query::v1::SearchResponse;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::FutureExt;
 use futures::stream::{self, StreamExt};
 
 use super::order::{SortField, SortOrder, TraceRank};
-use super::trace_match::{TraceEvalError, add_attributes, evaluate_trace, multiply_weight};
 use super::waves::SourceWaves;
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
-use crate::memory_size::{decoded_bytes, estimate_result_bytes, found_trace_bytes};
+use crate::memory_size::{decoded_bytes, estimate_result_bytes};
 use crate::plan::SearchPlan;
 use crate::select::candidates::{CandidateTrace, SelectedTraces, TraceSelection};
 use crate::source::SpanSource;
 use crate::split::ranking::SplitExtents;
-use crate::split::split_set::{SplitSet, encode_ids, trace_ids};
+use crate::split::split_set::{SplitSet, encode_ids};
 
-use super::{RankedTraces, insert_ranked, to_query_error};
+use super::RankedTraces;
 
 /// Minimum number of traces that are evaluated in the first step.
 const FIRST_BATCH: usize = 16;
@@ -37,6 +37,9 @@ const BATCH_BYTES_MAX: u64 = 8 << 20;
 
 /// Maximum number of results that are built from indexes in one step.
 const INDEXED_RESULTS_MAX: usize = 50_000;
+
+/// Assembling a span on its own costs about as much as this many spans of a whole trace.
+const SINGLE_SPAN_COST: u64 = 3;
 
 /// A candidate that has not been evaluated. The greatest is next.
 struct PendingCandidate {
@@ -72,14 +75,6 @@ impl Ord for PendingCandidate {
     }
 }
 
-/// What a source returned for a batch of candidates.
-enum CandidateBatchResult {
-    /// Traces to evaluate.
-    Fetched(Vec<Trace>),
-    /// Entries of traces that definitely match, and the number of traces requested.
-    Indexed { found: Vec<FoundTrace>, requested: usize },
-}
-
 /// A running search.
 pub(super) struct LeafSearch<'a> {
     engine: &'a QueryEngine,
@@ -98,7 +93,9 @@ pub(super) struct LeafSearch<'a> {
     split_extents: SplitExtents,
     /// The matching rows of each source whose index could decide.
     matches: BTreeMap<usize, Arc<RowSet>>,
-    /// The aggregates that these indexes computed for each trace's spanset.
+    /// The rows that may match in other sources, if their traces' other spans need not be decoded.
+    candidate_rows: BTreeMap<usize, Arc<RowSet>>,
+    /// The aggregates that indexes computed for each trace's spanset.
     attributes: BTreeMap<TraceId, Vec<KeyValue>>,
     /// Sources that returned only their first candidates.
     cut: BTreeSet<usize>,
@@ -149,6 +146,7 @@ impl<'a> LeafSearch<'a> {
             all_fragments: needs_extents.then(|| Arc::new(plan.selection().all_fragments())),
             split_extents: SplitExtents::default(),
             matches: BTreeMap::new(),
+            candidate_rows: BTreeMap::new(),
             attributes: BTreeMap::new(),
             cut: BTreeSet::new(),
             needs_unlimited_pass: false,
@@ -297,6 +295,12 @@ impl<'a> LeafSearch<'a> {
         if let Some(matches) = selected.matches {
             self.matches.insert(source, matches);
         }
+        if let Some(rows) = selected.candidate_rows
+            && self.plan.tests_spans_alone()
+            && rows.len().saturating_mul(SINGLE_SPAN_COST) <= self.sources[source].info().spans
+        {
+            self.candidate_rows.insert(source, rows);
+        }
         self.attributes.extend(selected.attributes);
         if selected.cut {
             self.cut.insert(source);
@@ -309,103 +313,6 @@ impl<'a> LeafSearch<'a> {
 
     fn record_failure(&mut self, source: usize, error: QueryError) {
         self.failed.entry(source).or_insert(error);
-    }
-
-    async fn evaluate_candidates(
-        &mut self,
-        batch: Vec<PendingCandidate>,
-    ) -> Result<(), QueryError> {
-        let more = batch.iter().map(|waiting| self.candidate_bytes(waiting)).sum();
-        self.reserve_memory(more).await?;
-        let mut by_source: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
-        for waiting in batch {
-            by_source.entry(waiting.source).or_default().push(waiting.candidate.ordinal);
-        }
-        let (sources, plan, matches) = (self.sources, self.plan, &self.matches);
-        let read = |(at, ordinals): (usize, Vec<u32>)| async move {
-            let read = match matches.get(&at) {
-                Some(matches) => {
-                    let found = sources[at].build_results(plan, matches, &ordinals).await;
-                    found.map(|found| CandidateBatchResult::Indexed {
-                        found,
-                        requested: ordinals.len(),
-                    })
-                }
-                None => sources[at].fetch(&ordinals).await.map(CandidateBatchResult::Fetched),
-            };
-            (at, read)
-        };
-        let taken: Vec<(usize, Result<CandidateBatchResult, QueryError>)> = stream::iter(by_source)
-            .map(read)
-            .buffer_unordered(self.engine.limits.sources_at_once.max(1))
-            .collect()
-            .await;
-        for (source, taken) in taken {
-            match taken {
-                Ok(CandidateBatchResult::Fetched(traces)) => {
-                    self.evaluate_decoded(source, traces).await?
-                }
-                Ok(CandidateBatchResult::Indexed { found, requested }) => {
-                    self.needs_unlimited_pass |=
-                        found.len() < requested && self.cut.contains(&source);
-                    self.add_indexed_results(found);
-                }
-                Err(error) => self.record_failure(source, error.into_source_error()?),
-            }
-        }
-        self.reserve_memory(0).await
-    }
-
-    /// Adds an entry to the response, unless there are enough better ones.
-    fn admit(&mut self, id: TraceId, found: FoundTrace) {
-        self.ranked_bytes = self.ranked_bytes.saturating_add(found_trace_bytes(&found));
-        if let Some(out) = insert_ranked(&mut self.ranked, id, found, self.plan) {
-            self.ranked_bytes = self.ranked_bytes.saturating_sub(found_trace_bytes(&out));
-        }
-    }
-
-    fn add_indexed_results(&mut self, found: Vec<FoundTrace>) {
-        self.meter.record_indexed_results(found.len());
-        for mut found in found {
-            if let Some(id) = TraceId::from_wire(&found.trace_id) {
-                add_attributes(&mut found, self.attributes.remove(&id));
-                self.admit(id, found);
-            }
-        }
-    }
-
-    async fn evaluate_decoded(
-        &mut self,
-        source: usize,
-        traces: Vec<Trace>,
-    ) -> Result<(), QueryError> {
-        self.meter.record_decoded(&traces)?;
-        let weights = self.sources[source].weights(&trace_ids(&traces)).await;
-        let weights = weights.unwrap_or_default().into_iter().chain(std::iter::repeat(1));
-        let plan = self.plan.clone();
-        let evaluated: Vec<(TraceId, Result<Option<FoundTrace>, TraceEvalError>)> = self
-            .engine
-            .tasks
-            .compute(move || {
-                traces.iter().map(|trace| (trace.id, evaluate_trace(trace, &plan))).collect()
-            })
-            .await?;
-        let name = &self.sources[source].info().name;
-        for ((id, found), weight) in evaluated.into_iter().zip(weights) {
-            match found {
-                Ok(None) => {}
-                Ok(Some(mut found)) => {
-                    multiply_weight(&mut found, weight);
-                    self.admit(id, found);
-                }
-                Err(TraceEvalError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
-                Err(damage) => {
-                    let error = to_query_error(damage, name);
-                    self.failed.entry(source).or_insert(error);
-                }
-            }
-        }
-        Ok(())
     }
 
     pub(super) fn finish(self) -> LeafOutcome<SearchResponse> {

@@ -17,6 +17,7 @@ use super::highlight::add_highlights;
 use crate::eval::pipeline::{DecodedTraceSpans, Spanset};
 use crate::eval::trace_view::{SpanRef, TraceView, any_value_message, span_values};
 use crate::plan::{ProjectedField, SearchPlan, TraceMatcher};
+use crate::source::CandidateSpans;
 
 /// The Tempo API shows this as the service of a trace whose root has not arrived.
 const NO_ROOT: &str = "<root span not yet received>";
@@ -43,8 +44,32 @@ pub(crate) fn evaluate_trace(
     plan: &SearchPlan,
 ) -> Result<Option<FoundTrace>, TraceEvalError> {
     let view = TraceView::new(trace)?;
+    let mut found = evaluate_view(&view, plan)?;
+    if let Some(found) = &mut found {
+        multiply_weight(found, plan.weight_source().trace_weight(&view));
+    }
+    Ok(found)
+}
+
+/// Evaluates a search that [tests spans alone](SearchPlan::tests_spans_alone).
+pub(crate) fn evaluate_candidate_spans(
+    CandidateSpans { spans, summary, weight }: CandidateSpans,
+    plan: &SearchPlan,
+) -> Result<Option<FoundTrace>, TraceEvalError> {
+    let mut found = evaluate_view(&TraceView::with_summary(&spans, summary)?, plan)?;
+    if let Some(found) = &mut found {
+        multiply_weight(found, weight);
+    }
+    Ok(found)
+}
+
+/// The entry of a trace that matches, without its sample weight.
+fn evaluate_view(
+    view: &TraceView<'_>,
+    plan: &SearchPlan,
+) -> Result<Option<FoundTrace>, TraceEvalError> {
     let summary = view.summary();
-    if trace.spans.is_empty()
+    if view.spans().is_empty()
         || !plan.range().overlaps(summary.start, summary.end)
         || !plan.admits_duration(summary.duration_nanos())
     {
@@ -53,7 +78,7 @@ pub(crate) fn evaluate_trace(
     let span_sets = match plan.matcher() {
         TraceMatcher::Filter(filter) => {
             let mut matched = MatchedSpans { count: 0, shown: Vec::new() };
-            for span in span_refs(&view) {
+            for span in span_refs(view) {
                 if filter.matches(&span)? {
                     matched.add(&span, plan);
                 }
@@ -65,16 +90,16 @@ pub(crate) fn evaluate_trace(
             vec![SpanSet { spans: matched.shown, matched: matched.count, attributes: Vec::new() }]
         }
         TraceMatcher::Pipeline(pipeline) => {
-            let found = pipeline.run(&DecodedTraceSpans { pipeline, view: &view })?;
+            let found = pipeline.run(&DecodedTraceSpans { pipeline, view })?;
             if found.is_empty() {
                 view.check()?;
                 return Ok(None);
             }
-            found.iter().map(|set| shown_spanset(set, &view, plan)).collect()
+            found.iter().map(|set| shown_spanset(set, view, plan)).collect()
         }
         TraceMatcher::Tags(rules) => {
             let all_match =
-                rules.iter().all(|rule| span_refs(&view).any(|span| rule.matches(&span)));
+                rules.iter().all(|rule| span_refs(view).any(|span| rule.matches(&span)));
             if !all_match {
                 view.check()?;
                 return Ok(None);
@@ -83,9 +108,7 @@ pub(crate) fn evaluate_trace(
         }
     };
     view.check()?;
-    let mut found = found_trace(summary, span_sets);
-    multiply_weight(&mut found, plan.weight_source().trace_weight(&view));
-    Ok(Some(found))
+    Ok(Some(found_trace(summary, span_sets)))
 }
 
 /// The message for a spanset.

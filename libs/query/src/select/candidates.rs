@@ -104,6 +104,8 @@ pub struct SelectedTraces {
     pub split: Vec<CandidateTrace>,
     /// The matching rows, if the index could decide.
     pub matches: Option<Arc<RowSet>>,
+    /// Otherwise the rows that may match, if there is a single condition.
+    pub candidate_rows: Option<Arc<RowSet>>,
     /// The results of groups and aggregates for the spansets of these traces.
     pub attributes: BTreeMap<TraceId, Vec<KeyValue>>,
     /// Whether traces were left out because of [`TraceSelection::limit`].

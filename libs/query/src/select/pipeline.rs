@@ -58,6 +58,7 @@ pub(super) fn select(
         whole: decided.kept,
         split,
         matches: Some(Arc::new(RowSet::from_ascending(&decided.rows))),
+        candidate_rows: None,
         attributes: decided.attributes,
         cut: candidates.next().is_some(),
     })

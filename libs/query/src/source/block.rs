@@ -2,6 +2,7 @@
 //! verified once is shared through the cache in memory and, if there is one, the cache on disk.
 
 mod cache;
+mod candidate_spans;
 mod counted_spans;
 mod disk_cache;
 mod fetch;
@@ -45,7 +46,7 @@ use crate::plan::SearchPlan;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, roll_up};
 use crate::select::candidates::{SelectedTraces, TraceSelection};
 use crate::select::{exact_rows, select};
-use crate::source::{PartialMatches, SourceInfo, SpanSource};
+use crate::source::{CandidateSpans, PartialMatches, SourceInfo, SpanSource};
 use crate::tags::{TagField, collect_long_values};
 use crate::{QueryError, SplitSet};
 
@@ -181,6 +182,15 @@ impl SpanSource for BlockSource {
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
         self.fetch_traces(ordinals).await
+    }
+
+    async fn fetch_candidate_spans(
+        &self,
+        plan: &SearchPlan,
+        rows: &Arc<RowSet>,
+        ordinals: &[u32],
+    ) -> Result<Option<Vec<CandidateSpans>>, QueryError> {
+        self.read_candidate_spans(plan, rows, ordinals).await.map(Some)
     }
 
     async fn weights(&self, ids: &[TraceId]) -> Result<Vec<u64>, QueryError> {

@@ -102,6 +102,35 @@ fn query() -> impl Strategy<Value = String> {
     })
 }
 
+#[test]
+fn a_filter_on_events_decodes_only_the_spans_that_may_match() {
+    let event = |text: &str| {
+        let pair = [message(1, b"stack"), message(2, &message(1, text.as_bytes()))].concat();
+        message(11, &message(3, &pair))
+    };
+    let spans = Vec::from_iter((0..40).map(|at| match at {
+        4 | 11 | 30 => event("at Cart.add"),
+        _ => event("at Cart.list"),
+    }));
+    run(async {
+        let deps = Deps::system(2);
+        let bucket = Bucket::memory(&deps);
+        let block = put_block(&bucket, "block", &table(&spans)).await;
+        let reader = BlockReader::new(bucket, BlockCache::new(1 << 20), deps.tasks.clone());
+        let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(reader.source(block))];
+        let request = SearchRequest {
+            query: "{ event.stack =~ `.*add.*` }".to_owned(),
+            limit: 20,
+            ..SearchRequest::default()
+        };
+        let plan = SearchPlan::from_request(&request).unwrap();
+        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
+        let response = engine.search(&sources, &plan).await.unwrap().response;
+        assert_eq!(Vec::from_iter(response.traces.iter().map(|found| found.span_count)), [2; 3]);
+        assert_eq!(response.inspected.unwrap().spans, 3);
+    });
+}
+
 proptest! {
     #[test]
     fn a_scanned_block_agrees_with_a_head(

@@ -170,7 +170,7 @@ fn build_results(
 }
 
 /// The weight of each trace from sampling by its sender. Empty if all are 1.
-fn sender_weights(
+pub(super) fn sender_weights(
     index: &BlockSearcher,
     plan: &SearchPlan,
     ordinals: impl Iterator<Item = u32>,

@@ -1,0 +1,159 @@
+//! Turns a batch of candidates into entries of the response, reading as little as each source needs.
+
+use std::collections::BTreeMap;
+
+use clew_model::{Trace, TraceId};
+use clew_proto::query::v1::FoundTrace;
+use futures::FutureExt;
+use futures::stream::{self, StreamExt};
+
+use super::{LeafSearch, PendingCandidate};
+use crate::QueryError;
+use crate::memory_size::found_trace_bytes;
+use crate::search::trace_match::{
+    TraceEvalError, add_attributes, evaluate_candidate_spans, evaluate_trace, multiply_weight,
+};
+use crate::search::{insert_ranked, to_query_error};
+use crate::source::CandidateSpans;
+use crate::split::split_set::trace_ids;
+
+/// What a source returned for a batch of candidates.
+enum CandidateBatchResult {
+    /// Traces to evaluate.
+    Fetched(Vec<Trace>),
+    /// The same, with only the spans that may match.
+    Spans(Vec<CandidateSpans>),
+    /// Entries of traces that definitely match, and the number of traces requested.
+    Indexed { found: Vec<FoundTrace>, requested: usize },
+}
+
+/// The entry of a trace, if it matches.
+type TraceOutcome = (TraceId, Result<Option<FoundTrace>, TraceEvalError>);
+
+impl LeafSearch<'_> {
+    pub(super) async fn evaluate_candidates(
+        &mut self,
+        batch: Vec<PendingCandidate>,
+    ) -> Result<(), QueryError> {
+        let more = batch.iter().map(|waiting| self.candidate_bytes(waiting)).sum();
+        self.reserve_memory(more).await?;
+        let mut by_source: BTreeMap<usize, Vec<u32>> = BTreeMap::new();
+        for waiting in batch {
+            by_source.entry(waiting.source).or_default().push(waiting.candidate.ordinal);
+        }
+        let search = &*self;
+        let read = |(at, ordinals)| search.read_batch(at, ordinals).map(move |read| (at, read));
+        let taken: Vec<(usize, Result<CandidateBatchResult, QueryError>)> = stream::iter(by_source)
+            .map(read)
+            .buffer_unordered(self.engine.limits.sources_at_once.max(1))
+            .collect()
+            .await;
+        for (source, taken) in taken {
+            match taken {
+                Ok(CandidateBatchResult::Fetched(traces)) => {
+                    self.evaluate_decoded(source, traces).await?
+                }
+                Ok(CandidateBatchResult::Spans(traces)) => {
+                    self.evaluate_spans(source, traces).await?
+                }
+                Ok(CandidateBatchResult::Indexed { found, requested }) => {
+                    self.needs_unlimited_pass |=
+                        found.len() < requested && self.cut.contains(&source);
+                    self.add_indexed_results(found);
+                }
+                Err(error) => self.record_failure(source, error.into_source_error()?),
+            }
+        }
+        self.reserve_memory(0).await
+    }
+
+    async fn read_batch(
+        &self,
+        at: usize,
+        ordinals: Vec<u32>,
+    ) -> Result<CandidateBatchResult, QueryError> {
+        let source = &self.sources[at];
+        if let Some(matches) = self.matches.get(&at) {
+            let found = source.build_results(self.plan, matches, &ordinals).await?;
+            return Ok(CandidateBatchResult::Indexed { found, requested: ordinals.len() });
+        }
+        if let Some(rows) = self.candidate_rows.get(&at)
+            && let Some(spans) = source.fetch_candidate_spans(self.plan, rows, &ordinals).await?
+        {
+            return Ok(CandidateBatchResult::Spans(spans));
+        }
+        source.fetch(&ordinals).await.map(CandidateBatchResult::Fetched)
+    }
+
+    /// Adds an entry to the response, unless there are enough better ones.
+    fn admit(&mut self, id: TraceId, found: FoundTrace) {
+        self.ranked_bytes = self.ranked_bytes.saturating_add(found_trace_bytes(&found));
+        if let Some(out) = insert_ranked(&mut self.ranked, id, found, self.plan) {
+            self.ranked_bytes = self.ranked_bytes.saturating_sub(found_trace_bytes(&out));
+        }
+    }
+
+    fn add_indexed_results(&mut self, found: Vec<FoundTrace>) {
+        self.meter.record_indexed_results(found.len());
+        for mut found in found {
+            if let Some(id) = TraceId::from_wire(&found.trace_id) {
+                add_attributes(&mut found, self.attributes.remove(&id));
+                self.admit(id, found);
+            }
+        }
+    }
+
+    async fn evaluate_decoded(
+        &mut self,
+        source: usize,
+        traces: Vec<Trace>,
+    ) -> Result<(), QueryError> {
+        self.meter.record_decoded(&traces)?;
+        let weights = self.sources[source].weights(&trace_ids(&traces)).await;
+        let weights = weights.unwrap_or_default().into_iter().chain(std::iter::repeat(1));
+        let plan = self.plan.clone();
+        let evaluate = move |(trace, weight): (&Trace, u64)| {
+            let mut found = evaluate_trace(trace, &plan);
+            if let Ok(Some(found)) = &mut found {
+                multiply_weight(found, weight);
+            }
+            (trace.id, found)
+        };
+        let work = move || traces.iter().zip(weights).map(evaluate).collect();
+        let outcomes = self.engine.tasks.compute(work).await?;
+        self.add_outcomes(source, outcomes)
+    }
+
+    async fn evaluate_spans(
+        &mut self,
+        source: usize,
+        traces: Vec<CandidateSpans>,
+    ) -> Result<(), QueryError> {
+        self.meter.record_decoded(traces.iter().map(|trace| &trace.spans))?;
+        let plan = self.plan.clone();
+        let evaluate =
+            move |trace: CandidateSpans| (trace.spans.id, evaluate_candidate_spans(trace, &plan));
+        let work = move || traces.into_iter().map(evaluate).collect();
+        let outcomes = self.engine.tasks.compute(work).await?;
+        self.add_outcomes(source, outcomes)
+    }
+
+    fn add_outcomes(
+        &mut self,
+        source: usize,
+        outcomes: Vec<TraceOutcome>,
+    ) -> Result<(), QueryError> {
+        for (id, found) in outcomes {
+            match found {
+                Ok(None) => {}
+                Ok(Some(found)) => self.admit(id, found),
+                Err(TraceEvalError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
+                Err(damage) => {
+                    let error = to_query_error(damage, &self.sources[source].info().name);
+                    self.record_failure(source, error);
+                }
+            }
+        }
+        Ok(())
+    }
+}
