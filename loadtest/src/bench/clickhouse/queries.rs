@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::report::CpuTarget;
 use super::session::quote_sql;
-use super::terms::{SearchTerms, TextField};
+use super::terms::{SearchTerms, TextField, has_id};
 use crate::workload::{DataSet, WorkloadRng};
 
 /// The number of traces that Grafana asks for.
@@ -67,14 +67,18 @@ pub(super) fn build_classes(data_set: &DataSet, count: usize) -> Vec<ComparedCla
             ("absent word", &terms.absent_words, None),
             ("absent phrase", &terms.absent_phrases, None),
         ] {
+            // The rarest terms of URLs and statements are IDs, which have a target of their own.
+            let (name, target) = match terms.iter().take(2 * count).all(|term| has_id(term)) {
+                true => (format!("{}: {kind} (ID)", field.name), CpuTarget::Scan),
+                false => (format!("{}: {kind}", field.name), CpuTarget::Text),
+            };
             // Taking turns, so that both forms get terms of about the same frequency.
-            let name = format!("{}: {kind}", field.name);
             let regex_terms = terms.iter().step_by(2).map(String::as_str);
-            builder.add(format!("{name}, regex"), CpuTarget::Text, regex_terms, |term| {
+            builder.add(format!("{name}, regex"), target, regex_terms, |term| {
                 regex_search(field, term, limit)
             });
             let phrase_terms = terms.iter().skip(1).step_by(2).map(String::as_str);
-            builder.add(format!("{name}, any text"), CpuTarget::Text, phrase_terms, |term| {
+            builder.add(format!("{name}, any text"), target, phrase_terms, |term| {
                 phrase_search(term, limit)
             });
         }

@@ -103,6 +103,14 @@ impl SearchTerms {
     }
 }
 
+/// Whether a term has a long number or hexadecimal word.
+pub(super) fn has_id(term: &str) -> bool {
+    let is_id = |word: &&str| {
+        word.len() >= NUMBER_BYTES_MIN && word.bytes().all(|byte| byte.is_ascii_hexdigit())
+    };
+    split_words(term).iter().any(is_id)
+}
+
 fn split_words(text: &str) -> Vec<&str> {
     text.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect()
 }
@@ -158,6 +166,7 @@ mod tests {
         assert_eq!(terms.rare_words[0], "a1b2c3");
         assert_eq!(terms.rare_phrases[0], "read: a1b2c3/out");
         assert_eq!(terms.absent_phrases, ["out timed read"]);
+        assert!(has_id(&terms.rare_phrases[0]) && !has_id("again 2000 v2"));
 
         texts.push("Out, timed, read".to_owned());
         let terms = SearchTerms::choose(&texts, &mut WorkloadRng::new(1, 0));
