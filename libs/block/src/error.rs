@@ -1,5 +1,7 @@
 //! Errors of building and reading blocks.
 
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
 use clew_model::ErrorKind;
 use clew_model::wire::WireError;
 
@@ -68,6 +70,16 @@ impl BlockError {
     pub(crate) fn engine(operation: &'static str) -> impl Fn(std::io::Error) -> BlockError {
         move |source| BlockError::Engine { operation, source }
     }
+}
+
+/// Runs tantivy on the bytes of a section. It panics if they are malformed although their checksum
+/// is right. That is damage to one block, and must not fail the whole query.
+pub(crate) fn contain_panic<T>(
+    section: &'static str,
+    read: impl FnOnce() -> T,
+) -> Result<T, BlockError> {
+    catch_unwind(AssertUnwindSafe(read))
+        .map_err(|_| BlockError::corrupt(section, "it is malformed"))
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@
 use std::collections::VecDeque;
 use std::io;
 use std::ops::{Bound, ControlFlow, Range};
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
@@ -16,7 +15,7 @@ use tantivy_common::{HasLen, OwnedBytes, VInt};
 use tantivy_sstable::value::{ValueReader, ValueWriter};
 use tantivy_sstable::{SSTable, Writer};
 
-use crate::error::BlockError;
+use crate::error::{BlockError, contain_panic};
 
 const SECTION: &str = "term dictionary";
 
@@ -72,8 +71,9 @@ impl TermDictionary {
         let bytes = section.len();
         let handle: Arc<dyn FileHandle> =
             Arc::new(DictionaryBytes(section.slice(..bytes - KIND.len())));
-        let terms = contain_panic(|| tantivy_sstable::Dictionary::open(FileSlice::new(handle)))?
-            .map_err(|_| BlockError::corrupt(SECTION, "it cannot be opened"))?;
+        let terms =
+            contain_panic(SECTION, || tantivy_sstable::Dictionary::open(FileSlice::new(handle)))?
+                .map_err(|_| BlockError::corrupt(SECTION, "it cannot be opened"))?;
         Ok(TermDictionary { terms, bytes, recent: Mutex::default() })
     }
 
@@ -87,7 +87,7 @@ impl TermDictionary {
         if let Some((_, rows)) = recent().iter().find(|(cached_term, _)| cached_term == term) {
             return Ok(rows.clone());
         }
-        let rows = contain_panic(|| self.terms.get(term))?.map_err(corrupt_dictionary)?;
+        let rows = contain_panic(SECTION, || self.terms.get(term))?.map_err(corrupt_dictionary)?;
         let mut recent = recent();
         recent.truncate(RECENT_MAX - 1);
         recent.push_front((term.to_vec(), rows.clone()));
@@ -112,22 +112,16 @@ impl TermDictionary {
             Bound::Excluded(high) => range.lt(high),
             Bound::Unbounded => range,
         };
-        let mut terms = contain_panic(|| range.into_stream())?.map_err(corrupt_dictionary)?;
-        while contain_panic(|| terms.advance())? {
-            let (term, rows) = contain_panic(|| (terms.key(), terms.value()))?;
+        let mut terms =
+            contain_panic(SECTION, || range.into_stream())?.map_err(corrupt_dictionary)?;
+        while contain_panic(SECTION, || terms.advance())? {
+            let (term, rows) = contain_panic(SECTION, || (terms.key(), terms.value()))?;
             if visit(term, rows)?.is_break() {
                 break;
             }
         }
         Ok(())
     }
-}
-
-/// Tantivy trusts its bytes, and panics if they are malformed although their checksum is right.
-/// That is damage to one block, and must not fail the whole query.
-fn contain_panic<T>(read: impl FnOnce() -> T) -> Result<T, BlockError> {
-    catch_unwind(AssertUnwindSafe(read))
-        .map_err(|_| BlockError::corrupt(SECTION, "it is malformed"))
 }
 
 fn corrupt_dictionary(_: io::Error) -> BlockError {

@@ -9,6 +9,7 @@ use super::probe_terms;
 use super::source::IndexSource;
 use crate::error::BlockError;
 use crate::index::BlockSearcher;
+use crate::rowset::row_set::LookupResult;
 use crate::term::{KeyScope, code, intrinsic};
 
 impl BlockSearcher {
@@ -28,12 +29,6 @@ impl BlockSearcher {
             _ => None,
         };
         let Some(key) = key else { return Ok(false) };
-        // A lookup on events is never exact, even if the index has decided all values.
-        if let ScopedField::Attribute(AttributeScope::Event, _) = condition.field
-            && let ProbePlan::Probes(probes) = plan_probes(&condition.test)
-        {
-            return Ok(!probe_terms(self, key, &probes)?.exact);
-        }
         let mut any = self.has_rare_texts(key);
         for code in [code::LONG_STRING, code::LONG_STRING | code::ARRAY] {
             let values = ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);
@@ -44,5 +39,20 @@ impl BlockSearcher {
             })?;
         }
         Ok(any)
+    }
+
+    /// Like [`lookup`](Self::lookup), but a result for an attribute of events is exact if every row
+    /// has a value that passes, in whichever event.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn lookup_values(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
+        if let ScopedField::Attribute(AttributeScope::Event, name) = &condition.field
+            && let Some(key) = self.key(KeyScope::Event, name.as_bytes())
+            && let ProbePlan::Probes(probes) = plan_probes(&condition.test)
+        {
+            return probe_terms(self, key.handle, &probes);
+        }
+        self.lookup(condition)
     }
 }

@@ -7,7 +7,6 @@ mod matcher;
 
 use std::io;
 use std::ops::Range;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
 use regex::Regex;
@@ -21,7 +20,7 @@ use super::directory::{CHUNK_BYTES, KeyDocuments, TextDirectory};
 use super::query::TextQuery;
 use super::segment::{self, FILE_EDGE_BYTES, RESIDENT_FILES};
 use crate::encoding::codec::SectionReader;
-use crate::error::BlockError;
+use crate::error::{BlockError, contain_panic};
 use crate::format::footer::SectionKind;
 use crate::index::LoadedIndexParts;
 use crate::rowset::row_set::{LookupResult, RowSet};
@@ -61,7 +60,7 @@ impl TextTerms {
         if offsets.len() < 3 || end != directory.raw_length() {
             return Err(reader.corrupt("it does not fit the text directory"));
         }
-        let dictionary = contain_panic(|| segment::open_dictionary(&resident_files))?;
+        let dictionary = contain_panic(TERMS, || segment::open_dictionary(&resident_files))?;
         let bytes = raw.len() + size_of_val(&*offsets);
         Ok(TextTerms { resident_files, dictionary, offsets, bytes })
     }
@@ -124,14 +123,16 @@ impl TextSearcher {
         let Some(query) = self.parse(pattern) else { return Ok(None) };
         let Some(terms) = self.parts.text_terms() else { return incomplete() };
         let Some(dictionary) = &terms.dictionary else { return Ok(None) };
-        let query = contain_panic(|| TermQuery::resolve(&query, dictionary, key.key))?;
+        let query = contain_panic(TERMS, || TermQuery::resolve(&query, dictionary, key.key))?;
         let mut matches = DocumentMatches::new();
         if let Some(query) = query.map_err(unreadable)? {
             if !self.require_postings(terms, &query) {
                 return incomplete();
             }
-            let Some(postings) = contain_panic(|| self.postings(terms))? else { return Ok(None) };
-            matches = contain_panic(|| query.matches(postings))?.map_err(unreadable)?;
+            let Some(postings) = contain_panic(TERMS, || self.postings(terms))? else {
+                return Ok(None);
+            };
+            matches = contain_panic(TERMS, || query.matches(postings))?.map_err(unreadable)?;
         }
         self.rows_of(terms, key, matches).map(Some)
     }
@@ -247,12 +248,6 @@ impl FileHandle for ChunkedFile {
         let start = self.range.start;
         read_range(&self.parts, start + range.start..start + range.end).map(OwnedBytes::new)
     }
-}
-
-/// tantivy panics if bytes are malformed although their checksum is right. That is damage to one
-/// block, and must not fail the whole query.
-fn contain_panic<T>(read: impl FnOnce() -> T) -> Result<T, BlockError> {
-    catch_unwind(AssertUnwindSafe(read)).map_err(|_| BlockError::corrupt(TERMS, "it is malformed"))
 }
 
 fn unreadable(_: io::Error) -> BlockError {

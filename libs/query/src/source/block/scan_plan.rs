@@ -18,6 +18,7 @@ use crate::select::{RowIndex, select};
 #[derive(Debug, Clone)]
 pub(super) struct ConditionRows {
     pub(super) condition: FieldCondition,
+    /// Exact if a scan could not narrow it.
     pub(super) found: LookupResult,
 }
 
@@ -186,7 +187,7 @@ impl ScanPlan {
             if index.needs_scan(&condition)? || index.is_missing_parts() {
                 any = true;
                 if !self.conditions.iter().any(|known| known.is_for(&condition)) {
-                    let found = index.lookup(&condition)?;
+                    let found = index.lookup_values(&condition)?;
                     self.conditions.push(ConditionRows { condition, found });
                 }
             }

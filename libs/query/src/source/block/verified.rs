@@ -211,7 +211,10 @@ pub(super) fn visit_conditions(prefilter: &Prefilter, found: &mut dyn FnMut(&Fie
 impl RowIndex for VerifiedIndex<'_> {
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
         if let Some(scanned) = self.known.scanned.iter().find(|known| known.is_for(condition)) {
-            return Ok(scanned.found.clone());
+            let mut found = scanned.found.clone();
+            // Only the query can decide which of several events a test refers to.
+            found.exact &= !condition.field.is_event() || found.rows.is_empty();
+            return Ok(found);
         }
         let ValuePredicate::Equals(value) = &condition.test else {
             return self.index.lookup(condition);
