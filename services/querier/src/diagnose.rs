@@ -2,7 +2,6 @@
 
 mod encode;
 
-use std::ops::Range;
 use std::sync::Arc;
 
 use axum::extract::State;
@@ -11,25 +10,19 @@ use clew_coordinator::diagnose::{DiagnoseRequest, run_diagnosis};
 use clew_coordinator::{PartialResult, QueryConfig};
 use clew_diagnose::Symptom;
 use clew_model::UnixNanos;
-use clew_rollup::{MINUTE_NANOS, Minute};
 use http::{HeaderMap, Uri};
 
 use self::encode::diagnosis_json;
+use crate::comparison::{Comparison, parse_filter};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::http::response::{serialize_json, with_partial_header};
 use crate::http::tenant;
-use crate::http::time_params::time;
 use crate::state::QuerierState;
-use crate::tempo::metrics_params::range;
-use crate::tempo::params::parse_expression;
 
 /// The default quantile of durations.
 const QUANTILE: f64 = 0.99;
-
-/// Maximum length of the window and of the baseline in minutes: two days.
-const MINUTES_MAX: usize = 2 * 24 * 60;
 
 /// `GET /api/diagnose`
 pub(crate) async fn diagnose(
@@ -59,31 +52,13 @@ fn parse_request(
     limits: &QueryConfig,
     now: UnixNanos,
 ) -> Result<DiagnoseRequest, ApiError> {
-    let (start, end) = range(parameters, limits, now)?;
-    let window = minutes(("start", start), ("end", end))?;
-    let baseline = match (time(parameters, "baseline_start")?, time(parameters, "baseline_end")?) {
-        (None, None) => None,
-        (Some(start), Some(end)) => {
-            Some(minutes(("baseline_start", start), ("baseline_end", end))?)
-        }
-        _ => {
-            return Err(ApiError::bad_request(
-                "use both baseline_start and baseline_end, or neither",
-            ));
-        }
-    };
-    let baseline = baseline.map(|baseline| exclude_window(baseline, &window)).transpose()?;
-    let service = parameters.get("service").map(str::to_owned);
-    let query =
-        parse_expression(parameters, &["q"], limits)?.filter(|query| !query.trim().is_empty());
+    let Comparison { window, baseline, service } = Comparison::parse(parameters, limits, now)?;
+    let query = parse_filter(parameters, limits)?;
     if service.is_some() && query.is_some() {
         return Err(ApiError::bad_request(
             "give either service or q; a filter can name a service: \
              q={resource.service.name=\"checkout\"}",
         ));
-    }
-    if let Some(query) = &query {
-        check_filter(query)?;
     }
     Ok(DiagnoseRequest {
         window,
@@ -93,46 +68,6 @@ fn parse_request(
         service,
         query,
     })
-}
-
-/// The minutes that a time range overlaps.
-fn minutes(start: (&str, u64), end: (&str, u64)) -> Result<Range<Minute>, ApiError> {
-    let ((start_name, start), (end_name, end)) = (start, end);
-    if end <= start {
-        return Err(ApiError::bad_request(format!("{end_name} must be later than {start_name}")));
-    }
-    let minute = |nanos: u64, name: &str| {
-        Minute::try_from(nanos)
-            .map_err(|_| ApiError::bad_request(format!("invalid {name}: out of range")))
-    };
-    let minutes =
-        minute(start / MINUTE_NANOS, start_name)?..minute(end.div_ceil(MINUTE_NANOS), end_name)?;
-    if minutes.len() > MINUTES_MAX {
-        let hours = MINUTES_MAX / 60;
-        return Err(ApiError::bad_request(format!(
-            "{start_name} and {end_name} are more than {hours} hours apart; choose the time around the \
-             change"
-        )));
-    }
-    Ok(minutes)
-}
-
-/// Removes the minutes of the window from the baseline.
-fn exclude_window(
-    baseline: Range<Minute>,
-    window: &Range<Minute>,
-) -> Result<Range<Minute>, ApiError> {
-    let apart = if baseline.start < window.start {
-        baseline.start..baseline.end.min(window.start)
-    } else {
-        baseline.start.max(window.end)..baseline.end
-    };
-    if apart.is_empty() {
-        return Err(ApiError::bad_request(
-            "the baseline is between start and end: choose a time before the fault",
-        ));
-    }
-    Ok(apart)
 }
 
 fn parse_symptom(parameters: &QueryParams) -> Result<Option<Symptom>, ApiError> {
@@ -156,17 +91,6 @@ fn quantile(parameters: &QueryParams) -> Result<f64, ApiError> {
             "invalid quantile: \"{text}\"; use a number between 0 and 1, such as 0.99"
         ))
     })
-}
-
-fn check_filter(query: &str) -> Result<(), ApiError> {
-    let parsed = clew_traceql::parse(query)
-        .map_err(|error| ApiError::bad_request(format!("invalid q: {error}")))?;
-    match parsed.body {
-        clew_traceql::ast::QueryBody::Metrics(_) => Err(ApiError::bad_request(
-            "invalid q: expected a filter for traces, not a metrics query",
-        )),
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]

@@ -1,66 +1,19 @@
 //! `clew diagnose`: requests a diagnosis of slow or failing requests, and formats it as text.
 
-use reqwest::{Method, Url};
 use serde_json::Value;
 
-use crate::cli::{ApiArgs, DiagnoseArgs};
-use crate::http_client;
-
-/// Maximum size of a response, in bytes.
-const RESPONSE_BYTES_MAX: usize = 4 << 20;
+use crate::cli::DiagnoseArgs;
+use crate::comparison::{self, string_field, strip_control};
 
 /// Attribute values that are printed.
 const ONLY_MAX: usize = 3;
 
 /// Returns the diagnosis as text, or as the server's JSON.
 pub async fn run(diagnose: DiagnoseArgs) -> Result<String, String> {
-    let url = request_url(&diagnose)?;
-    let ApiArgs { url: addr, caller } = &diagnose.api;
-    let response = http_client::send_request(Method::GET, url, caller, RESPONSE_BYTES_MAX).await;
-    let response = response.map_err(|error| format!("{addr}: {error}"))?;
-    match response.status {
-        200 => {}
-        404 => {
-            return Err(format!("{addr}: this server cannot diagnose; it needs a newer version"));
-        }
-        _ => return Err(format!("{addr}: {}", response.describe_error(caller))),
-    }
-    let parsed: Value =
-        serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
-    if diagnose.json {
-        let json = serde_json::to_string_pretty(&parsed).map_err(|error| error.to_string())?;
-        return Ok(format!("{json}\n"));
-    }
-    format_diagnosis(&parsed, addr)
-        .ok_or_else(|| "unexpected response; is this a Clew server?".to_owned())
-}
-
-fn request_url(diagnose: &DiagnoseArgs) -> Result<Url, String> {
-    let given = [
-        ("service", &diagnose.service),
-        ("q", &diagnose.query),
-        ("since", &diagnose.since),
-        ("start", &diagnose.start),
-        ("end", &diagnose.end),
-        ("about", &diagnose.about),
-    ];
-    let given = given.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?)));
-    let parameters: Vec<(&str, &str)> = given.collect();
-    Ok(http_client::join_path(
-        &http_client::url("--url", &diagnose.api.url)?,
-        "/api/diagnose",
-        &parameters,
-    ))
-}
-
-/// A string field of the response, or an empty string.
-fn string_field<'a>(value: &'a Value, name: &str) -> &'a str {
-    value.get(name).and_then(Value::as_str).unwrap_or_default()
-}
-
-/// Text from spans, without characters that a terminal would obey.
-fn strip_control(text: &str) -> String {
-    text.chars().map(|c| if c.is_control() { char::REPLACEMENT_CHARACTER } else { c }).collect()
+    let DiagnoseArgs { query, about, comparison: args } = &diagnose;
+    let parameters = [("q", query.as_deref()), ("about", about.as_deref())];
+    let format = |response: &Value| format_diagnosis(response, &args.api.url);
+    comparison::fetch_report(args, "/api/diagnose", &parameters, format).await
 }
 
 fn format_diagnosis(response: &Value, addr: &str) -> Option<String> {

@@ -9,6 +9,7 @@ pub mod catalog;
 pub mod cli;
 mod clocks;
 pub mod cluster;
+mod comparison;
 pub mod delete;
 pub mod diagnose;
 mod drain;

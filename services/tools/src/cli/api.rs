@@ -25,32 +25,45 @@ pub struct ExplainArgs {
     pub(crate) since: Option<String>,
 }
 
-/// What to diagnose.
+/// The options of the commands that compare a window with a baseline.
 #[derive(Debug, Clone, Args)]
-pub struct DiagnoseArgs {
-    /// Only requests to this service, and what they lead to
-    #[arg(long, value_name = "NAME", conflicts_with = "query")]
+pub struct ComparisonArgs {
+    /// Only this service; for a diagnosis, its requests and what they lead to
+    #[arg(long, value_name = "NAME")]
     pub(crate) service: Option<String>,
-    /// Only requests that match this TraceQL query
-    #[arg(long, value_name = "QUERY")]
-    pub(crate) query: Option<String>,
     /// Look this far back, such as 30m; default: 1h
     #[arg(long, value_name = "DURATION", conflicts_with_all = ["start", "end"])]
     pub(crate) since: Option<String>,
-    /// Approximate start of the problem: seconds since 1970, or a time such as 2026-01-31T12:00:00Z
+    /// Start of the time to look at: seconds since 1970, or a time such as 2026-01-31T12:00:00Z
     #[arg(long, value_name = "TIME")]
     pub(crate) start: Option<String>,
-    /// Approximate end of the problem; default: now
+    /// End of the time to look at; default: now
     #[arg(long, value_name = "TIME")]
     pub(crate) end: Option<String>,
-    /// What to explain: latency or errors; default: whichever got worse
-    #[arg(long, value_parser = ["latency", "errors"])]
-    pub(crate) about: Option<String>,
+    /// Start of a normal time to compare with; default: chosen by the server
+    #[arg(long, value_name = "TIME", requires = "baseline_end")]
+    pub(crate) baseline_start: Option<String>,
+    /// End of the normal time
+    #[arg(long, value_name = "TIME", requires = "baseline_start")]
+    pub(crate) baseline_end: Option<String>,
     /// Print JSON
     #[arg(long)]
     pub(crate) json: bool,
     #[command(flatten)]
     pub(crate) api: ApiArgs,
+}
+
+/// What to diagnose.
+#[derive(Debug, Clone, Args)]
+pub struct DiagnoseArgs {
+    /// Only requests that match this TraceQL query
+    #[arg(long, value_name = "QUERY", conflicts_with = "service")]
+    pub(crate) query: Option<String>,
+    /// What to explain: latency or errors; default: whichever got worse
+    #[arg(long, value_parser = ["latency", "errors"])]
+    pub(crate) about: Option<String>,
+    #[command(flatten)]
+    pub(crate) comparison: ComparisonArgs,
 }
 
 /// What to do with SLOs.

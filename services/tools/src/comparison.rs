@@ -1,0 +1,59 @@
+//! What the commands share that compare a window with a baseline.
+
+use reqwest::Method;
+use serde_json::Value;
+
+use crate::cli::{ApiArgs, ComparisonArgs};
+use crate::http_client;
+
+/// Maximum size of a response, in bytes.
+const RESPONSE_BYTES_MAX: usize = 32 << 20;
+
+/// Requests `path`, and returns the server's JSON or the text that `format` makes of it. `format`
+/// returns `None` if the response does not have the expected fields.
+///
+/// # Errors
+/// A message for users.
+pub(crate) async fn fetch_report(
+    args: &ComparisonArgs,
+    path: &str,
+    own_parameters: &[(&str, Option<&str>)],
+    format: impl FnOnce(&Value) -> Option<String>,
+) -> Result<String, String> {
+    let ApiArgs { url: addr, caller } = &args.api;
+    let shared = [
+        ("service", args.service.as_deref()),
+        ("since", args.since.as_deref()),
+        ("start", args.start.as_deref()),
+        ("end", args.end.as_deref()),
+        ("baseline_start", args.baseline_start.as_deref()),
+        ("baseline_end", args.baseline_end.as_deref()),
+    ];
+    let given = shared.iter().chain(own_parameters);
+    let given: Vec<_> = given.filter_map(|(name, value)| Some((*name, (*value)?))).collect();
+    let url = http_client::join_path(&http_client::url("--url", addr)?, path, &given);
+    let response = http_client::send_request(Method::GET, url, caller, RESPONSE_BYTES_MAX).await;
+    let response = response.map_err(|error| format!("{addr}: {error}"))?;
+    match response.status {
+        200 => {}
+        404 => return Err(format!("{addr}: this server has no {path}; it needs a newer version")),
+        _ => return Err(format!("{addr}: {}", response.describe_error(caller))),
+    }
+    let unexpected = || format!("{addr}: unexpected response; is this a Clew server?");
+    let parsed: Value = serde_json::from_slice(&response.body).map_err(|_| unexpected())?;
+    if args.json {
+        return Ok(format!("{parsed:#}\n"));
+    }
+    format(&parsed).ok_or_else(unexpected)
+}
+
+/// A string field of the response, or an empty string.
+pub(crate) fn string_field<'a>(value: &'a Value, name: &str) -> &'a str {
+    value.get(name).and_then(Value::as_str).unwrap_or_default()
+}
+
+/// Text from spans, without characters that a terminal would obey.
+pub(crate) fn strip_control(text: &str) -> String {
+    let is_bidi_control = |c| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    text.replace(|c: char| c.is_control() || is_bidi_control(c), "\u{fffd}")
+}
