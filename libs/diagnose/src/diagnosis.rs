@@ -22,6 +22,8 @@ pub enum Symptom {
     Latency,
     /// Requests fail.
     Errors,
+    /// Requests no longer arrive.
+    Traffic,
 }
 
 /// How a cause made requests slower, or fail.
@@ -38,6 +40,12 @@ pub enum CauseKind {
     Mix,
     /// Failures start here.
     Error,
+    /// Messages wait in [`Cause::queue`] for the service, which consumes them.
+    Queue,
+    /// The service waits before its calls to [`Cause::callee`], as with an exhausted pool.
+    Wait,
+    /// The service gets fewer requests, or has vanished.
+    Traffic,
 }
 
 /// The unit of [`Cause::each`].
@@ -51,6 +59,8 @@ pub enum CauseUnit {
     Share,
     /// Share of the visits or calls that fail.
     Rate,
+    /// Requests per minute.
+    PerMinute,
 }
 
 /// How requests changed.
@@ -79,7 +89,7 @@ impl RequestChange {
         now: &PeriodStats,
     ) -> RequestChange {
         let value = |period: &PeriodStats| match (about, period.all_requests()) {
-            (Symptom::Latency, _) => {
+            (Symptom::Latency | Symptom::Traffic, _) => {
                 let nanos = period.durations(table.requests()).quantile(quantile)?;
                 Some(to_f64(nanos) / NANOS_PER_MS)
             }
@@ -129,8 +139,14 @@ pub struct Cause {
     pub kind: CauseKind,
     /// The operation of the service that is affected most.
     pub operation: Arc<str>,
-    /// The caller, if the calls are the problem. Otherwise empty.
+    /// The caller, if the calls are the problem, or the producer of a queue. Otherwise empty.
     pub caller: Arc<str>,
+    /// The service whose calls are waited for. Only for [`CauseKind::Wait`].
+    pub callee: Arc<str>,
+    /// The name of the queue. Only for [`CauseKind::Queue`].
+    pub queue: Arc<str>,
+    /// The minutes in which this cause lasted. The first is its onset.
+    pub minutes: Range<Minute>,
     /// Mean time that this adds to a request, or 0 for failures.
     pub ms_per_request: f64,
     /// Share of the total change. Both ends of a slow call may include it.
@@ -142,6 +158,37 @@ pub struct Cause {
     /// The strength of the evidence. Causes below a threshold are not reported.
     pub evidence: f64,
     pub found: SpanEvidence,
+}
+
+impl Cause {
+    /// A cause of which nothing else is known yet.
+    pub fn new(kind: CauseKind, service: Arc<str>) -> Cause {
+        Cause {
+            service,
+            is_traced: true,
+            kind,
+            operation: Arc::default(),
+            caller: Arc::default(),
+            callee: Arc::default(),
+            queue: Arc::default(),
+            minutes: 0..0,
+            ms_per_request: 0.0,
+            share: 0.0,
+            each: (0.0, 0.0),
+            unit: CauseUnit::Ms,
+            evidence: 0.0,
+            found: SpanEvidence::default(),
+        }
+    }
+
+    /// The symptom that this cause explains.
+    pub const fn about(&self) -> Symptom {
+        match self.kind {
+            CauseKind::Error => Symptom::Errors,
+            CauseKind::Traffic => Symptom::Traffic,
+            _ => Symptom::Latency,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -178,17 +225,14 @@ pub(crate) fn failure_causes(
             let component = &table.components[failing.component as usize];
             let caller = component.caller.as_ref().map(|caller| caller.name.clone());
             Cause {
-                service: component.service.name.clone(),
                 is_traced: table.is_traced(&component.service),
-                kind: CauseKind::Error,
                 operation: component.operation.clone(),
                 caller: caller.unwrap_or_default(),
-                ms_per_request: 0.0,
                 share: (failing.per_request / all).clamp(0.0, 1.0),
                 each: failing.rates,
                 unit: CauseUnit::Rate,
                 evidence: failing.evidence,
-                found: SpanEvidence::default(),
+                ..Cause::new(CauseKind::Error, component.service.name.clone())
             }
         })
         .collect();

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::blame::{ComponentGrowth, SuspectService, compare_components, mean_ms, rank_suspects};
 use crate::component::LatencyComponent;
-use crate::diagnosis::{Cause, CauseKind, CauseUnit, SpanEvidence};
+use crate::diagnosis::{Cause, CauseKind, CauseUnit};
 use crate::sums::Summand;
 use crate::table::{DiagnosisTable, PeriodStats};
 use crate::volume::{TrafficIncrease, TrafficKind, traffic_increases};
@@ -176,9 +176,7 @@ fn slow_service_cause(
     };
     let at = most.or(own.most).or(to.most).or(from.most).map(component);
     Cause {
-        service: service.name.clone(),
         is_traced: table.is_traced(service),
-        kind,
         operation: at.map(|at| at.operation.clone()).unwrap_or_default(),
         // If all outgoing calls of a service are slow, no other caller is to blame.
         caller: at
@@ -188,11 +186,9 @@ fn slow_service_cause(
             .map(|caller| caller.name.clone())
             .unwrap_or_default(),
         ms_per_request: all,
-        share: 0.0,
         each: most.map_or((0.0, 0.0), |most| most.each),
-        unit: CauseUnit::Ms,
         evidence: *evidence,
-        found: SpanEvidence::default(),
+        ..Cause::new(kind, service.name.clone())
     }
 }
 
@@ -218,17 +214,12 @@ fn traffic_cause(table: &DiagnosisTable<'_>, more: &TrafficIncrease) -> Cause {
         }
     };
     Cause {
-        service,
-        // Only a service that sends spans can have a call count and a duration.
-        is_traced: true,
-        kind,
         operation,
         caller,
         ms_per_request: more.ms_per_request,
-        share: 0.0,
         each: more.each,
         unit,
         evidence: more.evidence,
-        found: SpanEvidence::default(),
+        ..Cause::new(kind, service)
     }
 }

@@ -100,15 +100,16 @@ pub fn diagnose(rollup: &Rollup, query: &DiagnosisQuery) -> Diagnosis {
     };
     let diagnose_symptom = |about: Symptom| {
         let evaluate = |before: &PeriodStats, now: &PeriodStats| match about {
-            Symptom::Latency => latency::evidence(&table, before, now),
+            Symptom::Latency | Symptom::Traffic => latency::evidence(&table, before, now),
             Symptom::Errors => diagnosis::failure_evidence(before, now),
         };
         let split = search.as_ref().and_then(|search| search.run(&evaluate));
         let PeriodSplit { before, now, range, .. } = split.unwrap_or_default();
-        let (causes, explained) = match about {
-            Symptom::Latency => latency::causes(&table, &before, &now, needed),
+        let (mut causes, explained) = match about {
+            Symptom::Latency | Symptom::Traffic => latency::causes(&table, &before, &now, needed),
             Symptom::Errors => diagnosis::failure_causes(&table, &before, &now, needed),
         };
+        causes.iter_mut().for_each(|cause| cause.minutes = range.0..range.1);
         let changed = RequestChange::new(&table, about, query.quantile, range, &before, &now);
         Diagnosis { changed, causes, explained }
     };

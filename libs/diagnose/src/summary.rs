@@ -49,6 +49,7 @@ impl Cause {
         match self.unit {
             CauseUnit::Ms => format!("{} -> {}", format_ms(before), format_ms(now)),
             CauseUnit::Calls => format!("{before:.1} -> {now:.1} calls"),
+            CauseUnit::PerMinute => format!("{before:.0} -> {now:.0} a minute"),
             CauseUnit::Share | CauseUnit::Rate => {
                 format!("{} -> {}", format_percent(before), format_percent(now))
             }
@@ -56,8 +57,8 @@ impl Cause {
     }
 
     /// What happened, without a full stop.
-    fn sentence(&self) -> String {
-        let Cause { service, operation, caller, .. } = self;
+    pub fn sentence(&self) -> String {
+        let Cause { service, operation, caller, callee, queue, .. } = self;
         let what = match (self.kind, &**caller) {
             (CauseKind::OwnTime, _) => format!("{service} itself got slower"),
             (CauseKind::Call, caller) if !self.is_traced && !caller.is_empty() => {
@@ -76,6 +77,13 @@ impl Cause {
             (CauseKind::Mix, _) => {
                 format!("{operation} makes up a larger share of the requests ({})", self.change())
             }
+            (CauseKind::Queue, _) => {
+                format!("messages wait in queue {queue} for consumer {service} ({})", self.change())
+            }
+            (CauseKind::Wait, _) => {
+                format!("{service} waits before its calls to {callee}: look at its connection pool")
+            }
+            (CauseKind::Traffic, _) => format!("{service} gets fewer requests ({})", self.change()),
             (CauseKind::Error, "") => format!("{service} fails in {operation}"),
             (CauseKind::Error, caller) => format!(
                 "calls from {caller} to {service} fail, but {service} does not report failures: look at \
@@ -107,7 +115,7 @@ impl RequestChange {
     fn sentence(&self) -> String {
         let (Some(before), Some(now)) = (self.before, self.now) else { return String::new() };
         match self.about {
-            Symptom::Latency => {
+            Symptom::Latency | Symptom::Traffic => {
                 format!(
                     "{} went from {} to {}",
                     quantile_name(self.quantile),
@@ -128,7 +136,9 @@ impl RequestChange {
     fn is_worse(&self) -> bool {
         let (Some(before), Some(now)) = (self.before, self.now) else { return false };
         match self.about {
-            Symptom::Latency => now > before * UNCHANGED.0 && now > before + UNCHANGED.1,
+            Symptom::Latency | Symptom::Traffic => {
+                now > before * UNCHANGED.0 && now > before + UNCHANGED.1
+            }
             Symptom::Errors => now > before * UNCHANGED.0,
         }
     }

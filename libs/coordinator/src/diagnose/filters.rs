@@ -118,7 +118,7 @@ impl CauseFilters {
                 };
                 pair(calls(">"), calls("<="))
             }
-            CauseKind::OwnTime => {
+            CauseKind::OwnTime | CauseKind::Wait | CauseKind::Queue | CauseKind::Traffic => {
                 let limit = slow_threshold(rollup, since, &|series| is_operation(series, cause));
                 pair(
                     format!("{{ {spans} && duration > {limit} }}"),

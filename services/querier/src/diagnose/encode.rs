@@ -24,6 +24,7 @@ pub(crate) fn diagnosis_json(shown: &IllustratedDiagnosis, missing: Option<&str>
     let (about, from, to, digits) = match changed.about {
         Symptom::Latency => ("latency", "from_ms", "to_ms", 2),
         Symptom::Errors => ("errors", "from_rate", "to_rate", 4),
+        Symptom::Traffic => ("traffic", "from_per_minute", "to_per_minute", 1),
     };
     let value = |value: Option<f64>| value.map(|value| rounded(value, digits));
     let mut causes: Vec<Value> = diagnosis.causes.iter().map(cause).collect();
@@ -59,12 +60,21 @@ fn cause(cause: &Cause) -> Value {
         CauseKind::MoreCalls => "more_calls",
         CauseKind::Mix => "mix",
         CauseKind::Error => "error",
+        CauseKind::Queue => "queue",
+        CauseKind::Wait => "wait",
+        CauseKind::Traffic => "traffic",
+    };
+    let about = match cause.about() {
+        Symptom::Latency => "latency",
+        Symptom::Errors => "errors",
+        Symptom::Traffic => "traffic",
     };
     let (from, to, digits) = match cause.unit {
         CauseUnit::Ms => ("from_ms", "to_ms", 2),
         CauseUnit::Calls => ("from_calls", "to_calls", 2),
         CauseUnit::Share => ("from_share", "to_share", 4),
         CauseUnit::Rate => ("from_rate", "to_rate", 4),
+        CauseUnit::PerMinute => ("from_per_minute", "to_per_minute", 1),
     };
     let only = |only: &DistinguishingAttribute| json!({ "attribute": only.attribute, "value": only.value, "lift": rounded(only.lift, 2) });
     let mut shown = Map::new();
@@ -73,6 +83,15 @@ fn cause(cause: &Cause) -> Value {
     add("kind", json!(kind));
     add("operation", json!(&*cause.operation));
     add("caller", json!(&*cause.caller));
+    add("about", json!(about));
+    add("since", json!(time(cause.minutes.start)));
+    add("summary", json!(cause.sentence()));
+    if cause.kind == CauseKind::Wait {
+        add("callee", json!(&*cause.callee));
+    }
+    if cause.kind == CauseKind::Queue {
+        add("queue", json!(&*cause.queue));
+    }
     if cause.kind == CauseKind::Error {
         add("exception", json!(cause.found.exception));
         add("status", json!(cause.found.status));
