@@ -8,14 +8,13 @@ mod sample;
 
 use std::ops::Range;
 
-use clew_diagnose::{DiagnosisQuery, diagnose, rollup_selection};
+use clew_diagnose::{Diagnosis, DiagnosisQuery, diagnose, rollup_selection};
 use clew_model::TenantId;
 use clew_rollup::{Minute, Rollup, SeriesFamily};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 
 use self::evidence::EvidenceCollector;
-pub use self::evidence::IllustratedDiagnosis;
 pub use self::request::DiagnoseRequest;
 use self::sample::TraceSampler;
 use crate::coordinator::QueryCoordinator;
@@ -37,7 +36,7 @@ pub async fn run_diagnosis(
     coordinator: &QueryCoordinator,
     tenants: &[TenantId],
     request: &DiagnoseRequest,
-) -> Result<PartialResult<IllustratedDiagnosis>, ServiceError> {
+) -> Result<PartialResult<Diagnosis>, ServiceError> {
     let mut missing = MissingSources::default();
     let sampler = |query| TraceSampler::new(coordinator, tenants, query, all_minutes(request));
     let mut reader = DiagnosisReader {
@@ -71,13 +70,11 @@ pub async fn run_diagnosis(
         let diagnosis = diagnose(&rollup, &query);
         (rollup, diagnosis)
     };
-    let (rollup, diagnosis) = coordinator.compute(compare).await?;
-    let mut illustrated =
-        IllustratedDiagnosis { diagnosis, slow_traces: Vec::new(), normal_traces: Vec::new() };
+    let (rollup, mut diagnosis) = coordinator.compute(compare).await?;
     EvidenceCollector { coordinator, tenants, rollup: &rollup, request }
-        .add_to(&mut illustrated, &mut missing)
+        .add_to(&mut diagnosis, &mut missing)
         .await?;
-    Ok(PartialResult { value: illustrated, missing })
+    Ok(PartialResult { value: diagnosis, missing })
 }
 
 /// Reads rollups. The memory that they need is reserved in `reservations`.

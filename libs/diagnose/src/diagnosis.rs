@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use clew_rollup::Minute;
 
+use crate::evidence::SpanEvidence;
 use crate::failures::{self, failure_increases};
 use crate::growth::to_f64;
 use crate::table::{DiagnosisTable, PeriodStats};
@@ -106,27 +107,6 @@ impl RequestChange {
             requests: now.all_requests().count,
         }
     }
-}
-
-/// An attribute value that is on slow or failed traces, but not on others.
-#[derive(Debug, Clone, PartialEq)]
-pub struct DistinguishingAttribute {
-    /// The attribute in TraceQL syntax.
-    pub attribute: String,
-    pub value: String,
-    /// The share of affected spans with this value, minus its share of the other spans.
-    pub lift: f64,
-}
-
-/// Details about a cause that only spans have. Rollups lack them, so the caller fills them in.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct SpanEvidence {
-    /// Distinguishing attribute values, by descending lift.
-    pub only: Vec<DistinguishingAttribute>,
-    /// The type of the exception on most of the failed spans.
-    pub exception: String,
-    /// The status message or code of the failed spans.
-    pub status: String,
 }
 
 /// Something that made requests slower, or fail.

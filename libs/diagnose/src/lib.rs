@@ -15,6 +15,7 @@
 mod blame;
 mod component;
 mod diagnosis;
+mod evidence;
 mod failures;
 mod growth;
 mod latency;
@@ -34,10 +35,8 @@ use clew_rollup::{FamilySet, Minute, Rollup, RollupSelection, SeriesFamily};
 use crate::period::{ChangePointSearch, PeriodSplit};
 use crate::table::{DiagnosisTable, PeriodStats};
 
-pub use diagnosis::{
-    Cause, CauseKind, CauseUnit, Diagnosis, DistinguishingAttribute, RequestChange, SpanEvidence,
-    Symptom,
-};
+pub use diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Symptom};
+pub use evidence::{AttributeOwner, DistinguishingAttribute, SpanEvidence, SpanLocation};
 
 /// With less evidence, no service is blamed.
 const EVIDENCE_MIN: f64 = 2.0;

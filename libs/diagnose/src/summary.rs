@@ -8,18 +8,7 @@ const UNCHANGED: (f64, f64) = (1.25, 1.0);
 /// Other causes with at least this share are mentioned as well.
 const MENTIONED_SHARE_MIN: f64 = 0.25;
 
-/// Attributes with a short name for the summary.
-const ATTRIBUTE_NOUNS: [(&str, &str); 7] = [
-    ("service.version", "version"),
-    ("k8s.pod.name", "pod"),
-    ("service.instance.id", "instance"),
-    ("host.name", "host"),
-    ("k8s.node.name", "node"),
-    ("cloud.region", "region"),
-    ("cloud.availability_zone", "zone"),
-];
-
-fn format_ms(ms: f64) -> String {
+pub(crate) fn format_ms(ms: f64) -> String {
     match ms {
         ms if ms >= 10_000.0 => format!("{:.0} s", ms / 1000.0),
         ms if ms >= 1_000.0 => format!("{:.1} s", ms / 1000.0),
@@ -28,7 +17,7 @@ fn format_ms(ms: f64) -> String {
     }
 }
 
-fn format_percent(share: f64) -> String {
+pub(crate) fn format_percent(share: f64) -> String {
     let percent = share * 100.0;
     if percent >= 10.0 || percent == 0.0 {
         format!("{percent:.0} %")
@@ -90,23 +79,7 @@ impl Cause {
                  timeouts and connections"
             ),
         };
-        let exception = match (&*self.found.exception, &*self.found.status) {
-            ("", "") => String::new(),
-            ("", status) => format!(" with \"{status}\""),
-            (exception, _) => format!(" with {exception}"),
-        };
-        format!("{what}{exception}{}", self.format_location())
-    }
-
-    /// The instance, version or other attribute value that the cause is limited to, if any.
-    fn format_location(&self) -> String {
-        let Some(only) = self.found.only.first() else { return String::new() };
-        let name = only.attribute.split_once('.').map_or("", |(_, name)| name);
-        let item = ATTRIBUTE_NOUNS.iter().find(|(existing, _)| *existing == name);
-        match item {
-            Some((_, item)) => format!(", on one {item} ({})", only.value),
-            None => format!(", mostly where {} is {}", only.attribute, only.value),
-        }
+        format!("{what}{}", self.evidence_clause())
     }
 }
 

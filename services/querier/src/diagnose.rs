@@ -1,6 +1,7 @@
 //! `GET /api/diagnose`: why requests are slow, or fail.
 
 mod encode;
+mod evidence;
 
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use clew_diagnose::{Cause, CauseKind, Diagnosis, DistinguishingAttribute};
-use clew_model::{TenantId, UnixNanos};
+use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_traceql::series::StepSeries;
@@ -136,6 +136,9 @@ fn distinguishing_values(slow: &ValueShares, others: &ValueShares) -> Vec<Distin
         .map(|(key, share)| DistinguishingAttribute {
             attribute: key.0.clone(),
             value: key.1.clone(),
+            on: clew_diagnose::AttributeOwner::Span,
+            service: "".into(),
+            frequency: None,
             lift: share - others.values.get(key).copied().unwrap_or(0.0),
         })
         .filter(|only| {
@@ -179,22 +182,22 @@ impl EvidenceCollector<'_> {
     /// Adds the evidence to the response.
     pub(super) async fn add_to(
         &self,
-        illustrated: &mut IllustratedDiagnosis,
+        diagnosis: &mut Diagnosis,
         missing: &mut MissingSources,
     ) -> Result<(), ServiceError> {
-        let minutes = illustrated.diagnosis.changed.minutes.clone();
-        let Some(cause) = illustrated.diagnosis.causes.first_mut() else { return Ok(()) };
+        let minutes = diagnosis.changed.minutes.clone();
+        let Some(cause) = diagnosis.causes.first_mut() else { return Ok(()) };
         let counts = counts_per_minute(self.rollup, cause);
         let filters = self.filters(cause, &counts, minutes.start, missing).await?;
         let during = time_range(minutes.start, minutes.end);
         let before = self.baseline_range(minutes.start);
-        illustrated.slow_traces =
+        cause.found.slow_traces =
             self.find_trace_ids(&filters.with, during, TRACES, missing).await?;
         let mut normal = self.find_trace_ids(&filters.without, before, TRACES, missing).await?;
         if normal.is_empty() {
             normal = self.find_trace_ids(&filters.without, during, TRACES, missing).await?;
         }
-        illustrated.normal_traces = normal;
+        cause.found.normal_traces = normal;
         // If a request is merely made more often, its spans look like all others.
         if matches!(cause.kind, CauseKind::MoreCalls | CauseKind::Mix) {
             return Ok(());
@@ -206,7 +209,8 @@ impl EvidenceCollector<'_> {
             self.value_shares(&filters.without, (before, busiest), wanted, missing).await?;
         for only in distinguishing_values(&slow, &others).into_iter().take(CHECKS_MAX) {
             if self.has_enough_requests(&filters.with, &only, &slow, during, missing).await? {
-                cause.found.only.push(only);
+                let service = cause.service.clone();
+                cause.found.only.push(DistinguishingAttribute { service, ..only });
             }
             if cause.found.only.len() == VALUES_MAX {
                 break;
@@ -277,7 +281,7 @@ impl EvidenceCollector<'_> {
         range: RequestRange,
         limit: u32,
         missing: &mut MissingSources,
-    ) -> Result<Vec<String>, ServiceError> {
+    ) -> Result<Vec<TraceId>, ServiceError> {
         let request = SearchRequest {
             query: query.to_owned(),
             range: Some(range),
@@ -290,7 +294,7 @@ impl EvidenceCollector<'_> {
             self.coordinator.search(self.tenants, &request, &SearchProgress::default()).await?;
         missing.merge(response.missing);
         let traces = response.value.response.traces.into_iter();
-        Ok(traces.map(|trace| trace.trace_id).collect())
+        Ok(traces.filter_map(|trace| TraceId::parse_padded(&trace.trace_id).ok()).collect())
     }
 
     /// Whether enough requests have matching spans with this value. A single request can have
@@ -388,16 +392,6 @@ fn shorten_range(range: RequestRange, wanted: u64, per_minute: u64) -> RequestRa
     let length = MINUTE_NANOS.saturating_mul(wanted) / per_minute.max(1);
     let start = range.end.0.saturating_sub(length.max(1_000_000_000));
     RequestRange { start: UnixNanos(start.max(range.start.0)), ..range }
-}
-
-/// A diagnosis with traces that illustrate the first cause.
-#[derive(Debug, Clone)]
-pub struct IllustratedDiagnosis {
-    pub diagnosis: Diagnosis,
-    /// Traces with the first cause.
-    pub slow_traces: Vec<String>,
-    /// Traces without it.
-    pub normal_traces: Vec<String>,
 }
 
 #[cfg(test)]

@@ -1,14 +1,14 @@
 //! A diagnosis as JSON.
 
-use clew_coordinator::diagnose::IllustratedDiagnosis;
-use clew_diagnose::{Cause, CauseKind, CauseUnit, DistinguishingAttribute, Symptom};
+use clew_diagnose::{Cause, CauseKind, CauseUnit, Diagnosis, Symptom};
 use clew_rollup::Minute;
 use serde_json::{Map, Value, json};
 
+use super::evidence::add_evidence;
 use crate::tempo::encode::PARTIAL;
 
 /// Rounds a number for humans. More digits would not be significant.
-fn rounded(number: f64, digits: i32) -> f64 {
+pub(super) fn rounded(number: f64, digits: i32) -> f64 {
     let factor = 10f64.powi(digits);
     (number * factor).round() / factor
 }
@@ -18,8 +18,7 @@ fn time(minute: Minute) -> String {
 }
 
 /// The diagnosis, and what is missing from it.
-pub(crate) fn diagnosis_json(shown: &IllustratedDiagnosis, missing: Option<&str>) -> Value {
-    let IllustratedDiagnosis { diagnosis, slow_traces, normal_traces } = shown;
+pub(crate) fn diagnosis_json(diagnosis: &Diagnosis, missing: Option<&str>) -> Value {
     let changed = &diagnosis.changed;
     let (about, from, to, digits) = match changed.about {
         Symptom::Latency => ("latency", "from_ms", "to_ms", 2),
@@ -27,11 +26,7 @@ pub(crate) fn diagnosis_json(shown: &IllustratedDiagnosis, missing: Option<&str>
         Symptom::Traffic => ("traffic", "from_per_minute", "to_per_minute", 1),
     };
     let value = |value: Option<f64>| value.map(|value| rounded(value, digits));
-    let mut causes: Vec<Value> = diagnosis.causes.iter().map(cause).collect();
-    if let Some(Value::Object(first)) = causes.first_mut() {
-        first.insert("slow_traces".to_owned(), json!(slow_traces));
-        first.insert("normal_traces".to_owned(), json!(normal_traces));
-    }
+    let causes: Vec<Value> = diagnosis.causes.iter().map(cause).collect();
     let mut response = json!({
         "changed": {
             "about": about,
@@ -76,7 +71,6 @@ fn cause(cause: &Cause) -> Value {
         CauseUnit::Rate => ("from_rate", "to_rate", 4),
         CauseUnit::PerMinute => ("from_per_minute", "to_per_minute", 1),
     };
-    let only = |only: &DistinguishingAttribute| json!({ "attribute": only.attribute, "value": only.value, "lift": rounded(only.lift, 2) });
     let mut shown = Map::new();
     let mut add = |name: &str, value: Value| shown.insert(name.to_owned(), value);
     add("service", json!(&*cause.service));
@@ -92,18 +86,13 @@ fn cause(cause: &Cause) -> Value {
     if cause.kind == CauseKind::Queue {
         add("queue", json!(&*cause.queue));
     }
-    if cause.kind == CauseKind::Error {
-        add("exception", json!(cause.found.exception));
-        add("status", json!(cause.found.status));
-    } else {
+    if cause.kind != CauseKind::Error {
         add("ms_per_request", json!(rounded(cause.ms_per_request, 2)));
     }
     add("share", json!(rounded(cause.share, 2)));
     add(from, json!(rounded(cause.each.0, digits)));
     add(to, json!(rounded(cause.each.1, digits)));
     add("change", json!(cause.change()));
-    add("only", cause.found.only.iter().map(only).collect());
-    add("slow_traces", json!([]));
-    add("normal_traces", json!([]));
+    add_evidence(&mut shown, cause);
     Value::Object(shown)
 }
