@@ -30,8 +30,8 @@ cluster: build ## Start a cluster of processes on this machine (data in .clew-cl
 	.ci/cluster $(CLEW) .clew-cluster $(NODES) $(ARGS)
 
 .PHONY: demo
-demo: python ## Send realistic traces of several services for a minute
-	$(PYTHON) loadtest/demo/shop.py $(ARGS)
+demo: python ## Load an hour of a web shop with a release and incidents (ARGS="--seconds 60" sends live traces instead)
+	$(PYTHON) loadtest/$(if $(filter --seconds% --rate% --grpc%,$(ARGS)),demo/shop.py,diagnose/demo.py) $(ARGS)
 
 .PHONY: build
 build: system ## Build the binary
@@ -175,6 +175,11 @@ overload: bench-build ## Send a server twice as much as it can handle, and check
 .PHONY: fleet
 fleet: bench-build ## Check metrics, the service map and SLOs with 2,000 services (ARGS="--services 300")
 	$(BENCH_PROGRAMS)/clew-loadtest fleet run $(ARGS)
+
+.PHONY: incidents
+incidents: bench-build python ## Score diagnoses of simulated incidents, with ten seeds and with 1,000 services
+	$(PYTHON) loadtest/diagnose/incidents.py --binary $(BENCH_PROGRAMS)/clew --seeds 10 $(ARGS)
+	$(PYTHON) loadtest/diagnose/incidents.py --binary $(BENCH_PROGRAMS)/clew --seeds 1 --services 1000 $(ARGS)
 
 .PHONY: bench-compare
 bench-compare: bench-build ## Compare the cost of two commits (A=main B=HEAD)

@@ -1,4 +1,4 @@
-"""Turns endpoints and faults into traces. The same seed gives the same traces, whenever they end."""
+"""Turns endpoints and faults into traces. The same seed gives the same traces, apart from their IDs and times."""
 
 from __future__ import annotations
 
@@ -61,6 +61,8 @@ class Simulation:
     ) -> None:
         self.endpoints, self.seed, self.start, self.end, self.environment = endpoints, seed, start, end, environment
         self.rng = random.Random(seed)
+        # Two runs with the same seed may go to the same tenant.
+        self.trace_ids = random.Random(f"{seed}/{end}")
         self.faults: dict[str, list[Fault]] = collections.defaultdict(list)
         for fault in faults:
             self.faults[fault.service].append(fault)
@@ -132,7 +134,7 @@ class Simulation:
                 "service.version": NEW_VERSION if is_new else version,
                 "deployment.environment" if has_old_conventions else "deployment.environment.name": self.environment,
                 "cloud.region": REGIONS[index % len(REGIONS)],
-                "k8s.namespace.name": "shop",
+                "k8s.namespace.name": f"shop-{self.environment}",
                 "k8s.pod.name": name_pod(service, index, is_new),
                 "host.name": f"node-{(rng.randrange(HOSTS // 2) * 2 + index) % HOSTS}",
                 "telemetry.sdk.language": "java",
@@ -163,7 +165,7 @@ class Simulation:
     ) -> Span:
         if pod.has_old_conventions:
             attributes = {OLD_CONVENTIONS.get(key, key): value for key, value in attributes.items()}
-        trace_id, parent_id = (parent.trace_id, parent.span_id) if parent else (self.rng.randbytes(16), b"")
+        trace_id, parent_id = (parent.trace_id, parent.span_id) if parent else (self.trace_ids.randbytes(16), b"")
         span = Span(pod.resource, trace_id, self.rng.randbytes(8), parent_id, name, kind, start, start + duration,
                     attributes)
         if fault := self.find_fault(Effect.SKEW, request, pod):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+import json
 import random
 from collections.abc import Callable, Sequence
 
@@ -82,6 +83,11 @@ class Endpoint:
     per_minute: float
 
 
+def describe_charge(rng: random.Random) -> Attributes:
+    body = {"amount": int(rng.lognormvariate(8, 0.8)), "currency": "EUR", "capture": True, "card": {"brand": "visa"}}
+    return {"payment.request": json.dumps(body)}
+
+
 SHOP_SERVICES = 14
 CARD_API = "api.cards.example"
 
@@ -122,7 +128,7 @@ RESERVE = Operation("inventory", "shop.Inventory/Reserve", 5, [
     Query("inventorydb", "UPDATE stock SET reserved = reserved + $1 WHERE product_id = $2 AND available >= $1", 5),
 ])
 CHARGE = Operation("payments", "shop.Payments/Charge", 7, [
-    ExternalCall(CARD_API, "/v1/charges", 110),
+    ExternalCall(CARD_API, "/v1/charges", 110, attributes=describe_charge),
     Publish("payment-events", CHECK_FRAUD, linked=True),
 ])
 QUOTE = Operation("shipping", "POST /v1/quotes", 11, [ExternalCall("api.carrier.example", "/rates", 40)])
