@@ -2,6 +2,7 @@
 import { render } from 'preact';
 import 'uplot/dist/uPlot.min.css';
 import './style/base.css';
+import './style/chart.css';
 import './style/compare.css';
 import './style/shell.css';
 import './style/diagnose.css';

@@ -1,60 +1,146 @@
-// A chart with axes, whose code is loaded when the first one is shown.
+// A time series chart. Dragging across it sets the time range.
+import { type ReadonlySignal, useSignal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { setRange } from '../route.ts';
 import { dark, zone } from '../settings.ts';
 import { partsOf } from '../time.ts';
-import type { Line } from './plot.ts';
+import { type Annotations, MARKER_ROW_HEIGHT, MARKER_ROWS, Overlay } from './overlay.tsx';
+import type { Cursor, Layout, Line } from './plot.ts';
 import { useWidth } from './width.ts';
 
-interface Props {
-  title: string;
+export type { Baseline, Exemplar, Marker, Period } from './overlay.tsx';
+export type { Line } from './plot.ts';
+
+interface Props extends Annotations {
+  title?: ComponentChildren;
+  /** In seconds since 1970. The chart is drawn again whenever `times` or `lines` is another array. */
   times: number[];
   lines: Line[];
   show: (value: number) => string;
-  least: number;
+  /** The least top of the scale, so that noise does not look like a mountain. */
+  least?: number;
+  height?: number;
+  /** By default, there is a legend if there are several lines. */
+  legend?: boolean;
 }
 
-const HEIGHT = 170;
+const TOOLTIP_LINES_MAX = 8;
 
-export function Chart({ title, times, lines, show, least }: Props) {
-  const [holder, width] = useWidth<HTMLElement>();
-  const place = useRef<HTMLDivElement>(null);
+export function Chart(props: Props) {
+  const {
+    title,
+    times,
+    lines,
+    show,
+    least = 0,
+    height = 170,
+    legend = lines.length > 1,
+    ...annotations
+  } = props;
+  const { baseline, markers = [], exemplars = [] } = annotations;
+  const [holder, width] = useWidth();
+  const canvas = useRef<HTMLDivElement>(null);
+  const layout = useSignal<Layout | undefined>(undefined);
+  const cursor = useSignal<Cursor | undefined>(undefined);
+  const failed = useSignal(false);
+  const top = Math.max(8, Math.min(markers.length, MARKER_ROWS) * MARKER_ROW_HEIGHT);
+  const include = [least, baseline?.value ?? 0, Math.max(0, ...exemplars.map(({ value }) => value))];
   useEffect(() => {
     if (width === 0) return;
     let [remove, isGone] = [() => {}, false];
-    import('./plot.ts').then(({ plot }) => {
-      if (isGone || !place.current) return;
-      const style = getComputedStyle(place.current);
-      const colours = { axis: style.getPropertyValue('--faint'), grid: style.getPropertyValue('--line') };
-      const onSelect = (from: number, to: number) =>
-        setRange({ from: new Date(from * 1e3).toISOString(), to: new Date(to * 1e3).toISOString() });
-      const utc = zone.value === 'utc';
-      const isLong = (times.at(-1) ?? 0) - (times[0] ?? 0) > 2 * 86_400;
-      const clock = (time: number) => partsOf(time * 1e3, utc).time;
-      const tick = (time: number) =>
-        isLong ? partsOf(time * 1e3, utc).date.slice(5) : clock(time).slice(0, 5);
-      remove = plot(place.current, {
-        times,
-        lines,
-        show,
-        least,
-        clock,
-        tick,
-        width,
-        height: HEIGHT,
-        onSelect,
-        ...colours,
-      });
-    });
+    const utc = zone.value === 'utc';
+    import('./plot.ts').then(
+      ({ plot }) => {
+        if (isGone || !canvas.current) return;
+        remove = plot(canvas.current, {
+          ...{ times, lines, show, include, utc, width, height, top },
+          tick: (time, interval) => axisLabel(time, interval, utc),
+          onLayout: drawn => {
+            layout.value = drawn;
+          },
+          onCursor: moved => {
+            cursor.value = moved;
+          },
+          onSelect: (from, to) =>
+            setRange({ from: new Date(from * 1e3).toISOString(), to: new Date(to * 1e3).toISOString() }),
+        });
+      },
+      () => {
+        failed.value = true;
+      },
+    );
     return () => {
       isGone = true;
       remove();
     };
-  }, [width, times, lines, dark.value, zone.value]);
+  }, [width, height, top, times, lines, include.join(), dark.value, zone.value]);
   return (
-    <figure class="chart" ref={holder}>
-      <figcaption>{title}</figcaption>
-      <div ref={place} style={{ minHeight: `${HEIGHT + 26}px` }} />
+    <figure class="chart">
+      {title && <figcaption>{title}</figcaption>}
+      <div class="chart-area" ref={holder} style={{ height: `${height}px` }}>
+        <div class="chart-canvas" ref={canvas} />
+        {failed.value && <p class="faint">The chart could not be loaded. Reload the page.</p>}
+        {layout.value && <Overlay layout={layout.value} show={show} {...annotations} />}
+        {layout.value && <Tooltip {...{ times, lines, show, cursor }} layout={layout.value} />}
+      </div>
+      {legend && (
+        <ul class="chart-legend">
+          {lines.map(({ name, colour }) => (
+            <li key={name} title={name}>
+              <i class="chart-key" style={{ background: colour }} />
+              <span class="cut">{name}</span>
+            </li>
+          ))}
+        </ul>
+      )}
     </figure>
+  );
+}
+
+/** A time in seconds on an axis whose labels are `interval` seconds apart. Midnight shows the date. */
+export function axisLabel(time: number, interval: number, utc: boolean): string {
+  const parts = partsOf(time * 1e3, utc);
+  if (interval >= 86_400 || parts.time === '00:00:00') return parts.date.slice(5);
+  return parts.time.slice(0, interval < 60 ? 8 : 5);
+}
+
+interface TooltipProps extends Pick<Props, 'times' | 'lines' | 'show'> {
+  layout: Layout;
+  cursor: ReadonlySignal<Cursor | undefined>;
+}
+
+/** The values under the pointer. Of many lines, it shows the nearest. */
+function Tooltip({ times, lines, show, layout, cursor }: TooltipProps) {
+  const { index = -1, top = 0 } = cursor.value ?? {};
+  const time = times[index];
+  if (time === undefined) return null;
+  const distance = (value: number) => Math.abs(layout.y(value) - top);
+  const present = lines
+    .map(line => ({ line, value: line.values[index] ?? NaN }))
+    .filter(({ value }) => Number.isFinite(value))
+    .sort((a, b) => distance(a.value) - distance(b.value));
+  const shown = present.slice(0, TOOLTIP_LINES_MAX).sort((a, b) => b.value - a.value);
+  const x = layout.left + layout.x(time);
+  const isLeft = layout.x(time) > layout.width / 2;
+  const parts = partsOf(time * 1e3, zone.value === 'utc');
+  return (
+    <div
+      class="chart-tooltip"
+      style={isLeft ? { right: `calc(100% - ${x - 12}px)` } : { left: `${x + 12}px` }}
+    >
+      <span class="faint">
+        {parts.date} {parts.time}
+      </span>
+      {shown.map(({ line, value }) => (
+        <div key={line.name} class={line === present[0]?.line ? 'chart-nearest' : ''}>
+          <i class="chart-key" style={{ background: line.colour }} />
+          <span class="cut">{line.name}</span>
+          <b>{show(value)}</b>
+        </div>
+      ))}
+      {present.length === 0 && <span>No data</span>}
+      {present.length > shown.length && <span class="faint">and {present.length - shown.length} more</span>}
+    </div>
   );
 }

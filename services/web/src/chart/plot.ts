@@ -1,72 +1,161 @@
-// Charts with axes. They are a file of their own, which only pages with charts load.
+// Lines and axes on a canvas. uPlot is loaded with this file, so only by pages that show a chart.
 import uPlot from 'uplot';
 
 export interface Line {
   name: string;
+  /** A CSS colour, or a custom property as in `var(--bad)`. */
   colour: string;
-  values: ArrayLike<number>;
+  /** One for each time. NaN and null are gaps. */
+  values: ArrayLike<number | null>;
+  dashed?: boolean;
+  /** Whether the area below the line is tinted. */
+  filled?: boolean;
 }
 
-export interface Chart {
+export interface PlotOptions {
   times: number[];
   lines: Line[];
   show: (value: number) => string;
-  /** The least top of the scale. */
-  least: number;
-  /** A time, in seconds since 1970, on the axis and below the cursor. */
-  tick: (time: number) => string;
-  clock: (time: number) => string;
-  axis: string;
-  grid: string;
+  /** Values that the scale must include, besides those of the lines. */
+  include: number[];
+  /** The label of a time on the axis, where labels are `interval` seconds apart. */
+  tick: (time: number, interval: number) => string;
+  utc: boolean;
   width: number;
   height: number;
+  /** Room above the plot area. */
+  top: number;
+  onLayout: (layout: Layout) => void;
+  onCursor: (cursor: Cursor | undefined) => void;
   onSelect: (from: number, to: number) => void;
 }
 
-/** Draws a chart into an element; what is returned removes it. */
-export function plot(into: HTMLElement, chart: Chart): () => void {
-  const { times, lines, show, least, tick, clock, axis, grid, width, height, onSelect } = chart;
-  const axes = {
-    stroke: axis,
-    grid: { stroke: grid, width: 1 },
-    ticks: { show: false },
-    font: '11px system-ui',
-  };
-  const drawn = new uPlot(
+/** The plot area within the chart, and positions within that area, in CSS pixels. */
+export interface Layout {
+  left: number;
+  top: number;
+  width: number;
+  height: number;
+  x: (time: number) => number;
+  y: (value: number) => number;
+}
+
+/** The index of the time under the pointer, and the pointer's distance from the top of the plot area. */
+export interface Cursor {
+  index: number;
+  top: number;
+}
+
+const FONT = '11px system-ui, sans-serif';
+const CHARACTER_WIDTH = 6.4;
+
+/** Draws a chart into an element, and returns the function that removes it. */
+export function plot(into: HTMLElement, options: PlotOptions): () => void {
+  const { times, lines, show, include, tick, utc, width, height, top } = options;
+  const style = getComputedStyle(into);
+  const resolve = (colour: string) =>
+    colour.replace(/^var\((--[\w-]+)\)$/, (_, name: string) => style.getPropertyValue(name));
+  const axis = { stroke: resolve('var(--faint)'), ticks: { show: false }, font: FONT };
+  const columns = lines.map(({ values }) =>
+    Array.from(values, value => (Number.isFinite(value) ? value : null)),
+  );
+  const chart = new uPlot(
     {
       width,
       height,
-      cursor: { sync: { key: 'time' }, points: { size: 5 }, drag: { setScale: false } },
-      legend: { live: true },
-      scales: { y: { range: (_, _low, high) => [0, Math.max(least, (high || 0) * 1.08)] } },
+      padding: [top, 14, 0, 0],
+      legend: { show: false },
+      cursor: { y: false, sync: { key: 'time' }, points: { size: 6 }, drag: { setScale: false } },
+      ...(utc && { tzDate: (time: number) => uPlot.tzDate(new Date(time * 1e3), 'Etc/UTC') }),
+      scales: {
+        // uPlot would stretch a single time over years.
+        x: { range: (_, from, to) => (times.length === 1 ? [from - 60, from + 60] : [from, to]) },
+        y: { range: (_, low, high) => scaleOf([low ?? 0, high ?? 0, ...include]) },
+      },
       axes: [
-        { ...axes, values: (_, ticks) => ticks.map(tick), space: 70, size: 26 },
-        { ...axes, space: 28, size: 58, values: (_, ticks) => ticks.map(value => show(value)) },
+        {
+          ...axis,
+          grid: { show: false },
+          space: 80,
+          size: 26,
+          values: (_chart, ticks, _axis, _space, interval) => ticks.map(time => tick(time, interval)),
+        },
+        {
+          ...axis,
+          grid: { stroke: resolve('var(--line)'), width: 1 },
+          space: 32,
+          size: (_, labels) =>
+            14 + CHARACTER_WIDTH * Math.max(5, ...(labels ?? []).map(label => label.length)),
+          values: (_, ticks) => ticks.map(value => withoutZeros(show(value))),
+        },
       ],
       series: [
-        { label: 'Time', value: (_, time) => (time === null ? '–' : clock(time)) },
-        ...lines.map(({ name, colour }) => ({
-          label: name,
-          stroke: colour,
-          width: 1.5,
-          points: { show: false },
-          value: (_: uPlot, value: number | null) => (value === null ? '–' : show(value)),
-        })),
+        {},
+        ...lines.map(({ colour, dashed, filled }, at): uPlot.Series => {
+          const stroke = resolve(colour);
+          const isolated = isolatedPoints(columns[at] ?? []);
+          return {
+            stroke,
+            width: 1.6,
+            ...(dashed && { dash: [5, 4] }),
+            ...(filled && { fill: `color-mix(in srgb, ${stroke} 10%, transparent)` }),
+            points: { show: false, size: 4, fill: stroke, filter: () => (isolated.length ? isolated : null) },
+          };
+        }),
       ],
       hooks: {
+        ready: [drawn => options.onLayout(layoutOf(drawn))],
+        setCursor: [
+          ({ cursor: { idx, top = -1 }, over }) => {
+            const isUnderPointer = typeof idx === 'number' && over.matches(':hover');
+            options.onCursor(isUnderPointer ? { index: idx, top } : undefined);
+          },
+        ],
         setSelect: [
-          shown => {
-            const { left, width: size } = shown.select;
-            if (size > 3) onSelect(shown.posToVal(left, 'x'), shown.posToVal(left + size, 'x'));
+          drawn => {
+            const { left, width: size } = drawn.select;
+            if (size <= 3) return;
+            drawn.setSelect({ left: 0, top: 0, width: 0, height: 0 }, false);
+            // The other charts of the page mirror the selection, and must not report it again.
+            if (drawn.cursor.event)
+              options.onSelect(drawn.posToVal(left, 'x'), drawn.posToVal(left + size, 'x'));
           },
         ],
       },
     },
-    [
-      times,
-      ...lines.map(({ values }) => Array.from(values, value => (Number.isFinite(value) ? value : null))),
-    ],
+    [times, ...columns],
     into,
   );
-  return () => drawn.destroy();
+  return () => chart.destroy();
+}
+
+function layoutOf(chart: uPlot): Layout {
+  const { left, top, width, height } = chart.bbox;
+  const ratio = uPlot.pxRatio;
+  return {
+    left: left / ratio,
+    top: top / ratio,
+    width: width / ratio,
+    height: height / ratio,
+    x: time => chart.valToPos(time, 'x'),
+    y: value => chart.valToPos(value, 'y'),
+  };
+}
+
+/** A scale that includes zero, and has some room beyond the values. */
+function scaleOf(values: number[]): [number, number] {
+  const finite = values.filter(Number.isFinite);
+  const [low, high] = [Math.min(0, ...finite), Math.max(0, ...finite)];
+  return low === high ? [0, 1] : [low * 1.08, high * 1.08];
+}
+
+/** The values between two gaps, which no line would show. */
+function isolatedPoints(values: (number | null)[]): number[] {
+  const isGap = (at: number) => (values[at] ?? null) === null;
+  return [...values.keys()].filter(at => !isGap(at) && isGap(at - 1) && isGap(at + 1));
+}
+
+/** `1.50 s` as `1.5 s`. */
+function withoutZeros(label: string): string {
+  return label.replace(/\.0+(?!\d)|(\.\d*[1-9])0+(?!\d)/, '$1');
 }
