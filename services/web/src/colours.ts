@@ -1,6 +1,18 @@
-// Colours that stand for services: the same one on every page.
+// Colours of services and of chart series. Red, amber and green are kept for status.
 
-const HUES = [212, 28, 150, 280, 350, 180, 48, 246, 112, 320, 8, 196, 72, 300, 166, 228];
+/** Hue and chroma in OKLCH: teal to magenta, then slate and taupe. */
+const HUES = [
+  [195, 0.1],
+  [222, 0.11],
+  [246, 0.14],
+  [268, 0.16],
+  [292, 0.16],
+  [314, 0.15],
+  [336, 0.14],
+  [250, 0.04],
+  [65, 0.04],
+] as const;
+const LIGHTNESS = { light: [0.5, 0.62, 0.73], dark: [0.58, 0.69, 0.8] };
 
 function hash(text: string): number {
   let value = 2166136261;
@@ -8,25 +20,27 @@ function hash(text: string): number {
   return (value ^ (value >>> 15)) >>> 0;
 }
 
-function shade(slot: number, dark: boolean): string {
-  return `hsl(${HUES[slot % HUES.length]} ${dark ? '48% 58%' : '52% 50%'})`;
+function paletteColour(hueIndex: number, toneIndex: number, dark: boolean): string {
+  const [hue, chroma] = HUES[hueIndex % HUES.length] ?? HUES[0];
+  const tones = LIGHTNESS[dark ? 'dark' : 'light'];
+  return `oklch(${tones[toneIndex % tones.length]} ${chroma} ${hue})`;
 }
 
-/** The colours of services that are shown together; as far as there are enough, no two are alike. */
+/** Depends on the name alone, so a service has the same colour on every page. Two may share one. */
+export function serviceColour(service: string, dark: boolean): string {
+  const slot = hash(service);
+  return paletteColour(slot, Math.floor(slot / HUES.length), dark);
+}
+
+/** The colour of the nth series of a chart; neighbours differ clearly. */
+export function seriesColour(index: number, dark: boolean): string {
+  return paletteColour(2 + index * 4, 1 + index + Math.floor(index / HUES.length), dark);
+}
+
 export function coloursOf(services: string[], dark: boolean): string[] {
-  const taken = new Set<number>();
-  return services.map(service => {
-    let slot = hash(service) % HUES.length;
-    while (taken.has(slot) && taken.size < HUES.length) slot = (slot + 1) % HUES.length;
-    taken.add(slot);
-    return shade(slot, dark);
-  });
+  return services.map(service => serviceColour(service, dark));
 }
 
-/** The same by name, for services that come in no order. */
-export function colourOf(services: Iterable<string>, dark: boolean): (service: string) => string {
-  const sorted = [...new Set(services)].sort();
-  const colours = coloursOf(sorted, dark);
-  const known = new Map(sorted.map((service, at) => [service, colours[at] ?? '']));
-  return service => known.get(service) ?? '';
+export function colourOf(_services: Iterable<string>, dark: boolean): (service: string) => string {
+  return service => serviceColour(service, dark);
 }

@@ -1,8 +1,10 @@
 // Starts the page.
 import { render } from 'preact';
 import 'uplot/dist/uPlot.min.css';
+import './style/tokens.css';
 import './style/base.css';
 import './style/chart.css';
+import './style/components.css';
 import './style/compare.css';
 import './style/shell.css';
 import './style/diagnose.css';
@@ -10,16 +12,19 @@ import './style/home.css';
 import './style/map.css';
 import './style/search.css';
 import './style/trace.css';
-import { ClusterPage } from './cluster/page.tsx';
-import { ComparePage } from './compare/page.tsx';
-import { DiagnosePage } from './diagnose/page.tsx';
 import { HomePage } from './home/page.tsx';
-import { ServicePage } from './home/service.tsx';
-import { MapPage } from './map/page.tsx';
 import { place, refreshed } from './route.ts';
-import { SearchPage } from './search/page.tsx';
+import { loadSession } from './session.ts';
+import { lazy } from './shell/lazy.tsx';
 import { type Page, Shell } from './shell/shell.tsx';
-import { TracePage } from './trace/page.tsx';
+
+const ClusterPage = lazy(async () => (await import('./cluster/page.tsx')).ClusterPage);
+const ComparePage = lazy(async () => (await import('./compare/page.tsx')).ComparePage);
+const DiagnosePage = lazy(async () => (await import('./diagnose/page.tsx')).DiagnosePage);
+const ServicePage = lazy(async () => (await import('./home/service.tsx')).ServicePage);
+const MapPage = lazy(async () => (await import('./map/page.tsx')).MapPage);
+const SearchPage = lazy(async () => (await import('./search/page.tsx')).SearchPage);
+const TracePage = lazy(async () => (await import('./trace/page.tsx')).TracePage);
 
 const PAGES: Page[] = [
   { path: '', title: 'Services', view: HomePage, listed: true, ranged: true },
@@ -49,5 +54,6 @@ place.subscribe(({ page, rest }) => {
   document.title = [rest[0]?.slice(0, 8), title(page), 'Clew'].filter(Boolean).join(' · ');
 });
 
+loadSession();
 const root = document.getElementById('app');
 if (root) render(<Shell pages={PAGES} />, root);

@@ -57,6 +57,11 @@ export function href(path: string, query: Query = {}): string {
   return `#/${path}?${parameters}`;
 }
 
+/** The page of a service, database, queue or host. */
+export function serviceHref(name: string): string {
+  return href(`service/${encodeURIComponent(name)}`);
+}
+
 export function go(path: string, query: Query = {}): void {
   location.hash = href(path, query);
 }

@@ -2,6 +2,7 @@
 
 import pytest
 
+import browser
 from harness import Clew
 
 
@@ -47,3 +48,9 @@ def clew_of_module():
 def server(clew):
     """A ready server with default settings."""
     return clew()
+
+
+@pytest.fixture(scope="module")
+def use(request):
+    """`use(scenario, server, **data)` runs a scenario in a browser: for test_ui_x.py, one of js/ui_x.mjs."""
+    return browser.runner(request.path.stem.removeprefix("test_") + ".mjs")

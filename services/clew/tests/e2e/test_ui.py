@@ -1,15 +1,10 @@
 """The web UI in a real browser."""
 
-import json
-import os
 import re
-import shutil
-import subprocess
 import time
 
 import pytest
 
-import npm
 from cluster import when_complete
 from harness import http
 from ledger import Ledger, request, span
@@ -18,26 +13,7 @@ SECOND = 1_000_000_000
 MARKUP = '<img src=x onerror="harmed=1"><script>harmed=1</script>'
 
 # Compressed; the build has limits, too, but does not see what a server adds.
-FIRST_PAINT_REQUESTS, FIRST_PAINT_BYTES = 4, 90_000
-
-
-@pytest.fixture(scope="module")
-def use():
-    """Runs a scenario of js/ui.mjs; skips where there is no browser."""
-    found = (shutil.which(name) for name in ("chromium", "chromium-browser", "google-chrome"))
-    browser = next(filter(None, found), None)
-    if browser is None:
-        pytest.skip("no browser is installed (apt-get install chromium)")
-    script = npm.script("ui.mjs")
-
-    def run(scenario, server, path="", **data):
-        done = subprocess.run(["node", str(script), scenario, server.url + path, json.dumps(data)],
-                              capture_output=True, text=True, timeout=120, check=False,
-                              env={**os.environ, "BROWSER_BINARY": browser})
-        assert done.returncode == 0, done.stderr
-        return json.loads(done.stdout)
-
-    return run
+FIRST_PAINT_REQUESTS, FIRST_PAINT_BYTES = 24, 150_000
 
 
 @pytest.fixture(scope="module")

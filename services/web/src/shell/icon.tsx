@@ -11,6 +11,12 @@ const PATHS = {
   right: 'M6 4l4 4-4 4',
   search: 'M7 2.5a4.5 4.5 0 1 0 0 9 4.5 4.5 0 0 0 0-9M10.3 10.3l3.2 3.2',
   link: 'M9 3h4v4M13 3L7.5 8.5M11 9v4H3V5h4',
+  check: 'M3 8.5l3.2 3.2L13 4.8',
+  alert: 'M8 2l6.5 11.5h-13zM8 6.5v3M8 11.5v.1',
+  plus: 'M8 3v10M3 8h10',
+  minus: 'M3 8h10',
+  download: 'M8 2v8M4.8 7L8 10.2 11.2 7M3 13.5h10',
+  user: 'M8 2.5a2.7 2.7 0 1 0 0 5.4 2.7 2.7 0 0 0 0-5.4M2.8 13.8c.6-2.6 2.6-3.8 5.2-3.8s4.6 1.2 5.2 3.8',
 } as const;
 
 export type IconName = keyof typeof PATHS;

@@ -1,5 +1,5 @@
 // What surrounds every page: the bar at the top, and the message if the page itself fails.
-import { Component, type ComponentChildren } from 'preact';
+import { Component, type ComponentChildren, type FunctionComponent } from 'preact';
 import { running } from '../load.ts';
 import { href, place, refreshed } from '../route.ts';
 import { Icon } from './icon.tsx';
@@ -10,7 +10,7 @@ export interface Page {
   /** Its name in the address. */
   path: string;
   title: string;
-  view: () => ComponentChildren;
+  view: FunctionComponent;
   /** Whether the bar links to it. */
   listed: boolean;
   /** Whether it shows a time range. */

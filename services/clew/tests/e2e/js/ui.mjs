@@ -1,12 +1,8 @@
-// Uses the web UI as a person does, in a real browser. `node ui.mjs SCENARIO ADDRESS [JSON]` fails with the
-// reason, or prints what the scenario returns.
+// Scenarios of test_ui.py.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { chromium } from 'playwright-core';
+import { data, here, run } from './browser.mjs';
 
-const [name, address, given = '{}'] = process.argv.slice(2);
-const data = JSON.parse(given);
-const here = (page, hash) => page.goto(`${address}/${hash}`);
 const chosen = page => page.locator('#chosen-span');
 const waterfall = page => page.getByRole('tree', { name: 'Spans' });
 
@@ -132,23 +128,4 @@ const scenarios = {
   },
 };
 
-const browser = await chromium.launch({ executablePath: process.env.BROWSER_BINARY, args: ['--no-sandbox'] });
-try {
-  const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
-  const troubles = [];
-  page.on('pageerror', error => troubles.push(`the page failed: ${error.message}`));
-  page.on('console', message => {
-    if (/Content Security Policy|Trusted/.test(message.text())) troubles.push(message.text());
-  });
-  page.on('request', request => {
-    if (!request.url().startsWith(address) && /^https?:/.test(request.url())) troubles.push(request.url());
-  });
-  page.setDefaultTimeout(30_000);
-  const result = await scenarios[name](page).catch(async error => {
-    throw new Error(`${error.message}\nThe page shows:\n${(await page.locator('body').innerText()).slice(0, 2_000)}`);
-  });
-  assert.deepEqual(troubles, []);
-  process.stdout.write(JSON.stringify(result ?? null));
-} finally {
-  await browser.close();
-}
+await run(scenarios);

@@ -1,0 +1,47 @@
+"""Runs scenarios in a real browser. With CLEW_UI_DEV=1 they use the UI's source, not the binary's copy."""
+
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+import subprocess
+
+import pytest
+
+import npm
+
+WEB = pathlib.Path(__file__).parents[3] / "web"
+
+
+@contextlib.contextmanager
+def ui_of(server):
+    """The address at which the UI of a server is tested."""
+    if os.environ.get("CLEW_UI_DEV") != "1":
+        yield server.url
+        return
+    with subprocess.Popen(["node", str(WEB / "dev.mjs"), server.url, "0"], stdout=subprocess.PIPE, text=True) as proxy:
+        try:
+            yield proxy.stdout.readline().strip().rstrip("/")
+        finally:
+            proxy.terminate()
+
+
+def runner(script_name):
+    """A function that runs a scenario of a script in js/ and returns its result; skips where there is no browser."""
+    found = (shutil.which(name) for name in ("chromium", "chromium-browser", "google-chrome"))
+    binary = next(filter(None, found), None)
+    if binary is None:
+        pytest.skip("no browser is installed (apt-get install chromium)")
+    npm.script("browser.mjs")
+    script = npm.script(script_name)
+
+    def run(scenario, server, path="", **data):
+        with ui_of(server) as address:
+            done = subprocess.run(["node", str(script), scenario, address + path, json.dumps(data)],
+                                  capture_output=True, text=True, timeout=120, check=False,
+                                  env={**os.environ, "BROWSER_BINARY": binary})
+        assert done.returncode == 0, done.stderr
+        return json.loads(done.stdout)
+
+    return run
