@@ -516,6 +516,51 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
+  /api/errors:
+    get:
+      operationId: listErrors
+      summary: List failures, grouped by where they began
+      tags: [Metrics]
+      x-permission: read
+      description: The time range and the baseline can each be up to two days long.
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Start"
+        - $ref: "#/components/parameters/End"
+        - $ref: "#/components/parameters/Since"
+        - name: service
+          in: query
+          description: Only failures that began in this service.
+          schema: {type: string}
+        - name: q
+          in: query
+          description: Only failures in traces that match this TraceQL filter.
+          schema: {type: string}
+        - name: baseline_start
+          in: query
+          description: The start of the time to compare with; by default, as long before the range as that lasts, and at least an hour.
+          schema: {$ref: "#/components/schemas/Time"}
+        - name: baseline_end
+          in: query
+          description: Its end. Required with `baseline_start`.
+          schema: {$ref: "#/components/schemas/Time"}
+        - name: limit
+          in: query
+          description: The maximum number of groups.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: New and rising groups first, then the most frequent.
+          headers:
+            X-Clew-Partial: {$ref: "#/components/headers/Partial"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ErrorGroupList"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
   /api/diagnose:
     get:
       operationId: diagnose
@@ -1939,6 +1984,70 @@ components:
       properties:
         labels: {$ref: "#/components/schemas/Attributes"}
         value: {$ref: "#/components/schemas/Double"}
+    ErrorGroupList:
+      type: object
+      required: [start, end, baseline_start, baseline_end, step_seconds, total, groups_total, sampled, groups]
+      properties:
+        start: {type: string, format: date-time}
+        end: {type: string, format: date-time}
+        baseline_start: {type: string, format: date-time}
+        baseline_end: {type: string, format: date-time}
+        step_seconds: {type: integer}
+        total: {type: integer, description: "The failures in all groups, including those beyond `limit`."}
+        groups_total: {type: integer}
+        sampled: {type: boolean, description: Whether some counts are estimates.}
+        groups: {type: array, items: {$ref: "#/components/schemas/ErrorGroup"}}
+        status: {const: PARTIAL}
+        message: {type: string, description: "What is missing or estimated, and why."}
+    ErrorGroup:
+      type: object
+      required: [id, service, operation, exception_type, message, example_message, count, baseline_count, sampled,
+                 new, trend, series, first_seen, last_seen, versions, entry_points, examples, query]
+      properties:
+        id: {type: string, description: The same in every response.}
+        service: {type: string}
+        operation: {type: string}
+        peer: {type: string, description: The server without spans that the failed call went to.}
+        exception_type: {type: string, description: Empty if the spans have none.}
+        message: {type: string, description: "The first line of the message, with `*` for the parts that vary."}
+        example_message: {type: string, description: "The message of the first example, up to 1,000 characters."}
+        count: {type: integer}
+        baseline_count: {type: integer}
+        sampled: {type: boolean, description: Whether the counts of this group are estimates.}
+        new: {type: boolean}
+        trend: {enum: [new, rising, steady, falling]}
+        series: {type: array, items: {type: integer}, description: "The count in each step, from `start`."}
+        first_seen: {type: string, format: date-time, description: In the time range or the baseline.}
+        last_seen: {type: string, format: date-time}
+        versions:
+          type: array
+          description: The ten most frequent.
+          items:
+            type: object
+            required: [version, count]
+            properties:
+              version: {type: string}
+              count: {type: integer}
+        entry_points:
+          type: array
+          description: The ten most frequent topmost spans above the failures.
+          items:
+            type: object
+            required: [service, operation, count]
+            properties:
+              service: {type: string}
+              operation: {type: string}
+              count: {type: integer}
+        examples:
+          type: array
+          description: The newest failures from up to three traces.
+          items:
+            type: object
+            required: [trace_id, span_id]
+            properties:
+              trace_id: {type: string}
+              span_id: {type: string}
+        query: {type: string, description: TraceQL that finds the failed spans.}
     Diagnosis:
       type: object
       required: [changed, causes, explained, verdict]

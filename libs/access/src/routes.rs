@@ -57,6 +57,7 @@ const API: &[(&str, AccessRequirement)] = &[
     ("/api/metrics/query_range", READ),
     ("/api/metrics/query", READ),
     ("/api/diagnose", READ),
+    ("/api/errors", READ),
     ("/api/export", READ),
     ("/api/slos", READ),
     // GET on these only requires `READ`; see `RouteTable::requirement`.

@@ -19,6 +19,7 @@ mod coordinator;
 mod cost;
 pub mod diagnose;
 mod error;
+pub mod error_groups;
 mod fanout;
 mod merged_rollups;
 mod metrics;

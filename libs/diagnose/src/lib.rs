@@ -15,6 +15,7 @@
 mod blame;
 mod component;
 mod diagnosis;
+pub mod errors;
 mod evidence;
 mod failures;
 mod growth;

@@ -33,6 +33,8 @@ pub(crate) enum ClewCommand {
     Explain(ExplainArgs),
     /// Find out why requests are slow, or fail
     Diagnose(DiagnoseArgs),
+    /// Show what is failing, and which failures are new
+    Errors(clew_tools::cli::ErrorsArgs),
     /// Write the spans that match a query as Parquet, JSON lines, CSV or OTLP
     Export(clew_tools::cli::ExportArgs),
     /// Check the error budget of an SLO

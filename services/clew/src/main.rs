@@ -68,6 +68,7 @@ fn main() -> ExitCode {
         }
         ClewCommand::Explain(explain) => run_and_print(async |_| explain::run(explain).await),
         ClewCommand::Diagnose(diagnose) => run_and_print(async |_| diagnose::run(diagnose).await),
+        ClewCommand::Errors(args) => run_and_print(async |_| clew_tools::errors::run(args).await),
         ClewCommand::Export(command) => {
             run_writing(async |out| clew_tools::export::run(command, out).await)
         }

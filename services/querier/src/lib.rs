@@ -15,6 +15,7 @@ mod admin;
 mod comparison;
 mod config;
 mod diagnose;
+mod errors;
 mod export;
 mod http;
 mod limits;

@@ -24,7 +24,7 @@ use crate::limits::TenantQueryLimits;
 use crate::metrics::QuerierMetrics;
 use crate::state::{QuerierState, VersionInfo};
 use crate::tempo::grpc::StreamingService;
-use crate::{admin, diagnose, export, prometheus, tempo, ui};
+use crate::{admin, diagnose, errors, export, prometheus, tempo, ui};
 
 /// What a querier needs apart from [`Deps`].
 pub struct QuerierDeps {
@@ -116,6 +116,7 @@ impl Querier {
             .merge(prometheus::routes())
             .merge(admin::routes())
             .route("/api/diagnose", any(diagnose::diagnose))
+            .route("/api/errors", any(errors::errors))
             .route("/api/export", any(export::export))
             .with_state(Arc::clone(&self.api));
         let routes = if prefix.is_empty() { routes } else { Router::new().nest(prefix, routes) };

@@ -57,3 +57,18 @@ pub(crate) fn strip_control(text: &str) -> String {
     let is_bidi_control = |c| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
     text.replace(|c: char| c.is_control() || is_bidi_control(c), "\u{fffd}")
 }
+
+/// The address of a page of the web UI, for the caller's tenant.
+pub(crate) fn ui_link(api: &ApiArgs, page: &str, parameters: &[(&str, &str)]) -> String {
+    let Ok(mut url) = reqwest::Url::parse(&api.url) else { return String::new() };
+    // Links are shared, so they have no credentials. This only fails if there is no host.
+    let _ = (url.set_username(""), url.set_password(None));
+    let tenant = api.caller.tenant.as_deref().map(|tenant| ("tenant", tenant));
+    let all: Vec<_> = parameters.iter().copied().chain(tenant).collect();
+    url.set_query(None);
+    let mut url = http_client::join_path(&url, "/", &all);
+    let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
+    url.set_query(None);
+    url.set_fragment(Some(&format!("/{page}{query}")));
+    url.into()
+}

@@ -13,6 +13,7 @@ mod comparison;
 pub mod delete;
 pub mod diagnose;
 mod drain;
+pub mod errors;
 pub mod explain;
 pub mod export;
 pub mod fsck;

@@ -8,8 +8,10 @@
 
 mod fetch;
 mod listing;
+mod policy;
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_proto::query::v1 as query;
@@ -18,6 +20,7 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use self::listing::TraceListing;
+use self::policy::ExportPolicy;
 use crate::coordinator::QueryCoordinator;
 use crate::error::to_service_error;
 use crate::partial::missing::MissingSources;
@@ -55,6 +58,7 @@ pub struct ExportCursor {
     tenants: VecDeque<TenantId>,
     listing: Option<TraceListing>,
     batch_traces: usize,
+    policy: Arc<ExportPolicy>,
 }
 
 /// The result of one step of an export.
@@ -80,6 +84,16 @@ impl ExportCursor {
     /// The names of the selected fields, in TraceQL.
     pub fn selected_names(&self) -> Vec<String> {
         self.plan.selected().iter().map(ToString::to_string).collect()
+    }
+
+    /// The number of traces that each trace of the last batch stands for, if this is a sample.
+    pub(crate) fn one_in(&self) -> u64 {
+        self.listing.as_ref().map_or(1, |listing| listing.one_in)
+    }
+
+    /// The sources that a sample did without.
+    pub(crate) fn take_missing(&self) -> MissingSources {
+        self.policy.take_missing()
     }
 
     /// The memory that the cursor keeps between steps.
@@ -109,7 +123,20 @@ impl QueryCoordinator {
             tenants: tenants.iter().cloned().collect(),
             listing: None,
             batch_traces: FIRST_BATCH_TRACES,
+            policy: Arc::new(ExportPolicy::Complete),
         })
+    }
+
+    /// Prepares an export of a uniform sample of at most `traces_max` whole traces per tenant. It
+    /// skips what cannot be read.
+    pub(crate) fn start_sample(
+        &self,
+        tenants: &[TenantId],
+        search: &SearchRequest,
+        traces_max: usize,
+    ) -> Result<ExportCursor, ServiceError> {
+        let policy = Arc::new(ExportPolicy::Sample { traces_max, missing: Default::default() });
+        Ok(ExportCursor { policy, ..self.start_export(tenants, search, true)? })
     }
 
     /// Does a bounded amount of work on an export.
@@ -127,7 +154,10 @@ impl QueryCoordinator {
             cursor.tenants.pop_front();
             return Ok(ExportStep::Listed);
         };
-        if listing.has_blocks() && listing.listed_bytes() < LISTED_BYTES.min(memory_share) {
+        // The rate of a sample is only known once everything has been listed.
+        let is_sample = cursor.policy.traces_max().is_some();
+        let has_room = is_sample || listing.listed_bytes() < LISTED_BYTES.min(memory_share);
+        if listing.has_blocks() && has_room {
             self.list_blocks(listing).await?;
             return Ok(ExportStep::Listed);
         }
@@ -148,7 +178,10 @@ impl QueryCoordinator {
                 Err(error) if exceeds_fetch_limit(&error) => {
                     let id = listing.next_ids().first().map(ToString::to_string);
                     let message = format!("trace {}: {}", id.unwrap_or_default(), error.message);
-                    return Err(ServiceError { message, ..error });
+                    let error = ServiceError { message, ..error };
+                    cursor.policy.skip_source("cut", "large traces".to_owned(), error)?;
+                    listing.advance(count);
+                    return Ok(ExportStep::Listed);
                 }
                 Err(error) => return Err(error),
             }
@@ -183,16 +216,6 @@ impl QueryCoordinator {
         let traces = self.compute(evaluate).await?.map_err(to_service_error)?;
         Ok((ExportBatch { tenant: listing.snapshot.tenant.clone(), traces, reservation }, bytes))
     }
-}
-
-/// Fails if a source is missing, with an error that says whether a retry can help.
-fn require_all_sources(missing: &MissingSources) -> Result<(), ServiceError> {
-    let Some(why) = missing.message() else { return Ok(()) };
-    let kind = match missing.is_temporary() {
-        true => ErrorKind::Unavailable,
-        false => ErrorKind::Corrupt,
-    };
-    Err(ServiceError::new(kind, "not_all_readable", format!("cannot read {why}")))
 }
 
 /// The error if shards were flushed during every attempt to read them.

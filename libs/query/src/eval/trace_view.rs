@@ -62,6 +62,11 @@ impl<'a> TraceView<'a> {
         self.summary.get_or_init(|| self.trace.summary())
     }
 
+    /// The position of the parent of the span at a position, if it is in the trace.
+    pub fn parent(&self, at: usize) -> Option<usize> {
+        self.structure().parent(at)
+    }
+
     pub(crate) fn structure(&self) -> &TraceStructure {
         self.structure.get_or_init(|| {
             let links: Vec<ParentLink> = self.spans.iter().map(parent_link).collect();

@@ -59,6 +59,7 @@ const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
         PortKind::Api,
         &[
             "/api/diagnose",
+            "/api/errors",
             "/api/export",
             "/api/echo",
             "/api/metrics/query",

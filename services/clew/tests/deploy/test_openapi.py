@@ -144,6 +144,7 @@ READS = [
     ("queryMetricsInstant", {"q": "{} | quantile_over_time(duration, 0.9)"}, "series"),
     ("diagnose", {"since": "7m", "about": "latency"}, "causes"),
     ("diagnose", {"since": "7m", "about": "errors"}, "causes"),
+    ("listErrors", {"since": "7m", "limit": 5}, "groups"),
     ("listSlos", {}, "slos"),
     ("getSlo", {"name": "orders"}, "target"),
     ("getBuildInfo", {}, "version"),

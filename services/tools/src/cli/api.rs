@@ -66,6 +66,19 @@ pub struct DiagnoseArgs {
     pub(crate) comparison: ComparisonArgs,
 }
 
+/// Which failures to show.
+#[derive(Debug, Clone, Args)]
+pub struct ErrorsArgs {
+    /// Only failures in traces that match this TraceQL query
+    #[arg(long, value_name = "QUERY")]
+    pub(crate) query: Option<String>,
+    /// Number of groups to show
+    #[arg(long, default_value_t = 20)]
+    pub(crate) limit: u32,
+    #[command(flatten)]
+    pub(crate) comparison: ComparisonArgs,
+}
+
 /// What to do with SLOs.
 #[derive(Debug, Args)]
 pub struct SloArgs {

@@ -5,7 +5,7 @@ use clew_query::DeletedNames;
 use clew_runtime::ServiceError;
 
 use super::listing::{TraceListing, TraceOrigin};
-use super::{SNAPSHOTS_MAX, flushed_too_often, require_all_sources};
+use super::{SNAPSHOTS_MAX, flushed_too_often};
 use crate::coordinator::QueryCoordinator;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::run::ReadStep;
@@ -27,7 +27,7 @@ impl QueryCoordinator {
             FetchLeafQuery { ids: &listing.next_ids()[..count], detail: FetchDetail::Spans };
         let shard = match group.origin {
             TraceOrigin::Block(object) => {
-                match self.fetch_from_live_block(&listing.snapshot, object, fetch).await? {
+                match self.fetch_from_live_block(listing, object, fetch).await? {
                     Some(fragments) => return Ok(fragments),
                     None => Some(object.shard()),
                 }
@@ -45,14 +45,14 @@ impl QueryCoordinator {
             }
             let mut missing = std::mem::take(&mut snapshot.missing);
             snapshot.report_known_missing(group.range, &mut missing);
-            require_all_sources(&missing)?;
+            listing.policy.check_sources(&missing)?;
             let (range, missing) = (group.range, &mut missing);
             let step = match shard {
                 Some(shard) => self.fetch_from_shard(snapshot, shard, fetch, range, missing).await,
                 None => self.gather_fragments(&snapshot, fetch, range, false, missing).await,
             };
             if let ReadStep::Done(fragments) = step? {
-                require_all_sources(missing)?;
+                listing.policy.check_sources(missing)?;
                 return Ok(fragments);
             }
             self.metrics.restarts.inc();
@@ -63,7 +63,7 @@ impl QueryCoordinator {
     /// Reads a block with the deletions that apply now. `None` if the catalog no longer lists it.
     async fn fetch_from_live_block(
         &self,
-        snapshot: &TenantSnapshot,
+        TraceListing { snapshot, policy, .. }: &TraceListing,
         key: ObjectKey,
         fetch: FetchLeafQuery<'_>,
     ) -> Result<Option<FetchedFragments>, ServiceError> {
@@ -79,7 +79,7 @@ impl QueryCoordinator {
             deleted_names: DeletedNames::default(),
         }];
         let fragments = self.fragments_from_blocks(snapshot, &blocks, fetch, &mut missing).await?;
-        require_all_sources(&missing)?;
+        policy.check_sources(&missing)?;
         Ok(Some(fragments))
     }
 

@@ -5,6 +5,7 @@
 //! for a grace period.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 
 use clew_catalog::{ObjectKey, ShardId};
 use clew_model::{ErrorKind, TenantId, TraceId, UnixNanos};
@@ -14,7 +15,8 @@ use clew_runtime::ServiceError;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
-use super::{ExportCursor, SNAPSHOTS_MAX, flushed_too_often, require_all_sources};
+use super::policy::{ExportPolicy, is_in_sample};
+use super::{ExportCursor, SNAPSHOTS_MAX, flushed_too_often};
 use crate::coordinator::QueryCoordinator;
 use crate::error::to_service_error;
 use crate::fanout::heads::collect_head_responses;
@@ -68,6 +70,9 @@ pub(super) struct TraceListing {
     position: usize,
     /// Number of IDs in all groups.
     listed: usize,
+    pub(super) policy: Arc<ExportPolicy>,
+    /// One in this many traces is listed.
+    pub(super) one_in: u64,
 }
 
 /// The candidates in the head of one shard.
@@ -114,11 +119,25 @@ impl TraceListing {
     }
 
     fn add_group(&mut self, mut group: TraceGroup) {
+        group.ids.retain(|id| is_in_sample(*id, self.one_in));
         group.ids.sort_unstable();
         group.ids.dedup();
         group.ids.shrink_to_fit();
         self.listed += group.ids.len();
         self.groups.extend((!group.ids.is_empty()).then_some(group));
+        while self.policy.traces_max().is_some_and(|traces_max| self.listed > traces_max) {
+            self.halve_sample();
+        }
+    }
+
+    fn halve_sample(&mut self) {
+        self.one_in *= 2;
+        for group in &mut self.groups {
+            group.ids.retain(|id| is_in_sample(*id, self.one_in));
+            group.ids.shrink_to_fit();
+        }
+        self.groups.retain(|group| !group.ids.is_empty());
+        self.listed = self.groups.iter().map(|group| group.ids.len()).sum();
     }
 
     /// Adds those split traces that no other source has listed.
@@ -143,7 +162,7 @@ impl QueryCoordinator {
             let mut missing = std::mem::take(&mut snapshot.missing);
             snapshot.report_known_missing(cursor.range, &mut missing);
             let split = self.split_set(&snapshot, cursor.range, &mut missing).await?;
-            require_all_sources(&missing)?;
+            cursor.policy.check_sources(&missing)?;
             let request = query::SearchRequest {
                 tenant: tenant.to_string(),
                 split_ids: encode_ids(split.ids()).into(),
@@ -153,7 +172,7 @@ impl QueryCoordinator {
             };
             let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
             let heads = stream::iter(snapshot.cuts.clone())
-                .map(|cut| self.list_head(&snapshot, cut, request.clone(), &plan))
+                .map(|cut| self.list_head(&snapshot, cut, request.clone(), &plan, &cursor.policy))
                 .buffered(HEADS_AT_ONCE);
             let heads: Vec<Option<HeadCandidates>> = heads.try_collect().await?;
             let Some(heads) = heads.into_iter().collect::<Option<Vec<_>>>() else {
@@ -169,6 +188,8 @@ impl QueryCoordinator {
                 groups: VecDeque::new(),
                 position: 0,
                 listed: 0,
+                policy: Arc::clone(&cursor.policy),
+                one_in: 1,
             };
             for HeadCandidates { whole, split } in heads {
                 listing.add_group(whole);
@@ -186,6 +207,7 @@ impl QueryCoordinator {
         cut: Cut,
         mut request: query::SearchRequest,
         plan: &SearchPlan,
+        policy: &ExportPolicy,
     ) -> Result<Option<HeadCandidates>, ServiceError> {
         let snapshot = snapshot.with_only_head(cut);
         let (mut ids, mut split, mut oldest) = (Vec::new(), Vec::new(), u64::MAX);
@@ -197,7 +219,7 @@ impl QueryCoordinator {
             else {
                 return Ok(None);
             };
-            require_all_sources(&missing)?;
+            policy.check_sources(&missing)?;
             let (_, page) = pages.into_iter().next().unwrap_or_default();
             split.extend(decode_ids(&page.split_candidates).map_err(to_service_error)?);
             for found in &page.traces {
@@ -227,7 +249,7 @@ impl QueryCoordinator {
     pub(super) async fn list_blocks(&self, listing: &mut TraceListing) -> Result<(), ServiceError> {
         let (tenant, mut missing) = (&listing.snapshot.tenant, MissingSources::default());
         let view = self.views.fresh_view(tenant, &mut missing).await?;
-        require_all_sources(&missing)?;
+        listing.policy.check_sources(&missing)?;
         let live: BTreeSet<ObjectKey> = view.blocks(tenant).map(|(object, _)| object.key).collect();
         listing.snapshot.blocks.sort_by_key(|block| live.contains(&block.object));
         let count = listing.snapshot.blocks.len().min(BLOCKS_AT_ONCE);
@@ -236,12 +258,18 @@ impl QueryCoordinator {
         for source in &sources {
             reads.push(listing.plan.find_candidates(source.as_ref()));
         }
-        let found: Result<Vec<_>, _> = join_all(reads).await.into_iter().collect();
-        let found = found.map_err(to_service_error).map_err(|error| match error.kind {
-            // It is not the export that does not exist.
-            ErrorKind::NotFound => ServiceError { kind: ErrorKind::Unavailable, ..error },
-            _ => error,
-        })?;
+        let mut found = Vec::new();
+        for (block, read) in listing.snapshot.blocks.iter().zip(join_all(reads).await) {
+            let read = read.map_err(to_service_error).map_err(|error| match error.kind {
+                // It is not the export that does not exist.
+                ErrorKind::NotFound => ServiceError { kind: ErrorKind::Unavailable, ..error },
+                _ => error,
+            });
+            found.push(read.or_else(|error| {
+                let source = format!("block {}", block.object);
+                listing.policy.skip_source("block", source, error).map(|()| Default::default())
+            })?);
+        }
         let blocks: Vec<BlockRef> = listing.snapshot.blocks.drain(..count).collect();
         for (BlockRef { object, block, .. }, candidates) in blocks.into_iter().zip(found) {
             let range = RequestRange { start: block.min_time, end: block.max_time };
