@@ -591,8 +591,8 @@ paths:
           schema: {$ref: "#/components/schemas/Time"}
         - name: about
           in: query
-          description: By default, `errors` if more requests fail than before.
-          schema: {enum: [latency, errors]}
+          description: By default, whatever got worse.
+          schema: {enum: [latency, errors, traffic]}
         - name: quantile
           in: query
           description: The quantile of the durations in `changed`.
@@ -2050,14 +2050,45 @@ components:
         query: {type: string, description: TraceQL that finds the failed spans.}
     Diagnosis:
       type: object
-      required: [changed, causes, explained, verdict]
+      required: [start, end, changed, causes, explained, verdict]
       properties:
+        start: {type: string, format: date-time}
+        end: {type: string, format: date-time}
+        affected: {$ref: "#/components/schemas/AffectedRequests", description: Those of the first cause.}
+        series: {$ref: "#/components/schemas/FigureSeries", description: "That of the first cause or, without causes, of all requests."}
+        silent_since: {type: string, format: date-time, description: Only if all traffic has stopped.}
         changed: {$ref: "#/components/schemas/Change"}
         causes: {type: array, items: {$ref: "#/components/schemas/Cause"}, description: The clearest first. Empty if nothing stands out.}
         explained: {type: number, description: The share of the change that the causes explain.}
         verdict: {type: string, description: The result in one sentence.}
         status: {$ref: "#/components/schemas/PartialStatus"}
         message: {type: string}
+    AffectedRequests:
+      type: object
+      description: The requests that suffer most from a cause, and a figure of theirs that moved.
+      required: [service, operation, figure, unit, from, to, requests]
+      properties:
+        service: {type: string, description: "The service in which they enter or, if no whole request shows the cause, the cause's service."}
+        operation: {type: string, description: Empty for all requests of the service.}
+        figure: {$ref: "#/components/schemas/Figure"}
+        unit: {enum: [ms, rate, per_minute]}
+        from: {type: number}
+        to: {type: number}
+        requests: {type: integer, description: Their number while the cause lasted.}
+    Figure:
+      enum: [p50, p90, p99, mean, error_rate, lag, per_minute]
+    FigureSeries:
+      type: object
+      description: A figure over time.
+      required: [figure, unit, start, step_seconds, values, baseline, onset]
+      properties:
+        figure: {$ref: "#/components/schemas/Figure"}
+        unit: {enum: [ms, rate, per_minute]}
+        start: {type: string, format: date-time}
+        step_seconds: {type: integer}
+        values: {type: array, items: {type: [number, "null"]}, description: Null where there is no data.}
+        baseline: {type: number, description: The normal value.}
+        onset: {type: [string, "null"], format: date-time}
     Change:
       type: object
       description: How requests changed, in milliseconds for `latency` and as a failure rate for `errors`. Null without requests.
@@ -2077,16 +2108,28 @@ components:
       description: One pair of `from_` and `to_` has the value before and now, where it is worst.
       required: [kind, service, operation, caller, share, change, only, slow_traces, normal_traces]
       properties:
-        kind: {enum: [own_time, call, more_calls, mix, error]}
+        kind: {enum: [own_time, call, wait, more_calls, mix, queue, error, traffic]}
+        about: {enum: [latency, errors, traffic]}
+        summary: {type: string, description: This cause and its evidence in one sentence.}
+        since: {type: string, format: date-time}
+        until: {type: string, format: date-time}
+        affected: {$ref: "#/components/schemas/AffectedRequests"}
+        series: {$ref: "#/components/schemas/FigureSeries"}
         service: {type: string}
         operation: {type: string}
-        caller: {type: string, description: Empty unless calls are the problem.}
+        caller: {type: string, description: "The caller if calls are the problem, or the producer of a queue. Otherwise empty."}
+        callee: {type: string, description: "For `wait`, the service whose calls are waited for."}
+        queue: {type: string, description: "For `queue`, its name."}
         share: {type: number, description: The share of the total change.}
+        exclusive_share: {type: number, description: The part of `share` that belongs to no other cause. Those of one `about` add up to at most 1.}
+        exclusive_ms_per_request: {type: number, description: The part of `ms_per_request` that belongs to no other cause.}
         ms_per_request: {type: number, description: The mean time that the cause adds to a request.}
         from_ms: {type: number}
         to_ms: {type: number}
         from_calls: {type: number}
         to_calls: {type: number}
+        from_per_minute: {type: number}
+        to_per_minute: {type: number}
         from_share: {type: number}
         to_share: {type: number}
         from_rate: {type: number}

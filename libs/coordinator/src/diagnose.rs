@@ -3,18 +3,22 @@
 
 mod evidence;
 mod filters;
+mod queues;
 mod request;
 mod sample;
 
 use std::ops::Range;
 
-use clew_diagnose::{Diagnosis, DiagnosisQuery, diagnose, rollup_selection};
+use clew_diagnose::{
+    Diagnosis, DiagnosisQuery, RollupCoverage, Symptom, diagnose, rollup_selection,
+};
 use clew_model::TenantId;
-use clew_rollup::{Minute, Rollup, SeriesFamily};
+use clew_rollup::{Minute, Rollup, SeriesFamily, to_minute};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 
 use self::evidence::EvidenceCollector;
+use self::queues::QueueInspector;
 pub use self::request::DiagnoseRequest;
 use self::sample::TraceSampler;
 use crate::coordinator::QueryCoordinator;
@@ -63,14 +67,23 @@ pub async fn run_diagnosis(
             "there are more services or edges than rollups keep",
         );
     }
+    let coverage = match request.query {
+        Some(_) => RollupCoverage::Sample,
+        None => RollupCoverage::AllUntil(to_minute(coordinator.clock.now_unix().0)),
+    };
     let compare = move || {
         // The window and the baseline must agree on the names in which IDs are replaced.
         let mut rollup = rollup;
         rollup.limit_cardinality();
-        let diagnosis = diagnose(&rollup, &query);
-        (rollup, diagnosis)
+        // A drop in traffic may follow from any other symptom.
+        let about = query.about.filter(|about| *about != Symptom::Traffic);
+        let mut diagnosis = diagnose(&rollup, &DiagnosisQuery { about, ..query.clone() });
+        let queues = diagnosis.complete(&rollup, &query, coverage);
+        (rollup, query, diagnosis, queues)
     };
-    let (rollup, mut diagnosis) = coordinator.compute(compare).await?;
+    let (rollup, query, mut diagnosis, queues) = coordinator.compute(compare).await?;
+    let inspector = QueueInspector { coordinator, tenants, query: &query };
+    diagnosis.add_queue_causes(Box::pin(inspector.find_causes(queues, &mut missing)).await?);
     EvidenceCollector { coordinator, tenants, rollup: &rollup, request }
         .add_to(&mut diagnosis, &mut missing)
         .await?;

@@ -5,6 +5,8 @@ use std::sync::Arc;
 
 use clew_rollup::Minute;
 
+use crate::affected::{AffectedRequests, FigureSeries};
+use crate::completion::RequestOverview;
 use crate::evidence::SpanEvidence;
 use crate::failures::{self, failure_increases};
 use crate::growth::to_f64;
@@ -131,6 +133,14 @@ pub struct Cause {
     pub ms_per_request: f64,
     /// Share of the total change. Both ends of a slow call may include it.
     pub share: f64,
+    /// The part of `ms_per_request` that belongs to no other cause.
+    pub exclusive_ms_per_request: f64,
+    /// The part of `share` that belongs to no other cause. Those of one symptom add up to at most 1.
+    pub exclusive_share: f64,
+    /// `None` if no figure of any requests has moved.
+    pub affected: Option<AffectedRequests>,
+    /// The figure of the affected requests over time.
+    pub series: Option<FigureSeries>,
     /// The value before and during the fault, for the worst component.
     pub each: (f64, f64),
     /// The unit of `each`.
@@ -154,6 +164,10 @@ impl Cause {
             minutes: 0..0,
             ms_per_request: 0.0,
             share: 0.0,
+            exclusive_ms_per_request: 0.0,
+            exclusive_share: 0.0,
+            affected: None,
+            series: None,
             each: (0.0, 0.0),
             unit: CauseUnit::Ms,
             evidence: 0.0,
@@ -178,6 +192,7 @@ pub struct Diagnosis {
     pub causes: Vec<Cause>,
     /// Share of the change that the causes explain.
     pub explained: f64,
+    pub overview: RequestOverview,
 }
 
 /// The evidence that more requests fail.

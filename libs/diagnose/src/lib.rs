@@ -12,8 +12,11 @@
 //! The thresholds were tuned on recordings of two real systems with synthetic faults added.
 //! `loadtest/diagnose/score.py` measures the accuracy.
 
+mod affected;
 mod blame;
+mod completion;
 mod component;
+mod counts;
 mod diagnosis;
 pub mod errors;
 mod evidence;
@@ -21,11 +24,14 @@ mod failures;
 mod growth;
 mod latency;
 mod period;
+mod queue_lag;
+mod series_index;
 mod signals;
 mod slots;
 mod summary;
 mod sums;
 mod table;
+mod traffic_drop;
 mod volume;
 mod votes;
 
@@ -36,8 +42,11 @@ use clew_rollup::{FamilySet, Minute, Rollup, RollupSelection, SeriesFamily};
 use crate::period::{ChangePointSearch, PeriodSplit};
 use crate::table::{DiagnosisTable, PeriodStats};
 
+pub use affected::{AffectedRequests, Figure, FigureSeries};
+pub use completion::{RequestOverview, RollupCoverage};
 pub use diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Symptom};
 pub use evidence::{AttributeOwner, DistinguishingAttribute, SpanEvidence, SpanLocation};
+pub use queue_lag::{LagHistory, QueueEdge};
 
 /// With less evidence, no service is blamed.
 const EVIDENCE_MIN: f64 = 2.0;
@@ -111,7 +120,7 @@ pub fn diagnose(rollup: &Rollup, query: &DiagnosisQuery) -> Diagnosis {
         };
         causes.iter_mut().for_each(|cause| cause.minutes = range.0..range.1);
         let changed = RequestChange::new(&table, about, query.quantile, range, &before, &now);
-        Diagnosis { changed, causes, explained }
+        Diagnosis { changed, causes, explained, overview: RequestOverview::default() }
     };
     if let Some(about) = query.about {
         return diagnose_symptom(about);

@@ -5,8 +5,8 @@ use crate::diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Sy
 /// A quantile that rose by less than this factor, or by fewer milliseconds, did not get worse.
 const UNCHANGED: (f64, f64) = (1.25, 1.0);
 
-/// Other causes with at least this share are mentioned as well.
-const MENTIONED_SHARE_MIN: f64 = 0.25;
+/// The verdict names a further cause of a symptom if it has at least this share.
+const MENTIONED_SHARE_MIN: f64 = 0.05;
 
 pub(crate) fn format_ms(ms: f64) -> String {
     match ms {
@@ -67,12 +67,30 @@ impl Cause {
                 format!("{operation} makes up a larger share of the requests ({})", self.change())
             }
             (CauseKind::Queue, _) => {
-                format!("messages wait in queue {queue} for consumer {service} ({})", self.change())
+                let queue =
+                    if queue.is_empty() { "a queue".to_owned() } else { format!("queue {queue}") };
+                let state = match self.unit {
+                    CauseUnit::PerMinute if self.each.1 == 0.0 => ", which has stopped consuming",
+                    CauseUnit::PerMinute => ", which consumes fewer than are sent",
+                    _ => "",
+                };
+                format!(
+                    "messages wait in {queue} for consumer {service}{state} ({})",
+                    self.change()
+                )
             }
             (CauseKind::Wait, _) => {
                 format!("{service} waits before its calls to {callee}: look at its connection pool")
             }
-            (CauseKind::Traffic, _) => format!("{service} gets fewer requests ({})", self.change()),
+            (CauseKind::Traffic, _) if self.each.1 == 0.0 => {
+                format!("{service} has vanished: it reports no requests ({})", self.change())
+            }
+            (CauseKind::Traffic, "") => {
+                format!("{service} gets fewer requests ({})", self.change())
+            }
+            (CauseKind::Traffic, caller) => {
+                format!("{service} gets fewer requests from {caller} ({})", self.change())
+            }
             (CauseKind::Error, "") => format!("{service} fails in {operation}"),
             (CauseKind::Error, caller) => format!(
                 "calls from {caller} to {service} fail, but {service} does not report failures: look at \
@@ -118,22 +136,48 @@ impl RequestChange {
 }
 
 impl Diagnosis {
-    /// The result as a sentence, without a full stop.
+    /// The result as a sentence that names every independent cause, without a full stop.
     pub fn verdict(&self) -> String {
-        let Some(first) = self.causes.first() else { return self.verdict_without_cause() };
-        let others = self.causes[1..].iter().filter(|cause| cause.share >= MENTIONED_SHARE_MIN);
-        let others: Vec<&str> = others
-            .map(|cause| &*cause.service)
-            .filter(|service| *service != &*first.service && *service != &*first.caller)
-            .collect();
-        let mut verdict = first.sentence();
-        if !others.is_empty() {
-            verdict.push_str(&format!("; see also {}", others.join(" and ")));
+        let mut named = Vec::<&Cause>::new();
+        for cause in &self.causes {
+            let is_first = !named.iter().any(|other| other.about() == cause.about());
+            let is_repeated = |other: &&Cause| {
+                let is_same_place = other.service == cause.service && other.queue == cause.queue;
+                // Calls to a service that has vanished fail, of course.
+                let is_implied = other.kind == CauseKind::Traffic
+                    && cause.kind == CauseKind::Error
+                    && other.caller == cause.caller
+                    && !cause.caller.is_empty()
+                    && (is_same_place || !cause.is_traced);
+                is_implied || (is_same_place && other.kind == cause.kind)
+            };
+            let matters = cause.kind == CauseKind::Queue || cause.share >= MENTIONED_SHARE_MIN;
+            if (is_first || matters) && !named.iter().any(is_repeated) {
+                named.push(cause);
+            }
         }
-        verdict
+        if named.is_empty() {
+            return self.verdict_without_cause();
+        }
+        Vec::from_iter(named.into_iter().map(Cause::sentence)).join("; ")
     }
 
     fn verdict_without_cause(&self) -> String {
+        if self.overview.is_empty {
+            return "there were no requests in this time, nor in the baseline: check the tenant and \
+                    the time range, and that spans arrive"
+                .to_owned();
+        }
+        let Some(silence) = &self.overview.silence else { return self.change_without_cause() };
+        let stopped =
+            format!("all traffic stopped, and no spans have arrived for {} minutes", silence.len());
+        match self.changed.before.and(self.changed.now) {
+            Some(_) => format!("{stopped}; until then, {}", self.change_without_cause()),
+            None => stopped,
+        }
+    }
+
+    fn change_without_cause(&self) -> String {
         let changed = &self.changed;
         match (changed.before, changed.now) {
             (_, None) => "there were no requests in this time".to_owned(),

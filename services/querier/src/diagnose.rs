@@ -2,6 +2,7 @@
 
 mod encode;
 mod evidence;
+mod figures;
 
 use std::sync::Arc;
 
@@ -75,10 +76,13 @@ fn parse_symptom(parameters: &QueryParams) -> Result<Option<Symptom>, ApiError> 
     match parameters.get("about") {
         None => Ok(None),
         Some("latency") => Ok(Some(Symptom::Latency)),
+        Some("traffic") => Ok(Some(Symptom::Traffic)),
         Some("errors") => Ok(Some(Symptom::Errors)),
         Some(text) => {
             let text = text.escape_debug();
-            Err(ApiError::bad_request(format!("invalid about: \"{text}\"; use latency or errors")))
+            Err(ApiError::bad_request(format!(
+                "invalid about: \"{text}\"; use latency, errors or traffic"
+            )))
         }
     }
 }
@@ -126,7 +130,7 @@ mod tests {
             ("start=60&end=120&baseline_start=1", "both baseline_start and baseline_end"),
             ("start=600&end=700&baseline_start=9&baseline_end=8", "baseline_end must be later"),
             ("start=600&end=900&baseline_start=660&baseline_end=720", "before the fault"),
-            ("about=money", "use latency or errors"),
+            ("about=money", "use latency, errors or traffic"),
             ("quantile=99", "between 0 and 1"),
             ("quantile=NaN", "between 0 and 1"),
             ("service=a&q={}", "either service or q"),

@@ -149,13 +149,17 @@ impl QueryCoordinator {
         Ok(ids)
     }
 
-    async fn scan_traces<T: Send + 'static>(
+    /// What `extract` returns for each of some traces. Those that cannot be read are left out.
+    pub(crate) async fn scan_traces<T: Send + 'static>(
         &self,
         tenants: &[TenantId],
         mut ids: Vec<TraceId>,
         range: RequestRange,
         extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
     ) -> Result<Vec<T>, ServiceError> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
         ids.sort_unstable();
         ids.dedup();
         let scan = TraceScan { ids, range, extract: Arc::new(extract) };

@@ -67,6 +67,13 @@ class Shop:
             for trace in cause["slow_traces"] + cause["normal_traces"]:
                 spans, message = self.server.trace(trace, headers=headers)
                 assert spans and not message, trace
+        for about in ("latency", "errors", "traffic"):
+            assert sum(cause["exclusive_share"] for cause in found["causes"] if cause["about"] == about) <= 1.0001
+        if found["causes"]:
+            affected, series = found["affected"], found["series"]
+            assert affected == found["causes"][0]["affected"] and affected["to"] > affected["from"], found
+            assert (series["figure"], series["baseline"]) == (affected["figure"], affected["from"]), found
+            assert series["start"] < series["onset"] == found["causes"][0]["since"], found
         return found
 
 

@@ -5,6 +5,7 @@ use clew_rollup::Minute;
 use serde_json::{Map, Value, json};
 
 use super::evidence::add_evidence;
+use super::figures::{affected_json, series_json};
 use crate::tempo::encode::PARTIAL;
 
 /// Rounds a number for humans. More digits would not be significant.
@@ -13,7 +14,7 @@ pub(super) fn rounded(number: f64, digits: i32) -> f64 {
     (number * factor).round() / factor
 }
 
-fn time(minute: Minute) -> String {
+pub(super) fn time(minute: Minute) -> String {
     prost_types::Timestamp { seconds: i64::from(minute) * 60, nanos: 0 }.to_string()
 }
 
@@ -28,6 +29,8 @@ pub(crate) fn diagnosis_json(diagnosis: &Diagnosis, missing: Option<&str>) -> Va
     let value = |value: Option<f64>| value.map(|value| rounded(value, digits));
     let causes: Vec<Value> = diagnosis.causes.iter().map(cause).collect();
     let mut response = json!({
+        "start": time(diagnosis.overview.window.start),
+        "end": time(diagnosis.overview.window.end),
         "changed": {
             "about": about,
             "since": time(changed.minutes.start),
@@ -41,6 +44,16 @@ pub(crate) fn diagnosis_json(diagnosis: &Diagnosis, missing: Option<&str>) -> Va
         "explained": rounded(diagnosis.explained, 2),
         "verdict": diagnosis.verdict(),
     });
+    let first = diagnosis.causes.first();
+    if let Some(affected) = first.and_then(|first| first.affected.as_ref()) {
+        response["affected"] = affected_json(affected);
+    }
+    if let Some(series) = first.map_or(&diagnosis.overview.series, |first| &first.series) {
+        response["series"] = series_json(series);
+    }
+    if let Some(silence) = &diagnosis.overview.silence {
+        response["silent_since"] = json!(time(silence.start));
+    }
     if let (Some(message), Value::Object(response)) = (missing, &mut response) {
         response.insert("status".to_owned(), json!(PARTIAL));
         response.insert("message".to_owned(), json!(message));
@@ -79,6 +92,7 @@ fn cause(cause: &Cause) -> Value {
     add("caller", json!(&*cause.caller));
     add("about", json!(about));
     add("since", json!(time(cause.minutes.start)));
+    add("until", json!(time(cause.minutes.end)));
     add("summary", json!(cause.sentence()));
     if cause.kind == CauseKind::Wait {
         add("callee", json!(&*cause.callee));
@@ -88,8 +102,17 @@ fn cause(cause: &Cause) -> Value {
     }
     if cause.kind != CauseKind::Error {
         add("ms_per_request", json!(rounded(cause.ms_per_request, 2)));
+        add("exclusive_ms_per_request", json!(rounded(cause.exclusive_ms_per_request, 2)));
     }
     add("share", json!(rounded(cause.share, 2)));
+    // Rounding up could make the sum exceed 1.
+    add("exclusive_share", json!((cause.exclusive_share * 100.0 + 1e-6).floor() / 100.0));
+    if let Some(affected) = &cause.affected {
+        add("affected", affected_json(affected));
+    }
+    if let Some(series) = &cause.series {
+        add("series", series_json(series));
+    }
     add(from, json!(rounded(cause.each.0, digits)));
     add(to, json!(rounded(cause.each.1, digits)));
     add("change", json!(cause.change()));

@@ -59,8 +59,8 @@ pub struct DiagnoseArgs {
     /// Only requests that match this TraceQL query
     #[arg(long, value_name = "QUERY", conflicts_with = "service")]
     pub(crate) query: Option<String>,
-    /// What to explain: latency or errors; default: whichever got worse
-    #[arg(long, value_parser = ["latency", "errors"])]
+    /// What to explain: latency, errors or traffic; default: whichever got worse
+    #[arg(long, value_parser = ["latency", "errors", "traffic"])]
     pub(crate) about: Option<String>,
     #[command(flatten)]
     pub(crate) comparison: ComparisonArgs,
