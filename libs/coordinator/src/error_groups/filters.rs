@@ -34,9 +34,7 @@ pub(super) fn stratum_filter(stratum: &Stratum) -> String {
     let named = format!("{SERVICE_FIELD} =~ {}", Static::string(&names.join("|")));
     match stratum {
         Stratum::AllBut(_) if services.is_empty() => "{ status = error }".to_owned(),
-        Stratum::AllBut(_) => {
-            format!("{{ status = error && (!({named}) || {SERVICE_FIELD} = nil) }}")
-        }
+        Stratum::AllBut(_) => format!("{{ status = error && !({named}) }}"),
         Stratum::Only(_) => format!("{{ status = error && {named} }}"),
     }
 }

@@ -136,7 +136,9 @@ impl QueryCoordinator {
         traces_max: usize,
     ) -> Result<ExportCursor, ServiceError> {
         let policy = Arc::new(ExportPolicy::Sample { traces_max, missing: Default::default() });
-        Ok(ExportCursor { policy, ..self.start_export(tenants, search, true)? })
+        // An export ignores the limit, but a search must have one.
+        let search = SearchRequest { limit: 1, spans_per_spanset: 1, ..search.clone() };
+        Ok(ExportCursor { policy, ..self.start_export(tenants, &search, true)? })
     }
 
     /// Does a bounded amount of work on an export.
