@@ -16,7 +16,7 @@ use crate::partial::missing::MissingSources;
 const STEPS_MAX: u32 = 180;
 
 /// Maximum number of services that are sampled apart from the others. A filter lists them.
-const NOISY_SERVICES_MAX: usize = 200;
+const NOISY_SERVICES_MAX: usize = 50;
 
 #[derive(Debug, Default)]
 pub(super) struct PeriodActivity {
@@ -29,10 +29,14 @@ pub(super) struct PeriodActivity {
 impl PeriodActivity {
     /// The fewest services without which there are at most `spans_max` failed spans.
     pub(super) fn noisy_services(&self, spans_max: u64) -> BTreeSet<String> {
+        // No filter on names finds the spans of a service without one.
+        if self.failed_spans.contains_key("") {
+            return BTreeSet::new();
+        }
         let mut services: Vec<_> = self.failed_spans.iter().collect();
         let mut rest: u64 = self.failed_spans.values().sum();
-        // A filter cannot name a service that has no name, or whose name was truncated.
-        services.retain(|(name, _)| (1..clew_rollup::TEXT_BYTES_MAX / 2).contains(&name.len()));
+        // A filter cannot name a service whose name was truncated.
+        services.retain(|(name, _)| name.len() < clew_rollup::TEXT_BYTES_MAX / 2);
         services.sort_by_key(|(_, count)| Reverse(**count));
         let mut noisy = BTreeSet::new();
         for (service, count) in services.into_iter().take(NOISY_SERVICES_MAX) {

@@ -29,14 +29,23 @@ pub(super) fn pattern_condition(field: &str, pattern: &str) -> String {
 
 /// The failed spans of some services.
 pub(super) fn stratum_filter(stratum: &Stratum) -> String {
-    let (Stratum::Only(services) | Stratum::AllBut(services)) = stratum;
-    let names: Vec<String> = services.iter().map(|name| escape_regex(name)).collect();
-    let named = format!("{SERVICE_FIELD} =~ {}", Static::string(&names.join("|")));
-    match stratum {
-        Stratum::AllBut(_) if services.is_empty() => "{ status = error }".to_owned(),
-        Stratum::AllBut(_) => format!("{{ status = error && !({named}) }}"),
-        Stratum::Only(_) => format!("{{ status = error && {named} }}"),
-    }
+    let services = match stratum {
+        Stratum::AllBut(services) if services.is_empty() => return "{ status = error }".to_owned(),
+        Stratum::AllBut(services) => {
+            // Indexes look up ranges but not negations, and it is their candidates that are sampled.
+            let compare =
+                |op, name: &String| format!("{SERVICE_FIELD} {op} {}", Static::string(name));
+            let gaps = services
+                .iter()
+                .map(|name| format!("{}) || ({}", compare("<", name), compare(">", name)));
+            format!("(({}))", gaps.collect::<Vec<_>>().join(" && "))
+        }
+        Stratum::Only(services) => {
+            let names: Vec<String> = services.iter().map(|name| escape_regex(name)).collect();
+            format!("{SERVICE_FIELD} =~ {}", Static::string(&names.join("|")))
+        }
+    };
+    format!("{{ status = error && {services} }}")
 }
 
 /// Limits a filter to the traces that match `query`.
@@ -71,7 +80,7 @@ fn build_filter(group: &ErrorGroup, types: Vec<String>, message_fields: &[&str])
     conditions.push(pattern_condition("name", &group.site.operation));
     conditions.push("status = error".to_owned());
     // The template is that of the first line.
-    let regex = Static::string(&format!(r"\s*{}\s*(\n(?s:.*))?", to_regex(&group.template)));
+    let regex = Static::string(&format!(r"\s*{}\s*(\n.*)?", to_regex(&group.template)));
     let messages = message_fields.iter().map(|field| format!("{field} =~ {regex}")).collect();
     for alternatives in [types, messages] {
         match alternatives.as_slice() {
@@ -81,4 +90,22 @@ fn build_filter(group: &ErrorGroup, types: Vec<String>, message_fields: &[&str])
         }
     }
     format!("{{ {} }}", conditions.join(" && "))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+
+    #[test]
+    fn strata_are_selected_without_negations() {
+        let services = Arc::new(["a.b".to_owned(), "m".to_owned()].into());
+        let filter = |stratum| stratum_filter(&stratum).replace(SERVICE_FIELD, "s");
+        assert_eq!(
+            filter(Stratum::AllBut(Arc::clone(&services))),
+            r#"{ status = error && ((s < "a.b") || (s > "a.b" && s < "m") || (s > "m")) }"#
+        );
+        assert_eq!(filter(Stratum::Only(services)), r#"{ status = error && s =~ "a\\.b|m" }"#);
+    }
 }

@@ -2,6 +2,7 @@
 
 import json
 import random
+import re
 import time
 import uuid
 from collections import Counter, defaultdict
@@ -55,7 +56,8 @@ class Shop:
                 made.events.append(trace_pb2.Span.Event(name="exception", time_unix_nano=start, attributes=values))
             if group:
                 self.failures[service, *group].append({
-                    "start": start, "weight": weight, "version": version, "entry": chain[0][:2],
+                    "start": start, "weight": weight, "version": version,
+                    "entry": (chain[0][0], re.sub(r"\d+", "*", chain[0][1])),
                     "ids": (trace_id.hex(), made.span_id.hex())})
             self.spans.append((service, version, made))
             parent = made.span_id
@@ -90,7 +92,7 @@ def through(service, name="handle"):
 
 NEW = ("pay", "Charge", None, "java.lang.NullPointerException", 'no card "*" for order * at *')
 RISING = ("cart", "GET /cart/*", None, "HTTP 503", "")
-ODD = "\x1b[2J\u202e 支払い (a+b)\\ [x] \x07"
+ODD = "\x1b[H\u202e 支払い (a+b)\\ [x] \x07"
 
 
 def fill(shop, first_minute):
@@ -258,6 +260,7 @@ def test_a_flood_is_sampled_and_hides_no_other_service(tenants):
     for number in range(8):
         fail(-30, "noisy", f"Known{number}")
     fail(59, "quiet", "Rare")
+    fail(59, "calm", "Rare2")
     shop.send(shop.spans[:30_000])
     tenants.flush()
     shop.send(shop.spans[30_000:])
@@ -267,7 +270,7 @@ def test_a_flood_is_sampled_and_hides_no_other_service(tenants):
     assert (groups["Rare"]["count"], groups["Rare"]["sampled"], groups["Flood"]["sampled"]) == (1, False, True)
     assert groups["Flood"]["count"] == pytest.approx(22_000, rel=0.05)
     assert groups["Flood"]["baseline_count"] == pytest.approx(42_000, rel=0.05)
-    assert {name for name, group in groups.items() if group["new"]} == {"Fresh", "Rare"}
+    assert {name for name, group in groups.items() if group["new"]} == {"Fresh", "Rare", "Rare2"}
     assert any(group["baseline_count"] == 0 for name, group in groups.items() if name.startswith("Known"))
     narrow = shop.errors(q='{ event.exception.type = "Fresh" }')
     assert (narrow["total"], narrow["sampled"]) == (40, False)
