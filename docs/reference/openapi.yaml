@@ -1464,6 +1464,30 @@ paths:
           content: {text/html: {schema: {type: string}}}
         "307": {description: "With `querier.http_api_prefix`, a redirect to the page below the prefix."}
         "401": {$ref: "#/components/responses/Unauthorized"}
+  /api/session:
+    get:
+      operationId: getSession
+      summary: Get the caller's name and tenants, and the settings of the web UI
+      tags: [UI]
+      x-permission: authenticated
+      responses:
+        "200":
+          description: The caller.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [user, multitenancy_enabled, tenant, tenants, logs_url]
+                properties:
+                  user: {type: [string, "null"], description: The name of the credentials. Null without access control.}
+                  multitenancy_enabled: {type: boolean}
+                  tenant: {type: [string, "null"], description: "`X-Scope-OrgID` as it arrived, which a proxy may have set."}
+                  tenants:
+                    type: [array, "null"]
+                    items: {type: string}
+                    description: The tenants that the credentials may read. Null if they may read all.
+                  logs_url: {type: string, description: The setting `querier.logs_url`.}
+        "401": {$ref: "#/components/responses/Unauthorized"}
   /ui/{build}/{file}:
     get:
       operationId: getUiFile
@@ -1472,7 +1496,7 @@ paths:
       x-permission: authenticated
       parameters:
         - {name: build, in: path, required: true, description: The hash that the page names., schema: {type: string}}
-        - {name: file, in: path, required: true, schema: {enum: [app.js, app.css, plot.js, icon.svg]}}
+        - {name: file, in: path, required: true, schema: {type: string}, example: app.js}
       responses:
         "200":
           description: The file, which can be cached for ever.

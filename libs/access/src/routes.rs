@@ -42,6 +42,7 @@ const API: &[(&str, AccessRequirement)] = &[
     // The web UI: browsers ask for credentials when they load it, and send them from then on.
     ("/", AccessRequirement::SignIn),
     ("/ui/{build}/{file}", AccessRequirement::SignIn),
+    ("/api/session", AccessRequirement::SignIn),
     ("/api/echo", READ),
     ("/api/status/buildinfo", READ),
     ("/api/openapi.yaml", READ),

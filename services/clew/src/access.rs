@@ -165,7 +165,7 @@ async fn authorize_request(
 
 impl AccessGuard {
     /// Authenticates and authorizes a request. Returns `false` if its path is not in the route
-    /// table.
+    /// table. The credential of an admitted request is added to its extensions.
     async fn admit(&self, port: PortKind, head: &mut Parts) -> Result<bool, AccessDenial> {
         let requirement = match port {
             PortKind::Api => self.routes.requirement(&head.method, head.uri.path()),
@@ -184,6 +184,7 @@ impl AccessGuard {
         who.authorize(requirement, headers)?;
         check_site(requirement, method, uri, headers)?;
         audit::log_change(&who, requirement, head);
+        head.extensions.insert(who);
         Ok(true)
     }
 

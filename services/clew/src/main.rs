@@ -7,6 +7,7 @@ mod grpc_errors;
 mod http_client;
 mod node_gauges;
 mod serve;
+mod session;
 mod skewed_clock;
 mod status;
 

@@ -1,5 +1,5 @@
 //! The routes of the API port that every process has, whatever its roles: readiness, metrics,
-//! status and flush. The query API is added once the querier is built.
+//! status, session and flush. The query API is added once the querier is built.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock};
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get, post};
@@ -20,7 +21,7 @@ use clew_wiring::{Config, PublicServices, is_grpc};
 use serde_json::json;
 use tower::ServiceExt;
 
-use crate::grpc_errors;
+use crate::{grpc_errors, session};
 
 /// The state of a process. Cheap to clone.
 #[derive(Clone)]
@@ -57,6 +58,7 @@ impl ProcessStatus {
 
     /// The routes of the API port.
     pub(crate) fn router(&self) -> Router {
+        let prefix = &self.0.config.querier.http_api_prefix;
         let mut routes = Router::new()
             .route("/ready", get(ready))
             .route("/metrics", get(metrics))
@@ -68,8 +70,8 @@ impl ProcessStatus {
             .route("/status/version", get(version))
             .route("/flush", post(flush))
             .route("/v1/traces", any(misdirected_otlp))
+            .route(&format!("{prefix}/api/session"), get(session))
             .fallback(query);
-        let prefix = &self.0.config.querier.http_api_prefix;
         if !prefix.is_empty() {
             // The web UI requests these below the prefix, because a proxy may forward nothing else.
             routes = routes
@@ -116,6 +118,10 @@ async fn status(State(status): State<ProcessStatus>) -> Response {
         "multitenancy_enabled": config.multitenancy_enabled,
     });
     ([(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+}
+
+async fn session(State(status): State<ProcessStatus>, request: Parts) -> Response {
+    session::describe(&status.0.config, &request)
 }
 
 async fn config(State(status): State<ProcessStatus>) -> Response {

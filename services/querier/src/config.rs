@@ -32,6 +32,9 @@ pub struct QuerierConfig {
     pub partial_search_enabled: bool,
     /// Prefix of the API's paths, such as `/tempo`.
     pub http_api_prefix: String,
+    /// The URL to which the web UI links for the logs of a span, with the placeholders `{traceId}`,
+    /// `{spanId}`, `{service}`, `{from}` and `{to}`. Empty: no link.
+    pub logs_url: String,
     /// Limits of one request.
     pub query: QueryConfig,
     /// Maximum number of queries that run at the same time.
@@ -106,6 +109,7 @@ impl Default for QuerierConfig {
             deletions_enabled: true,
             partial_search_enabled: true,
             http_api_prefix: String::new(),
+            logs_url: String::new(),
             query: QueryConfig::default(),
             concurrent_queries_max: 64,
             tenant_queries_percent: 100,
@@ -211,7 +215,13 @@ impl QuerierConfig {
         let receiver = &self.remote_write;
         let is_address = |url: &str| url.starts_with("http://") || url.starts_with("https://");
         let is_off = receiver.url.is_empty();
-        let checks: [(&'static str, bool, String, &'static str); 16] = [
+        let checks: [(&'static str, bool, String, &'static str); 17] = [
+            (
+                "logs_url",
+                self.logs_url.is_empty() || is_address(&self.logs_url),
+                self.logs_url.clone(),
+                "an http:// or https:// URL",
+            ),
             (
                 "slo.ui_url",
                 self.slo.ui_url.is_empty() || is_address(&self.slo.ui_url),
@@ -338,7 +348,8 @@ mod tests {
     #[test]
     fn bad_settings_name_their_key() {
         type Change = fn(&mut QuerierConfig);
-        let cases: [(Change, &str); 7] = [
+        let cases: [(Change, &str); 8] = [
+            (|c| c.logs_url = "logs.example/{traceId}".to_owned(), "logs_url"),
             (|c| c.http_api_prefix = "tempo".to_owned(), "http_api_prefix"),
             (|c| c.http_api_prefix = "/{x}".to_owned(), "http_api_prefix"),
             (|c| c.concurrent_queries_max = 0, "concurrent_queries_max"),

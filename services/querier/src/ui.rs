@@ -11,12 +11,7 @@ use http::{StatusCode, header};
 const PAGE: &str = include_str!("../../web/dist/index.html");
 
 /// Name, type and content.
-const FILES: [(&str, &str, &str); 4] = [
-    ("app.js", "text/javascript; charset=utf-8", include_str!("../../web/dist/app.js")),
-    ("app.css", "text/css; charset=utf-8", include_str!("../../web/dist/app.css")),
-    ("plot.js", "text/javascript; charset=utf-8", include_str!("../../web/dist/plot.js")),
-    ("icon.svg", "image/svg+xml", include_str!("../../web/dist/icon.svg")),
-];
+const FILES: &[(&str, &str, &str)] = include!(concat!(env!("OUT_DIR"), "/ui_files.rs"));
 
 /// The page can neither load anything from other hosts, nor run inline scripts or styles. So even
 /// if text from a span got into the page as markup, it could not do any harm.

@@ -27,7 +27,7 @@ const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Expor
 /// What each route needs. A new route needs an entry here and in `clew_access::RouteTable`.
 const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
     (AccessRequirement::Nothing, PortKind::Api, &["/ready", "/status/version"]),
-    (AccessRequirement::SignIn, PortKind::Api, &["/", "/ui/{build}/{file}"]),
+    (AccessRequirement::SignIn, PortKind::Api, &["/", "/ui/{build}/{file}", "/api/session"]),
     // `/` is what answers all other paths.
     (AccessRequirement::Tenant(Permission::Write), PortKind::Otlp, &["/", "/v1/traces", EXPORT]),
     (AccessRequirement::Tenant(Permission::Write), PortKind::Api, &["/v1/traces"]),

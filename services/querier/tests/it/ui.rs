@@ -32,7 +32,7 @@ async fn the_page_names_the_files_that_are_there() {
         );
         let text = page.text().to_owned();
         let files: Vec<&str> = text.split('"').filter(|part| part.starts_with("ui/")).collect();
-        assert_eq!(files.len(), 3);
+        assert!(files.len() >= 3, "{files:?}");
         for file in files {
             let file = cluster.get(&format!("{prefix}/{file}")).await;
             assert_eq!(file.status, 200);
