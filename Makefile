@@ -131,6 +131,10 @@ kube-check: system
 web: ## Build the web UI after a change in services/web (needs Node)
 	.ci/web build
 
+.PHONY: screenshots
+screenshots: build python browser ## Take the README's screenshots from the data of the demo
+	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/screenshots.py
+
 .PHONY: generate
 generate: build ## Write the generated files: schema and README of the chart, alerts, dashboards, configuration page
 	@.ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt

@@ -32,6 +32,8 @@ export function address(path: string, parameters: Parameters = {}): string {
 
 export interface Options {
   signal?: AbortSignal | undefined;
+  /** In place of the viewer's; empty for none. */
+  tenant?: string;
   accept?: string;
   method?: string;
   body?: string;
@@ -44,7 +46,11 @@ export async function request(
   options: Options = {},
 ): Promise<Response> {
   const headers: Record<string, string> = { accept: options.accept ?? 'application/json' };
-  if (tenant.value) headers['x-scope-orgid'] = tenant.value;
+  const tenantName = options.tenant ?? tenant.value;
+  // `fetch` fails on other characters as if the network were down.
+  if (/[^ -~]/.test(tenantName))
+    throw new Refusal(400, `the tenant “${tenantName}” has an unsupported character`);
+  if (tenantName) headers['x-scope-orgid'] = tenantName;
   if (options.body !== undefined) headers['content-type'] = 'application/json';
   const init: RequestInit = { headers, method: options.method ?? 'GET' };
   if (options.signal) init.signal = options.signal;

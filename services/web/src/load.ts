@@ -1,7 +1,8 @@
 // Data of a page: loaded when what it depends on changes, with the last answer shown meanwhile.
 import { signal, useSignal } from '@preact/signals';
-import { useEffect } from 'preact/hooks';
-import { refreshed } from './route.ts';
+import { useEffect, useMemo } from 'preact/hooks';
+import { refreshed, span, written } from './route.ts';
+import type { Span } from './time.ts';
 
 export interface Loaded<T> {
   value?: T;
@@ -12,16 +13,24 @@ export interface Loaded<T> {
 /** How many requests run, for the bar at the top. */
 export const running = signal(0);
 
+/** The time range of the page. It is the same object until the viewer changes it or refreshes. */
+export function useRange(): Span {
+  const { from, to } = written.value;
+  return useMemo(span, [from, to, refreshed.value]);
+}
+
 /**
  * The outcome of `load`, which runs again when `key` changes or the viewer refreshes. It may report what
- * it has so far. Without a key nothing is loaded.
+ * it has so far. Without a key nothing is loaded. With `refresh: false`, only the key counts: for data
+ * that depends on another load, which a refresh repeats.
  */
 export function useLoad<T>(
-  key: string | undefined,
+  key: string | object | undefined,
   load: (abort: AbortSignal, soFar: (value: T) => void) => Promise<T>,
+  { refresh = true } = {},
 ): Loaded<T> {
   const state = useSignal<Loaded<T>>({ loading: key !== undefined });
-  const turn = refreshed.value;
+  const turn = refresh && refreshed.value;
   useEffect(() => {
     if (key === undefined) {
       state.value = { loading: false };

@@ -8,29 +8,33 @@ import './style/components.css';
 import './style/compare.css';
 import './style/shell.css';
 import './style/diagnose.css';
+import './style/errors.css';
 import './style/home.css';
 import './style/map.css';
 import './style/search.css';
 import './style/trace.css';
 import { HomePage } from './home/page.tsx';
-import { place, refreshed } from './route.ts';
+import { go, place, refreshed } from './route.ts';
 import { loadSession } from './session.ts';
 import { lazy } from './shell/lazy.tsx';
+import { restoreScrollOnNavigation } from './shell/scroll.ts';
 import { type Page, Shell } from './shell/shell.tsx';
 
 const ClusterPage = lazy(async () => (await import('./cluster/page.tsx')).ClusterPage);
 const ComparePage = lazy(async () => (await import('./compare/page.tsx')).ComparePage);
 const DiagnosePage = lazy(async () => (await import('./diagnose/page.tsx')).DiagnosePage);
+const ErrorsPage = lazy(async () => (await import('./errors/page.tsx')).ErrorsPage);
 const ServicePage = lazy(async () => (await import('./home/service.tsx')).ServicePage);
 const MapPage = lazy(async () => (await import('./map/page.tsx')).MapPage);
 const SearchPage = lazy(async () => (await import('./search/page.tsx')).SearchPage);
 const TracePage = lazy(async () => (await import('./trace/page.tsx')).TracePage);
 
 const PAGES: Page[] = [
-  { path: '', title: 'Services', view: HomePage, listed: true, ranged: true },
+  { path: '', title: 'Home', view: HomePage, listed: true, ranged: true },
+  { path: 'diagnose', title: 'Diagnose', view: DiagnosePage, listed: true, ranged: true },
+  { path: 'errors', title: 'Errors', view: ErrorsPage, listed: true, ranged: true },
   { path: 'search', title: 'Search', view: SearchPage, listed: true, ranged: true },
   { path: 'map', title: 'Map', view: MapPage, listed: true, ranged: true },
-  { path: 'diagnose', title: 'Diagnose', view: DiagnosePage, listed: true, ranged: true },
   { path: 'cluster', title: 'Cluster', view: ClusterPage, listed: true, ranged: false },
   { path: 'compare', title: 'Compare', view: ComparePage, listed: false, ranged: false },
   { path: 'trace', title: 'Trace', view: TracePage, listed: false, ranged: false },
@@ -45,15 +49,18 @@ addEventListener('keydown', event => {
     event.preventDefault();
     const field = document.getElementById('query');
     if (field) field.focus();
-    else location.hash = '#/search';
+    else go('search');
   }
 });
 
 const title = (page: string) => PAGES.find(({ path }) => path === page)?.title;
 place.subscribe(({ page, rest }) => {
-  document.title = [rest[0]?.slice(0, 8), title(page), 'Clew'].filter(Boolean).join(' · ');
+  document.title = [page === 'service' ? rest[0] : rest[0]?.slice(0, 8), title(page), 'Clew']
+    .filter(Boolean)
+    .join(' · ');
 });
 
 loadSession();
+restoreScrollOnNavigation();
 const root = document.getElementById('app');
 if (root) render(<Shell pages={PAGES} />, root);

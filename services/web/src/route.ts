@@ -1,8 +1,9 @@
 // Where the viewer is. Everything that a page shows follows from the address, so that it can be sent to a
 // colleague. It is in the part behind `#`, which makes the UI work below any path that a proxy puts it.
 import { computed, signal } from '@preact/signals';
+import { moment } from './moment.ts';
 import { lastRange, ownTenant, zone } from './settings.ts';
-import { moment, type Span, type Written } from './time.ts';
+import type { Span, Written } from './time.ts';
 
 export interface Place {
   /** `search`, `trace`, …; empty for the first page. */
@@ -51,7 +52,12 @@ export const written = computed<Written>(() => {
 /** The address of a page, with the tenant and time range that are in use. */
 export function href(path: string, query: Query = {}): string {
   const { from, to } = written.value;
-  const all = { ...query, from: query.from ?? from, to: query.to ?? to, tenant: tenant.value || undefined };
+  const all = {
+    ...query,
+    from: query.from ?? from,
+    to: query.to ?? to,
+    tenant: query.tenant ?? tenant.value,
+  };
   const parameters = new URLSearchParams();
   for (const [key, value] of Object.entries(all)) if (value) parameters.set(key, value);
   return `#/${path}?${parameters}`;
@@ -75,7 +81,7 @@ export function change(query: Query, replace = false): void {
     location.hash = next;
     return;
   }
-  history.replaceState(null, '', next);
+  history.replaceState(history.state, '', next);
   place.value = read(next);
 }
 

@@ -4,11 +4,13 @@ import { json } from './api.ts';
 import { logsPattern } from './settings.ts';
 
 export interface Session {
-  /** Absent if access control is off. */
-  user?: string;
-  multitenancy: boolean;
-  /** The tenants that the viewer is known to be allowed to read. */
-  tenants: string[];
+  /** Null if access control is off. */
+  user: string | null;
+  multitenancy_enabled: boolean;
+  /** The tenant that a proxy assigns. */
+  tenant: string | null;
+  /** The tenants that the viewer may read; null for all. */
+  tenants: string[] | null;
   /** The template of the link from a span to its logs; empty if none is set. */
   logs_url: string;
 }
@@ -17,7 +19,7 @@ export interface Session {
 export const session = signal<Session | undefined>(undefined);
 
 export async function loadSession(): Promise<void> {
-  session.value = await json<Session>('api/session').catch(() => undefined);
+  session.value = await json<Session>('api/session', {}, { tenant: '' }).catch(() => undefined);
 }
 
 /** The template of the link to logs: one that this browser has saved, or else the server's. */

@@ -25,7 +25,9 @@ export const theme = kept<Theme>('theme', 'auto', ['auto', 'light', 'dark']);
 export const zone = kept<Zone>('zone', 'local', ['local', 'utc']);
 /** Sent as X-Scope-OrgID; a link may name another. */
 export const ownTenant = kept<string>('tenant', '');
-/** Where the logs of a span are, with {traceId} and other names in it. */
+/** The tenants that were looked at last, as `a|b`. */
+export const recentTenants = kept<string>('tenants', '');
+/** Overrides the server's link to the logs of a span, with {traceId} and other names in it. */
 export const logsPattern = kept<string>('logs', '');
 /** The time range that was used last, as `from|to`. */
 export const lastRange = kept<string>('range', 'now-1h|now');

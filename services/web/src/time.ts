@@ -1,4 +1,4 @@
-// Times and durations: how they are read from a field and how they are shown.
+// Times and durations: how they are shown.
 
 /** A range as it is written in a link: `now-1h` moves with the clock, `2026-01-31T10:00:00Z` does not. */
 export interface Written {
@@ -10,37 +10,6 @@ export interface Written {
 export interface Span {
   from: number;
   to: number;
-}
-
-const UNITS: Record<string, number> = { s: 1e3, m: 6e4, h: 36e5, d: 864e5, w: 6048e5 };
-
-/** The moment that a text names, or nothing if it names none. `utc` is how a time without a zone is read. */
-export function moment(text: string, now: number, utc: boolean): number | undefined {
-  const trimmed = text.trim();
-  const relative = /^now(?:\s*-\s*(\d+(?:\.\d+)?)\s*([smhdw]))?$/i.exec(trimmed);
-  if (relative) return now - Number(relative[1] ?? 0) * (UNITS[(relative[2] ?? 's').toLowerCase()] ?? 0);
-  if (/^\d{9,}(\.\d+)?$/.test(trimmed)) {
-    // Seconds, milliseconds, microseconds or nanoseconds, by their length.
-    const digits = trimmed.split('.')[0]?.length ?? 0;
-    const scale = digits <= 10 ? 1e3 : digits <= 13 ? 1 : digits <= 16 ? 1e-3 : 1e-6;
-    return Number(trimmed) * scale;
-  }
-  const dated = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?)\s*(Z|[+-]\d\d:?\d\d)?)?$/i.exec(
-    trimmed,
-  );
-  if (!dated) return undefined;
-  const time = Date.parse(`${dated[1]}T${dated[2] ?? '00:00'}${dated[3] ?? (utc ? 'Z' : '')}`);
-  return Number.isNaN(time) ? undefined : time;
-}
-
-/** What is wrong with a range, or nothing. */
-export function fault(range: Written, now: number, utc: boolean): string | undefined {
-  const example = 'use now-15m, 2026-01-31 10:00 or Unix seconds';
-  const from = moment(range.from, now, utc);
-  const to = moment(range.to, now, utc);
-  if (from === undefined) return `Invalid start: ${example}`;
-  if (to === undefined) return `Invalid end: ${example}`;
-  return from < to ? undefined : 'The start must be before the end';
 }
 
 const RELATIVE = /^now-(\d+)([smhdw])$/;

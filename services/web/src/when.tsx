@@ -14,3 +14,17 @@ export function When({ at, precise = false }: { at: number; precise?: boolean })
     </time>
   );
 }
+
+/** An RFC 3339 time as `18:20 (12 min ago)`, or with its date if that is not today. */
+export function Since({ time }: { time: string }) {
+  const [at, now, utc] = [Date.parse(time), Date.now(), zone.value === 'utc'];
+  const parts = partsOf(at, utc);
+  const minutes = Math.round((now - at) / 6e4);
+  return (
+    <time dateTime={time} title={`${parts.date} ${parts.time} ${utc ? 'UTC' : 'local time'}`}>
+      {parts.date !== partsOf(now, utc).date && `${parts.date} `}
+      {parts.time.slice(0, 5)}
+      {minutes >= 0 && minutes < 120 && ` (${minutes === 0 ? 'just now' : `${minutes} min ago`})`}
+    </time>
+  );
+}

@@ -2,45 +2,43 @@ import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { problemsOf } from '../src/cluster/state.ts';
-import { concern, joined, summaryOf } from '../src/home/figures.ts';
+import { compareByConcern, isFailing, type ServiceRow } from '../src/home/ranking.ts';
+import { closestName } from '../src/shell/tenants.ts';
 
-const RANGE = { from: 0, to: 240_000 };
-const series = (service: string, kind: string, values: number[], p?: number) => ({
-  labels: [
-    { key: 'resource.service.name', value: { stringValue: service } },
-    { key: 'kind', value: { stringValue: kind } },
-    ...(p === undefined ? [] : [{ key: 'p', value: { doubleValue: p } }]),
-  ],
-  samples: values.map((value, at) => ({ timestampMs: String(at * 60_000), value })),
+const service = (name: string, requests: number, failures = 0): ServiceRow => ({
+  name,
+  handlesRequests: true,
+  requests,
+  failures,
 });
 
-test('a service is judged by what it serves', () => {
-  const rates = [
-    series('cart', 'client', [9, 9]),
-    series('cart', 'server', [2, 4, 6]),
-    series('cron', 'internal', [1]),
+test('causes come first, then services by the requests that suffer, then by traffic', () => {
+  const shift = { before: 0.02, after: 0.4, requests: 900 };
+  const order = [
+    { ...service('cause', 100), causeRank: 0 },
+    service('failing', 5_000, 400),
+    { ...service('slower', 3_000), latency: { p50: 0.02, p99: 0.5, shift } },
+    service('small and failing', 20, 10),
+    service('busy', 100_000, 30),
+    service('two stray errors', 3, 2),
   ];
-  const failures = [series('cart', 'client', [9]), series('cart', 'server', [1, 1])];
-  const durations = [series('cart', 'server', [0.5, 0.5], 0.5), series('cart', 'server', [1, 2, 3], 0.99)];
-  const { lines, times } = joined(RANGE, 60, rates, failures, durations);
-  assert.deepEqual(times, [0, 60, 120, 180, 240]);
-  assert.deepEqual(
-    lines.map(({ name }) => name),
-    ['cart', 'cron'],
-  );
-  const [cart] = lines;
-  assert.ok(cart);
-  assert.deepEqual([...cart.rate], [2, 4, 6, 0, 0]);
-  assert.deepEqual([...cart.failed], [1, 1, 0, 0, 0]);
-  const { rate, errors, p99 } = summaryOf(cart);
-  assert.deepEqual([rate, errors, p99], [2.4, 2 / 12, (2 + 8 + 18) / 12]);
+  assert.deepEqual([...order].reverse().sort(compareByConcern), order);
 });
 
-test('who fails comes first, then who became slower, then who has most to do', () => {
-  const fine = { rate: 100, errors: 0, p50: 1, p99: 1, growth: 1 };
-  const order = [{ ...fine, errors: 0.02 }, { ...fine, rate: 1, growth: 4 }, fine, { ...fine, rate: 1 }];
-  const sorted = [...order].reverse().sort((a, b) => concern(b) - concern(a));
-  assert.deepEqual(sorted, order);
+test('a service is failing only if enough requests prove it', () => {
+  const cases = [service('', 2, 2), service('', 400, 5), service('', 5, 5), service('', 10_000, 150)];
+  assert.deepEqual(cases.map(isFailing), [false, false, true, true]);
+});
+
+test('a mistyped tenant is matched with a similar one', () => {
+  const meant = (typed: string) => closestName(typed, ['billing', 'shop', 'a']);
+  assert.deepEqual(['shpo', 'Shop', 'biling', 'other', 'b'].map(meant), [
+    'shop',
+    'shop',
+    'billing',
+    undefined,
+    undefined,
+  ]);
 });
 
 test('a cluster says what needs attention', () => {

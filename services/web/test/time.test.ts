@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { bytes, duration, fault, moment, partsOf, percent, short } from '../src/time.ts';
+import { moment, parseRange } from '../src/moment.ts';
+import { bytes, duration, partsOf, percent, short } from '../src/time.ts';
 
 const NOW = Date.UTC(2026, 0, 31, 12);
 
@@ -16,17 +17,46 @@ test('times are read as people write them', () => {
     ['1769860800', NOW],
     ['1769860800000', NOW],
     ['1769860800000000000', NOW],
-    ['yesterday', undefined],
+    ['10:20', Date.UTC(2026, 0, 31, 10, 20)],
+    ['18:20', Date.UTC(2026, 0, 30, 18, 20)],
+    ['9:05:30', Date.UTC(2026, 0, 31, 9, 5, 30)],
+    ['6:20 PM', Date.UTC(2026, 0, 30, 18, 20)],
+    ['12am', Date.UTC(2026, 0, 31)],
+    ['10:00 -03:30', Date.UTC(2026, 0, 30, 13, 30)],
+    ['yesterday', Date.UTC(2026, 0, 30)],
+    ['Yesterday at 6pm', Date.UTC(2026, 0, 30, 18)],
+    ['today 18:20', Date.UTC(2026, 0, 31, 18, 20)],
+    ['15m', NOW - 9e5],
+    ['-1h30m', NOW - 54e5],
+    ['15 minutes ago', NOW - 9e5],
+    ['an hour ago', NOW - 36e5],
+    ['last hour', NOW - 36e5],
+    ['2026/01/31 10:30:00,250 UTC', Date.UTC(2026, 0, 31, 10, 30, 0, 250)],
+    ['31.01.2026 10:30', Date.UTC(2026, 0, 31, 10, 30)],
+    ['31/Jan/2026:10:30:00 +0100', Date.UTC(2026, 0, 31, 9, 30)],
+    ['Sat, 31 Jan 2026 10:30:00 GMT', Date.UTC(2026, 0, 31, 10, 30)],
+    ['Dec 24 10:30', Date.UTC(2025, 11, 24, 10, 30)],
+    ['01/02/2026', undefined],
+    ['2026-04-31', undefined],
+    ['25:00', undefined],
+    ['13pm', undefined],
+    ['15', undefined],
+    ['now-9999999w', undefined],
     ['2026-13-01', undefined],
     ['', undefined],
   ];
   for (const [text, time] of cases) assert.equal(moment(text, NOW, true), time, text);
 });
 
-test('a range that cannot be is told', () => {
-  assert.equal(fault({ from: 'now-1h', to: 'now' }, NOW, true), undefined);
-  assert.ok(fault({ from: 'now', to: 'now-1h' }, NOW, true)?.includes('before the end'));
-  assert.ok(fault({ from: 'soon', to: 'now' }, NOW, true)?.startsWith('Invalid start'));
+test('a typed range becomes one for links, or is refused with the reason', () => {
+  const parse = (from: string, to: string) => Object.values(parseRange({ from, to }, NOW, true)).join(' ');
+  assert.equal(parse('1h 30m ago', ''), 'now-90m now');
+  assert.equal(parse('11:30', '12:30'), '2026-01-31T11:30:00.000Z 2026-01-31T12:30:00.000Z');
+  assert.equal(parse('23:50', '0:10'), '2026-01-30T23:50:00.000Z 2026-01-31T00:10:00.000Z');
+  assert.equal(parse('2026-01-05 8:00', '22:00'), '2026-01-05T08:00:00.000Z 2026-01-05T22:00:00.000Z');
+  assert.equal(parse('11:30', '11:00'), 'The start must be before the end');
+  assert.equal(parse('now', 'now-1h'), 'The start must be before the end');
+  assert.ok(parse('soon', 'now').startsWith('Invalid start'));
 });
 
 test('numbers are short and do not lie', () => {

@@ -1,45 +1,91 @@
 // What `/api/diagnose` answers, and how it is worded.
 import { type Incomplete, json, seconds } from '../api.ts';
-import { duration, percent, type Span } from '../time.ts';
+import { duration, percent, type Span, short } from '../time.ts';
 
+export type Unit = 'ms' | 'rate' | 'per_minute';
+
+export interface SpanReference {
+  trace_id: string;
+  span_id?: string;
+}
+
+/** The figure that a cause changed, at the endpoint where users notice it. */
+export interface Affected {
+  service: string;
+  operation: string;
+  figure: string;
+  unit: Unit;
+  from: number | null;
+  to: number | null;
+  requests: number;
+}
+
+export interface FigureSeries {
+  figure: string;
+  unit: Unit;
+  start: string;
+  step_seconds: number;
+  values: (number | null)[];
+  baseline: number | null;
+  onset: string | null;
+}
+
+/** A value that the affected spans have more often than others. */
+export interface CommonValue {
+  attribute: string;
+  value: string;
+  lift: number;
+  on?: 'span' | 'request' | 'trace';
+  service?: string;
+  from_share?: number;
+  to_share?: number;
+}
+
+/** The optional fields are also absent if a querier of an older release answers. */
 export interface Cause {
   service: string;
   kind: string;
+  about?: 'latency' | 'errors' | 'traffic';
   operation: string;
   caller: string;
+  callee?: string;
+  queue?: string;
+  summary?: string;
+  since?: string;
   exception?: string;
   status?: string;
-  /** What it adds to a request, in milliseconds. */
-  ms_per_request?: number;
-  /** Of all that was added. */
+  message?: string;
   share: number;
+  /** Each millisecond or failure counts for one cause only. */
+  exclusive_share?: number;
+  exclusive_ms_per_request?: number;
   /** How it was and is, in words. */
   change: string;
-  only: { attribute: string; value: string; lift: number }[];
+  affected?: Affected;
+  series?: FigureSeries;
+  only: CommonValue[];
+  /** Whether the first two of `only` are needed together. */
+  combination?: boolean;
+  slow_span?: string;
+  timeout_ms?: number;
+  retried?: boolean;
+  release?: { service: string; version: string; previous_version?: string | null; since: string };
+  query?: string;
+  examples?: { bad?: SpanReference; normal?: SpanReference };
   slow_traces: string[];
   normal_traces: string[];
 }
 
-export interface Changed {
-  about: 'latency' | 'errors';
-  since: string;
-  until: string;
-  quantile: number;
-  requests: number;
-  from_ms?: number | null;
-  to_ms?: number | null;
-  from_rate?: number | null;
-  to_rate?: number | null;
-}
-
 export interface Diagnosis extends Incomplete {
-  changed: Changed;
+  changed: { since: string; until: string; requests: number };
   causes: Cause[];
-  explained: number;
   verdict: string;
+  /** Set if no spans arrive any more. */
+  silent_since?: string;
+  series?: FigureSeries | null;
 }
 
-/** Whom the question is about. */
+/** The requests that the question is about. */
 export interface Subject {
   service?: string | undefined;
   q?: string | undefined;
@@ -50,28 +96,57 @@ export function diagnose(subject: Subject, range: Span, signal: AbortSignal): Pr
   return json('api/diagnose', { ...subject, ...seconds(range) }, { signal });
 }
 
-const KINDS: Record<string, string> = {
-  own_time: 'slow itself',
-  call: 'slow to reach',
-  more_calls: 'called more often',
-  mix: 'more expensive requests',
-  error: 'fails',
-};
-
-/** What is wrong with a service, in a few words. */
-export function kindOf({ kind, caller }: Cause): string {
-  const words = KINDS[kind] ?? kind;
-  return caller ? `${words}, from ${caller}` : words;
+/** Names a cause in a link. Its place in the list would not do, as that changes with the data. */
+export function causeKey({ kind, service, operation, caller }: Cause): string {
+  return [kind, service, operation, caller].filter(Boolean).join('|');
 }
 
-/** How the requests changed: `p99 41 ms → 180 ms`. */
-export function changeOf(changed: Changed): string {
-  const { about, quantile, from_ms, to_ms, from_rate, to_rate } = changed;
-  const arrow = (from: string, to: string) => `${from} → ${to}`;
-  if (about === 'errors') {
-    const rate = (value: number | null | undefined) => (value == null ? '–' : percent(value));
-    return `failed ${arrow(rate(from_rate), rate(to_rate))}`;
-  }
-  const time = (value: number | null | undefined) => (value == null ? '–' : duration(value * 1e6));
-  return `p${Number((quantile * 100).toFixed(4))} ${arrow(time(from_ms), time(to_ms))}`;
+const KIND_LABELS: Record<string, string> = {
+  own_time: 'Slow',
+  call: 'Slow to reach',
+  more_calls: 'More calls',
+  mix: 'Heavier requests',
+  error: 'Failing',
+  queue: 'Queue lag',
+  wait: 'Waiting',
+  traffic: 'Less traffic',
+};
+
+export const kindLabel = ({ kind }: Cause) => KIND_LABELS[kind] ?? kind;
+
+export const toneOf = ({ kind }: Cause) => (kind === 'error' || kind === 'traffic' ? 'bad' : 'warn');
+
+export function figureLabel(figure: string): string {
+  return { error_rate: 'error rate', per_minute: 'requests' }[figure] ?? figure;
+}
+
+export function formatFigure(value: number | null | undefined, unit: Unit): string {
+  if (value == null) return '–';
+  if (unit === 'ms') return duration(value * 1e6);
+  return unit === 'rate' ? percent(value) : `${short(value)}/min`;
+}
+
+/** `41 ms → 180 ms` */
+export function formatChange({ from, to, unit }: Affected): string {
+  return `${formatFigure(from, unit)} → ${formatFigure(to, unit)}`;
+}
+
+const SHARE_OF = { latency: 'added time', errors: 'added failures', traffic: 'lost requests' };
+
+/** `80% of the added time`. A queue delays no request, so its cause has no share. */
+export function formatShare({ about, exclusive_share: share, kind }: Cause): string {
+  return about && share !== undefined && kind !== 'queue'
+    ? `${percent(share)} of the ${SHARE_OF[about]}`
+    : '';
+}
+
+/** A text of the server as a sentence. Its first letter stays as it is, since it may begin a name. */
+export function sentence(text: string): string {
+  return text.replaceAll(' -> ', ' → ').replace(/(?<![.!?])$/, '.');
+}
+
+export function examplesOf({ examples, slow_traces: [slow], normal_traces: [normal] }: Cause) {
+  const wholeTrace = (id: string | undefined): SpanReference | undefined =>
+    id ? { trace_id: id } : undefined;
+  return { bad: examples?.bad ?? wholeTrace(slow), normal: examples?.normal ?? wholeTrace(normal) };
 }

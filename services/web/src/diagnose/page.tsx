@@ -1,174 +1,181 @@
-// Why requests are slow, or fail: the verdict first, then what speaks for it.
-import { useMemo } from 'preact/hooks';
-import { useLoad } from '../load.ts';
-import { change, href, place, refreshed, span, tenant, written } from '../route.ts';
+// Why requests are slow, or fail: the verdict, its causes, and the evidence for the selected one.
+import { useLoad, useRange } from '../load.ts';
+import { change, href, place } from '../route.ts';
+import { Badge, Card, PageHeader, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
-import { percent, short } from '../time.ts';
-import { When } from '../when.tsx';
-import { type Cause, changeOf, type Diagnosis, diagnose, kindOf } from './diagnosis.ts';
+import { short } from '../time.ts';
+import { FigureChart } from './chart.tsx';
+import {
+  type Cause,
+  causeKey,
+  type Diagnosis,
+  diagnose,
+  examplesOf,
+  figureLabel,
+  formatChange,
+  formatShare,
+  kindLabel,
+  type Subject,
+  sentence,
+  toneOf,
+} from './diagnosis.ts';
+import { Evidence } from './evidence.tsx';
+import { Examples } from './examples.tsx';
+import { Verdict } from './verdict.tsx';
+
+const TOPICS = { '': 'Anything', latency: 'Latency', errors: 'Errors' };
 
 export function DiagnosePage() {
   const { query } = place.value;
-  const { from, to } = written.value;
-  const range = useMemo(span, [from, to, refreshed.value]);
-  const subject = {
+  const range = useRange();
+  const subject: Subject = {
     service: query.get('service') ?? undefined,
     q: query.get('q') ?? undefined,
     about: query.get('about') ?? undefined,
   };
-  const key = JSON.stringify([tenant.value, subject, range]);
-  const load = useLoad(key, abort => diagnose(subject, range, abort));
+  const load = useLoad(JSON.stringify([subject, range]), signal => diagnose(subject, range, signal));
   return (
-    <div class="diagnose">
-      <p class="row">
-        <span class="faint">Why are {subjectOf(subject)} slow, or failing?</span>
+    <div class="page">
+      <PageHeader title="Diagnose" subtitle={<Question {...subject} />}>
         {(subject.service || subject.q) && (
           <button type="button" onClick={() => change({ service: undefined, q: undefined })}>
             Look at all requests
           </button>
         )}
-        <label>
-          About{' '}
-          <select
-            value={subject.about ?? ''}
-            onChange={event => change({ about: event.currentTarget.value || undefined })}
-          >
-            <option value="">whatever changed</option>
-            <option value="latency">durations</option>
-            <option value="errors">errors</option>
-          </select>
-        </label>
-      </p>
+        <div class="segmented">
+          {Object.entries(TOPICS).map(([about, label]) => (
+            <button
+              type="button"
+              key={about}
+              aria-pressed={about === (subject.about ?? '')}
+              onClick={() => change({ about })}
+            >
+              {label}
+            </button>
+          ))}
+        </div>
+      </PageHeader>
       {load.error && <Failure error={load.error} />}
-      {load.loading && !load.value && <p class="faint">Comparing with the time before…</p>}
-      {load.value && <Answer found={load.value} />}
+      {load.loading && !load.value && (
+        <Card title="Comparing with the time before…">
+          <Skeleton height={240} />
+        </Card>
+      )}
+      {load.value && <Findings diagnosis={load.value} selectedKey={query.get('cause')} />}
     </div>
   );
 }
 
-function subjectOf({ service, q }: { service?: string | undefined; q?: string | undefined }) {
-  if (service) return <b>requests to {service}</b>;
-  return q ? <code>{q}</code> : 'requests';
-}
-
-function Answer({ found }: { found: Diagnosis }) {
-  const { changed, causes, explained, verdict } = found;
-  const [first] = causes;
+function Question({ service, q }: Subject) {
   return (
     <>
-      <Lacking of={found} />
-      <h1 aria-live="polite">{verdict.charAt(0).toUpperCase() + verdict.slice(1)}.</h1>
-      <p class="row">
-        <b>{changeOf(changed)}</b>
-        <span class="faint">
-          {short(changed.requests)} requests from <When at={Date.parse(changed.since)} /> to{' '}
-          <When at={Date.parse(changed.until)} />
-        </span>
-      </p>
-      {causes.length > 0 && (
-        <table>
-          <thead>
-            <tr>
-              <th>Service</th>
-              <th>What</th>
-              <th>Where</th>
-              <th>Each time</th>
-              <th class="number" title="Of all that was added to the requests">
-                Share
-              </th>
-            </tr>
-          </thead>
-          <tbody>
-            {causes.map(cause => (
-              <CauseRow key={`${cause.service}/${cause.kind}/${cause.operation}`} cause={cause} />
-            ))}
-          </tbody>
-        </table>
+      Why are requests {service && <>to {<b>{service}</b>} </>}
+      {q && <>that match {<code>{q}</code>} </>}slow, or failing?
+    </>
+  );
+}
+
+function Findings({ diagnosis, selectedKey }: { diagnosis: Diagnosis; selectedKey: string | null }) {
+  const { causes, changed, series } = diagnosis;
+  const linked = causes.find(cause => causeKey(cause) === selectedKey);
+  const selected = linked ?? causes[0];
+  return (
+    <>
+      <Lacking of={diagnosis} />
+      {selectedKey && !linked && (
+        <p class="notice">The cause that the link names is not among the causes of this time range.</p>
       )}
-      {causes.length > 0 && <p class="faint">This explains {percent(explained)} of the change.</p>}
-      {first && <Evidence cause={first} />}
-      {causes.length === 0 && (
-        <p class="faint">
-          If you know when it began, choose that time: it is compared with the hour before. You can also{' '}
-          <a href={href('search')}>draw a box</a> around slow spans to see what they have in common.
-        </p>
+      <Card class="diagnose-verdict">
+        <Verdict diagnosis={diagnosis}>
+          {!selected && (
+            <>
+              {short(changed.requests)} requests were compared with the time before. If you know when the
+              trouble began, choose that time. You can also <a href={href('search')}>draw a box</a> around
+              slow spans to see what they have in common.
+            </>
+          )}
+        </Verdict>
+        {causes.length > 1 && (
+          <nav class="cause-tiles" aria-label="Causes">
+            {causes.map(cause => (
+              <CauseTile key={causeKey(cause)} cause={cause} isSelected={cause === selected} />
+            ))}
+          </nav>
+        )}
+      </Card>
+      {selected && <CauseDetails key={causeKey(selected)} cause={selected} />}
+      {!selected && series && (
+        <Card title="All requests" hint={figureLabel(series.figure)}>
+          <FigureChart series={series} />
+        </Card>
       )}
     </>
   );
 }
 
-function CauseRow({ cause }: { cause: Cause }) {
-  const { service, operation, exception, status, change, share } = cause;
+function CauseTile({ cause, isSelected }: { cause: Cause; isSelected: boolean }) {
+  const { service, operation, affected } = cause;
   return (
-    <tr>
-      <td>
-        <a href={href(`service/${encodeURIComponent(service)}`)}>
-          <b>{service}</b>
-        </a>
-      </td>
-      <td>
-        {kindOf(cause)}
-        {(exception || status) && <span class="bad"> {[exception, status].filter(Boolean).join(': ')}</span>}
-      </td>
-      <td>{operation}</td>
-      <td class="nowrap">{change.replace('->', '→')}</td>
-      <td class="number">{percent(share)}</td>
-    </tr>
+    <button
+      type="button"
+      class={`cause-tile tone-${toneOf(cause)}`}
+      aria-pressed={isSelected}
+      onClick={() => change({ cause: causeKey(cause) }, true)}
+    >
+      <span class="row">
+        <ServiceName name={service} plain />
+        <Badge tone={toneOf(cause)}>{kindLabel(cause)}</Badge>
+      </span>
+      <span class="cut">
+        {affected ? `${figureLabel(affected.figure)} ${formatChange(affected)}` : cause.change}
+      </span>
+      <small class="cut">{[formatShare(cause), operation].filter(Boolean).join(' · ')}</small>
+    </button>
   );
 }
 
-/** What spans say about the first cause. */
-function Evidence({ cause }: { cause: Cause }) {
-  const { only, slow_traces: slow, normal_traces: normal, kind } = cause;
-  const bad = kind === 'error' ? 'Failed' : 'Slow';
-  const [worst, usual] = [slow[0], normal[0]];
+function CauseDetails({ cause }: { cause: Cause }) {
+  const { summary, series, affected, query, release, kind, service } = cause;
+  const { bad, normal } = examplesOf(cause);
   return (
-    <div class="evidence">
-      {only.length > 0 && (
-        <section>
-          <h2>Mostly where</h2>
-          <ul>
-            {only.map(({ attribute, value, lift }) => (
-              <li key={`${attribute}=${value}`}>
-                <a href={href('search', { q: `{ ${attribute} = ${JSON.stringify(value)} }` })}>
-                  {attribute} = {value}
-                </a>{' '}
-                <span class="faint">{Math.round(lift * 100)} points more often than usual</span>
-              </li>
-            ))}
-          </ul>
-        </section>
-      )}
-      <section>
-        <h2>Traces</h2>
-        <ul>
-          {worst && usual && (
-            <li>
-              <a href={href(`compare/${usual}/${worst}`)}>
-                <b>Compare a normal one with a {bad.toLowerCase()} one</b>
+    <>
+      <section class="card cause-details" aria-label="Evidence">
+        <header>
+          <h3>{summary ? sentence(summary) : `${service}: ${kindLabel(cause)}`}</h3>
+          <div class="toolbar">
+            {query && (
+              <a class="button small" href={href('search', { q: query })}>
+                Affected spans
               </a>
-            </li>
-          )}
-          <Traces title={bad} ids={slow} />
-          <Traces title="Normal" ids={normal} />
-        </ul>
+            )}
+            {kind === 'error' && (
+              <a class="button small" href={href('errors', { service })}>
+                Error groups
+              </a>
+            )}
+            {bad && normal && (
+              <a class="button small" href={href(`compare/${normal.trace_id}/${bad.trace_id}`)}>
+                Compare traces
+              </a>
+            )}
+          </div>
+        </header>
+        {series && (
+          <div>
+            {affected && (
+              <p class="cause-change">
+                <b>{formatChange(affected)}</b>{' '}
+                <span class="faint">
+                  {figureLabel(affected.figure)} of {affected.operation || affected.service}
+                </span>
+              </p>
+            )}
+            <FigureChart series={series} release={release} />
+          </div>
+        )}
+        <Evidence cause={cause} />
       </section>
-    </div>
-  );
-}
-
-function Traces({ title, ids }: { title: string; ids: string[] }) {
-  if (ids.length === 0) return null;
-  return (
-    <li>
-      {title}:{' '}
-      {ids.map(id => (
-        <span key={id}>
-          <a href={href(`trace/${id}`)}>
-            <code>{id.slice(0, 8)}</code>
-          </a>{' '}
-        </span>
-      ))}
-    </li>
+      <Examples cause={cause} />
+    </>
   );
 }

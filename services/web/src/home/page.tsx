@@ -1,38 +1,51 @@
-// The first page: services with what they do, worst first.
+// The first page: what is wrong now, then all services.
 import { useMemo } from 'preact/hooks';
-import { useLoad, useRefresh } from '../load.ts';
-import { href, refreshed, span, tenant, written } from '../route.ts';
-import { open } from '../search/page.tsx';
+import { json } from '../api.ts';
+import { diagnose } from '../diagnose/diagnosis.ts';
+import { useLoad, useRange, useRefresh } from '../load.ts';
+import { place, written } from '../route.ts';
 import { Welcome } from '../search/welcome.tsx';
-import { Failure, Lacking } from '../shell/notices.tsx';
+import { Failure, isAccessProblem } from '../shell/notices.tsx';
 import { Editor } from '../traceql/editor.tsx';
-import { figures } from './figures.ts';
+import { BurningSlos, DiagnosisCard, NewErrors, RecentReleases } from './attention.tsx';
+import { ServiceList } from './service-list.tsx';
+import { loadCounts } from './services.ts';
+import type { Slos } from './slo.ts';
 import { SloTable } from './slos.tsx';
-import { FigureTable } from './table.tsx';
 
-const REFRESH_EVERY = 30_000;
+const REFRESH_EVERY = 60_000;
+
+async function search(text: string): Promise<void> {
+  (await import('../search/page.tsx')).open(text);
+}
 
 export function HomePage() {
-  const { from, to } = written.value;
-  const range = useMemo(span, [from, to, refreshed.value]);
-  const load = useLoad(`home|${tenant.value}|${range.from}|${range.to}`, abort =>
-    figures(range, undefined, abort),
-  );
-  useRefresh(to === 'now' ? REFRESH_EVERY : undefined);
-  if (load.error) return <Failure error={load.error} />;
-  if (!load.value) return null;
-  if (load.value.lines.length === 0) return <Welcome />;
+  const range = useRange();
+  const environment = place.value.query.get('env') ?? '';
+  const scope = useMemo(() => ({ range, environment }), [range, environment]);
+  const counts = useLoad(scope, signal => loadCounts(scope, signal));
+  const isEmpty = counts.value?.services.length === 0 && !counts.value.status && !environment;
+  const diagnosis = useLoad(isEmpty ? undefined : range, signal => diagnose({}, range, signal));
+  const slos = useLoad('slos', signal => json<Slos>('api/slos', {}, { signal }));
+  useRefresh(written.value.to === 'now' ? REFRESH_EVERY : undefined);
+  if (counts.error && isAccessProblem(counts.error)) return <Failure error={counts.error} />;
+  if (isEmpty) return <Welcome />;
   return (
-    <div class="home">
-      <Editor value="" onSubmit={open} />
-      <Lacking of={load.value} />
-      <SloTable />
-      <FigureTable
-        lines={load.value.lines}
-        what="Service"
-        coloured
-        link={name => href(`service/${encodeURIComponent(name)}`)}
+    <div class="page">
+      <h1 class="unseen">Home</h1>
+      <Editor value="" onSubmit={search} />
+      <DiagnosisCard load={diagnosis} />
+      <div class="card-grid">
+        <BurningSlos load={slos} />
+        <NewErrors range={range} />
+        <RecentReleases range={range} />
+      </div>
+      <ServiceList
+        scope={scope}
+        counts={counts}
+        causes={diagnosis.value?.causes.map(({ service }) => service) ?? []}
       />
+      {slos.value && <SloTable found={slos.value} />}
     </div>
   );
 }

@@ -1,5 +1,6 @@
 // What `/api/slos` answers, and which of them need attention.
 import type { Incomplete } from '../api.ts';
+import type { Tone } from '../shell/components.tsx';
 
 export interface Slo {
   name: string;
@@ -24,11 +25,11 @@ export interface Slos extends Incomplete {
   problem?: string;
 }
 
-export function stateOf({ page, ticket, total, budgetLeft }: Slo): { text: string; kind: string } {
-  if (page) return { text: 'burns fast', kind: 'bad' };
-  if (ticket) return { text: 'burns slowly', kind: 'bad' };
-  if (total === 0) return { text: 'no requests', kind: 'faint' };
-  return budgetLeft < 0 ? { text: 'missed', kind: 'bad' } : { text: 'fine', kind: '' };
+export function stateOf({ page, ticket, total, budgetLeft }: Slo): { text: string; tone: Tone } {
+  if (page) return { text: 'burns fast', tone: 'bad' };
+  if (ticket) return { text: 'burns slowly', tone: 'warn' };
+  if (total === 0) return { text: 'no requests', tone: 'neutral' };
+  return budgetLeft < 0 ? { text: 'missed', tone: 'bad' } : { text: 'fine', tone: 'good' };
 }
 
 /** Those that burn come first, then those with the least budget left. */

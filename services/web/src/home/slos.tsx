@@ -1,20 +1,17 @@
 // SLOs with what is left of their error budgets, the worst first.
-import { json } from '../api.ts';
-import { useLoad } from '../load.ts';
-import { href, tenant } from '../route.ts';
+import { href } from '../route.ts';
+import { Badge, Card } from '../shell/components.tsx';
 import { Lacking } from '../shell/notices.tsx';
 import { percent, short } from '../time.ts';
 import { byConcern, type Slo, type Slos, stateOf } from './slo.ts';
 
-export function SloTable() {
-  const load = useLoad(`slos|${tenant.value}`, abort => json<Slos>('api/slos', {}, { signal: abort }));
-  const slos = load.value?.slos ?? [];
-  if (slos.length === 0 && !load.value?.problem) return null;
+export function SloTable({ found }: { found: Slos }) {
+  const { slos, problem } = found;
+  if (slos.length === 0 && !problem) return null;
   return (
-    <section class="slos">
-      <h2>SLOs</h2>
-      <Lacking of={load.value} />
-      {load.value?.problem && <p class="notice bad">{load.value.problem}</p>}
+    <Card title="SLOs" class="slos" flush>
+      <Lacking of={found} />
+      {problem && <p class="notice bad">{problem}</p>}
       <table>
         <thead>
           <tr>
@@ -32,13 +29,13 @@ export function SloTable() {
           ))}
         </tbody>
       </table>
-    </section>
+    </Card>
   );
 }
 
 function Row({ slo }: { slo: Slo }) {
   const { name, service, description, target, sli, total, budgetLeft: left, query } = slo;
-  const { text, kind } = stateOf(slo);
+  const { text, tone } = stateOf(slo);
   const days = Math.round(slo.windowSeconds / 86_400);
   return (
     <tr>
@@ -46,7 +43,9 @@ function Row({ slo }: { slo: Slo }) {
         <b>{name}</b> <span class="faint">{service}</span>
         {slo.note && <div class="faint">{slo.note}</div>}
       </td>
-      <td class={kind}>{text}</td>
+      <td>
+        <Badge tone={tone}>{text}</Badge>
+      </td>
       <td>
         <span class="budget" title={`Of ${days} days`}>
           <i class={left > 0.25 ? '' : 'low'} style={{ width: `${Math.max(0, Math.min(1, left)) * 100}%` }} />
@@ -57,8 +56,9 @@ function Row({ slo }: { slo: Slo }) {
         {sli === null ? '–' : exactly(sli)}
       </td>
       <td class="number">{exactly(target)}</td>
-      <td class="row">
+      <td class="number nowrap">
         {service && <a href={href('diagnose', { service, from: 'now-1h', to: 'now' })}>Why?</a>}
+        {service && ' · '}
         <a href={href('search', { q: query.bad })}>Bad requests</a>
       </td>
     </tr>

@@ -56,7 +56,8 @@ function First({ endpoint }: { endpoint: string }) {
     <div class="welcome">
       <h1>Send the first trace</h1>
       <p>
-        Clew is running and has no traces yet. Paste this into a terminal; the trace shows up here by itself.
+        {tenant.value ? 'If this tenant is new, paste' : 'Clew is running and has no traces yet. Paste'} this
+        into a terminal; the trace shows up here by itself.
       </p>
       <Code text={curl} />
       <h2>From a service with an OpenTelemetry SDK or agent</h2>

@@ -78,6 +78,16 @@ export function Stat({ label, value, hint, tone = 'neutral' }: StatProps) {
   );
 }
 
+/** A labelled value in a `<dl class="fact-list">`. */
+export function Fact({ label, children }: { label: string; children: ComponentChildren }) {
+  return (
+    <>
+      <dt>{label}</dt>
+      <dd>{children}</dd>
+    </>
+  );
+}
+
 interface TabsProps<T extends string> {
   label: string;
   tabs: Record<T, ComponentChildren>;

@@ -1,22 +1,33 @@
 // What stands where data would: an error, nothing found, or only a part.
 import type { ComponentChildren } from 'preact';
 import { type Incomplete, Refusal } from '../api.ts';
-import { refreshed } from '../route.ts';
-import { TenantField } from './settings.tsx';
+import { refreshed, tenant } from '../route.ts';
+import { session } from '../session.ts';
+import { TenantForm } from './tenant.tsx';
+
+const lacksTenant = (error: Error) =>
+  error instanceof Refusal && error.status === 401 && error.message === 'no org id';
+
+/** Whether every other request of the page is refused for the same reason. */
+export function isAccessProblem(error: Error): boolean {
+  return error instanceof Refusal && (error.status === 401 || error.status === 403);
+}
 
 /** An error of the API, with the way out of it. */
 export function Failure({ error }: { error: Error }) {
-  if (error instanceof Refusal && error.status === 401 && error.message === 'no org id') {
+  const readable = session.value?.tenants ?? [];
+  const isUnreadable = (name: string) => name !== '' && readable.length > 0 && !readable.includes(name);
+  const isForeign = isAccessProblem(error) && tenant.value.split('|').some(isUnreadable);
+  if (lacksTenant(error) || isForeign) {
     return (
       <div class="empty" role="alert">
-        <h2>Whose traces do you want to see?</h2>
+        <h2>
+          {isForeign ? `You may not read the tenant “${tenant.value}”` : 'Whose traces do you want to see?'}
+        </h2>
         <p>This server keeps the data of several tenants apart.</p>
-        <form class="settings narrow" onSubmit={event => event.preventDefault()}>
-          <TenantField />
-          <button type="submit" class="primary">
-            Show traces
-          </button>
-        </form>
+        <div class="narrow">
+          <TenantForm />
+        </div>
       </div>
     );
   }

@@ -1,8 +1,9 @@
 // Chooses the time range: a usual one, or any start and end.
 import { useSignal } from '@preact/signals';
+import { moment, parseRange } from '../moment.ts';
 import { setRange, span, written } from '../route.ts';
 import { zone } from '../settings.ts';
-import { describe, fault, moment, partsOf, type Written } from '../time.ts';
+import { describe, partsOf, type Written } from '../time.ts';
 import { Icon } from './icon.tsx';
 import { Popover } from './popover.tsx';
 
@@ -18,6 +19,10 @@ function shown(text: string): string {
   return `${date} ${time.replace(/:00$/, '')}`;
 }
 
+function withoutToday(text: string): string {
+  return text.replace(`${partsOf(Date.now(), zone.value === 'utc').date} `, '');
+}
+
 export function RangePicker() {
   return (
     <Popover
@@ -26,7 +31,7 @@ export function RangePicker() {
       label={
         <>
           <Icon name="clock" />
-          <span>{describe(written.value, shown)}</span>
+          <span class="cut">{describe(written.value, text => withoutToday(shown(text)))}</span>
           <Icon name="down" />
         </>
       }
@@ -47,9 +52,9 @@ function Choices({ close }: { close: () => void }) {
   };
   const apply = (event: Event) => {
     event.preventDefault();
-    const range = { from: from.value.trim(), to: to.value.trim() };
-    wrong.value = fault(range, Date.now(), utc);
-    if (!wrong.value) choose({ from: fixed(range.from, utc), to: fixed(range.to, utc) });
+    const range = parseRange({ from: from.value, to: to.value }, Date.now(), utc);
+    if ('problem' in range) wrong.value = range.problem;
+    else choose(range);
   };
   const freeze = () => {
     const now = span();
@@ -87,6 +92,7 @@ function Choices({ close }: { close: () => void }) {
           }}
         />
       </label>
+      <small>Such as 18:20, yesterday 6pm, 15m ago or 2026-01-31 10:00</small>
       {wrong.value && (
         <p class="wrong" role="alert">
           {wrong.value}
@@ -103,11 +109,4 @@ function Choices({ close }: { close: () => void }) {
       </div>
     </form>
   );
-}
-
-/** A time for a link: it means the same in every zone. */
-function fixed(text: string, utc: boolean): string {
-  if (text.toLowerCase().startsWith('now')) return text.toLowerCase().replaceAll(' ', '');
-  const at = moment(text, Date.now(), utc);
-  return at === undefined ? text : new Date(at).toISOString();
 }

@@ -1,14 +1,23 @@
 // Settings of the viewer, kept in this browser.
 import type { Signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { change, place, refreshed } from '../route.ts';
-import { logsPattern, ownTenant, theme, zone } from '../settings.ts';
+import { session } from '../session.ts';
+import { logsPattern, theme, zone } from '../settings.ts';
 import { Icon } from './icon.tsx';
 import { Popover } from './popover.tsx';
 
 export function Settings() {
+  const user = session.value?.user;
+  const label = user ? (
+    <>
+      <Icon name="user" />
+      <span class="cut wide">{user}</span>
+    </>
+  ) : (
+    <Icon name="settings" />
+  );
   return (
-    <Popover class="icon" title="Settings" label={<Icon name="settings" />}>
+    <Popover class={user ? 'user-button' : 'icon'} title="Settings" label={label}>
       {close => (
         <form
           class="settings"
@@ -17,13 +26,20 @@ export function Settings() {
             close();
           }}
         >
+          {user && (
+            <p class="wrap">
+              Signed in as <b>{user}</b>
+            </p>
+          )}
           <Choice of={theme} title="Theme" words={{ auto: 'System', light: 'Light', dark: 'Dark' }} />
           <Choice of={zone} title="Times" words={{ local: 'Local', utc: 'UTC' }} />
-          <TenantField />
-          <Field title="Logs of a span" hint="A link with {traceId}, {spanId}, {service}, {from}, {to} in it">
+          <Field
+            title="Logs of a span"
+            hint="For this browser, in place of the server's querier.logs_url. Placeholders: {traceId}, {spanId}, {service}, {from}, {to}"
+          >
             <input
               type="text"
-              placeholder="https://logs.example/?q={traceId}"
+              placeholder={session.value?.logs_url || 'https://logs.example/?q={traceId}'}
               value={logsPattern.value}
               onChange={event => {
                 logsPattern.value = event.currentTarget.value.trim();
@@ -33,19 +49,6 @@ export function Settings() {
         </form>
       )}
     </Popover>
-  );
-}
-
-export function TenantField() {
-  const change_ = (event: Event & { currentTarget: HTMLInputElement }) => {
-    ownTenant.value = event.currentTarget.value.trim();
-    if (place.value.query.has('tenant')) change({ tenant: ownTenant.value });
-    refreshed.value++;
-  };
-  return (
-    <Field title="Tenant" hint="Sent as X-Scope-OrgID. Only needed with multitenancy; a|b reads both">
-      <input type="text" value={ownTenant.value} spellcheck={false} onChange={change_} />
-    </Field>
   );
 }
 

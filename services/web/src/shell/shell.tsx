@@ -1,10 +1,11 @@
 // What surrounds every page: the bar at the top, and the message if the page itself fails.
 import { Component, type ComponentChildren, type FunctionComponent } from 'preact';
 import { running } from '../load.ts';
-import { href, place, refreshed } from '../route.ts';
+import { href, place, refreshed, tenant } from '../route.ts';
 import { Icon } from './icon.tsx';
 import { RangePicker } from './range.tsx';
 import { Settings } from './settings.tsx';
+import { EmptyTenantNotice, TenantPicker } from './tenant.tsx';
 
 export interface Page {
   /** Its name in the address. */
@@ -25,7 +26,7 @@ export function Shell({ pages }: { pages: Page[] }) {
         Skip to content
       </button>
       <header class="bar">
-        <a class="brand" href={href('')} aria-label="Clew, services">
+        <a class="brand" href={href('')} aria-label="Clew, home">
           <Icon name="clew" />
           <span>Clew</span>
         </a>
@@ -39,6 +40,7 @@ export function Shell({ pages }: { pages: Page[] }) {
             ))}
         </nav>
         <div class="tools">
+          <TenantPicker />
           {page?.ranged && <RangePicker />}
           {page?.ranged && (
             <button class="icon" type="button" title="Refresh (r)" onClick={() => refreshed.value++}>
@@ -49,7 +51,9 @@ export function Shell({ pages }: { pages: Page[] }) {
         </div>
         <div class={running.value > 0 ? 'progress on' : 'progress'} />
       </header>
-      <main id="main" tabIndex={-1}>
+      {/* The key keeps one tenant's data from being shown while another's is loading. */}
+      <main id="main" tabIndex={-1} key={tenant.value}>
+        <EmptyTenantNotice />
         <Guard key={place.value.page}>{page ? <page.view /> : <Nowhere />}</Guard>
       </main>
     </>
@@ -61,7 +65,7 @@ function Nowhere() {
     <div class="empty">
       <h1>This page does not exist</h1>
       <p>
-        The link may be cut off or from another version. Go to the <a href={href('')}>services</a>.
+        The link may be cut off or from another version. Go to the <a href={href('')}>home page</a>.
       </p>
     </div>
   );

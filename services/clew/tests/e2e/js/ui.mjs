@@ -87,8 +87,8 @@ const scenarios = {
   async diagnose(page) {
     await here(page, '#/service/shop');
     await page.getByRole('link', { name: 'Why is it slow' }).click();
-    await page.getByRole('heading', { name: 'Stock itself got slower' }).waitFor();
-    await page.getByRole('link', { name: 'Compare a normal one with a slow one' }).click();
+    await page.getByRole('heading', { name: 'stock itself got slower' }).first().waitFor();
+    await page.getByRole('link', { name: 'Compare traces' }).click();
     await page.getByRole('heading', { name: 'longer' }).waitFor();
     await page.locator('.changes').getByText('stock').first().waitFor();
   },

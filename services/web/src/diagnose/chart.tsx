@@ -1,0 +1,39 @@
+// A figure over time, with its baseline, the onset of the change and the release that brought it.
+import { useMemo } from 'preact/hooks';
+import { Chart, type Marker } from '../chart/chart.tsx';
+import { type Cause, type FigureSeries, figureLabel, formatFigure } from './diagnosis.ts';
+
+const unixSeconds = (time: string) => Date.parse(time) / 1e3;
+
+export function FigureChart({ series, release }: { series: FigureSeries; release?: Cause['release'] }) {
+  const { figure, unit, start, step_seconds: step, values, baseline, onset } = series;
+  const { times, lines } = useMemo(
+    () => ({
+      times: values.map((_, at) => unixSeconds(start) + at * step),
+      lines: [
+        {
+          name: figureLabel(figure),
+          colour: 'var(--accent)',
+          values: values.map(value => value ?? NaN),
+          filled: true,
+        },
+      ],
+    }),
+    [series],
+  );
+  const markers: Marker[] = [];
+  if (onset) markers.push({ time: unixSeconds(onset), label: 'onset', kind: 'onset' });
+  if (release) markers.push({ time: unixSeconds(release.since), label: release.version, kind: 'release' });
+  return (
+    <Chart
+      times={times}
+      lines={lines}
+      show={value => formatFigure(value, unit)}
+      least={unit === 'rate' ? 0.01 : 0}
+      height={190}
+      markers={markers}
+      {...(baseline !== null && { baseline: { value: baseline } })}
+      {...(onset && { period: { from: unixSeconds(onset) } })}
+    />
+  );
+}

@@ -1,0 +1,95 @@
+// What speaks for a cause.
+import { href, serviceHref } from '../route.ts';
+import { Fact, ServiceName } from '../shell/components.tsx';
+import { duration, percent, short } from '../time.ts';
+import { Since } from '../when.tsx';
+import { type Cause, type CommonValue, formatShare } from './diagnosis.ts';
+
+export function Evidence({ cause }: { cause: Cause }) {
+  const { service, operation, caller, callee, queue, release, affected, only } = cause;
+  const failure = [cause.exception, cause.status, cause.message].filter(Boolean).join(': ');
+  const addedMs = cause.exclusive_ms_per_request;
+  return (
+    <dl class="fact-list">
+      <Fact label="Where">
+        <ServiceName name={service} /> {operation}
+      </Fact>
+      {caller && (
+        <Fact label={queue ? 'Producer' : 'Called by'}>
+          <ServiceName name={caller} />
+        </Fact>
+      )}
+      {queue && (
+        <Fact label="Queue">
+          <a href={serviceHref(queue)}>{queue}</a>
+        </Fact>
+      )}
+      {callee && (
+        <Fact label="Waits to call">
+          <ServiceName name={callee} />
+        </Fact>
+      )}
+      <Fact label="Change">{cause.change.replace('->', '→')}</Fact>
+      {cause.since && (
+        <Fact label="Since">
+          <Since time={cause.since} />
+        </Fact>
+      )}
+      {release && (
+        <Fact label="Release">
+          {release.service} {release.previous_version && `${release.previous_version} → `}
+          <b>{release.version}</b> at <Since time={release.since} />
+        </Fact>
+      )}
+      {failure && (
+        <Fact label="Error">
+          <code class="bad">{failure}</code>
+        </Fact>
+      )}
+      {cause.slow_span && <Fact label="Slow span">{cause.slow_span}</Fact>}
+      {cause.timeout_ms && <Fact label="Timeout">after {duration(cause.timeout_ms * 1e6)}</Fact>}
+      {cause.retried && <Fact label="Retries">Failed calls are retried</Fact>}
+      {only.length > 0 && (
+        <Fact label={cause.combination ? 'Only with both' : 'Mostly where'}>
+          {only.map(common => (
+            <Value key={`${common.attribute}=${common.value}`} common={common} />
+          ))}
+        </Fact>
+      )}
+      {formatShare(cause) && (
+        <Fact label="Share">
+          {formatShare(cause)}
+          {addedMs ? `, ${duration(addedMs * 1e6)} per request` : ''}
+        </Fact>
+      )}
+      {affected && (
+        <Fact label="Affects">
+          {short(affected.requests)} {queue ? 'messages' : 'requests'} to {affected.service}{' '}
+          {affected.operation}
+        </Fact>
+      )}
+    </dl>
+  );
+}
+
+function Value({ common }: { common: CommonValue }) {
+  const { attribute, value, lift, on, service, from_share: from, to_share: to } = common;
+  const isShift = from !== undefined && to !== undefined;
+  return (
+    <div>
+      <a href={href('search', { q: `{ ${conditionOf(common)} }` })}>
+        {attribute.replace(/^(resource|span)\./, '')} = <b>{value}</b>
+      </a>{' '}
+      <small>
+        {on !== 'span' && service && `on ${service}, `}
+        {isShift ? `${percent(from)} → ${percent(to)} of requests` : `+${Math.round(lift * 100)} points`}
+      </small>
+    </div>
+  );
+}
+
+/** The API gives values as text, so `500` may be a number or a text. */
+function conditionOf({ attribute, value }: CommonValue): string {
+  const asText = `${attribute} = ${JSON.stringify(value)}`;
+  return /^(true|false|-?\d{1,18}(\.\d+)?)$/.test(value) ? `${attribute} = ${value} || ${asText}` : asText;
+}

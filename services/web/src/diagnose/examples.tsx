@@ -1,0 +1,41 @@
+// An affected trace beside a normal one of the same kind of request.
+import { href } from '../route.ts';
+import { Card } from '../shell/components.tsx';
+import { type Cause, examplesOf, type SpanReference } from './diagnosis.ts';
+
+export function Examples({ cause }: { cause: Cause }) {
+  const { bad, normal } = examplesOf(cause);
+  const isError = cause.kind === 'error';
+  const badTitle = isError ? 'Failed trace' : cause.kind === 'queue' ? 'Delayed trace' : 'Slow trace';
+  if (!bad && !normal) return null;
+  return (
+    <div class="diagnose-examples">
+      {bad && <Example title={badTitle} shown={bad} others={cause.slow_traces} />}
+      {normal && <Example title="Normal trace" shown={normal} others={cause.normal_traces} />}
+    </div>
+  );
+}
+
+function Example({ title, shown, others }: { title: string; shown: SpanReference; others: string[] }) {
+  const { trace_id: traceId, span_id: spanId } = shown;
+  const more = others.filter(id => id !== traceId);
+  const open = (
+    <a class="button small" href={href(`trace/${traceId}`, { span: spanId })}>
+      Open trace
+    </a>
+  );
+  return (
+    <Card title={title} actions={open}>
+      {more.length > 0 && (
+        <p class="toolbar faint diagnose-more">
+          More like it:
+          {more.map(id => (
+            <a key={id} href={href(`trace/${id}`)}>
+              <code>{id.slice(0, 8)}</code>
+            </a>
+          ))}
+        </p>
+      )}
+    </Card>
+  );
+}

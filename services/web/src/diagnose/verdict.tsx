@@ -1,0 +1,25 @@
+// The verdict of a diagnosis, which the home page and the diagnose page both lead with.
+import type { ComponentChildren } from 'preact';
+import { Icon } from '../shell/icon.tsx';
+import { type Diagnosis, sentence, toneOf } from './diagnosis.ts';
+
+function toneOfDiagnosis({ causes, changed, status, silent_since }: Diagnosis) {
+  if (silent_since) return 'bad';
+  if (causes.length > 0) return causes.some(cause => toneOf(cause) === 'bad') ? 'bad' : 'warn';
+  // Finding no cause is not a clean bill of health, so it is never green.
+  return status || changed.requests === 0 ? 'neutral' : 'info';
+}
+
+export function Verdict({ diagnosis, children }: { diagnosis: Diagnosis; children?: ComponentChildren }) {
+  return (
+    <div class={`verdict tone-${toneOfDiagnosis(diagnosis)}`}>
+      <span class="verdict-icon">
+        <Icon name={diagnosis.causes.length > 0 || diagnosis.silent_since ? 'alert' : 'search'} />
+      </span>
+      <div>
+        <h2 aria-live="polite">{sentence(diagnosis.verdict)}</h2>
+        {children && <p class="faint">{children}</p>}
+      </div>
+    </div>
+  );
+}

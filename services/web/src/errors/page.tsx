@@ -1,0 +1,236 @@
+// Failures, grouped by where they began; new and rising groups first.
+import { useMemo } from 'preact/hooks';
+import { Chart } from '../chart/chart.tsx';
+import { Spark } from '../chart/spark.tsx';
+import { useLoad, useRange } from '../load.ts';
+import { change, href, place } from '../route.ts';
+import { Badge, Card, Fact, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
+import { Icon } from '../shell/icon.tsx';
+import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { duration, short } from '../time.ts';
+import { Since } from '../when.tsx';
+import {
+  type ErrorGroup,
+  type ErrorGroups,
+  isGrowing,
+  loadErrorGroups,
+  TREND_TONES,
+  titleOf,
+} from './groups.ts';
+
+const GROUPS_MAX = 200;
+
+const count = (value: number) => value.toLocaleString('en');
+
+export function ErrorsPage() {
+  const { query } = place.value;
+  const range = useRange();
+  const [service, q] = [query.get('service') ?? undefined, query.get('q') ?? undefined];
+  const load = useLoad(JSON.stringify([service, q, range]), signal =>
+    loadErrorGroups({ service, q, limit: GROUPS_MAX }, range, signal),
+  );
+  const subtitle = (
+    <>
+      Failures {service && <>of {<b>{service}</b>} </>}
+      {q && <>that match {<code>{q}</code>} </>}grouped by where they began
+    </>
+  );
+  return (
+    <div class="page">
+      <PageHeader title="Errors" subtitle={subtitle}>
+        {(service || q) && (
+          <button type="button" onClick={() => change({ service: undefined, q: undefined })}>
+            Show all errors
+          </button>
+        )}
+      </PageHeader>
+      {load.error && <Failure error={load.error} />}
+      <Lacking of={load.value} />
+      {load.loading && !load.value && (
+        <Card>
+          <Skeleton lines={6} />
+        </Card>
+      )}
+      {load.value?.groups.length === 0 && (
+        <Card>
+          <Empty title="No errors in this time range">
+            <p class="faint">Spans count here if their status is error.</p>
+          </Empty>
+        </Card>
+      )}
+      {load.value && load.value.groups.length > 0 && <Groups found={load.value} />}
+    </div>
+  );
+}
+
+function Groups({ found }: { found: ErrorGroups }) {
+  const { query } = place.value;
+  const { groups, total, groups_total: groupsTotal } = found;
+  const filter = query.get('filter') ?? '';
+  const words = filter.toLowerCase().split(/\s+/);
+  const shown = groups.filter(({ service, operation, peer, exception_type, message }) => {
+    const text = [service, operation, peer, exception_type, message].join(' ').toLowerCase();
+    return words.every(word => text.includes(word));
+  });
+  const withTrend = (trend: string) => groups.filter(group => group.trend === trend).length;
+  const search = (
+    <input
+      type="search"
+      aria-label="Filter error groups"
+      placeholder="Filter by service or text"
+      value={filter}
+      onInput={event => change({ filter: event.currentTarget.value }, true)}
+    />
+  );
+  return (
+    <>
+      <Card>
+        <div class="stats">
+          <Stat label="Failures" value={count(total)} />
+          <Stat label="Groups" value={count(groupsTotal)} />
+          <Stat label="New" value={withTrend('new')} tone={withTrend('new') ? 'bad' : 'neutral'} />
+          <Stat label="Rising" value={withTrend('rising')} tone={withTrend('rising') ? 'warn' : 'neutral'} />
+        </div>
+      </Card>
+      <Card
+        title="Error groups"
+        hint={groupsTotal > groups.length && `the first ${groups.length} of ${count(groupsTotal)}`}
+        actions={search}
+        flush
+      >
+        {shown.length === 0 && <Empty title="No group matches" />}
+        <ul class="item-list">
+          {shown.map(group => (
+            <li key={group.id}>
+              <GroupSummary group={group} isOpen={query.get('group') === group.id} />
+              {query.get('group') === group.id && <GroupDetails group={group} found={found} />}
+            </li>
+          ))}
+        </ul>
+      </Card>
+    </>
+  );
+}
+
+function GroupSummary({ group, isOpen }: { group: ErrorGroup; isOpen: boolean }) {
+  const { id, service, operation, peer, exception_type: type, message, trend, series } = group;
+  return (
+    <button
+      type="button"
+      class="item error-summary"
+      aria-expanded={isOpen}
+      onClick={() => change({ group: isOpen ? undefined : id }, true)}
+    >
+      <Icon name={isOpen ? 'down' : 'right'} />
+      <span class="item-text">
+        <span class="row">
+          <b class="cut">{titleOf(group)}</b>
+          <Badge tone={TREND_TONES[trend]}>{trend}</Badge>
+        </span>
+        {type && message && <span class="cut">{message}</span>}
+        <span class="row faint">
+          <ServiceName name={service} plain />
+          <span class="cut">
+            {operation}
+            {peer && ` → ${peer}`}
+          </span>
+        </span>
+      </span>
+      <span class={isGrowing(group) ? 'item-spark wide bad' : 'item-spark wide'}>
+        <Spark values={series} title="Failures over time" />
+      </span>
+      <b class="item-figure" title={`${count(group.count)} failures`}>
+        {short(group.count)}
+      </b>
+    </button>
+  );
+}
+
+function GroupDetails({ group, found }: { group: ErrorGroup; found: ErrorGroups }) {
+  const { service, peer, series, versions, entry_points: entryPoints, examples } = group;
+  const { times, lines } = useMemo(
+    () => ({
+      times: series.map((_, at) => Date.parse(found.start) / 1e3 + at * found.step_seconds),
+      lines: [{ name: 'Failures', colour: 'var(--bad)', values: series, filled: true }],
+    }),
+    [series],
+  );
+  const [example, ...others] = examples.map(({ trace_id: id, span_id: span }) => ({
+    id,
+    link: href(`trace/${id}`, { span }),
+  }));
+  const text = [group.exception_type, group.example_message].filter(Boolean).join(': ');
+  return (
+    <div class="error-details">
+      <div class="toolbar">
+        {example && (
+          <a class="button primary" href={example.link}>
+            Open an example
+          </a>
+        )}
+        <a class="button" href={href('search', { q: group.query })}>
+          All failed spans
+        </a>
+        <a class="button" href={href('diagnose', { service, about: 'errors' })}>
+          Diagnose
+        </a>
+      </div>
+      {text && <pre>{text}</pre>}
+      <Chart
+        title={`Failures per ${found.step_seconds === 60 ? 'minute' : duration(found.step_seconds * 1e9)}`}
+        times={times}
+        lines={lines}
+        show={short}
+        least={4}
+      />
+      <dl class="fact-list">
+        <Fact label="Where">
+          <ServiceName name={service} /> {group.operation}
+        </Fact>
+        {peer && (
+          <Fact label="Calls">
+            <ServiceName name={peer} />
+          </Fact>
+        )}
+        <Fact label="Failures">
+          {count(group.count)}, and {count(group.baseline_count)} in the time before
+        </Fact>
+        <Fact label="First seen">
+          <Since time={group.first_seen} />
+        </Fact>
+        <Fact label="Last seen">
+          <Since time={group.last_seen} />
+        </Fact>
+        {versions.length > 0 && (
+          <Fact label="Versions">
+            {versions.map(each => (
+              <div key={each.version}>
+                {each.version} <small>× {count(each.count)}</small>
+              </div>
+            ))}
+          </Fact>
+        )}
+        {entryPoints.length > 0 && (
+          <Fact label="Entry points">
+            {entryPoints.map(each => (
+              <div key={`${each.service}|${each.operation}`}>
+                <ServiceName name={each.service} /> {each.operation} <small>× {count(each.count)}</small>
+              </div>
+            ))}
+          </Fact>
+        )}
+        {others.length > 0 && (
+          <Fact label="More examples">
+            <span class="toolbar">
+              {others.map(({ id, link }) => (
+                <a key={link} href={link}>
+                  <code>{id.slice(0, 8)}</code>
+                </a>
+              ))}
+            </span>
+          </Fact>
+        )}
+      </dl>
+    </div>
+  );
+}

@@ -1,0 +1,210 @@
+// What is wrong now. Each card loads on its own, so one slow or failing request does not hold back the others.
+import type { ComponentChildren } from 'preact';
+import { json, seconds } from '../api.ts';
+import { Spark } from '../chart/spark.tsx';
+import {
+  type Cause,
+  causeKey,
+  type Diagnosis,
+  figureLabel,
+  formatChange,
+  kindLabel,
+  sentence,
+  toneOf,
+} from '../diagnose/diagnosis.ts';
+import { Verdict } from '../diagnose/verdict.tsx';
+import { isGrowing, loadErrorGroups, TREND_TONES, titleOf } from '../errors/groups.ts';
+import { type Loaded, useLoad } from '../load.ts';
+import { href, serviceHref } from '../route.ts';
+import { Badge, Card, ServiceName, Skeleton, type Tone } from '../shell/components.tsx';
+import { Icon } from '../shell/icon.tsx';
+import { Failure, Lacking } from '../shell/notices.tsx';
+import { percent, type Span, short } from '../time.ts';
+import { Since } from '../when.tsx';
+import { byConcern, type Slos, stateOf } from './slo.ts';
+
+const CAUSES_MAX = 5;
+const ITEMS_MAX = 3;
+
+export function DiagnosisCard({ load }: { load: Loaded<Diagnosis> }) {
+  const { value: diagnosis, error } = load;
+  const causes = diagnosis?.causes ?? [];
+  return (
+    <section class="card home-diagnosis" aria-label="Diagnosis">
+      <header>
+        {error && <Failure error={error} />}
+        {!error && !diagnosis && <Skeleton lines={2} />}
+        {diagnosis && <Verdict diagnosis={diagnosis} />}
+        <a class="button" href={href('diagnose')}>
+          {causes.length > CAUSES_MAX ? `All ${causes.length} causes` : 'Diagnose'}
+        </a>
+      </header>
+      <Lacking of={diagnosis} />
+      <ul class="item-list">
+        {causes.slice(0, CAUSES_MAX).map(cause => (
+          <CauseItem key={causeKey(cause)} cause={cause} />
+        ))}
+      </ul>
+    </section>
+  );
+}
+
+function CauseItem({ cause }: { cause: Cause }) {
+  const { service, summary, since, affected, series } = cause;
+  return (
+    <li>
+      <a class="item" href={href('diagnose', { cause: causeKey(cause) })}>
+        <span class="item-text">
+          <span class="row">
+            <ServiceName name={service} plain />
+            <Badge tone={toneOf(cause)}>{kindLabel(cause)}</Badge>
+            {since && (
+              <small class="nowrap wide">
+                since <Since time={since} />
+              </small>
+            )}
+          </span>
+          <span class="item-sentence">{sentence(summary ?? `${cause.operation}: ${cause.change}`)}</span>
+        </span>
+        {series && (
+          <span class={`item-spark wide ${toneOf(cause)}`}>
+            <Spark values={series.values.map(value => value ?? NaN)} title={figureLabel(series.figure)} />
+          </span>
+        )}
+        {affected && (
+          <span class="item-figure home-change wide">
+            <b>{formatChange(affected)}</b>
+            <small>{figureLabel(affected.figure)}</small>
+          </span>
+        )}
+        <Icon name="right" />
+      </a>
+    </li>
+  );
+}
+
+interface ListCardProps {
+  title: string;
+  load: Loaded<{ status?: 'PARTIAL'; message?: string }>;
+  items: ComponentChildren[];
+  /** What to say if there are no items. */
+  none: string;
+  action?: ComponentChildren;
+}
+
+function ListCard({ title, load, items, none, action }: ListCardProps) {
+  const hint = items.length > ITEMS_MAX && `${ITEMS_MAX} of ${items.length}`;
+  return (
+    <Card title={title} hint={hint} actions={action} flush>
+      {load.error && <Failure error={load.error} />}
+      {!load.error && !load.value && <Skeleton lines={2} />}
+      <Lacking of={load.value} />
+      {load.value && items.length === 0 && <p class="faint home-none">{none}</p>}
+      <ul class="item-list">{items.slice(0, ITEMS_MAX)}</ul>
+    </Card>
+  );
+}
+
+interface ItemProps {
+  link: string;
+  title: ComponentChildren;
+  badge: [Tone, string];
+  children: ComponentChildren;
+}
+
+function Item({ link, title, badge: [tone, label], children }: ItemProps) {
+  return (
+    <li>
+      <a class="item" href={link}>
+        <span class="item-text">
+          <b class="cut">{title}</b>
+          <span class="cut faint">{children}</span>
+        </span>
+        <Badge tone={tone}>{label}</Badge>
+      </a>
+    </li>
+  );
+}
+
+export function BurningSlos({ load }: { load: Loaded<Slos> }) {
+  const slos = load.value?.slos ?? [];
+  if (slos.length === 0 && !load.error) return null;
+  const items = byConcern(slos)
+    .filter(({ page, ticket }) => page || ticket)
+    .map(slo => (
+      <Item
+        key={`${slo.service}/${slo.name}`}
+        link={href('diagnose', { service: slo.service })}
+        title={slo.name}
+        badge={[stateOf(slo).tone, stateOf(slo).text]}
+      >
+        {slo.service && `${slo.service} · `}
+        {slo.budgetLeft < 0 ? 'budget used up' : `${percent(slo.budgetLeft)} of the budget left`}
+      </Item>
+    ));
+  return (
+    <ListCard title="Burning SLOs" load={load} items={items} none="No SLO is burning its error budget." />
+  );
+}
+
+export function NewErrors({ range }: { range: Span }) {
+  const load = useLoad(range, signal => loadErrorGroups({}, range, signal));
+  const items = (load.value?.groups ?? []).filter(isGrowing).map(group => (
+    <Item
+      key={group.id}
+      link={href('errors', { group: group.id })}
+      title={titleOf(group)}
+      badge={[TREND_TONES[group.trend], group.trend]}
+    >
+      {short(group.count)} in {group.service} · {group.operation}
+    </Item>
+  ));
+  const action = <a href={href('errors')}>All errors</a>;
+  return (
+    <ListCard title="New errors" load={load} items={items} none="No new or rising errors." action={action} />
+  );
+}
+
+/** A release as `/api/changes` reports it. */
+interface Release {
+  service: string;
+  environment?: string | null;
+  version: string;
+  previous_version?: string | null;
+  since: string;
+  verdict: string;
+}
+
+const RELEASE_BADGES: Record<string, [Tone, string]> = {
+  slower: ['warn', 'slower'],
+  more_errors: ['bad', 'more errors'],
+  faster: ['good', 'faster'],
+  fewer_errors: ['good', 'fewer errors'],
+  same: ['neutral', 'no change'],
+  too_few_requests: ['neutral', 'too few requests'],
+};
+
+export function RecentReleases({ range }: { range: Span }) {
+  const load = useLoad(range, signal =>
+    json<{ releases: Release[]; status?: 'PARTIAL' }>('api/changes', seconds(range), { signal }),
+  );
+  const isWorse = ({ verdict }: Release) => Number(verdict === 'slower' || verdict === 'more_errors');
+  const releases = [...(load.value?.releases ?? [])].sort((a, b) => isWorse(b) - isWorse(a));
+  const items = releases.map(
+    ({ service, environment, version, previous_version: previous, since, verdict }) => (
+      <Item
+        key={[service, environment, version].join('|')}
+        link={serviceHref(service)}
+        title={`${service} ${version}`}
+        badge={RELEASE_BADGES[verdict] ?? ['neutral', verdict]}
+      >
+        <Since time={since} />
+        {environment && ` · ${environment}`}
+        {previous && ` · was ${previous}`}
+      </Item>
+    ),
+  );
+  return (
+    <ListCard title="Recent releases" load={load} items={items} none="No releases in this time range." />
+  );
+}

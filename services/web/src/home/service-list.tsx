@@ -1,0 +1,230 @@
+// All services with their figures, those that need attention first. Filters, order and page are in the address.
+import type { ComponentChildren } from 'preact';
+import { useMemo } from 'preact/hooks';
+import { Spark } from '../chart/spark.tsx';
+import { type Loaded, useLoad } from '../load.ts';
+import { change, place } from '../route.ts';
+import { Badge, Card, ServiceName, Skeleton } from '../shell/components.tsx';
+import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { duration, percent, type Span, short } from '../time.ts';
+import { compareByConcern, isFailing, isSlower, type ServiceRow } from './ranking.ts';
+import {
+  type loadCounts,
+  loadEnvironments,
+  loadHistories,
+  loadLatencies,
+  type Scope,
+  type ServiceCounts,
+  type ServiceHistory,
+} from './services.ts';
+
+const PAGE_SIZE = 25;
+
+const descending = (figure: (row: ServiceRow) => number | undefined) => (a: ServiceRow, b: ServiceRow) =>
+  (figure(b) || 0) - (figure(a) || 0);
+
+const ORDERS = new Map([
+  ['name', (a: ServiceRow, b: ServiceRow) => a.name.localeCompare(b.name)],
+  ['requests', descending(row => row.requests)],
+  ['errors', descending(row => row.failures / row.requests)],
+  ['p50', descending(row => row.latency?.p50)],
+  ['p99', descending(row => row.latency?.p99)],
+]);
+
+interface Props {
+  scope: Scope;
+  counts: Loaded<Awaited<ReturnType<typeof loadCounts>>>;
+  /** The services that the diagnosis blames, in its order. */
+  causes: string[];
+}
+
+export function ServiceList({ scope, counts, causes }: Props) {
+  const { query } = place.value;
+  const [filter, sort] = [query.get('name') ?? '', query.get('sort') ?? ''];
+  const services = counts.value?.services;
+  // The other figures follow the counts, which say what services there are.
+  const latencies = useLoad(services, signal => loadLatencies(scope, services ?? [], signal), {
+    refresh: false,
+  });
+
+  const rows = useMemo(() => {
+    const words = filter.toLowerCase().split(/\s+/);
+    const all = (services ?? [])
+      .filter(({ name }) => words.every(word => name.toLowerCase().includes(word)))
+      .map(service => ({
+        ...service,
+        latency: latencies.value?.latencies.get(service.name),
+        causeRank: causes.includes(service.name) ? causes.indexOf(service.name) : undefined,
+      }));
+    return all.sort(ORDERS.get(sort) ?? compareByConcern);
+  }, [services, latencies.value, causes.join(), filter, sort]);
+
+  const pages = Math.max(1, Math.ceil(rows.length / PAGE_SIZE));
+  const page = Math.min(pages, Math.max(1, Math.floor(Number(query.get('page'))) || 1));
+  const shown = rows.slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE);
+  const shownNames = JSON.stringify(shown.map(({ name }) => name).sort());
+  const charted = useMemo(() => shown, [services, shownNames]);
+  const histories = useLoad(charted, signal => loadHistories(scope, charted, signal), { refresh: false });
+  const formatRate = rateFormatter(scope.range, services ?? []);
+  const error = counts.error ?? latencies.error;
+
+  return (
+    <Card
+      title="Services"
+      hint={
+        services &&
+        `${filter ? `${rows.length.toLocaleString('en')} of ` : ''}${services.length.toLocaleString('en')}`
+      }
+      actions={<Filters scope={scope} filter={filter} />}
+      flush
+    >
+      {error && <Failure error={error} />}
+      <Lacking of={counts.value?.status ? counts.value : latencies.value} />
+      {!services && !error && <Skeleton lines={6} />}
+      {services && rows.length === 0 && <Empty title="No service matches" />}
+      {rows.length > 0 && (
+        <table class="home-services">
+          <thead>
+            <tr>
+              <Heading order="name" title="Service" />
+              <Heading order="requests" title="Requests" />
+              <Heading order="errors" title="Errors" />
+              <Heading order="p50" title="p50" class="wide" />
+              <Heading order="p99" title="p99" />
+            </tr>
+          </thead>
+          <tbody>
+            {shown.map(row => (
+              <Row
+                key={row.name}
+                row={row}
+                history={histories.value?.get(row.name)}
+                rate={formatRate(row.requests)}
+              />
+            ))}
+          </tbody>
+        </table>
+      )}
+      {pages > 1 && <Pager page={page} pages={pages} />}
+    </Card>
+  );
+}
+
+function Filters({ scope, filter }: { scope: Scope; filter: string }) {
+  const { range, environment } = scope;
+  const known = useLoad(range, signal => loadEnvironments(range, signal)).value ?? [];
+  const environments = [...new Set([...known, environment])].filter(Boolean);
+  return (
+    <>
+      <input
+        type="search"
+        aria-label="Filter services by name"
+        placeholder="Filter by name"
+        value={filter}
+        onInput={event => change({ name: event.currentTarget.value, page: undefined }, true)}
+      />
+      {environments.length > 0 && (
+        <select
+          aria-label="Environment"
+          value={environment}
+          onChange={event => change({ env: event.currentTarget.value, page: undefined }, true)}
+        >
+          <option value="">All environments</option>
+          {environments.map(name => (
+            <option key={name}>{name}</option>
+          ))}
+        </select>
+      )}
+    </>
+  );
+}
+
+function Heading({ order, title, class: extra }: { order: string; title: string; class?: string }) {
+  const isSorted = place.value.query.get('sort') === order;
+  const direction = order === 'name' ? 'ascending' : 'descending';
+  return (
+    <th class={extra} aria-sort={isSorted ? direction : undefined}>
+      <button
+        type="button"
+        onClick={() => change({ sort: isSorted ? undefined : order, page: undefined }, true)}
+      >
+        {title}
+      </button>
+    </th>
+  );
+}
+
+function Pager({ page, pages }: { page: number; pages: number }) {
+  const turnTo = (next: number) => change({ page: String(next) }, true);
+  return (
+    <div class="toolbar home-pager">
+      <span class="faint">
+        Page {page} of {pages}
+      </span>
+      <button type="button" disabled={page === 1} onClick={() => turnTo(page - 1)}>
+        Previous
+      </button>
+      <button type="button" disabled={page === pages} onClick={() => turnTo(page + 1)}>
+        Next
+      </button>
+    </div>
+  );
+}
+
+const formatSeconds = (value = NaN) => (Number.isNaN(value) ? '–' : duration(value * 1e9));
+
+/** Turns counts into rates. All have the same unit, so that they can be compared at a glance. */
+function rateFormatter({ from, to }: Span, services: ServiceCounts[]): (requests: number) => string {
+  const seconds = (to - from) / 1e3;
+  const isBusy = services.some(({ requests }) => requests / seconds >= 10);
+  return requests => (isBusy ? `${short(requests / seconds)}/s` : `${short((requests / seconds) * 60)}/min`);
+}
+
+function Row(props: { row: ServiceRow; history: ServiceHistory | undefined; rate: string }) {
+  const { row, history, rate } = props;
+  const { name, requests, failures, latency, causeRank } = row;
+  const [failing, slower] = [isFailing(row), isSlower(row)];
+  const shift = `p90 ${formatSeconds(latency?.shift?.before)} → ${formatSeconds(latency?.shift?.after)}`;
+  const total = `${requests.toLocaleString('en')} ${row.handlesRequests ? 'requests' : 'spans'}`;
+  return (
+    <tr>
+      <td>
+        <div class="home-service">
+          <ServiceName name={name} />
+          {causeRank !== undefined && <Badge tone="bad">likely cause</Badge>}
+          {failing && <Badge tone="bad">failing</Badge>}
+          {slower && (
+            <Badge tone="warn" title={shift}>
+              slower
+            </Badge>
+          )}
+        </div>
+      </td>
+      <Figure value={rate} title={total}>
+        {history && <Spark values={history.requests} title="Requests over time" />}
+      </Figure>
+      <Figure
+        value={percent(failures / requests)}
+        title={`${failures.toLocaleString('en')} of ${total} failed`}
+        class={failing ? 'bad' : failures === 0 ? 'faint' : ''}
+      >
+        {history && <Spark values={history.errorRate} title="Error rate over time" least={0.05} />}
+      </Figure>
+      <td class="wide">{formatSeconds(latency?.p50)}</td>
+      <Figure value={formatSeconds(latency?.p99)} title="Of the whole range" class={slower ? 'warn' : ''}>
+        {history && <Spark values={history.p99} title="p99 over time" />}
+      </Figure>
+    </tr>
+  );
+}
+
+function Figure(props: { value: string; title: string; class?: string; children: ComponentChildren }) {
+  return (
+    <td>
+      <div class={`home-figure ${props.class ?? ''}`}>
+        <span title={props.title}>{props.value}</span>
+        {props.children}
+      </div>
+    </td>
+  );
+}

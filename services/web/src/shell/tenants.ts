@@ -1,0 +1,56 @@
+// Which tenants the viewer can choose, and which one a mistyped name may mean.
+import { computed } from '@preact/signals';
+import { json } from '../api.ts';
+import { change, tenant } from '../route.ts';
+import { session } from '../session.ts';
+import { ownTenant, recentTenants } from '../settings.ts';
+
+const RECENT_MAX = 10;
+
+/** The tenant whose data is shown, also if a proxy or the credentials choose it. */
+export const effectiveTenant = computed(() => {
+  const { tenant: assigned, tenants } = session.value ?? {};
+  return assigned || tenant.value || (tenants?.length === 1 && tenants[0]) || '';
+});
+
+export function chooseTenant(name: string): void {
+  ownTenant.value = name;
+  change({ tenant: name });
+}
+
+const recent = () => recentTenants.peek().split('|').filter(Boolean);
+
+export function rememberTenant(name: string): void {
+  recentTenants.value = [...new Set([name, ...recent()])].slice(0, RECENT_MAX).join('|');
+}
+
+/** Those that the credentials name; otherwise recent ones, and all if the viewer may see the cluster's status. */
+export async function listTenants(signal: AbortSignal): Promise<string[]> {
+  const { tenant: assigned, tenants } = session.value ?? {};
+  if (assigned) return [assigned];
+  if (tenants) return tenants;
+  const stored = await json<{ tenant: string }[]>('status/tenants', {}, { signal }).catch(() => []);
+  return [...new Set([...recent(), ...stored.map(({ tenant }) => tenant)])].sort();
+}
+
+/** The Levenshtein distance. */
+function editDistance(a: string, b: string): number {
+  let row = Array.from({ length: b.length + 1 }, (_, at) => at);
+  for (let i = 0; i < a.length; i++) {
+    const next = [i + 1];
+    for (let j = 0; j < b.length; j++) {
+      next.push(Math.min((next[j] ?? 0) + 1, (row[j + 1] ?? 0) + 1, (row[j] ?? 0) + Number(a[i] !== b[j])));
+    }
+    row = next;
+  }
+  return row[b.length] ?? 0;
+}
+
+/** The most similar other name, if it is a typo away. */
+export function closestName(typed: string, names: string[]): string | undefined {
+  const [closest] = names
+    .filter(name => name !== typed)
+    .map(name => ({ name, distance: editDistance(typed.toLowerCase(), name.toLowerCase()) }))
+    .sort((a, b) => a.distance - b.distance);
+  return closest && closest.distance <= Math.min(2, typed.length / 2) ? closest.name : undefined;
+}
