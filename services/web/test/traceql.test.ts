@@ -2,8 +2,9 @@ import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fieldName, ranked } from '../src/traceql/complete.ts';
-import { conditionsOf, withCondition, withoutCondition } from '../src/traceql/conditions.ts';
+import { conditionsOf, labelCondition, narrow, withoutCondition } from '../src/traceql/conditions.ts';
 import { contextAt } from '../src/traceql/context.ts';
+import { metricsCalls, unitOf, withGrouping } from '../src/traceql/metrics.ts';
 import { offsetOf, tokens } from '../src/traceql/tokens.ts';
 
 test('no character gets lost when a query is cut into pieces', () => {
@@ -59,18 +60,65 @@ test('names are quoted where TraceQL needs it', () => {
   assert.equal(fieldName('intrinsic', 'duration'), 'duration');
 });
 
-test('a click adds a condition, and the next one takes it away', () => {
+test('a condition narrows the spans that a query returns, and can be taken away', () => {
   const condition = { field: 'status', operator: '=', value: 'error' };
-  const simple = withCondition('{ name = "x" }', condition);
-  assert.equal(simple, '{ name = "x" && status = error }');
-  assert.equal(withoutCondition(simple, condition), '{ name = "x" }');
-  assert.equal(withCondition(simple, { ...condition, value: 'ok' }), '{ name = "x" && status = ok }');
-  assert.equal(withCondition('', condition), '{ status = error }');
-  assert.equal(withCondition('{ .a || .b }', condition), '{ (.a || .b) && status = error }');
-  assert.equal(withCondition('{ .a } >> { .b }', condition), '{ status = error } && { .a } >> { .b }');
-  for (const query of ['{ .a || .b }', '{ .a = 1 &&', '{} | count() > 2', '{ .a = .b }']) {
-    assert.equal(conditionsOf(query), undefined, query);
+  const cases: [string, string, string?][] = [
+    ['', '{ status = error }'],
+    ['{ name = "a && b" }', '{ name = "a && b" && status = error }'],
+    ['{ "timeout" && (.a || .b) }', '{ "timeout" && (.a || .b) && status = error }'],
+    ['{ .a || .b }', '{ (.a || .b) && status = error }', '{ (.a || .b) }'],
+    ['{ .a } >> { .b }', '{ .a } >> { .b } | { status = error }'],
+    ['{} | count() > 2', '{} | count() > 2 | { status = error }'],
+    ['{ .a } with(most_recent=true)', '{ .a && status = error } with(most_recent=true)'],
+  ];
+  for (const [query, narrowed, restored = query] of cases) {
+    assert.equal(narrow(query, 'status = error'), narrowed);
+    assert.deepEqual(conditionsOf(narrowed).at(-1), condition);
+    assert.equal(withoutCondition(narrowed, condition), restored);
   }
+  for (const query of ['{ .a = 1 || .b = 2 }', '{ .a = 1 &&', '{ .a = .b }', '{ .a = 1 } >> {}']) {
+    assert.deepEqual(conditionsOf(query), [], query);
+  }
+});
+
+test('the label of a group becomes a literal of its type', () => {
+  assert.equal(labelCondition('status', { stringValue: 'error' }).value, 'error');
+  assert.equal(labelCondition('name', { stringValue: 'error' }).value, '"error"');
+  assert.equal(labelCondition('span.code', { intValue: '500' }).value, '500');
+  assert.equal(labelCondition('span.code', { stringValue: '500' }).value, '"500"');
+  assert.equal(labelCondition('span.code', undefined).value, 'nil');
+});
+
+test('every function of a metrics query gets the grouping', () => {
+  const ratio = '({ .a = "| rate()" } | rate() by (.x)) / ({} | rate()) > 0.1';
+  assert.equal(
+    withGrouping(ratio, ['name']),
+    '({ .a = "| rate()" } | rate() by (name)) / ({} | rate() by (name)) > 0.1',
+  );
+  assert.equal(withGrouping('{} | rate() by(.a, .b) | topk(3)', []), '{} | rate() | topk(3)');
+  assert.deepEqual(metricsCalls('{} | quantile_over_time(duration, .5) by (span."a b", name)')[0]?.by, [
+    'span."a b"',
+    'name',
+  ]);
+  assert.deepEqual(metricsCalls('{ name = "rate()" } | count() > 2'), []);
+});
+
+test('the unit follows from functions and arithmetic', () => {
+  const cases: [string, string][] = [
+    ['{ span.url = "/a" && .n * 2 > 1 } | rate() by (span.a/b)', 'rate'],
+    ['{} | quantile_over_time(duration, .99) | topk(3) > 200ms', 'seconds'],
+    ['{} | avg_over_time(span.http.response.body.size)', 'bytes'],
+    ['{} | sum_over_time(span.gen_ai.usage.input_tokens)', 'number'],
+    ['{} | max_over_time(duration) by (name) | count()', 'count'],
+    ['({ status = error } | rate()) / ({} | rate())', 'ratio'],
+    ['({ status = error } | rate()) / ({} | rate()) * 100', 'percent'],
+    ['100 * ({ status = error } | rate()) / ({} | rate())', 'percent'],
+    ['({ status = error } | rate()) / ({} | rate()) * 1000', 'number'],
+    ['({} | sum_over_time(duration)) / ({} | count_over_time())', 'seconds'],
+    ['({} | max_over_time(duration)) - ({} | min_over_time(duration))', 'seconds'],
+    ['({} | avg_over_time(duration)) * 1000', 'number'],
+  ];
+  for (const [query, unit] of cases) assert.equal(unitOf(query), unit, query);
 });
 
 test('the place of an error is counted in characters', () => {

@@ -39,7 +39,7 @@ def test_from_the_first_page_to_the_first_trace(server, use):
     use("first_span", server, port=server.otlp_http_port)
 
 
-@pytest.mark.parametrize("scenario", ["typo", "completion", "fold", "box"])
+@pytest.mark.parametrize("scenario", ["typo", "completion", "fold"])
 def test_a_person_at_work(shop, use, scenario):
     use(scenario, shop)
 

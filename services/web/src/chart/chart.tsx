@@ -5,6 +5,7 @@ import { useEffect, useRef } from 'preact/hooks';
 import { setRange } from '../route.ts';
 import { dark, zone } from '../settings.ts';
 import { partsOf } from '../time.ts';
+import { axisLabel } from './axis.ts';
 import { type Annotations, MARKER_ROW_HEIGHT, MARKER_ROWS, Overlay } from './overlay.tsx';
 import type { Cursor, Layout, Line } from './plot.ts';
 import { useWidth } from './width.ts';
@@ -38,14 +39,14 @@ export function Chart(props: Props) {
     legend = lines.length > 1,
     ...annotations
   } = props;
-  const { baseline, markers = [], exemplars = [] } = annotations;
+  const { baseline, markers = [] } = annotations;
   const [holder, width] = useWidth();
   const canvas = useRef<HTMLDivElement>(null);
   const layout = useSignal<Layout | undefined>(undefined);
   const cursor = useSignal<Cursor | undefined>(undefined);
   const failed = useSignal(false);
   const top = Math.max(8, Math.min(markers.length, MARKER_ROWS) * MARKER_ROW_HEIGHT);
-  const include = [least, baseline?.value ?? 0, Math.max(0, ...exemplars.map(({ value }) => value))];
+  const include = [least, baseline?.value ?? 0];
   useEffect(() => {
     if (width === 0) return;
     let [remove, isGone] = [() => {}, false];
@@ -96,13 +97,6 @@ export function Chart(props: Props) {
       )}
     </figure>
   );
-}
-
-/** A time in seconds on an axis whose labels are `interval` seconds apart. Midnight shows the date. */
-export function axisLabel(time: number, interval: number, utc: boolean): string {
-  const parts = partsOf(time * 1e3, utc);
-  if (interval >= 86_400 || parts.time === '00:00:00') return parts.date.slice(5);
-  return parts.time.slice(0, interval < 60 ? 8 : 5);
 }
 
 interface TooltipProps extends Pick<Props, 'times' | 'lines' | 'show'> {

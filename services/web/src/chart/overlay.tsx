@@ -20,7 +20,7 @@ export interface Marker {
   kind: 'onset' | 'release';
 }
 
-/** A span that stands for a value of a series. */
+/** A span that stands for a value of a series. One beyond the scale is shown at its edge. */
 export interface Exemplar {
   time: number;
   value: number;

@@ -16,7 +16,7 @@ import { SloTable } from './slos.tsx';
 const REFRESH_EVERY = 60_000;
 
 async function search(text: string): Promise<void> {
-  (await import('../search/page.tsx')).open(text);
+  (await import('../search/open.ts')).open(text);
 }
 
 export function HomePage() {

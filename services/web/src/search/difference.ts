@@ -1,96 +1,113 @@
-// What a selection of spans has in common, attribute by attribute, against the rest: `compare()` of TraceQL.
-import { type Incomplete, json, type KeyValue, seconds, textOf } from '../api.ts';
-import type { Span } from '../time.ts';
-import { EVERYTHING } from './heat.ts';
+// Which values are more frequent in a selection of spans than in the rest, from the series of `compare()`.
+import { textOf } from '../api.ts';
+import { type Condition, labelCondition } from '../traceql/conditions.ts';
+import { type InstantSeries, labelOf } from './metrics.ts';
 
-export interface Shares {
-  value: string;
-  /** As TraceQL writes it; nothing for values that are missing. */
-  literal?: string;
-  /** Shares of the selection and of the rest that have the value. */
+export interface ValueShares {
+  text: string;
+  condition: Condition;
+  /** The shares of the selection and of the rest that have the value. */
   selected: number;
   rest: number;
+  /** The value is too rare in the rest to be counted there, so `rest` is an upper bound. */
+  isBound: boolean;
 }
 
 export interface Difference {
   field: string;
-  /** The largest gap between both shares. */
+  /** By how much the values together are more frequent in the selection, from 0 to 1. */
   gap: number;
-  values: Shares[];
+  values: ValueShares[];
 }
 
-export interface Differences extends Incomplete {
+export interface Differences {
   selected: number;
   rest: number;
   fields: Difference[];
 }
 
-interface Value {
-  labels: KeyValue[];
-  value: number | string;
+/** Fields that differ on every span, or only repeat what was selected. */
+const IGNORED = /^(span:id|span:parentID|trace:id|duration|traceDuration|nestedSet\w+|status)$/;
+/** What somebody can roll back, drain or restart comes first, in this order. */
+const PREFERRED = [/version$|image\.tags?$/, /region$|zone$|cluster\.name$/, /pod\.name$/, /^resource\./];
+const GAP_MIN = 0.15;
+const SPANS_MIN = 3;
+/** Standard errors. Hundreds of values are tested at once, so the usual two would find many by chance. */
+const Z_MIN = 4;
+
+export function priorityOf({ field }: Difference): number {
+  const index = PREFERRED.findIndex(pattern => pattern.test(field));
+  return index < 0 ? PREFERRED.length : index;
 }
 
-const VALUES_MAX = 20;
+export const byImportance = (a: Difference, b: Difference) => priorityOf(a) - priorityOf(b) || b.gap - a.gap;
 
-/** Compares the spans of `query` that `selection` (a filter) picks with the others. */
-export async function difference(
-  query: string,
-  selection: string,
-  range: Span,
-  window: Span | undefined,
-  abort: AbortSignal,
-): Promise<Differences> {
-  const times = window ? `, ${nanos(window.from)}, ${nanos(window.to)}` : '';
-  const compare = `${query || EVERYTHING} | compare(${selection}, ${VALUES_MAX}${times})`;
-  const parameters = { q: compare, ...seconds(range) };
-  const answer = await json<{ series: Value[] } & Incomplete>('api/metrics/query', parameters, {
-    signal: abort,
-  });
-  return { ...answer, ...differencesOf(answer.series) };
+interface Counts {
+  text: string;
+  condition: Condition;
+  selection: number;
+  baseline: number;
 }
 
-const nanos = (millis: number) => `${Math.round(millis)}000000`;
-
-export function differencesOf(series: Value[]): Omit<Differences, keyof Incomplete> {
-  const totals = { selection: new Map<string, number>(), baseline: new Map<string, number>() };
-  const fields = new Map<string, Map<string, { literal: string; selection: number; baseline: number }>>();
+export function differencesOf(series: InstantSeries[]): Differences {
+  let [selected, rest] = [0, 0];
+  const truncated = new Set<string>();
+  const byField = new Map<string, Map<string, Counts>>();
   for (const { labels, value } of series) {
-    const type = textOf(labels.find(({ key }) => key === '__meta_type')?.value);
+    const type = textOf(labelOf(labels, '__meta_type'));
     const label = labels.find(({ key }) => !key.startsWith('__meta'));
-    if (!label) continue;
     const count = Number(value) || 0;
-    if (type === 'selection_total' || type === 'baseline_total') {
-      const total = type === 'selection_total' ? totals.selection : totals.baseline;
-      total.set(label.key, (total.get(label.key) ?? 0) + count);
-    } else if (type === 'selection' || type === 'baseline') {
-      const values = fields.get(label.key) ?? new Map();
-      fields.set(label.key, values);
-      const text = textOf(label.value);
-      const literal = label.value?.stringValue === undefined ? text : JSON.stringify(text);
-      const counts = values.get(literal) ?? { literal, text, selection: 0, baseline: 0 };
+    if (!label) continue;
+    if (labelOf(labels, '__meta_error')) truncated.add(label.key);
+    else if (type === 'selection_total') selected = Math.max(selected, count);
+    else if (type === 'baseline_total') rest = Math.max(rest, count);
+    else if (type === 'selection' || type === 'baseline') {
+      const values = byField.get(label.key) ?? new Map<string, Counts>();
+      const condition = labelCondition(label.key, label.value);
+      const counts = values.get(condition.value) ?? {
+        text: textOf(label.value),
+        condition,
+        selection: 0,
+        baseline: 0,
+      };
       counts[type] += count;
-      values.set(literal, counts);
+      byField.set(label.key, values.set(condition.value, counts));
     }
   }
-  const selected = Math.max(0, ...totals.selection.values());
-  const rest = Math.max(0, ...totals.baseline.values());
-  const share = (count: number, of: number) => (of === 0 ? 0 : count / of);
-  const found = [...fields].map(([field, counts]): Difference => {
-    const values = [...counts.values()].map(({ literal, selection, baseline }) => ({
-      value: literal.startsWith('"') ? JSON.parse(literal) : literal,
-      literal,
-      selected: share(selection, selected),
-      rest: share(baseline, rest),
-    }));
-    values.sort((a, b) => Math.abs(b.selected - b.rest) - Math.abs(a.selected - a.rest));
-    return { field, values, gap: Math.max(...values.map(each => Math.abs(each.selected - each.rest))) };
-  });
-  return { selected, rest, fields: found.sort((a, b) => b.gap - a.gap) };
+  const fields = [...byField]
+    .filter(([field]) => !IGNORED.test(field) && selected > 0 && rest > 0)
+    .map(([field, counts]) => differenceOf(field, [...counts.values()], selected, rest, truncated.has(field)))
+    .filter(({ gap }) => gap >= GAP_MIN)
+    .sort(byImportance);
+  // A host that has the same spans as a pod adds nothing.
+  const shape = ({ values }: Difference) => values.map(each => `${each.selected}/${each.rest}`).join();
+  const isRepeat = (each: Difference, at: number) =>
+    /host\.|instance\.id$|\.uid$|container\.id$/.test(each.field) &&
+    fields.slice(0, at).some(other => shape(other) === shape(each));
+  return { selected, rest, fields: fields.filter((each, at) => !isRepeat(each, at)) };
 }
 
-/** The duration in seconds that a tenth of the spans reach. */
-export async function slowest(query: string, range: Span, abort: AbortSignal): Promise<number> {
-  const parameters = { q: `${query || EVERYTHING} | quantile_over_time(duration, .9)`, ...seconds(range) };
-  const answer = await json<{ series: Value[] }>('api/metrics/query', parameters, { signal: abort });
-  return Number(answer.series[0]?.value ?? 0);
+function differenceOf(
+  field: string,
+  all: Counts[],
+  selected: number,
+  rest: number,
+  isTruncated: boolean,
+): Difference {
+  const listed = all.map(({ baseline }) => baseline).filter(count => count > 0);
+  const unlisted = rest - listed.reduce((sum, count) => sum + count, 0);
+  const bound = isTruncated && listed.length > 0 ? Math.min(unlisted, ...listed) : 0;
+  const values = all
+    .flatMap(({ text, condition, selection, baseline }): ValueShares | [] => {
+      const others = baseline || bound;
+      const pooled = (selection + others) / (selected + rest);
+      const error = Math.sqrt(pooled * (1 - pooled) * (1 / selected + 1 / rest));
+      const shares = { selected: selection / selected, rest: others / rest };
+      const gap = shares.selected - shares.rest;
+      const isLarge = gap >= GAP_MIN || shares.selected >= 2 * shares.rest;
+      if (selection < SPANS_MIN || !isLarge || !(gap >= Z_MIN * error && gap > 0)) return [];
+      return { text, condition, ...shares, isBound: others !== baseline };
+    })
+    .sort((a, b) => b.selected - b.rest - (a.selected - a.rest));
+  return { field, values, gap: values.reduce((sum, each) => sum + each.selected - each.rest, 0) };
 }

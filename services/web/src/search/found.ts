@@ -1,6 +1,7 @@
 // Traces that a search finds, as they come in.
 import { type Incomplete, type KeyValue, Refusal, request, seconds } from '../api.ts';
 import type { Span } from '../time.ts';
+import { incompleteOf } from './metrics.ts';
 
 export interface FoundTrace {
   traceID: string;
@@ -20,37 +21,79 @@ export interface FoundSpan {
   attributes?: KeyValue[];
 }
 
-export interface SearchAnswer extends Incomplete {
+export interface SearchResponse extends Incomplete {
   traces: FoundTrace[];
-  metrics: { completedJobs?: number; totalJobs?: number; inspectedTraces?: number };
+  nextCursor?: string;
 }
 
-/** Runs a search, and reports what it has whenever there is more. */
+export const SORTS = ['start', 'duration', 'spans'] as const;
+export type Sort = (typeof SORTS)[number];
+
+export interface SearchRequest {
+  query: string;
+  range: Span;
+  sort: Sort;
+  order: 'asc' | 'desc';
+}
+
+export function totalOf(trace: FoundTrace, count: 'spanCount' | 'errorCount'): number {
+  return Object.values(trace.serviceStats ?? {}).reduce((sum, stats) => sum + (stats[count] ?? 0), 0);
+}
+
+const SORT_KEYS: Record<Sort, (trace: FoundTrace) => number> = {
+  start: trace => Number(trace.startTimeUnixNano),
+  duration: trace => trace.durationMs ?? 0,
+  spans: trace => totalOf(trace, 'spanCount'),
+};
+
+/**
+ * The first `limit` traces of a search. It continues after `earlier`, a shorter result of the same request,
+ * and reports what it has whenever there is more.
+ */
 export async function search(
-  query: string,
-  range: Span,
+  { query, range, sort, order }: SearchRequest,
   limit: number,
+  earlier: SearchResponse | undefined,
   abort: AbortSignal,
-  soFar: (answer: SearchAnswer) => void,
-): Promise<SearchAnswer> {
-  const parameters = { q: query || '{}', ...seconds(range), limit, spss: 1 };
-  const response = await request('api/search', parameters, { accept: 'text/event-stream', signal: abort });
+  soFar: (response: SearchResponse) => void,
+): Promise<SearchResponse> {
+  const head: SearchResponse =
+    earlier?.nextCursor && earlier.traces.length < limit ? earlier : { traces: [] };
+  const missing = limit - head.traces.length;
+  const parameters = { q: query || '{}', ...seconds(range), limit: missing, spss: 1 };
+  const options = { accept: 'text/event-stream', signal: abort };
+  const response = await request(
+    'api/search',
+    { ...parameters, sort, order, cursor: head.nextCursor },
+    options,
+  ).catch(error => {
+    // During an upgrade, a cluster cannot sort yet, but still finds the newest traces.
+    const isDefault = sort === 'start' && order === 'desc' && !head.nextCursor;
+    if (isDefault && error instanceof Refusal && error.status === 409) {
+      return request('api/search', parameters, options);
+    }
+    throw error;
+  });
+  const known = new Set(head.traces.map(({ traceID }) => traceID));
   const traces = new Map<string, FoundTrace>();
-  let last: SearchAnswer = { traces: [], metrics: {} };
+  const [key, sign] = [SORT_KEYS[sort], order === 'asc' ? 1 : -1];
+  let last: SearchResponse = head;
   for await (const { event, data } of eventsOf(response)) {
     if (event === 'error') throw new Refusal(data.status, data.message);
-    for (const trace of data.traces) traces.set(trace.traceID, trace);
-    const newest = [...traces.values()].sort(byStart).slice(0, limit);
-    last = { ...data, traces: newest };
+    for (const trace of data.traces) {
+      // The last events repeat all traces in the server's order, which is finer than these keys.
+      traces.delete(trace.traceID);
+      if (!known.has(trace.traceID)) traces.set(trace.traceID, trace);
+    }
+    const page = [...traces.values()].sort((a, b) => sign * (key(a) - key(b))).slice(0, missing);
+    last = { ...data, ...incompleteOf(data, head), traces: [...head.traces, ...page] };
     soFar(last);
   }
   return last;
 }
 
-const byStart = (a: FoundTrace, b: FoundTrace) => Number(b.startTimeUnixNano) - Number(a.startTimeUnixNano);
-
 type SentEvent =
-  { event: 'error'; data: { status: number; message: string } } | { event: ''; data: SearchAnswer };
+  { event: 'error'; data: { status: number; message: string } } | { event: ''; data: SearchResponse };
 
 async function* eventsOf(response: Response): AsyncGenerator<SentEvent> {
   const reader = response.body?.getReader();

@@ -1,6 +1,8 @@
 // The heatmap of durations over time: its data, and where a point of it lies.
-import { type Incomplete, metrics, type Series, textOf } from '../api.ts';
+import { type Incomplete, type Series, textOf } from '../api.ts';
 import type { Span } from '../time.ts';
+import { pipe } from '../traceql/syntax.ts';
+import { incompleteOf, labelOf, queryRange } from './metrics.ts';
 
 /** A rectangle on the heatmap: times in milliseconds, durations in seconds. */
 export interface Box extends Span {
@@ -13,7 +15,7 @@ export interface Heat extends Incomplete {
   step: number;
   /** The end of each column. */
   times: number[];
-  /** Powers of two, in seconds: the upper bounds of the rows, from the bottom. */
+  /** The upper bounds of the rows, from the bottom. Each is twice the one below. */
   bounds: number[];
   /** By row and column. */
   counts: Float64Array;
@@ -28,38 +30,38 @@ export function stepOf(range: Span, columns: number): number {
   return STEPS.find(step => step >= wanted) ?? Math.ceil(wanted / 604800) * 604800;
 }
 
-/** What a search finds when nothing is asked: the spans that traces begin with. */
-export const EVERYTHING = '{ nestedSetParent < 0 }';
+/** What the heatmap shows if the query is empty. */
+export const ROOT_SPANS = '{ nestedSetParent < 0 }';
+const COLUMNS = 90;
 
-export async function heatOf(query: string, range: Span, columns: number, abort: AbortSignal): Promise<Heat> {
-  const step = stepOf(range, columns);
-  const answer = await metrics(`${query || EVERYTHING} | histogram_over_time(duration)`, range, step, abort);
-  return { ...gridOf(answer.series, range, step), ...answer };
+export async function heatOf(query: string, range: Span, abort: AbortSignal): Promise<Heat> {
+  const step = stepOf(range, COLUMNS);
+  const response = await queryRange(pipe(query, 'histogram_over_time(duration)'), range, step, abort);
+  return { ...gridOf(response.series, range, step), ...incompleteOf(response) };
 }
 
+const ROWS_MAX = 40;
+
+/** The series of a histogram as a grid. The lowest row also has all smaller values, such as zero. */
 export function gridOf(series: Series[], range: Span, step: number): Heat {
-  const rows = series
-    .map(({ labels, samples }) => {
-      const bound = Number(textOf(labels.find(({ key }) => key === '__bucket')?.value));
-      return { exponent: Math.max(-30, Math.round(Math.log2(bound || 2 ** -30))), samples };
-    })
-    .sort((a, b) => a.exponent - b.exponent);
-  const lowest = rows[0]?.exponent ?? -10;
-  const highest = rows.at(-1)?.exponent ?? 0;
-  // Room above and below, for a box around everything.
-  const bounds = Array.from({ length: highest - lowest + 1 }, (_, at) => 2 ** (lowest + at));
+  const uppers = series.map(({ labels }) => Number(textOf(labelOf(labels, '__bucket'))));
+  const positive = uppers.filter(bound => bound > 0);
+  const highest = positive.length > 0 ? Math.max(...positive) : 1;
+  const lowest = Math.max(Math.min(highest, ...positive), highest / 2 ** (ROWS_MAX - 1));
+  const rowOf = (bound: number) => Math.max(0, Math.round(Math.log2(bound / lowest)));
+  const bounds = Array.from({ length: rowOf(highest) + 1 }, (_, row) => lowest * 2 ** row);
   const millis = step * 1e3;
-  const first = Math.ceil(range.from / millis) * millis;
+  const first = (Math.floor(range.from / millis) + 1) * millis;
   const columns = Math.max(1, Math.ceil((range.to - first) / millis) + 1);
   const times = Array.from({ length: columns }, (_, at) => first + at * millis);
   const counts = new Float64Array(bounds.length * columns);
   let most = 0;
-  for (const { exponent, samples } of rows) {
+  for (const [index, { samples }] of series.entries()) {
     for (const { timestampMs, value } of samples) {
       const column = Math.round((Number(timestampMs) - first) / millis);
       if (column < 0 || column >= columns) continue;
-      const at = (exponent - lowest) * columns + column;
-      counts[at] = (counts[at] ?? 0) + Number(value);
+      const at = rowOf(uppers[index] ?? 0) * columns + column;
+      counts[at] = (counts[at] ?? 0) + Number(value ?? 0);
       most = Math.max(most, counts[at] ?? 0);
     }
   }
@@ -74,17 +76,19 @@ export interface Frame {
   bottom: number;
 }
 
-/** What lies between two corners. Durations cover whole rows, as nothing finer is known. */
+/** What lies between two corners. It covers whole cells, as nothing finer is known. */
 export function boxBetween(heat: Heat, frame: Frame, a: [number, number], b: [number, number]): Box {
   const start = (heat.times[0] ?? 0) - heat.step * 1e3;
-  const whole = heat.times.length * heat.step * 1e3;
-  const time = (x: number) => start + clamp((x - frame.left) / (frame.width - frame.left)) * whole;
+  const columns = heat.times.length;
+  const column = (x: number) => clamp((x - frame.left) / (frame.width - frame.left)) * columns;
+  const left = Math.min(columns - 1, Math.floor(column(Math.min(a[0], b[0]))));
+  const right = Math.max(left + 1, Math.ceil(column(Math.max(a[0], b[0]))));
   const row = (y: number) => clamp(1 - y / (frame.height - frame.bottom)) * heat.bounds.length;
-  const low = Math.floor(Math.min(row(a[1]), row(b[1])) + 0.2);
+  const low = Math.min(heat.bounds.length - 1, Math.floor(Math.min(row(a[1]), row(b[1])) + 0.2));
   const high = Math.ceil(Math.max(row(a[1]), row(b[1])) - 0.2);
   return {
-    from: time(Math.min(a[0], b[0])),
-    to: time(Math.max(a[0], b[0])),
+    from: start + left * heat.step * 1e3,
+    to: start + right * heat.step * 1e3,
     low: low <= 0 ? 0 : (heat.bounds[low - 1] ?? 0),
     high: heat.bounds[Math.max(high, low + 1) - 1] ?? heat.bounds.at(-1) ?? 0,
   };
@@ -104,6 +108,12 @@ export function cornersOf(heat: Heat, frame: Frame, box: Box): [number, number, 
 }
 
 const clamp = (share: number) => Math.min(1, Math.max(0, share));
+
+/** The conditions for the durations in a box. The upper bound of a row belongs to it. */
+export function durationsOf({ low, high }: Box): string[] {
+  const nanos = (seconds: number) => `${Math.round(seconds * 1e9)}ns`;
+  return [...(low > 0 ? [`duration > ${nanos(low)}`] : []), `duration <= ${nanos(high)}`];
+}
 
 /** A box as it stands in a link. */
 export function written(box: Box): string {

@@ -1,29 +1,36 @@
 // Draws the heatmap, and lets the viewer draw a box on it.
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
+import { axisLabel } from '../chart/axis.ts';
+import { type Exemplar, Overlay } from '../chart/overlay.tsx';
 import { useWidth } from '../chart/width.ts';
 import { dark, zone } from '../settings.ts';
-import { duration, partsOf, short } from '../time.ts';
-import { type Box, boxBetween, cornersOf, type Frame, type Heat } from './heat.ts';
+import { partsOf } from '../time.ts';
+import { type Box, boxBetween, cornersOf, type Frame, type Heat, stepOf } from './heat.ts';
+import { countOf } from './metrics.ts';
 
-const HEIGHT = 132;
-const LEFT = 52;
-const BOTTOM = 16;
+export const HEATMAP_HEIGHT = 150;
+const LEFT = 56;
+const BOTTOM = 20;
 
 interface Props {
   heat: Heat;
-  box: Box | undefined;
+  /** The text of a bound of a row. */
+  show: (bound: number) => string;
+  height?: number;
+  box?: Box | undefined;
+  exemplars?: Exemplar[];
   onBox: (box: Box | undefined) => void;
 }
 
-export function Heatmap({ heat, box, onBox }: Props) {
+export function Heatmap({ heat, show, height = HEATMAP_HEIGHT, box, exemplars, onBox }: Props) {
   const [holder, width] = useWidth();
   const canvas = useRef<HTMLCanvasElement>(null);
   const drawn = useSignal<[number, number, number, number] | undefined>(undefined);
   const under = useSignal('');
-  const frame: Frame = { width, height: HEIGHT, left: LEFT, bottom: BOTTOM };
+  const frame: Frame = { width, height, left: LEFT, bottom: BOTTOM };
   useEffect(() => {
-    if (canvas.current && width > 0) draw(canvas.current, heat, frame);
+    if (canvas.current && width > 0) draw(canvas.current, heat, frame, show);
   }, [heat, width, dark.value, zone.value]);
 
   const at = (event: PointerEvent): [number, number] => {
@@ -31,6 +38,7 @@ export function Heatmap({ heat, box, onBox }: Props) {
     return [event.clientX - left, event.clientY - top];
   };
   const begin = (event: PointerEvent) => {
+    if (event.button !== 0 || event.target !== canvas.current) return;
     (event.currentTarget as Element).setPointerCapture(event.pointerId);
     const [x, y] = at(event);
     drawn.value = [x, y, x, y];
@@ -38,7 +46,7 @@ export function Heatmap({ heat, box, onBox }: Props) {
   const move = (event: PointerEvent) => {
     const [x, y] = at(event);
     if (drawn.value) drawn.value = [drawn.value[0], drawn.value[1], x, y];
-    else under.value = describe(heat, frame, x, y);
+    else under.value = describe(heat, frame, show, x, y);
   };
   const end = () => {
     const corners = drawn.value;
@@ -57,7 +65,7 @@ export function Heatmap({ heat, box, onBox }: Props) {
     <div
       class="heatmap"
       ref={holder}
-      style={{ height: `${HEIGHT}px` }}
+      style={{ height: `${height}px` }}
       title={under.value}
       onPointerDown={begin}
       onPointerMove={move}
@@ -66,14 +74,11 @@ export function Heatmap({ heat, box, onBox }: Props) {
         drawn.value = undefined;
       }}
     >
-      <canvas
-        ref={canvas}
-        role="img"
-        aria-label="Durations over time. Draw a box to compare what is in it."
-      />
+      <canvas ref={canvas} role="img" aria-label="Heatmap" />
+      {exemplars && width > 0 && <Overlay layout={layoutOf(heat, frame)} show={show} exemplars={exemplars} />}
       {shown && (
         <div
-          class="box"
+          class="heatmap-box"
           style={{
             left: `${shown[0]}px`,
             top: `${shown[1]}px`,
@@ -86,11 +91,24 @@ export function Heatmap({ heat, box, onBox }: Props) {
   );
 }
 
+function layoutOf(heat: Heat, frame: Frame) {
+  const corners = (time: number, value: number) =>
+    cornersOf(heat, frame, { from: time, to: time, low: value, high: value });
+  return {
+    left: frame.left,
+    top: 0,
+    width: frame.width - frame.left,
+    height: frame.height - frame.bottom,
+    x: (time: number) => corners(time * 1e3, 0)[0] - frame.left,
+    y: (value: number) => corners(0, value)[1],
+  };
+}
+
 function ordered([x1, y1, x2, y2]: [number, number, number, number]): [number, number, number, number] {
   return [Math.min(x1, x2), Math.min(y1, y2), Math.max(x1, x2), Math.max(y1, y2)];
 }
 
-function draw(canvas: HTMLCanvasElement, heat: Heat, frame: Frame): void {
+function draw(canvas: HTMLCanvasElement, heat: Heat, frame: Frame, show: Props['show']): void {
   const scale = devicePixelRatio || 1;
   canvas.width = Math.round(frame.width * scale);
   canvas.height = Math.round(frame.height * scale);
@@ -106,47 +124,38 @@ function draw(canvas: HTMLCanvasElement, heat: Heat, frame: Frame): void {
   heat.counts.forEach((count, at) => {
     if (count === 0) return;
     // One span among a million must still be seen.
-    pen.globalAlpha = 0.16 + (0.84 * Math.log1p(count)) / Math.log1p(heat.most);
+    pen.globalAlpha = 0.14 + 0.86 * Math.sqrt(count / heat.most);
     const [x, y] = [at % columns, Math.floor(at / columns)];
     const top = frame.height - frame.bottom - (y + 1) * row;
     const gap = cell > 4 ? 1 : 0;
     pen.fillRect(frame.left + x * cell, top, Math.max(1, cell - gap), Math.max(1, row - 1));
   });
   pen.globalAlpha = 1;
-  pen.font = '10px system-ui, sans-serif';
+  pen.font = '11px system-ui, sans-serif';
   pen.textBaseline = 'middle';
   pen.textAlign = 'right';
-  const every = Math.ceil(18 / row);
+  const every = Math.ceil(22 / row);
   heat.bounds.forEach((bound, at) => {
     if (at % every !== 0) return;
     const y = frame.height - frame.bottom - (at + 1) * row;
     pen.fillStyle = line;
     pen.fillRect(frame.left, y, frame.width - frame.left, 0.5);
     pen.fillStyle = faint;
-    pen.fillText(rounded(bound * 1e9), frame.left - 6, Math.max(6, y));
+    pen.fillText(show(bound), frame.left - 6, Math.max(6, y));
   });
   pen.textAlign = 'center';
-  const labels = Math.max(2, Math.floor((frame.width - frame.left) / 110));
-  for (let at = 0; at < labels; at++) {
-    const column = Math.floor(((at + 0.5) / labels) * columns);
-    const time = heat.times[column];
-    if (time === undefined) continue;
-    const parts = partsOf(time, zone.value === 'utc');
-    const isLong = columns * heat.step > 2 * 86_400;
-    const text = isLong ? parts.date.slice(5) : parts.time.slice(0, heat.step < 30 ? 8 : 5);
-    pen.fillText(text, frame.left + (column + 0.5) * cell, frame.height - 6);
+  const utc = zone.value === 'utc';
+  const shown = { from: (heat.times[0] ?? 0) - heat.step * 1e3, to: heat.times.at(-1) ?? 0 };
+  const interval = stepOf(shown, Math.max(2, (frame.width - frame.left) / 80));
+  const offset = utc ? 0 : new Date(shown.from).getTimezoneOffset() * 60;
+  const first = Math.ceil((shown.from / 1e3 - offset) / interval) * interval + offset;
+  for (let time = first; time * 1e3 <= shown.to; time += interval) {
+    const x = frame.left + ((time - shown.from / 1e3) / heat.step) * cell;
+    if (x < frame.width - 20) pen.fillText(axisLabel(time, interval, utc), x, frame.height - 7);
   }
 }
 
-/** A duration with two digits. */
-function rounded(nanos: number): string {
-  const power = 10 ** (Math.floor(Math.log10(nanos)) - 1);
-  return duration(Math.round(nanos / power) * power)
-    .replace(/(\.\d*?)0+ /, '$1 ')
-    .replace('. ', ' ');
-}
-
-function describe(heat: Heat, frame: Frame, x: number, y: number): string {
+function describe(heat: Heat, frame: Frame, show: Props['show'], x: number, y: number): string {
   const columns = heat.times.length;
   const column = Math.floor(((x - frame.left) / (frame.width - frame.left)) * columns);
   const row = Math.floor((1 - y / (frame.height - frame.bottom)) * heat.bounds.length);
@@ -154,5 +163,5 @@ function describe(heat: Heat, frame: Frame, x: number, y: number): string {
   if (time === undefined || bound === undefined || column < 0) return '';
   const count = heat.counts[row * columns + column] ?? 0;
   const { time: clock } = partsOf(time - heat.step * 1e3, zone.value === 'utc');
-  return `${clock}, ${duration((bound / 2) * 1e9)} to ${duration(bound * 1e9)}: ${short(count)} spans`;
+  return `${clock}, ${show(row > 0 ? bound / 2 : 0)} to ${show(bound)}: ${countOf(count, 'span')}`;
 }

@@ -1,43 +1,30 @@
 // The traces that a search found.
-import { useSignal } from '@preact/signals';
 import { textOf } from '../api.ts';
-import { colourOf } from '../colours.ts';
-import { href } from '../route.ts';
+import { serviceColour } from '../colours.ts';
+import { change, href } from '../route.ts';
 import { dark } from '../settings.ts';
+import { Badge, ServiceName } from '../shell/components.tsx';
 import { duration } from '../time.ts';
 import { When } from '../when.tsx';
-import type { FoundTrace } from './found.ts';
+import { type FoundSpan, type FoundTrace, type SearchRequest, type Sort, totalOf } from './found.ts';
+import { excerptsOf, phrasesOf } from './highlight.ts';
+import { countOf, exactCount, labelOf } from './metrics.ts';
 
-type Order = 'start' | 'duration' | 'spans' | 'errors';
+const SERVICES_SHOWN = 8;
+/** Attributes that a row shows in another form. */
+const IMPLIED = /^(service\.name|nestedSet\w+)$/;
 
-const VALUE: Record<Order, (trace: FoundTrace) => number> = {
-  start: trace => Number(trace.startTimeUnixNano),
-  duration: trace => trace.durationMs ?? 0,
-  spans: trace => sumOf(trace, stats => stats.spanCount),
-  errors: trace => sumOf(trace, stats => stats.errorCount ?? 0),
-};
-
-function sumOf(
-  trace: FoundTrace,
-  count: (stats: { spanCount: number; errorCount?: number }) => number,
-): number {
-  return Object.values(trace.serviceStats ?? {}).reduce((sum, stats) => sum + count(stats), 0);
-}
-
-export function Results({ traces }: { traces: FoundTrace[] }) {
-  const order = useSignal<Order>('start');
-  const value = VALUE[order.value];
-  const sorted = order.value === 'start' ? traces : [...traces].sort((a, b) => value(b) - value(a));
-  const longest = Math.max(1, ...traces.map(VALUE.duration));
-  const services = traces.flatMap(({ serviceStats = {} }) => Object.keys(serviceStats));
-  const colour = colourOf(services, dark.value);
-  const head = (key: Order, title: string, kind = '') => (
-    <th class={kind} aria-sort={order.value === key ? 'descending' : undefined}>
+export function Results({ traces, request }: { traces: FoundTrace[]; request: SearchRequest }) {
+  const { query, sort, order } = request;
+  const longest = Math.max(1, ...traces.map(({ durationMs = 0 }) => durationMs));
+  const phrases = phrasesOf(query);
+  const sortable = (key: Sort, title: string, kind = '') => (
+    <th class={kind} aria-sort={sort !== key ? undefined : order === 'asc' ? 'ascending' : 'descending'}>
       <button
         type="button"
-        onClick={() => {
-          order.value = key;
-        }}
+        onClick={() =>
+          change({ sort: key, order: sort === key && order === 'desc' ? 'asc' : undefined, limit: undefined })
+        }
       >
         {title}
       </button>
@@ -47,17 +34,22 @@ export function Results({ traces }: { traces: FoundTrace[] }) {
     <table class="results">
       <thead>
         <tr>
-          {head('start', 'Start')}
-          <th>Trace</th>
+          {sortable('start', 'Start')}
+          <th class="results-trace">Trace</th>
           <th class="wide">Services</th>
-          {head('duration', 'Duration')}
-          {head('spans', 'Spans', 'number')}
-          {head('errors', 'Errors', 'number')}
+          {sortable('duration', 'Duration', 'number')}
+          {sortable('spans', 'Spans', 'number')}
         </tr>
       </thead>
       <tbody>
-        {sorted.map(trace => (
-          <Row key={trace.traceID} trace={trace} longest={longest} colour={colour} />
+        {traces.map(trace => (
+          <Row
+            key={trace.traceID}
+            trace={trace}
+            longest={longest}
+            phrases={phrases}
+            showsMatch={query !== ''}
+          />
         ))}
       </tbody>
     </table>
@@ -67,42 +59,77 @@ export function Results({ traces }: { traces: FoundTrace[] }) {
 interface RowProps {
   trace: FoundTrace;
   longest: number;
-  colour: (service: string) => string;
+  phrases: string[];
+  showsMatch: boolean;
 }
 
-function Row({ trace, longest, colour }: RowProps) {
-  const { traceID, rootServiceName, rootTraceName, durationMs = 0, startTimeUnixNano, spanSets } = trace;
-  const span = spanSets?.[0]?.spans[0];
-  const errors = VALUE.errors(trace);
+function Row({ trace, longest, phrases, showsMatch }: RowProps) {
+  const { traceID, rootServiceName = '', rootTraceName, durationMs = 0, startTimeUnixNano, spanSets } = trace;
+  const span = showsMatch ? spanSets?.[0]?.spans[0] : undefined;
+  const isRoot = span?.startTimeUnixNano === startTimeUnixNano && span.name === rootTraceName;
+  const errors = totalOf(trace, 'errorCount');
   const services = Object.entries(trace.serviceStats ?? {}).sort(([, a], [, b]) => b.spanCount - a.spanCount);
-  const found = span?.attributes?.map(({ key, value }) => `${key}=${textOf(value)}`).join('  ');
-  const isRoot = span?.startTimeUnixNano === startTimeUnixNano && (span?.name ?? '') === rootTraceName;
-  const to = href(`trace/${traceID.padStart(32, '0')}`, { span: isRoot ? undefined : span?.spanID });
   return (
     <tr>
       <td class="nowrap">
         <When at={Number(startTimeUnixNano) / 1e6} />
       </td>
-      <td class="name">
-        <a href={to}>
-          <b>{rootServiceName || 'unknown service'}</b> {rootTraceName || 'root span not received'}
-          {found && <span class="faint">{found}</span>}
+      <td class="results-trace">
+        <a href={href(`trace/${traceID.padStart(32, '0')}`, { span: span?.spanID.padStart(16, '0') })}>
+          <ServiceName name={rootServiceName} plain />{' '}
+          <span class="cut">{rootTraceName || 'root span not received'}</span>
+          {errors > 0 && <Badge tone="bad">{countOf(errors, 'error')}</Badge>}
         </a>
+        {span && (
+          <Match span={span} isRoot={isRoot} matched={spanSets?.[0]?.matched ?? 1} phrases={phrases} />
+        )}
       </td>
       <td class="wide">
-        <span class="dots">
-          {services.slice(0, 10).map(([name, { spanCount }]) => (
-            <i key={name} title={`${name}: ${spanCount}`} style={{ background: colour(name) }} />
+        <span
+          class="results-services"
+          title={services.map(([name, { spanCount }]) => `${name}: ${spanCount}`).join('\n')}
+        >
+          {services.slice(0, SERVICES_SHOWN).map(([name]) => (
+            <i key={name} style={{ background: serviceColour(name, dark.value) }} />
           ))}
-          {services.length > 10 && <span class="faint">+{services.length - 10}</span>}
+          {services.length > SERVICES_SHOWN && <small>+{services.length - SERVICES_SHOWN}</small>}
         </span>
       </td>
-      <td class="bar-cell">
+      <td class="number results-duration">
+        {durationMs === 0 ? '<1 ms' : durationMs < 1000 ? `${durationMs} ms` : duration(durationMs * 1e6)}
         <i style={{ width: `${(durationMs / longest) * 100}%` }} />
-        <span>{durationMs === 0 ? '<1 ms' : duration(durationMs * 1e6)}</span>
       </td>
-      <td class="number">{VALUE.spans(trace)}</td>
-      <td class={errors > 0 ? 'number bad' : 'number faint'}>{errors}</td>
+      <td class="number results-spans">{exactCount(totalOf(trace, 'spanCount'))}</td>
     </tr>
+  );
+}
+
+/** The first span of a trace that matched, and why. */
+function Match(props: { span: FoundSpan; isRoot: boolean; matched: number; phrases: string[] }) {
+  const { span, isRoot, matched, phrases } = props;
+  const attributes = span.attributes ?? [];
+  const excerpts = excerptsOf(attributes, phrases).filter(({ field }) => !IMPLIED.test(field));
+  const marked = excerpts.filter(({ segments }) => segments.some(segment => segment.marked));
+  const plain = excerpts.filter(excerpt => !marked.includes(excerpt));
+  const summary = [
+    ...(isRoot
+      ? []
+      : [
+          `${textOf(labelOf(attributes, 'service.name'))} ${span.name ?? ''}`,
+          duration(Number(span.durationNanos ?? 0)),
+        ]),
+    ...plain.map(({ field, segments }) => `${field}=${segments[0]?.text ?? ''}`),
+    ...(matched > 1 ? [`${exactCount(matched)} spans match`] : []),
+  ];
+  return (
+    <>
+      {summary.length > 0 && <p class="results-match cut">{summary.join(' · ')}</p>}
+      {marked.slice(0, 2).map(({ field, segments }) => (
+        <p key={field} class="results-excerpt">
+          <span class="faint">{field}</span>{' '}
+          {segments.map(({ text, marked }) => (marked ? <mark>{text}</mark> : text))}
+        </p>
+      ))}
+    </>
   );
 }

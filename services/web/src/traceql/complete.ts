@@ -1,6 +1,10 @@
 // Completions with the names and values that the traces have.
 import { json } from '../api.ts';
+import { tenant } from '../route.ts';
 import { type Context, contextAt } from './context.ts';
+import { fieldName, fieldsOfKey } from './keys.ts';
+
+export { fieldName };
 
 export interface Completion {
   text: string;
@@ -33,6 +37,11 @@ const STATIC: Record<Exclude<Context['wants'], 'field' | 'value'>, [string, stri
     ['|| ', 'or'],
   ],
   stage: [
+    ['rate()', 'chart: spans per second'],
+    ['quantile_over_time(duration, .5, .99)', 'chart: percentiles'],
+    ['histogram_over_time(duration)', 'chart: heatmap'],
+    ['count_over_time()', 'chart: number of spans'],
+    ['topk(10)', 'the highest series of a chart'],
     ['count() > ', 'number of spans'],
     ['avg(duration) > ', 'average'],
     ['max(duration) > ', 'longest'],
@@ -43,6 +52,7 @@ const STATIC: Record<Exclude<Context['wants'], 'field' | 'value'>, [string, stri
 };
 
 export async function complete(query: string, cursor: number, abort: AbortSignal): Promise<Completions> {
+  if (!/^\s*[{(]/.test(query)) return completeTerm(query.slice(0, cursor), abort);
   const context = contextAt(query, cursor);
   const { wants, partial, from } = context;
   const options =
@@ -52,6 +62,23 @@ export async function complete(query: string, cursor: number, abort: AbortSignal
         ? await values(context.field ?? '', query.slice(0, from), abort)
         : STATIC[wants].map(([text, note]) => ({ text, note }));
   return { from, options: ranked(options, partial).slice(0, SHOWN_MAX) };
+}
+
+/** Outside of TraceQL: the name of an attribute once it has a dot, and the value after `key=`. */
+async function completeTerm(before: string, abort: AbortSignal): Promise<Completions> {
+  const [, key = '', partial] = /(?:^|\s)([\p{L}\d_.]+)(?:!?=(\S*))?$/u.exec(before) ?? [];
+  const from = before.length - (partial ?? key).length;
+  if (partial === undefined) {
+    const known = key.includes('.') ? await fields(abort) : [];
+    const options = known.map(({ text, note }) => ({
+      text: `${text.replace(/^(span|resource)\./, '')}=`,
+      note,
+    }));
+    const distinct = [...new Map(options.map(option => [option.text, option])).values()];
+    return { from, options: ranked(distinct, key).slice(0, SHOWN_MAX) };
+  }
+  const field = fieldsOfKey(key)[0] ?? key;
+  return { from, options: ranked(await values(field, '', abort), partial).slice(0, SHOWN_MAX) };
 }
 
 /** Those that contain what is typed, best first: at their beginning, at that of a word, anywhere. */
@@ -73,27 +100,20 @@ interface Scope {
   tags?: string[];
 }
 
-let known: { at: number; fields: Promise<Completion[]> } | undefined;
+let known: { at: number; tenant: string; fields: Promise<Completion[]> } | undefined;
 
 /** Every field there is, asked for at most once in half a minute. */
 export function fields(abort?: AbortSignal): Promise<Completion[]> {
-  if (known && Date.now() - known.at < 3e4) return known.fields;
+  if (known?.tenant === tenant.value && Date.now() - known.at < 3e4) return known.fields;
   const asked = json<{ scopes: Scope[] }>('api/v2/search/tags', { limit: 2000 }).then(({ scopes }) =>
     scopes.flatMap(({ name, tags = [] }) => tags.map(tag => ({ text: fieldName(name, tag), note: name }))),
   );
-  known = { at: Date.now(), fields: asked };
+  known = { at: Date.now(), tenant: tenant.value, fields: asked };
   asked.catch(() => {
     known = undefined;
   });
   abort?.throwIfAborted();
   return asked;
-}
-
-/** An attribute as TraceQL writes it. */
-export function fieldName(scope: string, tag: string): string {
-  if (scope === 'intrinsic') return tag;
-  const plain = /^[\p{L}\d_.\-/:@#$]+$/u.test(tag);
-  return `${scope}.${plain ? tag : JSON.stringify(tag)}`;
 }
 
 export interface Tag {
@@ -107,7 +127,7 @@ export function literal({ type, value }: Tag): string {
 }
 
 /** Values of a field on the spans that `filter` finds. */
-export async function valuesOf(field: string, filter: string, abort?: AbortSignal): Promise<Tag[]> {
+async function valuesOf(field: string, filter: string, abort?: AbortSignal): Promise<Tag[]> {
   const path = `api/v2/search/tag/${encodeURIComponent(field)}/values`;
   const answer = await json<{ tagValues: Tag[] }>(path, { q: filter, limit: 500 }, { signal: abort });
   return answer.tagValues ?? [];

@@ -1,5 +1,6 @@
-// Queries that are a list of conditions, which can be changed by clicking.
-import { tokens } from './tokens.ts';
+// Adds conditions to a TraceQL search, and removes them.
+import { type AnyValue, textOf } from '../api.ts';
+import { closingIndex, type NestedToken, nestedTokens, pipe, quote, splitHints } from './syntax.ts';
 
 export interface Condition {
   field: string;
@@ -8,58 +9,88 @@ export interface Condition {
   value: string;
 }
 
-/** The conditions of a query such as `{ a = 1 && b = 2 }`; nothing if it is another kind of query. */
-export function conditionsOf(query: string): Condition[] | undefined {
-  const all = tokens(query).filter(({ kind }) => kind !== 'space');
+export const expressionOf = ({ field, operator, value }: Condition) => `${field} ${operator} ${value}`;
+
+export const isSameCondition = (a: Condition, b: Condition) => expressionOf(a) === expressionOf(b);
+
+/** The condition that finds the spans of a group of a metrics query, from one of its labels. */
+export function labelCondition(field: string, label: AnyValue | undefined): Condition {
+  const text = label ? textOf(label) : 'nil';
+  // Labels have no type for these: a missing value, a status, a kind or a duration.
+  const isBare = text === 'nil' || /^(span:|trace:)?(status|kind|duration|traceDuration)$/.test(field);
+  return { field, operator: '=', value: label?.stringValue === undefined || isBare ? text : quote(text) };
+}
+
+/** An operand of `&&` in a filter. */
+interface Operand {
+  text: string;
+  condition?: Condition;
+}
+
+/** The operands of a query that is a single filter. */
+function operandsOf(query: string): Operand[] | undefined {
+  const all = nestedTokens(query);
   if (all.length === 0) return [];
-  if (all[0]?.text !== '{' || all.at(-1)?.text !== '}') return undefined;
+  if (all[0]?.text !== '{' || closingIndex(all, 0) !== all.length - 1) return undefined;
   const inside = all.slice(1, -1);
-  const found: Condition[] = [];
-  for (let at = 0; at < inside.length; at += 4) {
-    const [field, operator, value, joint] = inside.slice(at, at + 4);
-    const fits =
-      field?.kind === 'name' &&
-      operator?.kind === 'operator' &&
-      value !== undefined &&
-      ['text', 'number', 'keyword'].includes(value.kind) &&
-      (joint === undefined || joint.text === '&&');
-    if (!fits || (joint && at + 4 >= inside.length)) return undefined;
-    found.push({ field: field.text, operator: operator.text, value: value.text });
+  const source = (part: NestedToken[]) => {
+    const last = part.at(-1);
+    return last ? query.slice(part[0]?.at, last.at + last.text.length) : '';
+  };
+  if (inside.some(({ text, depth }) => text === '||' && depth === 1))
+    return [{ text: `(${source(inside)})` }];
+  const parts: NestedToken[][] = inside.length > 0 ? [[]] : [];
+  for (const token of inside) {
+    if (token.text === '&&' && token.depth === 1) parts.push([]);
+    else parts.at(-1)?.push(token);
   }
-  return found;
+  return parts.map(part => {
+    const [field, operator, value] = part;
+    const isCondition =
+      part.length === 3 && field?.kind === 'name' && operator?.kind === 'operator' && value?.kind !== 'name';
+    if (!isCondition || !value) return { text: source(part) };
+    return {
+      text: source(part),
+      condition: { field: field.text, operator: operator.text, value: value.text },
+    };
+  });
 }
 
-export function queryOf(conditions: Condition[]): string {
-  if (conditions.length === 0) return '';
-  const parts = conditions.map(({ field, operator, value }) => `${field} ${operator} ${value}`);
-  return `{ ${parts.join(' && ')} }`;
+/** A filter with these expressions. Without any, it is the empty query. */
+export function filterOf(expressions: string[]): string {
+  return expressions.length > 0 ? `{ ${expressions.join(' && ')} }` : '';
 }
 
-/** The query that also has this condition. One with the same field and operator is replaced. */
-export function withCondition(query: string, condition: Condition): string {
-  const conditions = conditionsOf(query);
-  if (!conditions) {
-    const braces = tokens(query).filter(({ text }) => text === '{' || text === '}');
-    const isFilter = braces.length === 2 && /^\s*\{.*\}\s*$/s.test(query);
-    // Otherwise both sides must hold for the same trace.
-    return isFilter ? inFilter(query, condition) : `${queryOf([condition])} && ${query}`;
-  }
-  const others = conditions.filter(
-    ({ field, operator }) => field !== condition.field || operator !== condition.operator,
+/** The filter at the end of a query, which all resulting spans pass, and the text around it. */
+function lastFilter(query: string): { before: string; operands: Operand[]; after: string } | undefined {
+  const [body, after] = splitHints(query);
+  const whole = operandsOf(body);
+  if (whole) return { before: '', operands: whole, after };
+  const bar = nestedTokens(body).findLast(({ text, depth }) => text === '|' && depth === 0);
+  const operands = bar && operandsOf(body.slice(bar.at + 1));
+  return operands && { before: body.slice(0, bar.at).trimEnd(), operands, after };
+}
+
+function editOperands(query: string, edit: (operands: Operand[]) => Operand[]): string {
+  const [body, hints] = splitHints(query);
+  const { before, operands, after } = lastFilter(query) ?? { before: body, operands: [], after: hints };
+  const filter = filterOf(edit(operands).map(({ text }) => text));
+  const edited = before && filter ? pipe(before, filter) : before || filter;
+  return edited && edited + after;
+}
+
+/** The comparisons that every span in the result of a query passes. */
+export function conditionsOf(query: string): Condition[] {
+  return (lastFilter(query)?.operands ?? []).flatMap(({ condition }) => condition ?? []);
+}
+
+/** The query for those of its spans that also match all of these expressions. */
+export function narrow(query: string, ...expressions: string[]): string {
+  return editOperands(query, operands => [...operands, ...expressions.map(text => ({ text }))]);
+}
+
+export function withoutCondition(query: string, removed: Condition): string {
+  return editOperands(query, operands =>
+    operands.filter(({ condition }) => !condition || !isSameCondition(condition, removed)),
   );
-  return queryOf([...others, condition]);
-}
-
-/** `{ a || b }` with a condition on the same span. */
-function inFilter(query: string, { field, operator, value }: Condition): string {
-  const inside = query.trim().slice(1, -1).trim();
-  return `{ (${inside}) && ${field} ${operator} ${value} }`;
-}
-
-export function withoutCondition(query: string, condition: Condition): string {
-  const same = (other: Condition) =>
-    other.field === condition.field &&
-    other.operator === condition.operator &&
-    other.value === condition.value;
-  return queryOf((conditionsOf(query) ?? []).filter(other => !same(other)));
 }

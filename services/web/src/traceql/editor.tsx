@@ -1,4 +1,4 @@
-// The field for a query or a trace id: coloured, completed, with an error under the place it is at.
+// The search field: coloured, completed, with an error under the place it is at.
 import { useSignal } from '@preact/signals';
 import { useEffect, useId, useRef } from 'preact/hooks';
 import type { Refusal } from '../api.ts';
@@ -61,15 +61,18 @@ export function Editor({ value, error, onSubmit }: Props) {
       <div class={shownError ? 'editor refused' : 'editor'}>
         <Icon name="search" />
         <div class="typed">
-          <Coloured query={text.value} error={shownError} />
+          <pre aria-hidden="true">
+            {/^\s*[{(]/.test(text.value) ? <Coloured query={text.value} error={shownError} /> : text.value}
+            {'\n'}
+          </pre>
           <textarea
             ref={area}
             id="query"
             rows={1}
             spellcheck={false}
             autocapitalize="off"
-            placeholder="Trace ID, or a query such as { span.http.route = &quot;/checkout&quot; && duration > 100ms }"
-            aria-label="Trace ID or TraceQL query"
+            placeholder="Words, a trace ID, service=cart duration>1s, or TraceQL"
+            aria-label="Text, trace ID or TraceQL query"
             aria-haspopup="listbox"
             aria-controls={list}
             aria-autocomplete="list"
@@ -116,12 +119,12 @@ export function Editor({ value, error, onSubmit }: Props) {
   );
 }
 
-/** The query in colours, below the transparent text that is typed. */
-function Coloured({ query, error }: { query: string; error: Refusal | undefined }) {
+/** TraceQL in colours, with a mark where the error is. */
+export function Coloured({ query, error }: { query: string; error?: Refusal | undefined }) {
   const position = error?.position;
   const at = position ? offsetOf(query, position.line, position.column) : -1;
   return (
-    <pre aria-hidden="true">
+    <>
       {tokens(query).map(({ kind, text, at: from }) => {
         const isHere = at >= from && at < from + text.length;
         return (
@@ -131,8 +134,7 @@ function Coloured({ query, error }: { query: string; error: Refusal | undefined 
         );
       })}
       {at >= query.length && at >= 0 && <span class="here"> </span>}
-      {'\n'}
-    </pre>
+    </>
   );
 }
 
@@ -155,11 +157,6 @@ function useCompletions(query: string, area: { current: HTMLTextAreaElement | nu
     // The text of this keystroke is in the field already, but not in `query`.
     const typed = area.current?.value ?? query;
     const cursor = area.current?.selectionStart ?? typed.length;
-    // An id is complete as it is.
-    if (!/^\s*[{(]/.test(typed) && typed.trim() !== '') {
-      close();
-      return;
-    }
     complete(typed, cursor, abort.signal).then(
       found => {
         if (!abort.signal.aborted) state.value = { ...found, chosen: -1 };

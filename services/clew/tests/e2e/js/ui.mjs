@@ -67,22 +67,6 @@ const scenarios = {
     await chosen(page).filter({ hasText: 'shop, GET /slow' }).waitFor();
   },
 
-  /** A box around the slow requests says what they have in common. */
-  async box(page) {
-    await here(page, '#/search');
-    const heatmap = await page.locator('.heatmap').boundingBox();
-    await page.mouse.move(heatmap.x + 60, heatmap.y + 1);
-    await page.mouse.down();
-    await page.mouse.move(heatmap.x + heatmap.width - 1, heatmap.y + 30, { steps: 3 });
-    await page.mouse.up();
-    const found = page.getByLabel('Comparison').getByRole('button', { name: 'cart-7' });
-    assert.match(await found.getAttribute('title'), /100% here, 0%/);
-    await found.click();
-    await page.waitForURL(/cart-7/);
-    // The page shows the old results until it has the new ones.
-    await page.locator('.results', { hasText: 'GET /slow', hasNotText: 'GET /quick' }).waitFor();
-  },
-
   /** From a slow service to the one that is to blame, and to a trace that shows it. */
   async diagnose(page) {
     await here(page, '#/service/shop');

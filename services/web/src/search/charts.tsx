@@ -1,0 +1,139 @@
+// The result of a metrics query: a chart with exemplars, and a table with the values of the whole range.
+import { useMemo } from 'preact/hooks';
+import { Chart } from '../chart/chart.tsx';
+import { place, setRange } from '../route.ts';
+import { dark } from '../settings.ts';
+import { Card, Skeleton } from '../shell/components.tsx';
+import { Icon } from '../shell/icon.tsx';
+import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import type { Cached } from './cache.ts';
+import { type Drawing, drawingOf } from './drawing.ts';
+import { FieldPicker, useFields } from './field-picker.tsx';
+import { commonFields, titleOf } from './fields.ts';
+import { Heatmap } from './heatmap.tsx';
+import { exactCount } from './metrics.ts';
+import { type MetricsResult, TOP_SERIES, VALUE } from './series.ts';
+import { SeriesTable, type TracesLink } from './series-table.tsx';
+
+const HEIGHT = 260;
+/** The server takes five fields, or four with quantiles. */
+const GROUPING_MAX = 4;
+const SUGGESTED = ['Service', 'Operation', 'Status', 'Version', 'Region', 'Pod'];
+
+interface Props {
+  title: string;
+  emptyTitle: string;
+  metrics: Cached<MetricsResult>;
+  by: string[];
+  onGroup: (by: string[]) => void;
+  tracesLink: TracesLink | undefined;
+}
+
+export function Charts({ title, emptyTitle, metrics, by, onGroup, tracesLink }: Props) {
+  const { value: result, error, isStale } = metrics;
+  const parameters = place.value.query;
+  const column =
+    result?.columns.find(each => each === parameters.get('column')) ?? result?.columns.at(-1) ?? VALUE;
+  const only = parameters.get('series');
+  const drawing = useMemo(
+    () => result && drawingOf(result, column, only, dark.value),
+    [result, column, only, dark.value],
+  );
+  const stale = isStale ? 'search-stale' : '';
+  return (
+    <>
+      <Card title={title} hint={result && drawing && hintOf(result, drawing, column)}>
+        <Grouping by={by} onGroup={onGroup} />
+        {error && <Failure error={error} />}
+        <Lacking of={result} />
+        {result?.isTruncated && (
+          <output class="notice">
+            There are too many series, so these are only the {TOP_SERIES} highest.
+          </output>
+        )}
+        {!result && !error && <Skeleton height={HEIGHT} />}
+        {result?.groups.length === 0 && <Empty title={emptyTitle} />}
+        {result && drawing && result.series.length > 0 && (
+          <div class={stale}>
+            {'heat' in drawing ? (
+              <Heatmap
+                heat={drawing.heat}
+                show={drawing.show}
+                height={HEIGHT}
+                exemplars={drawing.exemplars}
+                onBox={box =>
+                  box &&
+                  setRange({ from: new Date(box.from).toISOString(), to: new Date(box.to).toISOString() })
+                }
+              />
+            ) : (
+              <Chart
+                times={drawing.times}
+                lines={drawing.lines}
+                exemplars={drawing.exemplars}
+                show={drawing.show}
+                height={HEIGHT}
+              />
+            )}
+          </div>
+        )}
+      </Card>
+      {result && drawing && result.groups.length > 0 && (
+        <SeriesTable
+          class={stale}
+          result={result}
+          groups={drawing.groups}
+          colours={drawing.colours}
+          {...{ column, only, tracesLink }}
+        />
+      )}
+    </>
+  );
+}
+
+function Grouping({ by, onGroup }: Pick<Props, 'by' | 'onGroup'>) {
+  const suggested = commonFields(useFields()).filter(field => SUGGESTED.includes(titleOf(field)));
+  const add = (field: string) => onGroup([...new Set([...by, field])].slice(-GROUPING_MAX));
+  return (
+    <fieldset class="toolbar search-grouping" aria-label="Group by">
+      <span class="faint">Group by</span>
+      {[...new Set([...suggested, ...by])].map(field => (
+        <button
+          type="button"
+          class="small"
+          key={field}
+          title={field}
+          aria-pressed={by.includes(field)}
+          onClick={() => (by.includes(field) ? onGroup(by.filter(each => each !== field)) : add(field))}
+        >
+          <span class="cut">{titleOf(field)}</span>
+          {by.includes(field) && <Icon name="close" />}
+        </button>
+      ))}
+      <FieldPicker label="Any attribute" onPick={add} />
+    </fieldset>
+  );
+}
+
+function hintOf(
+  { series, step }: MetricsResult,
+  { groups, colours, exemplars }: Drawing,
+  column: string,
+): string {
+  if (series.length === 0) return '';
+  return [
+    colours.size > 1 && column !== VALUE && column,
+    colours.size > 0 &&
+      colours.size < groups.length &&
+      `${colours.size} of ${exactCount(groups.length)} series`,
+    `steps of ${stepText(step)}`,
+    exemplars.length > 0 && '◇ opens a trace',
+  ]
+    .filter(Boolean)
+    .join(' · ');
+}
+
+function stepText(seconds: number): string {
+  if (seconds < 60) return `${seconds} s`;
+  return seconds < 3600 ? `${seconds / 60} min` : `${seconds / 3600} h`;
+}

@@ -1,0 +1,69 @@
+// Requests for metrics, and the text of their values.
+import { type Incomplete, json, type KeyValue, type Series, seconds } from '../api.ts';
+import { bytes, duration, percent, type Span, short } from '../time.ts';
+import type { Unit } from '../traceql/metrics.ts';
+import { pipe, splitHints } from '../traceql/syntax.ts';
+
+export interface InstantSeries {
+  labels: KeyValue[];
+  value?: number | string;
+}
+
+export interface SeriesExemplar {
+  labels: KeyValue[];
+  value?: number | string;
+  timestampMs: string;
+}
+
+export interface RangeSeries extends Series {
+  exemplars?: SeriesExemplar[];
+}
+
+export interface MetricsResponse<T> extends Incomplete {
+  series: T[];
+}
+
+const EXEMPLARS = 40;
+
+/** One value for each series, over the whole range. */
+export function queryInstant(q: string, range: Span, signal: AbortSignal) {
+  return json<MetricsResponse<InstantSeries>>('api/metrics/query', { q, ...seconds(range) }, { signal });
+}
+
+export function queryRange(q: string, range: Span, step: number, signal: AbortSignal) {
+  const parameters = { q, ...seconds(range), step, exemplars: EXEMPLARS };
+  return json<MetricsResponse<RangeSeries>>('api/metrics/query_range', parameters, { signal });
+}
+
+/** A metrics query on the spans that a search can find: each counts once, whatever its sampling weight. */
+export function unweighted(search: string, stages: string): string {
+  return `${pipe(splitHints(search)[0], stages)} with(extrapolate=false)`;
+}
+
+/** The first of these responses that lacks something. */
+export function incompleteOf(...responses: Incomplete[]): Incomplete {
+  const partial = responses.find(({ status }) => status === 'PARTIAL');
+  return partial ? { status: 'PARTIAL', message: partial.message ?? '' } : {};
+}
+
+export const labelOf = (labels: KeyValue[], key: string) => labels.find(label => label.key === key)?.value;
+
+/** A count with all of its digits. */
+export const exactCount = (count: number) => Math.round(count).toLocaleString('en-US');
+
+export const countOf = (count: number, noun: string) =>
+  `${exactCount(count)} ${noun}${count === 1 ? '' : 's'}`;
+
+const significant = (value: number) => value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
+const compact = (value: number) => (Math.abs(value) < 1 ? significant(value) : short(value));
+const share = (value: number) => (Math.abs(value) < 1e-6 ? percent(value) : `${significant(value * 100)}%`);
+
+export const FORMATS: Record<Unit, (value: number) => string> = {
+  rate: value => `${compact(value)}/s`,
+  count: compact,
+  seconds: value => duration(value * 1e9),
+  bytes: value => bytes(Math.round(value)),
+  ratio: share,
+  percent: value => share(value / 100),
+  number: compact,
+};

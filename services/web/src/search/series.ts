@@ -1,0 +1,134 @@
+// The result of a metrics query as rows of a table, each with its values over time.
+import { type Incomplete, type KeyValue, Refusal, textOf } from '../api.ts';
+import type { Span } from '../time.ts';
+import { metricsCalls, type Unit, unitOf, withTopk } from '../traceql/metrics.ts';
+import { stepOf } from './heat.ts';
+import {
+  type InstantSeries,
+  incompleteOf,
+  labelOf,
+  queryInstant,
+  queryRange,
+  type RangeSeries,
+  type SeriesExemplar,
+} from './metrics.ts';
+
+/** The series that have the same labels, apart from their quantile. */
+export interface Group {
+  key: string;
+  labels: KeyValue[];
+  /** By column: the value over the whole range, and those at the times of the result. */
+  totals: Map<string, number>;
+  samples: Map<string, Map<number, number>>;
+  exemplars: SeriesExemplar[];
+}
+
+export interface MetricsResult extends Incomplete {
+  /** The query that ran, which has a `topk` if there were too many series. */
+  query: string;
+  isTruncated: boolean;
+  unit: Unit;
+  range: Span;
+  step: number;
+  /** When it was requested, in milliseconds. */
+  now: number;
+  /** Quantiles such as `p99`, or else a single `Value`. */
+  columns: string[];
+  groups: Group[];
+  series: RangeSeries[];
+}
+
+export const VALUE = 'Value';
+export const TOP_SERIES = 30;
+const POINTS = 120;
+/** More series than this are not fetched step by step. */
+const SERIES_MAX = 3000;
+
+export async function loadMetrics(query: string, range: Span, abort: AbortSignal): Promise<MetricsResult> {
+  const [step, now] = [stepOf(range, POINTS), Date.now()];
+  const hasChart = metricsCalls(query).every(({ name }) => name !== 'compare');
+  const all = await queryInstant(query, range, abort).catch(error => {
+    if (error instanceof Refusal && error.message.includes('series_max')) return undefined;
+    throw error;
+  });
+  const isTruncated = !all || (hasChart && all.series.length > SERIES_MAX);
+  const ran = isTruncated ? withTopk(query, TOP_SERIES) : query;
+  const [instant, ranged] = await Promise.all([
+    all && !isTruncated ? all : queryInstant(ran, range, abort),
+    hasChart ? queryRange(ran, range, step, abort) : { ...incompleteOf(), series: [] },
+  ]);
+  const table = groupSeries(instant.series, ranged.series);
+  return {
+    query: ran,
+    isTruncated,
+    unit: unitOf(query),
+    range,
+    step,
+    now,
+    series: ranged.series,
+    ...table,
+    ...incompleteOf(instant, ranged),
+  };
+}
+
+function columnOf(labels: KeyValue[]): string {
+  const quantile = labelOf(labels, 'p');
+  return quantile ? `p${Number((Number(textOf(quantile)) * 100).toPrecision(8))}` : VALUE;
+}
+
+/** Totals come from the instant query alone: those of steps cannot be added up or averaged. */
+export function groupSeries(
+  instant: InstantSeries[],
+  ranged: RangeSeries[],
+): Pick<MetricsResult, 'columns' | 'groups'> {
+  const groups = new Map<string, Group>();
+  const own = (labels: KeyValue[]) => labels.filter(({ key }) => key !== 'p' && key !== '__name__');
+  const keyOf = (labels: KeyValue[]) =>
+    own(labels)
+      .map(({ key, value }) => `${key}=${JSON.stringify(Object.values(value ?? {})[0])}`)
+      .join();
+  const groupOf = (labels: KeyValue[]): Group => {
+    const key = keyOf(labels);
+    const group = groups.get(key) ?? {
+      key,
+      labels: own(labels),
+      totals: new Map(),
+      samples: new Map(),
+      exemplars: [],
+    };
+    groups.set(key, group);
+    return group;
+  };
+  for (const { labels, value } of instant) groupOf(labels).totals.set(columnOf(labels), Number(value ?? 0));
+  for (const { labels, samples = [], exemplars = [] } of ranged) {
+    // It may have no total: `topk` and `> 10` can hold in some steps, but not for the whole range.
+    const group = groupOf(labels);
+    group.samples.set(
+      columnOf(labels),
+      new Map(samples.map(({ timestampMs, value }) => [Number(timestampMs) / 1e3, Number(value ?? 0)])),
+    );
+    group.exemplars.push(...exemplars);
+  }
+  const columns = [...new Set([...instant, ...ranged].map(({ labels }) => columnOf(labels)))];
+  return {
+    columns: columns.sort((a, b) => Number(a.slice(1)) - Number(b.slice(1))),
+    groups: [...groups.values()],
+  };
+}
+
+/**
+ * The ends of the steps to draw, in seconds. A sum over a step that is not over yet would look like a drop,
+ * so that step is left out unless nothing else has a value.
+ */
+export function timesOf({ query, range, step, now, series }: MetricsResult): number[] {
+  const first = (Math.floor(range.from / 1e3 / step) + 1) * step;
+  const count = Math.max(1, Math.ceil((range.to / 1e3 - first) / step) + 1);
+  const times = Array.from({ length: count }, (_, at) => first + at * step);
+  const isSum =
+    !['ratio', 'percent'].includes(unitOf(query)) &&
+    metricsCalls(query).some(({ name }) => /^(rate|count|sum)/.test(name));
+  const hasFinished = series.some(({ samples = [] }) =>
+    samples.some(({ timestampMs, value }) => Number(timestampMs) <= now && Number(value) > 0),
+  );
+  return isSum && hasFinished ? times.filter(time => time * 1e3 <= now) : times;
+}

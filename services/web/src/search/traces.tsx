@@ -1,0 +1,221 @@
+// The result of a search as traces: the heatmap, what sets some spans apart, and the list.
+import { useRef } from 'preact/hooks';
+import { change, href, place, setRange, written as writtenRange } from '../route.ts';
+import { zone } from '../settings.ts';
+import { Card, Skeleton } from '../shell/components.tsx';
+import { Icon } from '../shell/icon.tsx';
+import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { partsOf, type Span } from '../time.ts';
+import { type Condition, narrow } from '../traceql/conditions.ts';
+import { isComplete, pipe, quote } from '../traceql/syntax.ts';
+import { type Cached, requestKey, useCached } from './cache.ts';
+import { ComparisonCard } from './comparison.tsx';
+import { Export } from './export.tsx';
+import { type SearchRequest, type SearchResponse, SORTS, search } from './found.ts';
+import { type Box, durationsOf, heatOf, ROOT_SPANS, written } from './heat.ts';
+import { HEATMAP_HEIGHT, Heatmap } from './heatmap.tsx';
+import { isTraceQL } from './input.ts';
+import { countOf, FORMATS, queryInstant, unweighted } from './metrics.ts';
+import type { Selection } from './operations.ts';
+import { Results } from './results.tsx';
+
+const PAGE_SIZE = 50;
+const LIMIT_MAX = 2000;
+const WEEK = 7 * 864e5;
+/** What is compared if the query is empty: the work of each service, which has its version and pod. */
+const ENTRY_SPANS = '{ kind = server || kind = consumer || nestedSetParent < 0 }';
+
+export interface TraceSearch extends Cached<SearchResponse> {
+  request: SearchRequest;
+  limit: number;
+}
+
+/** Runs the search with the box, order and length that the address asks for, if it is `enabled`. */
+export function useTraceSearch(
+  query: string,
+  range: Span,
+  box: Box | undefined,
+  enabled: boolean,
+): TraceSearch {
+  const parameters = place.value.query;
+  const request: SearchRequest = {
+    query: box ? narrow(query || ROOT_SPANS, ...durationsOf(box)) : query,
+    range: box ?? range,
+    sort: SORTS.find(sort => sort === parameters.get('sort')) ?? 'start',
+    order: parameters.get('order') === 'asc' ? 'asc' : 'desc',
+  };
+  const limit = Math.min(LIMIT_MAX, Math.max(1, Math.floor(Number(parameters.get('limit'))) || PAGE_SIZE));
+  // An error in an unfinished query would otherwise be about the added stage.
+  const sent = isComplete(request.query)
+    ? pipe(request.query, 'select(resource.service.name, name)')
+    : request.query;
+  const key = requestKey(['search', request]);
+  const last = useRef<{ key: string; response: SearchResponse } | undefined>(undefined);
+  const earlier = last.current?.key === key ? last.current.response : undefined;
+  const found = useCached<SearchResponse>(enabled ? [key, limit] : undefined, (abort, soFar) =>
+    search({ ...request, query: sent }, limit, earlier, abort, soFar),
+  );
+  if (found.value && !found.loading) last.current = { key, response: found.value };
+  // While a further page loads, or after it has failed, the earlier ones are still right.
+  return { ...(earlier && { value: earlier }), ...found, isStale: found.isStale && !earlier, request, limit };
+}
+
+interface Props {
+  text: string;
+  query: string;
+  range: Span;
+  box: Box | undefined;
+  found: TraceSearch;
+  onFilter: (conditions: Condition[], isNarrower: boolean) => void;
+}
+
+export function Traces({ text, query, range, box, found, onFilter }: Props) {
+  const parameter = place.value.query.get('about');
+  const about = parameter === 'slow' || parameter === 'errors' ? parameter : undefined;
+  if (found.error && !found.value) return <Failure error={found.error} />;
+  if (!found.loading && found.value?.traces.length === 0 && !box) {
+    return <NoTraces text={text} range={range} response={found.value} />;
+  }
+  const iso = (time: number) => new Date(time).toISOString();
+  const actions = box ? (
+    <a href={href('diagnose', { q: query || undefined, from: iso(box.from), to: iso(box.to) })}>
+      What changed at that time?
+    </a>
+  ) : (
+    <button type="button" class="icon small" title="Close" onClick={() => change({ about: undefined })}>
+      <Icon name="close" />
+    </button>
+  );
+  const selection: Selection | undefined = box ? { kind: 'box', box } : about && { kind: about };
+  return (
+    <>
+      <Durations query={query} range={range} box={box} about={about} />
+      {selection && (
+        <ComparisonCard
+          query={query || (box ? ROOT_SPANS : ENTRY_SPANS)}
+          {...{ selection, range, actions, onFilter }}
+        />
+      )}
+      <List found={found} />
+    </>
+  );
+}
+
+function Durations({
+  query,
+  range,
+  box,
+  about,
+}: Pick<Props, 'query' | 'range' | 'box'> & { about: string | undefined }) {
+  const heat = useCached(['heat', query, range], abort => heatOf(query || ROOT_SPANS, range, abort));
+  const onBox = (next: Box | undefined) =>
+    change({ box: next && written(next), about: undefined, limit: undefined });
+  const question = (key: string, title: string) => (
+    <button
+      type="button"
+      class="small"
+      aria-pressed={about === key}
+      onClick={() => change({ about: about === key ? undefined : key, box: undefined })}
+    >
+      {title}
+    </button>
+  );
+  const clock = (time: number) => partsOf(time, zone.value === 'utc').time;
+  const hint = box ? (
+    <button type="button" class="small" aria-pressed title="Clear the box" onClick={() => onBox(undefined)}>
+      {FORMATS.seconds(box.low)} to {FORMATS.seconds(box.high)}, {clock(box.from)} to {clock(box.to)}
+      <Icon name="close" />
+    </button>
+  ) : (
+    <span class="wide">of {query ? 'matching' : 'root'} spans. Draw a box to filter and compare.</span>
+  );
+  const actions = (
+    <>
+      {question('slow', 'What is slow?')}
+      {question('errors', 'What fails?')}
+    </>
+  );
+  return (
+    <Card title="Durations" hint={hint} actions={actions}>
+      {heat.error && <Failure error={heat.error} />}
+      <Lacking of={heat.value} />
+      {!heat.value && !heat.error && <Skeleton height={HEATMAP_HEIGHT - 8} />}
+      {heat.value && (
+        <div class={heat.isStale ? 'search-stale' : ''}>
+          <Heatmap heat={heat.value} show={FORMATS.seconds} box={box} onBox={onBox} />
+        </div>
+      )}
+    </Card>
+  );
+}
+
+function List({ found }: { found: TraceSearch }) {
+  const { value, error, loading, isStale, request, limit } = found;
+  const { query, range } = request;
+  const total = useCached(['count', query, range], abort =>
+    queryInstant(unweighted(query, 'count_over_time()'), range, abort),
+  );
+  const traces = value?.traces ?? [];
+  const hasMore = value?.nextCursor !== undefined || (loading && limit > PAGE_SIZE);
+  const spans =
+    total.value && !total.isStale && countOf(Number(total.value.series[0]?.value ?? 0), 'matching span');
+  const status = [
+    loading ? 'Searching…' : `${value?.nextCursor ? 'First ' : ''}${countOf(traces.length, 'trace')}`,
+    spans && `${total.value?.status ? 'at least ' : ''}${spans} in all`,
+  ];
+  return (
+    <Card
+      title="Traces"
+      hint={<span role="status">{status.filter(Boolean).join(' · ')}</span>}
+      actions={<Export query={query} range={range} />}
+      flush
+    >
+      <Lacking of={value} />
+      {traces.length === 0 && (loading ? <Skeleton lines={6} /> : <Empty title="No traces in the box" />)}
+      {traces.length > 0 && (
+        <div class={isStale ? 'search-stale' : ''}>
+          <Results traces={traces} request={request} />
+        </div>
+      )}
+      {error && <Failure error={error} />}
+      {hasMore && !isStale && !error && (
+        <footer class="search-footer">
+          {limit < LIMIT_MAX ? (
+            <button
+              type="button"
+              onClick={() => loading || change({ limit: String(limit + PAGE_SIZE) }, true)}
+            >
+              {loading ? 'Loading…' : 'Show more'}
+            </button>
+          ) : (
+            <small>The list ends here. Narrow the search, or export all of it.</small>
+          )}
+        </footer>
+      )}
+    </Card>
+  );
+}
+
+function NoTraces({ text, range, response }: { text: string; range: Span; response: SearchResponse }) {
+  const mayBeMessage = !isTraceQL(text) && !text.startsWith('"') && /\s-|[=<>]/.test(text);
+  return (
+    <Card>
+      <Lacking of={response} />
+      <Empty title="No traces match">
+        <p class="faint">All words and conditions must hold for the same span, within the time range.</p>
+        <div class="toolbar">
+          {range.to - range.from < WEEK && writtenRange.value.to === 'now' && (
+            <button type="button" onClick={() => setRange({ from: 'now-7d', to: 'now' })}>
+              Search the last 7 days
+            </button>
+          )}
+          {mayBeMessage && (
+            <button type="button" onClick={() => change({ q: quote(text) })}>
+              Search for exactly this text
+            </button>
+          )}
+        </div>
+      </Empty>
+    </Card>
+  );
+}
