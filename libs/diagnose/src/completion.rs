@@ -57,7 +57,9 @@ impl Diagnosis {
         if let RollupCoverage::AllUntil(now) = coverage {
             let activity = SystemActivity::new(&index);
             self.overview.is_empty = index.minutes.is_empty();
-            self.overview.silence = activity.silence_before(query.window.end.min(now));
+            // The minutes between a given baseline and the window have not been read.
+            let is_known = |silence: &Range<Minute>| query.baseline.is_none() || silence.start > query.window.start;
+            self.overview.silence = activity.silence_before(query.window.end.min(now)).filter(is_known);
             for cause in find_traffic_drops(&index, &activity, query, &self.causes) {
                 self.insert_cause(cause);
             }

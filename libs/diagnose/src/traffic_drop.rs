@@ -128,6 +128,15 @@ impl<'a> TrafficHistory<'a> {
         self.counts[part.clone()].iter().sum::<f64>() / self.exposure(part).max(f64::MIN_POSITIVE)
     }
 
+    /// How many times as much the counts vary as those of independent requests would.
+    fn dispersion(&self, part: &Range<usize>) -> f64 {
+        let rate = self.rate(part);
+        let square = |at: usize| (self.counts[at] - rate * self.minutes[at].exposure).powi(2);
+        // An estimate from few minutes may well be too low.
+        let variance = part.clone().map(square).sum::<f64>() / (length(&self.counts[part.clone()]) - 4.0);
+        (variance / rate).max(1.0)
+    }
+
     fn positions(&self, minutes: &Range<Minute>) -> Range<usize> {
         let position = |end| self.minutes.partition_point(|of| of.minute < end);
         position(minutes.start)..position(minutes.end)
@@ -186,18 +195,19 @@ impl<'a> TrafficHistory<'a> {
         // The first minute may be partly normal.
         let settled = part.start + usize::from(part.len() > 2)..part.end;
         let (now, exposure) = (self.rate(&part), self.exposure(&part));
-        // A service that has been this quiet before works in bursts, like a cron job.
+        // A service that is this quiet at other times works in bursts, like a cron job.
         let span = part.len().min(history.len() / 4).max(1);
         let starts = history.start..history.end + 1 - span;
-        let mut earlier = starts.map(|start| self.rate(&(start..start + span)));
-        if now >= REMAINING_MAX * usual || earlier.any(|rate| rate <= 0.75 * now + 0.25 * usual) {
+        let starts = starts.chain(part.end + 1..self.counts.len().saturating_sub(span));
+        let mut others = starts.map(|start| self.rate(&(start..start + span)));
+        if now >= REMAINING_MAX * usual || others.any(|rate| rate <= 0.75 * now + 0.25 * usual) {
             return None;
         }
-        let square = |at: usize| (self.counts[at] - recent * self.minutes[at].exposure).powi(2);
-        let minutes = length(&self.counts[baseline.clone()]);
-        // The variance is estimated from few minutes, so it may well be higher.
-        let variance = baseline.clone().map(square).sum::<f64>() / (minutes - 4.0);
-        let dispersion = (variance / recent).max(1.0) * (1.0 + exposure / minutes);
+        // A longer history tells the variance better, unless the rate has changed in it.
+        let longer = history.end.saturating_sub(4 * BASELINE_MINUTES.1).max(history.start);
+        let dispersion = self.dispersion(baseline).min(self.dispersion(&(longer..history.end)));
+        // The usual rate is an estimate, too.
+        let dispersion = dispersion * (1.0 + exposure / self.exposure(baseline));
         Some(TrafficDrop {
             minutes: self.to_minutes(&part),
             baseline: self.to_minutes(baseline),

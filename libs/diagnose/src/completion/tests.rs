@@ -122,11 +122,13 @@ fn only_the_topmost_service_of_a_drop_is_named() {
 
 #[test]
 fn a_service_that_refuses_calls_has_vanished_at_once() {
-    let found = causes_from(WINDOW.end - 1, |minute, load| {
-        minute.shop(load * 3, 0);
-        minute.gaps(["web", "cart.shop:80"], load * 3, true);
-    });
-    assert_eq!(sentences(&found), ["cart has vanished: it reports no requests"]);
+    for address in ["cart", "cart.shop:80"] {
+        let found = causes_from(WINDOW.end - 1, |minute, load| {
+            minute.shop(load * 3, 0);
+            minute.gaps(["web", address], load * 3, true);
+        });
+        assert_eq!(sentences(&found), ["cart has vanished: it reports no requests"]);
+    }
 }
 
 #[test]

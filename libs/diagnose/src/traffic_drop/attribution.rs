@@ -30,8 +30,6 @@ struct CallerActivity<'a> {
     expected: f64,
     /// The same at their usual traffic.
     usual: f64,
-    /// Calls that arrived.
-    served: f64,
     /// Calls that went to other services instead.
     redirected: f64,
     /// Calls that succeeded, and have no span of any server.
@@ -98,22 +96,27 @@ impl<'a> DropComparison<'a> {
             by_caller.entry(index.endpoints(*call).0).or_default().push(*call);
         }
         by_caller.remove(self.service);
+        // Calls also count if only the client has a span, and it names the service.
+        let own = index.service(self.service);
+        let (visits, calls) = (self.counts(&own.visits).1, self.counts(&own.incoming_calls).1);
+        let arrived = (visits / calls.max(1.0)).min(1.0);
         let mut activity = CallerActivity::default();
         for (name, calls) in by_caller {
             let (caller, is_traced) = (index.service(name), index.is_traced(name));
             // A queue is as busy as its producers. Nothing tells how busy users are.
             let load = self.counts(if is_traced { &caller.visits } else { &caller.incoming_calls });
-            let (usual, served) = self.counts(&calls);
+            let (usual, sent) = self.counts(&calls);
+            let served = sent * arrived;
             let expected = if load.0 > 0.0 { usual * (load.1 / load.0).min(1.0) } else { usual };
             activity.usual += usual;
             activity.expected += expected;
-            activity.served += served;
             if expected <= served {
                 continue;
             }
             if is_traced {
                 keep_larger(&mut activity.main, name, expected - served);
                 self.add_other_calls(name, &mut activity);
+                activity.unmatched -= served;
             }
             if calls.iter().any(|call| self.is_messaging(*call)) {
                 self.add_unconsumed(name, served, usual, &mut activity);
@@ -154,9 +157,6 @@ impl<'a> DropComparison<'a> {
             server != self.service && self.index.is_traced(server)
         });
         activity.other_failures += self.added_errors(&Vec::from_iter(others.copied()));
-        let own = series.outgoing_calls.iter();
-        let own = own.filter(|call| self.index.endpoints(**call).1 == self.service);
-        activity.unmatched -= self.counts(&Vec::from_iter(own.copied())).1;
     }
 
     /// Finds the queue in which messages pile up. `source` is that queue, or their producer.
