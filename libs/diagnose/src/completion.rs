@@ -58,8 +58,11 @@ impl Diagnosis {
             let activity = SystemActivity::new(&index);
             self.overview.is_empty = index.minutes.is_empty();
             // The minutes between a given baseline and the window have not been read.
-            let is_known = |silence: &Range<Minute>| query.baseline.is_none() || silence.start > query.window.start;
-            self.overview.silence = activity.silence_before(query.window.end.min(now)).filter(is_known);
+            let is_known = |silence: &Range<Minute>| {
+                query.baseline.is_none() || silence.start > query.window.start
+            };
+            self.overview.silence =
+                activity.silence_before(query.window.end.min(now)).filter(is_known);
             for cause in find_traffic_drops(&index, &activity, query, &self.causes) {
                 self.insert_cause(cause);
             }

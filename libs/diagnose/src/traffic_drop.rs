@@ -133,7 +133,8 @@ impl<'a> TrafficHistory<'a> {
         let rate = self.rate(part);
         let square = |at: usize| (self.counts[at] - rate * self.minutes[at].exposure).powi(2);
         // An estimate from few minutes may well be too low.
-        let variance = part.clone().map(square).sum::<f64>() / (length(&self.counts[part.clone()]) - 4.0);
+        let variance =
+            part.clone().map(square).sum::<f64>() / (length(&self.counts[part.clone()]) - 4.0);
         (variance / rate).max(1.0)
     }
 

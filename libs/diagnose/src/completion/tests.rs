@@ -118,6 +118,12 @@ fn only_the_topmost_service_of_a_drop_is_named() {
     assert_eq!((series.onset, series.values.last()), (Some(ONSET), Some(&None)));
     let found = causes_from(ONSET, |minute, load| minute.shop(load / 4, load / 4));
     assert_eq!(sentences(&found), ["web gets fewer requests"]);
+    // Few requests are left, and by chance none of them has a cart.
+    let found = complete(Vec::new(), |minute| match minute.minute < WINDOW.end - 2 {
+        true => minute.shop(60, 20),
+        false => minute.shop(10, 0),
+    });
+    assert_eq!(sentences(&found.causes), ["web gets fewer requests"]);
 }
 
 #[test]

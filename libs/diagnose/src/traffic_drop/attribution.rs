@@ -6,6 +6,7 @@ use std::sync::Arc;
 use clew_rollup::{ConnectionType, RollupSeries, without_ids};
 
 use super::{REMAINING_MAX, TrafficDrop};
+use crate::counts::poisson_deviance;
 use crate::diagnosis::{Cause, CauseKind, CauseUnit, Symptom};
 use crate::growth::to_f64;
 use crate::series_index::SeriesIndex;
@@ -13,6 +14,9 @@ use crate::sums::SeriesTotals;
 
 /// Something explains a drop if it accounts for this share of the missing requests.
 const EXPLAINED_SHARE: f64 = 0.4;
+
+/// The minimum deviance of the part of a drop that the traffic of callers does not explain.
+const DEVIANCE_MIN: f64 = 20.0;
 
 /// A kind of call is new if it has become this many times as frequent.
 const NEW_CALL_GROWTH: f64 = 5.0;
@@ -239,7 +243,10 @@ pub(super) fn attribute_drop(
     let (usual, now) = comparison.counts(&index.service(service).visits);
     // Requests that begin in the service and do not come from users have no caller.
     let expected = callers.expected + (usual - callers.usual).max(0.0);
-    if !is_selected && now >= REMAINING_MAX * expected {
+    // If its callers are nearly idle, a service may get no requests at all by chance.
+    let unexplained = (poisson_deviance(now, expected) / poisson_deviance(now, usual)).min(1.0);
+    let is_own = now < REMAINING_MAX * expected && unexplained * drop.deviance >= DEVIANCE_MIN;
+    if !is_selected && !is_own {
         return None;
     }
     let explains = |count: f64| count >= EXPLAINED_SHARE * (expected - now) && count > 0.0;
@@ -249,11 +256,14 @@ pub(super) fn attribute_drop(
     if is_elsewhere && !is_refused && queue.is_none() {
         return None;
     }
+    let last_minute = drop.minutes.end - 1..drop.minutes.end;
+    let is_reporting = index.totals(&index.service(service).visits, &last_minute).count > 0;
     let minutes_needed = match callers.main {
         _ if is_refused => 0,
         _ if queue.is_some() => LATE_MINUTES.0,
         _ if explains(callers.unmatched) => LATE_MINUTES.1,
         Some(_) => 1,
+        None if is_reporting => 1,
         None => LATE_MINUTES.0,
     };
     let late = if drop.is_ongoing { comparison.unfinished_minutes() } else { 0.0 };
