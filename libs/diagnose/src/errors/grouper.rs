@@ -19,6 +19,12 @@ const VARIANTS_MIN: usize = 10;
 /// Number of versions, of entry points and of conditions that a group tells apart.
 const BREAKDOWN_MAX: usize = 50;
 
+/// A group with at most this many spans is rare.
+const RARE_OBSERVED_MAX: u64 = 3;
+
+/// If this many rare groups occur only in the baseline, it is usual for rare groups to come and go.
+const VANISHED_GROUPS_MIN: usize = 2;
+
 const EXAMPLES_MAX: usize = 3;
 
 const EXAMPLE_MESSAGE_CHARS_MAX: usize = 1_000;
@@ -95,6 +101,9 @@ pub struct ErrorGroup {
     pub template: String,
     /// Whether the site has too many templates to tell them apart, so that a rare one means nothing.
     pub is_crowded: bool,
+    /// Whether it is rare, and the baseline has other rare groups that the window lacks. Then its
+    /// absence from the baseline is no surprise.
+    pub is_sporadic: bool,
     pub stats: GroupStats,
 }
 
@@ -159,6 +168,9 @@ impl ErrorGrouper {
 
     /// The groups that have failures in the window.
     pub fn finish(self) -> Vec<ErrorGroup> {
+        let is_rare = |stats: &GroupStats| stats.observed <= RARE_OBSERVED_MAX;
+        let all = self.sites.values().flat_map(|site| site.templates.values());
+        let vanished = all.filter(|stats| stats.minutes.is_empty() && is_rare(stats)).count();
         let mut groups = Vec::new();
         for (site, SiteGroups { templates, is_crowded, .. }) in self.sites {
             let in_window = templates.into_iter().filter(|(_, stats)| !stats.minutes.is_empty());
@@ -166,6 +178,7 @@ impl ErrorGrouper {
                 site: site.clone(),
                 template,
                 is_crowded,
+                is_sporadic: vanished >= VANISHED_GROUPS_MIN && is_rare(&stats),
                 stats,
             }));
         }

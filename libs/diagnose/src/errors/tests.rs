@@ -136,3 +136,16 @@ fn one_failure_is_only_new_against_a_baseline() {
     assert!(judge(940, 1.0, once).0);
     assert!(!judge(1_000, 1.0, once).0);
 }
+
+#[test]
+fn a_rare_group_is_not_new_where_rare_groups_come_and_go() {
+    let mut grouper = ErrorGrouper::new(WINDOW);
+    let rare = [(950, "gone"), (960, "lost"), (1_030, "once")];
+    for (minute, message) in rare.into_iter().chain([(1_010, "often"); 4]) {
+        grouper.add(failure(minute, message));
+    }
+    let timeline =
+        Timeline { window: WINDOW.collect(), baseline_minutes: 60, is_baseline_chosen: false };
+    let new = grouper.finish().into_iter().filter(|group| timeline.is_new(group));
+    assert_eq!(Vec::from_iter(new.map(|group| group.template)), ["often"]);
+}

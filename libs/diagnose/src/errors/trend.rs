@@ -77,7 +77,7 @@ impl Timeline {
         let later_share = 1.0 - quiet as f64 / self.total_minutes().max(1) as f64;
         // Failures come in bursts, so those of one minute count at most three times.
         let independent = (stats.observed as f64).min(3.0 * stats.minutes.len() as f64);
-        self.has_baseline()
+        (self.has_baseline() && !group.is_sporadic)
             || (quiet >= self.quiet_minutes_min()
                 && later_share.powf(independent) <= LATE_START_CHANCE_MAX)
     }
