@@ -5,7 +5,7 @@ import { differencesOf } from '../src/search/difference.ts';
 import { boxBetween, cornersOf, durationsOf, gridOf, readBox, stepOf, written } from '../src/search/heat.ts';
 import { excerptsOf } from '../src/search/highlight.ts';
 import { slowThreshold } from '../src/search/operations.ts';
-import { groupSeries, type MetricsResult, timesOf } from '../src/search/series.ts';
+import { drawnQuery, groupSeries, type MetricsResult, timesOf } from '../src/search/series.ts';
 
 const RANGE = { from: 0, to: 600_000 };
 const bucket = (bound: number, counts: [number, number][]) => ({
@@ -120,6 +120,16 @@ test('quantiles become columns, whose totals do not come from the steps', () => 
     groups.map(({ totals, samples }) => [totals.get('p50'), samples.get('p50')?.get(60)]),
     [[2, 7]],
   );
+});
+
+test('of many series, only those that can be drawn are fetched step by step', () => {
+  const many = Array.from({ length: 200 }, (_, at) => ({ labels: [label('name', `n${at}`)], value: at }));
+  const names = (query: string, only: string | null) => drawnQuery(query, many, only).match(/n\d+/g) ?? [];
+  assert.equal(names('{} | rate() by (name)', null).length, 10);
+  assert.deepEqual(names('{} | rate() by (name)', 'name="n3"').slice(-2), ['n190', 'n3']);
+  assert.equal(names('({ .a } | rate() by (name)) / ({} | rate() by (name))', null).length, 20);
+  assert.deepEqual(names('{} | rate() by (name) | topk(200)', null), []);
+  assert.deepEqual(names('({} | rate() by (name)) / ({} | rate())', null), []);
 });
 
 test('a rate is not drawn for a step that is not over, unless there is nothing else', () => {

@@ -10,6 +10,7 @@ import type { Cached } from './cache.ts';
 import { type Drawing, drawingOf } from './drawing.ts';
 import { FieldPicker, useFields } from './field-picker.tsx';
 import { commonFields, titleOf } from './fields.ts';
+import { timeRangeOf } from './heat.ts';
 import { Heatmap } from './heatmap.tsx';
 import { exactCount } from './metrics.ts';
 import { type MetricsResult, TOP_SERIES, VALUE } from './series.ts';
@@ -61,10 +62,7 @@ export function Charts({ title, emptyTitle, metrics, by, onGroup, tracesLink }: 
                 show={drawing.show}
                 height={HEIGHT}
                 exemplars={drawing.exemplars}
-                onBox={box =>
-                  box &&
-                  setRange({ from: new Date(box.from).toISOString(), to: new Date(box.to).toISOString() })
-                }
+                onBox={box => box && setRange(timeRangeOf(box))}
               />
             ) : (
               <Chart

@@ -7,9 +7,7 @@ import { fieldUnit, metricsCalls } from '../traceql/metrics.ts';
 import { SERVICE } from './fields.ts';
 import { gridOf, type Heat } from './heat.ts';
 import { FORMATS, labelOf, type SeriesExemplar } from './metrics.ts';
-import { type Group, type MetricsResult, timesOf, VALUE } from './series.ts';
-
-const LINES_MAX = 10;
+import { type Group, LINES_MAX, type MetricsResult, rankGroups, timesOf, VALUE } from './series.ts';
 
 export type Drawing = {
   /** All groups, in the order of the table. */
@@ -31,11 +29,7 @@ export function drawingOf(
   const histogram = calls.find(({ name }) => name === 'histogram_over_time');
   if (histogram) return heatmapOf(result, histogram.field);
 
-  const sign = /\|\s*bottomk\s*\(/.test(result.query) ? -1 : 1;
-  const total = ({ totals }: Group) => totals.get(column) || 0;
-  const groups = result.groups.toSorted(
-    (a, b) => b.totals.size - a.totals.size || sign * (total(b) - total(a)),
-  );
+  const groups = rankGroups(result.groups, column);
   const chosen = groups.filter(({ key }) => key === only);
   const drawn = chosen.length > 0 ? chosen : groups.slice(0, LINES_MAX);
   const columns = drawn.length === 1 ? result.columns : [column];
@@ -64,7 +58,8 @@ export function drawingOf(
       const step = Math.ceil(Number(exemplar.timestampMs) / 1e3 / result.step) * result.step;
       const value = hasOwnValue ? Number(exemplar.value ?? 0) : group.samples.get(column)?.get(step);
       if (value === undefined || !times.includes(step)) return [];
-      return exemplarOf(exemplar, value, colours.get(group.key) ?? '');
+      const placed = exemplarOf(exemplar, value, colours.get(group.key) ?? '');
+      return hasOwnValue ? placed : { ...placed, time: step };
     });
   });
   return { groups, colours, exemplars, show: FORMATS[result.unit], times, lines };

@@ -1,5 +1,6 @@
 // The most frequent values of fields among the matching spans, with their counts, to filter and group by.
 import { useSignal } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
 import { textOf } from '../api.ts';
 import { change } from '../route.ts';
 import { Skeleton } from '../shell/components.tsx';
@@ -14,6 +15,7 @@ import { type Box, durationsOf } from './heat.ts';
 import { addConditions, conditionsIn, parseInput, removeCondition } from './input.ts';
 import { exactCount, incompleteOf, queryInstant, unweighted } from './metrics.ts';
 
+const PHONE = matchMedia('(max-width: 800px)');
 const DURATIONS = ['10ms', '100ms', '1s', '5s'];
 const OPEN_AT_FIRST = 3;
 const VALUES_SHOWN = 7;
@@ -32,9 +34,18 @@ export function Facets(props: Props) {
   const common = commonFields(useFields());
   const added = fieldsParameter('facets');
   const conditions = conditionsIn(selection);
-  const used = conditions.map(({ field }) => field).filter(field => !/duration$|\*$|:id$/i.test(field));
+  const used = conditions
+    .map(({ field }) => field)
+    .filter(field => !/duration$|\*$|:id$|^nestedSet/i.test(field));
   const wanted = [...common.slice(0, OPEN_AT_FIRST), ...added, ...used];
-  const isExpanded = useSignal(innerWidth > 800);
+  const isExpanded = useSignal(!PHONE.matches);
+  useEffect(() => {
+    const follow = () => {
+      isExpanded.value = !PHONE.matches;
+    };
+    PHONE.addEventListener('change', follow);
+    return () => PHONE.removeEventListener('change', follow);
+  }, []);
   return (
     <details
       class="card facets"

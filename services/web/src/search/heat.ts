@@ -1,6 +1,6 @@
 // The heatmap of durations over time: its data, and where a point of it lies.
 import { type Incomplete, type Series, textOf } from '../api.ts';
-import type { Span } from '../time.ts';
+import type { Span, Written } from '../time.ts';
 import { pipe } from '../traceql/syntax.ts';
 import { incompleteOf, labelOf, queryRange } from './metrics.ts';
 
@@ -113,6 +113,11 @@ const clamp = (share: number) => Math.min(1, Math.max(0, share));
 export function durationsOf({ low, high }: Box): string[] {
   const nanos = (seconds: number) => `${Math.round(seconds * 1e9)}ns`;
   return [...(low > 0 ? [`duration > ${nanos(low)}`] : []), `duration <= ${nanos(high)}`];
+}
+
+/** The times of a box as the time range of a page. */
+export function timeRangeOf({ from, to }: Box): Written {
+  return { from: new Date(from).toISOString(), to: new Date(to).toISOString() };
 }
 
 /** A box as it stands in a link. */

@@ -4,14 +4,14 @@ import { Refusal } from '../api.ts';
 import { change, href, place, type Query } from '../route.ts';
 import { Tabs } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
-import { type Condition, labelCondition } from '../traceql/conditions.ts';
+import { type Condition, groupConditions } from '../traceql/conditions.ts';
 import { Coloured, Editor } from '../traceql/editor.tsx';
 import { metricsCalls, withGrouping } from '../traceql/metrics.ts';
 import { useCached, usePinnedRange } from './cache.ts';
 import { Charts } from './charts.tsx';
 import { Facets } from './facets.tsx';
 import { fieldsParameter } from './fields.ts';
-import { readBox } from './heat.ts';
+import { type Box, readBox, timeRangeOf } from './heat.ts';
 import { addConditions, isTraceQL, parseInput } from './input.ts';
 import { open } from './open.ts';
 import { loadMetrics } from './series.ts';
@@ -21,6 +21,8 @@ import { chartQuery, VIEWS, type View, viewOf } from './views.ts';
 import { Welcome } from './welcome.tsx';
 
 const EXAMPLES = ['error=true', 'duration>1s kind=server', '"connection refused"', '{} | rate() by (name)'];
+/** Without a query, a box is drawn around root spans. */
+const ROOT_TERM = 'nestedSetParent<0';
 const FAILED: Condition = { field: 'status', operator: '=', value: 'error' };
 /** Parameters that lose their meaning with another query or view. */
 const RESET: Query = { limit: undefined, series: undefined };
@@ -34,9 +36,10 @@ export function SearchPage() {
   const box = view === 'traces' ? readBox(parameters.get('box')) : undefined;
   const range = usePinnedRange(text);
   const metricsQuery = view === 'traces' ? undefined : view ? chartQuery(query, view, by) : query;
+  const only = parameters.get('series');
   const found = useTraceSearch(query, range, box, view === 'traces');
-  const metrics = useCached(metricsQuery ? ['metrics', metricsQuery, range] : undefined, abort =>
-    loadMetrics(metricsQuery ?? '', range, abort),
+  const metrics = useCached(metricsQuery ? ['metrics', metricsQuery, range, only] : undefined, abort =>
+    loadMetrics(metricsQuery ?? '', range, only, abort),
   );
   const ran = metricsQuery ? (!metrics.isStale && metrics.value?.query) || metricsQuery : found.request.query;
   const error = found.error ?? metrics.error;
@@ -57,13 +60,7 @@ export function SearchPage() {
       : change({ ...RESET, view: view === 'traces' ? 'rate' : view, by: fields.join(), box: undefined });
   const isPlain = selection !== undefined && !/^\|\s*(compare|histogram)/.test(stages);
   const tracesLink: TracesLink = labels => {
-    const conditions = by.map((field, at) =>
-      labelCondition(
-        field,
-        (labels.find(({ key }) => key === field) ?? (labels.length === by.length ? labels[at] : undefined))
-          ?.value,
-      ),
-    );
+    const conditions = groupConditions(by, labels);
     const q = addConditions(selection ?? '', ...conditions, ...(view === 'errors' ? [FAILED] : []));
     return href('search', { q, sort: view === 'latency' ? 'duration' : undefined });
   };
@@ -71,12 +68,17 @@ export function SearchPage() {
     <div class="page search">
       <div>
         <Editor value={text} error={refusal} onSubmit={open} />
-        {!refusal && <Translation text={text} ran={ran} note={note} />}
+        {!refusal && <Translation {...{ text, ran, note, box }} />}
       </div>
       {!refusal && (
         <div class={selection === undefined ? 'search-main' : 'search-columns'}>
           {selection !== undefined && (
-            <Facets {...{ selection, range, box }} onChange={select} onGroup={field => group([field])} />
+            <Facets
+              selection={selection || (box ? ROOT_TERM : '')}
+              {...{ range, box }}
+              onChange={select}
+              onGroup={field => group([field])}
+            />
           )}
           <div class="search-main">
             {selection !== undefined && (
@@ -115,8 +117,15 @@ export function SearchPage() {
   );
 }
 
+interface TranslationProps {
+  text: string;
+  ran: string;
+  note: string | undefined;
+  box: Box | undefined;
+}
+
 /** The TraceQL that ran, if the field has something else; examples if nothing ran. */
-function Translation({ text, ran, note }: { text: string; ran: string; note: string | undefined }) {
+function Translation({ text, ran, note, box }: TranslationProps) {
   if (ran === '') {
     return (
       <p class="search-translation search-examples">
@@ -137,7 +146,11 @@ function Translation({ text, ran, note }: { text: string; ran: string; note: str
         <Coloured query={ran} />
       </code>
       <Copy text={ran} title="Copy the TraceQL" />
-      <button type="button" class="small" onClick={() => change({ q: ran, box: undefined })}>
+      <button
+        type="button"
+        class="small"
+        onClick={() => change({ q: ran, box: undefined, ...(box && timeRangeOf(box)) })}
+      >
         Edit
       </button>
       {note && <span class="warn">{note}</span>}

@@ -1,7 +1,8 @@
 // The result of a metrics query as rows of a table, each with its values over time.
 import { type Incomplete, type KeyValue, Refusal, textOf } from '../api.ts';
 import type { Span } from '../time.ts';
-import { metricsCalls, type Unit, unitOf, withTopk } from '../traceql/metrics.ts';
+import { expressionOf, groupConditions } from '../traceql/conditions.ts';
+import { metricsCalls, type Unit, unitOf, withFilter, withTopk } from '../traceql/metrics.ts';
 import { stepOf } from './heat.ts';
 import {
   type InstantSeries,
@@ -41,34 +42,59 @@ export interface MetricsResult extends Incomplete {
 export const VALUE = 'Value';
 export const TOP_SERIES = 30;
 const POINTS = 120;
-/** More series than this are not fetched step by step. */
-const SERIES_MAX = 3000;
+export const LINES_MAX = 10;
+/** Of more series than this, only those that can be drawn are fetched step by step. */
+const SERIES_MAX = 100;
 
-export async function loadMetrics(query: string, range: Span, abort: AbortSignal): Promise<MetricsResult> {
+/** Runs a metrics query. `only` is the key of a group that must have its steps, even if it is not among the highest. */
+export async function loadMetrics(
+  query: string,
+  range: Span,
+  only: string | null,
+  abort: AbortSignal,
+): Promise<MetricsResult> {
   const [step, now] = [stepOf(range, POINTS), Date.now()];
-  const hasChart = metricsCalls(query).every(({ name }) => name !== 'compare');
   const all = await queryInstant(query, range, abort).catch(error => {
     if (error instanceof Refusal && error.message.includes('series_max')) return undefined;
     throw error;
   });
-  const isTruncated = !all || (hasChart && all.series.length > SERIES_MAX);
-  const ran = isTruncated ? withTopk(query, TOP_SERIES) : query;
-  const [instant, ranged] = await Promise.all([
-    all && !isTruncated ? all : queryInstant(ran, range, abort),
-    hasChart ? queryRange(ran, range, step, abort) : { ...incompleteOf(), series: [] },
-  ]);
-  const table = groupSeries(instant.series, ranged.series);
+  const ran = all ? query : withTopk(query, TOP_SERIES);
+  const instant = all ?? (await queryInstant(ran, range, abort));
+  const hasSteps = metricsCalls(query).every(({ name }) => name !== 'compare');
+  const ranged = hasSteps
+    ? await queryRange(drawnQuery(ran, instant.series, only), range, step, abort)
+    : undefined;
+  const series = ranged?.series ?? [];
   return {
-    query: ran,
-    isTruncated,
-    unit: unitOf(query),
-    range,
-    step,
-    now,
-    series: ranged.series,
-    ...table,
-    ...incompleteOf(instant, ranged),
+    ...{ query: ran, isTruncated: !all, unit: unitOf(query), range, step, now, series },
+    ...groupSeries(instant.series, series),
+    ...incompleteOf(instant, ranged ?? {}),
   };
+}
+
+/** The groups from the highest value in a column to the lowest. Those without a value come last. */
+export function rankGroups(groups: Group[], column: string): Group[] {
+  const total = ({ totals }: Group) => totals.get(column) || 0;
+  return groups.toSorted((a, b) => b.totals.size - a.totals.size || total(b) - total(a));
+}
+
+/** The query for only the groups that can be drawn, if there are many and the others do not affect them. */
+export function drawnQuery(query: string, instant: InstantSeries[], only: string | null): string {
+  const calls = metricsCalls(query);
+  const by = calls[0]?.by ?? [];
+  const areIndependent =
+    by.length > 0 &&
+    calls.every(call => call.by.join() === by.join() && call.name !== 'histogram_over_time') &&
+    // A filter on events or links would change which one of them is counted.
+    !by.some(field => /^(event|link)[.:]/.test(field)) &&
+    !/\|\s*(topk|bottomk|count)\s*\(/.test(query.slice(calls[0]?.end));
+  if (instant.length <= SERIES_MAX || !areIndependent) return query;
+  const { columns, groups } = groupSeries(instant, []);
+  const highest = columns.flatMap(column => rankGroups(groups, column).slice(0, LINES_MAX));
+  const filters = [...new Set([...highest, ...groups.filter(({ key }) => key === only)])].map(
+    ({ labels }) => `(${groupConditions(by, labels).map(expressionOf).join(' && ')})`,
+  );
+  return withFilter(query, `{ ${filters.join(' || ')} }`);
 }
 
 function columnOf(labels: KeyValue[]): string {

@@ -12,7 +12,7 @@ import { type Cached, requestKey, useCached } from './cache.ts';
 import { ComparisonCard } from './comparison.tsx';
 import { Export } from './export.tsx';
 import { type SearchRequest, type SearchResponse, SORTS, search } from './found.ts';
-import { type Box, durationsOf, heatOf, ROOT_SPANS, written } from './heat.ts';
+import { type Box, durationsOf, heatOf, ROOT_SPANS, timeRangeOf, written } from './heat.ts';
 import { HEATMAP_HEIGHT, Heatmap } from './heatmap.tsx';
 import { isTraceQL } from './input.ts';
 import { countOf, FORMATS, queryInstant, unweighted } from './metrics.ts';
@@ -76,11 +76,8 @@ export function Traces({ text, query, range, box, found, onFilter }: Props) {
   if (!found.loading && found.value?.traces.length === 0 && !box) {
     return <NoTraces text={text} range={range} response={found.value} />;
   }
-  const iso = (time: number) => new Date(time).toISOString();
   const actions = box ? (
-    <a href={href('diagnose', { q: query || undefined, from: iso(box.from), to: iso(box.to) })}>
-      What changed at that time?
-    </a>
+    <a href={href('diagnose', { q: query || undefined, ...timeRangeOf(box) })}>What changed at that time?</a>
   ) : (
     <button type="button" class="icon small" title="Close" onClick={() => change({ about: undefined })}>
       <Icon name="close" />

@@ -1,5 +1,5 @@
 // Adds conditions to a TraceQL search, and removes them.
-import { type AnyValue, textOf } from '../api.ts';
+import { type AnyValue, type KeyValue, textOf } from '../api.ts';
 import { closingIndex, type NestedToken, nestedTokens, pipe, quote, splitHints } from './syntax.ts';
 
 export interface Condition {
@@ -19,6 +19,12 @@ export function labelCondition(field: string, label: AnyValue | undefined): Cond
   // Labels have no type for these: a missing value, a status, a kind or a duration.
   const isBare = text === 'nil' || /^(span:|trace:)?(status|kind|duration|traceDuration)$/.test(field);
   return { field, operator: '=', value: label?.stringValue === undefined || isBare ? text : quote(text) };
+}
+
+/** The conditions that find the spans of a series that is grouped by these fields. Labels omit missing values. */
+export function groupConditions(by: string[], labels: KeyValue[]): Condition[] {
+  const plain = (field: string) => field.replace(/^\.|["\\]/g, '');
+  return by.map(field => labelCondition(field, labels.find(({ key }) => plain(key) === plain(field))?.value));
 }
 
 /** An operand of `&&` in a filter. */

@@ -49,6 +49,14 @@ export function withGrouping(query: string, fields: string[]): string {
   );
 }
 
+/** The query in which every metrics function only sees the spans that also pass this filter. */
+export function withFilter(query: string, filter: string): string {
+  return metricsCalls(query).reduceRight(
+    (text, { start }) => `${text.slice(0, start)}| ${filter} ${text.slice(start)}`,
+    query,
+  );
+}
+
 /** The query for only the `count` highest series. */
 export function withTopk(query: string, count: number): string {
   const [body, hints] = splitHints(query);

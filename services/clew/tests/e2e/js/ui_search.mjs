@@ -154,7 +154,15 @@ await run({
     await page.getByTitle('Chart by Service').click();
     await page.getByText('10 of 1,000 series').waitFor();
     await button(page.getByRole('group', { name: 'Group by' }), 'Operation').click();
-    await page.getByText('only the 30 highest').waitFor();
+    await page.getByText('10 of 4,000 series').waitFor();
+    // Its steps were not among those that were fetched.
+    await tableRow(page, '').nth(40).getByRole('button').click();
+    await page.getByText(/^1 of 4,000 series/).waitFor();
+    await page.locator('.search-stale').waitFor({ state: 'detached' });
+    await page.locator('.chart .u-over').hover({ position: { x: 100, y: 5 } });
+    await page.locator('.chart-tooltip').getByText('0/s').waitFor();
     await assertNoOverflow(page);
+    await page.getByRole('tab', { name: 'Latency' }).click();
+    await page.getByText('only the 30 highest').waitFor();
   },
 });
