@@ -21,7 +21,6 @@ export function restoreScrollOnNavigation(): void {
 
   const navigate = ({ oldURL, newURL }: HashChangeEvent) => {
     observer.disconnect();
-    positions.set(current, scrollY);
     current = entryKey();
     const position = positions.get(current);
     if (position) {
@@ -31,6 +30,7 @@ export function restoreScrollOnNavigation(): void {
       scrollTo(0, 0);
     }
   };
-  // Capturing runs before the router replaces the page, which changes the position.
-  addEventListener('hashchange', navigate, { capture: true });
+  // This event comes before the router replaces the page, which changes the position.
+  addEventListener('popstate', () => positions.set(current, scrollY));
+  addEventListener('hashchange', navigate);
 }
