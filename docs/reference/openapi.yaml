@@ -561,6 +561,43 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
+  /api/changes:
+    get:
+      operationId: listChanges
+      summary: List releases, and what appeared or vanished
+      tags: [Metrics]
+      x-permission: read
+      description: The time range and the baseline can each be up to two days long.
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Start"
+        - $ref: "#/components/parameters/End"
+        - $ref: "#/components/parameters/Since"
+        - name: service
+          in: query
+          description: Only this service, and its dependencies in both directions.
+          schema: {type: string}
+        - name: baseline_start
+          in: query
+          description: The start of the time to compare with; by default, as long as the range, at least an hour, and just before it.
+          schema: {$ref: "#/components/schemas/Time"}
+        - name: baseline_end
+          in: query
+          description: Its end. Required with `baseline_start`.
+          schema: {$ref: "#/components/schemas/Time"}
+      responses:
+        "200":
+          description: The changes within the time range.
+          headers:
+            X-Clew-Partial: {$ref: "#/components/headers/Partial"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ChangeReport"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
   /api/diagnose:
     get:
       operationId: diagnose
@@ -2072,6 +2109,74 @@ components:
               trace_id: {type: string}
               span_id: {type: string}
         query: {type: string, description: TraceQL that finds the failed spans.}
+    ChangeReport:
+      type: object
+      description: Each `_total` is the length of a list before it was cut.
+      required: [start, end, baseline_start, baseline_end, step_seconds, releases, services, dependencies, operations]
+      properties:
+        start: {type: string, format: date-time}
+        end: {type: string, format: date-time}
+        baseline_start: {type: string, format: date-time}
+        baseline_end: {type: string, format: date-time}
+        step_seconds: {type: integer}
+        releases: {type: array, maxItems: 100, items: {$ref: "#/components/schemas/Release"}, description: The newest first.}
+        releases_total: {type: integer}
+        services: {type: array, maxItems: 200, items: {$ref: "#/components/schemas/PresenceChange"}}
+        services_total: {type: integer}
+        dependencies: {type: array, maxItems: 200, items: {$ref: "#/components/schemas/PresenceChange"}}
+        dependencies_total: {type: integer}
+        operations: {type: array, maxItems: 200, items: {$ref: "#/components/schemas/PresenceChange"}}
+        operations_total: {type: integer}
+        status: {$ref: "#/components/schemas/PartialStatus"}
+        message: {type: string}
+    Release:
+      type: object
+      description: A version that began to get traffic. A diagnosis only has the required fields.
+      required: [service, environment, version, previous_version, attribute, rollback, since]
+      properties:
+        service: {type: string}
+        environment: {type: string, description: Empty if the spans name none.}
+        version: {type: string}
+        previous_version: {type: string, description: Empty if the spans had no version before.}
+        attribute: {type: string, description: "The attribute with the version, in TraceQL syntax."}
+        rollback: {type: boolean, description: Whether the version was seen before the previous one.}
+        since: {type: string, format: date-time}
+        share: {type: number, description: Its share of the latest traffic of the service in this environment.}
+        series: {type: array, items: {type: [number, "null"]}, description: Its share in each step from `start`. Null without traffic.}
+        verdict: {$ref: "#/components/schemas/ReleaseVerdict"}
+        operations:
+          type: array
+          maxItems: 50
+          description: Those that differ first, then the busiest.
+          items:
+            type: object
+            required: [operation, verdict, old, new]
+            properties:
+              operation: {type: string}
+              verdict: {$ref: "#/components/schemas/ReleaseVerdict"}
+              old: {$ref: "#/components/schemas/RequestStats"}
+              new: {$ref: "#/components/schemas/RequestStats"}
+        operations_total: {type: integer}
+    ReleaseVerdict: {enum: [more_errors, slower, fewer_errors, faster, same, too_few_requests]}
+    RequestStats:
+      type: object
+      required: [requests, errors, p50_ms, p99_ms]
+      properties:
+        requests: {type: integer}
+        errors: {type: integer}
+        p50_ms: {type: [number, "null"]}
+        p99_ms: {type: [number, "null"]}
+    PresenceChange:
+      type: object
+      description: A service, dependency or operation that appeared or vanished. The busiest come first.
+      required: [service, change, at, per_minute]
+      properties:
+        service: {type: string}
+        caller: {type: string, description: Only for dependencies.}
+        operation: {type: string, description: Only for operations.}
+        change: {enum: [appeared, vanished]}
+        at: {type: string, format: date-time}
+        per_minute: {type: number, description: Its rate while it was there.}
     Diagnosis:
       type: object
       required: [start, end, changed, causes, explained, verdict]
@@ -2150,6 +2255,7 @@ components:
         ms_per_request: {type: number, description: The mean time that the cause adds to a request.}
         from_ms: {type: number}
         to_ms: {type: number}
+        release: {$ref: "#/components/schemas/Release"}
         from_calls: {type: number}
         to_calls: {type: number}
         from_per_minute: {type: number}

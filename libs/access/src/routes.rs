@@ -57,6 +57,7 @@ const API: &[(&str, AccessRequirement)] = &[
     ("/api/v2/search/tag/{*rest}", READ),
     ("/api/metrics/query_range", READ),
     ("/api/metrics/query", READ),
+    ("/api/changes", READ),
     ("/api/diagnose", READ),
     ("/api/errors", READ),
     ("/api/export", READ),

@@ -21,6 +21,7 @@ use self::evidence::EvidenceCollector;
 use self::queues::QueueInspector;
 pub use self::request::DiagnoseRequest;
 use self::sample::TraceSampler;
+use crate::changes::add_releases;
 use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::{MissingSources, PartialResult};
 
@@ -87,6 +88,8 @@ pub async fn run_diagnosis(
     EvidenceCollector { coordinator, tenants, rollup: &rollup, request }
         .add_to(&mut diagnosis, &mut missing)
         .await?;
+    let (causes, end) = (&mut diagnosis.causes, request.window.end);
+    Box::pin(add_releases(coordinator, tenants, causes, end, &mut missing)).await?;
     Ok(PartialResult { value: diagnosis, missing })
 }
 

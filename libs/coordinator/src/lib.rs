@@ -14,6 +14,7 @@
 //!   complete, or says what is missing.
 
 mod admin;
+pub mod changes;
 mod config;
 mod coordinator;
 mod cost;

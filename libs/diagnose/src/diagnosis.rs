@@ -148,6 +148,8 @@ pub struct Cause {
     /// The strength of the evidence. Causes below a threshold are not reported.
     pub evidence: f64,
     pub found: SpanEvidence,
+    /// The release with which this began. The caller fills it in.
+    pub release: Option<crate::changes::Release>,
 }
 
 impl Cause {
@@ -171,6 +173,7 @@ impl Cause {
             each: (0.0, 0.0),
             unit: CauseUnit::Ms,
             evidence: 0.0,
+            release: None,
             found: SpanEvidence::default(),
         }
     }

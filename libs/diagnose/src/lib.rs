@@ -14,6 +14,7 @@
 
 mod affected;
 mod blame;
+pub mod changes;
 mod completion;
 mod component;
 mod counts;

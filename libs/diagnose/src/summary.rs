@@ -97,7 +97,7 @@ impl Cause {
                  timeouts and connections"
             ),
         };
-        format!("{what}{}", self.evidence_clause())
+        format!("{what}{}{}", self.evidence_clause(), self.release_clause())
     }
 }
 

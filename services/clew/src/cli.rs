@@ -31,6 +31,8 @@ pub(crate) enum ClewCommand {
     Metrics(MetricsArgs),
     /// Run a query, and show its plan and what each step cost
     Explain(ExplainArgs),
+    /// List releases, and the services, dependencies and operations that appeared or vanished
+    Changes(clew_tools::cli::ComparisonArgs),
     /// Find out why requests are slow, or fail
     Diagnose(DiagnoseArgs),
     /// Show what is failing, and which failures are new

@@ -68,6 +68,9 @@ fn main() -> ExitCode {
             run_query(async |out| query::metrics::run(metrics, out).await)
         }
         ClewCommand::Explain(explain) => run_and_print(async |_| explain::run(explain).await),
+        ClewCommand::Changes(changes) => {
+            run_and_print(async |_| clew_tools::changes::run(changes).await)
+        }
         ClewCommand::Diagnose(diagnose) => run_and_print(async |_| diagnose::run(diagnose).await),
         ClewCommand::Errors(args) => run_and_print(async |_| clew_tools::errors::run(args).await),
         ClewCommand::Export(command) => {

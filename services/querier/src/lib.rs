@@ -12,6 +12,7 @@
 //! last minutes. Spans with a time in the future are found as well.
 
 mod admin;
+mod changes;
 mod comparison;
 mod config;
 mod diagnose;

@@ -115,6 +115,7 @@ impl Querier {
         let routes = tempo::routes()
             .merge(prometheus::routes())
             .merge(admin::routes())
+            .route("/api/changes", any(crate::changes::changes))
             .route("/api/diagnose", any(diagnose::diagnose))
             .route("/api/errors", any(errors::errors))
             .route("/api/export", any(export::export))

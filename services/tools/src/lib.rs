@@ -6,6 +6,7 @@
 pub mod access_file;
 pub mod blocks;
 pub mod catalog;
+pub mod changes;
 pub mod cli;
 mod clocks;
 pub mod cluster;

@@ -58,6 +58,7 @@ const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
         AccessRequirement::Tenant(Permission::Read),
         PortKind::Api,
         &[
+            "/api/changes",
             "/api/diagnose",
             "/api/errors",
             "/api/export",

@@ -142,6 +142,7 @@ READS = [
     ("listTagValues", {"tag": "span.pod"}, "tagValues"),
     ("queryMetricsRange", {"q": "{} | rate() by (span.pod)", "step": "5m", "explain": "true"}, "series"),
     ("queryMetricsInstant", {"q": "{} | quantile_over_time(duration, 0.9)"}, "series"),
+    ("listChanges", {}, "step_seconds"),
     ("diagnose", {"since": "7m", "about": "latency"}, "causes"),
     ("diagnose", {"since": "7m", "about": "errors"}, "causes"),
     ("listErrors", {"since": "7m", "limit": 5}, "groups"),

@@ -116,6 +116,9 @@ fn cause(cause: &Cause) -> Value {
     add(from, json!(rounded(cause.each.0, digits)));
     add(to, json!(rounded(cause.each.1, digits)));
     add("change", json!(cause.change()));
+    if let Some(release) = &cause.release {
+        add("release", crate::changes::release_json(release));
+    }
     add_evidence(&mut shown, cause);
     Value::Object(shown)
 }

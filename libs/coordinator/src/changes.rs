@@ -1,0 +1,296 @@
+//! Finds out what changed: reads the rollups, and the spans of services whose version they lack.
+
+mod span_versions;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_diagnose::Cause;
+use clew_diagnose::changes::{
+    Dependency, OperationChanges, PresenceChange, Release, ReleaseComparison, ServiceOperation,
+    ServiceTraffic, Timeline, VersionTable, find_releases, operation_stats,
+};
+use clew_model::TenantId;
+use clew_rollup::{
+    DEFAULT_DIMENSIONS, FamilySet, Minute, Rollup, RollupSelection, SeriesFamily, ServiceSet,
+};
+use clew_runtime::ServiceError;
+use clew_runtime::memory_budget::{self, MemoryReservation};
+
+use self::span_versions::SpanVersionReader;
+use crate::coordinator::QueryCoordinator;
+use crate::partial::missing::{MissingSources, PartialResult};
+
+/// Maximum number of releases in a result, of the operations of each, and of each other kind of change.
+const RELEASES_MAX: usize = 100;
+pub const RELEASE_OPERATIONS_MAX: usize = 50;
+const CHANGES_MAX: usize = 200;
+
+/// If the operations of all services do not fit into memory, they are read in up to this many parts.
+const PARTITIONS_MAX: u32 = 64;
+
+/// Number of services whose histograms are read at a time.
+const SERVICES_AT_ONCE: usize = 25;
+
+/// The release of a cause is looked for this many minutes before its onset, and this many after it.
+const ONSET_MARGINS: (u32, u32) = (60, 30);
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ChangesRequest {
+    pub window: Range<Minute>,
+    /// The minutes to compare with, if the caller chose them.
+    pub baseline: Option<Range<Minute>>,
+    /// If set, only this service and its dependencies in both directions count.
+    pub service: Option<String>,
+}
+
+/// The first entries of a list.
+#[derive(Debug, Clone, PartialEq)]
+pub struct BoundedList<T> {
+    pub entries: Vec<T>,
+    /// The length of the whole list.
+    pub total: usize,
+}
+
+impl<T> BoundedList<T> {
+    fn new(mut entries: Vec<T>, limit: usize) -> BoundedList<T> {
+        let total = entries.len();
+        entries.truncate(limit);
+        BoundedList { entries, total }
+    }
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct ChangeReport {
+    pub timeline: Timeline,
+    pub releases: BoundedList<(Release, ReleaseComparison)>,
+    pub services: BoundedList<PresenceChange<Arc<str>>>,
+    pub dependencies: BoundedList<PresenceChange<Dependency>>,
+    pub operations: BoundedList<PresenceChange<ServiceOperation>>,
+}
+
+/// The releases in a window, and what appeared or vanished in it.
+///
+/// # Errors
+/// [`ServiceError`] if a limit is exceeded, or if nothing can be read.
+pub async fn find_changes(
+    coordinator: &QueryCoordinator,
+    tenants: &[TenantId],
+    request: &ChangesRequest,
+) -> Result<PartialResult<ChangeReport>, ServiceError> {
+    let timeline = Timeline::new(request.window.clone(), request.baseline.clone());
+    let mut reader = ChangeReader::new(coordinator, tenants, &timeline);
+    let only: Option<Arc<str>> = request.service.as_deref().map(Arc::from);
+    let is_selected = |service: &Arc<str>| only.as_ref().is_none_or(|only| only == service);
+
+    // Even for one service, the traffic of all tells whether it could have been seen.
+    let service = only.clone();
+    let count = move |timeline: &Timeline, rollup: &Rollup| {
+        let versions = VersionTable::from_rollup(timeline, rollup, service.as_deref());
+        (Arc::new(ServiceTraffic::new(timeline, rollup)), versions)
+    };
+    let (traffic, versions) = reader.evaluate(version_selection(ServiceSet::All), count).await?;
+    let of_calls = Arc::clone(&traffic);
+    let find = move |_: &Timeline, calls: &Rollup| of_calls.find_dependency_changes(calls);
+    let mut dependencies = reader.evaluate(count_selection(SeriesFamily::Calls), find).await?;
+    dependencies.retain(|change| {
+        is_selected(&change.subject.caller) || is_selected(&change.subject.service)
+    });
+    let operations = reader.find_operation_changes(only.as_ref()).await?.finish(&traffic);
+    let services = traffic.changes.iter().filter(|change| is_selected(&change.subject));
+
+    let releases = BoundedList::new(reader.find_releases(versions).await?, RELEASES_MAX);
+    let entries = reader.compare_releases(releases.entries).await?;
+    let ChangeReader { missing, .. } = reader;
+    let report = ChangeReport {
+        releases: BoundedList { entries, total: releases.total },
+        services: BoundedList::new(services.cloned().collect(), CHANGES_MAX),
+        dependencies: BoundedList::new(dependencies, CHANGES_MAX),
+        operations: BoundedList::new(operations, CHANGES_MAX),
+        timeline,
+    };
+    Ok(PartialResult { value: report, missing })
+}
+
+/// Sets the release with which each cause began, if there is one before the minute `end`.
+pub(crate) async fn add_releases(
+    coordinator: &QueryCoordinator,
+    tenants: &[TenantId],
+    causes: &mut [Cause],
+    end: Minute,
+    missing: &mut MissingSources,
+) -> Result<(), ServiceError> {
+    let onsets = causes.iter().map(|cause| cause.minutes.start);
+    let Some((first, last)) = onsets.clone().min().zip(onsets.max()) else { return Ok(()) };
+    let services = Vec::from_iter(causes.iter().filter_map(Cause::responsible_service).cloned());
+    let window =
+        first.saturating_sub(ONSET_MARGINS.0)..last.saturating_add(ONSET_MARGINS.1).min(end);
+    if services.is_empty() || window.is_empty() {
+        return Ok(());
+    }
+    let timeline = Timeline::new(window, None);
+    let mut reader = ChangeReader::new(coordinator, tenants, &timeline);
+    let count =
+        |timeline: &Timeline, rollup: &Rollup| VersionTable::from_rollup(timeline, rollup, None);
+    let versions = reader.evaluate(version_selection(ServiceSet::Named(services)), count).await?;
+    let releases = reader.find_releases(versions).await?;
+    for cause in causes {
+        cause.release = releases.iter().find(|release| cause.began_with(release)).cloned();
+    }
+    missing.merge(reader.missing);
+    Ok(())
+}
+
+/// The counts of a family, without details.
+fn count_selection(family: SeriesFamily) -> RollupSelection {
+    RollupSelection {
+        families: FamilySet::from_slice(&[family]),
+        histograms: FamilySet::NONE,
+        names: false,
+        ..RollupSelection::ALL
+    }
+}
+
+/// The counts of spans by environment and version.
+fn version_selection(services: ServiceSet) -> RollupSelection {
+    let dimensions = Some(DEFAULT_DIMENSIONS.map(Arc::from).to_vec());
+    RollupSelection { services, dimensions, ..count_selection(SeriesFamily::Operations) }
+}
+
+/// Reads what is needed for one timeline.
+struct ChangeReader<'a> {
+    coordinator: &'a QueryCoordinator,
+    tenants: &'a [TenantId],
+    timeline: &'a Timeline,
+    spans: SpanVersionReader<'a>,
+    missing: MissingSources,
+}
+
+impl<'a> ChangeReader<'a> {
+    fn new(
+        coordinator: &'a QueryCoordinator,
+        tenants: &'a [TenantId],
+        timeline: &'a Timeline,
+    ) -> ChangeReader<'a> {
+        let spans = SpanVersionReader::new(coordinator, tenants, timeline);
+        ChangeReader { coordinator, tenants, timeline, spans, missing: MissingSources::default() }
+    }
+
+    /// Reads the rollups of the whole timeline, with the memory that is reserved for them.
+    async fn read(
+        &mut self,
+        selection: RollupSelection,
+    ) -> Result<(Vec<Rollup>, Vec<MemoryReservation>), ServiceError> {
+        let (mut rollups, mut reservations) = (Vec::new(), Vec::new());
+        for minutes in self.timeline.ranges() {
+            let selection =
+                RollupSelection { minutes, step: self.timeline.step, ..selection.clone() };
+            let read = self.coordinator.rollups(self.tenants, &selection).await?;
+            self.missing.merge(read.missing);
+            if selection.families.iter().any(|family| read.value.rollup.unattributed(family) > 0) {
+                let why = "there are more services or edges than rollups keep";
+                self.missing.add("overflow", "the rarest services".to_owned(), why);
+            }
+            rollups.push(read.value.rollup);
+            reservations.push(read.value.reservation);
+        }
+        Ok((rollups, reservations))
+    }
+
+    /// Adds up rollups and evaluates the sum, outside of the async threads.
+    async fn compute<T: Send + 'static>(
+        &self,
+        (rollups, _reservations): (Vec<Rollup>, Vec<MemoryReservation>),
+        evaluate: impl FnOnce(&Timeline, &Rollup) -> T + Send + 'static,
+    ) -> Result<T, ServiceError> {
+        let timeline = self.timeline.clone();
+        let work = move || {
+            let mut sum = Rollup::default();
+            rollups.into_iter().for_each(|rollup| sum.merge(rollup));
+            evaluate(&timeline, &sum)
+        };
+        self.coordinator.compute(work).await
+    }
+
+    async fn evaluate<T: Send + 'static>(
+        &mut self,
+        selection: RollupSelection,
+        evaluate: impl FnOnce(&Timeline, &Rollup) -> T + Send + 'static,
+    ) -> Result<T, ServiceError> {
+        let read = self.read(selection).await?;
+        self.compute(read, evaluate).await
+    }
+
+    async fn find_operation_changes(
+        &mut self,
+        only: Option<&Arc<str>>,
+    ) -> Result<OperationChanges, ServiceError> {
+        let mut changes = OperationChanges::default();
+        let mut pending = vec![(0, 1)];
+        while let Some((number, count)) = pending.pop() {
+            let services = match only {
+                Some(service) => ServiceSet::Named(vec![Arc::clone(service)]),
+                None => ServiceSet::partition(number, count),
+            };
+            let counts = count_selection(SeriesFamily::Operations);
+            let can_divide = only.is_none() && count < PARTITIONS_MAX;
+            match self.read(RollupSelection { services, names: true, ..counts }).await {
+                Err(error) if memory_budget::is_too_large(&error) && can_divide => {
+                    pending.extend([(2 * number, 2 * count), (2 * number + 1, 2 * count)]);
+                }
+                read => {
+                    let add = move |timeline: &Timeline, rollup: &Rollup| {
+                        changes.add(timeline, rollup);
+                        changes
+                    };
+                    changes = self.compute(read?, add).await?;
+                }
+            }
+        }
+        for service in &changes.overflowed {
+            let why = "there are more names than rollups keep";
+            self.missing.add("overflow", format!("the operations of {service}"), why);
+        }
+        Ok(changes)
+    }
+
+    /// The releases, after spans have told the versions that rollups lack.
+    async fn find_releases(
+        &mut self,
+        mut versions: VersionTable,
+    ) -> Result<Vec<Release>, ServiceError> {
+        self.spans.fill_in(&mut versions, &mut self.missing).await;
+        let timeline = self.timeline.clone();
+        self.coordinator.compute(move || find_releases(&timeline, &versions)).await
+    }
+
+    async fn compare_releases(
+        &mut self,
+        releases: Vec<Release>,
+    ) -> Result<Vec<(Release, ReleaseComparison)>, ServiceError> {
+        let (in_rollups, in_spans): (Vec<_>, Vec<_>) =
+            releases.into_iter().partition(|release| release.is_in_rollups);
+        let mut compared = Vec::new();
+        for releases in in_rollups.chunks(SERVICES_AT_ONCE).map(<[Release]>::to_vec) {
+            let services = releases.iter().map(|release| Arc::clone(&release.deployment.service));
+            let counts = version_selection(ServiceSet::Named(services.collect()));
+            let selection = RollupSelection { names: true, histograms: counts.families, ..counts };
+            let compare_all = move |_: &Timeline, rollup: &Rollup| {
+                let compare = |release: Release| {
+                    let [old, new] = release.compared_versions().map(|(version, minutes)| {
+                        operation_stats(rollup, &release, version, minutes)
+                    });
+                    (release, ReleaseComparison::new(old, new))
+                };
+                Vec::from_iter(releases.into_iter().map(compare))
+            };
+            compared.extend(self.evaluate(selection, compare_all).await?);
+        }
+        for release in in_spans {
+            let comparison = self.spans.compare(&release, &mut self.missing).await;
+            compared.push((release, comparison));
+        }
+        compared.sort_by_key(|(release, _)| std::cmp::Reverse(release.minutes.start));
+        Ok(compared)
+    }
+}

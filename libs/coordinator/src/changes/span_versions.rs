@@ -1,0 +1,273 @@
+//! Reads the versions that rollups lack, such as image tags, with TraceQL metrics queries. If one
+//! of these fails, the response is partial.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_block::StepGrid;
+use clew_diagnose::changes::{
+    Deployment, DurationDistribution, OperationStats, Release, ReleaseComparison, StepCounts,
+    Timeline, VersionAttribute, VersionTable, VersionTraffic,
+};
+use clew_model::TenantId;
+use clew_rollup::{ENVIRONMENT_ATTRIBUTES, MINUTE_NANOS, Minute};
+use clew_runtime::ServiceError;
+use clew_traceql::Static;
+use clew_traceql::ast::QueryBody;
+use clew_traceql::series::StepSeries;
+
+use crate::coordinator::QueryCoordinator;
+use crate::error::invalid_request;
+use crate::partial::missing::MissingSources;
+use crate::progress::SeriesProgress;
+use crate::queries::metrics::MetricsOutput;
+use crate::request::metrics::MetricsRequest;
+
+const SERVICE: &str = "resource.service.name";
+
+const ENTRY_SPANS: &str = "(kind = server || kind = consumer)";
+
+/// With more services, a query counts all of them instead of naming each.
+const NAMED_SERVICES_MAX: usize = 50;
+
+const SERIES_MAX: u32 = 100_000;
+
+/// Number of evenly spaced quantiles that stand for a distribution of durations.
+const QUANTILES: u32 = 100;
+
+pub(super) struct SpanVersionReader<'a> {
+    coordinator: &'a QueryCoordinator,
+    tenants: &'a [TenantId],
+    timeline: &'a Timeline,
+    /// The TraceQL conditions that find the spans of a version of a deployment.
+    conditions: BTreeMap<(Deployment, Arc<str>), BTreeSet<String>>,
+}
+
+impl<'a> SpanVersionReader<'a> {
+    pub(super) const fn new(
+        coordinator: &'a QueryCoordinator,
+        tenants: &'a [TenantId],
+        timeline: &'a Timeline,
+    ) -> SpanVersionReader<'a> {
+        SpanVersionReader { coordinator, tenants, timeline, conditions: BTreeMap::new() }
+    }
+
+    /// Tries one attribute after the other for the services that still have no version.
+    pub(super) async fn fill_in(&mut self, table: &mut VersionTable, missing: &mut MissingSources) {
+        for attribute in VersionAttribute::ALL {
+            let services = table.services_to_read(attribute);
+            if services.is_empty() {
+                continue;
+            }
+            match self.count_versions(attribute, &services, missing).await {
+                Ok(found) => table.fill_in(found),
+                Err(error) => {
+                    let source = format!("the versions in {}", attribute.name());
+                    missing.add("versions", source, error.to_string());
+                }
+            }
+        }
+    }
+
+    async fn count_versions(
+        &mut self,
+        attribute: VersionAttribute,
+        services: &BTreeSet<Arc<str>>,
+        missing: &mut MissingSources,
+    ) -> Result<BTreeMap<Deployment, VersionTraffic>, ServiceError> {
+        let field = attribute.field();
+        let mut filter = format!("{field} != nil");
+        if services.len() <= NAMED_SERVICES_MAX {
+            let named = Vec::from_iter(services.iter().map(|name| equality(SERVICE, name)));
+            filter += &format!(" && ({})", named.join(" || "));
+        }
+        let environments = environment_fields();
+        let groups = format!("{SERVICE}, {field}, kind, {}", environments.join(", "));
+        let query = format!("{{ {filter} }} | count_over_time() by ({groups})");
+        let (mut found, step) = (BTreeMap::new(), self.timeline.step);
+        for minutes in self.timeline.ranges() {
+            for series in &self.run(&query, &minutes, step, missing).await?.series {
+                let service = label_text(series, SERVICE).filter(|name| services.contains(name));
+                let Some((service, value)) = service.zip(label(series, &field)) else { continue };
+                let elements = match value {
+                    Static::Array(elements) => elements.iter().map(text).collect(),
+                    other => vec![text(other)],
+                };
+                let Some(version) = attribute.parse_version(&elements) else { continue };
+                let environment = environments.iter().find_map(|name| label_text(series, name));
+                let deployment =
+                    Deployment { service, environment: environment.unwrap_or_default() };
+                let condition = match value {
+                    Static::Array(_) => equality(&field, version),
+                    other => format!("{field} = {other}"),
+                };
+                let key = (deployment.clone(), version.into());
+                self.conditions.entry(key).or_default().insert(condition);
+                let starts = minutes.clone().step_by(step as usize);
+                let counted = starts.zip(&series.values).filter(|(_, count)| **count >= 1.0);
+                let counts: StepCounts = counted
+                    .filter_map(|(at, count)| Some((self.timeline.step_at(at)?, to_count(*count))))
+                    .collect();
+                let kind = label_text(series, "kind");
+                let are_entry_spans = matches!(kind.as_deref(), Some("server" | "consumer"));
+                let traffic = found
+                    .entry(deployment)
+                    .or_insert_with(|| VersionTraffic::new(attribute, false));
+                traffic.add(version, are_entry_spans, counts);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Compares the versions of a release that [`SpanVersionReader::fill_in`] found.
+    pub(super) async fn compare(
+        &self,
+        release: &Release,
+        missing: &mut MissingSources,
+    ) -> ReleaseComparison {
+        let mut sides = [OperationStats::new(), OperationStats::new()];
+        for (side, (version, minutes)) in sides.iter_mut().zip(release.compared_versions()) {
+            match self.operation_stats(release, version, minutes, missing).await {
+                Ok(stats) => *side = stats,
+                Err(error) => {
+                    let source =
+                        format!("the requests of {} {version}", release.deployment.service);
+                    missing.add("versions", source, error.to_string());
+                }
+            }
+        }
+        let [old, new] = sides;
+        ReleaseComparison::new(old, new)
+    }
+
+    async fn operation_stats(
+        &self,
+        release: &Release,
+        version: &str,
+        minutes: &Range<Minute>,
+        missing: &mut MissingSources,
+    ) -> Result<OperationStats, ServiceError> {
+        let mut stats = OperationStats::new();
+        let Some(filter) = self.version_filter(release, version) else { return Ok(stats) };
+        let whole = minutes.end - minutes.start;
+        let query = format!("{{ {filter} }} | count_over_time() by (name, status)");
+        for (name, count, series) in by_name(&self.run(&query, minutes, whole, missing).await?) {
+            let stats = stats.entry(name).or_default();
+            stats.requests += to_count(count);
+            if label_text(series, "status").as_deref() == Some("error") {
+                stats.errors += to_count(count);
+            }
+        }
+        let query = format!("{{ {filter} }} | quantile_over_time(duration, 0.5, 0.99) by (name)");
+        for (name, seconds, series) in by_name(&self.run(&query, minutes, whole, missing).await?) {
+            let stats = stats.entry(name).or_default();
+            let is_median = label(series, "p") == Some(&Static::Float(0.5));
+            *(if is_median { &mut stats.p50_ms } else { &mut stats.p99_ms }) = Some(seconds * 1e3);
+        }
+        let grid = (0..QUANTILES).map(|at| (f64::from(at) + 0.5) / f64::from(QUANTILES));
+        let grid = Vec::from_iter(grid.map(|quantile| quantile.to_string())).join(", ");
+        let query = format!(
+            "{{ {filter} && status != error }} | quantile_over_time(duration, {grid}) by (name)"
+        );
+        let mut durations: BTreeMap<Arc<str>, Vec<f64>> = BTreeMap::new();
+        for (name, seconds, _) in by_name(&self.run(&query, minutes, whole, missing).await?) {
+            durations.entry(name).or_default().push(seconds * 1e3);
+        }
+        for (name, ms) in durations {
+            let stats = stats.entry(name).or_default();
+            stats.successes =
+                DurationDistribution::from_quantiles(ms, stats.requests - stats.errors);
+        }
+        Ok(stats)
+    }
+
+    /// The condition for the requests that a version of the released deployment handled.
+    fn version_filter(&self, release: &Release, version: &str) -> Option<String> {
+        let Deployment { service, environment } = &release.deployment;
+        let versions = self.conditions.get(&(release.deployment.clone(), version.into()))?;
+        let versions = Vec::from_iter(versions.iter().map(String::as_str)).join(" || ");
+        let [name, older_name] = environment_fields();
+        let environment = match &**environment {
+            "" => format!("{name} = nil && {older_name} = nil"),
+            value => format!(
+                "({} || ({name} = nil && {}))",
+                equality(&name, value),
+                equality(&older_name, value)
+            ),
+        };
+        let mut filter = format!("{} && ({versions}) && {environment}", equality(SERVICE, service));
+        if release.has_entry_spans {
+            filter += &format!(" && {ENTRY_SPANS}");
+        }
+        Some(filter)
+    }
+
+    /// Runs a query in steps of so many minutes. As in rollups, each stored span counts once.
+    async fn run(
+        &self,
+        query: &str,
+        minutes: &Range<Minute>,
+        step: u32,
+        missing: &mut MissingSources,
+    ) -> Result<MetricsOutput, ServiceError> {
+        let parsed = clew_traceql::parse(query);
+        let parsed = parsed.map_err(|error| invalid_request(error.to_string()))?;
+        let nanos = |minutes: u32| u64::from(minutes) * MINUTE_NANOS;
+        let steps = (minutes.end - minutes.start).div_ceil(step.max(1));
+        let grid = StepGrid::new(nanos(minutes.start), nanos(step), steps);
+        let (QueryBody::Metrics(expr), Some(grid)) = (parsed.body, grid) else {
+            return Err(invalid_request("there is no time to count spans in"));
+        };
+        let request = MetricsRequest {
+            expr,
+            grid,
+            window: grid.step(),
+            exemplars: 0,
+            series: 0,
+            series_max: SERIES_MAX,
+            as_stored: true,
+        };
+        let progress = SeriesProgress::default();
+        let result = Box::pin(self.coordinator.metrics(self.tenants, &request, &progress)).await?;
+        missing.merge(result.missing);
+        Ok(result.value)
+    }
+}
+
+/// The span name and the value of each series of a query with one step.
+fn by_name(output: &MetricsOutput) -> impl Iterator<Item = (Arc<str>, f64, &StepSeries)> {
+    output.series.iter().filter_map(|series| {
+        let value = *series.values.first().filter(|value| !value.is_nan())?;
+        Some((label_text(series, "name").unwrap_or_default(), value, series))
+    })
+}
+
+fn environment_fields() -> [String; 2] {
+    ENVIRONMENT_ATTRIBUTES.map(|name| format!("resource.{name}"))
+}
+
+fn equality(field: &str, value: &str) -> String {
+    format!("{field} = {}", Static::string(value))
+}
+
+fn label<'a>(series: &'a StepSeries, name: &str) -> Option<&'a Static> {
+    series.labels.iter().find(|(label, _)| **label == *name).map(|(_, value)| &value.0)
+}
+
+fn label_text(series: &StepSeries, name: &str) -> Option<Arc<str>> {
+    label(series, name).map(text)
+}
+
+/// A value without the quotes of strings.
+fn text(value: &Static) -> Arc<str> {
+    match value {
+        Static::String(text) => Arc::clone(text),
+        other => other.to_string().into(),
+    }
+}
+
+#[allow(clippy::cast_possible_truncation, reason = "spans are counted without weights")]
+fn to_count(value: f64) -> u64 {
+    value.round() as u64
+}

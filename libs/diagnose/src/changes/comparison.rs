@@ -1,0 +1,272 @@
+//! Compares the latency and the errors of a new version with those of the old one.
+//!
+//! Requests are only compared within an operation, so a different mix of operations changes nothing.
+//! Every test asks whether some outcome is more frequent in one version: a failure, or a duration
+//! above a quantile of the other version.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_rollup::{DurationHistogram, Minute, Rollup, RollupSeries, SeriesStats};
+
+use super::releases::Release;
+use super::versions::{environment_and_version, is_entry_kind};
+
+/// The accepted probability of each verdict if both versions are the same.
+const SIGNIFICANCE: f64 = 0.005;
+
+/// Tests of latency are stricter by this factor, because requests are often slow together.
+const LATENCY_MARGIN: f64 = 10.0;
+
+/// The quantiles that are compared, each with the factor by which it must grow. Tails vary more.
+const QUANTILE_FACTORS: [(f64, f64); 3] = [(0.5, 1.2), (0.9, 1.5), (0.99, 2.0)];
+
+/// A quantile must also grow by this many milliseconds.
+const GROWTH_MS_MIN: f64 = 1.0;
+
+/// The error rate must grow by this factor, and by this much.
+const ERROR_GROWTH_MIN: (f64, f64) = (1.5, 0.002);
+
+/// With fewer comparable requests of either version, they are not called the same.
+const REQUESTS_MIN: u64 = 20;
+
+/// The number of the status `error` in OTLP.
+const STATUS_ERROR: u8 = 2;
+
+const NANOS_PER_MS: f64 = 1e6;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum ReleaseVerdict {
+    MoreErrors,
+    Slower,
+    FewerErrors,
+    Faster,
+    Same,
+    TooFewRequests,
+}
+
+/// Durations in milliseconds in ascending order, each with the number of requests that it stands for.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct DurationDistribution(Vec<(f64, f64)>);
+
+impl DurationDistribution {
+    fn from_histogram(histogram: &DurationHistogram) -> DurationDistribution {
+        let point = |(low, high, count): (u64, u64, u64)| {
+            (low.midpoint(high) as f64 / NANOS_PER_MS, count as f64)
+        };
+        DurationDistribution(histogram.buckets().map(point).collect())
+    }
+
+    /// From the durations of so many requests at evenly spaced quantiles.
+    pub fn from_quantiles(mut ms: Vec<f64>, requests: u64) -> DurationDistribution {
+        ms.sort_by(f64::total_cmp);
+        let weight = requests as f64 / ms.len() as f64;
+        DurationDistribution(ms.into_iter().map(|ms| (ms, weight)).collect())
+    }
+
+    fn count_above(&self, threshold: f64) -> f64 {
+        self.0.iter().filter(|(ms, _)| *ms > threshold).map(|(_, count)| count).sum()
+    }
+
+    fn total(&self) -> f64 {
+        self.count_above(f64::NEG_INFINITY)
+    }
+
+    fn quantile(&self, quantile: f64) -> Option<f64> {
+        let mut rank = quantile * self.total();
+        let is_reached = |(_, count): &&(f64, f64)| {
+            rank -= count;
+            rank <= 0.0
+        };
+        self.0.iter().find(is_reached).or(self.0.last()).map(|(ms, _)| *ms)
+    }
+}
+
+/// The requests of one operation in one version.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct RequestStats {
+    pub requests: u64,
+    pub errors: u64,
+    pub p50_ms: Option<f64>,
+    pub p99_ms: Option<f64>,
+    /// Only these decide about latency: a version that no longer fails at once is not slower.
+    pub successes: DurationDistribution,
+}
+
+/// The requests of one version by operation.
+pub type OperationStats = BTreeMap<Arc<str>, RequestStats>;
+
+/// The requests of a version of the released deployment in some minutes. `rollup` needs names,
+/// histograms, the environment and the version.
+pub fn operation_stats(
+    rollup: &Rollup,
+    release: &Release,
+    version: &str,
+    minutes: &Range<Minute>,
+) -> OperationStats {
+    let selected = Vec::from_iter(rollup.series().iter().map(|series| {
+        let RollupSeries::Operation { service, name, kind, status, detail } = series else {
+            return None;
+        };
+        let is_selected = service.name == release.deployment.service
+            && (is_entry_kind(*kind) || !release.has_entry_spans)
+            && environment_and_version(detail).is_some_and(|(environment, other)| {
+                environment == release.deployment.environment && *other == *version
+            });
+        is_selected.then_some((name, *status == STATUS_ERROR))
+    }));
+    let mut sums: BTreeMap<&Arc<str>, [SeriesStats; 2]> = BTreeMap::new();
+    for (_, cells) in rollup.indexed().filter(|(minute, _)| minutes.contains(minute)) {
+        for (series, stats) in cells {
+            if let Some((name, has_failed)) = selected[series] {
+                sums.entry(name).or_default()[usize::from(has_failed)].merge(stats);
+            }
+        }
+    }
+    let summarize = |(name, [succeeded, failed]): (&Arc<str>, [SeriesStats; 2])| {
+        let all = DurationHistogram::sum([&succeeded.durations, &failed.durations].into_iter());
+        let ms = |quantile| all.quantile(quantile).map(|nanos| nanos as f64 / NANOS_PER_MS);
+        let stats = RequestStats {
+            requests: succeeded.count + failed.count,
+            errors: failed.count,
+            p50_ms: ms(0.5),
+            p99_ms: ms(0.99),
+            successes: DurationDistribution::from_histogram(&succeeded.durations),
+        };
+        (Arc::clone(name), stats)
+    };
+    sums.into_iter().map(summarize).collect()
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct OperationComparison {
+    pub operation: Arc<str>,
+    pub old: RequestStats,
+    pub new: RequestStats,
+    pub verdict: ReleaseVerdict,
+}
+
+#[derive(Debug, Clone, PartialEq)]
+pub struct ReleaseComparison {
+    /// The worst of the verdicts on each operation and on all together.
+    pub verdict: ReleaseVerdict,
+    /// Those that differ first, then the busiest.
+    pub operations: Vec<OperationComparison>,
+}
+
+impl ReleaseComparison {
+    pub fn new(old: OperationStats, new: OperationStats) -> ReleaseComparison {
+        let mut pairs: BTreeMap<Arc<str>, [RequestStats; 2]> = BTreeMap::new();
+        for (side, operations) in [old, new].into_iter().enumerate() {
+            for (operation, stats) in operations {
+                pairs.entry(operation).or_default()[side] = stats;
+            }
+        }
+        let all = Vec::from_iter(pairs.values().map(<[RequestStats; 2]>::each_ref));
+        let threshold = SIGNIFICANCE / (all.len() + 1) as f64;
+        let together = judge(&all, threshold);
+        let compare = |(operation, [old, new]): (Arc<str>, [RequestStats; 2])| {
+            let verdict = judge(&[[&old, &new]], threshold);
+            OperationComparison { operation, old, new, verdict }
+        };
+        let mut operations = Vec::from_iter(pairs.into_iter().map(compare));
+        operations.sort_by_key(|each| (each.verdict, std::cmp::Reverse(each.new.requests)));
+        let verdict = operations.first().map_or(together, |worst| worst.verdict.min(together));
+        ReleaseComparison { verdict, operations }
+    }
+}
+
+/// The verdict on some operations, each with its old and its new requests.
+fn judge(pairs: &[[&RequestStats; 2]], threshold: f64) -> ReleaseVerdict {
+    let comparable = pairs.iter().filter(|pair| pair.iter().all(|stats| stats.requests > 0));
+    let forward = Vec::from_iter(comparable.copied());
+    let backward = Vec::from_iter(forward.iter().map(|&[old, new]| [new, old]));
+    let requests: u64 = forward.iter().map(|[old, new]| old.requests.min(new.requests)).sum();
+    if fails_more(&forward, threshold) {
+        ReleaseVerdict::MoreErrors
+    } else if is_slower(&forward, threshold) {
+        ReleaseVerdict::Slower
+    } else if fails_more(&backward, threshold) {
+        ReleaseVerdict::FewerErrors
+    } else if is_slower(&backward, threshold) {
+        ReleaseVerdict::Faster
+    } else if requests < REQUESTS_MIN {
+        ReleaseVerdict::TooFewRequests
+    } else {
+        ReleaseVerdict::Same
+    }
+}
+
+/// Whether the second of each pair fails more often than the first.
+fn fails_more(pairs: &[[&RequestStats; 2]], threshold: f64) -> bool {
+    let frequency = |stats: &RequestStats| Frequency {
+        hits: stats.errors as f64,
+        total: stats.requests as f64,
+    };
+    let strata = Vec::from_iter(pairs.iter().map(|pair| pair.map(frequency)));
+    let sum = |term: fn(&[Frequency; 2]) -> f64| strata.iter().map(term).sum::<f64>();
+    let (errors, requests) = (sum(|[_, new]| new.hits), sum(|[_, new]| new.total));
+    let expected = sum(|[old, new]| new.total * old.hits / old.total);
+    errors >= expected * ERROR_GROWTH_MIN.0
+        && errors - expected >= requests * ERROR_GROWTH_MIN.1
+        && chance_of_excess(&strata) < threshold
+}
+
+/// Whether the second of each pair is slower than the first, at any of the quantiles.
+fn is_slower(pairs: &[[&RequestStats; 2]], threshold: f64) -> bool {
+    QUANTILE_FACTORS.into_iter().any(|(quantile, factor)| {
+        let (mut strata, mut grown, mut requests) = (Vec::new(), 0.0, 0.0);
+        for pair in pairs {
+            let [old, new] = pair.map(|stats| &stats.successes);
+            let Some((from, to)) = old.quantile(quantile).zip(new.quantile(quantile)) else {
+                continue;
+            };
+            let above = |durations: &DurationDistribution| Frequency {
+                hits: durations.count_above(from),
+                total: durations.total(),
+            };
+            strata.push([old, new].map(above));
+            requests += new.total();
+            // A quantile that no request of the sample exceeds says little about the tail.
+            let is_known = old.total() * (1.0 - quantile) >= 1.0;
+            if is_known && to >= from * factor && to >= from + GROWTH_MS_MIN {
+                grown += new.total();
+            }
+        }
+        grown > requests / 2.0
+            && chance_of_excess(&strata)
+                < threshold / LATENCY_MARGIN / QUANTILE_FACTORS.len() as f64
+    })
+}
+
+/// How many of some requests had an outcome.
+#[derive(Debug, Clone, Copy)]
+struct Frequency {
+    hits: f64,
+    total: f64,
+}
+
+/// The probability of so many hits on the second side if both sides of each stratum have the same
+/// rate. This is a one-sided G-test, on counts and expectations that are summed over the strata.
+fn chance_of_excess(strata: &[[Frequency; 2]]) -> f64 {
+    // Hits and misses of the first side, then of the second.
+    let (mut observed, mut expected) = ([0.0; 4], [0.0; 4]);
+    for [first, second] in strata {
+        let rate = (first.hits + second.hits) / (first.total + second.total).max(1.0);
+        for (at, side) in [(0, first), (2, second)] {
+            observed[at] += side.hits;
+            observed[at + 1] += side.total - side.hits;
+            expected[at] += side.total * rate;
+            expected[at + 1] += side.total * (1.0 - rate);
+        }
+    }
+    // One or two odd requests are no verdict, however unlikely they were.
+    if observed[2] - expected[2] < 2.0 {
+        return 1.0;
+    }
+    let cells = observed.into_iter().zip(expected).filter(|(seen, due)| seen.min(*due) > 0.0);
+    let g = 2.0 * cells.map(|(seen, due): (f64, f64)| seen * (seen / due).ln()).sum::<f64>();
+    // The tail of the normal distribution beyond the root of G, which this bounds closely.
+    ((-g / 2.0).exp() / (std::f64::consts::TAU * g).sqrt()).min(1.0)
+}

@@ -1,0 +1,232 @@
+//! Finds releases: the moments at which a version began to get traffic that others had before.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_rollup::Minute;
+
+use super::timeline::{
+    Observation, ObservedTotals, StepCounts, Timeline, chance_all_inside, observe, sum_counts,
+};
+use super::versions::{Deployment, VersionAttribute, VersionTable, VersionTraffic};
+
+/// The accepted probability that any version was absent by chance.
+const SIGNIFICANCE: f64 = 0.001;
+
+/// The same for one version that replaced all others at once. Jobs have too few runs for more.
+const SIGNIFICANCE_OF_REPLACEMENT: f64 = 0.02;
+
+/// Requests come in bursts, so at most this many per step count as independent.
+const INDEPENDENT_PER_STEP: u64 = 5;
+
+/// A version that was seen in fewer steps is too rare for a pause to mean anything.
+const RETURN_STEPS_MIN: u64 = 5;
+
+/// A canary is promoted when its share of the traffic goes from below the first to above the second.
+const PROMOTION_SHARES: (f64, f64) = (0.3, 0.7);
+
+/// The steps and the requests that are needed before and after a promotion.
+const PROMOTION_MIN: (u64, u64) = (3, 30);
+
+/// The current share is taken from the last steps that together have this many requests.
+const SHARE_REQUESTS: u64 = 50;
+
+/// With this many requests of the old version next to the new one, earlier ones are not compared.
+const CONCURRENT_REQUESTS_MIN: u64 = 100;
+
+/// A version that began to serve requests.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Release {
+    pub deployment: Deployment,
+    pub version: Arc<str>,
+    /// The version with the most traffic just before. Empty if the spans had none.
+    pub previous_version: Arc<str>,
+    pub attribute: VersionAttribute,
+    /// See [`VersionTraffic::is_in_rollups`].
+    pub is_in_rollups: bool,
+    /// See [`VersionTraffic::has_entry_spans`].
+    pub has_entry_spans: bool,
+    /// Whether the version is older than the one that it replaced.
+    pub is_rollback: bool,
+    /// From its start until it was last seen, or until it paused before being released again.
+    pub minutes: Range<Minute>,
+    /// The minutes in which the previous version is compared with it.
+    pub previous_minutes: Range<Minute>,
+    /// When it first served most requests.
+    pub majority_since: Option<Minute>,
+    /// Its share of the deployment's latest traffic.
+    pub share: f64,
+    /// Its share in each step of the window that had traffic.
+    pub shares: Vec<Option<f64>>,
+}
+
+impl Release {
+    /// The previous version and the new one, each with the minutes in which it is measured.
+    pub fn compared_versions(&self) -> [(&str, &Range<Minute>); 2] {
+        [(&self.previous_version, &self.previous_minutes), (&self.version, &self.minutes)]
+    }
+}
+
+/// The releases in the window, newest first.
+pub fn find_releases(timeline: &Timeline, table: &VersionTable) -> Vec<Release> {
+    let several = table.deployments.iter().filter(|(_, traffic)| traffic.versions.len() > 1);
+    let threshold = SIGNIFICANCE / several.clone().count().max(1) as f64;
+    let mut releases = Vec::new();
+    for (deployment, traffic) in several {
+        let total = sum_counts(traffic.versions.values());
+        let history = DeploymentHistory { timeline, deployment, traffic, total: &total };
+        for (version, counts) in traffic.versions.iter().filter(|(name, _)| !name.is_empty()) {
+            let seen = observe(counts, &total);
+            let is_in_window = |at: usize| seen[at].step >= timeline.window_steps().start;
+            let mut runs = find_runs(&seen, threshold);
+            runs.retain(|run| is_in_window(run.start));
+            if runs.is_empty() {
+                runs.extend(find_promotion(&seen).filter(|run| is_in_window(run.start)));
+            }
+            releases
+                .extend(runs.into_iter().filter_map(|run| history.release(version, &seen, run)));
+        }
+    }
+    releases.sort_by_key(|release| std::cmp::Reverse(release.minutes.start));
+    releases
+}
+
+/// The ranges of `seen` in which a version ran after an absence that was not by chance.
+fn find_runs(seen: &[Observation], threshold: f64) -> Vec<Range<usize>> {
+    let active = Vec::from_iter((0..seen.len()).filter(|at| seen[*at].count > 0));
+    let (Some(&first), Some(&last)) = (active.first(), active.last()) else { return Vec::new() };
+    let pauses = active.windows(2).filter(|pair| pair[1] > pair[0] + 1).count();
+    let mut runs: Vec<Range<usize>> = Vec::new();
+    let mut absent_from = 0;
+    for &at in &active {
+        let absence = &seen[absent_from..at];
+        absent_from = at + 1;
+        let is_significant = || {
+            let (absent, after) = (ObservedTotals::new(absence), &seen[at..=last]);
+            let present = ObservedTotals::new(after);
+            let draws = present.count.min(INDEPENDENT_PER_STEP * present.active_steps);
+            let by_requests = chance_all_inside(draws, present.traffic, absent.traffic);
+            // A version that often pauses, such as that of a job, is expected to do so again.
+            let (active_steps, life) = (active.len() as u64, (last + 1 - first) as u64);
+            let by_steps = match at == first {
+                // Only this can be told in the first minutes of a release.
+                true if pauses == 0 && last + 2 >= seen.len() => 0.0,
+                true => chance_all_inside(active_steps, life, absent.steps),
+                false if active_steps < RETURN_STEPS_MIN => 1.0,
+                false => {
+                    pauses as f64
+                        * chance_all_inside(active_steps, life - absent.steps, absent.steps)
+                }
+            };
+            let is_replacement = at == first
+                && at < last
+                && seen[at + 1..].iter().all(|seen| seen.count == seen.traffic);
+            let threshold = if is_replacement { SIGNIFICANCE_OF_REPLACEMENT } else { threshold };
+            by_requests.max(by_steps) < threshold
+        };
+        if !absence.is_empty() && is_significant() {
+            runs.push(at..at + 1);
+        } else if let Some(run) = runs.last_mut() {
+            run.end = at + 1;
+        }
+    }
+    runs
+}
+
+/// The range of `seen` in which a version that was there before has taken over.
+fn find_promotion(seen: &[Observation]) -> Option<Range<usize>> {
+    let end = seen.iter().rposition(|seen| seen.count > 0)? + 1;
+    // The cumulative excess over half of the traffic is lowest where the majority changes.
+    let excess = seen[..end].iter().scan(0, |sum: &mut i128, seen| {
+        *sum += 2 * i128::from(seen.count) - i128::from(seen.traffic);
+        Some(*sum)
+    });
+    let start = excess.enumerate().min_by_key(|(_, sum)| *sum)?.0 + 1;
+    let [before, after] = [&seen[..start], &seen[start..end]].map(ObservedTotals::new);
+    let is_enough = |totals: &ObservedTotals| {
+        totals.steps >= PROMOTION_MIN.0 && totals.traffic >= PROMOTION_MIN.1
+    };
+    let has_moved = before.share() < PROMOTION_SHARES.0 && after.share() > PROMOTION_SHARES.1;
+    (has_moved && is_enough(&before) && is_enough(&after)).then_some(start..end)
+}
+
+/// The traffic of one deployment.
+struct DeploymentHistory<'a> {
+    timeline: &'a Timeline,
+    deployment: &'a Deployment,
+    traffic: &'a VersionTraffic,
+    total: &'a StepCounts,
+}
+
+impl DeploymentHistory<'_> {
+    /// Describes a run of a version, which is a range of `seen`.
+    fn release(
+        &self,
+        version: &Arc<str>,
+        seen: &[Observation],
+        run: Range<usize>,
+    ) -> Option<Release> {
+        let DeploymentHistory { timeline, traffic, .. } = self;
+        let (first, last) = (seen[run.start].step, seen[run.end - 1].step);
+        let just_before = seen[recent_start(&seen[..run.start])].step..first;
+        let count_in = |counts: &StepCounts, steps: Range<usize>| {
+            counts.range(steps).map(|(_, count)| count).sum::<u64>()
+        };
+        let others = traffic.versions.iter().filter(|(other, _)| *other != version);
+        let (previous_version, previous) =
+            others.max_by_key(|(_, counts)| count_in(counts, just_before.clone()))?;
+        let minutes = timeline.minutes_of(first).start..timeline.minutes_of(last).end;
+        // At the same time, both versions are exposed to the same load and the same faults of others.
+        let is_concurrent = count_in(previous, last.saturating_sub(1).max(first + 1)..last + 1) > 0
+            && count_in(previous, first..last + 1) >= CONCURRENT_REQUESTS_MIN;
+        let (&previous_first, _) = previous.first_key_value()?;
+        let previous_minutes = if is_concurrent {
+            minutes.clone()
+        } else if timeline.baseline.end == timeline.window.start {
+            timeline.baseline.start..minutes.end
+        } else if count_in(previous, timeline.window_steps().start..first) > 0 {
+            timeline.window.start..minutes.end
+        } else {
+            timeline.baseline.clone()
+        };
+        let majority = seen[run].iter().find(|seen| 2 * seen.count > seen.traffic);
+        let counts = &traffic.versions[version];
+        let share_in = |step| {
+            let count = counts.get(&step).copied().unwrap_or(0);
+            self.total.get(&step).map(|total| count as f64 / *total as f64)
+        };
+        // Steps before the release say nothing about the share that it has now.
+        let since_release = &seen[seen.partition_point(|seen| seen.step < first)..];
+        let first_seen = counts.first_key_value().map(|(step, _)| *step)?;
+        Some(Release {
+            deployment: self.deployment.clone(),
+            version: Arc::clone(version),
+            previous_version: Arc::clone(previous_version),
+            attribute: traffic.attribute,
+            is_in_rollups: traffic.is_in_rollups,
+            has_entry_spans: traffic.has_entry_spans,
+            is_rollback: first_seen < previous_first,
+            minutes,
+            previous_minutes,
+            majority_since: majority.map(|seen| timeline.minutes_of(seen.step).start),
+            share: current_share(since_release),
+            shares: timeline.window_steps().map(share_in).collect(),
+        })
+    }
+}
+
+/// Where the last observations start that together have enough requests for a share.
+fn recent_start(seen: &[Observation]) -> usize {
+    let mut traffic = 0;
+    let is_enough = |seen: &Observation| {
+        traffic += seen.traffic;
+        traffic >= SHARE_REQUESTS
+    };
+    seen.iter().rposition(is_enough).unwrap_or(0)
+}
+
+/// The share at the end of a run. Its first step, which began before it, only counts if it is alone.
+fn current_share(seen: &[Observation]) -> f64 {
+    let seen = &seen[usize::from(seen.len() > 1)..];
+    ObservedTotals::new(&seen[recent_start(seen)..]).share()
+}

@@ -1,0 +1,190 @@
+//! Finds the services, dependencies and operations that appeared or vanished.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use clew_rollup::{CallSide, ConnectionType, NamePrecision, Rollup, RollupSeries, without_ids};
+
+use super::presence::{Presence, PresenceChange, PresenceTests};
+use super::timeline::{StepCounts, Timeline, sum_counts};
+use super::versions::is_entry_kind;
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Dependency {
+    pub caller: Arc<str>,
+    pub service: Arc<str>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ServiceOperation {
+    pub service: Arc<str>,
+    pub operation: Arc<str>,
+}
+
+/// The requests that each service handled, and which services appeared or vanished.
+#[derive(Debug)]
+pub struct ServiceTraffic {
+    timeline: Timeline,
+    by_service: BTreeMap<Arc<str>, StepCounts>,
+    total: StepCounts,
+    pub changes: Vec<PresenceChange<Arc<str>>>,
+}
+
+impl ServiceTraffic {
+    /// `operations` needs neither names nor histograms.
+    pub fn new(timeline: &Timeline, operations: &Rollup) -> ServiceTraffic {
+        let count = |is_counted: fn(u8) -> bool| {
+            timeline.count_by(operations, |series| match series {
+                RollupSeries::Operation { service, kind, .. } if is_counted(*kind) => {
+                    Some(Arc::clone(&service.name))
+                }
+                _ => None,
+            })
+        };
+        let (by_service, entries) = (count(|_| true), count(is_entry_kind));
+        let total = sum_counts(by_service.values());
+        let mut tests = PresenceTests::default();
+        for (service, counts) in &by_service {
+            tests.test(timeline, service, counts, &total);
+        }
+        let mut changes = tests.finish();
+        // Any span shows that a service is there, but its rate is that of its requests.
+        for change in &mut changes {
+            if let Some(entries) = entries.get(&change.subject) {
+                let [entries, spans] = [entries, &by_service[&change.subject]]
+                    .map(|counts| counts.values().sum::<u64>() as f64);
+                change.per_minute *= entries / spans;
+            }
+        }
+        changes.sort_by(|a, b| b.per_minute.total_cmp(&a.per_minute));
+        ServiceTraffic { timeline: timeline.clone(), by_service, total, changes }
+    }
+
+    /// The services that appeared, and those that vanished.
+    fn changed_services(&self) -> impl Fn(&str, Presence) -> bool {
+        let [appeared, vanished] = [Presence::Appeared, Presence::Vanished].map(|presence| {
+            let changes = self.changes.iter().filter(|change| change.presence == presence);
+            BTreeSet::from_iter(changes.map(|change| &*change.subject))
+        });
+        move |service, presence| match presence {
+            Presence::Appeared => appeared.contains(service),
+            Presence::Vanished => vanished.contains(service),
+        }
+    }
+
+    /// The changes among `calls`, without those that follow from a change of either service.
+    pub fn find_dependency_changes(&self, calls: &Rollup) -> Vec<PresenceChange<Dependency>> {
+        let dependencies = self.timeline.count_by(calls, |series| match series {
+            RollupSeries::Call { client, server, side: CallSide::Client, .. }
+                if !server.name.is_empty() =>
+            {
+                Some(Dependency { caller: client.name.clone(), service: server.name.clone() })
+            }
+            _ => None,
+        });
+        let mut tests = PresenceTests::default();
+        for (dependency, counts) in &dependencies {
+            // Users and queues have no spans of their own.
+            let ends = [&dependency.caller, &dependency.service];
+            let traffic = ends.into_iter().find_map(|service| self.by_service.get(service));
+            tests.test(&self.timeline, dependency, counts, traffic.unwrap_or(&self.total));
+        }
+        let (mut changes, has_changed) = (tests.finish(), self.changed_services());
+        changes.retain(|PresenceChange { subject, presence, .. }| {
+            !has_changed(&subject.caller, *presence) && !has_changed(&subject.service, *presence)
+        });
+        let messages = self.timeline.count_by(calls, |series| match series {
+            RollupSeries::Call {
+                client,
+                server,
+                side: CallSide::Client,
+                connection: ConnectionType::Messaging,
+                ..
+            } => Some((client.name.clone(), server.name.clone())),
+            _ => None,
+        });
+        changes.retain(|change| !self.is_backlog(change, &messages));
+        changes
+    }
+
+    /// Whether a queue only seems to be new. Messages count as calls to their consumer, but as calls
+    /// to the queue while they wait in it. `messages` are those by producer and receiver.
+    fn is_backlog(
+        &self,
+        change: &PresenceChange<Dependency>,
+        messages: &BTreeMap<(Arc<str>, Arc<str>), StepCounts>,
+    ) -> bool {
+        let Dependency { caller, service: queue } = &change.subject;
+        let (Presence::Appeared, Some(waiting), Some(traffic), Some(step), false) = (
+            change.presence,
+            messages.get(&(caller.clone(), queue.clone())),
+            self.by_service.get(caller),
+            self.timeline.step_at(change.at),
+            self.by_service.contains_key(queue),
+        ) else {
+            return false;
+        };
+        let from_caller = messages.range((caller.clone(), Arc::default())..);
+        let consumed = from_caller
+            .take_while(|((producer, _), _)| producer == caller)
+            .filter(|((_, receiver), _)| self.by_service.contains_key(receiver));
+        let consumed = sum_counts(consumed.map(|(_, counts)| counts));
+        let [consumed, waiting, traffic] = [&consumed, waiting, traffic].map(|counts| {
+            [0..step, step..usize::MAX]
+                .map(|steps| counts.range(steps).map(|(_, count)| *count as f64).sum::<f64>())
+        });
+        let lacking = consumed[0] * traffic[1] / traffic[0].max(1.0) - consumed[1];
+        lacking >= waiting[1] / 3.0
+    }
+}
+
+/// Finds changes of operations, from rollups of some services at a time.
+#[derive(Debug, Default)]
+pub struct OperationChanges {
+    tests: PresenceTests<ServiceOperation>,
+    /// The services with more names than rollups keep. A name that is missing there may only have
+    /// been dropped, so they are not tested.
+    pub overflowed: BTreeSet<Arc<str>>,
+}
+
+impl OperationChanges {
+    /// Adds the whole timeline of some services.
+    pub fn add(&mut self, timeline: &Timeline, operations: &Rollup) {
+        let mut with_patterns = BTreeSet::new();
+        for series in operations.series() {
+            let RollupSeries::Operation { service, detail, .. } = series else { continue };
+            match detail.precision {
+                NamePrecision::Exact => false,
+                NamePrecision::Pattern => with_patterns.insert(&service.name),
+                NamePrecision::Overflow => self.overflowed.insert(Arc::clone(&service.name)),
+            };
+        }
+        let by_operation = timeline.count_by(operations, |series| match series {
+            RollupSeries::Operation { service, name, .. }
+                if !self.overflowed.contains(&service.name) =>
+            {
+                // IDs may have been replaced in only some of the steps.
+                let operation = match with_patterns.contains(&service.name) {
+                    true => without_ids(name).into(),
+                    false => Arc::clone(name),
+                };
+                Some(ServiceOperation { service: Arc::clone(&service.name), operation })
+            }
+            _ => None,
+        });
+        let by_operation = Vec::from_iter(by_operation);
+        for of_service in by_operation.chunk_by(|(a, _), (b, _)| a.service == b.service) {
+            let traffic = sum_counts(of_service.iter().map(|(_, counts)| counts));
+            for (operation, counts) in of_service {
+                self.tests.test(timeline, operation, counts, &traffic);
+            }
+        }
+    }
+
+    /// The changes, without those that follow from a change of their service.
+    pub fn finish(self, services: &ServiceTraffic) -> Vec<PresenceChange<ServiceOperation>> {
+        let (mut changes, has_changed) = (self.tests.finish(), services.changed_services());
+        changes.retain(|change| !has_changed(&change.subject.service, change.presence));
+        changes
+    }
+}
