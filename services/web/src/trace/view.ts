@@ -33,12 +33,14 @@ function firstFolds(trace: Trace): Uint8Array {
   return foldedFrom(trace, 1);
 }
 
-export function viewOf(trace: Trace): View {
+const spanInLink = computed(() => place.value.query.get('span') ?? undefined);
+
+export function viewOf(trace: Trace, spanId: ReadonlySignal<string | undefined> = spanInLink): View {
   const folded = signal(firstFolds(trace));
   const found = signal<Uint8Array | undefined>(undefined);
   const onlyFound = signal(false);
   const places = new Map(trace.ids.map((id, at) => [id, at]));
-  const selected = computed(() => places.get(place.value.query.get('span') ?? '') ?? -1);
+  const selected = computed(() => places.get(spanId.value ?? '') ?? -1);
   const first = selected.peek();
   if (first >= 0) folded.value = revealed(trace, folded.value, first);
   const critical = criticalPath(trace);

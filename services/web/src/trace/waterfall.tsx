@@ -13,7 +13,14 @@ import { pan, select, toggle, type View, zoom } from './view.ts';
 /** The share of the width that names have; the viewer can drag it. */
 const share = signal(innerWidth > 800 ? 0.36 : 0.46);
 
-export function Waterfall({ view, height }: { view: View; height: number }) {
+interface WaterfallProps {
+  view: View;
+  height: number;
+  /** Makes it a preview, which cannot be zoomed: a click or Enter opens a span instead of selecting it. */
+  onOpen?: (span: number) => void;
+}
+
+export function Waterfall({ view, height, onOpen }: WaterfallProps) {
   const [holder, width] = useWidth();
   const scroller = useRef<HTMLDivElement>(null);
   const canvas = useRef<HTMLCanvasElement>(null);
@@ -21,7 +28,7 @@ export function Waterfall({ view, height }: { view: View; height: number }) {
   const top = useSignal(0);
   const isDragging = useRef(false);
   const { trace, rows, folded, found, window: shown, selected } = view;
-  const split = Math.round(width * share.value);
+  const split = Math.round(width * (onOpen ? Math.max(0.5, share.value) : share.value));
   const at = selected.value;
 
   const scene: Scene = {
@@ -50,7 +57,7 @@ export function Waterfall({ view, height }: { view: View; height: number }) {
     const room = height - RULER - ROW;
     if (row * ROW < box.scrollTop) box.scrollTop = row * ROW;
     else if (row * ROW > box.scrollTop + room) box.scrollTop = row * ROW - room / 2;
-  }, [at, width]);
+  }, [view, at, width]);
 
   const spanAt = (event: MouseEvent) => {
     const box = canvas.current?.getBoundingClientRect();
@@ -78,9 +85,11 @@ export function Waterfall({ view, height }: { view: View; height: number }) {
     if (span < 0) return;
     const indent = indentOf(trace.depth[span] ?? 0, split);
     if (x > indent - 6 && x < indent + 10 && (trace.after[span] ?? 0) > span + 1) toggle(view, span);
+    else if (onOpen) onOpen(span);
     else select(view, span);
   };
   useEffect(() => {
+    if (onOpen) return;
     const box = scroller.current;
     // Not passive, as the browser would zoom the page.
     const wheel = (event: WheelEvent) => {
@@ -101,7 +110,6 @@ export function Waterfall({ view, height }: { view: View; height: number }) {
 
   return (
     <div ref={holder} class="waterfall">
-      {/* biome-ignore lint/a11y/useKeyWithClickEvents: the page has the keys, wherever the focus is. */}
       <div
         ref={scroller}
         class="scroller"
@@ -119,6 +127,9 @@ export function Waterfall({ view, height }: { view: View; height: number }) {
           hovered.value = -1;
         }}
         onClick={click}
+        onKeyDown={event => {
+          if (event.key === 'Enter') onOpen?.(Math.max(0, at));
+        }}
         onDblClick={event => {
           const { span } = spanAt(event);
           if (span >= 0 && (trace.after[span] ?? 0) > span + 1) toggle(view, span);
