@@ -516,6 +516,88 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
+  /api/errors:
+    get:
+      operationId: listErrors
+      summary: List failures, grouped by where they began
+      tags: [Metrics]
+      x-permission: read
+      description: The time range and the baseline can each be up to two days long.
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Start"
+        - $ref: "#/components/parameters/End"
+        - $ref: "#/components/parameters/Since"
+        - name: service
+          in: query
+          description: Only failures that began in this service.
+          schema: {type: string}
+        - name: q
+          in: query
+          description: Only failures in traces that match this TraceQL filter.
+          schema: {type: string}
+        - name: baseline_start
+          in: query
+          description: The start of the time to compare with; by default, as long before the range as that lasts, and at least an hour.
+          schema: {$ref: "#/components/schemas/Time"}
+        - name: baseline_end
+          in: query
+          description: Its end. Required with `baseline_start`.
+          schema: {$ref: "#/components/schemas/Time"}
+        - name: limit
+          in: query
+          description: The maximum number of groups.
+          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
+      responses:
+        "200":
+          description: New and rising groups first, then the most frequent.
+          headers:
+            X-Clew-Partial: {$ref: "#/components/headers/Partial"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ErrorGroupList"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
+  /api/changes:
+    get:
+      operationId: listChanges
+      summary: List releases, and what appeared or vanished
+      tags: [Metrics]
+      x-permission: read
+      description: The time range and the baseline can each be up to two days long.
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/Start"
+        - $ref: "#/components/parameters/End"
+        - $ref: "#/components/parameters/Since"
+        - name: service
+          in: query
+          description: Only this service, and its dependencies in both directions.
+          schema: {type: string}
+        - name: baseline_start
+          in: query
+          description: The start of the time to compare with; by default, as long as the range, at least an hour, and just before it.
+          schema: {$ref: "#/components/schemas/Time"}
+        - name: baseline_end
+          in: query
+          description: Its end. Required with `baseline_start`.
+          schema: {$ref: "#/components/schemas/Time"}
+      responses:
+        "200":
+          description: The changes within the time range.
+          headers:
+            X-Clew-Partial: {$ref: "#/components/headers/Partial"}
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ChangeReport"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
   /api/diagnose:
     get:
       operationId: diagnose
@@ -546,8 +628,8 @@ paths:
           schema: {$ref: "#/components/schemas/Time"}
         - name: about
           in: query
-          description: By default, `errors` if more requests fail than before.
-          schema: {enum: [latency, errors]}
+          description: By default, whatever got worse.
+          schema: {enum: [latency, errors, traffic]}
         - name: quantile
           in: query
           description: The quantile of the durations in `changed`.
@@ -1419,6 +1501,30 @@ paths:
           content: {text/html: {schema: {type: string}}}
         "307": {description: "With `querier.http_api_prefix`, a redirect to the page below the prefix."}
         "401": {$ref: "#/components/responses/Unauthorized"}
+  /api/session:
+    get:
+      operationId: getSession
+      summary: Get the caller's name and tenants, and the settings of the web UI
+      tags: [UI]
+      x-permission: authenticated
+      responses:
+        "200":
+          description: The caller.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [user, multitenancy_enabled, tenant, tenants, logs_url]
+                properties:
+                  user: {type: [string, "null"], description: The name of the credentials. Null without access control.}
+                  multitenancy_enabled: {type: boolean}
+                  tenant: {type: [string, "null"], description: "`X-Scope-OrgID` as it arrived, which a proxy may have set."}
+                  tenants:
+                    type: [array, "null"]
+                    items: {type: string}
+                    description: The tenants that the credentials may read. Null if they may read all.
+                  logs_url: {type: string, description: The setting `querier.logs_url`.}
+        "401": {$ref: "#/components/responses/Unauthorized"}
   /ui/{build}/{file}:
     get:
       operationId: getUiFile
@@ -1427,7 +1533,7 @@ paths:
       x-permission: authenticated
       parameters:
         - {name: build, in: path, required: true, description: The hash that the page names., schema: {type: string}}
-        - {name: file, in: path, required: true, schema: {enum: [app.js, app.css, plot.js, icon.svg]}}
+        - {name: file, in: path, required: true, schema: {type: string}, example: app.js}
       responses:
         "200":
           description: The file, which can be cached for ever.
@@ -1939,16 +2045,179 @@ components:
       properties:
         labels: {$ref: "#/components/schemas/Attributes"}
         value: {$ref: "#/components/schemas/Double"}
+    ErrorGroupList:
+      type: object
+      required: [start, end, baseline_start, baseline_end, step_seconds, total, groups_total, sampled, groups]
+      properties:
+        start: {type: string, format: date-time}
+        end: {type: string, format: date-time}
+        baseline_start: {type: string, format: date-time}
+        baseline_end: {type: string, format: date-time}
+        step_seconds: {type: integer}
+        total: {type: integer, description: "The failures in all groups, including those beyond `limit`."}
+        groups_total: {type: integer}
+        sampled: {type: boolean, description: Whether some counts are estimates.}
+        groups: {type: array, items: {$ref: "#/components/schemas/ErrorGroup"}}
+        status: {const: PARTIAL}
+        message: {type: string, description: "What is missing or estimated, and why."}
+    ErrorGroup:
+      type: object
+      required: [id, service, operation, exception_type, message, example_message, count, baseline_count, sampled,
+                 new, trend, series, first_seen, last_seen, versions, entry_points, examples, query]
+      properties:
+        id: {type: string, description: The same in every response.}
+        service: {type: string}
+        operation: {type: string}
+        peer: {type: string, description: The server without spans that the failed call went to.}
+        exception_type: {type: string, description: Empty if the spans have none.}
+        message: {type: string, description: "The first line of the message, with `*` for the parts that vary."}
+        example_message: {type: string, description: "The message of the first example, up to 1,000 characters."}
+        count: {type: integer}
+        baseline_count: {type: integer}
+        sampled: {type: boolean, description: Whether the counts of this group are estimates.}
+        new: {type: boolean}
+        trend: {enum: [new, rising, steady, falling]}
+        series: {type: array, items: {type: integer}, description: "The count in each step, from `start`."}
+        first_seen: {type: string, format: date-time, description: In the time range or the baseline.}
+        last_seen: {type: string, format: date-time}
+        versions:
+          type: array
+          description: The ten most frequent.
+          items:
+            type: object
+            required: [version, count]
+            properties:
+              version: {type: string}
+              count: {type: integer}
+        entry_points:
+          type: array
+          description: The ten most frequent topmost spans above the failures.
+          items:
+            type: object
+            required: [service, operation, count]
+            properties:
+              service: {type: string}
+              operation: {type: string}
+              count: {type: integer}
+        examples:
+          type: array
+          description: The newest failures from up to three traces.
+          items:
+            type: object
+            required: [trace_id, span_id]
+            properties:
+              trace_id: {type: string}
+              span_id: {type: string}
+        query: {type: string, description: TraceQL that finds the failed spans.}
+    ChangeReport:
+      type: object
+      description: Each `_total` is the length of a list before it was cut.
+      required: [start, end, baseline_start, baseline_end, step_seconds, releases, services, dependencies, operations]
+      properties:
+        start: {type: string, format: date-time}
+        end: {type: string, format: date-time}
+        baseline_start: {type: string, format: date-time}
+        baseline_end: {type: string, format: date-time}
+        step_seconds: {type: integer}
+        releases: {type: array, maxItems: 100, items: {$ref: "#/components/schemas/Release"}, description: The newest first.}
+        releases_total: {type: integer}
+        services: {type: array, maxItems: 200, items: {$ref: "#/components/schemas/PresenceChange"}}
+        services_total: {type: integer}
+        dependencies: {type: array, maxItems: 200, items: {$ref: "#/components/schemas/PresenceChange"}}
+        dependencies_total: {type: integer}
+        operations: {type: array, maxItems: 200, items: {$ref: "#/components/schemas/PresenceChange"}}
+        operations_total: {type: integer}
+        status: {$ref: "#/components/schemas/PartialStatus"}
+        message: {type: string}
+    Release:
+      type: object
+      description: A version that began to get traffic. A diagnosis only has the required fields.
+      required: [service, environment, version, previous_version, attribute, rollback, since]
+      properties:
+        service: {type: string}
+        environment: {type: string, description: Empty if the spans name none.}
+        version: {type: string}
+        previous_version: {type: string, description: Empty if the spans had no version before.}
+        attribute: {type: string, description: "The attribute with the version, in TraceQL syntax."}
+        rollback: {type: boolean, description: Whether the version was seen before the previous one.}
+        since: {type: string, format: date-time}
+        share: {type: number, description: Its share of the latest traffic of the service in this environment.}
+        series: {type: array, items: {type: [number, "null"]}, description: Its share in each step from `start`. Null without traffic.}
+        verdict: {$ref: "#/components/schemas/ReleaseVerdict"}
+        operations:
+          type: array
+          maxItems: 50
+          description: Those that differ first, then the busiest.
+          items:
+            type: object
+            required: [operation, verdict, old, new]
+            properties:
+              operation: {type: string}
+              verdict: {$ref: "#/components/schemas/ReleaseVerdict"}
+              old: {$ref: "#/components/schemas/RequestStats"}
+              new: {$ref: "#/components/schemas/RequestStats"}
+        operations_total: {type: integer}
+    ReleaseVerdict: {enum: [more_errors, slower, fewer_errors, faster, same, too_few_requests]}
+    RequestStats:
+      type: object
+      required: [requests, errors, p50_ms, p99_ms]
+      properties:
+        requests: {type: integer}
+        errors: {type: integer}
+        p50_ms: {type: [number, "null"]}
+        p99_ms: {type: [number, "null"]}
+    PresenceChange:
+      type: object
+      description: A service, dependency or operation that appeared or vanished. The busiest come first.
+      required: [service, change, at, per_minute]
+      properties:
+        service: {type: string}
+        caller: {type: string, description: Only for dependencies.}
+        operation: {type: string, description: Only for operations.}
+        change: {enum: [appeared, vanished]}
+        at: {type: string, format: date-time}
+        per_minute: {type: number, description: Its rate while it was there.}
     Diagnosis:
       type: object
-      required: [changed, causes, explained, verdict]
+      required: [start, end, changed, causes, explained, verdict]
       properties:
+        start: {type: string, format: date-time}
+        end: {type: string, format: date-time}
+        affected: {$ref: "#/components/schemas/AffectedRequests", description: Those of the first cause.}
+        series: {$ref: "#/components/schemas/FigureSeries", description: "That of the first cause or, without causes, of all requests."}
+        silent_since: {type: string, format: date-time, description: Only if all traffic has stopped.}
         changed: {$ref: "#/components/schemas/Change"}
         causes: {type: array, items: {$ref: "#/components/schemas/Cause"}, description: The clearest first. Empty if nothing stands out.}
         explained: {type: number, description: The share of the change that the causes explain.}
         verdict: {type: string, description: The result in one sentence.}
         status: {$ref: "#/components/schemas/PartialStatus"}
         message: {type: string}
+    AffectedRequests:
+      type: object
+      description: The requests that suffer most from a cause, and a figure of theirs that moved.
+      required: [service, operation, figure, unit, from, to, requests]
+      properties:
+        service: {type: string, description: "The service in which they enter or, if no whole request shows the cause, the cause's service."}
+        operation: {type: string, description: Empty for all requests of the service.}
+        figure: {$ref: "#/components/schemas/Figure"}
+        unit: {enum: [ms, rate, per_minute]}
+        from: {type: number}
+        to: {type: number}
+        requests: {type: integer, description: Their number while the cause lasted.}
+    Figure:
+      enum: [p50, p90, p99, mean, error_rate, lag, per_minute]
+    FigureSeries:
+      type: object
+      description: A figure over time.
+      required: [figure, unit, start, step_seconds, values, baseline, onset]
+      properties:
+        figure: {$ref: "#/components/schemas/Figure"}
+        unit: {enum: [ms, rate, per_minute]}
+        start: {type: string, format: date-time}
+        step_seconds: {type: integer}
+        values: {type: array, items: {type: [number, "null"]}, description: Null where there is no data.}
+        baseline: {type: number, description: The normal value.}
+        onset: {type: [string, "null"], format: date-time}
     Change:
       type: object
       description: How requests changed, in milliseconds for `latency` and as a failure rate for `errors`. Null without requests.
@@ -1968,16 +2237,29 @@ components:
       description: One pair of `from_` and `to_` has the value before and now, where it is worst.
       required: [kind, service, operation, caller, share, change, only, slow_traces, normal_traces]
       properties:
-        kind: {enum: [own_time, call, more_calls, mix, error]}
+        kind: {enum: [own_time, call, wait, more_calls, mix, queue, error, traffic]}
+        about: {enum: [latency, errors, traffic]}
+        summary: {type: string, description: This cause and its evidence in one sentence.}
+        since: {type: string, format: date-time}
+        until: {type: string, format: date-time}
+        affected: {$ref: "#/components/schemas/AffectedRequests"}
+        series: {$ref: "#/components/schemas/FigureSeries"}
         service: {type: string}
         operation: {type: string}
-        caller: {type: string, description: Empty unless calls are the problem.}
+        caller: {type: string, description: "The caller if calls are the problem, or the producer of a queue. Otherwise empty."}
+        callee: {type: string, description: "For `wait`, the service whose calls are waited for."}
+        queue: {type: string, description: "For `queue`, its name."}
         share: {type: number, description: The share of the total change.}
+        exclusive_share: {type: number, description: The part of `share` that belongs to no other cause. Those of one `about` add up to at most 1.}
+        exclusive_ms_per_request: {type: number, description: The part of `ms_per_request` that belongs to no other cause.}
         ms_per_request: {type: number, description: The mean time that the cause adds to a request.}
         from_ms: {type: number}
         to_ms: {type: number}
+        release: {$ref: "#/components/schemas/Release"}
         from_calls: {type: number}
         to_calls: {type: number}
+        from_per_minute: {type: number}
+        to_per_minute: {type: number}
         from_share: {type: number}
         to_share: {type: number}
         from_rate: {type: number}

@@ -42,6 +42,7 @@ const API: &[(&str, AccessRequirement)] = &[
     // The web UI: browsers ask for credentials when they load it, and send them from then on.
     ("/", AccessRequirement::SignIn),
     ("/ui/{build}/{file}", AccessRequirement::SignIn),
+    ("/api/session", AccessRequirement::SignIn),
     ("/api/echo", READ),
     ("/api/status/buildinfo", READ),
     ("/api/openapi.yaml", READ),
@@ -56,7 +57,9 @@ const API: &[(&str, AccessRequirement)] = &[
     ("/api/v2/search/tag/{*rest}", READ),
     ("/api/metrics/query_range", READ),
     ("/api/metrics/query", READ),
+    ("/api/changes", READ),
     ("/api/diagnose", READ),
+    ("/api/errors", READ),
     ("/api/export", READ),
     ("/api/slos", READ),
     // GET on these only requires `READ`; see `RouteTable::requirement`.

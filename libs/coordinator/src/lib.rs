@@ -14,11 +14,13 @@
 //!   complete, or says what is missing.
 
 mod admin;
+pub mod changes;
 mod config;
 mod coordinator;
 mod cost;
 pub mod diagnose;
 mod error;
+pub mod error_groups;
 mod fanout;
 mod merged_rollups;
 mod metrics;

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use clew_rollup::Minute;
 
+use crate::affected::{AffectedRequests, FigureSeries};
+use crate::completion::RequestOverview;
+use crate::evidence::SpanEvidence;
 use crate::failures::{self, failure_increases};
 use crate::growth::to_f64;
 use crate::table::{DiagnosisTable, PeriodStats};
@@ -22,6 +25,8 @@ pub enum Symptom {
     Latency,
     /// Requests fail.
     Errors,
+    /// Requests no longer arrive.
+    Traffic,
 }
 
 /// How a cause made requests slower, or fail.
@@ -38,6 +43,12 @@ pub enum CauseKind {
     Mix,
     /// Failures start here.
     Error,
+    /// Messages wait in [`Cause::queue`] for the service, which consumes them.
+    Queue,
+    /// The service waits before its calls to [`Cause::callee`], as with an exhausted pool.
+    Wait,
+    /// The service gets fewer requests, or has vanished.
+    Traffic,
 }
 
 /// The unit of [`Cause::each`].
@@ -51,6 +62,8 @@ pub enum CauseUnit {
     Share,
     /// Share of the visits or calls that fail.
     Rate,
+    /// Requests per minute.
+    PerMinute,
 }
 
 /// How requests changed.
@@ -79,7 +92,7 @@ impl RequestChange {
         now: &PeriodStats,
     ) -> RequestChange {
         let value = |period: &PeriodStats| match (about, period.all_requests()) {
-            (Symptom::Latency, _) => {
+            (Symptom::Latency | Symptom::Traffic, _) => {
                 let nanos = period.durations(table.requests()).quantile(quantile)?;
                 Some(to_f64(nanos) / NANOS_PER_MS)
             }
@@ -98,27 +111,6 @@ impl RequestChange {
     }
 }
 
-/// An attribute value that is on slow or failed traces, but not on others.
-#[derive(Debug, Clone, PartialEq)]
-pub struct DistinguishingAttribute {
-    /// The attribute in TraceQL syntax.
-    pub attribute: String,
-    pub value: String,
-    /// The share of affected spans with this value, minus its share of the other spans.
-    pub lift: f64,
-}
-
-/// Details about a cause that only spans have. Rollups lack them, so the caller fills them in.
-#[derive(Debug, Clone, Default, PartialEq)]
-pub struct SpanEvidence {
-    /// Distinguishing attribute values, by descending lift.
-    pub only: Vec<DistinguishingAttribute>,
-    /// The type of the exception on most of the failed spans.
-    pub exception: String,
-    /// The status message or code of the failed spans.
-    pub status: String,
-}
-
 /// Something that made requests slower, or fail.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Cause {
@@ -129,12 +121,26 @@ pub struct Cause {
     pub kind: CauseKind,
     /// The operation of the service that is affected most.
     pub operation: Arc<str>,
-    /// The caller, if the calls are the problem. Otherwise empty.
+    /// The caller, if the calls are the problem, or the producer of a queue. Otherwise empty.
     pub caller: Arc<str>,
+    /// The service whose calls are waited for. Only for [`CauseKind::Wait`].
+    pub callee: Arc<str>,
+    /// The name of the queue. Only for [`CauseKind::Queue`].
+    pub queue: Arc<str>,
+    /// The minutes in which this cause lasted. The first is its onset.
+    pub minutes: Range<Minute>,
     /// Mean time that this adds to a request, or 0 for failures.
     pub ms_per_request: f64,
     /// Share of the total change. Both ends of a slow call may include it.
     pub share: f64,
+    /// The part of `ms_per_request` that belongs to no other cause.
+    pub exclusive_ms_per_request: f64,
+    /// The part of `share` that belongs to no other cause. Those of one symptom add up to at most 1.
+    pub exclusive_share: f64,
+    /// `None` if no figure of any requests has moved.
+    pub affected: Option<AffectedRequests>,
+    /// The figure of the affected requests over time.
+    pub series: Option<FigureSeries>,
     /// The value before and during the fault, for the worst component.
     pub each: (f64, f64),
     /// The unit of `each`.
@@ -142,6 +148,44 @@ pub struct Cause {
     /// The strength of the evidence. Causes below a threshold are not reported.
     pub evidence: f64,
     pub found: SpanEvidence,
+    /// The release with which this began. The caller fills it in.
+    pub release: Option<crate::changes::Release>,
+}
+
+impl Cause {
+    /// A cause of which nothing else is known yet.
+    pub fn new(kind: CauseKind, service: Arc<str>) -> Cause {
+        Cause {
+            service,
+            is_traced: true,
+            kind,
+            operation: Arc::default(),
+            caller: Arc::default(),
+            callee: Arc::default(),
+            queue: Arc::default(),
+            minutes: 0..0,
+            ms_per_request: 0.0,
+            share: 0.0,
+            exclusive_ms_per_request: 0.0,
+            exclusive_share: 0.0,
+            affected: None,
+            series: None,
+            each: (0.0, 0.0),
+            unit: CauseUnit::Ms,
+            evidence: 0.0,
+            release: None,
+            found: SpanEvidence::default(),
+        }
+    }
+
+    /// The symptom that this cause explains.
+    pub const fn about(&self) -> Symptom {
+        match self.kind {
+            CauseKind::Error => Symptom::Errors,
+            CauseKind::Traffic => Symptom::Traffic,
+            _ => Symptom::Latency,
+        }
+    }
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -151,6 +195,7 @@ pub struct Diagnosis {
     pub causes: Vec<Cause>,
     /// Share of the change that the causes explain.
     pub explained: f64,
+    pub overview: RequestOverview,
 }
 
 /// The evidence that more requests fail.
@@ -178,17 +223,14 @@ pub(crate) fn failure_causes(
             let component = &table.components[failing.component as usize];
             let caller = component.caller.as_ref().map(|caller| caller.name.clone());
             Cause {
-                service: component.service.name.clone(),
                 is_traced: table.is_traced(&component.service),
-                kind: CauseKind::Error,
                 operation: component.operation.clone(),
                 caller: caller.unwrap_or_default(),
-                ms_per_request: 0.0,
                 share: (failing.per_request / all).clamp(0.0, 1.0),
                 each: failing.rates,
                 unit: CauseUnit::Rate,
                 evidence: failing.evidence,
-                found: SpanEvidence::default(),
+                ..Cause::new(CauseKind::Error, component.service.name.clone())
             }
         })
         .collect();

@@ -12,18 +12,27 @@
 //! The thresholds were tuned on recordings of two real systems with synthetic faults added.
 //! `loadtest/diagnose/score.py` measures the accuracy.
 
+mod affected;
 mod blame;
+pub mod changes;
+mod completion;
 mod component;
+mod counts;
 mod diagnosis;
+pub mod errors;
+mod evidence;
 mod failures;
 mod growth;
 mod latency;
 mod period;
+mod queue_lag;
+mod series_index;
 mod signals;
 mod slots;
 mod summary;
 mod sums;
 mod table;
+mod traffic_drop;
 mod volume;
 mod votes;
 
@@ -34,10 +43,11 @@ use clew_rollup::{FamilySet, Minute, Rollup, RollupSelection, SeriesFamily};
 use crate::period::{ChangePointSearch, PeriodSplit};
 use crate::table::{DiagnosisTable, PeriodStats};
 
-pub use diagnosis::{
-    Cause, CauseKind, CauseUnit, Diagnosis, DistinguishingAttribute, RequestChange, SpanEvidence,
-    Symptom,
-};
+pub use affected::{AffectedRequests, Figure, FigureSeries};
+pub use completion::{RequestOverview, RollupCoverage};
+pub use diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Symptom};
+pub use evidence::{AttributeOwner, DistinguishingAttribute, SpanEvidence, SpanLocation};
+pub use queue_lag::{LagHistory, QueueEdge};
 
 /// With less evidence, no service is blamed.
 const EVIDENCE_MIN: f64 = 2.0;
@@ -100,17 +110,18 @@ pub fn diagnose(rollup: &Rollup, query: &DiagnosisQuery) -> Diagnosis {
     };
     let diagnose_symptom = |about: Symptom| {
         let evaluate = |before: &PeriodStats, now: &PeriodStats| match about {
-            Symptom::Latency => latency::evidence(&table, before, now),
+            Symptom::Latency | Symptom::Traffic => latency::evidence(&table, before, now),
             Symptom::Errors => diagnosis::failure_evidence(before, now),
         };
         let split = search.as_ref().and_then(|search| search.run(&evaluate));
         let PeriodSplit { before, now, range, .. } = split.unwrap_or_default();
-        let (causes, explained) = match about {
-            Symptom::Latency => latency::causes(&table, &before, &now, needed),
+        let (mut causes, explained) = match about {
+            Symptom::Latency | Symptom::Traffic => latency::causes(&table, &before, &now, needed),
             Symptom::Errors => diagnosis::failure_causes(&table, &before, &now, needed),
         };
+        causes.iter_mut().for_each(|cause| cause.minutes = range.0..range.1);
         let changed = RequestChange::new(&table, about, query.quantile, range, &before, &now);
-        Diagnosis { changed, causes, explained }
+        Diagnosis { changed, causes, explained, overview: RequestOverview::default() }
     };
     if let Some(about) = query.about {
         return diagnose_symptom(about);

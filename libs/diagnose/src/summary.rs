@@ -5,21 +5,10 @@ use crate::diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Sy
 /// A quantile that rose by less than this factor, or by fewer milliseconds, did not get worse.
 const UNCHANGED: (f64, f64) = (1.25, 1.0);
 
-/// Other causes with at least this share are mentioned as well.
-const MENTIONED_SHARE_MIN: f64 = 0.25;
+/// The verdict names a further cause of a symptom if it has at least this share.
+const MENTIONED_SHARE_MIN: f64 = 0.05;
 
-/// Attributes with a short name for the summary.
-const ATTRIBUTE_NOUNS: [(&str, &str); 7] = [
-    ("service.version", "version"),
-    ("k8s.pod.name", "pod"),
-    ("service.instance.id", "instance"),
-    ("host.name", "host"),
-    ("k8s.node.name", "node"),
-    ("cloud.region", "region"),
-    ("cloud.availability_zone", "zone"),
-];
-
-fn format_ms(ms: f64) -> String {
+pub(crate) fn format_ms(ms: f64) -> String {
     match ms {
         ms if ms >= 10_000.0 => format!("{:.0} s", ms / 1000.0),
         ms if ms >= 1_000.0 => format!("{:.1} s", ms / 1000.0),
@@ -28,7 +17,7 @@ fn format_ms(ms: f64) -> String {
     }
 }
 
-fn format_percent(share: f64) -> String {
+pub(crate) fn format_percent(share: f64) -> String {
     let percent = share * 100.0;
     if percent >= 10.0 || percent == 0.0 {
         format!("{percent:.0} %")
@@ -49,6 +38,7 @@ impl Cause {
         match self.unit {
             CauseUnit::Ms => format!("{} -> {}", format_ms(before), format_ms(now)),
             CauseUnit::Calls => format!("{before:.1} -> {now:.1} calls"),
+            CauseUnit::PerMinute => format!("{before:.0} -> {now:.0} a minute"),
             CauseUnit::Share | CauseUnit::Rate => {
                 format!("{} -> {}", format_percent(before), format_percent(now))
             }
@@ -56,8 +46,8 @@ impl Cause {
     }
 
     /// What happened, without a full stop.
-    fn sentence(&self) -> String {
-        let Cause { service, operation, caller, .. } = self;
+    pub fn sentence(&self) -> String {
+        let Cause { service, operation, caller, callee, queue, .. } = self;
         let what = match (self.kind, &**caller) {
             (CauseKind::OwnTime, _) => format!("{service} itself got slower"),
             (CauseKind::Call, caller) if !self.is_traced && !caller.is_empty() => {
@@ -76,29 +66,38 @@ impl Cause {
             (CauseKind::Mix, _) => {
                 format!("{operation} makes up a larger share of the requests ({})", self.change())
             }
+            (CauseKind::Queue, _) => {
+                let queue =
+                    if queue.is_empty() { "a queue".to_owned() } else { format!("queue {queue}") };
+                let state = match self.unit {
+                    CauseUnit::PerMinute if self.each.1 == 0.0 => ", which has stopped consuming",
+                    CauseUnit::PerMinute => ", which consumes fewer than are sent",
+                    _ => "",
+                };
+                format!(
+                    "messages wait in {queue} for consumer {service}{state} ({})",
+                    self.change()
+                )
+            }
+            (CauseKind::Wait, _) => {
+                format!("{service} waits before its calls to {callee}: look at its connection pool")
+            }
+            (CauseKind::Traffic, _) if self.each.1 == 0.0 => {
+                format!("{service} has vanished: it reports no requests ({})", self.change())
+            }
+            (CauseKind::Traffic, "") => {
+                format!("{service} gets fewer requests ({})", self.change())
+            }
+            (CauseKind::Traffic, caller) => {
+                format!("{service} gets fewer requests from {caller} ({})", self.change())
+            }
             (CauseKind::Error, "") => format!("{service} fails in {operation}"),
             (CauseKind::Error, caller) => format!(
                 "calls from {caller} to {service} fail, but {service} does not report failures: look at \
                  timeouts and connections"
             ),
         };
-        let exception = match (&*self.found.exception, &*self.found.status) {
-            ("", "") => String::new(),
-            ("", status) => format!(" with \"{status}\""),
-            (exception, _) => format!(" with {exception}"),
-        };
-        format!("{what}{exception}{}", self.format_location())
-    }
-
-    /// The instance, version or other attribute value that the cause is limited to, if any.
-    fn format_location(&self) -> String {
-        let Some(only) = self.found.only.first() else { return String::new() };
-        let name = only.attribute.split_once('.').map_or("", |(_, name)| name);
-        let item = ATTRIBUTE_NOUNS.iter().find(|(existing, _)| *existing == name);
-        match item {
-            Some((_, item)) => format!(", on one {item} ({})", only.value),
-            None => format!(", mostly where {} is {}", only.attribute, only.value),
-        }
+        format!("{what}{}{}", self.evidence_clause(), self.release_clause())
     }
 }
 
@@ -107,7 +106,7 @@ impl RequestChange {
     fn sentence(&self) -> String {
         let (Some(before), Some(now)) = (self.before, self.now) else { return String::new() };
         match self.about {
-            Symptom::Latency => {
+            Symptom::Latency | Symptom::Traffic => {
                 format!(
                     "{} went from {} to {}",
                     quantile_name(self.quantile),
@@ -128,29 +127,57 @@ impl RequestChange {
     fn is_worse(&self) -> bool {
         let (Some(before), Some(now)) = (self.before, self.now) else { return false };
         match self.about {
-            Symptom::Latency => now > before * UNCHANGED.0 && now > before + UNCHANGED.1,
+            Symptom::Latency | Symptom::Traffic => {
+                now > before * UNCHANGED.0 && now > before + UNCHANGED.1
+            }
             Symptom::Errors => now > before * UNCHANGED.0,
         }
     }
 }
 
 impl Diagnosis {
-    /// The result as a sentence, without a full stop.
+    /// The result as a sentence that names every independent cause, without a full stop.
     pub fn verdict(&self) -> String {
-        let Some(first) = self.causes.first() else { return self.verdict_without_cause() };
-        let others = self.causes[1..].iter().filter(|cause| cause.share >= MENTIONED_SHARE_MIN);
-        let others: Vec<&str> = others
-            .map(|cause| &*cause.service)
-            .filter(|service| *service != &*first.service && *service != &*first.caller)
-            .collect();
-        let mut verdict = first.sentence();
-        if !others.is_empty() {
-            verdict.push_str(&format!("; see also {}", others.join(" and ")));
+        let mut named = Vec::<&Cause>::new();
+        for cause in &self.causes {
+            let is_first = !named.iter().any(|other| other.about() == cause.about());
+            let is_repeated = |other: &&Cause| {
+                let is_same_place = other.service == cause.service && other.queue == cause.queue;
+                // Calls to a service that has vanished fail, of course.
+                let is_implied = other.kind == CauseKind::Traffic
+                    && cause.kind == CauseKind::Error
+                    && other.caller == cause.caller
+                    && !cause.caller.is_empty()
+                    && (is_same_place || !cause.is_traced);
+                is_implied || (is_same_place && other.kind == cause.kind)
+            };
+            let matters = cause.kind == CauseKind::Queue || cause.share >= MENTIONED_SHARE_MIN;
+            if (is_first || matters) && !named.iter().any(is_repeated) {
+                named.push(cause);
+            }
         }
-        verdict
+        if named.is_empty() {
+            return self.verdict_without_cause();
+        }
+        Vec::from_iter(named.into_iter().map(Cause::sentence)).join("; ")
     }
 
     fn verdict_without_cause(&self) -> String {
+        if self.overview.is_empty {
+            return "there were no requests in this time, nor in the baseline: check the tenant and \
+                    the time range, and that spans arrive"
+                .to_owned();
+        }
+        let Some(silence) = &self.overview.silence else { return self.change_without_cause() };
+        let stopped =
+            format!("all traffic stopped, and no spans have arrived for {} minutes", silence.len());
+        match self.changed.before.and(self.changed.now) {
+            Some(_) => format!("{stopped}; until then, {}", self.change_without_cause()),
+            None => stopped,
+        }
+    }
+
+    fn change_without_cause(&self) -> String {
         let changed = &self.changed;
         match (changed.before, changed.now) {
             (_, None) => "there were no requests in this time".to_owned(),

@@ -7,6 +7,7 @@ mod grpc_errors;
 mod http_client;
 mod node_gauges;
 mod serve;
+mod session;
 mod skewed_clock;
 mod status;
 
@@ -67,7 +68,11 @@ fn main() -> ExitCode {
             run_query(async |out| query::metrics::run(metrics, out).await)
         }
         ClewCommand::Explain(explain) => run_and_print(async |_| explain::run(explain).await),
+        ClewCommand::Changes(changes) => {
+            run_and_print(async |_| clew_tools::changes::run(changes).await)
+        }
         ClewCommand::Diagnose(diagnose) => run_and_print(async |_| diagnose::run(diagnose).await),
+        ClewCommand::Errors(args) => run_and_print(async |_| clew_tools::errors::run(args).await),
         ClewCommand::Export(command) => {
             run_writing(async |out| clew_tools::export::run(command, out).await)
         }

@@ -12,8 +12,11 @@
 //! last minutes. Spans with a time in the future are found as well.
 
 mod admin;
+mod changes;
+mod comparison;
 mod config;
 mod diagnose;
+mod errors;
 mod export;
 mod http;
 mod limits;

@@ -6,12 +6,15 @@
 pub mod access_file;
 pub mod blocks;
 pub mod catalog;
+pub mod changes;
 pub mod cli;
 mod clocks;
 pub mod cluster;
+mod comparison;
 pub mod delete;
 pub mod diagnose;
 mod drain;
+pub mod errors;
 pub mod explain;
 pub mod export;
 pub mod fsck;

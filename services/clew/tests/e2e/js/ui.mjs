@@ -1,12 +1,8 @@
-// Uses the web UI as a person does, in a real browser. `node ui.mjs SCENARIO ADDRESS [JSON]` fails with the
-// reason, or prints what the scenario returns.
+// Scenarios of test_ui.py.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { chromium } from 'playwright-core';
+import { data, here, run } from './browser.mjs';
 
-const [name, address, given = '{}'] = process.argv.slice(2);
-const data = JSON.parse(given);
-const here = (page, hash) => page.goto(`${address}/${hash}`);
 const chosen = page => page.locator('#chosen-span');
 const waterfall = page => page.getByRole('tree', { name: 'Spans' });
 
@@ -71,28 +67,12 @@ const scenarios = {
     await chosen(page).filter({ hasText: 'shop, GET /slow' }).waitFor();
   },
 
-  /** A box around the slow requests says what they have in common. */
-  async box(page) {
-    await here(page, '#/search');
-    const heatmap = await page.locator('.heatmap').boundingBox();
-    await page.mouse.move(heatmap.x + 60, heatmap.y + 1);
-    await page.mouse.down();
-    await page.mouse.move(heatmap.x + heatmap.width - 1, heatmap.y + 30, { steps: 3 });
-    await page.mouse.up();
-    const found = page.getByLabel('Comparison').getByRole('button', { name: 'cart-7' });
-    assert.match(await found.getAttribute('title'), /100% here, 0%/);
-    await found.click();
-    await page.waitForURL(/cart-7/);
-    // The page shows the old results until it has the new ones.
-    await page.locator('.results', { hasText: 'GET /slow', hasNotText: 'GET /quick' }).waitFor();
-  },
-
   /** From a slow service to the one that is to blame, and to a trace that shows it. */
   async diagnose(page) {
     await here(page, '#/service/shop');
     await page.getByRole('link', { name: 'Why is it slow' }).click();
-    await page.getByRole('heading', { name: 'Stock itself got slower' }).waitFor();
-    await page.getByRole('link', { name: 'Compare a normal one with a slow one' }).click();
+    await page.getByRole('heading', { name: 'stock itself got slower' }).first().waitFor();
+    await page.getByRole('link', { name: 'Compare traces' }).click();
     await page.getByRole('heading', { name: 'longer' }).waitFor();
     await page.locator('.changes').getByText('stock').first().waitFor();
   },
@@ -132,23 +112,4 @@ const scenarios = {
   },
 };
 
-const browser = await chromium.launch({ executablePath: process.env.BROWSER_BINARY, args: ['--no-sandbox'] });
-try {
-  const page = await browser.newPage({ viewport: { width: 1280, height: 800 } });
-  const troubles = [];
-  page.on('pageerror', error => troubles.push(`the page failed: ${error.message}`));
-  page.on('console', message => {
-    if (/Content Security Policy|Trusted/.test(message.text())) troubles.push(message.text());
-  });
-  page.on('request', request => {
-    if (!request.url().startsWith(address) && /^https?:/.test(request.url())) troubles.push(request.url());
-  });
-  page.setDefaultTimeout(30_000);
-  const result = await scenarios[name](page).catch(async error => {
-    throw new Error(`${error.message}\nThe page shows:\n${(await page.locator('body').innerText()).slice(0, 2_000)}`);
-  });
-  assert.deepEqual(troubles, []);
-  process.stdout.write(JSON.stringify(result ?? null));
-} finally {
-  await browser.close();
-}
+await run(scenarios);
