@@ -78,7 +78,7 @@ SCENARIOS = {
          ExpectedCause(Effect.SLOW, ["own_time"], ["recommendations"])],
     ),
     "version-in-region": Scenario(
-        [Fault(Effect.RELEASE, "catalog", amount=0.5),
+        [Fault(Effect.RELEASE, "catalog", amount=0.6),
          Fault(Effect.SLOW, "catalog", amount=250, where=RELEASED_IN_REGION)],
         [ExpectedCause(Effect.SLOW, ["own_time"], ["catalog"], [RELEASED_IN_REGION])],
     ),

@@ -14,7 +14,7 @@ from topology import CacheLookup, Call, Endpoint, ExternalCall, Operation, Publi
 MINUTE = 60_000
 CUSTOMERS = 3000
 REGIONS = ("eu-west-1", "us-east-1")
-PODS = 4
+PODS = 6
 HOSTS = 12
 # A request passes about four services, so 0.1 % of the requests fail.
 BACKGROUND_ERROR_RATE = 0.00025
