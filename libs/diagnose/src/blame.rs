@@ -1,7 +1,7 @@
-//! Finds the service that got slower: first the components in which requests spend more time than
+//! Finds the service that got slower in a few minutes: first the components in which requests spend more time than
 //! before, then the service with the most evidence against it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use clew_rollup::ServiceIdentity;
 
@@ -10,8 +10,6 @@ use crate::growth::{DurationSample, GrowthEstimate, estimate_growth, to_f64};
 use crate::sums::{SeriesTotals, Summand};
 use crate::table::{DiagnosisTable, PeriodStats};
 use crate::votes::VoteSubject;
-
-const NANOS_PER_MS: f64 = 1e6;
 
 /// Minimum samples, before and now, to compare a component within one request class. Classes with
 /// fewer are pooled.
@@ -47,6 +45,10 @@ pub(crate) struct ComponentGrowth {
 }
 
 impl ComponentGrowth {
+    pub(crate) fn new(component: u32, ms_per_request: f64, each: (f64, f64)) -> ComponentGrowth {
+        ComponentGrowth { component, ms_per_request, each, ..ComponentGrowth::default() }
+    }
+
     pub(crate) fn is_clear(&self) -> bool {
         self.evidence > CLEAR_EVIDENCE
     }
@@ -57,10 +59,6 @@ impl ComponentGrowth {
 pub(crate) struct SuspectService {
     pub(crate) service: ServiceIdentity,
     pub(crate) evidence: f64,
-}
-
-pub(crate) fn mean_ms(totals: &SeriesTotals) -> f64 {
-    to_f64(totals.nanos) / to_f64(totals.count.max(1)) / NANOS_PER_MS
 }
 
 /// The sample counts of a component in both periods.
@@ -89,6 +87,7 @@ impl PeriodDurations {
         before: &PeriodStats,
         now: &PeriodStats,
         all: [SeriesTotals; 2],
+        by_samples: bool,
     ) -> ComponentGrowth {
         let [(times_before, sample_before), (times_now, sample_now)] =
             [before, now].map(|period| {
@@ -102,12 +101,12 @@ impl PeriodDurations {
                 )
             });
         let GrowthEstimate { evidence, ms, deviations, weight } =
-            estimate_growth(&sample_before, &sample_now, !table.has_few_minutes);
+            estimate_growth(&sample_before, &sample_now, !by_samples);
         let each_request = to_f64(times_now.count) / to_f64(all[1].count.max(1));
-        let request_ms = mean_ms(before.requests.get(&self.class).unwrap_or(&all[0]));
+        let request_ms = before.requests.get(&self.class).unwrap_or(&all[0]).mean_ms();
         let matters =
             ms >= SHARE_MIN.0 * request_ms || ms * each_request >= SHARE_MIN.1 * request_ms;
-        let each = (mean_ms(&times_before), mean_ms(&times_now));
+        let each = (times_before.mean_ms(), times_now.mean_ms());
         ComponentGrowth {
             component: self.component,
             evidence: if evidence > 0.0 && matters { evidence } else { 0.0 },
@@ -147,14 +146,15 @@ fn visit_pairs(
 }
 
 /// Compares every component that has enough samples in both periods. Unless `everywhere` is set, a
-/// component gets no evidence if the latency of its service or call is not in `risen`.
+/// component gets no evidence if the latency of its service or call did not rise by the votes of the minutes.
 pub(crate) fn compare_components(
     table: &DiagnosisTable<'_>,
     before: &PeriodStats,
     now: &PeriodStats,
-    risen: &BTreeSet<VoteSubject>,
+    by_samples: bool,
     everywhere: bool,
 ) -> Vec<ComponentGrowth> {
+    let risen = now.votes.risen_since(&before.votes);
     let is_candidate_component = |&(service, caller, _): &ComponentEndpoints| {
         everywhere
             || risen.contains(&VoteSubject::Time(service, caller))
@@ -163,7 +163,7 @@ pub(crate) fn compare_components(
     let is_candidate: Vec<bool> = table.endpoints.iter().map(is_candidate_component).collect();
     let all = [before, now].map(PeriodStats::all_requests);
     let compare = |pair: &PeriodDurations| match is_candidate[pair.component as usize] {
-        true => pair.compare(table, before, now, all),
+        true => pair.compare(table, before, now, all, by_samples),
         false => ComponentGrowth { component: pair.component, ..ComponentGrowth::default() },
     };
     let mut grown = Vec::with_capacity(now.times.entries().len());
@@ -209,6 +209,7 @@ impl CombinedGrowth {
 pub(crate) fn rank_suspects<'a>(
     table: &'a DiagnosisTable<'_>,
     grown: impl IntoIterator<Item = &'a ComponentGrowth>,
+    by_samples: bool,
 ) -> Vec<SuspectService> {
     let mut cases: Vec<(&ServiceIdentity, ServiceEvidence)> =
         table.services.iter().map(|service| (service, ServiceEvidence::default())).collect();
@@ -238,7 +239,7 @@ pub(crate) fn rank_suspects<'a>(
         * (to_f64(u64::try_from(cases.len()).unwrap_or(u64::MAX)) / CHANCE).ln().max(0.0))
     .sqrt();
     let is_clear_change = |case: &ServiceEvidence| {
-        !table.has_few_minutes || case.called.deviations().max(case.calling.deviations()) >= needed
+        !by_samples || case.called.deviations().max(case.calling.deviations()) >= needed
     };
     let mut suspects: Vec<SuspectService> = cases
         .iter()

@@ -7,14 +7,11 @@ use clew_rollup::Minute;
 
 use crate::affected::{AffectedRequests, FigureSeries};
 use crate::completion::RequestOverview;
+use crate::change_point::FaultPeriod;
 use crate::evidence::SpanEvidence;
-use crate::failures::{self, failure_increases};
 use crate::growth::to_f64;
-use crate::table::{DiagnosisTable, PeriodStats};
-use crate::votes::VoteSubject;
-
-/// Maximum number of causes of failures in a result.
-const CAUSES_MAX: usize = 5;
+use crate::table::DiagnosisTable;
+use crate::timeline::{Timeline, failure_share, split_totals};
 
 const NANOS_PER_MS: f64 = 1e6;
 
@@ -85,29 +82,22 @@ pub struct RequestChange {
 impl RequestChange {
     pub(crate) fn new(
         table: &DiagnosisTable<'_>,
+        timeline: &Timeline,
         about: Symptom,
         quantile: f64,
-        (from, to): (Minute, Minute),
-        before: &PeriodStats,
-        now: &PeriodStats,
+        period: &FaultPeriod,
     ) -> RequestChange {
-        let value = |period: &PeriodStats| match (about, period.all_requests()) {
-            (Symptom::Latency | Symptom::Traffic, _) => {
-                let nanos = period.durations(table.requests()).quantile(quantile)?;
-                Some(to_f64(nanos) / NANOS_PER_MS)
+        let totals = split_totals(timeline.requests(), period);
+        let [before, now] = match about {
+            Symptom::Errors => {
+                totals.map(|all| (all.count > 0).then(|| failure_share(&all).rate()))
             }
-            (Symptom::Errors, all) => {
-                (all.count > 0).then(|| to_f64(all.errors) / to_f64(all.count))
-            }
+            Symptom::Latency | Symptom::Traffic => timeline
+                .durations(table.requests(), period)
+                .map(|durations| Some(to_f64(durations.quantile(quantile)?) / NANOS_PER_MS)),
         };
-        RequestChange {
-            about,
-            minutes: from..to,
-            quantile,
-            before: value(before),
-            now: value(now),
-            requests: now.all_requests().count,
-        }
+        let minutes = timeline.minutes_of(period);
+        RequestChange { about, minutes, quantile, before, now, requests: totals[1].count }
     }
 }
 
@@ -196,44 +186,4 @@ pub struct Diagnosis {
     /// Share of the change that the causes explain.
     pub explained: f64,
     pub overview: RequestOverview,
-}
-
-/// The evidence that more requests fail.
-pub(crate) fn failure_evidence(before: &PeriodStats, now: &PeriodStats) -> f64 {
-    let (evidence, _) =
-        failures::compare_failure_rates(&before.all_requests(), &now.all_requests());
-    let has_risen = || now.votes.risen_since(&before.votes).contains(&VoteSubject::Failures);
-    if evidence > 0.0 && has_risen() { evidence } else { 0.0 }
-}
-
-/// The components in which most new failures originate, and the share of failures that they
-/// explain.
-pub(crate) fn failure_causes(
-    table: &DiagnosisTable<'_>,
-    before: &PeriodStats,
-    now: &PeriodStats,
-    needed: f64,
-) -> (Vec<Cause>, f64) {
-    let found = failure_increases(table, before, now);
-    let all: f64 = found.iter().map(|failing| failing.per_request).sum();
-    let clear = found.iter().filter(|failing| failing.evidence >= needed);
-    let causes: Vec<Cause> = clear
-        .take(CAUSES_MAX)
-        .map(|failing| {
-            let component = &table.components[failing.component as usize];
-            let caller = component.caller.as_ref().map(|caller| caller.name.clone());
-            Cause {
-                is_traced: table.is_traced(&component.service),
-                operation: component.operation.clone(),
-                caller: caller.unwrap_or_default(),
-                share: (failing.per_request / all).clamp(0.0, 1.0),
-                each: failing.rates,
-                unit: CauseUnit::Rate,
-                evidence: failing.evidence,
-                ..Cause::new(CauseKind::Error, component.service.name.clone())
-            }
-        })
-        .collect();
-    let explained = causes.iter().map(|cause| cause.share).sum::<f64>();
-    (causes, explained.clamp(0.0, 1.0))
 }

@@ -1,64 +1,148 @@
 //! Finds where failures start: visits that failed although none of their calls did, and calls that
-//! failed although the called service did not.
+//! failed although the called service did not. They count even if a caller retries or ignores them.
 
-use crate::growth::{evidence_score, to_f64, z_score};
+use std::ops::Range;
+
+use clew_rollup::OVERFLOW_NAME;
+
+use crate::change_point::{ChangePoint, FaultPeriod, Proportion, score_needed};
+use crate::growth::{evidence_score, to_f64};
+use crate::slowdown::{EVIDENCE_MIN, TRACES_MIN};
 use crate::sums::SeriesTotals;
-use crate::table::{DiagnosisTable, PeriodStats};
-use crate::votes::VoteSubject;
+use crate::table::{DiagnosisTable, ServiceEdge};
+use crate::timeline::{Timeline, count_traces, failure_share, split_totals};
 
-/// Minimum number of failures in the current period.
-const COUNT_MIN: u64 = 3;
+/// The probability that chance alone makes any series significant.
+const SIGNIFICANCE: f64 = 0.01;
 
-/// Minimum increase of the failure rate. Below it, even a doubling goes unnoticed.
-const RATE_INCREASE_MIN: f64 = 0.005;
+/// Below this failure rate, even a doubling goes unnoticed.
+const NOTICEABLE_RATE: f64 = 0.001;
 
-/// A component with a higher failure rate than before.
-#[derive(Debug, Clone, Copy)]
+/// A service, or the calls to it from one caller, fail more often than before.
+#[derive(Debug, Clone)]
 pub(crate) struct FailureIncrease {
+    pub(crate) edge: ServiceEdge,
+    /// The component with most of the additional failures.
     pub(crate) component: u32,
+    pub(crate) period: FaultPeriod,
     pub(crate) evidence: f64,
-    /// Number of additional failures per request.
+    /// Number of additional failures.
+    pub(crate) affected: f64,
     pub(crate) per_request: f64,
-    /// The failure rate before and now.
+    /// The failure rate of the component before and now.
     pub(crate) rates: (f64, f64),
 }
 
-/// The evidence for a higher failure rate, and both rates.
-pub(crate) fn compare_failure_rates(
-    before: &SeriesTotals,
-    now: &SeriesTotals,
-) -> (f64, (f64, f64)) {
-    let rate = |totals: &SeriesTotals| to_f64(totals.errors) / to_f64(totals.count.max(1));
-    let rates = (rate(before), rate(now));
-    if now.errors < COUNT_MIN || before.count == 0 || rates.1 - rates.0 < RATE_INCREASE_MIN {
-        return (0.0, rates);
-    }
-    let moved = z_score((rates.0, to_f64(before.count)), (rates.1, to_f64(now.count)));
-    let grown = ((rates.1 + RATE_INCREASE_MIN) / (rates.0 + RATE_INCREASE_MIN)).ln();
-    (evidence_score(moved, grown), rates)
+/// The failures of an edge, or of one of its components, in each minute.
+struct FailureSeries {
+    totals: Vec<SeriesTotals>,
+    counts: Vec<Proportion>,
 }
 
-/// Components with a higher failure rate than before, by descending number of additional failures.
-pub(crate) fn failure_increases(
-    table: &DiagnosisTable<'_>,
-    before: &PeriodStats,
-    now: &PeriodStats,
-) -> Vec<FailureIncrease> {
-    let requests = to_f64(now.all_requests().count.max(1));
-    let failing = |subject: VoteSubject| {
-        let VoteSubject::FailuresAt(component) = subject else { return None };
-        let [mut before, now] =
-            [before, now].map(|period| period.totals(table.times_at(component)));
-        // If it was never called before, it did not fail either.
-        if before.count == 0 {
-            before.count = now.count;
+impl FailureSeries {
+    /// `None` if there are too few failures for any change to be significant.
+    fn new(
+        table: &DiagnosisTable<'_>,
+        timeline: &Timeline,
+        edge: &ServiceEdge,
+        components: Range<u32>,
+    ) -> Option<FailureSeries> {
+        let is_visit = table.endpoints[components.start as usize].2;
+        let totals = timeline.totals(table.times_in(components));
+        let mut counts = Vec::from_iter(totals.iter().map(failure_share));
+        if counts[timeline.earliest_onset..].iter().map(|of| of.hits).sum::<f64>() < TRACES_MIN {
+            return None;
         }
-        let (evidence, rates) = compare_failure_rates(&before, &now);
-        let per_request = (rates.1 - rates.0) * to_f64(now.count) / requests;
-        (evidence > 0.0).then_some(FailureIncrease { component, evidence, per_request, rates })
+        if edge.caller.is_none() && is_visit {
+            // What was not called yet did not fail either.
+            let first = counts.iter().position(|count| count.trials > 0.0)?;
+            let (earlier, later) = counts.split_at_mut(first);
+            let usual = later.iter().map(|of| of.trials).sum::<f64>() / to_f64(later.len() as u64);
+            earlier.iter_mut().for_each(|count| count.trials = usual);
+        } else {
+            // Calls that reach no server are a component of their own, in which all fail. What
+            // changes is how many of the caller's visits have one.
+            let caller = edge.caller.unwrap_or(edge.service);
+            for (count, visits) in counts.iter_mut().zip(timeline.totals(table.visits(caller))) {
+                if count.hits >= count.trials {
+                    count.trials = count.trials.max(to_f64(visits.count));
+                }
+            }
+        }
+        Some(FailureSeries { totals, counts })
+    }
+
+    /// The evidence, if the change is large enough and affects enough requests.
+    fn evidence(&self, change: &ChangePoint) -> Option<f64> {
+        let period = &change.period;
+        let [before, now] = period.split(&self.counts).map(Proportion::rate);
+        let growth = ((now + NOTICEABLE_RATE) / (before + NOTICEABLE_RATE)).ln();
+        let evidence = evidence_score(change.deviations(), growth);
+        let traces = count_traces(&self.counts, &self.totals, period, f64::INFINITY);
+        (evidence >= EVIDENCE_MIN && traces >= TRACES_MIN).then_some(evidence)
+    }
+}
+
+/// All edges that fail more often.
+pub(crate) fn find_failures(
+    table: &DiagnosisTable<'_>,
+    timeline: &Timeline,
+) -> Vec<FailureIncrease> {
+    let series_of = |edge: &ServiceEdge| {
+        let Some(whole) = FailureSeries::new(table, timeline, edge, edge.components.clone()) else {
+            return Vec::new();
+        };
+        let is_named = |at: &u32| *table.components[*at as usize].operation != *OVERFLOW_NAME;
+        let parts = edge.components.clone().filter(|at| edge.components.len() > 1 && is_named(at));
+        let parts = parts.filter_map(|at| FailureSeries::new(table, timeline, edge, at..at + 1));
+        std::iter::once(whole).chain(parts).collect()
     };
-    let risen = now.votes.risen_since(&before.votes);
-    let mut found: Vec<FailureIncrease> = risen.into_iter().filter_map(failing).collect();
-    found.sort_by(|a, b| b.per_request.total_cmp(&a.per_request));
-    found
+    // Series that cannot become significant need no correction (Tarone).
+    let (edges, counts): (Vec<_>, Vec<_>) = table
+        .edges()
+        .map(|edge| (series_of(&edge).len(), edge))
+        .filter_map(|(count, edge)| (count > 0).then_some((edge, count)))
+        .unzip();
+    let search = timeline.search(score_needed(counts.iter().sum(), SIGNIFICANCE));
+    let find = |edge: ServiceEdge| {
+        let found = series_of(&edge).into_iter().filter_map(|series| {
+            let change = search.run(&series.counts, |_| 1.0)?;
+            Some((series.evidence(&change)?, change))
+        });
+        let (evidence, change) = found.max_by(|a, b| a.1.score.total_cmp(&b.1.score))?;
+        measure(table, timeline, edge, change.period, evidence)
+    };
+    edges.into_iter().filter_map(find).collect()
+}
+
+fn measure(
+    table: &DiagnosisTable<'_>,
+    timeline: &Timeline,
+    edge: ServiceEdge,
+    period: FaultPeriod,
+    evidence: f64,
+) -> Option<FailureIncrease> {
+    let compare = |component: u32| {
+        let totals = timeline.totals(table.times_at(component));
+        let [mut before, now] = split_totals(&totals, &period).map(|of| failure_share(&of));
+        if before.hits >= before.trials {
+            // These always fail, so it is their number that grew.
+            let usual = before.hits / to_f64(period.baseline_end as u64);
+            before = Proportion { hits: usual * to_f64(period.minutes.len() as u64), ..now };
+        }
+        (component, now.excess_over(before), (before.rate(), now.rate()))
+    };
+    let all = Vec::from_iter(edge.components.clone().map(compare));
+    let affected: f64 = all.iter().map(|(_, excess, _)| excess.max(0.0)).sum();
+    let (component, _, rates) = all.into_iter().max_by(|a, b| a.1.total_cmp(&b.1))?;
+    let per_request = affected / timeline.request_count(&period);
+    (affected > 0.0).then_some(FailureIncrease {
+        edge,
+        component,
+        period,
+        evidence,
+        affected,
+        per_request,
+        rates,
+    })
 }

@@ -75,7 +75,7 @@ impl DurationSample {
     }
 
     /// A quantile, interpolated if it is between two values.
-    fn quantile(&self, quantile: f64) -> f64 {
+    pub(crate) fn quantile(&self, quantile: f64) -> f64 {
         let rank = quantile * (self.total - 1.0).max(0.0);
         let (below, above) = (self.value_at_rank(rank.floor()), self.value_at_rank(rank.ceil()));
         below + (above - below) * rank.fract()
@@ -90,7 +90,11 @@ impl DurationSample {
         sum / self.total.max(1.0)
     }
 
-    fn share_above(&self, limit: f64) -> f64 {
+    pub(crate) const fn count(&self) -> f64 {
+        self.total
+    }
+
+    pub(crate) fn share_above(&self, limit: f64) -> f64 {
         let above = self.values.iter().filter(|(value, _)| *value > limit);
         above.map(|(_, count)| count).sum::<f64>() / self.total.max(1.0)
     }
@@ -113,7 +117,7 @@ impl DurationSample {
 
 /// The logarithm of the growth. For short times, even a factor of two counts little, because nobody
 /// notices it.
-fn log_growth(before: f64, now: f64) -> f64 {
+pub(crate) fn log_growth(before: f64, now: f64) -> f64 {
     ((now + NOTICEABLE_MS) / (before + NOTICEABLE_MS)).ln()
 }
 

@@ -1,20 +1,27 @@
-//! Finds out what made requests slower.
+//! Finds the services that got slower if there are only a few minutes to compare with, and describes
+//! how a service is slow.
 
-use std::collections::BTreeMap;
+use clew_rollup::ServiceIdentity;
 
-use crate::blame::{ComponentGrowth, SuspectService, compare_components, mean_ms, rank_suspects};
-use crate::component::LatencyComponent;
-use crate::diagnosis::{Cause, CauseKind, CauseUnit};
+use crate::blame::{ComponentGrowth, SuspectService, compare_components, rank_suspects};
+use crate::causes::{CAUSES_MAX, Finding};
+use crate::change_point::MINUTES_ENOUGH;
+use crate::diagnosis::{Cause, CauseKind};
+use crate::period::{PeriodSplit, find_split};
+use crate::slowdown::EVIDENCE_MIN;
 use crate::sums::Summand;
 use crate::table::{DiagnosisTable, PeriodStats};
-use crate::volume::{TrafficIncrease, TrafficKind, traffic_increases};
+use crate::timeline::Timeline;
 
-/// Maximum number of causes in a result.
-const CAUSES_MAX: usize = 5;
+/// The evidence needed if individual samples are compared.
+const EVIDENCE_MIN_OF_SAMPLES: f64 = 1.6;
 
-/// A further suspect is reported if it has this much evidence that earlier suspects do not explain,
-/// or this share of the evidence against the first.
-const OTHER_SUSPECT_EVIDENCE: (f64, f64) = (1.0, 0.5);
+/// Windows of up to this many minutes need this much evidence, because a single outlier minute is
+/// common.
+const EVIDENCE_MIN_OF_SHORT: (usize, f64) = (2, 5.0);
+
+/// The number of requests, before and now, that are needed to compare individual samples.
+const REQUESTS_MIN: (u64, u64) = (100, 50);
 
 /// If a service itself is slow, it accounts for at least this share of the added time. One that is
 /// short of CPU is also slow to accept and to make calls.
@@ -28,105 +35,76 @@ fn is_busy(before: &PeriodStats, now: &PeriodStats) -> bool {
     now.times.total().plus(before.times.total()) > TIMES_MAX
 }
 
-/// The strongest evidence for any cause of higher latency.
-pub(crate) fn evidence(table: &DiagnosisTable<'_>, before: &PeriodStats, now: &PeriodStats) -> f64 {
-    if before.minutes.is_empty() || now.minutes.is_empty() {
-        return 0.0;
-    }
-    let risen = now.votes.risen_since(&before.votes);
-    let grown = compare_components(
-        table,
-        before,
-        now,
-        &risen,
-        table.has_few_minutes && !is_busy(before, now),
-    );
-    let slow = rank_suspects(table, &grown).first().map_or(0.0, |suspect| suspect.evidence);
-    traffic_increases(table, before, now, &risen)
-        .first()
-        .map_or(slow, |more| slow.max(more.evidence))
+/// Whether individual samples have to distinguish a change from chance, because the baseline is too
+/// short for [votes](crate::votes).
+fn relies_on_samples(before: &PeriodStats, now: &PeriodStats) -> bool {
+    before.minutes.len() < MINUTES_ENOUGH
+        && before.all_requests().count >= REQUESTS_MIN.0
+        && now.all_requests().count >= REQUESTS_MIN.1
 }
 
-/// The causes with the strongest evidence, if it is strong enough, and the share of the added time
-/// that they explain.
-pub(crate) fn causes(
+/// The strongest evidence against any service.
+fn evidence(table: &DiagnosisTable<'_>, before: &PeriodStats, now: &PeriodStats) -> f64 {
+    let by_samples = relies_on_samples(before, now);
+    let everywhere = by_samples && !is_busy(before, now);
+    let grown = compare_components(table, before, now, by_samples, everywhere);
+    rank_suspects(table, &grown, by_samples).first().map_or(0.0, |suspect| suspect.evidence)
+}
+
+/// The slow services, by descending evidence. The window is `window_minutes` long.
+pub(crate) fn compare_few_minutes(
     table: &DiagnosisTable<'_>,
-    before: &PeriodStats,
-    now: &PeriodStats,
-    needed: f64,
-) -> (Vec<Cause>, f64) {
-    if before.minutes.is_empty() || now.minutes.is_empty() {
-        return (Vec::new(), 0.0);
-    }
-    let risen = now.votes.risen_since(&before.votes);
+    timeline: &Timeline,
+    window_minutes: usize,
+) -> Vec<Finding> {
+    let is_outlier = |now: &PeriodStats, evidence: f64| {
+        let is_part = now.minutes.len() < timeline.len() - timeline.window_start;
+        is_part && now.minutes.len() == 1 && evidence < EVIDENCE_MIN_OF_SHORT.1
+    };
+    let PeriodSplit { period, before, now, .. } = find_split(table, timeline, |before, now| {
+        Some(evidence(table, before, now)).filter(|found| !is_outlier(now, *found)).unwrap_or(0.0)
+    });
+    let by_samples = relies_on_samples(&before, &now);
+    let needed = match by_samples {
+        _ if window_minutes <= EVIDENCE_MIN_OF_SHORT.0 => EVIDENCE_MIN_OF_SHORT.1,
+        true => EVIDENCE_MIN_OF_SAMPLES,
+        false => EVIDENCE_MIN,
+    };
     let compare = |everywhere| {
-        let grown = compare_components(table, before, now, &risen, everywhere);
-        (slow_services(table, &grown, needed), grown)
+        let grown = compare_components(table, &before, &now, by_samples, everywhere);
+        name_suspects(table, grown, by_samples, needed)
     };
-    let obvious = (table.has_few_minutes && is_busy(before, now)).then(|| compare(false));
-    let obvious = obvious.filter(|(named, _)| !named.is_empty());
-    let (named, grown) = obvious.unwrap_or_else(|| compare(table.has_few_minutes));
-    let mut causes: Vec<Cause> =
-        named.iter().map(|suspect| slow_service_cause(table, &grown, suspect)).collect();
-    let volume = traffic_increases(table, before, now, &risen);
-    causes.extend(volume.iter().map(|more| traffic_cause(table, more)));
-    causes.sort_by(|a, b| b.evidence.total_cmp(&a.evidence));
-    causes.truncate(CAUSES_MAX);
-
-    let traffic_ms: f64 = volume.iter().map(|more| more.ms_per_request).sum();
-    let slow = |is_named: &dyn Fn(&LatencyComponent) -> bool| -> f64 {
-        let slow = grown.iter().filter(|grown| grown.is_clear());
-        let slow = slow.filter(|grown| is_named(&table.components[grown.component as usize]));
-        slow.map(|grown| grown.ms_per_request).sum()
+    let obvious = (by_samples && is_busy(&before, &now)).then(|| compare(false));
+    let causes = obvious.filter(|causes| !causes.is_empty()).unwrap_or_else(|| compare(by_samples));
+    let finding = |cause: Cause| Finding {
+        per_request: cause.ms_per_request,
+        cause,
+        period: period.clone(),
+        impact: 0.0,
     };
-    let named_ms =
-        slow(&|component| named.iter().any(|named| component.implicates(&named.service)));
-    // If calls are concurrent, a request waits only for the longest. So the calls may have added
-    // more time than the request.
-    let request = mean_ms(&now.all_requests()) - mean_ms(&before.all_requests());
-    let added = request.max(slow(&|_| true) + traffic_ms).max(f64::MIN_POSITIVE);
-    for cause in &mut causes {
-        cause.share = (cause.ms_per_request / added).clamp(0.0, 1.0);
-    }
-    (causes, ((named_ms + traffic_ms) / added).clamp(0.0, 1.0))
+    causes.into_iter().map(finding).collect()
 }
 
-/// The services to report. The other end of a slow call is not a separate cause, unless there is
-/// comparable evidence against it.
-fn slow_services(
+/// The services to report. Each component counts against one of them, so the other end of a slow
+/// call is not a separate cause.
+fn name_suspects(
     table: &DiagnosisTable<'_>,
-    grown: &[ComponentGrowth],
+    mut grown: Vec<ComponentGrowth>,
+    by_samples: bool,
     needed: f64,
-) -> Vec<SuspectService> {
-    let all = rank_suspects(table, grown);
-    let Some(first) = all.first().filter(|first| first.evidence >= needed) else {
-        return Vec::new();
-    };
-    let mut named = vec![first.clone()];
-    // The evidence that the named services do not explain. It only changes when one is added.
-    let mut unexplained = None;
-    for suspect in &all[1..] {
-        if named.len() == CAUSES_MAX {
+) -> Vec<Cause> {
+    let mut causes = Vec::<Cause>::new();
+    while causes.len() < CAUSES_MAX {
+        let first = rank_suspects(table, &grown, by_samples).into_iter().next();
+        let Some(SuspectService { service, evidence }) = first.filter(|of| of.evidence >= needed)
+        else {
             break;
-        }
-        let is_open = |grown: &&ComponentGrowth| {
-            let component = &table.components[grown.component as usize];
-            !named.iter().any(|named| component.implicates(&named.service))
         };
-        let evidence = unexplained.get_or_insert_with(|| {
-            let others = rank_suspects(table, grown.iter().filter(is_open)).into_iter();
-            BTreeMap::from_iter(others.map(|other| (other.service, other.evidence)))
-        });
-        if evidence
-            .get(&suspect.service)
-            .is_some_and(|evidence| *evidence >= OTHER_SUSPECT_EVIDENCE.0)
-            || suspect.evidence >= OTHER_SUSPECT_EVIDENCE.1 * first.evidence
-        {
-            named.push(suspect.clone());
-            unexplained = None;
-        }
+        let evidence = causes.last().map_or(evidence, |last| last.evidence.min(evidence));
+        causes.push(slow_service_cause(table, &grown, &service, evidence));
+        grown.retain(|grown| !table.components[grown.component as usize].implicates(&service));
     }
-    named
+    causes
 }
 
 /// The latency added by some components, and the largest contributor.
@@ -148,12 +126,12 @@ impl<'a> TimeAttribution<'a> {
 }
 
 /// Describes how a service is slow.
-fn slow_service_cause(
+pub(crate) fn slow_service_cause(
     table: &DiagnosisTable<'_>,
     grown: &[ComponentGrowth],
-    suspect: &SuspectService,
+    service: &ServiceIdentity,
+    evidence: f64,
 ) -> Cause {
-    let SuspectService { service, evidence } = suspect;
     let component = |grown: &ComponentGrowth| &table.components[grown.component as usize];
     let own = TimeAttribution::at(grown.iter().filter(|grown| {
         let component = component(grown);
@@ -187,39 +165,7 @@ fn slow_service_cause(
             .unwrap_or_default(),
         ms_per_request: all,
         each: most.map_or((0.0, 0.0), |most| most.each),
-        evidence: *evidence,
+        evidence,
         ..Cause::new(kind, service.name.clone())
-    }
-}
-
-/// Describes an increase in the number of calls or requests.
-fn traffic_cause(table: &DiagnosisTable<'_>, more: &TrafficIncrease) -> Cause {
-    let (kind, service, operation, caller, unit) = match more.what {
-        TrafficKind::Calls(component) => {
-            let component = &table.components[component as usize];
-            let caller = component.caller.as_ref().map(|caller| caller.name.clone());
-            let (service, operation) =
-                (component.service.name.clone(), component.operation.clone());
-            (CauseKind::MoreCalls, service, operation, caller.unwrap_or_default(), CauseUnit::Calls)
-        }
-        TrafficKind::Class(class) => {
-            let class = &table.classes[class as usize];
-            (
-                CauseKind::Mix,
-                class.service.clone(),
-                class.operation.clone(),
-                "".into(),
-                CauseUnit::Share,
-            )
-        }
-    };
-    Cause {
-        operation,
-        caller,
-        ms_per_request: more.ms_per_request,
-        each: more.each,
-        unit,
-        evidence: more.evidence,
-        ..Cause::new(kind, service)
     }
 }

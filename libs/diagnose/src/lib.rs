@@ -1,16 +1,15 @@
 //! Finds out why requests got slower or fail, from the [rollups](clew_rollup) of a time range.
 //!
-//! 1. Each latency component (the time in a service, or in transit between two) is compared with a
-//!    baseline of earlier minutes, within the same request class. Whole spans are not compared,
-//!    because a slow callee also makes all its callers slow.
-//! 2. The [start and end of the fault](period) are searched around the window that the caller gave.
-//! 3. Services are ranked by the evidence against them ([`blame`]). Besides slow components, the
-//!    cause may be [more calls or more expensive requests](volume), or [failures].
-//! 4. If a change is within [the usual variation between minutes](votes), or there is too little
-//!    evidence, no service is blamed.
+//! 1. The time of requests is broken down into components: the time in a service, or in transit
+//!    between two. Whole spans are not compared, because a slow callee makes all its callers slow.
+//! 2. Each is searched for a [change point](change_point) in its [durations](slowdown), its
+//!    [failures] and its [number of calls](volume). So every fault has its own onset.
+//! 3. Changes that merely [follow from others](consequences) are removed, and the rest become
+//!    [causes], the largest first.
 //!
-//! The thresholds were tuned on recordings of two real systems with synthetic faults added.
-//! `loadtest/diagnose/score.py` measures the accuracy.
+//! A few minutes do not show how much durations usually vary. Services are then ranked by the
+//! evidence from all their components together ([`latency`]), with thresholds that were tuned on
+//! recordings of two real systems. `loadtest/diagnose/` measures the accuracy.
 
 mod affected;
 mod blame;
@@ -18,6 +17,9 @@ pub mod changes;
 mod completion;
 mod component;
 mod counts;
+mod causes;
+mod change_point;
+mod consequences;
 mod diagnosis;
 pub mod errors;
 mod evidence;
@@ -29,10 +31,12 @@ mod queue_lag;
 mod series_index;
 mod signals;
 mod slots;
+mod slowdown;
 mod summary;
 mod sums;
 mod table;
 mod traffic_drop;
+mod timeline;
 mod volume;
 mod votes;
 
@@ -40,8 +44,11 @@ use std::ops::Range;
 
 use clew_rollup::{FamilySet, Minute, Rollup, RollupSelection, SeriesFamily};
 
-use crate::period::{ChangePointSearch, PeriodSplit};
-use crate::table::{DiagnosisTable, PeriodStats};
+use crate::causes::{Finding, SymptomCauses};
+use crate::change_point::{FaultPeriod, score_needed};
+use crate::consequences::Anomalies;
+use crate::table::DiagnosisTable;
+use crate::timeline::{Timeline, failure_share};
 
 pub use affected::{AffectedRequests, Figure, FigureSeries};
 pub use completion::{RequestOverview, RollupCoverage};
@@ -49,21 +56,8 @@ pub use diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Sympt
 pub use evidence::{AttributeOwner, DistinguishingAttribute, SpanEvidence, SpanLocation};
 pub use queue_lag::{LagHistory, QueueEdge};
 
-/// With less evidence, no service is blamed.
-const EVIDENCE_MIN: f64 = 2.0;
-
-/// The threshold if the baseline has only a few minutes.
-const EVIDENCE_MIN_OF_FEW: f64 = 1.6;
-
-/// Windows of up to this many minutes need this much evidence, because a single outlier minute is
-/// common.
-const EVIDENCE_MIN_OF_SHORT: (usize, f64) = (2, 5.0);
-
-/// Number of baseline minutes needed to estimate the variation between minutes.
-const MINUTES_ENOUGH: usize = 12;
-
-/// With a shorter baseline, the number of requests needed in the baseline and in the window.
-const REQUESTS_MIN: (u64, u64) = (100, 50);
+/// The probability that chance alone makes the failures of all requests look like a change.
+const FAILURES_SIGNIFICANCE: f64 = 0.001;
 
 /// What to diagnose.
 #[derive(Debug, Clone, PartialEq)]
@@ -91,54 +85,73 @@ pub fn rollup_selection(minutes: Range<Minute>, has_service: bool) -> RollupSele
 /// Diagnoses a fault from the rollup of its window and of the minutes before it.
 pub fn diagnose(rollup: &Rollup, query: &DiagnosisQuery) -> Diagnosis {
     let mut table = DiagnosisTable::new(rollup, query.service.as_deref());
-    let baseline = query.baseline.clone().unwrap_or(0..query.window.start);
-    let has_enough = |range: &Range<Minute>, requests: u64| {
-        table.minutes_in(range).iter().map(|(_, period)| period.all_requests().count).sum::<u64>()
-            >= requests
-    };
-    table.has_few_minutes = table.minutes_in(&baseline).len() < MINUTES_ENOUGH
-        && has_enough(&baseline, REQUESTS_MIN.0)
-        && has_enough(&query.window, REQUESTS_MIN.1);
-    let (base, window) = (table.minutes_in(&baseline), table.minutes_in(&query.window));
-    let (start, is_base_fixed) = (query.window.start, query.baseline.is_some());
-    let search = ChangePointSearch::new(base, window, start, is_base_fixed);
-    let is_short = query.window.len() <= EVIDENCE_MIN_OF_SHORT.0;
-    let needed = match table.has_few_minutes {
-        _ if is_short => EVIDENCE_MIN_OF_SHORT.1,
-        true => EVIDENCE_MIN_OF_FEW,
-        false => EVIDENCE_MIN,
-    };
-    let diagnose_symptom = |about: Symptom| {
-        let evaluate = |before: &PeriodStats, now: &PeriodStats| match about {
-            Symptom::Latency | Symptom::Traffic => latency::evidence(&table, before, now),
-            Symptom::Errors => diagnosis::failure_evidence(before, now),
-        };
-        let split = search.as_ref().and_then(|search| search.run(&evaluate));
-        let PeriodSplit { before, now, range, .. } = split.unwrap_or_default();
-        let (mut causes, explained) = match about {
-            Symptom::Latency | Symptom::Traffic => latency::causes(&table, &before, &now, needed),
-            Symptom::Errors => diagnosis::failure_causes(&table, &before, &now, needed),
-        };
-        causes.iter_mut().for_each(|cause| cause.minutes = range.0..range.1);
-        let changed = RequestChange::new(&table, about, query.quantile, range, &before, &now);
-        Diagnosis { changed, causes, explained, overview: RequestOverview::default() }
-    };
-    if let Some(about) = query.about {
-        return diagnose_symptom(about);
+    let timeline = Timeline::new(&table, query);
+    if timeline.is_short() {
+        table.add_votes();
     }
-    // Usually failures have not risen, which the request counts alone show cheaply.
-    let [base, window] = [base, window].map(|minutes| {
-        Vec::from_iter(minutes.iter().map(|(minute, period)| (*minute, period.only_requests())))
-    });
-    let split = ChangePointSearch::new(&base, &window, start, is_base_fixed)
-        .and_then(|search| search.run(&diagnosis::failure_evidence));
-    if split.is_none_or(|split| split.evidence < needed) {
-        return diagnose_symptom(Symptom::Latency);
+    let (table, timeline) = (&table, &timeline);
+    let [first, second] = find_causes(table, timeline, query);
+    let (about, period) = match first.findings.first() {
+        Some(Finding { cause, period, .. }) => (cause.about(), period.clone()),
+        None => unexplained_change(timeline, query.about),
+    };
+    let with_minutes =
+        |Finding { cause, period, .. }| Cause { minutes: timeline.minutes_of(&period), ..cause };
+    Diagnosis {
+        changed: RequestChange::new(table, timeline, about, query.quantile, &period),
+        causes: first.findings.into_iter().chain(second.findings).map(with_minutes).collect(),
+        explained: first.explained,
+        overview: RequestOverview::default(),
     }
-    // Callers of a failing service are often slow as well, so failures are the better lead.
-    let failures = diagnose_symptom(Symptom::Errors);
-    let latency = failures.causes.is_empty().then(|| diagnose_symptom(Symptom::Latency));
-    latency.filter(|latency| !latency.causes.is_empty()).unwrap_or(failures)
+}
+
+/// The causes of both symptoms, the better lead first.
+fn find_causes(
+    table: &DiagnosisTable<'_>,
+    timeline: &Timeline,
+    query: &DiagnosisQuery,
+) -> [SymptomCauses; 2] {
+    let mut found = Anomalies::default();
+    if timeline.window_start == timeline.len() {
+        return Default::default();
+    }
+    let is_wanted = |symptom: Symptom| query.about.is_none_or(|about| about == symptom);
+    if is_wanted(Symptom::Errors) {
+        found.failures = failures::find_failures(table, timeline);
+    }
+    let mut slow = Vec::new();
+    if is_wanted(Symptom::Latency) {
+        // What follows from failures can only be told edge by edge.
+        if timeline.is_short() && found.failures.is_empty() {
+            slow = latency::compare_few_minutes(table, timeline, query.window.len());
+        } else {
+            found.slowdowns = slowdown::find_slowdowns(table, timeline);
+        }
+        found.traffic = volume::find_traffic_increases(table, timeline);
+    }
+    found.remove_consequences(table, timeline);
+    slow.extend(causes::slow_services(table, &found.slowdowns));
+    let latency = causes::latency_causes(table, timeline, slow, &found.traffic);
+    let errors = causes::failure_causes(table, timeline, &found.failures);
+    let is_latency_first = match (errors.findings.first(), latency.findings.first()) {
+        (Some(failing), Some(slow)) => {
+            let is_timeout =
+                failing.cause.service == slow.cause.service && !failing.cause.caller.is_empty();
+            is_timeout || timeline.is_over(&failing.period) && !timeline.is_over(&slow.period)
+        }
+        (failing, _) => failing.is_none(),
+    };
+    if is_latency_first { [latency, errors] } else { [errors, latency] }
+}
+
+/// What to report if there is no cause.
+fn unexplained_change(timeline: &Timeline, about: Option<Symptom>) -> (Symptom, FaultPeriod) {
+    let failures = Vec::from_iter(timeline.requests().iter().map(failure_share));
+    let risen = timeline.search(score_needed(1, FAILURES_SIGNIFICANCE)).run(&failures, |_| 1.0);
+    match (about, risen) {
+        (None | Some(Symptom::Errors), Some(risen)) => (Symptom::Errors, risen.period),
+        _ => (about.unwrap_or(Symptom::Latency), timeline.default_period()),
+    }
 }
 
 #[cfg(test)]

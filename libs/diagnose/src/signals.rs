@@ -2,12 +2,12 @@
 
 use std::hint::select_unpredictable;
 
-use clew_rollup::{DurationHistogram, SeriesStats};
+use clew_rollup::DurationHistogram;
 
 use crate::component::{ComponentEndpoints, MinuteCell};
 use crate::growth::to_f64;
 use crate::sums::{KeyedSums, Summand};
-use crate::votes::{TAIL_RANK, VoteSubject, VoteTotals, VotingMinutes};
+use crate::votes::{TAIL_RANK, VoteSubject, VoteTotals};
 
 /// The signals of all minutes.
 pub(crate) struct MinuteSignals {
@@ -27,20 +27,14 @@ impl MinuteSignals {
     /// by service and caller.
     pub(crate) fn add(
         &mut self,
-        component: u32,
-        (service, caller, is_visit): ComponentEndpoints,
+        (service, caller, _): ComponentEndpoints,
         times: &[MinuteCell<'_>],
     ) {
         self.ranks.reset(times);
         for cell in times {
-            let SeriesStats { count, errors, ref durations, .. } = *cell.stats;
-            let signal = &mut self.by_minute[cell.minute as usize];
-            if errors > 0 {
-                signal.failures.push(component, errors);
-            }
-            let (ranks, slowest) = self.ranks.rank_sum(durations);
-            let visits = if is_visit { count } else { 0 };
-            signal.edges.push((service, caller), EdgeLatency { count, visits, ranks, slowest });
+            let (ranks, slowest) = self.ranks.rank_sum(&cell.stats.durations);
+            let latency = EdgeLatency { count: cell.stats.count, ranks, slowest };
+            self.by_minute[cell.minute as usize].edges.push((service, caller), latency);
         }
     }
 
@@ -49,43 +43,20 @@ impl MinuteSignals {
     }
 }
 
-/// The latencies and failures of one minute, from which its votes are computed.
+/// The latencies of one minute, from which its votes are computed.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct MinuteSignal {
     /// By service and caller.
     edges: KeyedSums<(u32, Option<u32>), EdgeLatency>,
-    /// By component.
-    failures: KeyedSums<u32, u64>,
 }
 
 impl MinuteSignal {
-    /// `requests` has the minute's requests by class.
-    pub(crate) fn into_votes(self, requests: &KeyedSums<u32>) -> VoteTotals {
+    pub(crate) fn into_votes(self) -> VoteTotals {
         let (mut counts, mut subjects) = (Vec::new(), Vec::new());
-        let mut add = |subject: VoteSubject, sum: f64| subjects.push((subject, sum));
-        for (class, totals) in requests.entries() {
-            counts.push((VotingMinutes::Requests, totals.count));
-            add(VoteSubject::Class(*class), to_f64(totals.count));
-            add(VoteSubject::Failures, to_f64(totals.errors));
-        }
-        for (component, errors) in self.failures.entries() {
-            add(VoteSubject::FailuresAt(*component), to_f64(*errors));
-        }
-        for &((service, caller), EdgeLatency { count, visits, ranks, slowest }) in
-            self.edges.entries()
-        {
-            counts.push((VotingMinutes::Times(service, caller), count));
-            add(VoteSubject::Time(service, caller), ranks);
-            add(VoteSubject::Slowest(service, caller), to_f64(slowest));
-            if visits > 0 {
-                counts.extend([
-                    (VotingMinutes::Visits(service), visits),
-                    (VotingMinutes::AllVisits, visits),
-                ]);
-            }
-            if let Some(caller) = caller {
-                add(VoteSubject::Calls(caller, service), to_f64(count));
-            }
+        for &((service, caller), EdgeLatency { count, ranks, slowest }) in self.edges.entries() {
+            counts.push(((service, caller), count));
+            subjects.push((VoteSubject::Time(service, caller), ranks));
+            subjects.push((VoteSubject::Slowest(service, caller), to_f64(slowest)));
         }
         VoteTotals::from_minute(&KeyedSums::new(counts), &KeyedSums::new(subjects))
     }
@@ -95,8 +66,6 @@ impl MinuteSignal {
 #[derive(Debug, Clone, Copy, Default)]
 struct EdgeLatency {
     count: u64,
-    /// How many of them are visits.
-    visits: u64,
     /// The sum of their [ranks](DurationRanks).
     ranks: f64,
     /// How many of them rank above [`TAIL_RANK`].
@@ -107,7 +76,6 @@ impl Summand for EdgeLatency {
     fn plus(self, other: EdgeLatency) -> EdgeLatency {
         EdgeLatency {
             count: self.count.plus(other.count),
-            visits: self.visits.plus(other.visits),
             ranks: self.ranks + other.ranks,
             slowest: self.slowest.plus(other.slowest),
         }

@@ -15,15 +15,21 @@ use crate::component::{ANY_CLASS, ComponentEndpoints, LatencyComponent};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SeriesSlot {
     Request(u32),
-    Component { component: u32, class: u32 },
-    Call(u32, u32),
+    Component {
+        component: u32,
+        class: u32,
+    },
+    /// The client, the server, and whether the server's span has arrived.
+    Call(u32, u32, bool),
+    /// Whole visits to a service.
+    Served(u32),
 }
 
 impl SeriesSlot {
     pub(crate) const fn class(self) -> u32 {
         match self {
             SeriesSlot::Request(class) | SeriesSlot::Component { class, .. } => class,
-            SeriesSlot::Call(..) => ANY_CLASS,
+            SeriesSlot::Call(..) | SeriesSlot::Served(_) => ANY_CLASS,
         }
     }
 }
@@ -71,7 +77,10 @@ impl SeriesSlots {
                 component: component_ordinals[component as usize],
                 class: class(old),
             },
-            SeriesSlot::Call(from, to) => SeriesSlot::Call(service(from), service(to)),
+            SeriesSlot::Call(from, to, is_answered) => {
+                SeriesSlot::Call(service(from), service(to), is_answered)
+            }
+            SeriesSlot::Served(old) => SeriesSlot::Served(service(old)),
         };
         let by_series = slots.into_iter().map(|slot| slot.map(renumber)).collect();
         let endpoints =
@@ -98,27 +107,38 @@ impl<'a> SeriesNameInterner<'a> {
     ) -> Option<SeriesSlot> {
         let is_within = |of: &ServiceIdentity| within.is_none_or(|within| within.contains(of));
         match series {
-            // These calls repeat requests and visits, and their clients are no services.
-            RollupSeries::Call { client, connection: ConnectionType::Virtual, .. }
-                if *client.name == *USER_SERVICE =>
-            {
-                None
-            }
             RollupSeries::Request(class) => match service {
                 None => Some(SeriesSlot::Request(self.classes.intern(class))),
                 Some(service) if *class.service == *service => Some(SeriesSlot::Request(ANY_CLASS)),
                 Some(_) => None,
             },
+            // Calls from users repeat requests, and their clients are no services.
+            RollupSeries::Call {
+                client,
+                server,
+                side,
+                connection: ConnectionType::Virtual,
+                ..
+            } if *client.name == *USER_SERVICE => {
+                let is_served = *side == CallSide::Server && is_within(server);
+                is_served.then(|| SeriesSlot::Served(self.services.intern(server)))
+            }
             RollupSeries::Call { server, side: CallSide::Server, .. }
                 if service == Some(&*server.name) =>
             {
                 Some(SeriesSlot::Request(ANY_CLASS))
             }
-            RollupSeries::Call { client, server, side: CallSide::Client, .. }
+            RollupSeries::Call {
+                server,
+                side: CallSide::Server,
+                connection: ConnectionType::Direct,
+                ..
+            } if is_within(server) => Some(SeriesSlot::Served(self.services.intern(server))),
+            RollupSeries::Call { client, server, side: CallSide::Client, connection, .. }
                 if is_within(client) =>
             {
                 let [from, to] = [client, server].map(|end| self.services.intern(end));
-                Some(SeriesSlot::Call(from, to))
+                Some(SeriesSlot::Call(from, to, *connection == ConnectionType::Direct))
             }
             RollupSeries::Own { class, service, operation } if is_within(service) => {
                 Some(self.time_slot(class, service, None, operation, true))

@@ -1,7 +1,10 @@
-//! Sums by key, stored as sorted vectors. The change point search copies and merges them dozens of
-//! times.
+//! Sums by key, stored as sorted vectors. The search for a period merges them dozens of times.
 
 use clew_rollup::SeriesStats;
+
+use crate::growth::to_f64;
+
+const NANOS_PER_MS: f64 = 1e6;
 
 /// A value that can be added to others. The default is zero.
 pub(crate) trait Summand: Copy + Default {
@@ -32,6 +35,15 @@ pub(crate) struct SeriesTotals {
 }
 
 impl SeriesTotals {
+    pub(crate) fn mean_ms(&self) -> f64 {
+        to_f64(self.nanos) / to_f64(self.count.max(1)) / NANOS_PER_MS
+    }
+
+    /// Number of samples in a trace that has any.
+    pub(crate) fn per_trace(&self) -> f64 {
+        to_f64(self.count.max(1)) / to_f64(self.independent.max(1))
+    }
+
     pub(crate) const fn from_stats(stats: &SeriesStats) -> SeriesTotals {
         let SeriesStats { count, errors, repeated, nanos, .. } = *stats;
         SeriesTotals { count, errors, independent: count.saturating_sub(repeated), nanos }
@@ -60,10 +72,6 @@ impl<K, V> Default for KeyedSums<K, V> {
 }
 
 impl<K: Copy + Ord, V: Summand> KeyedSums<K, V> {
-    pub(crate) fn with_capacity(keys: usize) -> Self {
-        KeyedSums(Vec::with_capacity(keys))
-    }
-
     /// Adds up the entries with the same key.
     pub(crate) fn new(mut entries: Vec<(K, V)>) -> Self {
         entries.sort_unstable_by_key(|(key, _)| *key);
@@ -83,11 +91,6 @@ impl<K: Copy + Ord, V: Summand> KeyedSums<K, V> {
             Some((last, sum)) if *last == key => *sum = sum.plus(value),
             _ => self.0.push((key, value)),
         }
-    }
-
-    /// A copy with only the entry of `key`.
-    pub(crate) fn restrict_to(&self, key: K) -> Self {
-        KeyedSums(Vec::from_iter(self.get(&key).map(|value| (key, *value))))
     }
 
     pub(crate) fn entries(&self) -> &[(K, V)] {

@@ -1,5 +1,6 @@
 //! Rollups rearranged for comparing periods: sums over minutes, with ordinals instead of names.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use clew_rollup::{DurationHistogram, Minute, RequestClass, Rollup, SeriesStats, ServiceIdentity};
@@ -8,6 +9,7 @@ use crate::component::{ComponentEndpoints, LatencyComponent, MinuteCell};
 use crate::signals::MinuteSignals;
 use crate::slots::{SeriesSlot, SeriesSlots};
 use crate::sums::{KeyedSums, SeriesTotals, Summand};
+use crate::timeline::Timeline;
 use crate::votes::VoteTotals;
 
 /// The stats of some minutes.
@@ -20,8 +22,11 @@ pub(crate) struct PeriodStats {
     /// Number of samples by component and class. Few components need the other stats, so those stay
     /// in the [cells](DiagnosisTable::times_at).
     pub(crate) times: KeyedSums<(u32, u32), u64>,
-    /// Whole calls, by client and server.
-    pub(crate) calls: KeyedSums<(u32, u32)>,
+    /// Whole calls, by client, server, and whether the server's span has arrived. Only for single
+    /// minutes.
+    calls: KeyedSums<(u32, u32, bool)>,
+    /// Whole visits, by service. Only for single minutes.
+    pub(crate) served: KeyedSums<u32>,
     /// Distinguishes changes from chance.
     pub(crate) votes: VoteTotals,
 }
@@ -32,19 +37,21 @@ impl PeriodStats {
         self.minutes.sort_unstable();
         self.requests.merge(&other.requests);
         self.times.merge(&other.times);
-        self.calls.merge(&other.calls);
         self.votes.merge(&other.votes);
     }
 
-    /// Only the requests, and the votes on their failures.
-    pub(crate) fn only_requests(&self) -> PeriodStats {
-        let (minutes, requests) = (self.minutes.clone(), self.requests.clone());
-        PeriodStats {
-            minutes,
-            requests,
-            votes: self.votes.only_failures(),
-            ..PeriodStats::default()
-        }
+    /// All calls that a service makes.
+    pub(crate) fn calls_from(&self, client: u32) -> SeriesTotals {
+        let calls = self.calls.entries();
+        let calls = calls[calls.partition_point(|(key, _)| key.0 < client)..].iter();
+        let own = calls.take_while(|(key, _)| key.0 == client).map(|(_, totals)| *totals);
+        own.fold(SeriesTotals::default(), SeriesTotals::plus)
+    }
+
+    /// The calls on an edge whose server has, or has not, sent a span.
+    pub(crate) fn calls_on(&self, edge: &ServiceEdge, is_answered: bool) -> SeriesTotals {
+        let calls = edge.caller.and_then(|of| self.calls.get(&(of, edge.service, is_answered)));
+        calls.copied().unwrap_or_default()
     }
 
     /// The stats of those cells that belong to this period.
@@ -86,6 +93,14 @@ impl PeriodStats {
     }
 }
 
+/// The components of one service, or of the calls to it from one caller.
+#[derive(Debug, Clone)]
+pub(crate) struct ServiceEdge {
+    pub(crate) service: u32,
+    pub(crate) caller: Option<u32>,
+    pub(crate) components: Range<u32>,
+}
+
 #[derive(Debug, Default)]
 pub(crate) struct DiagnosisTable<'a> {
     pub(crate) classes: Vec<RequestClass>,
@@ -101,9 +116,10 @@ pub(crate) struct DiagnosisTable<'a> {
     request_cells: usize,
     /// Where the cells of each component begin, and where those of the last one end.
     bounds: Vec<usize>,
-    /// Whether the baseline is too short to estimate [the variation between minutes](crate::votes).
-    /// Individual samples then have to distinguish a change from chance.
-    pub(crate) has_few_minutes: bool,
+    /// Whether each minute has requests or latency samples.
+    has_data: Vec<bool>,
+    /// All pairs of client and server.
+    dependencies: BTreeSet<(u32, u32)>,
 }
 
 impl<'a> DiagnosisTable<'a> {
@@ -120,15 +136,15 @@ impl<'a> DiagnosisTable<'a> {
             cells,
             ..DiagnosisTable::default()
         };
-        for ((minute, cells), at) in rollup.indexed().zip(0..) {
-            let (minutes, times) = (vec![at], KeyedSums::with_capacity(cells.len()));
-            table.minutes.push((minute, PeriodStats { minutes, times, ..PeriodStats::default() }));
+        for ((minute, _), at) in rollup.indexed().zip(0..) {
+            table
+                .minutes
+                .push((minute, PeriodStats { minutes: vec![at], ..PeriodStats::default() }));
         }
         ranges.into_iter().for_each(|(slot, range)| table.add_series(slot, range));
-        table.add_times();
-        table.minutes.retain(|(_, PeriodStats { requests, times, .. })| {
-            !requests.entries().is_empty() || !times.entries().is_empty()
-        });
+        table.has_data = vec![false; table.minutes.len()];
+        let used = &table.cells[..table.bounds.last().copied().unwrap_or(table.request_cells)];
+        used.iter().for_each(|cell| table.has_data[cell.minute as usize] = true);
         table
     }
 
@@ -145,15 +161,20 @@ impl<'a> DiagnosisTable<'a> {
                 self.bounds.resize(component as usize + 1, range.start);
                 self.bounds.push(range.end);
             }
-            SeriesSlot::Call(from, to) => {
-                totals.for_each(|(at, totals)| self.minutes[at].1.calls.push((from, to), totals));
+            SeriesSlot::Call(from, to, is_answered) => {
+                let key = (from, to, is_answered);
+                totals.for_each(|(at, totals)| self.minutes[at].1.calls.push(key, totals));
+                self.dependencies.insert((from, to));
+            }
+            SeriesSlot::Served(service) => {
+                totals.for_each(|(at, totals)| self.minutes[at].1.served.push(service, totals));
             }
         }
     }
 
     /// Counts the samples of each component, and computes the votes while its cells are still in
-    /// the CPU cache.
-    fn add_times(&mut self) {
+    /// the CPU cache. Only a [short](Timeline::is_short) timeline needs these.
+    pub(crate) fn add_votes(&mut self) {
         let mut signals = MinuteSignals::new(self.minutes.len());
         for ((component, endpoints), bounds) in
             (0..).zip(&self.endpoints).zip(self.bounds.windows(2))
@@ -162,10 +183,10 @@ impl<'a> DiagnosisTable<'a> {
             for MinuteCell { class, minute, stats } in cells {
                 self.minutes[*minute as usize].1.times.push((component, *class), stats.count);
             }
-            signals.add(component, *endpoints, cells);
+            signals.add(*endpoints, cells);
         }
         for ((_, period), signal) in self.minutes.iter_mut().zip(signals.into_minutes()) {
-            period.votes = signal.into_votes(&period.requests);
+            period.votes = signal.into_votes();
         }
     }
 
@@ -173,34 +194,71 @@ impl<'a> DiagnosisTable<'a> {
         &self.cells[..self.request_cells]
     }
 
+    pub(crate) fn class_requests(&self, class: u32) -> &[MinuteCell<'a>] {
+        of_class(self.requests(), class)
+    }
+
     /// The cells of a component, ordered by class.
     pub(crate) fn times_at(&self, component: u32) -> &[MinuteCell<'a>] {
-        &self.cells[self.bounds[component as usize]..self.bounds[component as usize + 1]]
+        self.times_in(component..component + 1)
+    }
+
+    pub(crate) fn times_in(&self, components: Range<u32>) -> &[MinuteCell<'a>] {
+        &self.cells[self.bounds[components.start as usize]..self.bounds[components.end as usize]]
     }
 
     /// The cells of a component for one class.
     pub(crate) fn class_times(&self, component: u32, class: u32) -> &[MinuteCell<'a>] {
-        let all = self.times_at(component);
-        &all[all.partition_point(|of| of.class < class)
-            ..all.partition_point(|of| of.class <= class)]
+        of_class(self.times_at(component), class)
     }
 
-    /// The minutes of a range that have data.
-    pub(crate) fn minutes_in(&self, range: &Range<Minute>) -> &[(Minute, PeriodStats)] {
-        let from = self.minutes.partition_point(|(minute, _)| *minute < range.start);
-        let to = self.minutes.partition_point(|(minute, _)| *minute < range.end);
-        &self.minutes[from..to.max(from)]
+    /// The minutes of a range that have data, each with its position.
+    pub(crate) fn minutes_in(&self, range: Range<Minute>) -> impl Iterator<Item = (Minute, usize)> {
+        let all = self.minutes.iter().enumerate().map(|(at, (minute, _))| (*minute, at));
+        all.filter(move |(minute, at)| range.contains(minute) && self.has_data[*at])
+    }
+
+    pub(crate) fn edges(&self) -> impl Iterator<Item = ServiceEdge> {
+        let mut end = 0;
+        self.endpoints.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)).map(move |same| {
+            let start = end;
+            same.iter().for_each(|_| end += 1);
+            ServiceEdge { service: same[0].0, caller: same[0].1, components: start..end }
+        })
+    }
+
+    /// The cells of the visits to a service.
+    pub(crate) fn visits(&self, service: u32) -> impl Iterator<Item = &MinuteCell<'a>> {
+        let first = self.endpoints.partition_point(|(own, ..)| *own < service);
+        let own = self.endpoints[first..].iter().zip(self.bounds[first..].windows(2));
+        own.take_while(move |((own, caller, _), _)| *own == service && caller.is_none())
+            .filter(|((.., is_visit), _)| *is_visit)
+            .flat_map(|(_, bounds)| &self.cells[bounds[0]..bounds[1]])
+    }
+
+    pub(crate) fn callees(&self, service: u32) -> impl Iterator<Item = u32> {
+        self.dependencies.range((service, 0)..=(service, u32::MAX)).map(|(_, server)| *server)
+    }
+
+    /// The whole calls on an edge in each minute.
+    pub(crate) fn call_totals(&self, timeline: &Timeline, edge: &ServiceEdge) -> Vec<SeriesTotals> {
+        let both =
+            |stats: &PeriodStats| stats.calls_on(edge, true).plus(stats.calls_on(edge, false));
+        timeline.stats(self).map(both).collect()
     }
 
     /// Whether a service sends spans itself.
     pub(crate) fn is_traced(&self, service: &ServiceIdentity) -> bool {
-        self.components.iter().any(|component| component.is_visit && component.service == *service)
+        let ordinal = self.services.binary_search(service).ok();
+        let ordinal = ordinal.and_then(|at| u32::try_from(at).ok());
+        ordinal.is_some_and(|service| self.visits(service).next().is_some())
     }
+}
 
-    pub(crate) fn service_ordinal(&self, service: &ServiceIdentity) -> Option<u32> {
-        let at = self.services.binary_search(service).ok()?;
-        u32::try_from(at).ok()
-    }
+/// `cells` must be ordered by class.
+fn of_class<'a, 'b>(cells: &'a [MinuteCell<'b>], class: u32) -> &'a [MinuteCell<'b>] {
+    &cells[cells.partition_point(|of| of.class < class)
+        ..cells.partition_point(|of| of.class <= class)]
 }
 
 /// Sorts the cells by slot, with a counting sort. Also returns the range of each series, in the

@@ -1,4 +1,4 @@
-//! Tests whether a change exceeds the usual variation between minutes.
+//! Tests whether a change in latency exceeds the variation between a few minutes.
 //!
 //! Spans are correlated: a single large request can have hundreds of slow ones, which counting
 //! spans would mistake for a change. So each minute contributes one value, its *vote*, however many
@@ -29,65 +29,30 @@ const CLEAR_CHANGE_DEVIATIONS: f64 = 5.0;
 /// From this rank on, durations are among the slowest.
 pub(crate) const TAIL_RANK: f64 = 0.95;
 
-/// Selects the minutes that vote: those with at least one of these events.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum VotingMinutes {
-    Requests,
-    /// Visits to a service.
-    Visits(u32),
-    /// Visits to any service.
-    AllVisits,
-    /// Latency samples in a service, or in transit to it from a caller.
-    Times(u32, Option<u32>),
-}
+/// Selects the minutes that vote: those with latency samples in this service, or in transit to it
+/// from this caller.
+type VotingMinutes = (u32, Option<u32>);
 
-/// The quantity that a vote measures. Services, components and classes are given by their ordinals.
+/// The quantity that a vote measures. Services are given by their ordinals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum VoteSubject {
     /// The mean rank of the time in a service, or in transit to it from a caller.
     Time(u32, Option<u32>),
     /// The share of these samples that is in the tail.
     Slowest(u32, Option<u32>),
-    /// The share of requests that fail.
-    Failures,
-    /// Failures at a component per visit to any service.
-    FailuresAt(u32),
-    /// Calls from the first service to the second, as a share of the calls and the visits of the
-    /// caller together. So a visit with hundreds of calls does not outweigh all others.
-    Calls(u32, u32),
-    /// The share of requests that are of a class.
-    Class(u32),
 }
 
 impl VoteSubject {
-    /// The vote of a minute, given the mean over its spans.
-    fn vote(self, each: f64) -> f64 {
-        match self {
-            VoteSubject::Calls(..) => each / (1.0 + each),
-            _ => each,
-        }
+    const fn voters(self) -> VotingMinutes {
+        let (VoteSubject::Time(service, caller) | VoteSubject::Slowest(service, caller)) = self;
+        (service, caller)
     }
 
-    fn voters(self) -> VotingMinutes {
-        match self {
-            VoteSubject::Time(service, caller) | VoteSubject::Slowest(service, caller) => {
-                VotingMinutes::Times(service, caller)
-            }
-            VoteSubject::Failures | VoteSubject::Class(_) => VotingMinutes::Requests,
-            VoteSubject::FailuresAt(_) => VotingMinutes::AllVisits,
-            VoteSubject::Calls(caller, _) => VotingMinutes::Visits(caller),
-        }
-    }
-
-    /// The variance of a single value if the mean is `mean`.
-    fn variance(self, mean: f64) -> f64 {
+    /// The variance of a single value.
+    fn variance(self) -> f64 {
         match self {
             VoteSubject::Time(..) => 1.0 / 12.0,
             VoteSubject::Slowest(..) => TAIL_RANK * (1.0 - TAIL_RANK),
-            VoteSubject::Calls(..) => mean * (1.0 - mean).powi(2),
-            VoteSubject::Failures | VoteSubject::FailuresAt(_) | VoteSubject::Class(_) => {
-                mean * (1.0 - mean)
-            }
         }
     }
 }
@@ -163,15 +128,6 @@ impl VoteTotals {
         self.votes.merge(&other.votes);
     }
 
-    /// Only the votes on the share of requests that fail.
-    pub(crate) fn only_failures(&self) -> VoteTotals {
-        let subject = VoteSubject::Failures;
-        VoteTotals {
-            turnout: self.turnout.restrict_to(subject.voters()),
-            votes: self.votes.restrict_to(subject),
-        }
-    }
-
     /// The vote of a minute, given the number of values and their total for each subject.
     pub(crate) fn from_minute(
         counts: &KeyedSums<VotingMinutes, u64>,
@@ -180,7 +136,7 @@ impl VoteTotals {
         let mut find_count = counts.cursor();
         let vote = |(subject, sum): &(VoteSubject, f64)| {
             let count = find_count(subject.voters()).filter(|count| *count > 0)?;
-            let vote = subject.vote(sum / to_f64(count));
+            let vote = sum / to_f64(count);
             let (squares, highest, lowest) = (vote * vote, vote, vote);
             Some((*subject, VoteSums { sum: vote, squares, highest, lowest, minutes: 1.0 }))
         };
@@ -228,11 +184,9 @@ impl VoteSubject {
             && now.turnout.minutes > 1.0
             && now.votes.lowest > before.votes.highest;
         let risen = now.mean() - before.mean();
-        let mean =
-            (before.votes.sum + now.votes.sum) / (before.turnout.minutes + now.turnout.minutes);
         let of_side =
             |SideVotes { turnout, .. }: &SideVotes| turnout.inverse / turnout.minutes.powi(2);
-        let error = (self.variance(mean) * (of_side(&before) + of_side(&now))).sqrt();
+        let error = (self.variance() * (of_side(&before) + of_side(&now))).sqrt();
         is_unanimous && risen >= CLEAR_CHANGE_MIN.max(CLEAR_CHANGE_DEVIATIONS * error)
     }
 
@@ -247,9 +201,7 @@ impl VoteSubject {
         if risen <= 2.0 * usual {
             return 0.0;
         }
-        let mean = (before.votes.sum + now.votes.sum) / minutes;
-        let by_chance =
-            self.variance(mean) * (before.turnout.inverse + now.turnout.inverse) / minutes;
+        let by_chance = self.variance() * (before.turnout.inverse + now.turnout.inverse) / minutes;
         let variance = |seen: f64, freedom: f64| {
             let assumed = VARIANCE_PRIOR.0 * VARIANCE_PRIOR.1 * by_chance;
             ((seen + assumed) / (freedom + VARIANCE_PRIOR.0)).max(by_chance)
@@ -278,15 +230,15 @@ mod tests {
     fn minutes(shares: &[f64]) -> VoteTotals {
         let mut sum = VoteTotals::default();
         for share in shares {
-            let counts = KeyedSums::new(vec![(VotingMinutes::Requests, 100)]);
-            let failures = KeyedSums::new(vec![(VoteSubject::Failures, share * 100.0)]);
-            sum.merge(&VoteTotals::from_minute(&counts, &failures));
+            let counts = KeyedSums::new(vec![((0, None), 100)]);
+            let slowest = KeyedSums::new(vec![(VoteSubject::Slowest(0, None), share * 100.0)]);
+            sum.merge(&VoteTotals::from_minute(&counts, &slowest));
         }
         sum
     }
 
     fn has_risen(before: &[f64], now: &[f64]) -> bool {
-        minutes(now).risen_since(&minutes(before)).contains(&VoteSubject::Failures)
+        minutes(now).risen_since(&minutes(before)).contains(&VoteSubject::Slowest(0, None))
     }
 
     #[test]
