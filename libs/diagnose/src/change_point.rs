@@ -22,6 +22,10 @@ const RECOVERY_PENALTY: f64 = 2.0;
 /// In a window of more minutes than this, a single minute that is over is an outlier.
 const SHORT_WINDOW_MINUTES: usize = 5;
 
+/// From this dispersion on, a series has bursts, and the next may be larger than any so far. Its
+/// strongest minute then counts only with this weight.
+const BURSTS: (f64, f64) = (2.0, 0.3);
+
 /// The weight, in minutes, of the assumption that there are no bursts.
 const PRIOR_MINUTES: f64 = 6.0;
 
@@ -140,6 +144,10 @@ impl ChangePointSearch {
     ) -> Option<ChangePoint> {
         let correct = |period: FaultPeriod, score: f64, penalty: f64| {
             let dispersion = dispersion(counts, &period).max(dispersion_min(&period));
+            let score = match dispersion >= BURSTS.0 {
+                true => score_without_strongest(counts, &period).max(BURSTS.1 * score).min(score),
+                false => score,
+            };
             let score = correct_for_bursts(score, dispersion, period.baseline_end) - penalty;
             (score >= self.score_min).then_some(ChangePoint { period, score })
         };
@@ -151,12 +159,12 @@ impl ChangePointSearch {
         let lasting = lasting.and_then(|(period, score)| correct(period, score, 0.0));
         lasting.or_else(|| {
             let period = recovered.filter(|period| period.minutes.end > self.window_start)?;
-            let [before, mut now] = period.split(counts);
-            if counts.len() - self.window_start > SHORT_WINDOW_MINUTES {
-                let minutes = counts[period.minutes.clone()].iter();
-                now = now.minus(*minutes.max_by(|a, b| a.hits.total_cmp(&b.hits))?);
-            }
-            correct(period, now.score_over(before, 0.0), RECOVERY_PENALTY)
+            let [before, now] = period.split(counts);
+            let score = match counts.len() - self.window_start > SHORT_WINDOW_MINUTES {
+                true => score_without_strongest(counts, &period),
+                false => now.score_over(before, 0.0),
+            };
+            correct(period, score, RECOVERY_PENALTY)
         })
     }
 
@@ -197,6 +205,14 @@ impl ChangePointSearch {
             && now.score_over(after, 0.0) >= RECOVERY_SCORE_MIN;
         is_over.then_some(period)
     }
+}
+
+fn score_without_strongest(counts: &[Proportion], period: &FaultPeriod) -> f64 {
+    let [before, now] = period.split(counts);
+    let minutes = counts[period.minutes.clone()].iter();
+    let strongest = minutes.max_by(|a, b| a.excess_over(before).total_cmp(&b.excess_over(before)));
+    let rest = now.minus(strongest.copied().unwrap_or_default());
+    if period.minutes.len() > 1 { rest.score_over(before, 0.0) } else { 0.0 }
 }
 
 /// How many times more the minutes of the baseline differ than independent events would. If it is

@@ -120,7 +120,8 @@ impl CallGraph<'_> {
         if edge.caller.is_none() {
             // If a call has no client span, clock skew moves its time into the caller's own.
             let added_ms = slow.ms_per_request * self.timeline.request_count(period);
-            return self.failed_calls(edge.service, period) < 1.0
+            return self.table.callees(edge.service).next().is_some()
+                && self.failed_calls(edge.service, period) < 1.0
                 && self.is_as_fast(edge.service, period, added_ms);
         }
         // Until the server's span arrives, the whole call counts as time in transit.

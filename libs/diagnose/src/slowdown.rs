@@ -40,6 +40,9 @@ const SHARE_MIN: f64 = 0.02;
 /// The level of the slowest eighth. It has enough samples to show bursts.
 const DISPERSION_LEVEL: usize = 3;
 
+/// From this dispersion on, samples are not independent.
+const CORRELATED_DISPERSION: f64 = 1.2;
+
 /// A slight drift may be more significant than the fault. So this many change points of an edge are
 /// measured.
 const ATTEMPTS_MAX: usize = 12;
@@ -131,7 +134,10 @@ impl TailCounts {
         let bursts = |period: &FaultPeriod| {
             let common = self.0.get(DISPERSION_LEVEL);
             let common = common.map_or(1.0, |counts| dispersion(counts, period));
-            common.max(repetition_growth(totals, period))
+            // If the samples of a trace are slow together, they are worth no more than one.
+            let per_trace = split_totals(totals, period)[1].per_trace();
+            let together = if common > CORRELATED_DISPERSION { per_trace } else { 1.0 };
+            common.max(together).max(repetition_growth(totals, period))
         };
         let has_enough = |(_, counts): &(usize, &Vec<Proportion>)| {
             counts.iter().map(|count| count.hits).sum::<f64>() >= TRACES_MIN

@@ -6,6 +6,7 @@ use clew_rollup::{
 
 use super::*;
 
+mod incidents;
 mod traffic;
 
 const FIRST: Minute = 1_000;
@@ -91,7 +92,8 @@ impl ShopTraffic {
                     side,
                     detail: Default::default(),
                 };
-                count(series, *ms + 20, VISITS * times, 0);
+                let own = self.own.iter().find(|(name, _)| name == to).unwrap().1;
+                count(series, *ms + own, VISITS * times, 0);
             }
         }
         let errors = self.errors.iter().map(|(_, errors)| errors).sum();

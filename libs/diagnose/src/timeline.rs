@@ -25,6 +25,8 @@ pub(crate) struct Timeline {
     positions: Vec<Option<usize>>,
     /// All requests of each minute.
     requests: Vec<SeriesTotals>,
+    /// The class of spans whose root is missing.
+    orphan_class: Option<u32>,
     pub(crate) window_start: usize,
     pub(crate) earliest_onset: usize,
 }
@@ -44,7 +46,10 @@ impl Timeline {
         let mut positions = vec![None; table.minutes.len()];
         minutes.iter().enumerate().for_each(|(at, (_, own))| positions[*own] = Some(at));
         let requests = minutes.iter().map(|(_, at)| table.minutes[*at].1.all_requests()).collect();
+        // Its names are empty, so it comes first.
+        let orphan_class = table.classes.first().filter(|of| of.service.is_empty()).map(|_| 0);
         Timeline {
+            orphan_class,
             minutes,
             positions,
             requests,
@@ -113,11 +118,20 @@ impl Timeline {
         cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,
     ) -> Vec<SeriesTotals> {
         let mut totals = vec![SeriesTotals::default(); self.len()];
+        let mut traces = Vec::from_iter(self.requests.iter().map(|all| all.count.max(1)));
         for cell in cells {
-            if let Some(at) = self.position(cell) {
-                totals[at] = totals[at].plus(SeriesTotals::from_stats(cell.stats));
+            let Some(at) = self.position(cell) else { continue };
+            let more = SeriesTotals::from_stats(cell.stats);
+            totals[at] = totals[at].plus(more);
+            if Some(cell.class) == self.orphan_class {
+                traces[at] = traces[at].plus(more.independent);
             }
         }
+        // A trace is counted once in each of its cells.
+        totals
+            .iter_mut()
+            .zip(traces)
+            .for_each(|(of, all)| of.independent = of.independent.min(all));
         totals
     }
 

@@ -4,6 +4,8 @@
 
 #![allow(clippy::cast_possible_truncation, reason = "made-up numbers are small")]
 
+use std::collections::BTreeSet;
+
 use super::*;
 
 /// Minutes before the window, and in it.
@@ -13,10 +15,10 @@ const MINUTES: (u32, u32) = (12, 3);
 const FEW: (u32, u32) = (3, 3);
 
 /// Random numbers (SplitMix64).
-struct TestRng(u64);
+pub(super) struct TestRng(pub(super) u64);
 
 impl TestRng {
-    fn next_uniform(&mut self) -> f64 {
+    pub(super) fn next_uniform(&mut self) -> f64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut bits = self.0;
         bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -24,7 +26,7 @@ impl TestRng {
         ((bits ^ (bits >> 31)) >> 11) as f64 / (1_u64 << 53) as f64
     }
 
-    fn next_normal(&mut self) -> f64 {
+    pub(super) fn next_normal(&mut self) -> f64 {
         let radius = (-2.0 * (1.0 - self.next_uniform()).ln()).sqrt();
         radius * (std::f64::consts::TAU * self.next_uniform()).cos()
     }
@@ -65,7 +67,7 @@ fn simulate_minute(
         };
         let size = (6.0 * (1.2 * rng.next_normal()).exp()).min(1_000.0);
         let whole = 40.0 * (0.9 * rng.next_normal()).exp() * (1.0 + size / 40.0);
-        let (mut added, mut failed) = (0.0, false);
+        let (mut added, mut failed, mut seen) = (0.0, false, BTreeSet::new());
         for _ in 0..size as usize {
             let to = 1 + rng.next_skewed(SERVICES - 1);
             let from = rng.next_skewed(to);
@@ -91,7 +93,9 @@ fn simulate_minute(
                 let name = |at: usize| service(&format!("service {}", char::from(b'a' + at as u8)));
                 let operation = format!("do {}", "abcdef".split_at(rng.next_skewed(6)).0);
                 let mut count = |series: RollupSeries, ms: f64, fails: bool| {
-                    rollup.stats_mut(minute, &series).count((ms * 1e6) as u64, fails, 0);
+                    let stats = rollup.stats_mut(minute, &series);
+                    stats.count((ms * 1e6) as u64, fails, 0);
+                    stats.repeated += u64::from(!seen.insert(series));
                 };
                 let (client, server) = (name(from), name(to));
                 count(
