@@ -22,6 +22,9 @@ const RECOVERY_PENALTY: f64 = 2.0;
 /// In a window of more minutes than this, a single minute that is over is an outlier.
 const SHORT_WINDOW_MINUTES: usize = 5;
 
+/// From this dispersion on, the samples of a trace are not independent.
+pub(crate) const CORRELATED_DISPERSION: f64 = 1.2;
+
 /// From this dispersion on, a series has bursts, and the next may be larger than any so far. Its
 /// strongest minute then counts only with this weight.
 const BURSTS: (f64, f64) = (2.0, 0.3);

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use clew_rollup::Minute;
 
 use crate::affected::{AffectedRequests, FigureSeries};
-use crate::completion::RequestOverview;
 use crate::change_point::FaultPeriod;
+use crate::completion::RequestOverview;
 use crate::evidence::SpanEvidence;
 use crate::growth::to_f64;
 use crate::table::DiagnosisTable;

@@ -13,13 +13,13 @@
 
 mod affected;
 mod blame;
+mod causes;
+mod change_point;
 pub mod changes;
 mod completion;
 mod component;
-mod counts;
-mod causes;
-mod change_point;
 mod consequences;
+mod counts;
 mod diagnosis;
 pub mod errors;
 mod evidence;
@@ -35,8 +35,8 @@ mod slowdown;
 mod summary;
 mod sums;
 mod table;
-mod traffic_drop;
 mod timeline;
+mod traffic_drop;
 mod volume;
 mod votes;
 

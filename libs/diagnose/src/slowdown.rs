@@ -9,8 +9,8 @@ use clew_rollup::{DurationHistogram, OVERFLOW_NAME};
 
 use crate::blame::ComponentGrowth;
 use crate::change_point::{
-    ChangePoint, ChangePointSearch, FaultPeriod, MINUTES_ENOUGH, Proportion, dispersion,
-    score_needed,
+    CORRELATED_DISPERSION, ChangePoint, ChangePointSearch, FaultPeriod, MINUTES_ENOUGH, Proportion,
+    dispersion, score_needed,
 };
 use crate::component::{ANY_CLASS, MinuteCell};
 use crate::growth::{evidence_score, log_growth, to_f64};
@@ -39,9 +39,6 @@ const SHARE_MIN: f64 = 0.02;
 
 /// The level of the slowest eighth. It has enough samples to show bursts.
 const DISPERSION_LEVEL: usize = 3;
-
-/// From this dispersion on, samples are not independent.
-const CORRELATED_DISPERSION: f64 = 1.2;
 
 /// A slight drift may be more significant than the fault. So this many change points of an edge are
 /// measured.
@@ -135,8 +132,8 @@ impl TailCounts {
             let common = self.0.get(DISPERSION_LEVEL);
             let common = common.map_or(1.0, |counts| dispersion(counts, period));
             // If the samples of a trace are slow together, they are worth no more than one.
-            let per_trace = split_totals(totals, period)[1].per_trace();
-            let together = if common > CORRELATED_DISPERSION { per_trace } else { 1.0 };
+            let effect = split_totals(totals, period)[1].design_effect();
+            let together = if common > CORRELATED_DISPERSION { effect } else { 1.0 };
             common.max(together).max(repetition_growth(totals, period))
         };
         let has_enough = |(_, counts): &(usize, &Vec<Proportion>)| {

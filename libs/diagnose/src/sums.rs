@@ -39,6 +39,12 @@ impl SeriesTotals {
         to_f64(self.nanos) / to_f64(self.count.max(1)) / NANOS_PER_MS
     }
 
+    /// How many times more variance the samples have than independent ones, if those of a trace are
+    /// alike. Their number is taken to be distributed geometrically.
+    pub(crate) fn design_effect(&self) -> f64 {
+        2.0 * self.per_trace() - 1.0
+    }
+
     /// Number of samples in a trace that has any.
     pub(crate) fn per_trace(&self) -> f64 {
         to_f64(self.count.max(1)) / to_f64(self.independent.max(1))

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use clew_rollup::OVERFLOW_NAME;
 
 use crate::change_point::{
-    ChangePoint, ChangePointSearch, FaultPeriod, MINUTES_ENOUGH, Proportion, score_needed,
+    CORRELATED_DISPERSION, ChangePoint, ChangePointSearch, FaultPeriod, MINUTES_ENOUGH, Proportion,
+    dispersion, score_needed,
 };
 use crate::component::{ANY_CLASS, MinuteCell};
 use crate::growth::{evidence_score, to_f64, z_score};
@@ -149,13 +150,15 @@ fn find_more_calls(
                 *sum = sum.plus(Proportion { trials, ..*count });
             }
         }
-        // A short baseline does not show that one visit makes many calls, and another none.
+        // One visit may make many calls and another none, unless a long baseline shows otherwise.
         search.run(&counts, |period| {
-            if period.baseline_end >= MINUTES_ENOUGH {
+            if period.baseline_end >= MINUTES_ENOUGH
+                && dispersion(&counts, period) <= CORRELATED_DISPERSION
+            {
                 return 1.0;
             }
             let totals = timeline.totals(table.times_in(edge.components.clone()));
-            1.0 + split_totals(&totals, period)[1].per_trace()
+            split_totals(&totals, period)[1].design_effect()
         })
     };
     let parts = classes.chunks(1).filter(|_| classes.len() > 1);
