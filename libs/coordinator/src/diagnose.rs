@@ -2,6 +2,7 @@
 //! evidence.
 
 mod evidence;
+mod exceptions;
 mod filters;
 mod queues;
 mod request;
@@ -10,7 +11,7 @@ mod sample;
 use std::ops::Range;
 
 use clew_diagnose::{
-    Diagnosis, DiagnosisQuery, RollupCoverage, Symptom, diagnose, rollup_selection,
+    Diagnosis, DiagnosisQuery, RollupCoverage, Symptom, diagnose_with_suspects, rollup_selection,
 };
 use clew_model::TenantId;
 use clew_rollup::{Minute, Rollup, SeriesFamily, to_minute};
@@ -18,6 +19,7 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 
 use self::evidence::EvidenceCollector;
+use self::exceptions::confirm_suspects;
 use self::queues::QueueInspector;
 pub use self::request::DiagnoseRequest;
 use self::sample::TraceSampler;
@@ -78,11 +80,20 @@ pub async fn run_diagnosis(
         rollup.limit_cardinality();
         // A drop in traffic may follow from any other symptom.
         let about = query.about.filter(|about| *about != Symptom::Traffic);
-        let mut diagnosis = diagnose(&rollup, &DiagnosisQuery { about, ..query.clone() });
+        let found = diagnose_with_suspects(&rollup, &DiagnosisQuery { about, ..query.clone() });
+        (rollup, query, found)
+    };
+    let (rollup, query, (mut diagnosis, suspects)) = coordinator.compute(compare).await?;
+    // The spans of a filter's sample, or of a distant baseline, are not those of one time range.
+    if request.query.is_none() && request.baseline.is_none() {
+        Box::pin(confirm_suspects(coordinator, tenants, &suspects, &mut diagnosis, &mut missing))
+            .await?;
+    }
+    let complete = move || {
         let queues = diagnosis.complete(&rollup, &query, coverage);
         (rollup, query, diagnosis, queues)
     };
-    let (rollup, query, mut diagnosis, queues) = coordinator.compute(compare).await?;
+    let (rollup, query, mut diagnosis, queues) = coordinator.compute(complete).await?;
     let inspector = QueueInspector { coordinator, tenants, query: &query };
     diagnosis.add_queue_causes(Box::pin(inspector.find_causes(queues, &mut missing)).await?);
     EvidenceCollector { coordinator, tenants, rollup: &rollup, request }

@@ -87,17 +87,21 @@ impl RequestChange {
         quantile: f64,
         period: &FaultPeriod,
     ) -> RequestChange {
+        let failures = RequestChange::of_failures(timeline, quantile, period);
+        if about == Symptom::Errors {
+            return failures;
+        }
+        let [before, now] = timeline
+            .durations(table.requests(), period)
+            .map(|durations| Some(to_f64(durations.quantile(quantile)?) / NANOS_PER_MS));
+        RequestChange { about, before, now, ..failures }
+    }
+
+    pub(crate) fn of_failures(timeline: &Timeline, quantile: f64, period: &FaultPeriod) -> Self {
         let totals = split_totals(timeline.requests(), period);
-        let [before, now] = match about {
-            Symptom::Errors => {
-                totals.map(|all| (all.count > 0).then(|| failure_share(&all).rate()))
-            }
-            Symptom::Latency | Symptom::Traffic => timeline
-                .durations(table.requests(), period)
-                .map(|durations| Some(to_f64(durations.quantile(quantile)?) / NANOS_PER_MS)),
-        };
-        let minutes = timeline.minutes_of(period);
-        RequestChange { about, minutes, quantile, before, now, requests: totals[1].count }
+        let [before, now] = totals.map(|all| (all.count > 0).then(|| failure_share(&all).rate()));
+        let (minutes, requests) = (timeline.minutes_of(period), totals[1].count);
+        RequestChange { about: Symptom::Errors, minutes, quantile, before, now, requests }
     }
 }
 

@@ -5,7 +5,8 @@ use std::ops::Range;
 
 use clew_rollup::OVERFLOW_NAME;
 
-use crate::change_point::{ChangePoint, FaultPeriod, Proportion, score_needed};
+use crate::change_point::{ChangePoint, ChangePointSearch, FaultPeriod, Proportion, score_needed};
+use crate::failure_suspect::FailureSuspect;
 use crate::growth::{evidence_score, to_f64};
 use crate::slowdown::{EVIDENCE_MIN, TRACES_MIN};
 use crate::sums::SeriesTotals;
@@ -14,6 +15,11 @@ use crate::timeline::{Timeline, count_traces, failure_share, split_totals};
 
 /// The probability that chance alone makes any series significant.
 const SIGNIFICANCE: f64 = 0.01;
+
+/// From this score on, it is worth looking at the exceptions of an edge.
+const SUSPECT_SCORE_MIN: f64 = 2.0;
+
+const SUSPECTS_MAX: usize = 3;
 
 /// Below this failure rate, even a doubling goes unnoticed.
 const NOTICEABLE_RATE: f64 = 0.001;
@@ -83,11 +89,11 @@ impl FailureSeries {
     }
 }
 
-/// All edges that fail more often.
+/// All edges that fail more often, and those for which that is only probable.
 pub(crate) fn find_failures(
     table: &DiagnosisTable<'_>,
     timeline: &Timeline,
-) -> Vec<FailureIncrease> {
+) -> (Vec<FailureIncrease>, Vec<FailureSuspect>) {
     let series_of = |edge: &ServiceEdge| {
         let Some(whole) = FailureSeries::new(table, timeline, edge, edge.components.clone()) else {
             return Vec::new();
@@ -104,15 +110,27 @@ pub(crate) fn find_failures(
         .filter_map(|(count, edge)| (count > 0).then_some((edge, count)))
         .unzip();
     let search = timeline.search(score_needed(counts.iter().sum(), SIGNIFICANCE));
-    let find = |edge: ServiceEdge| {
-        let found = series_of(&edge).into_iter().filter_map(|series| {
+    let find = |edge: &ServiceEdge, search: &ChangePointSearch| {
+        let found = series_of(edge).into_iter().filter_map(|series| {
             let change = search.run(&series.counts, |_| 1.0)?;
             Some((series.evidence(&change)?, change))
         });
         let (evidence, change) = found.max_by(|a, b| a.1.score.total_cmp(&b.1.score))?;
-        measure(table, timeline, edge, change.period, evidence)
+        measure(table, timeline, edge.clone(), change.period, evidence)
     };
-    edges.into_iter().filter_map(find).collect()
+    let found = Vec::from_iter(edges.iter().filter_map(|edge| find(edge, &search)));
+    if !found.is_empty() {
+        return (found, Vec::new());
+    }
+    let lenient = timeline.search(SUSPECT_SCORE_MIN);
+    let mut probable = Vec::from_iter(edges.iter().filter_map(|edge| find(edge, &lenient)));
+    probable.sort_by(|a, b| b.evidence.total_cmp(&a.evidence));
+    let suspect = |failing: &FailureIncrease| {
+        let series =
+            FailureSeries::new(table, timeline, &failing.edge, failing.edge.components.clone())?;
+        FailureSuspect::new(table, timeline, failing, series.counts, search)
+    };
+    (found, probable.iter().filter_map(suspect).take(SUSPECTS_MAX).collect())
 }
 
 fn measure(

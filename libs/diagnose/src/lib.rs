@@ -23,6 +23,7 @@ mod counts;
 mod diagnosis;
 pub mod errors;
 mod evidence;
+mod failure_suspect;
 mod failures;
 mod growth;
 mod latency;
@@ -54,6 +55,7 @@ pub use affected::{AffectedRequests, Figure, FigureSeries};
 pub use completion::{RequestOverview, RollupCoverage};
 pub use diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Symptom};
 pub use evidence::{AttributeOwner, DistinguishingAttribute, SpanEvidence, SpanLocation};
+pub use failure_suspect::FailureSuspect;
 pub use queue_lag::{LagHistory, QueueEdge};
 
 /// The probability that chance alone makes the failures of all requests look like a change.
@@ -84,25 +86,34 @@ pub fn rollup_selection(minutes: Range<Minute>, has_service: bool) -> RollupSele
 
 /// Diagnoses a fault from the rollup of its window and of the minutes before it.
 pub fn diagnose(rollup: &Rollup, query: &DiagnosisQuery) -> Diagnosis {
+    diagnose_with_suspects(rollup, query).0
+}
+
+/// Also returns the rises in failures that only spans can [confirm](Diagnosis::confirm).
+pub fn diagnose_with_suspects(
+    rollup: &Rollup,
+    query: &DiagnosisQuery,
+) -> (Diagnosis, Vec<FailureSuspect>) {
     let mut table = DiagnosisTable::new(rollup, query.service.as_deref());
     let timeline = Timeline::new(&table, query);
     if timeline.is_short() {
         table.add_votes();
     }
     let (table, timeline) = (&table, &timeline);
-    let [first, second] = find_causes(table, timeline, query);
+    let ([first, second], suspects) = find_causes(table, timeline, query);
     let (about, period) = match first.findings.first() {
         Some(Finding { cause, period, .. }) => (cause.about(), period.clone()),
         None => unexplained_change(timeline, query.about),
     };
     let with_minutes =
         |Finding { cause, period, .. }| Cause { minutes: timeline.minutes_of(&period), ..cause };
-    Diagnosis {
+    let diagnosis = Diagnosis {
         changed: RequestChange::new(table, timeline, about, query.quantile, &period),
         causes: first.findings.into_iter().chain(second.findings).map(with_minutes).collect(),
         explained: first.explained,
         overview: RequestOverview::default(),
-    }
+    };
+    (diagnosis, suspects)
 }
 
 /// The causes of both symptoms, the better lead first.
@@ -110,14 +121,14 @@ fn find_causes(
     table: &DiagnosisTable<'_>,
     timeline: &Timeline,
     query: &DiagnosisQuery,
-) -> [SymptomCauses; 2] {
-    let mut found = Anomalies::default();
+) -> ([SymptomCauses; 2], Vec<FailureSuspect>) {
+    let (mut found, mut suspects) = (Anomalies::default(), Vec::new());
     if timeline.window_start == timeline.len() {
         return Default::default();
     }
     let is_wanted = |symptom: Symptom| query.about.is_none_or(|about| about == symptom);
     if is_wanted(Symptom::Errors) {
-        found.failures = failures::find_failures(table, timeline);
+        (found.failures, suspects) = failures::find_failures(table, timeline);
     }
     let mut slow = Vec::new();
     if is_wanted(Symptom::Latency) {
@@ -141,7 +152,7 @@ fn find_causes(
         }
         (failing, _) => failing.is_none(),
     };
-    if is_latency_first { [latency, errors] } else { [errors, latency] }
+    (if is_latency_first { [latency, errors] } else { [errors, latency] }, suspects)
 }
 
 /// What to report if there is no cause.

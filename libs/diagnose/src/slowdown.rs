@@ -122,18 +122,24 @@ impl TailCounts {
         }
     }
 
+    fn dispersion(&self, level: usize, period: &FaultPeriod) -> f64 {
+        self.0.get(level).map_or(1.0, |counts| dispersion(counts, period))
+    }
+
     /// The change points that affect enough traces, each with its level.
     fn search(
         &self,
         search: &ChangePointSearch,
         totals: &[SeriesTotals],
+        edge: &TailCounts,
     ) -> Vec<(usize, ChangePoint)> {
         let bursts = |period: &FaultPeriod| {
-            let common = self.0.get(DISPERSION_LEVEL);
-            let common = common.map_or(1.0, |counts| dispersion(counts, period));
-            // If the samples of a trace are slow together, they are worth no more than one.
+            let common = self.dispersion(DISPERSION_LEVEL, period);
+            // If the samples of a trace are slow together, they are worth no more than one. The
+            // whole edge shows that best, and its slowest half cannot be filled by one large trace.
+            let is_correlated = common.max(edge.dispersion(1, period)) > CORRELATED_DISPERSION;
             let effect = split_totals(totals, period)[1].design_effect();
-            let together = if common > CORRELATED_DISPERSION { effect } else { 1.0 };
+            let together = if is_correlated { effect } else { 1.0 };
             common.max(together).max(repetition_growth(totals, period))
         };
         let has_enough = |(_, counts): &(usize, &Vec<Proportion>)| {
@@ -214,18 +220,18 @@ fn find_slowdown(
     let totals = |strata: &[Stratum<'_>]| {
         timeline.totals(strata.iter().flat_map(|stratum| stratum.cells.iter().copied()))
     };
-    let (mut whole, mut found) = (TailCounts::default(), Vec::new());
-    for stratum in &strata {
-        let counts = TailCounts::new(timeline, stratum);
-        if strata.len() > 1 {
-            found.extend(counts.search(search, &totals(std::slice::from_ref(stratum))));
-        }
-        whole.merge(&counts);
+    let parts = Vec::from_iter(strata.iter().map(|stratum| TailCounts::new(timeline, stratum)));
+    let mut whole = TailCounts::default();
+    parts.iter().for_each(|part| whole.merge(part));
+    let mut found = whole.search(search, &totals(&strata), &whole);
+    for (part, stratum) in parts.iter().zip(strata.chunks(1)).filter(|_| strata.len() > 1) {
+        found.extend(part.search(search, &totals(stratum), &whole));
     }
-    found.extend(whole.search(search, &totals(&strata)));
     found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
     let mut attempts = found.into_iter().take(ATTEMPTS_MAX);
-    attempts.find_map(|(level, change)| measure(table, timeline, &edge, &strata, level, change))
+    attempts.find_map(|(level, change)| {
+        measure(table, timeline, &edge, (&strata, &parts), level, change)
+    })
 }
 
 /// Measures a significant change. `None` if it is too small to matter.
@@ -233,7 +239,7 @@ fn measure(
     table: &DiagnosisTable<'_>,
     timeline: &Timeline,
     edge: &ServiceEdge,
-    strata: &[Stratum<'_>],
+    (strata, parts): (&[Stratum<'_>], &[TailCounts]),
     level: usize,
     change: ChangePoint,
 ) -> Option<Slowdown> {
@@ -241,8 +247,7 @@ fn measure(
     let requests = timeline.request_count(period);
     let (mut components, mut affected, mut growth_sum, mut impact) = (Vec::new(), 0.0, 0.0, 0.0);
     let mut surplus = 0.0;
-    for stratum in strata {
-        let counts = TailCounts::new(timeline, stratum);
+    for (stratum, counts) in strata.iter().zip(parts) {
         let Some([before, now]) = counts.0.get(level).map(|counts| period.split(counts)) else {
             continue;
         };

@@ -18,6 +18,7 @@ const EARLY_MAX: u32 = 5;
 /// With this many minutes in all, a window has enough normal ones to serve as its own baseline.
 const LONG_MINUTES: usize = 20;
 
+#[derive(Debug, Clone)]
 pub(crate) struct Timeline {
     /// Each minute, and its [position in the table](MinuteCell::minute).
     minutes: Vec<(Minute, usize)>,
@@ -90,6 +91,10 @@ impl Timeline {
             [(only, _)] => only..only + 1,
             [(first, _), .., (last, _)] => first..last + 1,
         }
+    }
+
+    pub(crate) fn minutes(&self) -> impl Iterator<Item = Minute> {
+        self.minutes.iter().map(|(minute, _)| *minute)
     }
 
     pub(crate) fn position(&self, cell: &MinuteCell<'_>) -> Option<usize> {

@@ -141,7 +141,7 @@ fn find_more_calls(
     edge: &ServiceEdge,
     classes: &[(u32, Vec<Proportion>)],
 ) -> Option<TrafficIncrease> {
-    let find = |classes: &[(u32, Vec<Proportion>)]| {
+    let counts_of = |classes: &[(u32, Vec<Proportion>)]| {
         let mut counts = vec![Proportion::default(); timeline.len()];
         for (_, own) in classes {
             let usual = own.iter().copied().fold(Proportion::default(), Proportion::plus).rate();
@@ -150,19 +150,21 @@ fn find_more_calls(
                 *sum = sum.plus(Proportion { trials, ..*count });
             }
         }
-        // One visit may make many calls and another none, unless a long baseline shows otherwise.
-        search.run(&counts, |period| {
-            if period.baseline_end >= MINUTES_ENOUGH
-                && dispersion(&counts, period) <= CORRELATED_DISPERSION
-            {
-                return 1.0;
-            }
-            let totals = timeline.totals(table.times_in(edge.components.clone()));
-            split_totals(&totals, period)[1].design_effect()
-        })
+        counts
+    };
+    let whole = counts_of(classes);
+    // One visit may make many calls and another none, unless a long baseline shows otherwise.
+    let bursts = |period: &FaultPeriod| {
+        let seen = dispersion(&whole, period);
+        if period.baseline_end >= MINUTES_ENOUGH && seen <= CORRELATED_DISPERSION {
+            return 1.0;
+        }
+        let totals = timeline.totals(table.times_in(edge.components.clone()));
+        split_totals(&totals, period)[1].design_effect().max(seen)
     };
     let parts = classes.chunks(1).filter(|_| classes.len() > 1);
-    let found = std::iter::once(classes).chain(parts).filter_map(find);
+    let parts = parts.filter_map(|class| search.run(&counts_of(class), bursts));
+    let found = search.run(&whole, bursts).into_iter().chain(parts);
     let change = found.max_by(|a, b| a.score.total_cmp(&b.score))?;
     measure_calls(table, timeline, edge, classes, change)
 }

@@ -7,6 +7,7 @@ use clew_rollup::{CardinalityLimits, RollupBuilder, RollupParent, RollupSpan, Un
 
 use super::traffic::TestRng;
 use super::*;
+use crate::errors::{ErrorGroup, ErrorSite, GroupStats};
 
 const HOUR: Range<Minute> = FIRST..FIRST + 60;
 const MINUTE_MS: f64 = 60_000.0;
@@ -270,6 +271,33 @@ fn one_failure_in_a_hundred_is_found_even_if_the_caller_ignores_it() {
             assert_causes(&rollup, 60, &[(CauseKind::Error, service, onset)], 3);
         }
     }
+}
+
+#[test]
+fn a_doubtful_rise_in_failures_is_confirmed_by_a_new_exception() {
+    let faults =
+        [fault("stock", Effect::Fails, 0.002, 0), fault("stock", Effect::Fails, 0.008, 38)];
+    let rollup = simulate(0, &faults);
+    let query =
+        DiagnosisQuery { window: HOUR, baseline: None, about: None, quantile: 0.99, service: None };
+    let (diagnosis, suspects) = diagnose_with_suspects(&rollup, &query);
+    assert_eq!((&*diagnosis.causes, suspects.len()), (&[][..], 1));
+    let confirm = |minutes: &[u32]| {
+        let minutes = minutes.iter().map(|minute| (FIRST + minute, 1.0)).collect();
+        let group = ErrorGroup {
+            site: ErrorSite { service: "stock".to_owned(), ..ErrorSite::default() },
+            template: String::new(),
+            is_crowded: false,
+            stats: GroupStats { minutes, ..GroupStats::default() },
+        };
+        let mut diagnosis = diagnosis.clone();
+        diagnosis.confirm(&suspects[0], [&group]);
+        let causes = diagnosis.causes.iter().map(|of| (of.service.to_string(), of.minutes.start));
+        (Vec::from_iter(causes), diagnosis.changed.about)
+    };
+    let confirmed = (vec![("stock".to_owned(), FIRST + 40)], Symptom::Errors);
+    assert_eq!(confirm(&[40, 44, 48, 52, 56, 58]), confirmed);
+    assert_eq!(confirm(&[8, 25, 40, 44, 52, 58]), (Vec::new(), Symptom::Latency));
 }
 
 #[test]
