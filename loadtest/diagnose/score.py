@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Replays recordings of faults with known culprits into a running Clew, and scores its diagnoses.
 
-    score.py DIRECTORY [--otlp URL] [--query URL] [--late SECONDS] [--without-kinds] [--case ID]
+    score.py DIRECTORY [--otlp URL] [--query URL] [--late SECONDS | --without-window] [--without-kinds] [--case ID]
 
 DIRECTORY has a file cases.jsonl with one JSON object a line:
 
@@ -12,7 +12,8 @@ DIRECTORY has a file cases.jsonl with one JSON object a line:
                                    PodName, OperationName, StartTimeUnixNano, EndTimeUnixNano
 
 Each case goes to a tenant of its own, so the server needs `multitenancy_enabled`. It is asked about the fault, and
-about each normal window that has another one before it, where nobody should be accused.
+about each normal window that has another one before it, where nobody should be accused. With --without-window, the
+recording is moved so that it ends now, and the fault is asked about with no parameter but the tenant.
 """
 
 from __future__ import annotations
@@ -154,7 +155,9 @@ def main() -> None:
     parser.add_argument("folder", metavar="DIRECTORY", type=Path)
     parser.add_argument("--otlp", default="http://127.0.0.1:4318")
     parser.add_argument("--query", default="http://127.0.0.1:3200")
-    parser.add_argument("--late", type=int, default=0, help="ask from so many seconds after the fault began")
+    timing = parser.add_mutually_exclusive_group()
+    timing.add_argument("--without-window", action="store_true", help="replay as of now, and give no time")
+    timing.add_argument("--late", type=int, default=0, help="ask from so many seconds after the fault began")
     parser.add_argument("--without-kinds", action="store_true", help="send spans as they were recorded")
     parser.add_argument("--case", help="only this one, with the whole answer")
     options = parser.parse_args()
@@ -170,17 +173,22 @@ def main() -> None:
         windows = [*case["normal_windows"], case["fault_window"]]
         traces = read(options.folder, case["normal_files"] + case["fault_files"])
         traces = [t for t in traces if any(a <= t[0].start / 1e9 < b for a, b in windows)]
+        shift = 0
+        if options.without_window:
+            shift = time.time_ns() - max(span.end for spans in traces for span in spans)
+            traces = [[s._replace(start=s.start + shift, end=s.end + shift) for s in spans] for spans in traces]
         for body in requests(traces, not options.without_kinds):
             server.send(body)
         start, end = case["fault_window"]
-        answer = server.diagnose(start=int(start) + options.late, end=int(end))
+        window = {} if options.without_window else {"start": int(start) + options.late, "end": int(end)}
+        answer = server.diagnose(**window)
         places.append(place_of(case["service"], answer))
         print(f"{case['id']:8} {case['fault']:15} {case['service']:30} place {places[-1]}  {answer['verdict']}")
         if options.case:
             print(json.dumps(answer, indent=1))
         for at, (start, end) in enumerate(sorted(case["normal_windows"])):
             if at:
-                answer = server.diagnose(start=int(start), end=int(end))
+                answer = server.diagnose(start=int(start + shift / 1e9), end=int(end + shift / 1e9))
                 accused.append(bool(answer["causes"]))
                 if accused[-1]:
                     print(f"{'':8} normal, at {int(start)}: {answer['verdict']}")

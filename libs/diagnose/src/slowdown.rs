@@ -9,14 +9,14 @@ use clew_rollup::{DurationHistogram, OVERFLOW_NAME};
 
 use crate::blame::ComponentGrowth;
 use crate::change_point::{
-    CORRELATED_DISPERSION, ChangePoint, ChangePointSearch, FaultPeriod, MINUTES_ENOUGH, Proportion,
-    dispersion, score_needed,
+    CORRELATED_DISPERSION, ChangePoint, ChangePointSearch, FaultPeriod, Proportion, dispersion,
+    score_needed,
 };
 use crate::component::{ANY_CLASS, MinuteCell};
 use crate::growth::{evidence_score, log_growth, to_f64};
 use crate::sums::SeriesTotals;
 use crate::table::{DiagnosisTable, ServiceEdge};
-use crate::timeline::{Timeline, count_traces, repetition_growth, split_totals};
+use crate::timeline::{Timeline, count_traces, repetition_growth, shows_correlation, split_totals};
 
 /// The probability that chance alone makes any series significant. Each is searched at several
 /// levels.
@@ -137,7 +137,8 @@ impl TailCounts {
             let common = self.dispersion(DISPERSION_LEVEL, period);
             // If the samples of a trace are slow together, they are worth no more than one. The
             // whole edge shows that best, and its slowest half cannot be filled by one large trace.
-            let is_correlated = common.max(edge.dispersion(1, period)) > CORRELATED_DISPERSION;
+            let is_correlated = common.max(edge.dispersion(1, period)) > CORRELATED_DISPERSION
+                || !shows_correlation(totals, period);
             let effect = split_totals(totals, period)[1].design_effect();
             let together = if is_correlated { effect } else { 1.0 };
             common.max(together).max(repetition_growth(totals, period))
@@ -148,8 +149,7 @@ impl TailCounts {
         let find = |(level, counts): (usize, &Vec<Proportion>)| {
             let change = search.run(counts, bursts)?;
             // Without bursts in the baseline, the calls of a fan-out are slow one at a time.
-            let is_known = change.period.baseline_end >= MINUTES_ENOUGH;
-            let together = if is_known { 2.0 * bursts(&change.period) } else { f64::INFINITY };
+            let together = 2.0 * bursts(&change.period);
             let traces = count_traces(counts, totals, &change.period, together);
             (traces >= TRACES_MIN).then_some((level, change))
         };

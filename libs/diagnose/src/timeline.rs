@@ -18,6 +18,9 @@ const EARLY_MAX: u32 = 5;
 /// With this many minutes in all, a window has enough normal ones to serve as its own baseline.
 const LONG_MINUTES: usize = 20;
 
+/// A baseline with fewer traces may happen to have no large one.
+const TRACES_ENOUGH: u64 = 100;
+
 #[derive(Debug, Clone)]
 pub(crate) struct Timeline {
     /// Each minute, and its [position in the table](MinuteCell::minute).
@@ -198,6 +201,12 @@ pub(crate) fn split_totals(totals: &[SeriesTotals], period: &FaultPeriod) -> [Se
 
 pub(crate) fn failure_share(totals: &SeriesTotals) -> Proportion {
     Proportion { hits: to_f64(totals.errors), trials: to_f64(totals.count) }
+}
+
+/// Whether the baseline is large enough to show that samples are independent, if they are.
+pub(crate) fn shows_correlation(totals: &[SeriesTotals], period: &FaultPeriod) -> bool {
+    period.baseline_end >= MINUTES_ENOUGH
+        && split_totals(totals, period)[0].independent >= TRACES_ENOUGH
 }
 
 /// How many times more samples a trace has during the fault than before. They are not independent,

@@ -6,14 +6,14 @@ use std::collections::BTreeMap;
 use clew_rollup::OVERFLOW_NAME;
 
 use crate::change_point::{
-    CORRELATED_DISPERSION, ChangePoint, ChangePointSearch, FaultPeriod, MINUTES_ENOUGH, Proportion,
-    dispersion, score_needed,
+    CORRELATED_DISPERSION, ChangePoint, ChangePointSearch, FaultPeriod, Proportion, dispersion,
+    score_needed,
 };
 use crate::component::{ANY_CLASS, MinuteCell};
 use crate::growth::{evidence_score, to_f64, z_score};
 use crate::slowdown::{EVIDENCE_MIN, TRACES_MIN};
 use crate::table::{DiagnosisTable, ServiceEdge};
-use crate::timeline::{Timeline, split_totals};
+use crate::timeline::{Timeline, shows_correlation, split_totals};
 
 /// The probability that chance alone makes any series significant.
 const SIGNIFICANCE: f64 = 0.001;
@@ -156,10 +156,10 @@ fn find_more_calls(
     // One visit may make many calls and another none, unless a long baseline shows otherwise.
     let bursts = |period: &FaultPeriod| {
         let seen = dispersion(&whole, period);
-        if period.baseline_end >= MINUTES_ENOUGH && seen <= CORRELATED_DISPERSION {
+        let totals = timeline.totals(table.times_in(edge.components.clone()));
+        if seen <= CORRELATED_DISPERSION && shows_correlation(&totals, period) {
             return 1.0;
         }
-        let totals = timeline.totals(table.times_in(edge.components.clone()));
         split_totals(&totals, period)[1].design_effect().max(seen)
     };
     let parts = classes.chunks(1).filter(|_| classes.len() > 1);
