@@ -220,18 +220,17 @@ fn find_slowdown(
     let totals = |strata: &[Stratum<'_>]| {
         timeline.totals(strata.iter().flat_map(|stratum| stratum.cells.iter().copied()))
     };
-    let parts = Vec::from_iter(strata.iter().map(|stratum| TailCounts::new(timeline, stratum)));
+    // The counts of a stratum are computed again when needed: those of all may not fit into memory.
     let mut whole = TailCounts::default();
-    parts.iter().for_each(|part| whole.merge(part));
+    strata.iter().for_each(|stratum| whole.merge(&TailCounts::new(timeline, stratum)));
     let mut found = whole.search(search, &totals(&strata), &whole);
-    for (part, stratum) in parts.iter().zip(strata.chunks(1)).filter(|_| strata.len() > 1) {
-        found.extend(part.search(search, &totals(stratum), &whole));
+    for stratum in strata.chunks(1).filter(|_| strata.len() > 1) {
+        let counts = TailCounts::new(timeline, &stratum[0]);
+        found.extend(counts.search(search, &totals(stratum), &whole));
     }
     found.sort_by(|a, b| b.1.score.total_cmp(&a.1.score));
     let mut attempts = found.into_iter().take(ATTEMPTS_MAX);
-    attempts.find_map(|(level, change)| {
-        measure(table, timeline, &edge, (&strata, &parts), level, change)
-    })
+    attempts.find_map(|(level, change)| measure(table, timeline, &edge, &strata, level, change))
 }
 
 /// Measures a significant change. `None` if it is too small to matter.
@@ -239,7 +238,7 @@ fn measure(
     table: &DiagnosisTable<'_>,
     timeline: &Timeline,
     edge: &ServiceEdge,
-    (strata, parts): (&[Stratum<'_>], &[TailCounts]),
+    strata: &[Stratum<'_>],
     level: usize,
     change: ChangePoint,
 ) -> Option<Slowdown> {
@@ -247,7 +246,8 @@ fn measure(
     let requests = timeline.request_count(period);
     let (mut components, mut affected, mut growth_sum, mut impact) = (Vec::new(), 0.0, 0.0, 0.0);
     let mut surplus = 0.0;
-    for (stratum, counts) in strata.iter().zip(parts) {
+    for stratum in strata {
+        let counts = TailCounts::new(timeline, stratum);
         let Some([before, now]) = counts.0.get(level).map(|counts| period.split(counts)) else {
             continue;
         };

@@ -288,6 +288,7 @@ fn a_doubtful_rise_in_failures_is_confirmed_by_a_new_exception() {
             site: ErrorSite { service: "stock".to_owned(), ..ErrorSite::default() },
             template: String::new(),
             is_crowded: false,
+            is_sporadic: false,
             stats: GroupStats { minutes, ..GroupStats::default() },
         };
         let mut diagnosis = diagnosis.clone();
