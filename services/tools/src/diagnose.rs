@@ -104,7 +104,7 @@ fn format_value(value: f64, unit: &str) -> String {
         "ms" if value >= 1_000.0 => format!("{:.2} s", value / 1000.0),
         "ms" if value >= 10.0 => format!("{value:.0} ms"),
         "ms" => format!("{value:.1} ms"),
-        _ => format!("{value:.0}"),
+        _ => format!("{:.0}", value.round()),
     }
 }
 
@@ -221,7 +221,8 @@ fn link_rows(
     link: LinkBuilder<'_>,
 ) -> Vec<(&'static str, String)> {
     let bad = match string_field(cause, "kind") {
-        "error" | "traffic" => "failed",
+        "error" => "failed",
+        "traffic" => "now",
         "queue" => "late",
         _ => "slow",
     };

@@ -14,7 +14,7 @@ use clew_model::TenantId;
 use clew_rollup::{FamilySet, Minute, RollupSelection, SeriesFamily, ServiceSet, to_minute};
 use clew_runtime::ServiceError;
 
-use self::messages::{MessageProbe, MessageSampler, SampledMessage, consumer_filter};
+use self::messages::{MessageProbe, MessageSampler, SampledMessage};
 use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::MissingSources;
 
@@ -240,7 +240,7 @@ impl QueueInspector<'_> {
             affected.operation = worst.operation.clone();
         }
         let found = &mut cause.found;
-        found.query = format!("{{ {} }}", consumer_filter(&cause.service, &worst.queue));
+        found.query = worst.query(&cause.service);
         found.bad_example = Some(worst.span);
         found.normal_example = normal.first().map(|message| message.span);
         (found.slow_traces, found.normal_traces) = (trace_ids(&late), trace_ids(&normal));

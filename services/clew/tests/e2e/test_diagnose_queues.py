@@ -139,7 +139,7 @@ def test_a_consumer_that_stops_leaves_messages_waiting(server, batch):
 def test_the_command_names_a_vanished_service_and_links_to_the_ui(server):
     recording = Recording()
     for at in recording.times():
-        parent = recording.span("web", "GET /", SERVER, at, 0.05)
+        parent = recording.span("web", "GET /", SERVER, at, 0.05 if at < 0 else 0.03)
         for caller, service in [("web", "ads\x1b[2J"), ("ads\x1b[2J", "bids")] if at < 0 else []:
             call = recording.span(caller, "call", CLIENT, at, 0.02, parent)
             parent = recording.span(service, "serve", SERVER, at, 0.01, call)

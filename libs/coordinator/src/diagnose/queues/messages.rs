@@ -68,6 +68,8 @@ pub(super) struct SampledMessage {
     pub(super) operation: Arc<str>,
     /// Empty if neither span names it.
     pub(super) queue: Arc<str>,
+    /// The attribute of the consumer's span that has this name.
+    queue_attribute: Option<&'static str>,
     pub(super) producer: Arc<str>,
     /// The start of the consumer's span, in nanoseconds since 1970.
     pub(super) consumed_at: u64,
@@ -81,7 +83,7 @@ type PendingMessage = (SampledMessage, Option<SpanLocation>);
 type EdgesByConsumer = BTreeMap<Arc<str>, Vec<(usize, Arc<str>, bool)>>;
 
 /// The conditions for the spans of a consumer, in TraceQL. `queue` may be empty.
-pub(super) fn consumer_filter(consumer: &str, queue: &str) -> String {
+fn consumer_filter(consumer: &str, queue: &str) -> String {
     let spans = format!("resource.service.name = {} && kind = consumer", Static::string(consumer));
     // Rollups give all temporary queues one name, in parentheses.
     if queue.is_empty() || queue.starts_with('(') {
@@ -140,12 +142,14 @@ fn consumed_messages(trace: &Trace, edges: &EdgesByConsumer) -> Vec<PendingMessa
         };
         let only = edges.first().filter(|(.., is_linked)| *is_linked && edges.len() == 1);
         let (edge, ..) = edges.iter().find(is_source).or(only)?;
+        let queue = queue_name(&Vec::from_iter([span].into_iter().chain(parent.map(|of| &of.0))));
+        let has_name = |name: &&str| text_attribute(span, name) == Some(queue);
         let message = SampledMessage {
             edge: *edge,
             span: SpanLocation { trace_id: trace.id, span_id: *span_id },
             operation: span.name.into(),
-            queue: queue_name(&Vec::from_iter([span].into_iter().chain(parent.map(|of| &of.0))))
-                .into(),
+            queue: queue.into(),
+            queue_attribute: QUEUE_ATTRIBUTES.into_iter().find(has_name),
             producer: Arc::default(),
             consumed_at: span.start_unix_nanos,
             lag_nanos: 0,
@@ -161,6 +165,13 @@ fn consumed_messages(trace: &Trace, edges: &EdgesByConsumer) -> Vec<PendingMessa
 }
 
 impl SampledMessage {
+    /// TraceQL that finds the consumer's spans for the same queue.
+    pub(super) fn query(&self, consumer: &str) -> String {
+        let name = Static::string(&self.queue);
+        let queue = self.queue_attribute.map(|attribute| format!(" && span.{attribute} = {name}"));
+        format!("{{ {}{} }}", consumer_filter(consumer, ""), queue.unwrap_or_default())
+    }
+
     fn produced_by(self, span: &SpanView<'_>, service: &str) -> SampledMessage {
         let lag_nanos = self.consumed_at.saturating_sub(span.end_unix_nanos);
         SampledMessage { producer: service.into(), lag_nanos, ..self }
