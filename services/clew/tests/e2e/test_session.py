@@ -8,10 +8,10 @@ LOGS_URL = "https://logs.example/?q={traceId}&from={from}"
 def test_a_caller_sees_only_the_tenants_that_it_may_read(clew, tmp_path):
     file = tmp_path / "access.yaml"
     grants = {"ada": ("read", "b,a"), "admin": ("read", "*"), "collector": ("write", "c")}
-    tokens = {
-        name: run_clew("token", "new", name, "--rights", rights, "--tenants", tenants, "--file", str(file)).stdout.strip()
-        for name, (rights, tenants) in grants.items()
-    }
+    tokens = {}
+    for name, (rights, tenants) in grants.items():
+        done = run_clew("token", "new", name, "--rights", rights, "--tenants", tenants, "--file", str(file))
+        tokens[name] = done.stdout.strip()
     url = clew("multitenancy_enabled=true", f"access.file={file}").url + "/api/session"
     assert http("GET", url).status == 401
     for name, tenants in {"ada": ["a", "b"], "admin": None, "collector": []}.items():
