@@ -30,7 +30,7 @@ export function FigureChart({ series, release }: { series: FigureSeries; release
       lines={lines}
       show={value => formatFigure(value, unit)}
       least={unit === 'rate' ? 0.01 : 0}
-      height={190}
+      height={170}
       markers={markers}
       {...(baseline !== null && { baseline: { value: baseline } })}
       {...(onset && { period: { from: unixSeconds(onset) } })}

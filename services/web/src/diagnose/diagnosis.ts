@@ -101,18 +101,29 @@ export function causeKey({ kind, service, operation, caller }: Cause): string {
   return [kind, service, operation, caller].filter(Boolean).join('|');
 }
 
-const KIND_LABELS: Record<string, string> = {
-  own_time: 'Slow',
-  call: 'Slow to reach',
-  more_calls: 'More calls',
-  mix: 'Heavier requests',
-  error: 'Failing',
-  queue: 'Queue lag',
-  wait: 'Waiting',
-  traffic: 'Less traffic',
+/** For each kind of cause, its label and what it says of a service. */
+const KINDS: Record<string, [label: string, predicate: string]> = {
+  own_time: ['Slow', 'got slower'],
+  call: ['Slow calls', 'answers more slowly'],
+  more_calls: ['More calls', 'is called more often'],
+  mix: ['Heavier requests', 'gets heavier requests'],
+  error: ['Failing', 'is failing'],
+  queue: ['Queue lag', 'lags behind its queue'],
+  wait: ['Waiting', 'waits before its calls'],
+  traffic: ['Less traffic', 'lost traffic'],
 };
+const HEADLINE_CAUSES_MAX = 3;
 
-export const kindLabel = ({ kind }: Cause) => KIND_LABELS[kind] ?? kind;
+export const kindLabel = ({ kind }: Cause) => KINDS[kind]?.[0] ?? kind;
+
+/** The verdict in one line. With causes, the server's repeats their summaries, which are shown below it. */
+export function headline({ causes, verdict }: Diagnosis): string {
+  if (causes.length === 0) return sentence(verdict.charAt(0).toUpperCase() + verdict.slice(1));
+  const all = [...new Set(causes.map(({ service, kind }) => `${service} ${KINDS[kind]?.[1] ?? 'changed'}`))];
+  const clauses = all.slice(0, HEADLINE_CAUSES_MAX);
+  if (all.length > clauses.length) clauses.push(`${all.length - clauses.length} more`);
+  return new Intl.ListFormat('en').format(clauses);
+}
 
 export const toneOf = ({ kind }: Cause) => (kind === 'error' || kind === 'traffic' ? 'bad' : 'warn');
 

@@ -7,7 +7,7 @@ import { type Cause, type CommonValue, formatShare } from './diagnosis.ts';
 
 export function Evidence({ cause }: { cause: Cause }) {
   const { service, operation, caller, callee, queue, release, affected, only } = cause;
-  const failure = [cause.exception, cause.status, cause.message].filter(Boolean).join(': ');
+  const failure = [...new Set([cause.exception, cause.status, cause.message])].filter(Boolean).join(': ');
   const addedMs = cause.exclusive_ms_per_request;
   return (
     <dl class="fact-list">
@@ -29,7 +29,7 @@ export function Evidence({ cause }: { cause: Cause }) {
           <ServiceName name={callee} />
         </Fact>
       )}
-      <Fact label="Change">{cause.change.replace('->', '→')}</Fact>
+      <Fact label="Change">{cause.change.replace('->', '→').replaceAll(' %', '%')}</Fact>
       {cause.since && (
         <Fact label="Since">
           <Since time={cause.since} />

@@ -1,22 +1,31 @@
-// An affected trace beside a normal one of the same kind of request.
+// An affected trace beside a normal one of the same kind of request, on one time scale.
 import { href } from '../route.ts';
 import { Card } from '../shell/components.tsx';
+import { type TimeScale, TracePreview, useTimeScale } from '../trace/preview.tsx';
 import { type Cause, examplesOf, type SpanReference } from './diagnosis.ts';
 
 export function Examples({ cause }: { cause: Cause }) {
   const { bad, normal } = examplesOf(cause);
+  const scale = useTimeScale();
   const isError = cause.kind === 'error';
   const badTitle = isError ? 'Failed trace' : cause.kind === 'queue' ? 'Delayed trace' : 'Slow trace';
   if (!bad && !normal) return null;
   return (
     <div class="diagnose-examples">
-      {bad && <Example title={badTitle} shown={bad} others={cause.slow_traces} />}
-      {normal && <Example title="Normal trace" shown={normal} others={cause.normal_traces} />}
+      {bad && <Example title={badTitle} shown={bad} others={cause.slow_traces} scale={scale} />}
+      {normal && <Example title="Normal trace" shown={normal} others={cause.normal_traces} scale={scale} />}
     </div>
   );
 }
 
-function Example({ title, shown, others }: { title: string; shown: SpanReference; others: string[] }) {
+interface ExampleProps {
+  title: string;
+  shown: SpanReference;
+  others: string[];
+  scale: TimeScale;
+}
+
+function Example({ title, shown, others, scale }: ExampleProps) {
   const { trace_id: traceId, span_id: spanId } = shown;
   const more = others.filter(id => id !== traceId);
   const open = (
@@ -26,6 +35,7 @@ function Example({ title, shown, others }: { title: string; shown: SpanReference
   );
   return (
     <Card title={title} actions={open}>
+      <TracePreview key={traceId} traceId={traceId} spanId={spanId} scale={scale} />
       {more.length > 0 && (
         <p class="toolbar faint diagnose-more">
           More like it:

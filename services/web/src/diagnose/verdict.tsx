@@ -1,7 +1,7 @@
 // The verdict of a diagnosis, which the home page and the diagnose page both lead with.
 import type { ComponentChildren } from 'preact';
 import { Icon } from '../shell/icon.tsx';
-import { type Diagnosis, sentence, toneOf } from './diagnosis.ts';
+import { type Diagnosis, headline, toneOf } from './diagnosis.ts';
 
 function toneOfDiagnosis({ causes, changed, status, silent_since }: Diagnosis) {
   if (silent_since) return 'bad';
@@ -17,7 +17,7 @@ export function Verdict({ diagnosis, children }: { diagnosis: Diagnosis; childre
         <Icon name={diagnosis.causes.length > 0 || diagnosis.silent_since ? 'alert' : 'search'} />
       </span>
       <div>
-        <h2 aria-live="polite">{sentence(diagnosis.verdict)}</h2>
+        <h2 aria-live="polite">{headline(diagnosis)}</h2>
         {children && <p class="faint">{children}</p>}
       </div>
     </div>

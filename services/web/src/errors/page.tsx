@@ -73,24 +73,30 @@ function Groups({ found }: { found: ErrorGroups }) {
     return words.every(word => text.includes(word));
   });
   const withTrend = (trend: string) => groups.filter(group => group.trend === trend).length;
+  const sums = useMemo(
+    () =>
+      groups[0]?.series.map((_, at) => groups.reduce((sum, { series }) => sum + (series[at] ?? 0), 0)) ?? [],
+    [groups],
+  );
   const search = (
     <input
       type="search"
       aria-label="Filter error groups"
-      placeholder="Filter by service or text"
+      placeholder="Filter"
       value={filter}
       onInput={event => change({ filter: event.currentTarget.value }, true)}
     />
   );
   return (
     <>
-      <Card>
+      <Card class="error-overview">
         <div class="stats">
           <Stat label="Failures" value={count(total)} />
           <Stat label="Groups" value={count(groupsTotal)} />
           <Stat label="New" value={withTrend('new')} tone={withTrend('new') ? 'bad' : 'neutral'} />
           <Stat label="Rising" value={withTrend('rising')} tone={withTrend('rising') ? 'warn' : 'neutral'} />
         </div>
+        <FailureChart found={found} series={sums} height={130} />
       </Card>
       <Card
         title="Error groups"
@@ -148,13 +154,6 @@ function GroupSummary({ group, isOpen }: { group: ErrorGroup; isOpen: boolean })
 
 function GroupDetails({ group, found }: { group: ErrorGroup; found: ErrorGroups }) {
   const { service, peer, series, versions, entry_points: entryPoints, examples } = group;
-  const { times, lines } = useMemo(
-    () => ({
-      times: series.map((_, at) => Date.parse(found.start) / 1e3 + at * found.step_seconds),
-      lines: [{ name: 'Failures', colour: 'var(--bad)', values: series, filled: true }],
-    }),
-    [series],
-  );
   const [example, ...others] = examples.map(({ trace_id: id, span_id: span }) => ({
     id,
     link: href(`trace/${id}`, { span }),
@@ -176,13 +175,7 @@ function GroupDetails({ group, found }: { group: ErrorGroup; found: ErrorGroups 
         </a>
       </div>
       {text && <pre>{text}</pre>}
-      <Chart
-        title={`Failures per ${found.step_seconds === 60 ? 'minute' : duration(found.step_seconds * 1e9)}`}
-        times={times}
-        lines={lines}
-        show={short}
-        least={4}
-      />
+      <FailureChart found={found} series={series} height={170} />
       <dl class="fact-list">
         <Fact label="Where">
           <ServiceName name={service} /> {group.operation}
@@ -232,5 +225,25 @@ function GroupDetails({ group, found }: { group: ErrorGroup; found: ErrorGroups 
         )}
       </dl>
     </div>
+  );
+}
+
+function FailureChart({ found, series, height }: { found: ErrorGroups; series: number[]; height: number }) {
+  const { times, lines } = useMemo(
+    () => ({
+      times: series.map((_, at) => Date.parse(found.start) / 1e3 + at * found.step_seconds),
+      lines: [{ name: 'Failures', colour: 'var(--bad)', values: series, filled: true }],
+    }),
+    [series],
+  );
+  return (
+    <Chart
+      title={`Failures per ${found.step_seconds === 60 ? 'minute' : duration(found.step_seconds * 1e9)}`}
+      times={times}
+      lines={lines}
+      show={short}
+      least={4}
+      height={height}
+    />
   );
 }

@@ -20,8 +20,9 @@ await run({
     await openCause('payments');
     await page.setViewportSize({ width: 1280, height: 760 });
     await page.getByRole('region', { name: 'Failed trace' }).getByRole('link', { name: 'Open trace' }).click();
+    await page.getByRole('region', { name: 'Evidence' }).waitFor({ state: 'detached' });
     await page.getByText('NullPointerException').first().waitFor();
-    await page.locator('#chosen-span').waitFor();
+    await page.getByRole('treeitem', { selected: true }).waitFor();
     await save('trace');
   },
 });

@@ -4,7 +4,7 @@ import { assertNoOverflow, data, here, run } from './browser.mjs';
 
 const card = (page, name) => page.getByRole('region', { name });
 const badTrace = page => card(page, /^(Slow|Failed|Delayed) trace$/);
-const selectedSpan = page => page.locator('#chosen-span');
+const selectedSpan = within => within.getByRole('treeitem', { selected: true });
 
 await run({
   /** Returns the span at which each service's incident ends, and the clicks that it took. */
@@ -13,15 +13,18 @@ await run({
     const reached = {};
     for (const service of data.services) {
       await here(page, '#/');
-      await page.evaluate(() => Object.assign(globalThis, { clicks: 0 }).clicks);
+      await page.evaluate(() => {
+        globalThis.clicks = 0;
+      });
       const causes = card(page, 'Diagnosis').getByRole('link');
       await causes.filter({ has: page.getByTitle(service, { exact: true }) }).first().click();
       await card(page, 'Evidence').getByText('onset').waitFor();
       for (const trace of [badTrace(page), card(page, 'Normal trace')]) {
-        await trace.locator('[aria-current]').filter({ hasText: service }).waitFor();
+        await selectedSpan(trace).filter({ hasText: service }).waitFor();
       }
       await assertNoOverflow(page);
       await badTrace(page).getByRole('link', { name: 'Open trace' }).click();
+      await card(page, 'Evidence').waitFor({ state: 'detached' });
       await selectedSpan(page).filter({ hasText: service }).waitFor();
       const [, traceId, spanId] = /trace\/(\w+)\?.*span=(\w+)/.exec(page.url());
       reached[service] = { traceId, spanId, clicks: await page.evaluate(() => globalThis.clicks) };
@@ -49,7 +52,7 @@ await run({
     await page.getByText('Entry points').waitFor();
     await assertNoOverflow(page);
     await page.getByRole('main').getByRole('link', { name: 'Diagnose' }).click();
-    await badTrace(page).locator('[aria-current]').waitFor();
+    await selectedSpan(badTrace(page)).waitFor();
     await assertNoOverflow(page);
     assert.equal(await page.evaluate(() => globalThis.harmed), undefined);
   },
