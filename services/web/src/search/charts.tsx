@@ -40,42 +40,47 @@ export function Charts({ title, emptyTitle, metrics, by, onGroup, tracesLink }: 
     () => result && drawingOf(result, column, only, dark.value),
     [result, column, only, dark.value],
   );
+  const isTableOnly = result !== undefined && result.groups.length > 0 && result.series.length === 0;
   const stale = isStale ? 'search-stale' : '';
   return (
     <>
-      <Card title={title} hint={result && drawing && hintOf(result, drawing, column)}>
-        <Grouping by={by} onGroup={onGroup} />
-        {error && <Failure error={error} />}
+      {isTableOnly ? (
         <Lacking of={result} />
-        {result?.isTruncated && (
-          <output class="notice">
-            There are too many series, so these are only the {TOP_SERIES} highest.
-          </output>
-        )}
-        {!result && !error && <Skeleton height={HEIGHT} />}
-        {result?.groups.length === 0 && <Empty title={emptyTitle} />}
-        {result && drawing && result.series.length > 0 && (
-          <div class={stale}>
-            {'heat' in drawing ? (
-              <Heatmap
-                heat={drawing.heat}
-                show={drawing.show}
-                height={HEIGHT}
-                exemplars={drawing.exemplars}
-                onBox={box => box && setRange(timeRangeOf(box))}
-              />
-            ) : (
-              <Chart
-                times={drawing.times}
-                lines={drawing.lines}
-                exemplars={drawing.exemplars}
-                show={drawing.show}
-                height={HEIGHT}
-              />
-            )}
-          </div>
-        )}
-      </Card>
+      ) : (
+        <Card title={title} hint={result && drawing && hintOf(result, drawing, column)}>
+          <Grouping by={by} onGroup={onGroup} />
+          {error && <Failure error={error} />}
+          <Lacking of={result} />
+          {result?.isTruncated && (
+            <output class="notice">
+              There are too many series, so these are only the {TOP_SERIES} highest.
+            </output>
+          )}
+          {!result && !error && <Skeleton height={HEIGHT} />}
+          {result?.groups.length === 0 && <Empty title={emptyTitle} />}
+          {result && drawing && result.series.length > 0 && (
+            <div class={stale}>
+              {'heat' in drawing ? (
+                <Heatmap
+                  heat={drawing.heat}
+                  show={drawing.show}
+                  height={HEIGHT}
+                  exemplars={drawing.exemplars}
+                  onBox={box => box && setRange(timeRangeOf(box))}
+                />
+              ) : (
+                <Chart
+                  times={drawing.times}
+                  lines={drawing.lines}
+                  exemplars={drawing.exemplars}
+                  show={drawing.show}
+                  height={HEIGHT}
+                />
+              )}
+            </div>
+          )}
+        </Card>
+      )}
       {result && drawing && result.groups.length > 0 && (
         <SeriesTable
           class={stale}

@@ -95,7 +95,7 @@ export function ComparisonCard({ query, selection, range, actions, onFilter }: P
           operations={unremarkable.filter(({ rest }) => rest > 0)}
         />
         <Unremarkable
-          lead={`Nothing to compare with, as all spans are ${words.selected}:`}
+          lead="Nothing to compare with: there are no other spans of"
           operations={unremarkable.filter(({ rest }) => rest === 0)}
         />
         {comparison?.hasMore && (

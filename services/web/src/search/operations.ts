@@ -2,7 +2,15 @@
 // operations, a comparison would only find that a request differs from a call to a cache.
 import { type Incomplete, textOf } from '../api.ts';
 import type { Span } from '../time.ts';
-import { type Condition, expressionOf, filterOf, labelCondition, narrow } from '../traceql/conditions.ts';
+import {
+  type Condition,
+  conditionsOf,
+  expressionOf,
+  filterOf,
+  labelCondition,
+  narrow,
+  withoutCondition,
+} from '../traceql/conditions.ts';
 import { splitHints } from '../traceql/syntax.ts';
 import { byImportance, type Differences, differencesOf } from './difference.ts';
 import { type Box, durationsOf } from './heat.ts';
@@ -36,6 +44,8 @@ interface Scope {
 
 const GROUP = ['resource.service.name', 'name', 'kind'];
 const BY = `by (${GROUP.join(', ')})`;
+/** Fields that only repeat that a span failed. */
+const OUTCOME = /status_code$|^statusMessage$|^span\.error$/;
 const CANDIDATES_MAX = 30;
 const OPERATIONS_MAX = 6;
 const VALUES_MAX = 30;
@@ -114,11 +124,13 @@ export async function compareOperations(
   const box = 'box' in selection ? selection.box : undefined;
   const selected = box ? durationsOf(box) : selection.kind === 'errors' ? ['status = error'] : [];
   const inside = { query: narrow(splitHints(query)[0], ...selected), range: box ?? range };
-  const scope = { query: selection.kind === 'callees' ? '' : query, range };
+  // With a bound on the duration in the query, slow spans would only be compared with slow ones.
+  const bounds = conditionsOf(query).filter(({ field }) => field === 'duration');
+  const scope = { query: selection.kind === 'callees' ? '' : bounds.reduce(withoutCondition, query), range };
   const found = await (selection.kind === 'callees'
     ? slowOperations({ ...inside, query: `(${inside.query}) >> { kind = server }` }, scope, abort)
     : selection.kind === 'slow'
-      ? slowOperations(scope, scope, abort)
+      ? slowOperations(inside, scope, abort)
       : frequentOperations(inside, abort));
   const window =
     selection.kind === 'box' ? `, ${nanosOf(inside.range.from)}, ${nanosOf(inside.range.to)}` : '';
@@ -129,12 +141,21 @@ export async function compareOperations(
         threshold === undefined ? selected : [`duration > ${Math.round(threshold * 1e9)}ns`],
       );
       const stage = `compare(${filter}, ${VALUES_MAX}${window})`;
-      const response = await queryInstant(
-        unweighted(narrow(scope.query, filterText(operation)), stage),
-        range,
-        abort,
-      );
-      return { ...operation, ...differencesOf(response.series), ...incompleteOf(response) };
+      const compareWithin = async (search: string) => {
+        const response = await queryInstant(
+          unweighted(narrow(search, filterText(operation)), stage),
+          range,
+          abort,
+        );
+        const differences = differencesOf(response.series);
+        const fields = differences.fields.filter(
+          ({ field }) => selection.kind !== 'errors' || !OUTCOME.test(field),
+        );
+        return { ...operation, ...differences, fields, ...incompleteOf(response) };
+      };
+      const result = await compareWithin(scope.query);
+      // A search for errors has no spans that succeeded, but the operation may.
+      return selection.kind === 'errors' && result.rest === 0 ? compareWithin('') : result;
     }),
   );
   const operations = compared.sort(({ fields: [a] }, { fields: [b] }) =>

@@ -110,7 +110,9 @@ function Match(props: { span: FoundSpan; isRoot: boolean; matched: number; phras
   const attributes = span.attributes ?? [];
   const excerpts = excerptsOf(attributes, phrases).filter(({ field }) => !IMPLIED.test(field));
   const marked = excerpts.filter(({ segments }) => segments.some(segment => segment.marked));
-  const plain = excerpts.filter(excerpt => !marked.includes(excerpt));
+  // An attribute that an excerpt shows already has the same name without its scope.
+  const isMarked = (field: string) => marked.some(excerpt => excerpt.field.endsWith(field));
+  const plain = excerpts.filter(({ field, segments }) => !isMarked(field) && segments[0]?.text);
   const summary = [
     ...(isRoot
       ? []

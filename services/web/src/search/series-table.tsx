@@ -15,11 +15,6 @@ const HEADINGS: Partial<Record<Unit, string>> = {
   ratio: 'Share',
   percent: 'Share',
 };
-const META_LABELS = new Map([
-  ['__bucket', 'Up to'],
-  ['__meta_type', 'Side'],
-  ['__meta_error', 'Note'],
-]);
 
 /** The address of the traces of a group. */
 export type TracesLink = (labels: KeyValue[]) => string;
@@ -50,8 +45,8 @@ export function SeriesTable({ class: extra, result, groups, colours, column, onl
   };
   const show = (value = NaN) =>
     Number.isNaN(value) ? '–' : unit === 'count' ? exactCount(value) : FORMATS[unit](value);
-  const canIsolate = colours.size > 0 && groups.length > 1;
-  const hint = `${columns[0] === VALUE ? '' : 'Percentiles are within 1%. '}Sampled spans count with their weight.`;
+  const canIsolate = colours.size > 0 && groups.length > 1 && !isCompare;
+  const hint = `${call?.name === 'quantile_over_time' ? 'Percentiles are within 1%. ' : ''}Sampled spans count with their weight.`;
   return (
     <Card title="Whole range" hint={query.includes('extrapolate') ? undefined : hint} class={extra} flush>
       <table class="series-table">
@@ -59,7 +54,7 @@ export function SeriesTable({ class: extra, result, groups, colours, column, onl
           <tr>
             {(isCompare || keys.length === 0 ? ['Series'] : keys).map(key => (
               <th key={key} class="series-label cut" title={key}>
-                {META_LABELS.get(key) ?? titleOf(key)}
+                {key === '__bucket' ? 'Up to' : titleOf(key)}
               </th>
             ))}
             {columns.map(each => (

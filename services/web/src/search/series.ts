@@ -33,13 +33,17 @@ export interface MetricsResult extends Incomplete {
   step: number;
   /** When it was requested, in milliseconds. */
   now: number;
-  /** Quantiles such as `p99`, or else a single `Value`. */
+  /** Quantiles such as `p99`, the sides of `compare()`, or else a single `Value`. */
   columns: string[];
   groups: Group[];
   series: RangeSeries[];
 }
 
 export const VALUE = 'Value';
+const COMPARE_COLUMNS = new Map([
+  ['baseline', 'Baseline'],
+  ['selection', 'Selection'],
+]);
 export const TOP_SERIES = 30;
 const POINTS = 120;
 export const LINES_MAX = 10;
@@ -67,7 +71,11 @@ export async function loadMetrics(
   const series = ranged?.series ?? [];
   return {
     ...{ query: ran, isTruncated: !all, unit: unitOf(query), range, step, now, series },
-    ...groupSeries(instant.series, series),
+    // The totals that `compare()` has for each attribute are no values of it.
+    ...groupSeries(
+      instant.series.filter(({ labels }) => hasSteps || columnOf(labels) !== VALUE),
+      series,
+    ),
     ...incompleteOf(instant, ranged ?? {}),
   };
 }
@@ -75,7 +83,9 @@ export async function loadMetrics(
 /** The groups from the highest value in a column to the lowest. Those without a value come last. */
 export function rankGroups(groups: Group[], column: string): Group[] {
   const total = ({ totals }: Group) => totals.get(column) || 0;
-  return groups.toSorted((a, b) => b.totals.size - a.totals.size || total(b) - total(a));
+  return groups.toSorted(
+    (a, b) => Number(b.totals.has(column)) - Number(a.totals.has(column)) || total(b) - total(a),
+  );
 }
 
 /** The query for only the groups that can be drawn, if there are many and the others do not affect them. */
@@ -98,6 +108,8 @@ export function drawnQuery(query: string, instant: InstantSeries[], only: string
 }
 
 function columnOf(labels: KeyValue[]): string {
+  const side = COMPARE_COLUMNS.get(textOf(labelOf(labels, '__meta_type')));
+  if (side) return side;
   const quantile = labelOf(labels, 'p');
   return quantile ? `p${Number((Number(textOf(quantile)) * 100).toPrecision(8))}` : VALUE;
 }
@@ -108,7 +120,8 @@ export function groupSeries(
   ranged: RangeSeries[],
 ): Pick<MetricsResult, 'columns' | 'groups'> {
   const groups = new Map<string, Group>();
-  const own = (labels: KeyValue[]) => labels.filter(({ key }) => key !== 'p' && key !== '__name__');
+  const own = (labels: KeyValue[]) =>
+    labels.filter(({ key }) => !['p', '__name__', '__meta_type'].includes(key));
   const keyOf = (labels: KeyValue[]) =>
     own(labels)
       .map(({ key, value }) => `${key}=${JSON.stringify(Object.values(value ?? {})[0])}`)

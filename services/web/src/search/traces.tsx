@@ -47,7 +47,7 @@ export function useTraceSearch(
   const limit = Math.min(LIMIT_MAX, Math.max(1, Math.floor(Number(parameters.get('limit'))) || PAGE_SIZE));
   // An error in an unfinished query would otherwise be about the added stage.
   const sent = isComplete(request.query)
-    ? pipe(request.query, 'select(resource.service.name, name)')
+    ? pipe(request.query, 'select(resource.service.name, name, statusMessage)')
     : request.query;
   const key = requestKey(['search', request]);
   const last = useRef<{ key: string; response: SearchResponse } | undefined>(undefined);
@@ -79,9 +79,12 @@ export function Traces({ text, query, range, box, found, onFilter }: Props) {
   const actions = box ? (
     <a href={href('diagnose', { q: query || undefined, ...timeRangeOf(box) })}>What changed at that time?</a>
   ) : (
-    <button type="button" class="icon small" title="Close" onClick={() => change({ about: undefined })}>
-      <Icon name="close" />
-    </button>
+    <>
+      {about === 'errors' && <a href={href('errors')}>Errors by cause</a>}
+      <button type="button" class="icon small" title="Close" onClick={() => change({ about: undefined })}>
+        <Icon name="close" />
+      </button>
+    </>
   );
   const selection: Selection | undefined = box ? { kind: 'box', box } : about && { kind: about };
   return (

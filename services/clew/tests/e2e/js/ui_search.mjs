@@ -16,6 +16,15 @@ async function type(page, text) {
   await field(page).press('Enter');
 }
 
+/** Points at the chart until its tooltip has this text. A chart that is drawn again forgets the pointer. */
+async function pointAt(page, x, text) {
+  const deadline = Date.now() + 30_000;
+  for (let turn = 0; !(await page.locator('.chart-tooltip').getByText(text).isVisible()); turn++) {
+    assert.ok(Date.now() < deadline, `no tooltip with ${text}`);
+    await page.locator('.chart .u-over').hover({ position: { x: x + (turn % 2), y: 5 } });
+  }
+}
+
 await run({
   async typed(page) {
     await visit(page);
@@ -84,15 +93,17 @@ await run({
   },
 
   async compare(page) {
-    await visit(page, { q: 'service=cart', about: 'slow' });
+    await visit(page, { q: 'service=cart duration>1s', about: 'slow' });
     const slow = region(page, 'What is slow?');
     await slow.getByText('30 of 120 spans above').waitFor();
     assert.deepEqual(await slow.locator('h4').allTextContents(), ['service.version']);
     await assertNoOverflow(page);
+    await visit(page, { q: 'error=true', about: 'errors' });
+    await region(page, 'What fails?').getByText('No attribute stands out in web GET /cart').waitFor();
 
     await visit(page);
     await status(page, /360 matching spans/);
-    await page.locator('.search-stale').waitFor({ state: 'detached' });
+    await page.locator('.search-stale').first().waitFor({ state: 'detached' });
     const heatmap = await page.locator('.heatmap').boundingBox();
     await page.mouse.move(heatmap.x + 60, heatmap.y + 1);
     await page.mouse.down();
@@ -115,8 +126,7 @@ await run({
     // Averaged over the steps, p50 would be about 500 ms and p99 about 600 ms.
     await page.getByRole('tab', { name: 'Latency' }).click();
     await tableRow(page, /(79|80)\.\d ms.*2\.(1[6-9]|2[01]) s/).waitFor();
-    await page.locator('.chart .u-over').hover({ position: { x: 600, y: 5 } });
-    await page.locator('.chart-tooltip').getByText('p99').waitFor();
+    await pointAt(page, 600, 'p99');
 
     await type(page, '{ name = "load" } | count_over_time()');
     await tableRow(page, /spans120/).waitFor();
@@ -158,9 +168,7 @@ await run({
     // Its steps were not among those that were fetched.
     await tableRow(page, '').nth(40).getByRole('button').click();
     await page.getByText(/^1 of 4,000 series/).waitFor();
-    await page.locator('.search-stale').waitFor({ state: 'detached' });
-    await page.locator('.chart .u-over').hover({ position: { x: 100, y: 5 } });
-    await page.locator('.chart-tooltip').getByText('0/s').waitFor();
+    await pointAt(page, 100, '0/s');
     await assertNoOverflow(page);
     await page.getByRole('tab', { name: 'Latency' }).click();
     await page.getByText('only the 30 highest').waitFor();
