@@ -4,6 +4,7 @@ import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { json } from '../api.ts';
 import { useLoad, useRefresh } from '../load.ts';
+import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
 import { bytes, duration, percent, short } from '../time.ts';
 import { When } from '../when.tsx';
@@ -25,44 +26,46 @@ export function ClusterPage() {
   const status = useLoad('status', abort => json<Status>('status', {}, { signal: abort }));
   useRefresh(REFRESH_EVERY);
   if (load.error) return <Failure error={load.error} />;
-  if (!load.value) return null;
+  if (!load.value) return <Skeleton />;
   const { nodes, shards, metastore, feature_level: feature } = load.value;
   const problems = problemsOf(load.value);
   const ill = shards.filter(shard => !shard.healthy);
   const ordered = [...ill, ...shards.filter(shard => shard.healthy)];
   return (
-    <div class="cluster">
-      <h1>{problems.length === 0 ? 'The cluster is healthy' : 'The cluster needs attention'}</h1>
+    <div class="page">
+      <PageHeader title={problems.length === 0 ? 'The cluster is healthy' : 'The cluster needs attention'} />
       {problems.map(text => (
         <p class="notice bad" key={text}>
           {text}
         </p>
       ))}
-      <dl class="facts wide-facts">
-        <dt>Metastore</dt>
-        <dd>
-          led by {metastore.leader || 'nobody'}, {metastore.voters.length} voting members
-        </dd>
-        <dt>Features</dt>
-        <dd>
-          level {feature.level}
-          {feature.next !== feature.level &&
-            feature.held_by &&
-            `, ${feature.next} waits for ${feature.held_by}`}
-        </dd>
-        {status.value && (
-          <>
-            <dt>This node</dt>
-            <dd>
-              {status.value.node}, Clew {status.value.version}, {status.value.roles.join(', ')}
-            </dd>
-            <dt>Bucket</dt>
-            <dd>
-              <code>{status.value.bucket}</code>
-            </dd>
-          </>
-        )}
-      </dl>
+      <Card>
+        <dl class="fact-list">
+          <dt>Metastore</dt>
+          <dd>
+            led by {metastore.leader || 'nobody'}, {metastore.voters.length} voting members
+          </dd>
+          <dt>Features</dt>
+          <dd>
+            level {feature.level}
+            {feature.next !== feature.level &&
+              feature.held_by &&
+              `, ${feature.next} waits for ${feature.held_by}`}
+          </dd>
+          {status.value && (
+            <>
+              <dt>This node</dt>
+              <dd>
+                {status.value.node}, Clew {status.value.version}, {status.value.roles.join(', ')}
+              </dd>
+              <dt>Bucket</dt>
+              <dd>
+                <code>{status.value.bucket}</code>
+              </dd>
+            </>
+          )}
+        </dl>
+      </Card>
       <Table title="Nodes" heads={['Node', 'Address', 'Zone', 'State', 'Last heard', 'Replicas', 'Disk']}>
         {nodes.map(node => (
           <NodeRow key={node.node} node={node} shards={shards} />
@@ -120,8 +123,7 @@ function Tenants() {
 
 function Table({ title, heads, children }: { title: string; heads: string[]; children: ComponentChildren }) {
   return (
-    <section>
-      <h2>{title}</h2>
+    <Card title={title} flush>
       <table>
         <thead>
           <tr>
@@ -132,7 +134,7 @@ function Table({ title, heads, children }: { title: string; heads: string[]; chi
         </thead>
         <tbody>{children}</tbody>
       </table>
-    </section>
+    </Card>
   );
 }
 

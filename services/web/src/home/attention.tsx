@@ -134,7 +134,7 @@ export function BurningSlos({ load }: { load: Loaded<Slos> }) {
     .map(slo => (
       <Item
         key={`${slo.service}/${slo.name}`}
-        link={href('diagnose', { service: slo.service })}
+        link={href('diagnose', { service: slo.service, from: 'now-1h', to: 'now' })}
         title={slo.name}
         badge={[stateOf(slo).tone, stateOf(slo).text]}
       >

@@ -45,7 +45,7 @@ await run({
 
   async hostile(page) {
     await here(page, '');
-    await card(page, 'Diagnosis').getByText('Failing').waitFor();
+    await card(page, 'Diagnosis').getByText('Failing', { exact: true }).waitFor();
     await card(page, 'New errors').getByText('LongException').waitFor();
     await assertNoOverflow(page);
     await card(page, 'New errors').getByText('LongException').click();

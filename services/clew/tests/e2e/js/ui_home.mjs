@@ -7,10 +7,16 @@ const names = page => services(page).locator('tbody .service-name');
 const milliseconds = text => Number.parseFloat(text) * (text.endsWith(' s') ? 1e3 : 1);
 
 await run({
-  /** The figures of each service, while the cards above them fail. */
+  /** The figures of each service, while all cards but that of the SLOs fail. */
   async figures(page) {
     await page.route(/api\/(diagnose|errors|changes)/, route => route.fulfill({ status: 503, body: 'overloaded' }));
+    const slo = { service: 'cart', target: 0.99, total: 9, sli: 0.9, budgetLeft: 0.25, query: { bad: '{}' } };
+    const slos = [{ ...slo, name: 'calm' }, { ...slo, name: 'burning', page: true }];
+    await page.route(/api\/slos/, route => route.fulfill({ json: { slos } }));
     await here(page, '');
+    const burning = page.getByRole('region', { name: 'Burning SLOs' }).getByRole('link');
+    assert.match(await burning.textContent(), /^burningcart · 25% of the budget left/);
+    await assertNoOverflow(page);
     await page.getByRole('region', { name: 'Diagnosis' }).getByText('overloaded').waitFor();
     const shown = {};
     for (const name of ['cart', 'cron']) {
@@ -81,6 +87,9 @@ await run({
     }
     await page.getByRole('navigation', { name: 'Pages' }).getByText('Diagnose').click();
     await page.getByRole('heading', { name: 'Diagnose' }).waitFor();
+    await assertNoOverflow(page);
+    await page.getByRole('link', { name: 'Cluster' }).click();
+    await page.getByRole('region', { name: 'Shards' }).waitFor();
     await assertNoOverflow(page);
   },
 
