@@ -18,9 +18,9 @@ def shop(clew_of_module):
     """In the tenant `shop`, 120 requests to `web` call `cart`, whose version 2 made the oldest 30 slow.
 
     Request n takes 20 + n ms, or 1000 + 10 n ms from 90 on, so the slowest is the oldest. The tenant `many` has
-    1,000 services.
+    1,000 services with four operations each.
     """
-    server = clew_of_module("multitenancy_enabled=true")
+    server = clew_of_module("multitenancy_enabled=true", "querier.query.series_max=2000")
     ledger = Ledger(server, metadata=[("x-scope-orgid", "shop")])
     now, ids = time.time_ns(), []
     for number in range(120):

@@ -163,14 +163,12 @@ await run({
     await services.getByRole('button', { name: /name-987 4$/ }).waitFor();
     await page.getByTitle('Chart by Service').click();
     await page.getByText('10 of 1,000 series').waitFor();
-    await button(page.getByRole('group', { name: 'Group by' }), 'Operation').click();
-    await page.getByText('10 of 4,000 series').waitFor();
     // Its steps were not among those that were fetched.
     await tableRow(page, '').nth(40).getByRole('button').click();
-    await page.getByText(/^1 of 4,000 series/).waitFor();
+    await page.getByText(/^1 of 1,000 series/).waitFor();
     await pointAt(page, 100, '0/s');
     await assertNoOverflow(page);
-    await page.getByRole('tab', { name: 'Latency' }).click();
+    await button(page.getByRole('group', { name: 'Group by' }), 'Operation').click();
     await page.getByText('only the 30 highest').waitFor();
   },
 });
