@@ -3,7 +3,7 @@
 import pathlib
 
 import browser
-from demo import load_demo
+from demo_data import load_demo
 from harness import Clew
 
 DOCS = pathlib.Path(__file__).parents[4] / "docs"

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from demo import load_demo
+from demo_data import load_demo
 from ledger import Ledger, attribute, request, span
 
 SECOND = 1_000_000_000

@@ -99,7 +99,7 @@ async function findEmptyTenant(names: string, signal: AbortSignal) {
       { limit: 1 },
       { signal, tenant: name },
     );
-    if (traces.length === 0) return { name, closest: closestName(name, await listTenants(signal)) };
+    if (traces.length === 0) return { name, closest: closestName(name, await listTenants()) };
     tenantsWithTraces.add(name);
     rememberTenant(name);
   }

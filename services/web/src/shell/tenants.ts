@@ -6,6 +6,7 @@ import { session } from '../session.ts';
 import { ownTenant, recentTenants } from '../settings.ts';
 
 const RECENT_MAX = 10;
+const STORED_AGE_MAX = 300_000;
 
 /** The tenant whose data is shown, also if a proxy or the credentials choose it. */
 export const effectiveTenant = computed(() => {
@@ -24,13 +25,26 @@ export function rememberTenant(name: string): void {
   recentTenants.value = [...new Set([name, ...recent()])].slice(0, RECENT_MAX).join('|');
 }
 
+let stored: { names: Promise<string[]>; loadedAt: number } | undefined;
+
+/** Tenants with blocks. The list is kept for a while, because the server reads the whole catalog for it. */
+function storedTenants(): Promise<string[]> {
+  if (!stored || Date.now() - stored.loadedAt > STORED_AGE_MAX) {
+    const names = json<{ tenant: string }[]>('status/tenants', {}, { tenant: '' }).then(
+      all => all.map(({ tenant }) => tenant),
+      () => [],
+    );
+    stored = { names, loadedAt: Date.now() };
+  }
+  return stored.names;
+}
+
 /** Those that the credentials name; otherwise recent ones, and all if the viewer may see the cluster's status. */
-export async function listTenants(signal: AbortSignal): Promise<string[]> {
+export async function listTenants(): Promise<string[]> {
   const { tenant: assigned, tenants } = session.value ?? {};
   if (assigned) return [assigned];
   if (tenants) return tenants;
-  const stored = await json<{ tenant: string }[]>('status/tenants', {}, { signal }).catch(() => []);
-  return [...new Set([...recent(), ...stored.map(({ tenant }) => tenant)])].sort();
+  return [...new Set([...recent(), ...(await storedTenants())])].sort();
 }
 
 /** The Levenshtein distance. */
