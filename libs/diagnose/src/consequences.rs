@@ -17,6 +17,9 @@ const CHANGES_MAX: usize = 200;
 /// The spans of a trace may still be arriving for this many minutes.
 const ARRIVAL_MINUTES: usize = 2;
 
+/// Retries that multiply the calls to a service by this factor are a storm.
+const STORM_FACTOR: f64 = 2.0;
+
 /// All significant changes.
 #[derive(Debug, Default)]
 pub(crate) struct Anomalies {
@@ -44,15 +47,21 @@ impl Anomalies {
         slowdowns.retain(|slow| !graph.is_artifact(slow));
         let has_failures =
             |period: &FaultPeriod| failures.iter().any(|failing| failing.period.overlaps(period));
-        // Each retry or fallback follows a failed call.
+        // Each retry or fallback follows a failed call. A storm of retries is still reported, because
+        // it names no other service.
         traffic.retain(|more| {
-            let TrafficKind::Calls(ServiceEdge { caller: Some(caller), .. }, _) = more.what else {
+            let TrafficKind::Calls(ServiceEdge { service, caller: Some(caller), .. }, _) =
+                more.what
+            else {
                 return true;
             };
             let failed = graph.failed_calls(caller, &more.period);
             let added_ms = more.ms_per_request * timeline.request_count(&more.period);
             let is_retry = has_failures(&more.period) && accounts_for(failed, more.affected);
-            !is_retry && (failed >= 1.0 || !graph.is_as_fast(caller, &more.period, added_ms))
+            let is_storm = more.each.1 >= STORM_FACTOR * more.each.0
+                && failures.iter().any(|failing| failing.edge.service == service);
+            (!is_retry || is_storm)
+                && (failed >= 1.0 || !graph.is_as_fast(caller, &more.period, added_ms))
         });
         // It takes time to fail, and to back off before a retry.
         let follows_failures = |slow: &Slowdown| {

@@ -146,9 +146,14 @@ fn find_causes(
     let errors = causes::failure_causes(table, timeline, &found.failures);
     let is_latency_first = match (errors.findings.first(), latency.findings.first()) {
         (Some(failing), Some(slow)) => {
-            let is_timeout =
-                failing.cause.service == slow.cause.service && !failing.cause.caller.is_empty();
-            is_timeout || timeline.is_over(&failing.period) && !timeline.is_over(&slow.period)
+            let is_lead = failing.cause.service == slow.cause.service
+                && match slow.cause.kind {
+                    // If the retries succeed, users only notice that they take time.
+                    CauseKind::MoreCalls => unexplained_change(timeline, None).0 != Symptom::Errors,
+                    // Calls time out because the service is slow.
+                    _ => !failing.cause.caller.is_empty(),
+                };
+            is_lead || timeline.is_over(&failing.period) && !timeline.is_over(&slow.period)
         }
         (failing, _) => failing.is_none(),
     };
