@@ -2267,17 +2267,39 @@ components:
         change: {type: string, description: That pair as text.}
         exception: {type: string}
         status: {type: string}
+        message: {type: string, description: The message of the exception in a typical failure.}
+        timeout_ms: {type: number, description: "The duration after which the failed spans give up, if they time out."}
+        retried: {type: boolean, description: Whether the calls are repeated after they have failed.}
+        slow_span: {type: string, description: The name of a span within the visit or call that has most of the added time.}
         only: {type: array, items: {$ref: "#/components/schemas/DistinctiveValue"}}
+        combination: {type: boolean, description: Whether the first two values of `only` are needed together.}
+        query: {type: string, description: TraceQL that finds the affected spans.}
+        examples:
+          type: object
+          description: An affected and a normal request of the same kind, each with the span to look at.
+          properties:
+            bad: {$ref: "#/components/schemas/SpanLocation"}
+            normal: {$ref: "#/components/schemas/SpanLocation"}
         slow_traces: {type: array, items: {$ref: "#/components/schemas/TraceId"}}
         normal_traces: {type: array, items: {$ref: "#/components/schemas/TraceId"}}
     DistinctiveValue:
       type: object
-      description: An attribute value that slow or failed spans have, and others don't.
+      description: An attribute value that affected requests have, and others don't.
       required: [attribute, value, lift]
       properties:
         attribute: {type: string}
         value: {type: string}
-        lift: {type: number, description: "Its share of the affected spans, minus its share of the others."}
+        lift: {type: number, description: "Its share of the affected requests, minus its share of the others."}
+        "on": {enum: [span, request, trace], description: "Whether the affected span has it, the root span, or another."}
+        service: {type: string, description: The service of that span.}
+        from_share: {type: number, description: Its share of the requests in the baseline. Absent unless that has changed.}
+        to_share: {type: number}
+    SpanLocation:
+      type: object
+      required: [trace_id, span_id]
+      properties:
+        trace_id: {$ref: "#/components/schemas/TraceId"}
+        span_id: {type: string}
 
     SloDefinition:
       type: object

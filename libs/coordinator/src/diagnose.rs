@@ -3,7 +3,6 @@
 
 mod evidence;
 mod exceptions;
-mod filters;
 mod queues;
 mod request;
 mod sample;
@@ -98,7 +97,7 @@ pub async fn run_diagnosis(
     diagnosis.add_queue_causes(Box::pin(inspector.find_causes(queues, &mut missing)).await?);
     EvidenceCollector { coordinator, tenants, rollup: &rollup, request }
         .add_to(&mut diagnosis, &mut missing)
-        .await?;
+        .await;
     let (causes, end) = (&mut diagnosis.causes, request.window.end);
     Box::pin(add_releases(coordinator, tenants, causes, end, &mut missing)).await?;
     Ok(PartialResult { value: diagnosis, missing })

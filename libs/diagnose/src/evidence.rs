@@ -1,10 +1,34 @@
 //! What spans add to a cause that rollups found.
+//!
+//! 1. The caller fetches an [`EvidenceSample`] of whole traces, and [measures](observe) in each the
+//!    visits or calls that the cause is about.
+//! 2. These are [divided](sample) into affected and normal ones, by what is usual in the baseline.
+//! 3. The two groups are compared: their [attributes](contrast), [where their time is](breakdown),
+//!    and their [exceptions].
+//! 4. Typical members become [examples], and the findings a [query].
 
+mod attributes;
+mod breakdown;
+mod contrast;
+mod examples;
+mod exceptions;
+mod observation;
+mod query;
+mod sample;
+mod significance;
+mod table;
+mod tree;
 mod wording;
 
 use std::sync::Arc;
 
 use clew_model::{SpanId, TraceId};
+
+pub use self::observation::{Observation, observe};
+pub use self::query::{candidate_query, suspect_query};
+pub use self::sample::EvidenceSample;
+use self::sample::SampleGroups;
+use crate::diagnosis::{Cause, CauseKind, CauseUnit};
 
 /// Which span of an affected request has an attribute.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -72,3 +96,36 @@ pub struct SpanEvidence {
     /// Traces without it, starting with the example.
     pub normal_traces: Vec<TraceId>,
 }
+
+impl Cause {
+    /// The kind that decides what is measured. A consumer that has stopped has no lag to measure.
+    fn sampled_kind(&self) -> CauseKind {
+        match (self.kind, self.unit) {
+            (CauseKind::Queue, CauseUnit::PerMinute) => CauseKind::Traffic,
+            (kind, _) => kind,
+        }
+    }
+}
+
+/// Adds to a cause what its sample shows. A service that turns out to wait for connections becomes a
+/// cause of the kind [`CauseKind::Wait`].
+pub fn add_evidence(cause: &mut Cause, sample: &EvidenceSample) {
+    let mut groups = SampleGroups::new(cause.sampled_kind(), sample);
+    exceptions::describe_failures(cause, sample, &mut groups);
+    let finding = contrast::find_attributes(cause.sampled_kind(), sample, &groups);
+    // From here on, only those count that the finding explains. The rest are outliers.
+    groups.affected.retain(|observation| finding.covers(observation));
+    let location = breakdown::locate_added_time(&groups);
+    examples::choose_examples(cause, &groups, location.as_ref());
+    if cause.found.query.is_empty() || !finding.conditions.is_empty() {
+        cause.found.query = query::affected_query(cause, &groups, &finding);
+    }
+    cause.found.combination = finding.is_combination;
+    cause.found.only = finding.attributes;
+    if let Some(location) = location {
+        location.apply_to(cause);
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -54,7 +54,10 @@ use crate::timeline::{Timeline, failure_share};
 pub use affected::{AffectedRequests, Figure, FigureSeries};
 pub use completion::{RequestOverview, RollupCoverage};
 pub use diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Symptom};
-pub use evidence::{AttributeOwner, DistinguishingAttribute, SpanEvidence, SpanLocation};
+pub use evidence::{
+    AttributeOwner, DistinguishingAttribute, EvidenceSample, Observation, SpanEvidence,
+    SpanLocation, add_evidence, candidate_query, observe, suspect_query,
+};
 pub use failure_suspect::FailureSuspect;
 pub use queue_lag::{LagHistory, QueueEdge};
 

@@ -53,13 +53,10 @@ impl Cause {
             (CauseKind::Call, caller) if !self.is_traced && !caller.is_empty() => {
                 format!("{service}, which sends no spans itself, answers {caller} more slowly")
             }
-            (CauseKind::Call, "") => format!(
-                "calls to and from {service} take longer on the way: look at its network and connections"
-            ),
-            (CauseKind::Call, caller) => format!(
-                "calls from {caller} to {service} take longer on the way: look at the network, queues and \
-                 connections between them"
-            ),
+            (CauseKind::Call, "") => format!("calls to and from {service} take longer on the way"),
+            (CauseKind::Call, caller) => {
+                format!("calls from {caller} to {service} take longer on the way")
+            }
             (CauseKind::MoreCalls, caller) => {
                 format!("{caller} calls {service} more often for each request ({})", self.change())
             }
@@ -80,7 +77,7 @@ impl Cause {
                 )
             }
             (CauseKind::Wait, _) => {
-                format!("{service} waits before its calls to {callee}: look at its connection pool")
+                format!("{service} waits before its calls to {callee}")
             }
             (CauseKind::Traffic, _) if self.each.1 == 0.0 => {
                 format!("{service} has vanished: it reports no requests ({})", self.change())
@@ -93,11 +90,23 @@ impl Cause {
             }
             (CauseKind::Error, "") => format!("{service} fails in {operation}"),
             (CauseKind::Error, caller) => format!(
-                "calls from {caller} to {service} fail, but {service} does not report failures: look at \
-                 timeouts and connections"
+                "calls from {caller} to {service} fail, but {service} does not report failures"
             ),
         };
-        format!("{what}{}{}", self.evidence_clause(), self.release_clause())
+        format!("{}{}", self.with_evidence(&what, self.advice()), self.release_clause())
+    }
+
+    /// Where to look for the reason, or an empty string.
+    fn advice(&self) -> &'static str {
+        match (self.kind, &*self.caller) {
+            (CauseKind::Call, "") => "its network and connections",
+            (CauseKind::Call, _) if self.is_traced => {
+                "the network, queues and connections between them"
+            }
+            (CauseKind::Wait, _) => "its connection pool",
+            (CauseKind::Error, caller) if !caller.is_empty() => "timeouts and connections",
+            _ => "",
+        }
     }
 }
 

@@ -55,8 +55,17 @@ fn shorten(message: &str) -> String {
 }
 
 impl Cause {
-    /// What spans show, to be appended to the sentence about the cause. May be empty.
-    pub(crate) fn evidence_clause(&self) -> String {
+    /// Completes the sentence about a cause with what spans show. The `advice` on where to look is
+    /// left out if they show that.
+    pub(crate) fn with_evidence(&self, statement: &str, advice: &str) -> String {
+        let is_located = self.found.slow_span.is_some() || self.found.timeout_ms.is_some();
+        match advice.is_empty() || (is_located && self.kind != CauseKind::Wait) {
+            true => format!("{statement}{}", self.evidence_clause()),
+            false => format!("{statement}{}: look at {advice}", self.evidence_clause()),
+        }
+    }
+
+    pub(super) fn evidence_clause(&self) -> String {
         format!("{}{}{}", self.failure_clause(), self.time_clause(), self.attribute_clause())
     }
 
@@ -71,6 +80,11 @@ impl Cause {
         };
         if let Some(timeout) = found.timeout_ms {
             failure.push_str(&format!(", timing out after {}", format_ms(timeout)));
+        }
+        // The sentence about calls ends with what their server does.
+        if self.kind == CauseKind::Error && !self.caller.is_empty() && failure.starts_with(" with")
+        {
+            failure.insert_str(0, "; they end");
         }
         match (self.kind, found.retried) {
             (CauseKind::Error, false) => failure,
@@ -100,7 +114,11 @@ impl Cause {
             _ => String::new(),
         };
         if let (true, Some(second)) = (self.found.combination, only.get(1)) {
-            let link = if second.noun().is_some() { "in" } else { "with" };
+            let link = match second.noun() {
+                Some("region" | "zone") => "in",
+                Some(_) => "on",
+                None => "with",
+            };
             return format!(", only for {}{owner} {link} {}", first.phrase(), second.phrase());
         }
         let alike = only.iter().filter(|other| {

@@ -1,0 +1,212 @@
+//! Describes failures: the exception that grew, timeouts and retries.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use clew_model::SpanId;
+use clew_model::otlp::{AnyValueView, KeyValueView, SpanView};
+
+use super::observation::Observation;
+use super::sample::{EvidenceSample, SampleGroups, percentile, share, worst_per_request};
+use super::tree::{SpanTree, truncate};
+use crate::diagnosis::{Cause, CauseKind};
+use crate::errors::message_template;
+use crate::growth::to_f64;
+
+/// Attributes with the type of an exception, its message and a status code, by priority.
+const TYPES: [&str; 4] = ["exception.type", "error.type", "error.kind", "error.class"];
+const MESSAGES: [&str; 3] = ["exception.message", "error.message", "error.msg"];
+const STATUS_CODES: [&str; 4] = [
+    "http.response.status_code",
+    "rpc.grpc.status_code",
+    "http.status_code",
+    "db.response.status_code",
+];
+
+const TIMEOUT_WORDS: [&str; 4] = ["timeout", "timed out", "timedout", "deadline"];
+
+/// Most spans that time out are within this factor of each other. The second is for calls whose
+/// failure does not mention a timeout.
+const TIMEOUT_SPREAD: (f64, f64) = (1.25, 1.02);
+
+/// Minimum number of failed requests from which a timeout is inferred.
+const TIMEOUTS_MIN: usize = 4;
+
+/// Calls are retried if this share of the failed ones is repeated, and at most the second share of
+/// the others.
+const REPEATED_SHARES: (f64, f64) = (0.4, 0.15);
+
+/// How a span failed. Unknown texts are empty.
+#[derive(Debug, Clone)]
+pub(super) struct SpanFailure {
+    pub(super) exception: Arc<str>,
+    /// The attribute of the failed span itself that has the exception, in TraceQL syntax.
+    pub(super) exception_field: Option<String>,
+    /// The span that recorded the exception.
+    pub(super) span_id: SpanId,
+    message: Arc<str>,
+    status: Arc<str>,
+    nanos: u64,
+    is_call: bool,
+}
+
+/// The first of the attributes that has a value.
+fn find_text(pairs: &[KeyValueView<'_>], names: &[&'static str]) -> Option<(&'static str, String)> {
+    names.iter().find_map(|name| match pairs.iter().find(|pair| pair.key == *name)?.value {
+        AnyValueView::String(text) if !text.is_empty() => Some((*name, truncate(text).to_owned())),
+        AnyValueView::Int(number) => Some((*name, number.to_string())),
+        _ => None,
+    })
+}
+
+/// The field with the type of a span's exception, that type, and its message.
+fn read_exception(span: &SpanView<'_>) -> (Option<(String, String)>, Option<String>) {
+    // The last exception is the one that was not handled.
+    let events = span.events().map_while(Result::ok);
+    let event = events.filter(|event| matches!(event.name, "exception" | "error")).last();
+    let event = Vec::from_iter(event.iter().flat_map(|e| e.attributes().map_while(Result::ok)));
+    let own = Vec::from_iter(span.attributes().map_while(Result::ok));
+    let sources = [("event", &event), ("span", &own)];
+    let exception = sources.iter().find_map(|(scope, pairs)| {
+        let (name, text) = find_text(pairs, &TYPES)?;
+        // Without an exception, `error.type` is the status code.
+        let is_type = text.parse::<i64>().is_err() && text != "_OTHER";
+        is_type.then(|| (format!("{scope}.{name}"), text))
+    });
+    (exception, sources.iter().find_map(|(_, pairs)| Some(find_text(pairs, &MESSAGES)?.1)))
+}
+
+impl SpanFailure {
+    /// Reads a failed span. If it has no exception, one of the `inner` spans may.
+    pub(super) fn read(
+        tree: &SpanTree<'_>,
+        at: usize,
+        inner: impl Iterator<Item = usize>,
+    ) -> SpanFailure {
+        let span = &tree.spans[at];
+        let mut failed = std::iter::once(at).chain(inner.filter(|at| tree.spans[*at].failed()));
+        let thrower = failed.find(|at| read_exception(&tree.spans[*at].view).0.is_some());
+        let thrower = thrower.unwrap_or(at);
+        let (exception, message) = read_exception(&tree.spans[thrower].view);
+        let (field, exception) = exception.unzip();
+        let status = match span.view.status_message {
+            "" => {
+                let pairs = Vec::from_iter(span.view.attributes().map_while(Result::ok));
+                find_text(&pairs, &STATUS_CODES).map(|(_, code)| code).unwrap_or_default()
+            }
+            message => truncate(message).to_owned(),
+        };
+        SpanFailure {
+            exception: exception.unwrap_or_default().into(),
+            exception_field: field.filter(|_| thrower == at),
+            span_id: tree.spans[thrower].id(),
+            message: message.unwrap_or_default().into(),
+            status: status.into(),
+            nanos: span.period.nanos(),
+            is_call: span.is_call(),
+        }
+    }
+
+    /// The type, or without one the status, which may have IDs in it.
+    fn kind(&self) -> String {
+        match &*self.exception {
+            "" => message_template(&self.status),
+            exception => exception.to_owned(),
+        }
+    }
+
+    /// The message without the numbers that vary from one failure to the next.
+    fn message_pattern(&self) -> String {
+        message_template(&self.message)
+    }
+
+    fn mentions_timeout(&self) -> bool {
+        let text = format!("{} {} {}", self.exception, self.message, self.status).to_lowercase();
+        TIMEOUT_WORDS.iter().any(|word| text.contains(word))
+    }
+}
+
+/// Failed observations, each with its weight in the failure rate of its period.
+struct PeriodFailures<'a> {
+    failures: Vec<&'a Observation>,
+    weight: f64,
+}
+
+impl<'a> PeriodFailures<'a> {
+    fn new(observations: impl Iterator<Item = &'a Observation>, rate: f64) -> PeriodFailures<'a> {
+        let failures = Vec::from_iter(observations.filter(|each| each.failure.is_some()));
+        PeriodFailures { weight: rate / to_f64(failures.len().max(1) as u64), failures }
+    }
+}
+
+/// Keeps only the failures with the key whose rate has grown most, if that has at least the given
+/// share of the growth.
+fn keep_most_grown(
+    periods: &mut [PeriodFailures<'_>; 2],
+    key: fn(&SpanFailure) -> String,
+    share_min: f64,
+) {
+    let key = |observation: &Observation| observation.failure.as_ref().map(key);
+    let mut growth: BTreeMap<Option<String>, f64> = BTreeMap::new();
+    for (period, sign) in periods.iter().zip([-1.0, 1.0]) {
+        for failure in &period.failures {
+            *growth.entry(key(failure)).or_default() += sign * period.weight;
+        }
+    }
+    let total: f64 = growth.values().map(|growth| growth.max(0.0)).sum();
+    if let Some((most, growth)) = growth.into_iter().max_by(|a, b| a.1.total_cmp(&b.1))
+        && growth > share_min * total
+    {
+        periods.iter_mut().for_each(|of| of.failures.retain(|failure| key(failure) == most));
+    }
+}
+
+/// Fills in how the spans of a cause fail. Failures of the kinds that have always occurred no
+/// longer count as affected.
+pub(super) fn describe_failures<'a>(
+    cause: &mut Cause,
+    sample: &'a EvidenceSample,
+    groups: &mut SampleGroups<'a>,
+) {
+    let repeated = |group: &[&Observation]| {
+        share(group.iter().filter(|each| each.is_repeated).count(), group.len())
+    };
+    let rates = match cause.kind {
+        CauseKind::Error => cause.each,
+        CauseKind::MoreCalls if repeated(&groups.affected) >= REPEATED_SHARES.0 => (0.0, 1.0),
+        _ => return,
+    };
+    let mut periods = [
+        PeriodFailures::new(sample.baseline.iter().chain(&sample.baseline_suspects), rates.0),
+        PeriodFailures::new(groups.affected.iter().copied(), rates.1),
+    ];
+    keep_most_grown(&mut periods, SpanFailure::kind, 0.0);
+    keep_most_grown(&mut periods, SpanFailure::message_pattern, 0.5);
+    let [_, PeriodFailures { failures, .. }] = periods;
+    let requests = worst_per_request(&failures);
+    let described = Vec::from_iter(requests.iter().filter_map(|each| each.failure.as_ref()));
+    let Some(typical) = described.first() else { return };
+    let found = &mut cause.found;
+    found.exception = typical.exception.to_string();
+    found.message = typical.message.to_string();
+    found.status = typical.status.to_string();
+    found.timeout_ms = timeout_nanos(&described).map(|nanos| nanos / 1e6);
+    found.retried = cause.kind == CauseKind::MoreCalls
+        || (repeated(&failures) >= REPEATED_SHARES.0
+            && repeated(&groups.comparable_normal()) <= REPEATED_SHARES.1);
+    groups.affected = failures;
+}
+
+/// The duration at which spans give up, if most failures have the same.
+fn timeout_nanos(failures: &[&SpanFailure]) -> Option<f64> {
+    let mut durations = Vec::from_iter(failures.iter().map(|failure| to_f64(failure.nanos)));
+    let [low, median, high] = [20, 50, 80].map(|percent| percentile(&mut durations, percent));
+    let (first, median) = (failures.first()?, median?);
+    let spread = match first.mentions_timeout() {
+        true => TIMEOUT_SPREAD.0,
+        // Nobody sets a timeout of a few milliseconds, but refused connections all take as long.
+        false if first.is_call && median >= 1e8 => TIMEOUT_SPREAD.1,
+        false => return None,
+    };
+    (failures.len() >= TIMEOUTS_MIN && high? < low? * spread).then_some(median)
+}

@@ -1,0 +1,215 @@
+//! TraceQL for the spans of a cause: to sample them, and for the user to find the affected ones.
+
+use std::collections::BTreeMap;
+
+use clew_rollup::{OVERFLOW_NAME, id_pattern};
+use clew_traceql::{AttributeScope, Static};
+
+use super::AttributeOwner;
+use super::attributes::AttributeValue;
+use super::contrast::AttributeFinding;
+use super::observation::{CallEdge, Observation, is_about_calls};
+use super::sample::{EvidenceSample, SampleGroups};
+use crate::diagnosis::{Cause, CauseKind};
+
+/// Suspects take longer, or have more calls, than this percentile of the baseline.
+const SUSPECT_PERCENTILE: usize = 98;
+
+/// The query for the user starts at this percentile of the affected spans.
+const AFFECTED_PERCENTILE: usize = 10;
+
+const FAILED: &str = "status = error";
+
+fn equals(field: &str, text: &str) -> String {
+    format!("{field} = {}", Static::string(text))
+}
+
+/// The conditions for the spans of an operation, in which `*` stands for IDs.
+fn operation_conditions(service: &str, operation: &str) -> Vec<String> {
+    let name = match id_pattern(operation) {
+        _ if matches!(operation, "" | OVERFLOW_NAME) => None,
+        Some(pattern) => Some(format!("name =~ {}", Static::string(&pattern))),
+        None => Some(equals("name", operation)),
+    };
+    let service = (!service.is_empty()).then(|| equals("resource.service.name", service));
+    service.into_iter().chain(name).collect()
+}
+
+fn root_conditions(service: &str, operation: &str) -> Vec<String> {
+    let mut conditions = operation_conditions(service, operation);
+    conditions.push("nestedSetParent < 0".to_owned());
+    conditions
+}
+
+fn to_spanset(conditions: &[String]) -> String {
+    format!("{{ {} }}", conditions.join(" && "))
+}
+
+/// A query in its parts.
+#[derive(Default)]
+struct SpanQuery {
+    /// The conditions for the measured span.
+    span: Vec<String>,
+    /// Those for the span of the server below it, if it is a call that has one.
+    server: Vec<String>,
+    /// The fewest matching spans in a trace.
+    count_min: u64,
+    /// Those for other spans of the trace.
+    others: Vec<Vec<String>>,
+}
+
+impl SpanQuery {
+    fn for_spans(span: Vec<String>) -> SpanQuery {
+        SpanQuery { span, ..SpanQuery::default() }
+    }
+
+    fn for_calls(edge: &CallEdge) -> SpanQuery {
+        match edge.has_server_span {
+            true => SpanQuery {
+                server: operation_conditions(&edge.callee, &edge.operation),
+                ..SpanQuery::for_spans(operation_conditions(&edge.caller, ""))
+            },
+            false => SpanQuery::for_spans(operation_conditions(&edge.caller, &edge.operation)),
+        }
+    }
+
+    /// The spans that a cause is about. The calls that were `seen` show what rollups do not: whether
+    /// a server sends spans, and in which direction calls are slow.
+    fn for_cause(cause: &Cause, seen: &[&Observation]) -> SpanQuery {
+        let seen = seen.iter().find_map(|observation| observation.edge.as_ref());
+        let edge = CallEdge {
+            caller: cause.caller.clone(),
+            callee: cause.service.clone(),
+            operation: cause.operation.clone(),
+            has_server_span: seen.map_or(cause.is_traced, |edge| edge.has_server_span),
+        };
+        match (cause.sampled_kind(), seen) {
+            (CauseKind::Mix, _) => {
+                SpanQuery::for_spans(root_conditions(&edge.callee, &edge.operation))
+            }
+            (CauseKind::Call, Some(seen)) if cause.caller.is_empty() => {
+                SpanQuery::for_calls(&CallEdge { operation: "".into(), ..seen.clone() })
+            }
+            (CauseKind::Call, None) if cause.caller.is_empty() => {
+                SpanQuery::for_spans(operation_conditions(&cause.service, ""))
+            }
+            (kind, _) if kind == CauseKind::MoreCalls || is_about_calls(cause) => {
+                SpanQuery::for_calls(&edge)
+            }
+            (kind, _) => {
+                let mut span = operation_conditions(&cause.service, &cause.operation);
+                span.extend((kind == CauseKind::Queue).then(|| "kind = consumer".to_owned()));
+                SpanQuery::for_spans(span)
+            }
+        }
+    }
+
+    /// Keeps the spans that look affected: they failed, or their duration or number reaches `least`.
+    fn restrict(&mut self, kind: CauseKind, least: Option<u64>) {
+        match (kind, least) {
+            (CauseKind::Error, _) => self.span.push(FAILED.to_owned()),
+            (CauseKind::MoreCalls, Some(least)) => self.count_min = least,
+            (CauseKind::OwnTime | CauseKind::Wait | CauseKind::Call, Some(least)) => {
+                let nanos = i64::try_from(two_digits(least)).unwrap_or(i64::MAX);
+                self.span.push(format!("duration >= {}", Static::Duration(nanos)));
+            }
+            _ => {}
+        }
+    }
+
+    fn render(&self) -> String {
+        let mut query = to_spanset(&self.span);
+        if !self.server.is_empty() {
+            query = format!("{query} > {}", to_spanset(&self.server));
+        }
+        if self.count_min > 1 {
+            query = format!("{query} | count() >= {}", self.count_min);
+        }
+        if self.others.is_empty() {
+            return query;
+        }
+        let parts = std::iter::once(query).chain(self.others.iter().map(|of| to_spanset(of)));
+        parts.map(|part| format!("({part})")).collect::<Vec<_>>().join(" && ")
+    }
+}
+
+/// Rounds down to two significant digits.
+fn two_digits(number: u64) -> u64 {
+    let unit = 10u64.pow(number.checked_ilog10().unwrap_or(0).saturating_sub(1));
+    number / unit * unit
+}
+
+fn searchable_percentile(observations: &[&Observation], percent: usize) -> Option<u64> {
+    let mut values = Vec::from_iter(observations.iter().map(|each| each.searchable));
+    values.sort_unstable();
+    values.get(values.len() * percent / 100).copied()
+}
+
+/// Finds traces with the visits or calls that a cause is about, whether they are affected or not.
+pub fn candidate_query(cause: &Cause) -> String {
+    match cause.sampled_kind() {
+        CauseKind::MoreCalls => to_spanset(&operation_conditions(&cause.caller, "")),
+        CauseKind::Mix => to_spanset(&root_conditions(&cause.service, "")),
+        _ => SpanQuery::for_cause(cause, &[]).render(),
+    }
+}
+
+/// Finds traces that are likely to be affected, going by the candidates in the sample.
+pub fn suspect_query(cause: &Cause, sample: &EvidenceSample) -> Option<String> {
+    let baseline = Vec::from_iter(&sample.baseline);
+    if cause.sampled_kind() == CauseKind::Traffic {
+        // The kind of request that used to reach the service most often.
+        let mut counts = BTreeMap::new();
+        for observation in baseline.iter().filter(|observation| observation.is_complete) {
+            *counts.entry(&observation.stratum).or_insert(0usize) += 1;
+        }
+        let (stratum, _) = counts.into_iter().max_by_key(|(_, count)| *count)?;
+        return Some(to_spanset(&root_conditions(&stratum.root_service, &stratum.root_name)));
+    }
+    let mut seen = SampleGroups::new(cause.sampled_kind(), sample).affected;
+    seen.extend(&sample.now);
+    let mut query = SpanQuery::for_cause(cause, &seen);
+    let usual = searchable_percentile(&baseline, SUSPECT_PERCENTILE);
+    query.restrict(cause.sampled_kind(), usual.map(|usual| usual.saturating_add(1)));
+    Some(query.render())
+}
+
+/// Finds the affected spans.
+pub(super) fn affected_query(
+    cause: &Cause,
+    groups: &SampleGroups<'_>,
+    finding: &AttributeFinding<'_>,
+) -> String {
+    let mut query = SpanQuery::for_cause(cause, &groups.affected);
+    query.restrict(
+        cause.sampled_kind(),
+        searchable_percentile(&groups.affected, AFFECTED_PERCENTILE),
+    );
+    let failure = groups.affected.first().and_then(|first| first.failure.as_ref());
+    if let Some(failure) = failure.filter(|_| cause.sampled_kind() == CauseKind::Error)
+        && let Some(field) = &failure.exception_field
+        // A type of this length may have been cut.
+        && failure.exception.len() < clew_rollup::TEXT_BYTES_MAX - 3
+    {
+        query.span.push(equals(field, &failure.exception));
+    }
+    for values in &finding.conditions {
+        let Some(AttributeValue { owner, service, span, scope, .. }) = values.first() else {
+            continue;
+        };
+        let condition = Vec::from_iter(values.iter().map(|value| value.condition())).join(" || ");
+        let condition = if values.len() > 1 { format!("({condition})") } else { condition };
+        // For additional calls, the query finds the calls, but the values are those of their visit.
+        let is_measured = match (owner, cause.sampled_kind()) {
+            (AttributeOwner::Span, CauseKind::MoreCalls) => *scope == AttributeScope::Resource,
+            (AttributeOwner::Span, _) | (AttributeOwner::Request, CauseKind::Mix) => true,
+            _ => false,
+        };
+        let of_service = equals("resource.service.name", service);
+        match [&mut query.span, &mut query.server].into_iter().find(|of| of.contains(&of_service)) {
+            Some(conditions) if is_measured => conditions.push(condition),
+            _ => query.others.push([operation_conditions(service, span), vec![condition]].concat()),
+        }
+    }
+    query.render()
+}

@@ -1,0 +1,204 @@
+//! The sample of a cause, and its division into affected and normal visits or calls.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clew_model::TraceId;
+
+use super::observation::{Observation, Stratum};
+use crate::diagnosis::{Cause, CauseKind};
+use crate::growth::to_f64;
+
+/// The quantiles of the baseline, in percent, above which a value may count as affected. The lower
+/// ones are for a slow case that has always existed, such as a cache miss, and became frequent.
+const LIMIT_PERCENTILES: [usize; 6] = [95, 90, 80, 70, 60, 50];
+
+/// A lower quantile is only used if the share of values above it has grown by this much, and by a
+/// quarter more than for the higher ones.
+const SHIFT_MIN: f64 = 0.2;
+
+/// A value within this factor of the median is normal, however little the baseline varies.
+const TOLERANCE: f64 = 1.1;
+
+/// With fewer values in the baseline of a stratum, those of all strata are used.
+const STRATUM_VALUES_MIN: usize = 6;
+
+/// The typical excess is reached by at least this many requests, so that no outlier sets it.
+const TYPICAL_REQUESTS_MIN: usize = 5;
+
+/// A value with less than this fraction of the typical excess belongs to the usual tail.
+const EXCESS_FRACTION_MIN: f64 = 0.3;
+
+/// With this many affected requests, no more are searched for.
+const AFFECTED_ENOUGH: usize = 60;
+
+/// The observations for one cause. No trace is in two of the lists of one period.
+#[derive(Debug, Clone, Default)]
+pub struct EvidenceSample {
+    /// Traces of the [`candidate_query`](super::candidate_query) in the minutes of the cause.
+    pub now: Vec<Observation>,
+    /// The same in the baseline.
+    pub baseline: Vec<Observation>,
+    /// Further traces of the [`suspect_query`](super::suspect_query), because affected ones may be rare.
+    pub suspects: Vec<Observation>,
+    /// The same in the baseline.
+    pub baseline_suspects: Vec<Observation>,
+}
+
+impl EvidenceSample {
+    /// Whether suspects are needed from the minutes of the cause, and from the baseline.
+    pub fn needs_suspects(&self, cause: &Cause) -> (bool, bool) {
+        let kind = cause.sampled_kind();
+        let affected = worst_per_request(&SampleGroups::new(kind, self).affected).len();
+        let in_baseline = matches!(kind, CauseKind::Error | CauseKind::Mix);
+        (affected < AFFECTED_ENOUGH && kind != CauseKind::Queue, in_baseline)
+    }
+}
+
+/// The value at a percentile. Sorts the values.
+pub(super) fn percentile(values: &mut [f64], percent: usize) -> Option<f64> {
+    values.sort_by(f64::total_cmp);
+    sorted_percentile(values, percent)
+}
+
+fn sorted_percentile(values: &[f64], percent: usize) -> Option<f64> {
+    values.get((values.len() * percent / 100).min(values.len().checked_sub(1)?)).copied()
+}
+
+pub(super) fn share(part: usize, whole: usize) -> f64 {
+    to_f64(part as u64) / to_f64(whole.max(1) as u64)
+}
+
+fn best_per_request<'a, K: PartialOrd>(
+    observations: &[&'a Observation],
+    key: impl Fn(&Observation) -> K,
+) -> Vec<&'a Observation> {
+    let mut best: BTreeMap<TraceId, &Observation> = BTreeMap::new();
+    for observation in observations {
+        let best = best.entry(observation.location.trace_id).or_insert(observation);
+        if key(observation) > key(best) {
+            *best = observation;
+        }
+    }
+    best.into_values().collect()
+}
+
+/// Spans of one request are not independent, so only its worst one counts.
+pub(super) fn worst_per_request<'a>(observations: &[&'a Observation]) -> Vec<&'a Observation> {
+    best_per_request(observations, |observation| observation.value)
+}
+
+/// One observation of each request, chosen by a hash, because IDs may count up within a trace.
+pub(super) fn any_per_request<'a>(observations: &[&'a Observation]) -> Vec<&'a Observation> {
+    best_per_request(observations, |observation| {
+        let ids = observation.location.span_id.0.into_iter().chain(observation.location.trace_id.0);
+        ids.fold(0u64, |hash, byte| {
+            (hash ^ u64::from(byte)).wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(29)
+        })
+    })
+}
+
+/// The sorted values of the baseline.
+struct UsualValues<'a> {
+    by_stratum: BTreeMap<&'a Stratum, Vec<f64>>,
+    all: Vec<f64>,
+}
+
+impl<'a> UsualValues<'a> {
+    fn new(baseline: &'a [Observation]) -> UsualValues<'a> {
+        let mut by_stratum: BTreeMap<&Stratum, Vec<f64>> = BTreeMap::new();
+        for observation in baseline {
+            by_stratum.entry(&observation.stratum).or_default().push(observation.value);
+        }
+        by_stratum.retain(|_, values| values.len() >= STRATUM_VALUES_MIN);
+        let mut all = Vec::from_iter(baseline.iter().map(|observation| observation.value));
+        by_stratum.values_mut().chain([&mut all]).for_each(|values| values.sort_by(f64::total_cmp));
+        UsualValues { by_stratum, all }
+    }
+
+    fn percentile(&self, observation: &Observation, percent: usize) -> f64 {
+        let values = self.by_stratum.get(&observation.stratum).unwrap_or(&self.all);
+        sorted_percentile(values, percent).unwrap_or(0.0)
+    }
+
+    fn exceeds(&self, observation: &Observation, percent: usize) -> bool {
+        let median = self.percentile(observation, 50);
+        observation.value > self.percentile(observation, percent).max(median * TOLERANCE)
+    }
+
+    fn excess(&self, observation: &Observation) -> f64 {
+        observation.value - self.percentile(observation, 50)
+    }
+
+    /// The percentile that best separates the two periods.
+    fn separating_percentile(&self, sample: &EvidenceSample) -> usize {
+        let shift = |percent| {
+            let above = |group: &[Observation]| {
+                share(group.iter().filter(|each| self.exceeds(each, percent)).count(), group.len())
+            };
+            above(&sample.now) - above(&sample.baseline)
+        };
+        let shifts = LIMIT_PERCENTILES.map(|percent| (percent, shift(percent)));
+        let largest = shifts.iter().map(|(_, shift)| *shift).fold(0.0, f64::max);
+        let best = shifts.iter().find(|(_, shift)| largest < SHIFT_MIN || shift * 1.25 >= largest);
+        best.map_or(LIMIT_PERCENTILES[0], |(percent, _)| *percent)
+    }
+
+    /// The excess of the requests that have most of the added time or calls.
+    fn typical_excess(&self, above: &[&Observation]) -> f64 {
+        let worst = worst_per_request(above);
+        let mut excesses = Vec::from_iter(worst.iter().map(|each| self.excess(each)));
+        excesses.sort_by(|a, b| b.total_cmp(a));
+        let mut rest = excesses.iter().sum::<f64>() / 2.0;
+        let middle = excesses.iter().position(|excess| {
+            rest -= excess;
+            rest <= 0.0
+        });
+        excesses.get(middle.unwrap_or(0).max(TYPICAL_REQUESTS_MIN - 1)).copied().unwrap_or(0.0)
+    }
+}
+
+/// Observations that are neither clearly affected nor normal are in no group.
+pub(super) struct SampleGroups<'a> {
+    pub(super) affected: Vec<&'a Observation>,
+    /// The normal ones of the same minutes. Suspects were chosen for not looking normal.
+    pub(super) normal: Vec<&'a Observation>,
+    pub(super) baseline_normal: Vec<&'a Observation>,
+    /// Those of the baseline that would count as affected.
+    pub(super) baseline_affected: Vec<&'a Observation>,
+}
+
+impl<'a> SampleGroups<'a> {
+    pub(super) fn new(kind: CauseKind, sample: &'a EvidenceSample) -> SampleGroups<'a> {
+        // For these kinds, the value is 1 or 0.
+        let is_flag = matches!(kind, CauseKind::Error | CauseKind::Mix | CauseKind::Traffic);
+        let usual = UsualValues::new(if is_flag { &[] } else { &sample.baseline });
+        let percent = usual.separating_percentile(sample);
+        let is_above = |observation: &&Observation| usual.exceeds(observation, percent);
+        let mut affected =
+            Vec::from_iter(sample.now.iter().chain(&sample.suspects).filter(is_above));
+        let excess_min = EXCESS_FRACTION_MIN * usual.typical_excess(&affected);
+        let is_clear = |observation: &&Observation| usual.excess(observation) >= excess_min;
+        affected.retain(is_clear);
+        let normal =
+            |group: &'a [Observation]| group.iter().filter(|each| !is_above(each)).collect();
+        SampleGroups {
+            affected,
+            normal: normal(&sample.now),
+            baseline_normal: normal(&sample.baseline),
+            baseline_affected: sample.baseline.iter().filter(is_above).filter(is_clear).collect(),
+        }
+    }
+
+    /// Those of some observations that are in a stratum with affected ones.
+    pub(super) fn comparable(
+        &self,
+        observations: impl IntoIterator<Item = &'a Observation>,
+    ) -> Vec<&'a Observation> {
+        let strata = BTreeSet::from_iter(self.affected.iter().map(|each| &each.stratum));
+        observations.into_iter().filter(|each| strata.contains(&each.stratum)).collect()
+    }
+
+    pub(super) fn comparable_normal(&self) -> Vec<&'a Observation> {
+        self.comparable(self.baseline_normal.iter().chain(&self.normal).copied())
+    }
+}

@@ -1,0 +1,210 @@
+//! Traces of a small shop: `web` calls `orders`, which asks a cache and then its database.
+
+use std::sync::Arc;
+
+use clew_model::otlp::view::kind;
+use clew_model::trace::{ResourceRecord, SpanRecord};
+use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
+use clew_model::{Trace, TraceId};
+
+/// A seeded xorshift generator.
+pub(super) struct Dice(pub(super) u64);
+
+impl Dice {
+    pub(super) fn below(&mut self, limit: u64) -> u64 {
+        self.0 ^= self.0 << 13;
+        self.0 ^= self.0 >> 7;
+        self.0 ^= self.0 << 17;
+        (self.0 >> 16) % limit
+    }
+
+    /// About `ms` milliseconds in microseconds, with a long tail.
+    fn around(&mut self, ms: u64) -> u64 {
+        ms * (700 + self.below(600)) * if self.below(25) == 0 { 3 } else { 1 }
+    }
+}
+
+/// What happens in one request. Times are in milliseconds.
+#[derive(Default)]
+pub(super) struct Request {
+    /// Its position in the sample.
+    pub(super) number: u64,
+    pub(super) customer: u64,
+    /// There are twelve pods in three regions.
+    pub(super) pod: u64,
+    pub(super) version: &'static str,
+    pub(super) is_large: bool,
+    /// Without a value, there is no cache.
+    pub(super) cache_hit: Option<bool>,
+    pub(super) queries: u64,
+    /// Own time at the start, before each query, and at the end.
+    pub(super) own_ms: [u64; 3],
+    /// An internal span before each query, and its duration.
+    pub(super) step: Option<(&'static str, u64)>,
+    /// Each query goes to another shard, and this one is slow.
+    pub(super) slow_shard: Option<u64>,
+    /// The first query times out after this time.
+    pub(super) timeout_ms: Option<u64>,
+    pub(super) exception: Option<&'static str>,
+}
+
+pub(super) const REGIONS: [&str; 3] = ["eu", "us", "ap"];
+
+/// Encodes attributes. Values that look like numbers or booleans get that type.
+fn put_attributes(out: &mut Vec<u8>, field: u32, attributes: &[(&str, String)]) {
+    for (key, text) in attributes {
+        let (mut pair, mut value) = (Vec::new(), Vec::new());
+        match (text.parse::<bool>(), text.parse::<u64>()) {
+            (Ok(truth), _) => value.extend([0x10, truth.into()]),
+            (_, Ok(0)) => value.extend([0x18, 0]),
+            (_, Ok(number)) => put_varint_field(&mut value, 3, number),
+            _ => put_bytes_field(&mut value, 1, text.as_bytes()),
+        }
+        put_bytes_field(&mut pair, 1, key.as_bytes());
+        put_bytes_field(&mut pair, 2, &value);
+        put_bytes_field(out, field, &pair);
+    }
+}
+
+#[derive(Default)]
+struct Span<'a> {
+    /// 1 for the root, 2 for its call, and 3 for the entry span of `orders`.
+    id: u64,
+    name: &'a str,
+    kind: i32,
+    /// Start and end in microseconds.
+    period: (u64, u64),
+    attributes: Vec<(&'a str, String)>,
+    exception: Option<&'a str>,
+}
+
+impl Span<'_> {
+    fn encode(&self, trace: TraceId, dice: &mut Dice) -> Vec<u8> {
+        let mut out = Vec::new();
+        put_bytes_field(&mut out, 1, &trace.0);
+        put_bytes_field(&mut out, 2, &self.id.to_be_bytes());
+        put_bytes_field(&mut out, 4, &(self.id - 1).min(3).to_be_bytes());
+        put_bytes_field(&mut out, 5, self.name.as_bytes());
+        put_varint_field(&mut out, 6, self.kind.cast_unsigned().into());
+        put_fixed64_field(&mut out, 7, self.period.0 * 1_000);
+        put_fixed64_field(&mut out, 8, self.period.1 * 1_000);
+        put_attributes(&mut out, 9, &self.attributes);
+        if let Some(exception) = self.exception {
+            let message = format!("order {} is broken", dice.below(100_000));
+            let mut event = Vec::new();
+            put_bytes_field(&mut event, 2, b"exception");
+            let pairs = [("exception.type", exception.to_owned()), ("exception.message", message)];
+            put_attributes(&mut event, 3, &pairs);
+            put_bytes_field(&mut out, 11, &event);
+            put_attributes(&mut out, 9, &[("http.status_code", "500".to_owned())]);
+            put_bytes_field(&mut out, 15, &[0x18, 2]);
+        }
+        out
+    }
+}
+
+impl Request {
+    pub(super) fn usual(number: u64, dice: &mut Dice) -> Request {
+        Request {
+            number,
+            customer: dice.below(3_000),
+            pod: dice.below(12),
+            version: "2.2",
+            is_large: dice.below(4) == 0,
+            cache_hit: Some(false),
+            queries: 2,
+            own_ms: [4, 1, 2],
+            ..Request::default()
+        }
+    }
+
+    pub(super) fn region(&self) -> &'static str {
+        REGIONS[usize::try_from(self.pod % 3).unwrap()]
+    }
+
+    /// The spans below the entry span of `orders`, and the time at which that ends.
+    fn steps(&self, mut time: u64, dice: &mut Dice) -> (Vec<Span<'static>>, u64) {
+        let mut spans: Vec<Span<'_>> = Vec::new();
+        let mut add = |time: &mut u64, micros: u64, span: Span<'static>| {
+            let id = 4 + spans.len() as u64;
+            spans.push(Span { id, period: (*time, *time + micros), ..span });
+            *time += micros;
+        };
+        let call =
+            |name, attributes| Span { name, kind: kind::CLIENT, attributes, ..Span::default() };
+        time += dice.around(self.own_ms[0]);
+        if let Some(hit) = self.cache_hit {
+            let attributes = vec![("db.system", "redis".into()), ("cache.hit", hit.to_string())];
+            add(&mut time, dice.around(1), call("GET", attributes));
+        }
+        for query in 0..self.queries {
+            time += dice.around(self.own_ms[1]);
+            if let Some((name, ms)) = self.step {
+                add(
+                    &mut time,
+                    dice.around(ms),
+                    Span { name, kind: kind::INTERNAL, ..Span::default() },
+                );
+            }
+            let database = self.slow_shard.map_or("ordersdb".into(), |_| format!("shard-{query}"));
+            let span = call("SELECT", vec![("db.name", database), ("db.user", "app".into())]);
+            match self.timeout_ms.filter(|_| query == 0) {
+                Some(ms) => {
+                    add(&mut time, ms * 1_000, Span { exception: Some("ReadTimeout"), ..span })
+                }
+                None if self.slow_shard == Some(query) => add(&mut time, dice.around(200), span),
+                None => add(&mut time, dice.around(5), span),
+            }
+        }
+        (spans, time + dice.around(self.own_ms[2]))
+    }
+
+    pub(super) fn to_trace(&self, dice: &mut Dice) -> Trace {
+        let id = TraceId((u128::from(dice.below(1 << 40)) << 64 | 1).to_be_bytes());
+        let start = 1_000_000;
+        let (steps, end) = self.steps(start + 200, dice);
+        let route = ["GET /orders", "POST /checkout"][usize::from(dice.below(4) == 0)];
+        let mut attributes = vec![
+            ("http.route", route.to_owned()),
+            ("customer.id", format!("c-{}", self.customer)),
+            ("request.id", format!("r{}", dice.below(1 << 40))),
+            ("order.large", self.is_large.to_string()),
+        ];
+        // Values that have nothing to do with anything.
+        for (name, values) in [("a", 2), ("b", 2), ("c", 3), ("d", 3), ("e", 5), ("f", 20)] {
+            attributes.push((name, dice.below(values).to_string()));
+        }
+        let outer = |id: u64, name, kind| Span {
+            id,
+            name,
+            kind,
+            period: (start + (id - 1) * 100, end + (3 - id) * 100),
+            exception: self.exception,
+            ..Span::default()
+        };
+        let mut spans = vec![
+            Span { attributes, ..outer(1, route, kind::SERVER) },
+            outer(2, "GET", kind::CLIENT),
+            outer(3, "List \"all\"", kind::SERVER),
+        ];
+        spans.extend(steps);
+        let resource = |attributes: &[(&str, String)]| {
+            let mut bytes = Vec::new();
+            put_attributes(&mut bytes, 1, attributes);
+            Arc::new(ResourceRecord { bytes: bytes.into(), ..ResourceRecord::default() })
+        };
+        let web = resource(&[("service.name", "web".into())]);
+        let orders = resource(&[
+            ("service.name", "orders".into()),
+            ("service.version", self.version.into()),
+            ("k8s.pod.name", format!("orders-{}", self.pod)),
+            ("cloud.region", self.region().into()),
+        ]);
+        let record = |span: &Span<'_>| SpanRecord {
+            resource: Arc::clone(if span.id < 3 { &web } else { &orders }),
+            scope: Arc::default(),
+            bytes: span.encode(id, dice).into(),
+        };
+        Trace { id, spans: spans.iter().map(record).collect() }
+    }
+}

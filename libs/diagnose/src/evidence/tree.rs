@@ -1,0 +1,238 @@
+//! A decoded trace, divided into visits and calls by the rules of rollups.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use clew_model::otlp::view::{kind, status};
+use clew_model::otlp::{AnyValueView, SpanView};
+use clew_model::{SpanId, TimeInterval, Trace, TraceId};
+use clew_rollup::{
+    AttributeColumns, RollupBuilder, RollupOptions, RollupParent, RollupSelection, RollupSpan,
+    TEXT_BYTES_MAX,
+};
+
+use super::SpanLocation;
+
+/// Maximum number of nested client spans that stand for one call.
+const WRAPPERS_MAX: usize = 4;
+
+/// A span with its place in the trace. Other spans are given by their positions.
+pub(super) struct SpanNode<'a> {
+    pub(super) view: SpanView<'a>,
+    /// The encoded resource.
+    pub(super) resource: &'a [u8],
+    pub(super) service: &'a str,
+    pub(super) period: TimeInterval,
+    pub(super) parent: Option<usize>,
+    pub(super) children: Vec<usize>,
+    /// The first span of its visit.
+    pub(super) entry: usize,
+    /// The name that rollups give to the server of a call if it sends no spans.
+    peer: &'a str,
+    id: SpanId,
+}
+
+impl SpanNode<'_> {
+    pub(super) const fn is_call(&self) -> bool {
+        matches!(self.view.kind, kind::CLIENT | kind::PRODUCER)
+    }
+
+    pub(super) const fn failed(&self) -> bool {
+        self.view.status_code == status::ERROR
+    }
+
+    pub(super) fn name(&self) -> &str {
+        truncate(self.view.name)
+    }
+
+    pub(super) const fn id(&self) -> SpanId {
+        self.id
+    }
+}
+
+/// Cuts a text where rollups do.
+pub(super) fn truncate(text: &str) -> &str {
+    let end = (0..=TEXT_BYTES_MAX.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
+    &text[..end.unwrap_or(0)]
+}
+
+pub(super) struct SpanTree<'a> {
+    pub(super) trace_id: TraceId,
+    /// By start time.
+    pub(super) spans: Vec<SpanNode<'a>>,
+    /// The spans of each visit by start time, at the position of its entry span.
+    visits: Vec<Vec<usize>>,
+}
+
+impl<'a> SpanTree<'a> {
+    /// Damaged spans are left out.
+    pub(super) fn new(trace: &'a Trace, options: &RollupOptions) -> SpanTree<'a> {
+        let mut builder = RollupBuilder::new(RollupSelection::ALL).with_options(options.clone());
+        let mut services = BTreeMap::new();
+        let mut spans = Vec::new();
+        for record in &trace.spans {
+            let Ok(view) = SpanView::parse(&record.bytes) else { continue };
+            let Some(id) = view.span() else { continue };
+            let service = *services
+                .entry(Arc::as_ptr(&record.resource))
+                .or_insert_with(|| truncate(record.resource.service_name().unwrap_or_default()));
+            let mut span = SpanNode {
+                view,
+                resource: &record.resource.bytes,
+                service,
+                period: view.period(),
+                parent: None,
+                children: Vec::new(),
+                entry: 0,
+                peer: "",
+                id,
+            };
+            if span.is_call() {
+                span.peer = peer_name(&span, &mut builder).unwrap_or_default();
+            }
+            spans.push(span);
+        }
+        spans.sort_by_key(|span| (span.period.start, span.id));
+        let mut tree = SpanTree { trace_id: trace.id, spans, visits: Vec::new() };
+        tree.link_spans();
+        tree
+    }
+
+    /// Walks down from the spans without a parent. Spans whose parents form a cycle stay unlinked.
+    fn link_spans(&mut self) {
+        let spans = &mut self.spans;
+        let positions = BTreeMap::from_iter(spans.iter().map(SpanNode::id).zip(0usize..));
+        let (mut children, mut pending) = (vec![Vec::new(); spans.len()], Vec::new());
+        for (at, span) in spans.iter_mut().enumerate() {
+            span.entry = at;
+            match span.view.parent().and_then(|parent| positions.get(&parent)) {
+                Some(parent) => children[*parent].push(at),
+                None => pending.push(at),
+            }
+        }
+        while let Some(at) = pending.pop() {
+            for &child in &children[at] {
+                let is_served = matches!(spans[child].view.kind, kind::SERVER | kind::CONSUMER);
+                if spans[child].service == spans[at].service && !(spans[at].is_call() && is_served)
+                {
+                    spans[child].entry = spans[at].entry;
+                }
+                spans[child].parent = Some(at);
+                pending.push(child);
+            }
+            spans[at].children = std::mem::take(&mut children[at]);
+        }
+        self.visits = vec![Vec::new(); spans.len()];
+        for (at, span) in spans.iter().enumerate() {
+            self.visits[span.entry].push(at);
+        }
+    }
+
+    pub(super) fn location(&self, at: usize) -> SpanLocation {
+        SpanLocation { trace_id: self.trace_id, span_id: self.spans[at].id }
+    }
+
+    pub(super) fn is_entry(&self, at: usize) -> bool {
+        self.spans[at].entry == at
+    }
+
+    /// The spans of the visit that a span belongs to.
+    pub(super) fn visit(&self, at: usize) -> &[usize] {
+        &self.visits[self.spans[at].entry]
+    }
+
+    /// The parent of a span, its parent, and so on.
+    pub(super) fn ancestors(&self, at: usize) -> impl Iterator<Item = usize> {
+        std::iter::successors(self.spans[at].parent, |at| self.spans[*at].parent)
+    }
+
+    /// The entry spans directly below a span.
+    pub(super) fn servers(&self, at: usize) -> impl Iterator<Item = usize> {
+        self.spans[at].children.iter().copied().filter(|child| self.is_entry(*child))
+    }
+
+    /// The service that a call goes to, and the operation. The first is empty if it is unknown.
+    pub(super) fn call_target(&self, call: usize) -> (&'a str, &'a str) {
+        let mut at = call;
+        // A library may wrap the span that has the peer in one of its own.
+        for _ in 0..WRAPPERS_MAX {
+            match self.spans[at].children[..] {
+                [only] if self.spans[at].peer.is_empty() && self.spans[only].is_call() => at = only,
+                _ => break,
+            }
+        }
+        match self.servers(at).next().map(|server| &self.spans[server]) {
+            Some(server) => (server.service, truncate(server.view.name)),
+            None => (self.spans[at].peer, truncate(self.spans[at].view.name)),
+        }
+    }
+
+    /// Whether two calls go to the same place. One that timed out may have no span of the server.
+    pub(super) fn is_same_target(&self, a: usize, b: usize) -> bool {
+        let has_server = |at| self.servers(at).next().is_some();
+        self.spans[a].peer == self.spans[b].peer
+            && (has_server(a) != has_server(b) || self.call_target(a) == self.call_target(b))
+    }
+
+    /// The spans during which a visit waits for other services, by start time. If only the server
+    /// reports a call, its span stands for it.
+    pub(super) fn waits(&self, entry: usize) -> Vec<usize> {
+        let mut waits = Vec::new();
+        for &at in self.visit(entry) {
+            if self.spans[at].is_call() {
+                waits.push(at);
+            } else {
+                let is_awaited = |server: &usize| self.spans[*server].view.kind != kind::CONSUMER;
+                waits.extend(self.servers(at).filter(is_awaited));
+            }
+        }
+        waits.sort_unstable();
+        waits
+    }
+
+    /// The service and the operation that one of the [waits](Self::waits) of a visit is for.
+    pub(super) fn wait_target(&self, wait: usize) -> (&'a str, &'a str) {
+        let span = &self.spans[wait];
+        if span.is_call() {
+            self.call_target(wait)
+        } else {
+            (span.service, truncate(span.view.name))
+        }
+    }
+}
+
+/// Lets the builder of rollups choose the name, so that it equals that in a cause.
+fn peer_name<'a>(span: &SpanNode<'a>, builder: &mut RollupBuilder) -> Option<&'a str> {
+    let (fields, mut columns, mut texts) = (builder.fields(), AttributeColumns::new(1), Vec::new());
+    for pair in span.view.attributes().map_while(Result::ok) {
+        let field = fields.iter().find(|field| field.attribute.as_deref() == Some(pair.key));
+        let Some(field) = field.filter(|field| field.names_peer()) else { continue };
+        let value = RollupBuilder::scalar(pair.value);
+        if let Some(value) = builder.attribute_value(field, value.as_ref()) {
+            columns.set(field, 0, value, builder);
+        }
+        if let AnyValueView::String(text) = pair.value {
+            texts.push((builder.intern_text(text), truncate(text)));
+        }
+    }
+    if texts.is_empty() {
+        return None;
+    }
+    let mut resource = builder.resource(&[]);
+    resource.service = builder.service(span.service, "");
+    let mut counted = RollupSpan {
+        service: resource.service,
+        name: builder.intern_text(""),
+        kind: u8::try_from(span.view.kind).ok()?,
+        status: 0,
+        start: 0,
+        nanos: 0,
+        bytes: 0,
+        parent: RollupParent::Root,
+        peer: None,
+        dimensions: None,
+    };
+    builder.complete_span(&mut counted, resource, &columns, 0);
+    let name = counted.peer?.name;
+    texts.into_iter().find(|(number, _)| *number == name).map(|(_, text)| text)
+}
