@@ -1778,6 +1778,8 @@ components:
         hidden: {$ref: "#/components/schemas/Integers", description: The number of descendants that `limit` left out.}
         service: {$ref: "#/components/schemas/Integers", description: Indices into `services`.}
         name: {$ref: "#/components/schemas/Integers", description: Indices into `names`.}
+        peer: {$ref: "#/components/schemas/Integers", description: "What a client, producer or consumer span talks to: an index into `names`, or -1."}
+        host: {$ref: "#/components/schemas/Integers", description: "The host, pod or instance that reported the span: an index into `names`, or -1."}
         kind: {$ref: "#/components/schemas/Integers"}
         status: {$ref: "#/components/schemas/Integers"}
         start: {$ref: "#/components/schemas/Integers", description: Nanoseconds since `startTimeUnixNano`.}

@@ -1,5 +1,6 @@
 //! Operations on a single trace that was fetched by ID.
 
 pub(crate) mod alignment;
+mod endpoints;
 pub(crate) mod outline;
 pub(crate) mod prune;

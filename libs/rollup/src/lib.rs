@@ -41,7 +41,7 @@ pub use buckets::effective_threshold;
 pub use builder::RollupBuilder;
 pub use builder::attributes::{AttributeColumns, RollupField, RollupResource};
 pub use builder::dimension_cache::InternedValue;
-pub use builder::peer::PEER_ATTRIBUTES;
+pub use builder::peer::{PEER_ATTRIBUTES, peer_name};
 pub use cardinality::{CardinalityLimits, ServiceOverflow};
 pub use codec::input::RollupDecodeError;
 pub use dimensions::{DEFAULT_DIMENSIONS, DIMENSIONS_MAX, Dimensions, ENVIRONMENT_ATTRIBUTES};

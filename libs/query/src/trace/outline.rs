@@ -12,6 +12,7 @@ use clew_model::trace::ResourceRecord;
 use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
 
+use super::endpoints::{host_name, span_peer};
 use crate::eval::trace_view::{TraceView, span_values};
 
 /// Marks the end of a list of siblings.
@@ -33,7 +34,7 @@ pub struct TraceOutline {
     pub span_count: usize,
     /// Names of services, which `service` refers to.
     pub services: Vec<String>,
-    /// Names of spans and events, which `name` and `event_name` refer to.
+    /// Names of spans, events, peers and hosts, which the columns of these refer to.
     pub names: Vec<String>,
     /// The position of each span in the trace.
     pub place: Vec<usize>,
@@ -44,6 +45,10 @@ pub struct TraceOutline {
     pub hidden: Vec<u32>,
     pub service: Vec<u32>,
     pub name: Vec<u32>,
+    /// What a client, producer or consumer span talks to, by its attributes; -1 if unknown.
+    pub peer: Vec<i64>,
+    /// The host, pod or instance whose clock timed the span; -1 if unknown.
+    pub host: Vec<i64>,
     /// The OTLP span kind.
     pub kind: Vec<i32>,
     /// The OTLP status code.
@@ -114,13 +119,18 @@ impl OutlineStringTable {
         self.ordinals.insert(name.to_owned(), number);
         number
     }
+
+    fn intern_optional(&mut self, name: Option<&str>) -> i64 {
+        name.map_or(-1, |name| i64::from(self.intern(name)))
+    }
 }
 
 #[derive(Default)]
 struct OutlineBuilder {
     limit: usize,
-    /// The service of each resource, which is read once: it may have thousands of attributes.
-    resource_services: HashMap<*const ResourceRecord, u32>,
+    /// The service and host of each resource, which is read once: it may have thousands of
+    /// attributes.
+    resources: HashMap<*const ResourceRecord, (u32, i64)>,
     services: OutlineStringTable,
     names: OutlineStringTable,
 }
@@ -139,14 +149,20 @@ impl OutlineBuilder {
         let row = u32::try_from(outline.id.len()).unwrap_or(NONE);
         let since = |time: u64| time.saturating_sub(outline.start);
         let resource = &view.trace().spans[at].resource;
-        let read = || self.services.intern(resource.service_name().unwrap_or_default());
-        let service = *self.resource_services.entry(Arc::as_ptr(resource)).or_insert_with(read);
+        let read = || {
+            let service = self.services.intern(resource.service_name().unwrap_or_default());
+            (service, self.names.intern_optional(host_name(resource)))
+        };
+        let (service, host) = *self.resources.entry(Arc::as_ptr(resource)).or_insert_with(read);
+        let peer = span_peer(span, &self.services.list[service as usize])?;
         outline.place.push(at);
         outline.id.push(span.span().unwrap_or(SpanId([0; 8])));
         outline.parent.push(parent);
         outline.hidden.push(hidden);
         outline.service.push(service);
         outline.name.push(self.names.intern(span.name));
+        outline.peer.push(self.names.intern_optional(peer));
+        outline.host.push(host);
         outline.kind.push(span.kind);
         outline.status.push(span.status_code);
         outline.begin.push(since(period.start));

@@ -96,6 +96,18 @@ pub(super) fn choose_peer<'a>(
     Some((connection, first(EXPLICIT).map(PeerName::Attribute).or(name)?))
 }
 
+/// The name that the service graph gives, by default, to the peer of a span of `service`. `values`
+/// are those of the span's [`PEER_ATTRIBUTES`].
+pub fn peer_name<'a>(
+    values: &[Option<&'a str>; PEER_ATTRIBUTES.len()],
+    service: &str,
+) -> Option<&'a str> {
+    match choose_peer(|key| values[key], service, &RollupOptions::DEFAULT)?.1 {
+        PeerName::Attribute(key) => values[key],
+        PeerName::TemporaryQueue => Some(TEMPORARY_QUEUE),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use ConnectionType::{Database, Messaging, Virtual};

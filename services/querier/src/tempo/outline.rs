@@ -23,7 +23,7 @@ const SPANS_MAX: usize = 1_000_000;
 const SPANS_DEFAULT: usize = 200_000;
 
 /// Approximate size of a span in an outline, including its events.
-const SPAN_BYTES: u64 = 160;
+const SPAN_BYTES: u64 = 192;
 
 /// `GET /api/v2/traces/{id}/outline`
 pub(crate) async fn trace_outline(
