@@ -11,7 +11,15 @@ const entryPoints = readdirSync(new URL('test/', import.meta.url))
   .filter(name => name.endsWith('.test.ts'))
   .map(name => `test/${name}`);
 const absWorkingDir = fileURLToPath(new URL('.', import.meta.url));
-const shared = { bundle: true, format: 'esm', platform: 'node', jsx: 'automatic', jsxImportSource: 'preact' };
+// Some libraries can be bundled only from their ES modules.
+const shared = {
+  mainFields: ['module', 'main'],
+  bundle: true,
+  format: 'esm',
+  platform: 'node',
+  jsx: 'automatic',
+  jsxImportSource: 'preact',
+};
 await build({ absWorkingDir, entryPoints, outdir, outExtension: { '.js': '.mjs' }, ...shared });
 const files = readdirSync(outdir).map(name => join(outdir, name));
 const { status } = spawnSync(process.execPath, ['--test', '--test-reporter=dot', ...files], {

@@ -12,6 +12,7 @@ import './style/errors.css';
 import './style/home.css';
 import './style/map.css';
 import './style/search.css';
+import './style/span.css';
 import './style/trace.css';
 import { HomePage } from './home/page.tsx';
 import { go, place, refreshed } from './route.ts';

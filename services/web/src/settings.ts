@@ -29,6 +29,8 @@ export const ownTenant = kept<string>('tenant', '');
 export const recentTenants = kept<string>('tenants', '');
 /** Overrides the server's link to the logs of a span, with {traceId} and other names in it. */
 export const logsPattern = kept<string>('logs', '');
+/** The width of the span panel, in percent of the page. */
+export const spanPanelShare = kept<string>('panel', '');
 /** The time range that was used last, as `from|to`. */
 export const lastRange = kept<string>('range', 'now-1h|now');
 

@@ -1,6 +1,6 @@
 // What is different between two traces, operation by operation.
 import { criticalPath } from '../trace/critical.ts';
-import type { Trace } from '../trace/outline.ts';
+import { nameOf, serviceOf, type Trace } from '../trace/outline.ts';
 import { type Group, groupsOf } from '../trace/statistics.tsx';
 
 export interface Side {
@@ -45,6 +45,16 @@ const namesOf = (trace: Trace, { service, name = 0 }: Group): [string, string] =
   trace.services[service] || 'unknown service',
   trace.names[name] || '(no name)',
 ];
+
+/** The ID of the operation's span with the most own time, if the trace has one. */
+export function findSpanOf(trace: Trace, { service, name }: Change): string | undefined {
+  let found = -1;
+  for (let at = 0; at < trace.count; at++) {
+    const isLonger = (trace.own[at] ?? 0) > (trace.own[found] ?? -1);
+    if (isLonger && nameOf(trace, at) === name && serviceOf(trace, at) === service) found = at;
+  }
+  return trace.ids[found];
+}
 
 /** What happened to an operation, in a word. */
 export function verdict({ before, after }: Change): '' | 'new' | 'missing' | 'more calls' | 'fewer calls' {

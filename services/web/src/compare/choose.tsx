@@ -38,7 +38,7 @@ export function CompareWith({ trace }: { trace: Trace }) {
             const text = new FormData(event.currentTarget).get('trace');
             const found = traceIdIn(String(text));
             if (found) open(found.trace);
-            else wrong.value = 'This is no trace ID';
+            else wrong.value = 'This is not a trace ID';
           }}
         >
           <button

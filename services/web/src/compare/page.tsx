@@ -1,16 +1,16 @@
 // Two traces side by side: where the difference in time comes from.
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
-import { colourOf } from '../colours.ts';
 import { useLoad } from '../load.ts';
 import { go, href, place, tenant } from '../route.ts';
-import { dark } from '../settings.ts';
-import { Failure } from '../shell/notices.tsx';
+import { Badge, Card, PageHeader, ServiceName, Skeleton } from '../shell/components.tsx';
+import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { duration } from '../time.ts';
-import { isError, loadTrace, nameOf, serviceOf, type Trace } from '../trace/outline.ts';
-import { Strip } from '../trace/overview.tsx';
-import { When } from '../when.tsx';
-import { type Change, changesOf, verdict } from './changes.ts';
+import { loadTrace, type Trace } from '../trace/outline.ts';
+import { CompactWaterfall, type TimeScale, useTimeScale } from '../trace/preview.tsx';
+import { asViewed, SkewNotice } from '../trace/skew-notice.tsx';
+import { counted, TraceSummary } from '../trace/summary.tsx';
+import { type Change, changesOf, findSpanOf, verdict } from './changes.ts';
 
 const SHOWN_MAX = 30;
 
@@ -20,105 +20,127 @@ export function ComparePage() {
   const b = useLoad(`${tenant.value}|${second}`, abort => loadTrace(second, abort));
   const error = a.error ?? b.error;
   if (error) return <Failure error={error} />;
-  if (!a.value || !b.value) return null;
-  return <Compared before={a.value} after={b.value} />;
+  if (!a.value || !b.value)
+    return (
+      <Card>
+        <Skeleton lines={12} />
+      </Card>
+    );
+  return <Comparison loaded={[a.value, b.value]} />;
 }
 
-function Compared({ before, after }: { before: Trace; after: Trace }) {
-  const all = useSignal(false);
+function Comparison({ loaded }: { loaded: [Trace, Trace] }) {
+  const [before, after] = [asViewed(loaded[0]), asViewed(loaded[1])];
+  const scale = useTimeScale();
   const changes = useMemo(() => changesOf(before, after), [before, after]);
-  const colour = colourOf([...before.services, ...after.services], dark.value);
-  const longest = Math.max(before.duration, after.duration, 1);
+  const largest = changes[0]?.longer ? changes[0] : undefined;
   const difference = after.duration - before.duration;
-  const telling = changes.filter(change => verdict(change) || Math.abs(change.longer) > longest / 100);
-  const shown = all.value ? changes.slice(0, 2_000) : telling.slice(0, SHOWN_MAX);
-  const most = Math.max(1, ...changes.map(({ longer }) => Math.abs(longer)));
+  const title =
+    difference === 0
+      ? 'Both take equally long'
+      : `The second takes ${duration(Math.abs(difference))} ${difference > 0 ? 'longer' : 'less'}`;
+  const skew = place.value.query.get('skew') ?? undefined;
   return (
-    <div class="compare">
-      <div class="row">
-        <h1>
-          {difference === 0
-            ? 'Both take equally long'
-            : `The second takes ${duration(Math.abs(difference))} `}
-          {difference !== 0 && (difference > 0 ? 'longer' : 'less')}
-        </h1>
-        <button type="button" onClick={() => go(`compare/${after.id}/${before.id}`)}>
+    <div class="page">
+      <PageHeader
+        title={title}
+        subtitle={`${duration(before.duration)} → ${duration(after.duration)}, both drawn on one time scale`}
+      >
+        <button type="button" onClick={() => go(`compare/${after.id}/${before.id}`, { skew })}>
           Swap
         </button>
+      </PageHeader>
+      <SkewNotice traces={loaded} />
+      <div class="card-grid">
+        <TraceCard title="First" trace={before} change={largest} scale={scale} />
+        <TraceCard title="Second" trace={after} change={largest} scale={scale} />
       </div>
-      <One trace={before} longest={longest} colour={colour} />
-      <One trace={after} longest={longest} colour={colour} />
-      <table class="changes">
-        <thead>
-          <tr>
-            <th>Operation</th>
-            <th title="How long the trace waited for it">Critical path</th>
-            <th class="number">Difference</th>
-            <th />
-            <th class="number">Spans</th>
-            <th class="number">Errors</th>
-          </tr>
-        </thead>
-        <tbody>
-          {shown.map(change => (
-            <Row key={`${change.service}/${change.name}`} change={change} most={most} colour={colour} />
-          ))}
-        </tbody>
-      </table>
-      {shown.length === 0 && <p class="faint">Both traces do the same, and take about as long for it.</p>}
-      {!all.value && changes.length > shown.length && (
-        <button
-          type="button"
-          onClick={() => {
-            all.value = true;
-          }}
-        >
-          Show all {changes.length} operations
-        </button>
-      )}
+      <Changes changes={changes} longest={Math.max(before.duration, after.duration)} />
     </div>
   );
 }
 
-type Colour = (service: string) => string;
+interface TraceCardProps {
+  title: string;
+  trace: Trace;
+  /** The operation whose span is selected. */
+  change: Change | undefined;
+  scale: TimeScale;
+}
 
-function One({ trace, longest, colour }: { trace: Trace; longest: number; colour: Colour }) {
-  let errors = 0;
-  for (let at = 0; at < trace.count; at++) errors += isError(trace, at) ? 1 : 0;
+function TraceCard({ title, trace, change, scale }: TraceCardProps) {
+  const spanId = useMemo(() => change && findSpanOf(trace, change), [trace, change]);
   return (
-    <section class="one">
-      <p>
-        <a href={href(`trace/${trace.id}`)}>
-          <b>{serviceOf(trace, 0)}</b> {nameOf(trace, 0)}
-        </a>
-        <When at={trace.startedAt} />
-        <b>{duration(trace.duration)}</b>
-        <span>{trace.total.toLocaleString('en')} spans</span>
-        {errors > 0 && <span class="bad">{errors} errors</span>}
+    <Card title={title} actions={<a href={href(`trace/${trace.id}`)}>Open trace</a>} flush>
+      <p class="trace-summary compare-summary faint">
+        <TraceSummary trace={trace} />
       </p>
-      <Strip trace={trace} whole={longest} colours={trace.services.map(colour)} />
-    </section>
+      <Lacking of={trace.incomplete} />
+      <CompactWaterfall trace={trace} spanId={spanId} scale={scale} />
+    </Card>
   );
 }
 
-function Row({ change, most, colour }: { change: Change; most: number; colour: Colour }) {
+function Changes({ changes, longest }: { changes: Change[]; longest: number }) {
+  const all = useSignal(false);
+  const telling = changes.filter(
+    change =>
+      verdict(change) ||
+      change.before.errors !== change.after.errors ||
+      Math.abs(change.longer) > longest / 100,
+  );
+  const shown = all.value ? changes.slice(0, 2_000) : telling.slice(0, SHOWN_MAX);
+  const most = Math.max(1, Math.abs(changes[0]?.longer ?? 0));
+  const showAll = !all.value && changes.length > shown.length && (
+    <button type="button" class="small" onClick={() => (all.value = true)}>
+      Show all {counted(changes.length, 'operation')}
+    </button>
+  );
+  return (
+    <Card title="What changed" hint="by how long the trace waited for each operation" actions={showAll} flush>
+      {shown.length === 0 ? (
+        <Empty title="No notable difference">Both traces do the same, and take about as long for it.</Empty>
+      ) : (
+        <table class="changes">
+          <thead>
+            <tr>
+              <th>Operation</th>
+              <th class="number wide">Critical path</th>
+              <th class="number">Difference</th>
+              <th class="wide" />
+              <th class="number">Spans</th>
+              <th class="number">Errors</th>
+            </tr>
+          </thead>
+          <tbody>
+            {shown.map(change => (
+              <Row key={`${change.service}/${change.name}`} change={change} most={most} />
+            ))}
+          </tbody>
+        </table>
+      )}
+    </Card>
+  );
+}
+
+function Row({ change, most }: { change: Change; most: number }) {
   const { service, name, before, after, longer } = change;
   const word = verdict(change);
   const counts = (a: number, b: number) => (a === b ? String(a) : `${a} → ${b}`);
   return (
     <tr>
-      <td class="name">
-        <i class="swatch" style={{ background: colour(service) }} /> <b>{service}</b> {name}{' '}
-        {word && <span class={word === 'new' || word === 'more calls' ? 'tag grown' : 'tag'}>{word}</span>}
+      <td class="compare-operation">
+        <ServiceName name={service} /> {name}{' '}
+        {word && <Badge tone={word === 'new' || word === 'more calls' ? 'warn' : 'neutral'}>{word}</Badge>}
       </td>
-      <td class="nowrap">
+      <td class="number nowrap wide">
         {duration(before.critical)} <span class="faint">→</span> {duration(after.critical)}
       </td>
       <td class={longer > 0 ? 'number bad nowrap' : 'number nowrap'}>
         {longer > 0 ? '+' : longer < 0 ? '−' : ''}
         {duration(Math.abs(longer))}
       </td>
-      <td class="balance">
+      <td class="compare-balance wide">
         <i
           class={longer > 0 ? 'longer' : 'shorter'}
           style={{ width: `${(Math.abs(longer) / most) * 50}%`, [longer > 0 ? 'left' : 'right']: '50%' }}

@@ -3,7 +3,7 @@ import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { change, place } from '../route.ts';
 import { Icon } from '../shell/icon.tsx';
-import { serviceOf, type Trace } from './outline.ts';
+import { peerOf, serviceOf, type Trace } from './outline.ts';
 import { step, type View } from './view.ts';
 import { matching, textsOf } from './whole.ts';
 
@@ -30,7 +30,10 @@ async function find(
   for (let at = 0; at < trace.count; at++) {
     const id = trace.ids[at] ?? '';
     const isFound =
-      names[trace.name[at] ?? 0] || id === word || serviceOf(trace, at).toLowerCase().includes(word);
+      names[trace.name[at] ?? 0] ||
+      id === word ||
+      serviceOf(trace, at).toLowerCase().includes(word) ||
+      peerOf(trace, at)?.toLowerCase().includes(word);
     found[at] = isFound || written?.get(id)?.includes(word) ? 1 : 0;
   }
   return found;
@@ -66,7 +69,7 @@ export function Finder({ view }: { view: View }) {
       clearTimeout(timer);
       abort.abort();
     };
-  }, [text, trace]);
+  }, [text, view]);
   const count = found.value?.reduce((sum, is) => sum + is, 0) ?? 0;
   const chosen = view.selected.value;
   const number =
@@ -92,10 +95,10 @@ export function Finder({ view }: { view: View }) {
             {count === 0 ? 'None' : `${number > 0 ? `${number} of ` : ''}${count}`}
           </span>
           <button type="button" class="icon small" title="Previous (b)" onClick={() => step(view, -1)}>
-            ↑
+            <Icon name="up" />
           </button>
           <button type="button" class="icon small" title="Next (f)" onClick={() => step(view, 1)}>
-            ↓
+            <Icon name="down" />
           </button>
           <button
             type="button"
@@ -110,7 +113,7 @@ export function Finder({ view }: { view: View }) {
           </button>
         </>
       )}
-      {wrong.value && <span class="bad">{wrong.value}</span>}
+      {wrong.value && <span class="bad wrap">{wrong.value}</span>}
     </search>
   );
 }

@@ -31,6 +31,8 @@ export function keys(view: View, event: KeyboardEvent): void {
   }
   if (
     target.matches('input, textarea, select') ||
+    // These keys scroll the span panel while the focus is in it.
+    (target.closest('.span-body') && /^(Arrow|Page|Home|End)/.test(event.key)) ||
     (target.matches('button, a, summary') && event.key === 'Enter')
   ) {
     return;

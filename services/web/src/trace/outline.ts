@@ -1,6 +1,8 @@
 // A trace as columns of numbers. 100,000 spans as objects would take seconds; as columns they take
 // milliseconds.
 import { type Incomplete, json } from '../api.ts';
+import { CLIENT, ERROR, SERVER } from './otlp.ts';
+import { applyOffsets, type ClockSkew, estimateOffsets, listSkews } from './skew.ts';
 
 export interface Outline extends Incomplete {
   traceID: string;
@@ -15,6 +17,9 @@ export interface Outline extends Incomplete {
     hidden: number[];
     service: number[];
     name: number[];
+    /** A querier of an older release sends neither. */
+    peer?: number[];
+    host?: number[];
     kind: number[];
     status: number[];
     start: number[];
@@ -24,8 +29,13 @@ export interface Outline extends Incomplete {
   links: number[];
 }
 
-export const ERROR = 2;
-export const KINDS = ['', 'internal', 'server', 'client', 'producer', 'consumer'];
+/** How the times of a trace were adjusted for clock skew. */
+export interface SkewAdjustment {
+  skews: ClockSkew[];
+  /** What was added to the times of each span. */
+  offsets: Float64Array;
+  recorded: Trace;
+}
 
 /** Times are nanoseconds since the trace began. Spans come depth first, siblings by their start. */
 export interface Trace {
@@ -36,6 +46,7 @@ export interface Trace {
   /** Spans of the whole trace, of which `count` are here. */
   total: number;
   count: number;
+  errors: number;
   services: string[];
   names: string[];
   ids: string[];
@@ -46,6 +57,8 @@ export interface Trace {
   hidden: Int32Array;
   service: Int32Array;
   name: Int32Array;
+  /** What a span talks to: a service that it called, or else what its attributes name. */
+  peers: Map<number, string>;
   kind: Uint8Array;
   status: Uint8Array;
   start: Float64Array;
@@ -56,14 +69,28 @@ export interface Trace {
   firstEvent: Int32Array;
   eventTime: Float64Array;
   eventName: Int32Array;
-  /** Whether it has links to other traces. */
-  linked: Uint8Array;
+  /** The spans with links to other traces. */
+  linking: number[];
   incomplete: Incomplete;
+  adjustment?: SkewAdjustment;
 }
 
-export async function loadTrace(id: string, abort: AbortSignal, below?: string): Promise<Trace> {
+/** A trace, or the part of it from the span `below` down, adjusted for clock skew. */
+export async function loadTrace(
+  id: string,
+  abort: AbortSignal,
+  part: { below?: string | undefined; limit?: number } = {},
+): Promise<Trace> {
   const path = `api/v2/traces/${encodeURIComponent(id)}/outline`;
-  return traceOf(await json<Outline>(path, { below }, { signal: abort }));
+  return adjustedTraceOf(await json<Outline>(path, part, { signal: abort }));
+}
+
+export function adjustedTraceOf(outline: Outline): Trace {
+  const recorded = traceOf(outline);
+  const estimated = estimateOffsets(outline.spans);
+  if (!estimated) return recorded;
+  const [adjusted, offsets] = applyOffsets(outline, estimated);
+  return { ...traceOf(adjusted), adjustment: { skews: listSkews(outline, estimated), offsets, recorded } };
 }
 
 export function traceOf(outline: Outline): Trace {
@@ -87,15 +114,14 @@ export function traceOf(outline: Outline): Trace {
   const firstEvent = new Int32Array(count + 1);
   for (const span of events.span) firstEvent[span + 1] = (firstEvent[span + 1] ?? 0) + 1;
   for (let at = 0; at < count; at++) firstEvent[at + 1] = (firstEvent[at + 1] ?? 0) + (firstEvent[at] ?? 0);
-  const linked = new Uint8Array(count);
-  for (const span of outline.links) linked[span] = 1;
   const { status, message } = outline;
   return {
-    id: outline.traceID,
+    id: outline.traceID.padStart(32, '0'),
     startedAt: Number(outline.startTimeUnixNano) / 1e6,
     duration: outline.durationNanos,
     total: outline.spanCount,
     count,
+    errors: spans.status.reduce((sum, code) => sum + (code === ERROR ? 1 : 0), 0),
     services: outline.services,
     names: outline.names,
     ids: spans.id,
@@ -105,6 +131,7 @@ export function traceOf(outline: Outline): Trace {
     hidden: Int32Array.from(spans.hidden),
     service: Int32Array.from(spans.service),
     name: Int32Array.from(spans.name),
+    peers: findPeers(outline),
     kind: Uint8Array.from(spans.kind),
     status: Uint8Array.from(spans.status),
     start,
@@ -113,9 +140,21 @@ export function traceOf(outline: Outline): Trace {
     firstEvent,
     eventTime: Float64Array.from(events.time),
     eventName: Int32Array.from(events.name),
-    linked,
+    linking: [...new Set(outline.links)],
     incomplete: { ...(status && { status }), ...(message !== undefined && { message }) },
   };
+}
+
+function findPeers({ spans, services, names }: Outline): Map<number, string> {
+  const peers = new Map<number, string>();
+  // Children come after their parent, so the service that answered replaces the name in its attributes.
+  spans.parent.forEach((parent, at) => {
+    const named = names[spans.peer?.[at] ?? -1];
+    if (named) peers.set(at, named);
+    const service = services[spans.service[at] ?? 0];
+    if (service && spans.kind[at] === SERVER && spans.kind[parent] === CLIENT) peers.set(parent, service);
+  });
+  return peers;
 }
 
 /** Durations less the time in which at least one child was running. */
@@ -139,4 +178,5 @@ function ownTimes(parent: Int32Array, start: Float64Array, length: Float64Array)
 export const serviceOf = (trace: Trace, at: number) =>
   trace.services[trace.service[at] ?? 0] || 'unknown service';
 export const nameOf = (trace: Trace, at: number) => trace.names[trace.name[at] ?? 0] || '(no name)';
+export const peerOf = (trace: Trace, at: number) => trace.peers.get(at);
 export const isError = (trace: Trace, at: number) => trace.status[at] === ERROR;

@@ -2,14 +2,13 @@
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { useWidth } from '../chart/width.ts';
-import { coloursOf } from '../colours.ts';
-import { dark } from '../settings.ts';
+import { useServiceColours } from './colours.ts';
 import type { Part } from './critical.ts';
 import type { Trace } from './outline.ts';
 import { inkOf } from './paint.ts';
 import { show, type View } from './view.ts';
 
-const HEIGHT = 46;
+const HEIGHT = 40;
 const LEVELS = 15;
 
 export function Overview({ view }: { view: View }) {
@@ -31,7 +30,7 @@ export function Overview({ view }: { view: View }) {
   return (
     <div
       ref={holder}
-      class="overview"
+      class="trace-overview"
       title="Drag to show a part, click to show all"
       onPointerDown={event => {
         event.currentTarget.setPointerCapture(event.pointerId);
@@ -42,14 +41,9 @@ export function Overview({ view }: { view: View }) {
       }}
       onPointerUp={end}
     >
-      <Strip
-        trace={trace}
-        whole={whole}
-        colours={coloursOf(trace.services, dark.value)}
-        critical={view.critical}
-      />
-      <div class="shade" style={{ left: 0, width: `${(from / whole) * 100}%` }} />
-      <div class="shade" style={{ right: 0, width: `${(1 - to / whole) * 100}%` }} />
+      <Strip trace={trace} whole={whole} critical={view.critical} />
+      <div class="trace-shade" style={{ left: 0, width: `${(from / whole) * 100}%` }} />
+      <div class="trace-shade" style={{ right: 0, width: `${(1 - to / whole) * 100}%` }} />
     </div>
   );
 }
@@ -58,35 +52,35 @@ interface StripProps {
   trace: Trace;
   /** The time that the width stands for. */
   whole: number;
-  colours: string[];
-  critical?: Part[];
+  critical: Part[];
 }
 
 /** All spans of a trace in a strip, by level. */
-export function Strip({ trace, whole, colours, critical }: StripProps) {
+function Strip({ trace, whole, critical }: StripProps) {
+  const colours = useServiceColours(trace);
   const [holder, width] = useWidth();
   const canvas = useRef<HTMLCanvasElement>(null);
   useEffect(() => {
-    if (canvas.current && width > 0)
-      draw(canvas.current, { trace, whole, colours, critical: critical ?? [] }, width);
-  });
+    if (canvas.current && width > 0) draw(canvas.current, { trace, whole, critical }, colours, width);
+  }, [trace, whole, critical, colours, width]);
   return (
-    <div ref={holder} class="strip" style={{ height: `${HEIGHT}px` }}>
+    <div ref={holder} class="trace-strip" style={{ height: `${HEIGHT}px` }}>
       <canvas ref={canvas} />
     </div>
   );
 }
 
 /** For each column and level one span: what lies below a pixel cannot be seen anyway. */
-function draw(canvas: HTMLCanvasElement, strip: Required<StripProps>, width: number): void {
-  const { trace, whole, colours, critical } = strip;
+function draw(canvas: HTMLCanvasElement, strip: StripProps, colours: string[], width: number): void {
+  const { trace, whole, critical } = strip;
   const scale = devicePixelRatio || 1;
   canvas.width = Math.round(width * scale);
   canvas.height = Math.round(HEIGHT * scale);
   const pen = canvas.getContext('2d');
   if (!pen) return;
   pen.scale(scale, scale);
-  const row = (HEIGHT - 4) / LEVELS;
+  const levels = trace.depth.reduce((most, depth) => Math.max(most, depth + 1), 6);
+  const row = (HEIGHT - 4) / Math.min(LEVELS, levels);
   const reached = new Float64Array(LEVELS).fill(-1);
   for (let span = 0; span < trace.count; span++) {
     const level = trace.depth[span] ?? 0;

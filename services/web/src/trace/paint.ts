@@ -1,12 +1,15 @@
 // Paints the rows that are in view, and nothing else.
 import { duration } from '../time.ts';
 import type { Part } from './critical.ts';
-import { isError, nameOf, serviceOf, type Trace } from './outline.ts';
+import { CONSUMER } from './otlp.ts';
+import { isError, nameOf, peerOf, serviceOf, type Trace } from './outline.ts';
+import { beginningOf } from './span/values.ts';
 
-export const ROW = 22;
-export const RULER = 22;
+export const ROW = 24;
+export const RULER = 24;
 const INDENT = 11;
-const BAR = 10;
+const BAR = 12;
+const TEXT_CHARS_MAX = 200;
 
 export interface Ink {
   text: string;
@@ -17,6 +20,7 @@ export interface Ink {
   accent: string;
   accentSoft: string;
   bad: string;
+  badSoft: string;
 }
 
 export interface Scene {
@@ -52,14 +56,15 @@ export function inkOf(element: Element): Ink {
     accent: colour('accent'),
     accentSoft: colour('accent-soft'),
     bad: colour('bad'),
+    badSoft: colour('bad-soft'),
   };
 }
 
 /** Where a span's name begins. Deep levels move closer together, so that names stay readable. */
 export function indentOf(depth: number, split: number): number {
-  const room = split * 0.45;
+  const room = split * 0.3;
   const wanted = depth * INDENT;
-  return 8 + (wanted <= room ? wanted : room + (1 - Math.exp(-(wanted - room) / room)) * split * 0.15);
+  return 10 + (wanted <= room ? wanted : room + (1 - Math.exp(-(wanted - room) / room)) * split * 0.15);
 }
 
 export function paint(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink): void {
@@ -76,9 +81,14 @@ export function paint(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink): vo
   for (let row = first; row < last; row++) {
     const span = rows[row] ?? 0;
     const y = RULER + row * ROW - top;
-    if (span === scene.selected || span === scene.hovered) {
-      pen.fillStyle = span === scene.selected ? ink.accentSoft : ink.raised;
+    if (span === scene.selected) {
+      pen.fillStyle = ink.accentSoft;
       pen.fillRect(0, y, width, ROW);
+      pen.fillStyle = ink.accent;
+      pen.fillRect(0, y, 3, ROW);
+    } else if (span === scene.hovered || isError(scene.trace, span)) {
+      pen.fillStyle = span === scene.hovered ? ink.raised : ink.badSoft;
+      pen.fillRect(0, y, span === scene.hovered ? width : split, ROW);
     }
     pen.globalAlpha = scene.found && !scene.found[span] ? 0.28 : 1;
     paintBar(pen, scene, ink, span, y);
@@ -112,7 +122,7 @@ function paintTicks(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink): void
   const { from, to, split, width, height } = scene;
   pen.font = '11px system-ui, sans-serif';
   pen.textBaseline = 'middle';
-  for (const tick of ticksOf(from, to, Math.floor((width - split) / 90))) {
+  for (const tick of ticksOf(from, to, Math.max(2, (width - split) / 70))) {
     const x = split + ((tick - from) / (to - from)) * (width - split);
     pen.fillStyle = ink.line;
     pen.fillRect(Math.round(x), RULER - 5, 1, height);
@@ -120,6 +130,8 @@ function paintTicks(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink): void
     const text = duration(tick);
     if (x + 4 + pen.measureText(text).width < width) pen.fillText(text, x + 4, RULER / 2 - 1);
   }
+  pen.fillStyle = ink.faint;
+  pen.fillText('Service and operation', 10, RULER / 2 - 1, split - 14);
   pen.fillStyle = ink.line;
   pen.fillRect(0, RULER - 1, width, 1);
 }
@@ -155,18 +167,38 @@ function paintName(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: 
     pen.fill();
     x += 12;
   }
+  const end = split - 6;
+  const name = nameOf(trace, span);
+  const peer = peerOf(trace, span);
   // The service is said once, where it changes.
   const above = trace.parent[span] ?? -1;
-  if (above < 0 || trace.service[above] !== trace.service[span]) {
+  const isEntry = above < 0 || trace.service[above] !== trace.service[span];
+  if (isEntry) {
     pen.font = '600 12px system-ui, sans-serif';
     pen.fillStyle = ink.text;
-    const service = serviceOf(trace, span);
-    pen.fillText(service, x, middle);
-    x += pen.measureText(service).width + 7;
+    x += paintText(pen, serviceOf(trace, span), x, middle, (end - x) * 0.75) + 6;
   }
   pen.font = '12px system-ui, sans-serif';
-  pen.fillStyle = above < 0 || trace.service[above] !== trace.service[span] ? ink.faint : ink.text;
-  pen.fillText(nameOf(trace, span).slice(0, 200), x, middle);
+  const arrow = trace.kind[span] === CONSUMER ? '←' : '→';
+  const suffix = peer && !name.slice(0, TEXT_CHARS_MAX).split(' ').includes(peer) ? `${arrow} ${peer}` : '';
+  const reserved = suffix ? Math.min(pen.measureText(suffix).width + 6, (end - x) * 0.55) : 0;
+  pen.fillStyle = isEntry ? ink.faint : ink.text;
+  x += paintText(pen, name, x, middle, end - x - reserved) + 5;
+  pen.fillStyle = ink.faint;
+  if (suffix) paintText(pen, suffix, x, middle, end - x);
+}
+
+/** Paints a text, cut with an ellipsis to fit into `room`, and returns its width. */
+function paintText(pen: CanvasRenderingContext2D, text: string, x: number, y: number, room: number): number {
+  let shown = text.slice(0, TEXT_CHARS_MAX);
+  let { width } = pen.measureText(shown);
+  for (let length = shown.length; width > room && length > 0; ) {
+    length = Math.max(0, Math.min(length - 1, Math.floor((length * room) / width)));
+    shown = `${beginningOf(text, length)}…`;
+    width = pen.measureText(shown).width;
+  }
+  pen.fillText(shown, x, y);
+  return width;
 }
 
 function paintBar(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: number, y: number): void {
@@ -181,7 +213,9 @@ function paintBar(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: n
   const isVisible = end >= from && begin <= to;
   if (isVisible) {
     pen.fillStyle = colours[trace.service[span] ?? 0] ?? ink.faint;
-    pen.fillRect(left, top, Math.max(1.5, right - left), BAR);
+    pen.beginPath();
+    pen.roundRect(left, top, Math.max(2, right - left), BAR, 2);
+    pen.fill();
     if (isError(trace, span)) {
       pen.fillStyle = ink.bad;
       pen.fillRect(left, top + BAR, Math.max(1.5, right - left), 2);
@@ -194,8 +228,8 @@ function paintBar(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: n
     paintEvents(pen, scene, ink, span, place, top);
   }
   const below = (trace.after[span] ?? 0) - span - 1;
-  const left_out = trace.hidden[span] ?? 0;
-  const count = (folded[span] ? below : 0) + left_out;
+  const leftOut = trace.hidden[span] ?? 0;
+  const count = (folded[span] ? below : 0) + leftOut;
   const text =
     duration(trace.length[span] ?? 0) + (count > 0 ? `  +${count.toLocaleString('en')} spans` : '');
   pen.font = '11px system-ui, sans-serif';
@@ -204,11 +238,13 @@ function paintBar(pen: CanvasRenderingContext2D, scene: Scene, ink: Ink, span: n
   if (right + room < width) pen.fillText(text, Math.max(right, split + 1) + 5, y + ROW / 2 + 0.5);
   else if (left - room > split) pen.fillText(text, left - room, y + ROW / 2 + 0.5);
   else {
-    // On the bar itself, clear of the critical path.
-    pen.fillStyle = colours[trace.service[span] ?? 0] ?? ink.faint;
-    pen.fillRect(right - room - 2, top, room, BAR);
+    // On the bar itself, in a box: no colour of text is legible on all colours of services.
     pen.fillStyle = ink.ground;
-    pen.fillText(text, right - room + 2, y + ROW / 2 + 0.5);
+    pen.beginPath();
+    pen.roundRect(right - room - 7, top + 0.5, room + 1, BAR - 1, 2);
+    pen.fill();
+    pen.fillStyle = ink.text;
+    pen.fillText(text, right - room - 3.5, y + ROW / 2 + 0.5);
   }
 }
 

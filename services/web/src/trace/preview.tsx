@@ -3,7 +3,7 @@ import { type Signal, signal, useSignal } from '@preact/signals';
 import { useEffect, useMemo } from 'preact/hooks';
 import { Refusal } from '../api.ts';
 import { useLoad } from '../load.ts';
-import { go, tenant } from '../route.ts';
+import { go, place, tenant } from '../route.ts';
 import { Skeleton } from '../shell/components.tsx';
 import { Empty, Failure } from '../shell/notices.tsx';
 import { loadTrace, type Trace } from './outline.ts';
@@ -30,7 +30,12 @@ export function TracePreview({ traceId, ...props }: PreviewProps & { traceId: st
   if (load.error instanceof Refusal && load.error.status === 404) return <Empty title="No such trace" />;
   if (load.error) return <Failure error={load.error} />;
   if (!load.value || load.loading) return <Skeleton lines={6} />;
-  return <CompactWaterfall trace={load.value} {...props} />;
+  return (
+    <>
+      <CompactWaterfall trace={load.value} {...props} />
+      {load.value.adjustment && <small class="trace-preview-note">Adjusted for clock skew</small>}
+    </>
+  );
 }
 
 export function CompactWaterfall({ trace, spanId, scale }: PreviewProps & { trace: Trace }) {
@@ -51,7 +56,9 @@ export function CompactWaterfall({ trace, spanId, scale }: PreviewProps & { trac
     <Waterfall
       view={view}
       height={RULER + Math.min(ROWS_MAX, trace.count) * ROW}
-      onOpen={span => go(`trace/${trace.id}`, { span: trace.ids[span] })}
+      onOpen={span =>
+        go(`trace/${trace.id}`, { span: trace.ids[span], skew: place.value.query.get('skew') ?? undefined })
+      }
     />
   );
 }

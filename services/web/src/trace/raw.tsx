@@ -1,7 +1,9 @@
 // The trace as the API answers it.
 import { request } from '../api.ts';
 import { useLoad } from '../load.ts';
+import { Card, Skeleton } from '../shell/components.tsx';
 import { Copy } from '../shell/copy.tsx';
+import { Icon } from '../shell/icon.tsx';
 import { Failure } from '../shell/notices.tsx';
 
 /** More would make the page slow; the rest is in the file. */
@@ -14,22 +16,32 @@ export function Raw({ id }: { id: string }) {
   });
   if (load.error) return <Failure error={load.error} />;
   const text = load.value;
-  if (text === undefined) return null;
+  if (text === undefined)
+    return (
+      <Card>
+        <Skeleton lines={8} />
+      </Card>
+    );
   const save = () => {
     const url = URL.createObjectURL(new Blob([text], { type: 'application/json' }));
     Object.assign(document.createElement('a'), { href: url, download: `${id}.json` }).click();
     setTimeout(() => URL.revokeObjectURL(url), 10_000);
   };
+  const actions = (
+    <>
+      <Copy text={text} label="Copy" />
+      <button type="button" onClick={save}>
+        <Icon name="download" /> Save as a file
+      </button>
+    </>
+  );
   return (
-    <section class="raw">
-      <div class="row">
-        <Copy text={text} label="Copy" />
-        <button type="button" onClick={save}>
-          Save as a file
-        </button>
-        {text.length > SHOWN_MAX && <span class="faint">Only the beginning is shown</span>}
-      </div>
-      <pre>{text.slice(0, SHOWN_MAX)}</pre>
-    </section>
+    <Card
+      title="OTLP JSON"
+      hint={text.length > SHOWN_MAX ? 'as recorded; only the beginning is shown' : 'as recorded'}
+      actions={actions}
+    >
+      <pre class="trace-json">{text.slice(0, SHOWN_MAX)}</pre>
+    </Card>
   );
 }

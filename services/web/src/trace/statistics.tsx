@@ -2,10 +2,10 @@
 
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
-import { coloursOf } from '../colours.ts';
 import { change } from '../route.ts';
-import { dark } from '../settings.ts';
+import { Card, ServiceName } from '../shell/components.tsx';
 import { duration, percent } from '../time.ts';
+import { useServiceColours } from './colours.ts';
 import type { Part } from './critical.ts';
 import { isError, type Trace } from './outline.ts';
 
@@ -42,6 +42,8 @@ export function groupsOf(trace: Trace, critical: Part[], byName: boolean): Group
   return [...groups.values()];
 }
 
+const ROWS_MAX = 1_000;
+
 type Column = 'critical' | 'own' | 'spans' | 'errors' | 'longest';
 const TITLES: Record<Column, [string, string]> = {
   critical: ['Critical path', 'How long the trace waited for it'],
@@ -55,22 +57,25 @@ export function Statistics({ trace, critical }: { trace: Trace; critical: Part[]
   const order = useSignal<Column>('critical');
   const byName = useSignal(false);
   const groups = useMemo(() => groupsOf(trace, critical, byName.value), [trace, byName.value]);
-  const sorted = [...groups].sort((a, b) => b[order.value] - a[order.value]).slice(0, 1000);
-  const colours = coloursOf(trace.services, dark.value);
+  const sorted = [...groups].sort((a, b) => b[order.value] - a[order.value]).slice(0, ROWS_MAX);
+  const colours = useServiceColours(trace);
   const waited = Math.max(
     1,
     groups.reduce((sum, group) => sum + group.critical, 0),
   );
+  const grouping = (
+    <div class="segmented">
+      <button type="button" aria-pressed={!byName.value} onClick={() => (byName.value = false)}>
+        Services
+      </button>
+      <button type="button" aria-pressed={byName.value} onClick={() => (byName.value = true)}>
+        Operations
+      </button>
+    </div>
+  );
+  const hint = groups.length > ROWS_MAX && `the first ${ROWS_MAX} of ${groups.length}`;
   return (
-    <section class="statistics">
-      <div class="row">
-        <button type="button" aria-pressed={!byName.value} onClick={() => (byName.value = false)}>
-          Services
-        </button>
-        <button type="button" aria-pressed={byName.value} onClick={() => (byName.value = true)}>
-          Operations
-        </button>
-      </div>
+    <Card title="Where the time went" hint={hint} actions={grouping} class="trace-statistics" flush>
       <table>
         <thead>
           <tr>
@@ -91,19 +96,26 @@ export function Statistics({ trace, critical }: { trace: Trace; critical: Part[]
             return (
               <tr key={`${group.service}/${group.name}`}>
                 <td>
-                  <i class="swatch" style={{ background: colours[group.service] }} />{' '}
                   <button
                     type="button"
                     class="plain"
                     title="Find these spans"
                     onClick={() => change({ tab: undefined, find: name ?? service })}
                   >
-                    {service} {name && <span class="faint">{name}</span>}
+                    <ServiceName name={service} plain /> {name && <span class="cut faint">{name}</span>}
                   </button>
                 </td>
                 <td class="number">
                   {duration(group.critical)}{' '}
-                  <span class="faint share">{percent(group.critical / waited)}</span>
+                  <span class="faint trace-share">{percent(group.critical / waited)}</span>
+                  <span class="trace-meter wide">
+                    <i
+                      style={{
+                        width: `${(group.critical / waited) * 100}%`,
+                        background: colours[group.service],
+                      }}
+                    />
+                  </span>
                 </td>
                 <td class="number">{duration(group.own)}</td>
                 <td class="number">{duration(group.longest)}</td>
@@ -114,6 +126,6 @@ export function Statistics({ trace, critical }: { trace: Trace; critical: Part[]
           })}
         </tbody>
       </table>
-    </section>
+    </Card>
   );
 }

@@ -45,7 +45,11 @@ export function viewOf(trace: Trace, spanId: ReadonlySignal<string | undefined> 
   if (first >= 0) folded.value = revealed(trace, folded.value, first);
   const critical = criticalPath(trace);
   const criticalOf = new Map<number, Part[]>();
-  for (const part of critical) criticalOf.set(part.span, [...(criticalOf.get(part.span) ?? []), part]);
+  for (const part of critical) {
+    const parts = criticalOf.get(part.span);
+    if (parts) parts.push(part);
+    else criticalOf.set(part.span, [part]);
+  }
   return {
     trace,
     folded,

@@ -1,28 +1,29 @@
 // The waterfall: a canvas of the size of the window, in front of a scrollbar for all rows.
 import { signal, useSignal } from '@preact/signals';
-import { useEffect, useLayoutEffect, useRef } from 'preact/hooks';
-import { useWidth } from '../chart/width.ts';
-import { coloursOf } from '../colours.ts';
-import { dark } from '../settings.ts';
+import { useEffect, useId, useLayoutEffect, useRef } from 'preact/hooks';
 import { duration } from '../time.ts';
-import { isError, KINDS, nameOf, serviceOf } from './outline.ts';
+import { useServiceColours } from './colours.ts';
+import { KINDS } from './otlp.ts';
+import { isError, nameOf, peerOf, serviceOf } from './outline.ts';
 import { indentOf, inkOf, paint, ROW, RULER, type Scene } from './paint.ts';
 import { rowOf } from './rows.ts';
 import { pan, select, toggle, type View, zoom } from './view.ts';
 
+const PHONE_WIDTH = 800;
+
 /** The share of the width that names have; the viewer can drag it. */
-const share = signal(innerWidth > 800 ? 0.36 : 0.46);
+const share = signal(innerWidth > PHONE_WIDTH ? 0.42 : 0.58);
 
 interface WaterfallProps {
   view: View;
-  height: number;
+  /** Without one, it fills the room that its parent has left. */
+  height?: number;
   /** Makes it a preview, which cannot be zoomed: a click or Enter opens a span instead of selecting it. */
   onOpen?: (span: number) => void;
 }
 
-export function Waterfall({ view, height, onOpen }: WaterfallProps) {
-  const [holder, width] = useWidth();
-  const scroller = useRef<HTMLDivElement>(null);
+export function Waterfall({ view, height: fixedHeight, onOpen }: WaterfallProps) {
+  const [scroller, { width, height }] = useSize();
   const canvas = useRef<HTMLCanvasElement>(null);
   const hovered = useSignal(-1);
   const top = useSignal(0);
@@ -30,6 +31,8 @@ export function Waterfall({ view, height, onOpen }: WaterfallProps) {
   const { trace, rows, folded, found, window: shown, selected } = view;
   const split = Math.round(width * (onOpen ? Math.max(0.5, share.value) : share.value));
   const at = selected.value;
+  const previewId = useId();
+  const selectedId = onOpen ? previewId : 'chosen-span';
 
   const scene: Scene = {
     trace,
@@ -37,7 +40,7 @@ export function Waterfall({ view, height, onOpen }: WaterfallProps) {
     folded: folded.value,
     found: found.value,
     critical: view.criticalOf,
-    colours: coloursOf(trace.services, dark.value),
+    colours: useServiceColours(trace),
     selected: at,
     hovered: hovered.value,
     from: shown.value[0],
@@ -53,10 +56,13 @@ export function Waterfall({ view, height, onOpen }: WaterfallProps) {
   useEffect(() => {
     const row = rowOf(rows.peek(), at);
     const box = scroller.current;
-    if (row < 0 || !box) return;
+    if (row < 0 || !box || height === 0) return;
     const room = height - RULER - ROW;
     if (row * ROW < box.scrollTop) box.scrollTop = row * ROW;
     else if (row * ROW > box.scrollTop + room) box.scrollTop = row * ROW - room / 2;
+    // On a phone, the span panel covers the lower part of the window.
+    const y = box.getBoundingClientRect().top + RULER + row * ROW - box.scrollTop;
+    if (!onOpen && innerWidth <= PHONE_WIDTH && y > innerHeight * 0.37) scrollBy(0, y - innerHeight * 0.3);
   }, [view, at, width]);
 
   const spanAt = (event: MouseEvent) => {
@@ -68,6 +74,8 @@ export function Waterfall({ view, height, onOpen }: WaterfallProps) {
   };
   const move = (event: PointerEvent) => {
     const { x, span } = spanAt(event);
+    if (scroller.current)
+      scroller.current.style.cursor = Math.abs(x - split) <= 4 ? 'col-resize' : span >= 0 ? 'pointer' : '';
     if (isDragging.current) share.value = Math.min(0.8, Math.max(0.1, x / width));
     else hovered.value = span;
   };
@@ -106,17 +114,17 @@ export function Waterfall({ view, height, onOpen }: WaterfallProps) {
     };
     box?.addEventListener('wheel', wheel, { passive: false });
     return () => box?.removeEventListener('wheel', wheel);
-  }, [width, split]);
+  }, [view, width, split]);
 
   return (
-    <div ref={holder} class="waterfall">
+    <div class="waterfall" style={fixedHeight ? { height: `${fixedHeight}px` } : undefined}>
       <div
         ref={scroller}
-        class="scroller"
-        style={{ height: `${height}px` }}
+        class="waterfall-scroller"
+        title={hovered.value >= 0 ? describe(view, hovered.value).slice(0, 500) : undefined}
         role="tree"
         aria-label="Spans"
-        aria-activedescendant={at >= 0 ? 'chosen-span' : undefined}
+        aria-activedescendant={at >= 0 ? selectedId : undefined}
         tabIndex={0}
         onScroll={event => {
           top.value = event.currentTarget.scrollTop;
@@ -139,7 +147,7 @@ export function Waterfall({ view, height, onOpen }: WaterfallProps) {
         <div style={{ height: `${Math.max(0, rows.value.length * ROW + RULER - height)}px` }} />
         {at >= 0 && (
           <div
-            id="chosen-span"
+            id={selectedId}
             class="unseen"
             role="treeitem"
             tabIndex={-1}
@@ -155,10 +163,29 @@ export function Waterfall({ view, height, onOpen }: WaterfallProps) {
   );
 }
 
+/** The size of an element within its scrollbar, as it changes. */
+function useSize() {
+  const element = useRef<HTMLDivElement>(null);
+  const size = useSignal({ width: 0, height: 0 });
+  useEffect(() => {
+    const observer = new ResizeObserver(([entry]) => {
+      if (entry)
+        size.value = {
+          width: Math.floor(entry.contentRect.width),
+          height: Math.floor(entry.contentRect.height),
+        };
+    });
+    if (element.current) observer.observe(element.current);
+    return () => observer.disconnect();
+  }, []);
+  return [element, size.value] as const;
+}
+
 function describe({ trace }: View, at: number): string {
   const kind = KINDS[trace.kind[at] ?? 0];
   const failed = isError(trace, at) ? ', failed' : '';
-  return `${serviceOf(trace, at)}, ${nameOf(trace, at)}, ${kind} span, ${duration(trace.length[at] ?? 0)}${failed}`;
+  const peer = peerOf(trace, at) ? `, peer ${peerOf(trace, at)}` : '';
+  return `${serviceOf(trace, at)}, ${nameOf(trace, at)}${peer}, ${kind} span, ${duration(trace.length[at] ?? 0)}${failed}`;
 }
 
 function draw(canvas: HTMLCanvasElement | null, scene: Scene): void {

@@ -8,8 +8,8 @@ export interface SentEvent {
 }
 
 export interface SentLink {
-  traceId: string;
-  spanId: string;
+  traceId?: string;
+  spanId?: string;
   attributes?: KeyValue[];
 }
 
@@ -26,7 +26,10 @@ export interface Sent extends Incomplete {
   trace: {
     resourceSpans: {
       resource?: { attributes?: KeyValue[] };
-      scopeSpans: { scope?: { name?: string; version?: string }; spans: SentSpan[] }[];
+      scopeSpans: {
+        scope?: { name?: string; version?: string; attributes?: KeyValue[] };
+        spans: SentSpan[];
+      }[];
     }[];
   };
 }
@@ -35,6 +38,7 @@ export interface Detail {
   span: SentSpan;
   resource: KeyValue[];
   scope: string;
+  scopeAttributes: KeyValue[];
 }
 
 /** The API writes ids in base64, as protobuf's JSON does. */
@@ -49,16 +53,22 @@ export function hexOf(id: string): string {
 
 const path = (trace: string) => `api/v2/traces/${encodeURIComponent(trace)}`;
 
-export async function loadSpan(trace: string, span: string, abort: AbortSignal): Promise<Detail | undefined> {
-  const sent = await json<Sent>(path(trace), { q: `{ span:id = "${span}" }` }, { signal: abort });
-  return [...detailsOf(sent)][0];
+export async function loadSpans(trace: string, ids: string[], abort: AbortSignal): Promise<Detail[]> {
+  const q = `{ ${ids.map(id => `span:id = "${id}"`).join(' || ')} }`;
+  return [...detailsOf(await json<Sent>(path(trace), { q }, { signal: abort }))];
 }
 
 export function* detailsOf(sent: Sent): Generator<Detail> {
   for (const { resource, scopeSpans } of sent.trace.resourceSpans) {
     for (const { scope, spans } of scopeSpans) {
       const name = [scope?.name, scope?.version].filter(Boolean).join(' ');
-      for (const span of spans) yield { span, resource: resource?.attributes ?? [], scope: name };
+      for (const span of spans)
+        yield {
+          span,
+          resource: resource?.attributes ?? [],
+          scope: name,
+          scopeAttributes: scope?.attributes ?? [],
+        };
     }
   }
 }

@@ -1,0 +1,229 @@
+// Everything about one span.
+import { useSignal } from '@preact/signals';
+import type { ComponentChildren } from 'preact';
+import { textOf } from '../../api.ts';
+import { useLoad } from '../../load.ts';
+import { logsTemplate } from '../../session.ts';
+import { Badge, Fact, ServiceName, Skeleton } from '../../shell/components.tsx';
+import { Copy } from '../../shell/copy.tsx';
+import { Icon } from '../../shell/icon.tsx';
+import { lazy } from '../../shell/lazy.tsx';
+import { Failure } from '../../shell/notices.tsx';
+import { duration } from '../../time.ts';
+import { When } from '../../when.tsx';
+import { Limited } from '../limited.tsx';
+import { BacklinkList, LinkList, useBacklinks } from '../links.tsx';
+import { logsLink } from '../logs.ts';
+import { KINDS } from '../otlp.ts';
+import { isError, nameOf, peerOf, serviceOf, type Trace } from '../outline.ts';
+import { select, type View } from '../view.ts';
+import { type Detail, loadSpans, type SentEvent } from '../whole.ts';
+import { Attributes } from './attributes.tsx';
+import { hasConversation, isMessageAttribute } from './genai.ts';
+import { LongText } from './text.tsx';
+import { attribute } from './values.ts';
+
+const Conversation = lazy(async () => (await import('./conversation.tsx')).Conversation);
+
+interface SpanProps {
+  view: View;
+  at: number;
+  /** Whether any trace links to this one; if none does, no span needs to ask. */
+  hasBacklinks: boolean;
+}
+
+export function SpanPanel({ view, at, hasBacklinks }: SpanProps) {
+  const { trace } = view;
+  const isMaximised = useSignal(false);
+  const kind = KINDS[trace.kind[at] ?? 0];
+  return (
+    <aside class={isMaximised.value ? 'card span-panel maximised' : 'card span-panel'} aria-label="Span">
+      <header>
+        <div>
+          <h2 title={nameOf(trace, at)}>{nameOf(trace, at)}</h2>
+          <p class="row">
+            <ServiceName name={trace.services[trace.service[at] ?? 0] ?? ''} />
+            {kind && <Badge>{kind}</Badge>}
+          </p>
+        </div>
+        <button
+          type="button"
+          class="icon span-maximise"
+          title={isMaximised.value ? 'Make smaller' : 'Fill the screen'}
+          onClick={() => (isMaximised.value = !isMaximised.value)}
+        >
+          <Icon name={isMaximised.value ? 'down' : 'up'} />
+        </button>
+        <button type="button" class="icon" title="Close (Esc)" onClick={() => select(view, -1)}>
+          <Icon name="close" />
+        </button>
+      </header>
+      <SpanBody key={trace.ids[at]} view={view} at={at} hasBacklinks={hasBacklinks} />
+    </aside>
+  );
+}
+
+function SpanBody({ view, at, hasBacklinks }: SpanProps) {
+  const { trace } = view;
+  const id = trace.ids[at] ?? '';
+  const load = useLoad(id, abort => loadSpans(trace.id, [id], abort));
+  const backlinks = useBacklinks(trace, id, hasBacklinks);
+  const detail = load.value?.[0];
+  return (
+    <div class="span-body">
+      {isError(trace, at) && (
+        <div class="span-error">
+          <b class="bad">Error</b>
+          {detail && <LongText text={errorMessage(detail)} />}
+        </div>
+      )}
+      <Facts view={view} at={at} />
+      {load.error && <Failure error={load.error} />}
+      {load.loading && !detail && <Skeleton lines={6} />}
+      {load.value?.length === 0 && <p class="faint">The attributes of this span could not be found.</p>}
+      {detail && (
+        <Sections detail={detail} trace={trace} at={at}>
+          {backlinks.error && <Failure error={backlinks.error} />}
+          {backlinks.value && (
+            <Section title="Linked from" count={backlinks.value.traces.length}>
+              <BacklinkList trace={trace} backlinks={backlinks.value} />
+            </Section>
+          )}
+        </Sections>
+      )}
+    </div>
+  );
+}
+
+function errorMessage({ span }: Detail): string {
+  const exception = span.events?.findLast(({ name }) => name === 'exception')?.attributes;
+  const parts = ['exception.type', 'exception.message'].map(key => textOf(attribute(exception, key)));
+  return span.status?.message || parts.filter(Boolean).join(': ');
+}
+
+function Facts({ view, at }: { view: View; at: number }) {
+  const { trace } = view;
+  const [id, parent, peer] = [trace.ids[at] ?? '', trace.parent[at] ?? -1, peerOf(trace, at)];
+  const [begin, length] = [trace.start[at] ?? 0, trace.length[at] ?? 0];
+  const offset = trace.adjustment?.offsets[at] ?? 0;
+  // Logs are stamped by the same clock as the span was.
+  const recordedAt = trace.startedAt + (begin - offset) / 1e6;
+  const logs = logsLink(logsTemplate.value, {
+    traceId: trace.id,
+    spanId: id,
+    service: serviceOf(trace, at),
+    from: recordedAt,
+    to: recordedAt + length / 1e6,
+  });
+  return (
+    <dl class="fact-list">
+      <Fact label="Duration">
+        <b>{duration(length)}</b> <span class="faint">· own time {duration(trace.own[at] ?? 0)}</span>
+      </Fact>
+      <Fact label="Start">
+        <When at={trace.startedAt + begin / 1e6} precise /> <span class="faint">· +{duration(begin)}</span>
+      </Fact>
+      {offset !== 0 && (
+        <Fact label="Clock skew">
+          shown {duration(Math.abs(offset))} {offset > 0 ? 'later' : 'earlier'} than recorded
+        </Fact>
+      )}
+      {peer && <Fact label="Peer">{peer}</Fact>}
+      {parent >= 0 && (
+        <Fact label="Parent">
+          <button type="button" class="plain" onClick={() => select(view, parent)}>
+            <span class="cut">{nameOf(trace, parent)}</span>
+          </button>
+        </Fact>
+      )}
+      {parent === -2 && <Fact label="Parent">not received</Fact>}
+      <Fact label="Span ID">
+        <span class="toolbar">
+          <code>{id}</code> <Copy text={id} title="Copy the span ID" />
+          {logs && (
+            <a class="button small" href={logs} target="_blank" rel="noreferrer">
+              <Icon name="link" /> Logs of this span
+            </a>
+          )}
+        </span>
+      </Fact>
+    </dl>
+  );
+}
+
+/** `children` go beside the span's own links. */
+function Sections(props: { detail: Detail; trace: Trace; at: number; children: ComponentChildren }) {
+  const { detail, trace, at, children } = props;
+  const { span, resource, scope, scopeAttributes } = detail;
+  const { events = [], links = [] } = span;
+  const attributes = (span.attributes ?? []).filter(({ key }) => !isMessageAttribute(key));
+  const offset = trace.adjustment?.offsets[at] ?? 0;
+  return (
+    <>
+      {hasConversation(span) && (
+        <Section title="Conversation">
+          <Conversation span={span} at={trace.startedAt} />
+        </Section>
+      )}
+      <Section title="Attributes" count={attributes.length}>
+        <Attributes scope="span" pairs={attributes} at={trace.startedAt} />
+      </Section>
+      <Section title="Events" count={events.length}>
+        <Limited items={events} limit={50}>
+          {(event, number) => (
+            <SpanEvent key={number} event={event} startedAt={trace.startedAt} offset={offset} />
+          )}
+        </Limited>
+      </Section>
+      <Section title="Links to" count={links.length}>
+        <LinkList trace={trace} links={links} />
+      </Section>
+      {children}
+      <Section title="Resource" count={resource.length}>
+        <Attributes scope="resource" pairs={resource} at={trace.startedAt} />
+      </Section>
+      <Section title="Instrumentation" count={scopeAttributes.length}>
+        <Attributes scope="instrumentation" pairs={scopeAttributes} at={trace.startedAt} />
+      </Section>
+      {scope && <small class="wrap">Instrumented by {scope}</small>}
+    </>
+  );
+}
+
+function Section({ title, count, children }: { title: string; count?: number; children: ComponentChildren }) {
+  if (count === 0) return null;
+  return (
+    <details class="span-section" aria-label={title} open>
+      <summary>
+        <h3>{title}</h3> <small>{count}</small>
+      </summary>
+      {children}
+    </details>
+  );
+}
+
+function SpanEvent({ event, startedAt, offset }: { event: SentEvent; startedAt: number; offset: number }) {
+  const { name = '', timeUnixNano, attributes = [] } = event;
+  const isException = name === 'exception';
+  const isOpen = useSignal(isException);
+  const since = Number(timeUnixNano ?? 0) + offset - startedAt * 1e6;
+  const type = isException && textOf(attribute(attributes, 'exception.type'));
+  return (
+    <details
+      class="span-event"
+      open={isOpen.value}
+      onToggle={toggle => (isOpen.value = toggle.currentTarget.open)}
+    >
+      <summary>
+        <span class={isException ? 'cut bad' : 'cut'}>{type || name || '(no name)'}</span>
+        {Number(timeUnixNano) > 0 && (
+          <small>
+            {since < 0 ? '−' : '+'}
+            {duration(Math.abs(since))}
+          </small>
+        )}
+      </summary>
+      {isOpen.value && <Attributes scope="event" pairs={attributes} at={startedAt} />}
+    </details>
+  );
+}

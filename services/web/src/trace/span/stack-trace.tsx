@@ -1,0 +1,51 @@
+// A stack trace with its messages, and most of its frames folded.
+import { useSignal } from '@preact/signals';
+import { Limited } from '../limited.tsx';
+import type { StackBlock } from './stack.ts';
+import { LongText } from './text.tsx';
+
+const FRAME_CHARS_MAX = 1_000;
+
+export function StackTrace({ blocks }: { blocks: StackBlock[] }) {
+  return (
+    <Limited items={blocks} limit={100}>
+      {(block, at) => <Block key={at} block={block} />}
+    </Limited>
+  );
+}
+
+function Block({ block: { kind, entries } }: { block: StackBlock }) {
+  const isOpen = useSignal(false);
+  if (kind === 'message') {
+    return (
+      <div class="span-stack-message">
+        <LongText text={entries[0] ?? ''} />
+      </div>
+    );
+  }
+  return (
+    <div class="span-frames">
+      {kind === 'folded' && (
+        <button
+          type="button"
+          class="plain"
+          aria-expanded={isOpen.value}
+          onClick={() => (isOpen.value = !isOpen.value)}
+        >
+          {isOpen.value ? 'Hide' : 'Show'} {entries.length.toLocaleString('en')} frames
+        </button>
+      )}
+      {(kind === 'frames' || isOpen.value) && (
+        <Limited items={entries} limit={300}>
+          {(frame, at) =>
+            frame.length > FRAME_CHARS_MAX ? (
+              <LongText key={at} text={frame} />
+            ) : (
+              <p key={at}>{frame.trimStart()}</p>
+            )
+          }
+        </Limited>
+      )}
+    </div>
+  );
+}

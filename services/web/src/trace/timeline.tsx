@@ -1,0 +1,78 @@
+// The waterfall with its overview and controls, and the panel of the selected span.
+import { useEffect } from 'preact/hooks';
+import { Fact } from '../shell/components.tsx';
+import { Icon } from '../shell/icon.tsx';
+import { Popover } from '../shell/popover.tsx';
+import { Finder } from './finder.tsx';
+import { KEYS, keys } from './keys.ts';
+import { Overview } from './overview.tsx';
+import { SpanPanel } from './span/panel.tsx';
+import { PanelResizer, panelShare } from './span/resizer.tsx';
+import { fold, type View } from './view.ts';
+import { Waterfall } from './waterfall.tsx';
+
+export function Timeline({ view, hasBacklinks }: { view: View; hasBacklinks: boolean }) {
+  const at = view.selected.value;
+  useEffect(() => {
+    const press = (event: KeyboardEvent) => keys(view, event);
+    addEventListener('keydown', press);
+    return () => removeEventListener('keydown', press);
+  }, [view]);
+  return (
+    <div class="trace-timeline" style={{ '--panel-width': `${panelShare.value}%` }}>
+      <div class="card trace-chart">
+        <Overview view={view} />
+        <Waterfall view={view} />
+      </div>
+      {at >= 0 && (
+        <>
+          <PanelResizer />
+          <SpanPanel view={view} at={at} hasBacklinks={hasBacklinks} />
+        </>
+      )}
+    </div>
+  );
+}
+
+export function TimelineControls({ view }: { view: View }) {
+  return (
+    <div class="toolbar">
+      <Finder view={view} />
+      <span class="segmented">
+        <button
+          type="button"
+          title="Fold one level (p)"
+          aria-label="Fold one level"
+          onClick={() => fold(view, -1)}
+        >
+          <Icon name="minus" />
+        </button>
+        <button
+          type="button"
+          title="Unfold one level (o)"
+          aria-label="Unfold one level"
+          onClick={() => fold(view, 1)}
+        >
+          <Icon name="plus" />
+        </button>
+        <button type="button" title="Unfold all ([)" onClick={() => fold(view, Infinity)}>
+          All
+        </button>
+      </span>
+      <Popover class="wide" title="Keys" label="?">
+        {() => (
+          <>
+            <dl class="fact-list">
+              {KEYS.map(([key, does]) => (
+                <Fact key={key} label={key}>
+                  {does}
+                </Fact>
+              ))}
+            </dl>
+            <small>The line within the bars is the critical path. Ticks are events.</small>
+          </>
+        )}
+      </Popover>
+    </div>
+  );
+}
