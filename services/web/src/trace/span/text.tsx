@@ -11,7 +11,10 @@ const STEP_CHARS = 100_000;
 export type Language = 'json' | 'sql';
 
 /** What stands out in formatted text: the keys of JSON, and the clauses of SQL. */
-const EMPHASIS: Record<Language, RegExp> = { json: /(?<=^ +)("[^"\n]*":)/m, sql: /^([A-Za-z][A-Za-z ]*)$/m };
+const EMPHASIS: Record<Language, RegExp> = {
+  json: /(?=")(?<=^ +)("[^"\n]*":)/m,
+  sql: /^([A-Za-z][A-Za-z ]*)$/m,
+};
 
 function firstLength(text: string): number {
   const { length } = text.slice(0, FIRST_CHARS).split('\n', FIRST_LINES).join('\n');
