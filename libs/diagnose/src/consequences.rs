@@ -20,6 +20,9 @@ const ARRIVAL_MINUTES: usize = 2;
 /// Retries that multiply the calls to a service by this factor are a storm.
 const STORM_FACTOR: f64 = 2.0;
 
+/// Up to this share of additional calls may fail without a fault of their own.
+const REPEATED_FAILURES_MAX: f64 = 0.05;
+
 /// All significant changes.
 #[derive(Debug, Default)]
 pub(crate) struct Anomalies {
@@ -63,6 +66,19 @@ impl Anomalies {
             (!is_retry || is_storm)
                 && (failed >= 1.0 || !graph.is_as_fast(caller, &more.period, added_ms))
         });
+        // A request that makes many calls repeats their usual failures, and all that these lead to.
+        for more in traffic.iter() {
+            let TrafficKind::Calls(ServiceEdge { service, .. }, _) = more.what else { continue };
+            let downstream = graph.downstream(service);
+            failures.retain(|failing| {
+                !downstream.contains(&failing.edge.service)
+                    || !failing.period.overlaps(&more.period)
+                    || failing.period.minutes.start + 1 < more.period.minutes.start
+                    || failing.affected > REPEATED_FAILURES_MAX * more.affected
+            });
+        }
+        let has_failures =
+            |period: &FaultPeriod| failures.iter().any(|failing| failing.period.overlaps(period));
         // It takes time to fail, and to back off before a retry.
         let follows_failures = |slow: &Slowdown| {
             let own = timeline.totals(table.times_in(slow.edge.components.clone()));
@@ -168,11 +184,13 @@ impl CallGraph<'_> {
     fn downstream_of_slow_calls(&self, failing: &FailureIncrease) -> BTreeSet<u32> {
         let calls = self.table.call_totals(self.timeline, &failing.edge);
         let [before, now] = split_totals(&calls, &failing.period);
-        let mut reached = BTreeSet::new();
-        if before.count == 0 || now.mean_ms() <= 1.1 * before.mean_ms() {
-            return reached;
-        }
-        let mut next = vec![failing.edge.service];
+        let is_slower = before.count > 0 && now.mean_ms() > 1.1 * before.mean_ms();
+        if is_slower { self.downstream(failing.edge.service) } else { BTreeSet::new() }
+    }
+
+    /// A service and all that it depends on.
+    fn downstream(&self, service: u32) -> BTreeSet<u32> {
+        let (mut reached, mut next) = (BTreeSet::new(), vec![service]);
         while let Some(service) = next.pop() {
             if reached.insert(service) {
                 next.extend(self.table.callees(service));

@@ -11,7 +11,7 @@ use crate::growth::{evidence_score, to_f64};
 use crate::slowdown::{EVIDENCE_MIN, TRACES_MIN};
 use crate::sums::SeriesTotals;
 use crate::table::{DiagnosisTable, ServiceEdge};
-use crate::timeline::{Timeline, count_traces, failure_share, split_totals};
+use crate::timeline::{Timeline, count_traces, failure_share, repetition_growth, split_totals};
 
 /// The probability that chance alone makes any series significant.
 const SIGNIFICANCE: f64 = 0.01;
@@ -112,7 +112,7 @@ pub(crate) fn find_failures(
     let search = timeline.search(score_needed(counts.iter().sum(), SIGNIFICANCE));
     let find = |edge: &ServiceEdge, search: &ChangePointSearch| {
         let found = series_of(edge).into_iter().filter_map(|series| {
-            let change = search.run(&series.counts, |_| 1.0)?;
+            let change = search.run(&series.counts, |of| repetition_growth(&series.totals, of))?;
             Some((series.evidence(&change)?, change))
         });
         let (evidence, change) = found.max_by(|a, b| a.1.score.total_cmp(&b.1.score))?;
