@@ -12,6 +12,7 @@ import './style/errors.css';
 import './style/home.css';
 import './style/map.css';
 import './style/search.css';
+import './style/service.css';
 import './style/span.css';
 import './style/trace.css';
 import { HomePage } from './home/page.tsx';
@@ -25,7 +26,7 @@ const ClusterPage = lazy(async () => (await import('./cluster/page.tsx')).Cluste
 const ComparePage = lazy(async () => (await import('./compare/page.tsx')).ComparePage);
 const DiagnosePage = lazy(async () => (await import('./diagnose/page.tsx')).DiagnosePage);
 const ErrorsPage = lazy(async () => (await import('./errors/page.tsx')).ErrorsPage);
-const ServicePage = lazy(async () => (await import('./home/service.tsx')).ServicePage);
+const ServicePage = lazy(async () => (await import('./service/page.tsx')).ServicePage);
 const MapPage = lazy(async () => (await import('./map/page.tsx')).MapPage);
 const SearchPage = lazy(async () => (await import('./search/page.tsx')).SearchPage);
 const TracePage = lazy(async () => (await import('./trace/page.tsx')).TracePage);

@@ -1,40 +1,104 @@
 import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Edge, layout } from '../src/map/layout.ts';
+import { buildGraph, type Edge, idOf, type NodeRef } from '../src/map/graph.ts';
+import { layOut, NODE_HEIGHT, NODE_WIDTH } from '../src/map/layout.ts';
+import { routeThroughQueues } from '../src/map/queues.ts';
+import { EDGES_MAX, NODES_MAX, selectSubgraph } from '../src/map/subgraph.ts';
 
-const edges = (text: string): Edge[] =>
-  text.split(' ').map(pair => ({ from: pair.slice(0, 1), to: pair.slice(-1) }));
-
-test('calls go from left to right', () => {
-  const { places, lines, columns } = layout(edges('a>b b>c a>c a>d'));
-  assert.equal(columns, 3);
-  assert.deepEqual(
-    ['a', 'b', 'c', 'd'].map(name => places.get(name)?.column),
-    [0, 1, 2, 1],
-  );
-  // The call that passes a column has a place of its own there.
-  const passing = lines[2]?.through ?? [];
-  assert.equal(passing.length, 3);
-  assert.ok(!['b', 'd'].some(name => places.get(name)?.row === passing[1]?.row));
+/** A name that starts with `#` is a queue. */
+const node = (name: string): NodeRef => ({
+  kind: name.startsWith('#') ? 'queue' : 'service',
+  name: name.replace('#', ''),
 });
 
-test('a circle is cut where it leads back', () => {
-  const { lines, places } = layout(edges('a>b b>c c>b c>c'));
-  assert.deepEqual(
-    lines.map(({ isBack }) => isBack),
-    [false, false, true, true],
-  );
-  assert.equal(places.get('c')?.column, 2);
-  assert.equal(layout(edges('a>b b>a')).columns, 2);
-  assert.equal(layout([]).rows, 0);
+function edge(from: string, to: string, more: Partial<Edge> = {}): Edge {
+  return {
+    from: node(from),
+    to: node(to),
+    requests: 100,
+    failures: 0,
+    meanLatency: 0.01,
+    isMessaging: false,
+    ...more,
+  };
+}
+
+const graphOf = (edges: Edge[]) =>
+  buildGraph({
+    edges,
+    seconds: 60,
+    services: new Map(),
+    entryRequests: new Map([['s0', 9]]),
+    slowdowns: new Map(),
+  });
+
+/** Each service calls three of its own, and the same two shared ones. */
+const fleet = (size: number) =>
+  Array.from({ length: size - 1 }, (_, at) => [
+    edge(`s${Math.floor(at / 3)}`, `s${at + 1}`, { failures: { 1500: 40, 1700: 2 }[at + 1] ?? 0 }),
+    edge(`s${at}`, 'auth'),
+    edge(`s${at}`, 'flags'),
+  ]).flat();
+
+test('a large graph opens on what is unhealthy, and the path to it', () => {
+  const graph = graphOf(fleet(2000));
+  const names = selectSubgraph(graph, undefined, []).nodes.map(({ name }) => name);
+  for (const name of ['s1500', 's499', 's166', 's55', 's18', 's5', 's1', 's0'])
+    assert.ok(names.includes(name), name);
+  assert.equal(graph.nodes.get('service:s1700')?.health, 'healthy');
+  assert.ok(names.length <= 20);
 });
 
-test('lines cross only where they must', () => {
-  const { places } = layout(edges('a>x b>y c>z x>1 y>2 z>3'));
-  const order = (names: string) =>
-    [...names].sort((a, b) => (places.get(a)?.row ?? 0) - (places.get(b)?.row ?? 0)).join('');
-  const first = order('abc');
-  const same = first.replace(/a/, 'x').replace(/b/, 'y').replace(/c/, 'z');
-  assert.equal(order('xyz'), same);
+test('no number of expansions exceeds the limits, and the last one shows', () => {
+  const graph = graphOf(fleet(2000));
+  const { nodes, edges } = selectSubgraph(graph, undefined, [
+    ...new Array(30).fill('service:auth'),
+    'service:s600',
+  ]);
+  assert.equal(nodes.length, NODES_MAX);
+  assert.ok(edges.length <= EDGES_MAX);
+  assert.ok(edges.some(({ from, to }) => from.name === 's600' && to.name === 's1801'));
+});
+
+test('calls go from left to right, and nodes do not overlap, also with cycles', () => {
+  const graph = graphOf([
+    edge('a', 'b'),
+    edge('b', 'c'),
+    edge('a', 'c'),
+    edge('a', '#c'),
+    edge('c', 'd'),
+    edge('d', 'c'),
+  ]);
+  const { nodes, edges } = layOut(selectSubgraph(graph, undefined, []));
+  const x = (id: string) => nodes.find(each => each.node.id === id)?.centre.x ?? NaN;
+  assert.ok(x('service:a') < x('service:b') && x('service:b') < x('service:c'));
+  for (const { centre: a } of nodes) {
+    const near = nodes.filter(
+      ({ centre: b }) => Math.abs(a.x - b.x) < NODE_WIDTH && Math.abs(a.y - b.y) < NODE_HEIGHT,
+    );
+    assert.equal(near.length, 1);
+  }
+  assert.ok(edges.every(({ path }) => !path.includes('NaN')));
+});
+
+test('messages go through their queue, even one with the name of a service', () => {
+  const message = (from: string, to: string) => edge(from, to, { isMessaging: true });
+  const routed = routeThroughQueues(
+    [
+      message('shop', 'mail'),
+      message('shop', 'audit'),
+      message('shop', 'orders'),
+      message('a', 'b'),
+      edge('shop', 'orders'),
+    ],
+    [message('shop', '#orders'), message('#orders', 'mail'), message('#orders', 'audit')],
+  );
+  assert.deepEqual(routed.map(({ from, to }) => `${idOf(from)} ${idOf(to)}`).sort(), [
+    'queue:orders service:audit',
+    'queue:orders service:mail',
+    'service:a service:b',
+    'service:shop queue:orders',
+    'service:shop service:orders',
+  ]);
 });

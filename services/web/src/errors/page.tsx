@@ -118,7 +118,7 @@ function Groups({ found }: { found: ErrorGroups }) {
   );
 }
 
-function GroupSummary({ group, isOpen }: { group: ErrorGroup; isOpen: boolean }) {
+export function GroupSummary({ group, isOpen }: { group: ErrorGroup; isOpen: boolean }) {
   const { id, service, operation, peer, exception_type: type, message, trend, series } = group;
   return (
     <button
@@ -152,7 +152,7 @@ function GroupSummary({ group, isOpen }: { group: ErrorGroup; isOpen: boolean })
   );
 }
 
-function GroupDetails({ group, found }: { group: ErrorGroup; found: ErrorGroups }) {
+export function GroupDetails({ group, found }: { group: ErrorGroup; found: ErrorGroups }) {
   const { service, peer, series, versions, entry_points: entryPoints, examples } = group;
   const [example, ...others] = examples.map(({ trace_id: id, span_id: span }) => ({
     id,

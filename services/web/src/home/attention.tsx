@@ -1,6 +1,5 @@
 // What is wrong now. Each card loads on its own, so one slow or failing request does not hold back the others.
 import type { ComponentChildren } from 'preact';
-import { json, seconds } from '../api.ts';
 import { Spark } from '../chart/spark.tsx';
 import {
   type Cause,
@@ -16,6 +15,7 @@ import { Verdict } from '../diagnose/verdict.tsx';
 import { isGrowing, loadErrorGroups, TREND_TONES, titleOf } from '../errors/groups.ts';
 import { type Loaded, useLoad } from '../load.ts';
 import { href, serviceHref } from '../route.ts';
+import { badgeOf, loadReleases, type Release } from '../service/releases.ts';
 import { Badge, Card, ServiceName, Skeleton, type Tone } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
@@ -165,29 +165,8 @@ export function NewErrors({ range }: { range: Span }) {
   );
 }
 
-/** A release as `/api/changes` reports it. */
-interface Release {
-  service: string;
-  environment?: string | null;
-  version: string;
-  previous_version?: string | null;
-  since: string;
-  verdict: string;
-}
-
-const RELEASE_BADGES: Record<string, [Tone, string]> = {
-  slower: ['warn', 'slower'],
-  more_errors: ['bad', 'more errors'],
-  faster: ['good', 'faster'],
-  fewer_errors: ['good', 'fewer errors'],
-  same: ['neutral', 'no change'],
-  too_few_requests: ['neutral', 'too few requests'],
-};
-
 export function RecentReleases({ range }: { range: Span }) {
-  const load = useLoad(range, signal =>
-    json<{ releases: Release[]; status?: 'PARTIAL' }>('api/changes', seconds(range), { signal }),
-  );
+  const load = useLoad(range, signal => loadReleases({}, range, signal));
   const isWorse = ({ verdict }: Release) => Number(verdict === 'slower' || verdict === 'more_errors');
   const releases = [...(load.value?.releases ?? [])].sort((a, b) => isWorse(b) - isWorse(a));
   const items = releases.map(
@@ -196,7 +175,7 @@ export function RecentReleases({ range }: { range: Span }) {
         key={[service, environment, version].join('|')}
         link={serviceHref(service)}
         title={`${service} ${version}`}
-        badge={RELEASE_BADGES[verdict] ?? ['neutral', verdict]}
+        badge={badgeOf(verdict)}
       >
         <Since time={since} />
         {environment && ` · ${environment}`}

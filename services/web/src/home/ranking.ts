@@ -7,25 +7,31 @@ export interface ServiceRow extends ServiceCounts {
   causeRank?: number | undefined;
 }
 
+type Outcomes = Pick<ServiceCounts, 'requests' | 'failures'>;
+
 const FAILURES_MIN = 5;
 const ERROR_RATE_MIN = 0.01;
 const SLOWDOWN_FACTOR_MIN = 2;
 const SLOWDOWN_SECONDS_MIN = 0.005;
 
 /** The lower end of the 95% Wilson interval: the error rate that so few requests still prove. */
-function provenErrorRate({ failures, requests }: ServiceCounts): number {
+function provenErrorRate({ failures, requests }: Outcomes): number {
   const z = 1.96;
   const spread = z * Math.sqrt((failures * Math.max(0, requests - failures)) / requests + z ** 2 / 4);
   return (failures + z ** 2 / 2 - spread) / (requests + z ** 2);
 }
 
-export function isFailing(row: ServiceRow): boolean {
+export function isFailing(row: Outcomes): boolean {
   return row.failures >= FAILURES_MIN && provenErrorRate(row) >= ERROR_RATE_MIN;
+}
+
+export function isSlowdown(before: number, after: number): boolean {
+  return after >= before * SLOWDOWN_FACTOR_MIN && after - before >= SLOWDOWN_SECONDS_MIN;
 }
 
 export function isSlower({ latency }: ServiceRow): boolean {
   const { before = 0, after = 0 } = latency?.shift ?? {};
-  return after >= before * SLOWDOWN_FACTOR_MIN && after - before >= SLOWDOWN_SECONDS_MIN;
+  return isSlowdown(before, after);
 }
 
 /** How many requests suffer at least. A higher p90 proves that for a tenth. */

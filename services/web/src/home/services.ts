@@ -107,7 +107,7 @@ function groupsOf(services: ServiceCounts[]): { names: string[]; conditions: str
 }
 
 /** A p90 of fewer requests is too noisy to compare. */
-const SHIFT_REQUESTS_MIN = 50;
+export const SHIFT_REQUESTS_MIN = 50;
 
 export async function loadLatencies(
   scope: Scope,

@@ -1,154 +1,114 @@
-// Places services in columns, so that calls go from left to right, with few crossings. A call over several
-// columns has a place in each of them, which keeps it clear of the services there.
+// Places nodes so that calls go from left to right.
+import dagre from '@dagrejs/dagre';
+import { isFailing } from '../home/ranking.ts';
+import { type Edge, edgeIdOf, type GraphNode, idOf } from './graph.ts';
+import type { Subgraph } from './subgraph.ts';
 
-export interface Edge {
-  from: string;
-  to: string;
+export const NODE_WIDTH = 156;
+export const NODE_HEIGHT = 42;
+const COLUMN_GAP = 92;
+const ARROW_LENGTH = 7;
+export const LABEL_WIDTH = 54;
+export const LABEL_LINE_HEIGHT = 12;
+/** Where on a curve a label may be, by preference. Edges that fan out have parted near their end. */
+const LABEL_POSITIONS = [0.68, 0.5, 0.32];
+
+export interface Point {
+  x: number;
+  y: number;
 }
 
-export interface Place {
-  column: number;
-  /** Its place in the column, from the top; half a place where columns are not equally full. */
-  row: number;
+export interface PlacedEdge {
+  edge: Edge;
+  path: string;
+  /** The centre of its label. */
+  label: Point;
+  /** Whether the label is clear of those of more important edges. */
+  hasRoom: boolean;
 }
 
-/** A call with the places that its line goes through, from left to right. */
-export interface Line<T> {
-  edge: T;
-  through: Place[];
-  /** Whether it goes from right to left. */
-  isBack: boolean;
+export interface Layout {
+  width: number;
+  height: number;
+  /** With their centres. */
+  nodes: { node: GraphNode; centre: Point }[];
+  edges: PlacedEdge[];
 }
 
-export interface Layout<T> {
-  places: Map<string, Place>;
-  lines: Line<T>[];
-  columns: number;
-  rows: number;
+/** A curve that is level at each point. */
+function pathThrough([first, ...others]: [Point, ...Point[]]): string {
+  const curves = others.map(({ x, y }, at) => {
+    const previous = others[at - 1] ?? first;
+    const middle = (previous.x + x) / 2;
+    return `C${middle} ${previous.y} ${middle} ${y} ${x} ${y}`;
+  });
+  return `M${first.x} ${first.y}${curves.join('')}`;
 }
 
-/** A service, or a call that passes by. */
-type Stop = string;
-
-interface Leg {
-  from: Stop;
-  to: Stop;
+/** A point of the curve that `pathThrough` draws between two points, for `t` from 0 to 1. */
+function pointOn(from: Point, to: Point, t: number): Point {
+  const along = 1.5 * t * (1 - t) + t ** 3;
+  const across = 3 * t ** 2 - 2 * t ** 3;
+  return { x: from.x + (to.x - from.x) * along, y: from.y + (to.y - from.y) * across };
 }
 
-const SWEEPS = 12;
-
-export function layout<T extends Edge>(edges: T[]): Layout<T> {
-  const names = [...new Set(edges.flatMap(({ from, to }) => [from, to]))].sort();
-  const back = backward(names, edges);
-  const forward = edges.map(edge =>
-    back.has(edge) ? { from: edge.to, to: edge.from } : { from: edge.from, to: edge.to },
-  );
-  const columnOf = columnsOf(names, forward);
-  const columns: Stop[][] = [];
-  const put = (stop: Stop, column: number) => {
-    while (columns.length <= column) columns.push([]);
-    columns[column]?.push(stop);
+/** Hands out places for labels, first come, first served. */
+function labelPlacer() {
+  const taken: (Point & { height: number })[] = [];
+  return (candidates: Point[], height: number) => {
+    const label = candidates.find(({ x, y }) =>
+      taken.every(
+        other => Math.abs(other.x - x) >= LABEL_WIDTH || Math.abs(other.y - y) >= (other.height + height) / 2,
+      ),
+    );
+    if (label) taken.push({ ...label, height });
+    return label;
   };
-  for (const name of names) put(name, columnOf.get(name) ?? 0);
-  const stops = forward.map(({ from, to }, number) => {
-    const [first, last] = [columnOf.get(from) ?? 0, columnOf.get(to) ?? 0];
-    const between = Array.from({ length: Math.max(0, last - first - 1) }, (_, at) => `\0${number}/${at}`);
-    between.forEach((stop, at) => {
-      put(stop, first + at + 1);
-    });
-    return [from, ...between, to];
-  });
-  const legs = stops.flatMap(line => line.slice(1).map((to, at) => ({ from: line[at] ?? '', to })));
-  untangle(columns, legs);
-  const rows = Math.max(0, ...columns.map(({ length }) => length));
-  const places = new Map<Stop, Place>();
-  columns.forEach((services, column) => {
-    services.forEach((stop, row) => {
-      places.set(stop, { column, row: row + (rows - services.length) / 2 });
-    });
-  });
-  const lines = edges.map((edge, at) => ({
-    edge,
-    through: (stops[at] ?? []).flatMap(stop => places.get(stop) ?? []),
-    isBack: back.has(edge),
-  }));
+}
+
+export function layOut({ nodes, edges }: Subgraph): Layout {
+  const graph = new dagre.graphlib.Graph();
+  graph.setGraph({ rankdir: 'LR', nodesep: 14, edgesep: 16, ranksep: COLUMN_GAP });
+  // Numbers, because the library gives some characters in keys a meaning.
+  const keys = new Map(nodes.map(({ id }, at) => [id, String(at)]));
+  const endsOf = ({ from, to }: Edge) => ({ v: keys.get(idOf(from)) ?? '', w: keys.get(idOf(to)) ?? '' });
+  for (const key of keys.values()) graph.setNode(key, { width: NODE_WIDTH, height: NODE_HEIGHT });
+  // In a fixed order, so that nodes stay in place when only the figures change.
+  for (const edge of edges.toSorted((a, b) => (edgeIdOf(a) < edgeIdOf(b) ? -1 : 1))) {
+    graph.setEdge(endsOf(edge), {});
+  }
+  dagre.layout(graph);
+  const { width = 0, height = 0 } = graph.graph();
+  const placeLabel = labelPlacer();
   return {
-    places: new Map(names.map(name => [name, places.get(name) as Place])),
-    lines,
-    columns: columns.length,
-    rows,
-  };
-}
-
-/** Calls that lead back to who is calling, directly or by others. */
-function backward<T extends Edge>(names: string[], edges: T[]): Set<T> {
-  const calls = new Map(names.map(name => [name, edges.filter(({ from }) => from === name)]));
-  const isCalled = new Set(edges.map(({ to }) => to));
-  const state = new Map<string, 'open' | 'done'>();
-  const back = new Set<T>();
-  // From those that nobody calls; what is left is called in circles only.
-  for (const entry of [...names.filter(name => !isCalled.has(name)), ...names]) {
-    if (state.has(entry)) continue;
-    const stack = [{ name: entry, next: 0 }];
-    state.set(entry, 'open');
-    for (let top = stack.at(-1); top; top = stack.at(-1)) {
-      const call = calls.get(top.name)?.[top.next++];
-      if (!call) {
-        state.set(top.name, 'done');
-        stack.pop();
-      } else if (state.get(call.to) === 'open') {
-        back.add(call);
-      } else if (!state.has(call.to)) {
-        state.set(call.to, 'open');
-        stack.push({ name: call.to, next: 0 });
-      }
-    }
-  }
-  return back;
-}
-
-/** Each service stands right of everyone who calls it. */
-function columnsOf(names: string[], edges: Edge[]): Map<string, number> {
-  const column = new Map(names.map(name => [name, 0]));
-  const waiting = new Map(names.map(name => [name, 0]));
-  for (const { to } of edges) waiting.set(to, (waiting.get(to) ?? 0) + 1);
-  const ready = names.filter(name => waiting.get(name) === 0);
-  for (const name of ready) {
-    for (const { to } of edges.filter(({ from }) => from === name)) {
-      column.set(to, Math.max(column.get(to) ?? 0, (column.get(name) ?? 0) + 1));
-      const left = (waiting.get(to) ?? 0) - 1;
-      waiting.set(to, left);
-      if (left === 0) ready.push(to);
-    }
-  }
-  return column;
-}
-
-/** Moves everything to the height of what it is connected with, back and forth. */
-function untangle(columns: Stop[][], legs: Leg[]): void {
-  const [before, after] = [new Map<Stop, Stop[]>(), new Map<Stop, Stop[]>()];
-  for (const { from, to } of legs) {
-    before.set(to, [...(before.get(to) ?? []), from]);
-    after.set(from, [...(after.get(from) ?? []), to]);
-  }
-  const height = new Map<Stop, number>();
-  const measure = (stops: Stop[]) => {
-    stops.forEach((stop, row) => {
-      height.set(stop, row - stops.length / 2);
-    });
-  };
-  columns.forEach(measure);
-  for (let sweep = 0; sweep < SWEEPS; sweep++) {
-    const isBack = sweep % 2 === 1;
-    for (const stops of isBack ? [...columns].reverse() : columns) {
-      const wanted = (stop: Stop) => {
-        const near = (isBack ? after : before).get(stop) ?? [];
-        const sum = near.reduce((total, each) => total + (height.get(each) ?? 0), 0);
-        return near.length === 0 ? (height.get(stop) ?? 0) : sum / near.length;
+    width,
+    height,
+    nodes: nodes.map((node, at) => ({ node, centre: graph.node(String(at)) })),
+    edges: edges.map(edge => {
+      const ends = endsOf(edge);
+      const [from, to]: [Point, Point] = [graph.node(ends.v), graph.node(ends.w)];
+      const { points }: { points: Point[] } = graph.edge(ends);
+      const direction = to.x > from.x ? 1 : -1;
+      const shifted = ({ x, y }: Point, by: number) => ({ x: x + direction * by, y });
+      // Of the points between the ends, every second one is in a column of nodes, which the edge passes level.
+      const passes = points
+        .slice(1, -1)
+        .flatMap((point, at) =>
+          at % 2 ? [shifted(point, -NODE_WIDTH / 2), shifted(point, NODE_WIDTH / 2)] : [],
+        );
+      const [start, end] = [shifted(from, NODE_WIDTH / 2), shifted(to, -NODE_WIDTH / 2 - ARROW_LENGTH)];
+      // On a level part if there is one, where fewer edges cross.
+      const [left = start, right = end] = passes;
+      const fansIn = (graph.inEdges(ends.w)?.length ?? 0) > (graph.outEdges(ends.v)?.length ?? 0);
+      const positions = left.y === right.y ? [0.5] : LABEL_POSITIONS;
+      const candidates = positions.map(t => pointOn(left, right, fansIn ? 1 - t : t));
+      const label = placeLabel(candidates, LABEL_LINE_HEIGHT * (isFailing(edge) ? 3 : 2) + 2);
+      return {
+        edge,
+        path: pathThrough([start, ...passes, end, shifted(end, ARROW_LENGTH - 1)]),
+        label: label ?? pointOn(left, right, 0.5),
+        hasRoom: label !== undefined,
       };
-      const heights = new Map(stops.map(stop => [stop, wanted(stop)]));
-      stops.sort((a, b) => (heights.get(a) ?? 0) - (heights.get(b) ?? 0));
-      measure(stops);
-    }
-  }
+    }),
+  };
 }

@@ -1,0 +1,67 @@
+// Calls with their rate, errors and latency; failing ones first.
+import { href } from '../route.ts';
+import { exactCount } from '../search/metrics.ts';
+import { callFilter } from '../service/filters.ts';
+import { ErrorRate, useRowLimit } from '../service/table.tsx';
+import { formatLatency, formatRate } from './format.ts';
+import { compareEdges, type Edge, edgeIdOf } from './graph.ts';
+import { NodeName } from './node-name.tsx';
+
+interface Props {
+  edges: Edge[];
+  seconds: number;
+  /** The ends that get a column, with its heading. */
+  ends: { from?: string; to?: string };
+  /** Adds a column. */
+  p99Of?: ((edge: Edge) => number) | undefined;
+}
+
+export function CallTable({ edges, seconds, ends, p99Of }: Props) {
+  const [rows, more] = useRowLimit(edges.toSorted(compareEdges));
+  return (
+    <>
+      <table class="service-table">
+        <thead>
+          <tr>
+            {ends.from && <th>{ends.from}</th>}
+            {ends.to && <th>{ends.to}</th>}
+            <th class="number">Rate</th>
+            <th class="number">Errors</th>
+            <th class="number">Mean</th>
+            {p99Of && <th class="number wide">p99</th>}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map(edge => (
+            <tr key={edgeIdOf(edge)}>
+              {ends.from && (
+                <td>
+                  <NodeName node={edge.from} />
+                </td>
+              )}
+              {ends.to && (
+                <td>
+                  <NodeName node={edge.to} />
+                </td>
+              )}
+              <td class="number">
+                <a
+                  href={href('search', { q: `{ ${callFilter(edge.from, edge.to)} }` })}
+                  title={`${exactCount(edge.requests)} calls. Show their traces`}
+                >
+                  {formatRate(edge.requests / seconds)}
+                </a>
+              </td>
+              <td class="number">
+                <ErrorRate of={edge} />
+              </td>
+              <td class="number">{formatLatency(edge.meanLatency)}</td>
+              {p99Of && <td class="number wide">{formatLatency(p99Of(edge))}</td>}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {more}
+    </>
+  );
+}

@@ -1,0 +1,63 @@
+// The selected node, beside the map.
+import { isFailing } from '../home/ranking.ts';
+import { href } from '../route.ts';
+import { Stat } from '../shell/components.tsx';
+import { Icon } from '../shell/icon.tsx';
+import { percent } from '../time.ts';
+import { CallTable } from './call-table.tsx';
+import { formatLatency, formatRate } from './format.ts';
+import { errorRateOf, focusQuery, type GraphNode, KIND_LABELS, nodeHref } from './graph.ts';
+import { HealthBadge } from './node-name.tsx';
+import { NEIGHBOURS_PER_EXPANSION } from './subgraph.ts';
+
+interface Props {
+  node: GraphNode;
+  seconds: number;
+  hiddenNeighbours: number;
+  onExpand: () => void;
+  onClose: () => void;
+}
+
+export function NodeDetails({ node, seconds, hiddenNeighbours, onExpand, onClose }: Props) {
+  const { id, kind, name, incoming, outgoing } = node;
+  const [callers, dependencies] = kind === 'queue' ? ['Producers', 'Consumers'] : ['Callers', 'Dependencies'];
+  return (
+    <aside class="map-details" aria-label="Selected node">
+      <header>
+        <div>
+          <small>{KIND_LABELS[kind]}</small> <HealthBadge node={node} />
+          <h2 class="wrap">{name || 'unknown'}</h2>
+        </div>
+        <button type="button" class="icon" aria-label="Close" onClick={onClose}>
+          <Icon name="close" />
+        </button>
+      </header>
+      <div class="stats">
+        <Stat label="Rate" value={formatRate(node.requests / seconds)} />
+        <Stat label="Errors" value={percent(errorRateOf(node))} tone={isFailing(node) ? 'bad' : 'neutral'} />
+        <Stat label="Mean latency" value={formatLatency(node.meanLatency)} />
+      </div>
+      <div class="toolbar">
+        <a class="button primary" href={nodeHref(node)}>
+          Open page
+        </a>
+        <a class="button" href={href('map', { ...focusQuery(node), node: id })}>
+          Focus
+        </a>
+        {hiddenNeighbours > 0 && (
+          <button type="button" onClick={onExpand}>
+            {hiddenNeighbours > NEIGHBOURS_PER_EXPANSION
+              ? `Show ${NEIGHBOURS_PER_EXPANSION} of ${hiddenNeighbours} more`
+              : `Show ${hiddenNeighbours} more`}
+          </button>
+        )}
+      </div>
+      {incoming.length > 0 && (
+        <CallTable key={`to ${id}`} edges={incoming} seconds={seconds} ends={{ from: callers }} />
+      )}
+      {outgoing.length > 0 && (
+        <CallTable key={`from ${id}`} edges={outgoing} seconds={seconds} ends={{ to: dependencies }} />
+      )}
+    </aside>
+  );
+}

@@ -1,0 +1,81 @@
+// Finds a node by its name, also one that the map does not show.
+import { useSignal } from '@preact/signals';
+import { compareNodes, type Graph, type GraphNode } from './graph.ts';
+import { HealthBadge, NodeName } from './node-name.tsx';
+
+const MATCHES_MAX = 8;
+
+/** Without text, it lists what is unhealthy or busy. */
+export function NodeFinder({ graph, onPick }: { graph: Graph; onPick: (node: GraphNode) => void }) {
+  const text = useSignal('');
+  const isOpen = useSignal(false);
+  const active = useSignal(0);
+  const wanted = text.value.trim().toLowerCase();
+  const isExact = ({ name }: GraphNode) => Number(name.toLowerCase() === wanted);
+  const matches = [...(isOpen.value ? graph.nodes.values() : [])]
+    .filter(({ name }) => wanted.split(/\s+/).every(word => name.toLowerCase().includes(word)))
+    .sort((a, b) => isExact(b) - isExact(a) || compareNodes(a, b));
+  const listed = matches.slice(0, MATCHES_MAX);
+  const pick = (node: GraphNode | undefined) => {
+    if (!node) return;
+    text.value = '';
+    isOpen.value = false;
+    onPick(node);
+  };
+  const onKeyDown = (event: KeyboardEvent) => {
+    const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+    if (step) {
+      event.preventDefault();
+      active.value = listed.length > 0 ? (active.value + step + listed.length) % listed.length : 0;
+      isOpen.value = true;
+    } else if (event.key === 'Enter') pick(listed[active.value]);
+    else if (event.key === 'Escape') isOpen.value = false;
+  };
+  const open = () => {
+    isOpen.value = true;
+    active.value = 0;
+  };
+  return (
+    <div class="map-finder">
+      <input
+        type="text"
+        role="combobox"
+        aria-label="Find on the map"
+        aria-expanded={isOpen.value}
+        aria-controls="map-matches"
+        aria-activedescendant={listed.length > 0 ? `map-match-${active.value}` : undefined}
+        placeholder="Find a service, database or queue"
+        value={text.value}
+        onFocus={open}
+        onBlur={() => {
+          isOpen.value = false;
+        }}
+        onInput={event => {
+          text.value = event.currentTarget.value;
+          open();
+        }}
+        onKeyDown={onKeyDown}
+      />
+      {isOpen.value && (
+        <div id="map-matches" role="listbox" aria-label="Matches">
+          {listed.map((node, at) => (
+            <div
+              key={node.id}
+              id={`map-match-${at}`}
+              role="option"
+              tabIndex={-1}
+              aria-selected={at === active.value}
+              // Before the field loses the focus, which closes the list.
+              onMouseDown={() => pick(node)}
+            >
+              <NodeName node={node} plain />
+              <HealthBadge node={node} />
+            </div>
+          ))}
+          {matches.length === 0 && <p class="faint">Nothing has this name in this time range.</p>}
+          {matches.length > listed.length && <p class="faint">and {matches.length - listed.length} more</p>}
+        </div>
+      )}
+    </div>
+  );
+}

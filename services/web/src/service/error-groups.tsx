@@ -1,0 +1,38 @@
+// The errors that began in a service, or in calls to a server that sends no spans.
+import { loadErrorGroups } from '../errors/groups.ts';
+import { GroupDetails, GroupSummary } from '../errors/page.tsx';
+import { useLoad } from '../load.ts';
+import { href, place } from '../route.ts';
+import { Card } from '../shell/components.tsx';
+import type { Subject } from './subject.ts';
+import { LoadState, useRowLimit } from './table.tsx';
+
+export function ErrorGroupsCard({ subject }: { subject: Subject }) {
+  const { kind, name, filter, range } = subject;
+  const scope = kind === 'service' ? { service: name } : { q: `{ status = error && ${filter} }` };
+  const load = useLoad(subject, signal => loadErrorGroups(scope, range, signal), { refresh: false });
+  const found = load.value;
+  const groups = (found?.groups ?? []).filter(({ peer }) => kind === 'service' || peer === name);
+  const [shown, more] = useRowLimit(groups);
+  const open = place.value.query.get('group');
+  return (
+    <Card
+      title="Error groups"
+      actions={groups.length > 0 && <a href={href('errors', scope)}>Open in Errors</a>}
+      flush
+    >
+      <LoadState load={load} none={groups.length === 0 && 'No error began here in this time range.'} />
+      {found && (
+        <ul class="item-list">
+          {shown.map(group => (
+            <li key={group.id}>
+              <GroupSummary group={group} isOpen={group.id === open} />
+              {group.id === open && <GroupDetails group={group} found={found} />}
+            </li>
+          ))}
+        </ul>
+      )}
+      {more}
+    </Card>
+  );
+}
