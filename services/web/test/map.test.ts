@@ -82,6 +82,13 @@ test('calls go from left to right, and nodes do not overlap, also with cycles', 
   assert.ok(edges.every(({ path }) => !path.includes('NaN')));
 });
 
+test('the bounds include edges that pass above or below all nodes', () => {
+  const chain = [...'abcde'];
+  const edges = chain.flatMap((from, at) => chain.slice(at + 1).map(to => edge(from, to)));
+  const { top, height, edges: placed } = layOut(selectSubgraph(graphOf(edges), undefined, []));
+  for (const { label } of placed) assert.ok(label.y >= top && label.y <= top + height);
+});
+
 test('messages go through their queue, even one with the name of a service', () => {
   const message = (from: string, to: string) => edge(from, to, { isMessaging: true });
   const routed = routeThroughQueues(

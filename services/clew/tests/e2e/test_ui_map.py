@@ -100,7 +100,8 @@ def test_the_page_of_a_service(server, use):
                                "p50": percentile(everything, 0.5), "p99": percentile(everything, 0.99)}
     assert shown["operations"] == {name: [percentile(values, 0.5), percentile(values, 0.99)]
                                    for name, values in durations.items()}
-    assert shown["callers"] == {"web": [pytest.approx(sum(everything) / 1_000, rel=0.005), percentile(everything, 0.99)]}
+    mean = pytest.approx(sum(everything) / 1_000, rel=0.005)
+    assert shown["callers"] == {"web": [mean, percentile(everything, 0.99)]}
     assert shown["dependencies"] == {"redis": [9_000]}
 
 
@@ -123,6 +124,7 @@ def test_databases_queues_and_hosts(server, use):
         received = traces.add("billing", ago=2 + at % 40, after_ms=710, kind=CONSUMER,
                               messaging__destination__name="invoices")
         received.links.add(trace_id=sent.trace_id, span_id=sent.span_id)
-    traces.add(MARKUP, kind=CLIENT, ms=800, name="report", db__system="postgresql", db__name="stock", db__statement=slow)
+    traces.add(MARKUP, kind=CLIENT, ms=800, name="report", db__system="postgresql", db__name="stock",
+               db__statement=slow)
     traces.send()
     use("peers", server, caller=MARKUP)

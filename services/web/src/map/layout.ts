@@ -28,6 +28,8 @@ export interface PlacedEdge {
 }
 
 export interface Layout {
+  /** Negative if an edge passes above all nodes. */
+  top: number;
   width: number;
   height: number;
   /** With their centres. */
@@ -78,11 +80,15 @@ export function layOut({ nodes, edges }: Subgraph): Layout {
     graph.setEdge(endsOf(edge), {});
   }
   dagre.layout(graph);
-  const { width = 0, height = 0 } = graph.graph();
+  const { width = 0, height: nodesHeight = 0 } = graph.graph();
+  const bends: Point[] = graph.edges().flatMap(ends => graph.edge(ends).points);
+  const top = Math.min(0, ...bends.map(({ y }) => y));
+  const bottom = Math.max(nodesHeight, ...bends.map(({ y }) => y));
   const placeLabel = labelPlacer();
   return {
+    top,
     width,
-    height,
+    height: bottom - top,
     nodes: nodes.map((node, at) => ({ node, centre: graph.node(String(at)) })),
     edges: edges.map(edge => {
       const ends = endsOf(edge);

@@ -17,14 +17,14 @@ function parseView(text: string | null): ZoomTransform | undefined {
   return isValid ? zoomIdentity.translate(x, y).scale(scale) : undefined;
 }
 
-function fitted({ width, height }: Layout, box: DOMRect): ZoomTransform {
+function fitted({ top, width, height }: Layout, box: DOMRect): ZoomTransform {
   const scale = Math.min(
     FIT_SCALE_MAX,
     (box.width - 2 * PADDING) / width,
     (box.height - 2 * PADDING) / height,
   );
   return zoomIdentity
-    .translate((box.width - width * scale) / 2, (box.height - height * scale) / 2)
+    .translate((box.width - width * scale) / 2, (box.height - height * scale) / 2 - top * scale)
     .scale(scale);
 }
 
