@@ -36,11 +36,3 @@ export function serviceColour(service: string, dark: boolean): string {
 export function seriesColour(index: number, dark: boolean): string {
   return paletteColour(2 + index * 4, 1 + index + Math.floor(index / HUES.length), dark);
 }
-
-export function coloursOf(services: string[], dark: boolean): string[] {
-  return services.map(service => serviceColour(service, dark));
-}
-
-export function colourOf(_services: Iterable<string>, dark: boolean): (service: string) => string {
-  return service => serviceColour(service, dark);
-}

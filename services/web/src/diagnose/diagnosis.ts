@@ -153,7 +153,10 @@ export function formatShare({ about, exclusive_share: share, kind }: Cause): str
 
 /** A text of the server as a sentence. Its first letter stays as it is, since it may begin a name. */
 export function sentence(text: string): string {
-  return text.replaceAll(' -> ', ' → ').replace(/(?<![.!?])$/, '.');
+  return text
+    .replaceAll(' -> ', ' → ')
+    .replace(/(\d) %/g, '$1%')
+    .replace(/(?<![.!?])$/, '.');
 }
 
 export function examplesOf({ examples, slow_traces: [slow], normal_traces: [normal] }: Cause) {

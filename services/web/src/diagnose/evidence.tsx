@@ -5,6 +5,9 @@ import { duration, percent, short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { type Cause, type CommonValue, formatShare } from './diagnosis.ts';
 
+/** The API lists the strongest first; later ones mostly follow from those. */
+const VALUES_MAX = 3;
+
 export function Evidence({ cause }: { cause: Cause }) {
   const { service, operation, caller, callee, queue, release, affected, only } = cause;
   const failure = [...new Set([cause.exception, cause.status, cause.message])].filter(Boolean).join(': ');
@@ -29,7 +32,7 @@ export function Evidence({ cause }: { cause: Cause }) {
           <ServiceName name={callee} />
         </Fact>
       )}
-      <Fact label="Change">{cause.change.replace('->', '→').replaceAll(' %', '%')}</Fact>
+      <Fact label="Change there">{cause.change.replace('->', '→').replaceAll(' %', '%')}</Fact>
       {cause.since && (
         <Fact label="Since">
           <Since time={cause.since} />
@@ -51,7 +54,7 @@ export function Evidence({ cause }: { cause: Cause }) {
       {cause.retried && <Fact label="Retries">Failed calls are retried</Fact>}
       {only.length > 0 && (
         <Fact label={cause.combination ? 'Only with both' : 'Mostly where'}>
-          {only.map(common => (
+          {only.slice(0, VALUES_MAX).map(common => (
             <Value key={`${common.attribute}=${common.value}`} common={common} />
           ))}
         </Fact>
@@ -82,7 +85,9 @@ function Value({ common }: { common: CommonValue }) {
       </a>{' '}
       <small>
         {on !== 'span' && service && `on ${service}, `}
-        {isShift ? `${percent(from)} → ${percent(to)} of requests` : `+${Math.round(lift * 100)} points`}
+        {isShift
+          ? `${percent(from)} → ${percent(to)} of requests`
+          : `${Math.round(lift * 100)} points above normal`}
       </small>
     </div>
   );
