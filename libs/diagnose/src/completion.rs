@@ -64,6 +64,7 @@ impl Diagnosis {
             self.overview.silence =
                 activity.silence_before(query.window.end.min(now)).filter(is_known);
             for cause in find_traffic_drops(&index, &activity, query, &self.causes) {
+                self.causes.retain(|other| !is_remainder(&index, &cause, other));
                 self.insert_cause(cause);
             }
             if is_wanted(Symptom::Latency) {
@@ -153,6 +154,25 @@ impl Diagnosis {
             }
         }
     }
+}
+
+/// Whether `slow` only looks slower because `drop` has taken its quick requests away: it takes no
+/// more time per minute than before.
+fn is_remainder(index: &SeriesIndex<'_>, drop: &Cause, slow: &Cause) -> bool {
+    let series = index.service(&slow.service);
+    let series = match slow.kind {
+        CauseKind::OwnTime => &series.visits,
+        CauseKind::Call | CauseKind::Wait => &series.incoming_gaps,
+        _ => return false,
+    };
+    let per_minute = |minutes: Range<Minute>| {
+        to_f64(index.totals(series, &minutes).nanos) / to_f64(minutes.len().max(1) as u64)
+    };
+    slow.service != drop.service
+        && slow.minutes.start.saturating_add(1) >= drop.minutes.start
+        && slow.minutes.start < drop.minutes.end
+        && index.downstream_of(&drop.service).contains(&*slow.service)
+        && per_minute(slow.minutes.clone()) <= per_minute(index.extent().start..slow.minutes.start)
 }
 
 #[cfg(test)]

@@ -331,3 +331,39 @@ fn a_backlog_and_its_slow_consumer_are_both_named() {
     assert!(found.verdict().ends_with("; mailer itself got slower"));
     assert_eq!(found.causes.iter().map(|cause| cause.exclusive_share).sum::<f64>(), 1.0);
 }
+
+#[test]
+fn what_failed_requests_no_longer_reach_has_not_vanished() {
+    let refused = Cause {
+        caller: "web".into(),
+        minutes: ONSET..WINDOW.end,
+        each: (0.0, 1.0),
+        ..Cause::new(CauseKind::Error, "bank".into())
+    };
+    let record = |minute: &mut MinuteRecorder<'_>| {
+        let load = minute.load();
+        minute.shop(load, load);
+        minute.calls(["stock", "mail"], if minute.minute < ONSET { 20 } else { 0 });
+    };
+    let services =
+        |causes| Vec::from_iter(complete(causes, record).causes.into_iter().map(|of| of.service));
+    assert_eq!(services(Vec::new()), ["mail".into()]);
+    assert_eq!(services(vec![refused]), ["bank".into()]);
+}
+
+#[test]
+fn a_service_whose_quick_requests_stay_away_is_not_slower() {
+    let services = |ms_now: u64| {
+        let slow =
+            Cause { minutes: ONSET..WINDOW.end, ..Cause::new(CauseKind::OwnTime, "stock".into()) };
+        let diagnosis = complete(vec![slow], |minute| {
+            let (load, is_before) = (minute.load(), minute.minute < ONSET);
+            minute.shop(load, if is_before { load } else { 0 });
+            minute.gaps(["web", "stock"], load, false);
+            minute.visits("stock", load, if is_before { 30 } else { ms_now });
+        });
+        Vec::from_iter(diagnosis.causes.into_iter().map(|of| of.service))
+    };
+    assert_eq!(services(30), ["cart".into()]);
+    assert_eq!(services(90), ["stock".into(), "cart".into()]);
+}

@@ -13,6 +13,7 @@ use super::significance::{ContingencyTable, p_value};
 use super::table::{Association, ContrastTable, ValueColumn};
 use super::{AttributeOwner, DistinguishingAttribute};
 use crate::diagnosis::CauseKind;
+use crate::growth::to_f64;
 
 /// The accepted probability that any of the values of a cause is reported by chance.
 const FALSE_POSITIVE_RATE: f64 = 0.002;
@@ -281,7 +282,13 @@ impl<'a> ValueSearch<'a> {
 
     /// The values that explain it best on their own, the most useful first.
     fn best_singles<'t>(&self, common: &[RatedValue<'t, 'a>]) -> Vec<RatedValue<'t, 'a>> {
-        let is_finding = |(_, of): &RatedValue<'_, '_>| self.is_finding(of, self.table.tried);
+        // Versions and places are likely culprits, so their share of the error rate is larger.
+        let is_preferred = |of: &ValueColumn<'_>| rank(of.value).0 < PREFERRED_ATTRIBUTES.len();
+        let preferred = self.table.columns.iter().filter(|column| is_preferred(column)).count();
+        let is_finding = |(column, of): &RatedValue<'_, '_>| {
+            let tried = if is_preferred(column) { to_f64(preferred as u64) } else { f64::MAX };
+            self.is_finding(of, tried.min(self.table.tried))
+        };
         let mut found = Vec::from_iter(common.iter().copied().filter(is_finding));
         let best = found.first().map_or(0.0, |(_, association)| association.lift());
         found.retain(|(_, association)| association.lift() + LIFT_TOLERANCE >= best);

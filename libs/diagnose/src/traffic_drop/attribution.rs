@@ -25,6 +25,9 @@ const NEW_CALL_GROWTH: f64 = 5.0;
 /// tells, and if callers report calls that succeeded.
 const LATE_MINUTES: (usize, usize) = (2, 3);
 
+/// Onsets that differ by at most this many minutes may be the same.
+const ONSET_MARGIN_MINUTES: u32 = 2;
+
 const NANOS_PER_MINUTE: f64 = 6e10;
 
 /// What the callers of a service did during its drop.
@@ -268,6 +271,18 @@ pub(super) fn attribute_drop(
     };
     let late = if drop.is_ongoing { comparison.unfinished_minutes() } else { 0.0 };
     if to_f64(drop.complete_minutes as u64) < to_f64(minutes_needed as u64) + late {
+        return None;
+    }
+    // A request that fails early does not make its later calls, however far down they are.
+    let is_cut_off = |of: &Cause| {
+        let failing = if of.caller.is_empty() { &of.service } else { &of.caller };
+        of.kind == CauseKind::Error
+            && *of.service != *service
+            && of.each.1 - of.each.0 >= EXPLAINED_SHARE * (1.0 - REMAINING_MAX)
+            && of.minutes.start.abs_diff(drop.minutes.start) <= ONSET_MARGIN_MINUTES
+            && index.downstream_of(failing).contains(service)
+    };
+    if !is_selected && !is_refused && queue.is_none() && others.iter().any(is_cut_off) {
         return None;
     }
     // Users who wait for slow or failed requests send fewer, and a shifted mix has its own cause.

@@ -46,7 +46,8 @@ def get(server, tenant, path, **parameters):
 @pytest.mark.parametrize("name", scenarios.SCENARIOS)
 def test_an_incident_is_diagnosed_and_the_verdict_holds(tenants, name):
     scenario = scenarios.SCENARIOS[name]
-    case = incidents.Case(name, seed=1, rate=40, minutes=max(6, scenario.min_minutes))
+    rate = 90 if name == "rare-exception" else 40
+    case = incidents.Case(name, seed=1, rate=rate, minutes=max(6, scenario.min_minutes))
     sent = incidents.send_case(case, otlp_url(tenants), recent_end())
     assert all(count >= incidents.MIN_AFFECTED for count in sent.affected["now"]), sent
     for when, offset in incidents.OFFSETS.items():
