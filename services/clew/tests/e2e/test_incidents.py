@@ -12,10 +12,9 @@ from harness import clean_env
 SIMULATOR = pathlib.Path(__file__).parents[4] / "loadtest/diagnose"
 sys.path.append(str(SIMULATOR))
 
+import demo  # noqa: E402
 import incidents  # noqa: E402
 import scenarios  # noqa: E402
-
-import demo  # noqa: E402
 
 # Every run cuts the same traces into the same minutes. The last one is incomplete.
 SECOND_OF_MINUTE = 25
