@@ -18,7 +18,7 @@ import { href, serviceHref } from '../route.ts';
 import { badgeOf, loadReleases, type Release } from '../service/releases.ts';
 import { Badge, Card, ServiceName, Skeleton, type Tone } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
-import { Failure, Lacking } from '../shell/notices.tsx';
+import { Failure, isAccessProblem, Lacking } from '../shell/notices.tsx';
 import { percent, type Span, short } from '../time.ts';
 import { Since } from '../when.tsx';
 import { byConcern, type Slos, stateOf } from './slo.ts';
@@ -26,13 +26,18 @@ import { byConcern, type Slos, stateOf } from './slo.ts';
 const CAUSES_MAX = 5;
 const ITEMS_MAX = 3;
 
+/** A problem with access is the same for all cards, so the page reports it once. */
+function CardFailure({ error }: { error: Error | undefined }) {
+  return error && !isAccessProblem(error) ? <Failure error={error} /> : null;
+}
+
 export function DiagnosisCard({ load }: { load: Loaded<Diagnosis> }) {
   const { value: diagnosis, error } = load;
   const causes = diagnosis?.causes ?? [];
   return (
     <section class="card home-diagnosis" aria-label="Diagnosis">
       <header>
-        {error && <Failure error={error} />}
+        <CardFailure error={error} />
         {!error && !diagnosis && <Skeleton lines={2} />}
         {diagnosis && <Verdict diagnosis={diagnosis} />}
         <a class="button" href={href('diagnose')}>
@@ -96,7 +101,7 @@ function ListCard({ title, load, items, none, action }: ListCardProps) {
   const hint = items.length > ITEMS_MAX && `${ITEMS_MAX} of ${items.length}`;
   return (
     <Card title={title} hint={hint} actions={action} flush>
-      {load.error && <Failure error={load.error} />}
+      <CardFailure error={load.error} />
       {!load.error && !load.value && <Skeleton lines={2} />}
       <Lacking of={load.value} />
       {load.value && items.length === 0 && <p class="faint home-none">{none}</p>}

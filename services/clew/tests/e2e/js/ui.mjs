@@ -105,7 +105,7 @@ const scenarios = {
     const loaded = [];
     page.on('requestfinished', async request => loaded.push(request));
     await here(page, '');
-    await page.locator('header').waitFor();
+    await page.getByRole('banner').waitFor();
     const files = loaded.filter(request => !/\/(api|status)/.test(request.url()));
     const sizes = await Promise.all(files.map(request => request.sizes()));
     return { requests: files.length, bytes: sizes.reduce((sum, size) => sum + size.responseBodySize, 0) };
