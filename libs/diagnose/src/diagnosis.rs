@@ -117,7 +117,7 @@ pub struct Cause {
     pub operation: Arc<str>,
     /// The caller, if the calls are the problem, or the producer of a queue. Otherwise empty.
     pub caller: Arc<str>,
-    /// The service whose calls are waited for. Only for [`CauseKind::Wait`].
+    /// The service whose calls are waited for. For [`CauseKind::OwnTime`], a database that may be.
     pub callee: Arc<str>,
     /// The name of the queue. Only for [`CauseKind::Queue`].
     pub queue: Arc<str>,

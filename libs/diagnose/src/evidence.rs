@@ -82,9 +82,6 @@ pub struct SpanEvidence {
     pub retried: bool,
     /// The name of a span within the visit or call that has most of the added time.
     pub slow_span: Option<Arc<str>>,
-    /// The service that is called right after the added time, if this is the first call and no other
-    /// shows whether the time is spent computing or waiting.
-    pub before_first_call: Option<Arc<str>>,
     /// TraceQL that finds the affected spans.
     pub query: String,
     /// The span to look at in a typical affected request.

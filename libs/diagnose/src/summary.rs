@@ -48,9 +48,14 @@ impl Cause {
     /// What happened, without a full stop.
     pub fn sentence(&self) -> String {
         let Cause { service, operation, caller, callee, queue, .. } = self;
+        // Such as a TLS handshake, which is not the server's answer.
+        let is_in_set_up = self.found.slow_span.as_ref().is_some_and(|span| span != operation);
         let what = match (self.kind, &**caller) {
+            (CauseKind::OwnTime, _) if !callee.is_empty() => {
+                format!("{service} waits or computes longer before its call to {callee}")
+            }
             (CauseKind::OwnTime, _) => format!("{service} itself got slower"),
-            (CauseKind::Call, caller) if !self.is_traced && !caller.is_empty() => {
+            (CauseKind::Call, caller) if !self.is_traced && !caller.is_empty() && !is_in_set_up => {
                 format!("{service}, which sends no spans itself, answers {caller} more slowly")
             }
             (CauseKind::Call, "") => format!("calls to and from {service} take longer on the way"),
@@ -104,6 +109,9 @@ impl Cause {
                 "the network, queues and connections between them"
             }
             (CauseKind::Wait, _) => "its connection pool",
+            (CauseKind::OwnTime, _) if !self.callee.is_empty() => {
+                "its connection pool, and at its own code"
+            }
             (CauseKind::Error, caller) if !caller.is_empty() => "timeouts and connections",
             _ => "",
         }

@@ -31,6 +31,7 @@ pub(crate) struct Timeline {
     requests: Vec<SeriesTotals>,
     /// The class of spans whose root is missing.
     orphan_class: Option<u32>,
+    is_baseline_given: bool,
     pub(crate) window_start: usize,
     pub(crate) earliest_onset: usize,
 }
@@ -57,6 +58,7 @@ impl Timeline {
             minutes,
             positions,
             requests,
+            is_baseline_given: query.baseline.is_some(),
             window_start,
             earliest_onset: window_start - early,
         }
@@ -76,10 +78,12 @@ impl Timeline {
         ChangePointSearch { earliest_onset, window_start, score_min }
     }
 
-    /// The comparison if there is no fault: the window with the baseline or, without one, its
-    /// second half with the first.
-    pub(crate) const fn default_period(&self) -> FaultPeriod {
-        let start = if self.window_start > 0 { self.window_start } else { self.len() / 2 };
+    /// The comparison if there is no fault: the window with the baseline or, if there is hardly
+    /// any, the second half of all minutes with the first.
+    pub(crate) fn default_period(&self) -> FaultPeriod {
+        let has_baseline = self.window_start > 0
+            && (self.is_baseline_given || self.is_short() || self.window_start >= MINUTES_ENOUGH);
+        let start = if has_baseline { self.window_start } else { self.len() / 2 };
         FaultPeriod::new(start..self.len())
     }
 

@@ -82,7 +82,7 @@ impl EvidenceCollector<'_> {
     /// connection, its other operations may.
     async fn explain(&self, cause: &Cause) -> Result<(Cause, MissingSources), ServiceError> {
         let (narrow, mut missing) = self.collect(cause).await?;
-        if narrow.found.before_first_call.is_none() {
+        if narrow.kind != CauseKind::OwnTime || narrow.callee.is_empty() {
             return Ok((narrow, missing));
         }
         let (wide, unread) = self.collect(&Cause { operation: "".into(), ..cause.clone() }).await?;

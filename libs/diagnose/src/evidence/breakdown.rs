@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use clew_model::SpanId;
 use clew_model::otlp::view::kind;
+use clew_model::otlp::{AnyValueView, SpanView};
 use clew_rollup::without_ids;
 
 use super::observation::Observation;
@@ -50,6 +51,8 @@ pub(super) struct TimeSlice {
     longest: (u64, SpanId),
     /// The service that is called next, or an empty string.
     callee: Arc<str>,
+    /// Whether the place is a gap before a database whose clients pool their connections.
+    precedes_database: bool,
 }
 
 #[derive(Default)]
@@ -63,6 +66,7 @@ impl SliceSums {
             count: 0,
             longest: (nanos, span),
             callee: callee.into(),
+            precedes_database: false,
         });
         (slice.nanos, slice.count) = (slice.nanos.saturating_add(nanos), slice.count + 1);
         if nanos > slice.longest.0 {
@@ -119,7 +123,20 @@ pub(super) fn own_time_slices(tree: &SpanTree<'_>, entry: usize) -> (u64, Vec<Ti
         };
         sums.add(place, free, tree.spans[call.unwrap_or(entry)].id(), callee(*call));
     }
+    if let Some(&(_, _, Some(call))) = gaps.first()
+        && let Some(slice) = sums.0.get_mut(&TimePlace::BeforeFirstCall(callee(Some(call)).into()))
+    {
+        slice.precedes_database = is_database_call(&tree.spans[call].view);
+    }
     (total, sums.into_longest())
+}
+
+/// Caches do not count: their clients rarely run out of connections.
+fn is_database_call(span: &SpanView<'_>) -> bool {
+    span.attributes().map_while(Result::ok).any(|pair| {
+        matches!(pair.key, "db.system" | "db.system.name")
+            && !matches!(pair.value, AnyValueView::String("redis" | "valkey" | "memcached"))
+    })
 }
 
 /// The time of a call outside of its server in nanoseconds, and its places.
@@ -187,7 +204,7 @@ pub(super) enum AddedTime {
         callee: Arc<str>,
     },
     BeforeEachCall(Arc<str>),
-    /// The service is called first and only once, so the time may be spent computing or waiting.
+    /// The database is called first and only once, so the time may be spent computing or waiting.
     BeforeOnlyCall(Arc<str>),
 }
 
@@ -223,10 +240,12 @@ pub(super) fn locate_added_time(groups: &SampleGroups<'_>) -> Option<AddedTime> 
     if callee.is_empty() || is_everywhere || added < needed || !gaps().all(has_grown) {
         return None;
     }
-    Some(match growth.contains_key(&own[1]) {
-        true => AddedTime::BeforeEachCall(callee.clone()),
-        false => AddedTime::BeforeOnlyCall(callee.clone()),
-    })
+    if growth.contains_key(&own[1]) {
+        return Some(AddedTime::BeforeEachCall(callee.clone()));
+    }
+    let mut slices = groups.affected.iter().flat_map(|observation| &observation.slices);
+    let is_database = slices.any(|slice| slice.place == *place && slice.precedes_database);
+    is_database.then(|| AddedTime::BeforeOnlyCall(callee.clone()))
 }
 
 /// Whether a span of this name takes a connection from a pool, as in `HikariDataSource.getConnection`,
@@ -250,7 +269,7 @@ impl AddedTime {
         let is_here = |slice: &&TimeSlice| match (self, &slice.place) {
             (AddedTime::InSpan { name, .. }, TimePlace::Span(span)) => name == span,
             (
-                AddedTime::BeforeEachCall(callee),
+                AddedTime::BeforeEachCall(callee) | AddedTime::BeforeOnlyCall(callee),
                 TimePlace::BeforeFirstCall(called) | TimePlace::BeforeLaterCall(called),
             ) => callee == called,
             _ => false,
@@ -260,7 +279,7 @@ impl AddedTime {
 
     pub(super) fn apply_to(self, cause: &mut Cause) {
         match self {
-            AddedTime::BeforeOnlyCall(callee) => cause.found.before_first_call = Some(callee),
+            AddedTime::BeforeOnlyCall(callee) => cause.callee = callee,
             AddedTime::BeforeEachCall(callee) => {
                 (cause.kind, cause.callee) = (CauseKind::Wait, callee)
             }

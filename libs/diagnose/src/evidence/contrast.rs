@@ -64,6 +64,8 @@ const PREFERRED_ATTRIBUTES: [&str; 9] = [
     "k8s.cluster.name",
 ];
 
+const VERSION_FIELD: &str = "resource.service.version";
+
 /// The positions of those among them that name one machine or process.
 const INSTANCE_RANKS: std::ops::Range<usize> = 1..5;
 
@@ -135,6 +137,14 @@ pub(super) fn find_attributes<'a>(
         attribute.frequency = changed_frequency(value, &before, &now);
     }
     prefer_single_instance(&mut finding);
+    // What does not change along with a release only marks where it was made, such as an environment.
+    if let [first, ..] = &finding.attributes[..]
+        && first.attribute == VERSION_FIELD
+        && first.frequency.is_some()
+        && !finding.is_combination
+    {
+        finding.attributes.retain(|of| of.frequency.is_some() || of.attribute == VERSION_FIELD);
+    }
     finding
 }
 
@@ -198,10 +208,11 @@ fn changed_frequency(
 }
 
 /// If one pod is all that has a combination of values, the pod is named first, unless one of the
-/// values is new, as in a rollout.
+/// values is new or a version.
 fn prefer_single_instance(finding: &mut AttributeFinding<'_>) {
     if let (true, [first, second, single]) = (finding.is_combination, &finding.attributes[..])
         && first.frequency.or(second.frequency).is_none()
+        && first.attribute != VERSION_FIELD
         && single.attribute.starts_with("resource.")
     {
         finding.attributes.rotate_right(1);

@@ -93,6 +93,10 @@ impl SpanQuery {
             (CauseKind::Call, None) if cause.caller.is_empty() => {
                 SpanQuery::for_spans(operation_conditions(&cause.service, ""))
             }
+            // A call that is refused has no span of its server, even if that sends spans.
+            (CauseKind::Error, None) if is_about_calls(cause) && cause.is_traced => {
+                SpanQuery::for_spans(operation_conditions(&cause.caller, ""))
+            }
             (kind, _) if kind == CauseKind::MoreCalls || is_about_calls(cause) => {
                 SpanQuery::for_calls(&edge)
             }

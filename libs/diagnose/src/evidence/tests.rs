@@ -281,3 +281,34 @@ fn an_empty_sample_yields_only_a_query() {
     let query = r#"{ resource.service.name = "orders" && name = "List \"all\"" }"#.to_owned();
     assert_eq!(cause.found, SpanEvidence { query, ..SpanEvidence::default() });
 }
+
+#[test]
+fn time_before_the_only_query_may_be_a_wait() {
+    let one_query = |request: &mut Request, _: &mut Dice| request.queries = 1;
+    let cause = explain_seeded(1, slow_orders(), &one_query, &|request, _| request.own_ms[1] = 200);
+    assert_eq!(cause.kind, CauseKind::OwnTime);
+    assert_eq!(
+        cause.sentence(),
+        "orders waits or computes longer before its call to ordersdb: look at its connection pool, \
+         and at its own code"
+    );
+}
+
+#[test]
+fn the_sample_of_failed_calls_needs_no_span_of_their_server() {
+    let refused = new_cause(CauseKind::Error, "web", "orders", "GET");
+    assert_eq!(candidate_query(&refused), "{ resource.service.name = \"web\" }");
+}
+
+#[test]
+fn an_old_version_in_one_region_is_a_combination_even_on_one_pod() {
+    let versions = |request: &mut Request, _: &mut Dice| {
+        request.version = if request.pod < 3 { "2.3" } else { request.version };
+    };
+    let cause = explain_seeded(1, slow_orders(), &versions, &|request, _| {
+        if request.pod < 3 && request.region() == "eu" {
+            request.own_ms[2] = 200;
+        }
+    });
+    assert_eq!(cause.evidence_clause(), ", only for version 2.3 in region eu");
+}

@@ -95,11 +95,8 @@ impl Cause {
     }
 
     fn time_clause(&self) -> String {
-        match (&self.found.slow_span, &self.found.before_first_call) {
-            (Some(span), _) => format!(", in the span \"{span}\""),
-            (None, Some(callee)) => format!(", before its first call (to {callee})"),
-            (None, None) => String::new(),
-        }
+        let span = self.found.slow_span.as_ref();
+        span.map(|span| format!(", in the span \"{span}\"")).unwrap_or_default()
     }
 
     fn attribute_clause(&self) -> String {
