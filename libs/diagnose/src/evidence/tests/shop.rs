@@ -147,7 +147,7 @@ impl Request {
                 );
             }
             let database = self.slow_shard.map_or("ordersdb".into(), |_| format!("shard-{query}"));
-            let span = call("SELECT", vec![("db.name", database), ("db.user", "app".into())]);
+            let span = call("SELECT", vec![("db.name", database), ("db.system", "mysql".into())]);
             match self.timeout_ms.filter(|_| query == 0) {
                 Some(ms) => {
                     add(&mut time, ms * 1_000, Span { exception: Some("ReadTimeout"), ..span })
