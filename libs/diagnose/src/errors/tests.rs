@@ -1,3 +1,5 @@
+//! Groups, templates and trends of made-up failures.
+
 use std::ops::Range;
 
 use clew_rollup::{MINUTE_NANOS, Minute};

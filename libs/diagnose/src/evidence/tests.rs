@@ -1,3 +1,5 @@
+//! The evidence that samples of a small shop give for known faults.
+
 mod shop;
 
 use clew_rollup::RollupOptions;
