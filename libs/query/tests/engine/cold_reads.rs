@@ -220,8 +220,8 @@ fn a_scan_reads_large_ranges_at_once_and_decodes_only_matches() {
         let stack = "event.stack =~ `.*order 700[.].*`";
         for (query, found, decoded) in [
             (format!("{{ {} }}", part_of_id(4_000)), vec![4_000], 0),
-            (format!("{{ {stack} }}"), vec![700], TRACE_SPANS),
-            (format!("{{ {stack} || {} }}", part_of_id(4_000)), vec![4_000, 700], 2 * TRACE_SPANS),
+            (format!("{{ {stack} }}"), vec![700], 1),
+            (format!("{{ {stack} || {} }}", part_of_id(4_000)), vec![4_000, 700], 2),
         ] {
             let cost = bucket.search_cold(&query).await;
             let Inspected { reads, read_bytes, spans, .. } = cost.inspected;
