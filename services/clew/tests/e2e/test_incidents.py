@@ -18,6 +18,8 @@ import scenarios  # noqa: E402
 
 # Every run cuts the same traces into the same minutes. The last one is incomplete.
 SECOND_OF_MINUTE = 25
+# These need more traffic: one for ten failures, the other to tell its version from chance.
+FEW_FAILURES = {"rare-exception", "failing-rollout"}
 DEMO_CAUSES = {("own_time", "catalog"), ("error", "payments"), ("queue", "notifications")}
 
 
@@ -45,7 +47,7 @@ def get(server, tenant, path, **parameters):
 @pytest.mark.parametrize("name", scenarios.SCENARIOS)
 def test_an_incident_is_diagnosed_and_the_verdict_holds(tenants, name):
     scenario = scenarios.SCENARIOS[name]
-    rate = 90 if name == "rare-exception" else 40
+    rate = 90 if name in FEW_FAILURES else 40
     case = incidents.Case(name, seed=1, rate=rate, minutes=max(6, scenario.min_minutes))
     sent = incidents.send_case(case, otlp_url(tenants), recent_end())
     assert all(count >= incidents.MIN_AFFECTED for count in sent.affected["now"]), sent
