@@ -137,14 +137,7 @@ pub(super) fn find_attributes<'a>(
         attribute.frequency = changed_frequency(value, &before, &now);
     }
     prefer_single_instance(&mut finding);
-    // What does not change along with a release only marks where it was made, such as an environment.
-    if let [first, ..] = &finding.attributes[..]
-        && first.attribute == VERSION_FIELD
-        && first.frequency.is_some()
-        && !finding.is_combination
-    {
-        finding.attributes.retain(|of| of.frequency.is_some() || of.attribute == VERSION_FIELD);
-    }
+    separate_version_from_environment(&mut finding);
     finding
 }
 
@@ -219,6 +212,26 @@ fn prefer_single_instance(finding: &mut AttributeFinding<'_>) {
         finding.values.rotate_right(1);
         finding.conditions = vec![vec![finding.values[0]]];
         finding.is_combination = false;
+    }
+}
+
+/// Production and staging run different versions, so the two mark the same requests. A new version
+/// is the better explanation, and otherwise the environment.
+fn separate_version_from_environment(finding: &mut AttributeFinding<'_>) {
+    let Some(first) = finding.attributes.first() else { return };
+    if first.attribute != VERSION_FIELD || finding.is_combination {
+        return;
+    }
+    let is_environment =
+        |of: &DistinguishingAttribute| of.attribute.starts_with("resource.deployment.environment");
+    if first.frequency.is_some() {
+        let owner = first.on;
+        let is_version =
+            |of: &DistinguishingAttribute| of.attribute == VERSION_FIELD && of.on == owner;
+        finding.attributes.retain(|of| of.frequency.is_some() || is_version(of));
+    } else if let Some(at) = finding.attributes.iter().position(is_environment) {
+        finding.attributes = vec![finding.attributes.swap_remove(at)];
+        finding.conditions = vec![vec![finding.values[at]]];
     }
 }
 

@@ -81,6 +81,10 @@ def test_the_demo_shows_its_incidents_errors_and_release(tenants):
         causes = get(tenants, "demo", "/api/diagnose", end=end + delay)["causes"]
         assert {(cause["kind"], cause["service"]) for cause in causes} == DEMO_CAUSES
         assert {cause["service"] for cause in causes if cause.get("release")} == {"catalog"}
+        # Staging runs other versions of all services, which explains nothing.
+        versions = [(cause["service"], only["value"]) for cause in causes for only in cause["only"]
+                    if only["attribute"] == "resource.service.version"]
+        assert versions == [("catalog", "2.3.0")]
 
     group = get(tenants, "demo", "/api/errors", end=end)["groups"][0]
     assert (group["service"], group["exception_type"]) == ("payments", "java.lang.NullPointerException")
