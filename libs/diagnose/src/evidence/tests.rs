@@ -286,7 +286,8 @@ fn an_empty_sample_yields_only_a_query() {
 
 #[test]
 fn time_before_the_only_query_may_be_a_wait() {
-    let one_query = |request: &mut Request, _: &mut Dice| request.queries = 1;
+    let one_query =
+        |request: &mut Request, _: &mut Dice| (request.cache_hit, request.queries) = (None, 1);
     let cause = explain_seeded(1, slow_orders(), &one_query, &|request, _| request.own_ms[1] = 200);
     assert_eq!(cause.kind, CauseKind::OwnTime);
     assert_eq!(
