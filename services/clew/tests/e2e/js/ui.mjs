@@ -16,9 +16,9 @@ const scenarios = {
     await page.getByText('Waiting for the first span').waitFor();
     assert.ok(command.includes(`:${data.port}/`), command);
     execFileSync('bash', ['-c', command]);
-    await page.getByRole('link', { name: 'checkout' }).click();
-    await page.getByRole('link', { name: 'POST /cart' }).click();
-    await page.locator('.results').getByText('POST /cart').waitFor();
+    await page.getByRole('link', { name: 'checkout' }).first().click();
+    await page.getByRole('link', { name: 'POST /cart', exact: true }).click();
+    await page.locator('.results').getByText('POST /cart').first().waitFor();
   },
 
   /** A typo is shown at its place; the repaired query finds the trace. */
