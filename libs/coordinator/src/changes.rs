@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use clew_diagnose::Cause;
 use clew_diagnose::changes::{
-    Dependency, OperationChanges, PresenceChange, Release, ReleaseComparison, ServiceOperation,
-    ServiceTraffic, Timeline, VersionTable, find_releases, operation_stats,
+    ChangeTimeline, Dependency, OperationChanges, PresenceChange, Release, ReleaseComparison,
+    ServiceOperation, ServiceTraffic, VersionTable, find_releases, operation_stats,
 };
 use clew_model::TenantId;
 use clew_rollup::{
@@ -62,7 +62,7 @@ impl<T> BoundedList<T> {
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct ChangeReport {
-    pub timeline: Timeline,
+    pub timeline: ChangeTimeline,
     pub releases: BoundedList<(Release, ReleaseComparison)>,
     pub services: BoundedList<PresenceChange<Arc<str>>>,
     pub dependencies: BoundedList<PresenceChange<Dependency>>,
@@ -78,20 +78,20 @@ pub async fn find_changes(
     tenants: &[TenantId],
     request: &ChangesRequest,
 ) -> Result<PartialResult<ChangeReport>, ServiceError> {
-    let timeline = Timeline::new(request.window.clone(), request.baseline.clone());
+    let timeline = ChangeTimeline::new(request.window.clone(), request.baseline.clone());
     let mut reader = ChangeReader::new(coordinator, tenants, &timeline);
     let only: Option<Arc<str>> = request.service.as_deref().map(Arc::from);
     let is_selected = |service: &Arc<str>| only.as_ref().is_none_or(|only| only == service);
 
     // Even for one service, the traffic of all tells whether it could have been seen.
     let service = only.clone();
-    let count = move |timeline: &Timeline, rollup: &Rollup| {
+    let count = move |timeline: &ChangeTimeline, rollup: &Rollup| {
         let versions = VersionTable::from_rollup(timeline, rollup, service.as_deref());
         (Arc::new(ServiceTraffic::new(timeline, rollup)), versions)
     };
     let (traffic, versions) = reader.evaluate(version_selection(ServiceSet::All), count).await?;
     let of_calls = Arc::clone(&traffic);
-    let find = move |_: &Timeline, calls: &Rollup| of_calls.find_dependency_changes(calls);
+    let find = move |_: &ChangeTimeline, calls: &Rollup| of_calls.find_dependency_changes(calls);
     let mut dependencies = reader.evaluate(count_selection(SeriesFamily::Calls), find).await?;
     dependencies.retain(|change| {
         is_selected(&change.subject.caller) || is_selected(&change.subject.service)
@@ -128,10 +128,11 @@ pub(crate) async fn add_releases(
     if services.is_empty() || window.is_empty() {
         return Ok(());
     }
-    let timeline = Timeline::new(window, None);
+    let timeline = ChangeTimeline::new(window, None);
     let mut reader = ChangeReader::new(coordinator, tenants, &timeline);
-    let count =
-        |timeline: &Timeline, rollup: &Rollup| VersionTable::from_rollup(timeline, rollup, None);
+    let count = |timeline: &ChangeTimeline, rollup: &Rollup| {
+        VersionTable::from_rollup(timeline, rollup, None)
+    };
     let versions = reader.evaluate(version_selection(ServiceSet::Named(services)), count).await?;
     let releases = reader.find_releases(versions).await?;
     for cause in causes {
@@ -161,7 +162,7 @@ fn version_selection(services: ServiceSet) -> RollupSelection {
 struct ChangeReader<'a> {
     coordinator: &'a QueryCoordinator,
     tenants: &'a [TenantId],
-    timeline: &'a Timeline,
+    timeline: &'a ChangeTimeline,
     spans: SpanVersionReader<'a>,
     missing: MissingSources,
 }
@@ -170,7 +171,7 @@ impl<'a> ChangeReader<'a> {
     fn new(
         coordinator: &'a QueryCoordinator,
         tenants: &'a [TenantId],
-        timeline: &'a Timeline,
+        timeline: &'a ChangeTimeline,
     ) -> ChangeReader<'a> {
         let spans = SpanVersionReader::new(coordinator, tenants, timeline);
         ChangeReader { coordinator, tenants, timeline, spans, missing: MissingSources::default() }
@@ -201,7 +202,7 @@ impl<'a> ChangeReader<'a> {
     async fn compute<T: Send + 'static>(
         &self,
         (rollups, _reservations): (Vec<Rollup>, Vec<MemoryReservation>),
-        evaluate: impl FnOnce(&Timeline, &Rollup) -> T + Send + 'static,
+        evaluate: impl FnOnce(&ChangeTimeline, &Rollup) -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
         let timeline = self.timeline.clone();
         let work = move || {
@@ -215,7 +216,7 @@ impl<'a> ChangeReader<'a> {
     async fn evaluate<T: Send + 'static>(
         &mut self,
         selection: RollupSelection,
-        evaluate: impl FnOnce(&Timeline, &Rollup) -> T + Send + 'static,
+        evaluate: impl FnOnce(&ChangeTimeline, &Rollup) -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
         let read = self.read(selection).await?;
         self.compute(read, evaluate).await
@@ -239,7 +240,7 @@ impl<'a> ChangeReader<'a> {
                     pending.extend([(2 * number, 2 * count), (2 * number + 1, 2 * count)]);
                 }
                 read => {
-                    let add = move |timeline: &Timeline, rollup: &Rollup| {
+                    let add = move |timeline: &ChangeTimeline, rollup: &Rollup| {
                         changes.add(timeline, rollup);
                         changes
                     };
@@ -275,7 +276,7 @@ impl<'a> ChangeReader<'a> {
             let services = releases.iter().map(|release| Arc::clone(&release.deployment.service));
             let counts = version_selection(ServiceSet::Named(services.collect()));
             let selection = RollupSelection { names: true, histograms: counts.families, ..counts };
-            let compare_all = move |_: &Timeline, rollup: &Rollup| {
+            let compare_all = move |_: &ChangeTimeline, rollup: &Rollup| {
                 let compare = |release: Release| {
                     let [old, new] = release.compared_versions().map(|(version, minutes)| {
                         operation_stats(rollup, &release, version, minutes)

@@ -14,7 +14,7 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_diagnose::errors::{ErrorGroup, ErrorGrouper, Timeline, Trend};
+use clew_diagnose::errors::{ErrorGroup, ErrorGrouper, ErrorTimeline, ErrorTrend};
 use clew_model::{TenantId, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute};
 use clew_runtime::ServiceError;
@@ -70,7 +70,7 @@ pub struct ReportedGroup {
     pub group: ErrorGroup,
     /// The same in every response.
     pub id: u64,
-    pub trend: Trend,
+    pub trend: ErrorTrend,
     /// Whether its counts are estimates.
     pub is_sampled: bool,
     /// TraceQL that finds its spans.
@@ -79,16 +79,16 @@ pub struct ReportedGroup {
 
 /// Services whose failures are sampled at the same rate.
 #[derive(Debug, Clone)]
-enum Stratum {
+enum SamplingStratum {
     Only(Arc<BTreeSet<String>>),
     AllBut(Arc<BTreeSet<String>>),
 }
 
-impl Stratum {
+impl SamplingStratum {
     fn contains(&self, service: &str) -> bool {
         match self {
-            Stratum::Only(services) => services.contains(service),
-            Stratum::AllBut(services) => !services.contains(service),
+            SamplingStratum::Only(services) => services.contains(service),
+            SamplingStratum::AllBut(services) => !services.contains(service),
         }
     }
 }
@@ -122,7 +122,7 @@ pub async fn group_errors(
         false => (grouper, Vec::new()),
     };
     let ungrouped = grouper.ungrouped();
-    let timeline = Timeline {
+    let timeline = ErrorTimeline {
         window: active,
         baseline_minutes: active_before.len(),
         is_baseline_chosen: request.baseline.is_some(),
@@ -131,9 +131,9 @@ pub async fn group_errors(
     let (mut groups, timeline) = coordinator.compute(judge).await?;
     scan.confirm_new_groups(&mut groups, &timeline, &baseline).await?;
     groups.sort_by_key(|(_, trend)| match trend {
-        Trend::New => 0,
-        Trend::Rising => 1,
-        Trend::Steady | Trend::Falling => 2,
+        ErrorTrend::New => 0,
+        ErrorTrend::Rising => 1,
+        ErrorTrend::Steady | ErrorTrend::Falling => 2,
     });
     if ungrouped > 0.0 {
         let why = "there are too many groups; choose a service or a filter";
@@ -141,7 +141,7 @@ pub async fn group_errors(
     }
     let total = ungrouped + groups.iter().map(|(group, _)| group.stats.count()).sum::<f64>();
     let groups_total = groups.len();
-    let report_group = |(group, trend): (ErrorGroup, Trend)| ReportedGroup {
+    let report_group = |(group, trend): (ErrorGroup, ErrorTrend)| ReportedGroup {
         id: group_id(&group),
         trend,
         is_sampled: scan.is_sampled(&group),
@@ -157,12 +157,13 @@ pub async fn group_errors(
 }
 
 /// The groups with their trends, most frequent first.
-fn judge_groups(grouper: ErrorGrouper, timeline: &Timeline) -> Vec<(ErrorGroup, Trend)> {
+fn judge_groups(grouper: ErrorGrouper, timeline: &ErrorTimeline) -> Vec<(ErrorGroup, ErrorTrend)> {
     let counted = grouper.finish().into_iter().map(|group| (group.stats.count(), group));
     let mut groups: Vec<_> = counted.collect();
     groups.sort_by(|(a, _), (b, _)| b.total_cmp(a));
     let judge = |(_, group): (f64, ErrorGroup)| {
-        let trend = if timeline.is_new(&group) { Trend::New } else { timeline.rate_trend(&group) };
+        let trend =
+            if timeline.is_new(&group) { ErrorTrend::New } else { timeline.rate_trend(&group) };
         (group, trend)
     };
     groups.into_iter().map(judge).collect()
@@ -187,7 +188,7 @@ struct ErrorScan<'a> {
     request: &'a ErrorsRequest,
     began: Duration,
     /// The strata whose traces were not all read.
-    sampled: Vec<Stratum>,
+    sampled: Vec<SamplingStratum>,
     missing: MissingSources,
     reservation: MemoryReservation,
 }
@@ -204,9 +205,9 @@ impl ErrorScan<'_> {
             read_activity(self.coordinator, self.tenants, minutes, &mut self.missing).await?;
         let noisy = Arc::new(activity.noisy_services(TRACES_MAX as u64));
         let strata = match &self.request.service {
-            Some(service) => vec![Stratum::Only(Arc::new([service.clone()].into()))],
-            None if noisy.is_empty() => vec![Stratum::AllBut(noisy)],
-            None => vec![Stratum::AllBut(Arc::clone(&noisy)), Stratum::Only(noisy)],
+            Some(service) => vec![SamplingStratum::Only(Arc::new([service.clone()].into()))],
+            None if noisy.is_empty() => vec![SamplingStratum::AllBut(noisy)],
+            None => vec![SamplingStratum::AllBut(Arc::clone(&noisy)), SamplingStratum::Only(noisy)],
         };
         for stratum in strata {
             grouper = self.read_stratum(grouper, minutes, name, stratum).await?;
@@ -219,7 +220,7 @@ impl ErrorScan<'_> {
         mut grouper: ErrorGrouper,
         minutes: &Range<Minute>,
         period: &str,
-        stratum: Stratum,
+        stratum: SamplingStratum,
     ) -> Result<ErrorGrouper, ServiceError> {
         let (coordinator, range) = (self.coordinator, time_range(minutes));
         let query = within_traces(filters::stratum_filter(&stratum), self.request.query.as_deref());
@@ -252,12 +253,12 @@ impl ErrorScan<'_> {
         self.missing.merge(cursor.take_missing());
         if one_in > 1 {
             let services = match &stratum {
-                Stratum::Only(_) => "the services that fail most",
-                Stratum::AllBut(_) => "all other services",
+                SamplingStratum::Only(_) => "the services that fail most",
+                SamplingStratum::AllBut(_) => "all other services",
             };
             let source = match &stratum {
-                Stratum::Only(_) if self.request.service.is_some() => period.to_owned(),
-                Stratum::AllBut(noisy) if noisy.is_empty() => period.to_owned(),
+                SamplingStratum::Only(_) if self.request.service.is_some() => period.to_owned(),
+                SamplingStratum::AllBut(noisy) if noisy.is_empty() => period.to_owned(),
                 _ => format!("{period}, for {services}"),
             };
             let why = format!("counts are estimated from 1 in {one_in} of the failed traces");
@@ -280,12 +281,12 @@ impl ErrorScan<'_> {
     /// Keeps a group new only if its earlier failures cannot have been missed.
     async fn confirm_new_groups(
         &mut self,
-        groups: &mut [(ErrorGroup, Trend)],
-        timeline: &Timeline,
+        groups: &mut [(ErrorGroup, ErrorTrend)],
+        timeline: &ErrorTimeline,
         baseline: &Range<Minute>,
     ) -> Result<(), ServiceError> {
         let mut searches = 0;
-        for (group, trend) in groups.iter_mut().filter(|(_, trend)| *trend == Trend::New) {
+        for (group, trend) in groups.iter_mut().filter(|(_, trend)| *trend == ErrorTrend::New) {
             let mut is_new = !self.has_unreadable_sources();
             if is_new && self.is_sampled(group) {
                 searches += 1;

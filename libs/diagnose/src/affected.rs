@@ -30,11 +30,12 @@ const GROWTH_MIN: f64 = 1.1;
 const GROWTH_CLEAR: f64 = 1.5;
 
 /// Percentiles, each with the number of requests that it needs in both periods.
-const PERCENTILES: [(Figure, u64); 3] = [(Figure::P50, 1), (Figure::P90, 10), (Figure::P99, 100)];
+const PERCENTILES: [(RequestMetric, u64); 3] =
+    [(RequestMetric::P50, 1), (RequestMetric::P90, 10), (RequestMetric::P99, 100)];
 
 /// A number that describes requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Figure {
+pub enum RequestMetric {
     P50,
     P90,
     P99,
@@ -46,11 +47,11 @@ pub enum Figure {
     PerMinute,
 }
 
-impl Figure {
+impl RequestMetric {
     pub const fn unit(self) -> CauseUnit {
         match self {
-            Figure::ErrorRate => CauseUnit::Rate,
-            Figure::PerMinute => CauseUnit::PerMinute,
+            RequestMetric::ErrorRate => CauseUnit::Rate,
+            RequestMetric::PerMinute => CauseUnit::PerMinute,
             _ => CauseUnit::Ms,
         }
     }
@@ -63,7 +64,7 @@ pub struct AffectedRequests {
     pub service: Arc<str>,
     /// Empty for all requests of the service.
     pub operation: Arc<str>,
-    pub figure: Figure,
+    pub figure: RequestMetric,
     pub before: f64,
     pub now: f64,
     /// Number of these requests while the cause lasted.
@@ -72,8 +73,8 @@ pub struct AffectedRequests {
 
 /// A figure over time.
 #[derive(Debug, Clone, PartialEq)]
-pub struct FigureSeries {
-    pub figure: Figure,
+pub struct RequestMetricSeries {
+    pub figure: RequestMetric,
     pub start: Minute,
     /// Number of minutes per value.
     pub step: u32,
@@ -94,20 +95,20 @@ pub(crate) fn chart_minutes(
     window.start.min(lead).max(data.start)..window.end.min(data.end)
 }
 
-impl FigureSeries {
+impl RequestMetricSeries {
     /// Computes each value from the minutes of its step, so that percentiles are never averaged.
     pub(crate) fn new(
-        figure: Figure,
+        figure: RequestMetric,
         minutes: Range<Minute>,
         step_min: u32,
         (baseline, onset): (f64, Option<Minute>),
         value: impl Fn(&Range<Minute>) -> Option<f64>,
-    ) -> FigureSeries {
+    ) -> RequestMetricSeries {
         let Range { start, end } = minutes;
         let step = end.saturating_sub(start).div_ceil(POINTS_MAX).max(step_min).max(1);
         let steps = minutes.step_by(step as usize);
         let values = steps.map(|from| value(&(from..from.saturating_add(step).min(end)))).collect();
-        FigureSeries { figure, start, step, values, baseline, onset }
+        RequestMetricSeries { figure, start, step, values, baseline, onset }
     }
 }
 
@@ -119,14 +120,14 @@ struct RequestGroup {
 }
 
 /// Computes the figures of one diagnosis.
-pub(crate) struct FigureCalculator<'a> {
+pub(crate) struct RequestMetricCalculator<'a> {
     pub(crate) index: &'a SeriesIndex<'a>,
     pub(crate) query: &'a DiagnosisQuery,
     /// Whether the rollup is that of a sample, whose counts per minute say nothing.
     pub(crate) is_sample: bool,
 }
 
-impl FigureCalculator<'_> {
+impl RequestMetricCalculator<'_> {
     /// Sets [`Cause::affected`] and [`Cause::series`], if a figure has moved.
     pub(crate) fn add_to(&self, cause: &mut Cause) {
         let baseline = self.baseline(cause.minutes.start);
@@ -145,7 +146,7 @@ impl FigureCalculator<'_> {
     }
 
     /// The series of all requests that the query is about, if there are any.
-    pub(crate) fn series_of_all(&self, figure: Figure) -> Option<FigureSeries> {
+    pub(crate) fn series_of_all(&self, figure: RequestMetric) -> Option<RequestMetricSeries> {
         let index = self.index;
         let series: Vec<usize> = match self.query.service.as_deref().map(|name| index.service(name))
         {
@@ -172,7 +173,7 @@ impl FigureCalculator<'_> {
         &self,
         cause: &Cause,
         periods: [&Range<Minute>; 2],
-    ) -> Option<(RequestGroup, Figure, (f64, f64))> {
+    ) -> Option<(RequestGroup, RequestMetric, (f64, f64))> {
         let service = self.index.service(&cause.service);
         let group = |operation: &Arc<str>, series: Vec<usize>| RequestGroup {
             service: Arc::clone(&cause.service),
@@ -181,9 +182,9 @@ impl FigureCalculator<'_> {
         };
         if cause.unit == CauseUnit::PerMinute {
             let visits = group(&Arc::default(), service.visits.clone());
-            return Some((visits, Figure::PerMinute, cause.each));
+            return Some((visits, RequestMetric::PerMinute, cause.each));
         }
-        let moved = |figure: Option<Figure>, group: RequestGroup| {
+        let moved = |figure: Option<RequestMetric>, group: RequestGroup| {
             let (figure, values) = match figure {
                 Some(figure) => (figure, self.growth(&group.series, figure, periods)?),
                 None => self.moved_duration(&group.series, periods)?,
@@ -193,10 +194,10 @@ impl FigureCalculator<'_> {
         if cause.kind == CauseKind::Mix {
             // These requests are as fast as ever. There are only more of them.
             let class = self.requests_of(&cause.service, &cause.operation);
-            let more = moved(Some(Figure::PerMinute), class).filter(|_| !self.is_sample);
+            let more = moved(Some(RequestMetric::PerMinute), class).filter(|_| !self.is_sample);
             return more.or_else(|| moved(None, group(&Arc::default(), service.requests.clone())));
         }
-        let figure = (cause.kind == CauseKind::Error).then_some(Figure::ErrorRate);
+        let figure = (cause.kind == CauseKind::Error).then_some(RequestMetric::ErrorRate);
         let parts = self.components_of(cause);
         let entry = self.worst_endpoint(&parts, figure.is_some(), periods);
         // Callers may tolerate the failures, or not wait for the service at all.
@@ -277,14 +278,14 @@ impl FigureCalculator<'_> {
         &self,
         series: &[usize],
         periods: [&Range<Minute>; 2],
-    ) -> Option<(Figure, (f64, f64))> {
+    ) -> Option<(RequestMetric, (f64, f64))> {
         let counts = periods.map(|period| self.index.totals(series, period).count);
         let known = PERCENTILES.into_iter().filter(|(_, needs)| counts[0].min(counts[1]) >= *needs);
-        let figures = known.map(|(figure, _)| figure).chain([Figure::Mean]);
+        let figures = known.map(|(figure, _)| figure).chain([RequestMetric::Mean]);
         let grown = Vec::from_iter(
             figures.filter_map(|figure| Some((figure, self.growth(series, figure, periods)?))),
         );
-        let factor = |(_, (before, now)): &&(Figure, (f64, f64))| now / before;
+        let factor = |(_, (before, now)): &&(RequestMetric, (f64, f64))| now / before;
         let clear = grown.iter().find(|grown| factor(grown) >= GROWTH_CLEAR);
         clear.or_else(|| grown.iter().max_by(|a, b| factor(a).total_cmp(&factor(b)))).copied()
     }
@@ -293,16 +294,21 @@ impl FigureCalculator<'_> {
     fn growth(
         &self,
         series: &[usize],
-        figure: Figure,
+        figure: RequestMetric,
         periods: [&Range<Minute>; 2],
     ) -> Option<(f64, f64)> {
         let [before, now] = periods.map(|period| self.value(series, figure, period));
         // What did not exist did not fail.
-        let before = before.or((figure == Figure::ErrorRate).then_some(0.0));
+        let before = before.or((figure == RequestMetric::ErrorRate).then_some(0.0));
         before.zip(now).filter(|(before, now)| *now > before * GROWTH_MIN)
     }
 
-    fn value(&self, series: &[usize], figure: Figure, minutes: &Range<Minute>) -> Option<f64> {
+    fn value(
+        &self,
+        series: &[usize],
+        figure: RequestMetric,
+        minutes: &Range<Minute>,
+    ) -> Option<f64> {
         let quantile = |quantile: f64| {
             let cells = self.index.cells(series, minutes).map(|(_, stats)| &stats.durations);
             Some(to_f64(DurationHistogram::sum(cells).quantile(quantile)?) / NANOS_PER_MS)
@@ -312,12 +318,12 @@ impl FigureCalculator<'_> {
             (totals.count > 0).then(|| to_f64(amount(totals)) / to_f64(totals.count))
         };
         match figure {
-            Figure::P50 | Figure::Lag => quantile(0.5),
-            Figure::P90 => quantile(0.9),
-            Figure::P99 => quantile(0.99),
-            Figure::Mean => Some(per_request(|totals| totals.nanos)? / NANOS_PER_MS),
-            Figure::ErrorRate => per_request(|totals| totals.errors),
-            Figure::PerMinute => {
+            RequestMetric::P50 | RequestMetric::Lag => quantile(0.5),
+            RequestMetric::P90 => quantile(0.9),
+            RequestMetric::P99 => quantile(0.99),
+            RequestMetric::Mean => Some(per_request(|totals| totals.nanos)? / NANOS_PER_MS),
+            RequestMetric::ErrorRate => per_request(|totals| totals.errors),
+            RequestMetric::PerMinute => {
                 // The last minute is probably incomplete.
                 let complete = minutes.start..minutes.end.min(*self.index.minutes.last()?);
                 let position = |end| self.index.minutes.partition_point(|minute| *minute < end);
@@ -331,12 +337,12 @@ impl FigureCalculator<'_> {
     fn series(
         &self,
         series: &[usize],
-        figure: Figure,
+        figure: RequestMetric,
         baseline: f64,
         onset: Option<Minute>,
-    ) -> FigureSeries {
+    ) -> RequestMetricSeries {
         let minutes = chart_minutes(&self.query.window, &self.index.extent(), onset);
         let value = |step: &Range<Minute>| self.value(series, figure, step);
-        FigureSeries::new(figure, minutes, 1, (baseline, onset), value)
+        RequestMetricSeries::new(figure, minutes, 1, (baseline, onset), value)
     }
 }

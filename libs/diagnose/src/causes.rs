@@ -8,7 +8,7 @@ use crate::failures::FailureIncrease;
 use crate::latency::slow_service_cause;
 use crate::slowdown::Slowdown;
 use crate::table::{DiagnosisTable, ServiceEdge};
-use crate::timeline::{Timeline, split_totals};
+use crate::timeline::{DiagnosisTimeline, split_totals};
 use crate::volume::{TrafficIncrease, TrafficKind};
 
 /// Maximum number of causes of one symptom.
@@ -28,7 +28,7 @@ const FURTHER_IMPACT_MIN: f64 = 0.5;
 
 /// A cause, and the periods that show it.
 #[derive(Debug, Clone)]
-pub(crate) struct Finding {
+pub(crate) struct CauseCandidate {
     pub(crate) cause: Cause,
     pub(crate) period: FaultPeriod,
     /// What it adds to a request: milliseconds, or failures.
@@ -40,7 +40,7 @@ pub(crate) struct Finding {
 /// The causes of one symptom.
 #[derive(Debug, Default)]
 pub(crate) struct SymptomCauses {
-    pub(crate) findings: Vec<Finding>,
+    pub(crate) findings: Vec<CauseCandidate>,
     /// The share of the change that they explain.
     pub(crate) explained: f64,
 }
@@ -79,14 +79,14 @@ fn assign_blame(changes: &[(&ServiceEdge, f64)]) -> Vec<(u32, Vec<usize>)> {
     }
 }
 
-fn weight(timeline: &Timeline, finding: &Finding) -> f64 {
+fn weight(timeline: &DiagnosisTimeline, finding: &CauseCandidate) -> f64 {
     finding.per_request * if timeline.is_over(&finding.period) { RECOVERED_WEIGHT } else { 1.0 }
 }
 
 /// The services in which most new failures originate.
 pub(crate) fn failure_causes(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     failures: &[FailureIncrease],
 ) -> SymptomCauses {
     let all: f64 = failures.iter().map(|failing| failing.per_request).sum();
@@ -107,7 +107,7 @@ pub(crate) fn failure_causes(
             evidence: most.evidence,
             ..Cause::new(CauseKind::Error, service.name.clone())
         };
-        Finding { cause, period: most.period.clone(), per_request, impact: 0.0 }
+        CauseCandidate { cause, period: most.period.clone(), per_request, impact: 0.0 }
     };
     let mut findings = Vec::from_iter(assign_blame(&sizes).into_iter().map(describe));
     findings.sort_by(|a, b| weight(timeline, b).total_cmp(&weight(timeline, a)));
@@ -117,7 +117,10 @@ pub(crate) fn failure_causes(
 }
 
 /// The services that are slower, by the time that they add.
-pub(crate) fn slow_services(table: &DiagnosisTable<'_>, slowdowns: &[Slowdown]) -> Vec<Finding> {
+pub(crate) fn slow_services(
+    table: &DiagnosisTable<'_>,
+    slowdowns: &[Slowdown],
+) -> Vec<CauseCandidate> {
     let sizes = Vec::from_iter(slowdowns.iter().map(|of| (&of.edge, of.ms_per_request)));
     let describe = |(service, own): (u32, Vec<usize>)| {
         let own = Vec::from_iter(own.iter().map(|at| &slowdowns[*at]));
@@ -125,13 +128,18 @@ pub(crate) fn slow_services(table: &DiagnosisTable<'_>, slowdowns: &[Slowdown]) 
         let service = &table.services[service as usize];
         let cause = slow_service_cause(table, &grown, service, own[0].evidence);
         let impact = own.iter().map(|slow| slow.impact).sum();
-        Finding { per_request: cause.ms_per_request, cause, period: own[0].period.clone(), impact }
+        CauseCandidate {
+            per_request: cause.ms_per_request,
+            cause,
+            period: own[0].period.clone(),
+            impact,
+        }
     };
     assign_blame(&sizes).into_iter().map(describe).collect()
 }
 
 /// Describes an increase in the number of calls or requests.
-fn traffic_finding(table: &DiagnosisTable<'_>, more: &TrafficIncrease) -> Finding {
+fn traffic_finding(table: &DiagnosisTable<'_>, more: &TrafficIncrease) -> CauseCandidate {
     let cause = match more.what {
         TrafficKind::Calls(_, component) => {
             let component = &table.components[component as usize];
@@ -151,15 +159,15 @@ fn traffic_finding(table: &DiagnosisTable<'_>, more: &TrafficIncrease) -> Findin
     };
     let TrafficIncrease { ms_per_request, each, evidence, impact, .. } = *more;
     let cause = Cause { ms_per_request, each, evidence, ..cause };
-    Finding { cause, period: more.period.clone(), per_request: ms_per_request, impact }
+    CauseCandidate { cause, period: more.period.clone(), per_request: ms_per_request, impact }
 }
 
 /// Ranks slow services and increases in traffic by the time that they add, and leaves out what
 /// hardly matters beside the first.
 pub(crate) fn latency_causes(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
-    mut findings: Vec<Finding>,
+    timeline: &DiagnosisTimeline,
+    mut findings: Vec<CauseCandidate>,
     traffic: &[TrafficIncrease],
 ) -> SymptomCauses {
     findings.extend(traffic.iter().map(|more| traffic_finding(table, more)));
@@ -181,7 +189,7 @@ pub(crate) fn latency_causes(
     // If calls are concurrent, a request waits only for the longest. So the calls may have added
     // more time than the request.
     let added = (now.mean_ms() - before.mean_ms()).max(all_ms).max(f64::MIN_POSITIVE);
-    for Finding { cause, .. } in &mut findings {
+    for CauseCandidate { cause, .. } in &mut findings {
         cause.share = (cause.ms_per_request / added).clamp(0.0, 1.0);
     }
     let explained = findings.iter().map(|finding| finding.cause.share).sum::<f64>().min(1.0);

@@ -1,7 +1,7 @@
 //! Finds out what changed in a window: releases, and services, dependencies and operations that
 //! appeared or vanished.
 //!
-//! Everything is decided from counts per step of a [`Timeline`], against the traffic that surrounds
+//! Everything is decided from counts per step of a [`ChangeTimeline`], against the traffic that surrounds
 //! them. So a time without data, or with little, is no evidence that something was absent.
 
 mod attribution;
@@ -16,9 +16,9 @@ pub use comparison::{
     DurationDistribution, OperationComparison, OperationStats, ReleaseComparison, ReleaseVerdict,
     RequestStats, operation_stats,
 };
-pub use presence::{Presence, PresenceChange};
+pub use presence::{PresenceChange, PresenceTransition};
 pub use releases::{Release, find_releases};
-pub use timeline::{StepCounts, Timeline};
+pub use timeline::{ChangeTimeline, StepCounts};
 pub use topology::{Dependency, OperationChanges, ServiceOperation, ServiceTraffic};
 pub use versions::{Deployment, VersionAttribute, VersionTable, VersionTraffic};
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 use clew_rollup::{Minute, Rollup};
 
 use crate::DiagnosisQuery;
-use crate::affected::{Figure, FigureCalculator, FigureSeries};
+use crate::affected::{RequestMetric, RequestMetricCalculator, RequestMetricSeries};
 use crate::diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, Symptom};
 use crate::growth::to_f64;
 use crate::queue_lag::{QueueEdge, find_queue_edges};
@@ -22,7 +22,7 @@ pub struct RequestOverview {
     /// The minutes that were asked about.
     pub window: Range<Minute>,
     /// Only if there are no causes, which have their own.
-    pub series: Option<FigureSeries>,
+    pub series: Option<RequestMetricSeries>,
     /// The minutes at the end of the window, if all traffic has stopped.
     pub silence: Option<Range<Minute>>,
     /// Whether there are no spans at all, neither in the window nor in the baseline.
@@ -73,15 +73,15 @@ impl Diagnosis {
         }
         self.causes.retain(|cause| is_wanted(cause.about()));
         let is_sample = coverage == RollupCoverage::Sample;
-        let figures = FigureCalculator { index: &index, query, is_sample };
+        let figures = RequestMetricCalculator { index: &index, query, is_sample };
         self.causes.iter_mut().for_each(|cause| figures.add_to(cause));
         if self.causes.is_empty() {
             self.overview.series = figures.series_of_all(match query.about {
-                Some(Symptom::Traffic) if !is_sample => Figure::PerMinute,
-                _ if self.changed.about == Symptom::Errors => Figure::ErrorRate,
-                _ if query.quantile < 0.7 => Figure::P50,
-                _ if query.quantile < 0.95 => Figure::P90,
-                _ => Figure::P99,
+                Some(Symptom::Traffic) if !is_sample => RequestMetric::PerMinute,
+                _ if self.changed.about == Symptom::Errors => RequestMetric::ErrorRate,
+                _ if query.quantile < 0.7 => RequestMetric::P50,
+                _ if query.quantile < 0.95 => RequestMetric::P90,
+                _ => RequestMetric::P99,
             });
         }
         self.divide_shares();

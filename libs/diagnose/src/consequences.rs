@@ -8,7 +8,7 @@ use crate::growth::to_f64;
 use crate::slowdown::Slowdown;
 use crate::sums::SeriesTotals;
 use crate::table::{DiagnosisTable, ServiceEdge};
-use crate::timeline::{Timeline, failure_share, split_totals};
+use crate::timeline::{DiagnosisTimeline, failure_share, split_totals};
 use crate::volume::{TrafficIncrease, TrafficKind};
 
 /// Only so many changes of each kind, the largest, are compared with each other.
@@ -25,7 +25,7 @@ const REPEATED_FAILURES_MAX: f64 = 0.05;
 
 /// All significant changes.
 #[derive(Debug, Default)]
-pub(crate) struct Anomalies {
+pub(crate) struct DetectedAnomalies {
     pub(crate) failures: Vec<FailureIncrease>,
     pub(crate) slowdowns: Vec<Slowdown>,
     pub(crate) traffic: Vec<TrafficIncrease>,
@@ -36,9 +36,13 @@ fn accounts_for(count: f64, affected: f64) -> bool {
     count >= 1.0 && affected <= 1.3 * count + 2.0 * count.sqrt()
 }
 
-impl Anomalies {
-    pub(crate) fn remove_consequences(&mut self, table: &DiagnosisTable<'_>, timeline: &Timeline) {
-        let Anomalies { failures, slowdowns, traffic } = self;
+impl DetectedAnomalies {
+    pub(crate) fn remove_consequences(
+        &mut self,
+        table: &DiagnosisTable<'_>,
+        timeline: &DiagnosisTimeline,
+    ) {
+        let DetectedAnomalies { failures, slowdowns, traffic } = self;
         failures.sort_by(|a, b| b.affected.total_cmp(&a.affected));
         slowdowns.sort_by(|a, b| b.ms_per_request.total_cmp(&a.ms_per_request));
         traffic.sort_by(|a, b| b.ms_per_request.total_cmp(&a.ms_per_request));
@@ -129,7 +133,7 @@ fn more_failures(totals: &[SeriesTotals], period: &FaultPeriod) -> f64 {
 /// Whole calls between services, as opposed to the components of their time.
 struct CallGraph<'a> {
     table: &'a DiagnosisTable<'a>,
-    timeline: &'a Timeline,
+    timeline: &'a DiagnosisTimeline,
 }
 
 impl CallGraph<'_> {

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use clew_rollup::Minute;
 
-use crate::affected::{AffectedRequests, FigureSeries};
+use crate::affected::{AffectedRequests, RequestMetricSeries};
 use crate::change_point::FaultPeriod;
 use crate::completion::RequestOverview;
 use crate::evidence::SpanEvidence;
 use crate::growth::to_f64;
 use crate::table::DiagnosisTable;
-use crate::timeline::{Timeline, failure_share, split_totals};
+use crate::timeline::{DiagnosisTimeline, failure_share, split_totals};
 
 const NANOS_PER_MS: f64 = 1e6;
 
@@ -82,7 +82,7 @@ pub struct RequestChange {
 impl RequestChange {
     pub(crate) fn new(
         table: &DiagnosisTable<'_>,
-        timeline: &Timeline,
+        timeline: &DiagnosisTimeline,
         about: Symptom,
         quantile: f64,
         period: &FaultPeriod,
@@ -97,7 +97,11 @@ impl RequestChange {
         RequestChange { about, before, now, ..failures }
     }
 
-    pub(crate) fn of_failures(timeline: &Timeline, quantile: f64, period: &FaultPeriod) -> Self {
+    pub(crate) fn of_failures(
+        timeline: &DiagnosisTimeline,
+        quantile: f64,
+        period: &FaultPeriod,
+    ) -> Self {
         let totals = split_totals(timeline.requests(), period);
         let [before, now] = totals.map(|all| (all.count > 0).then(|| failure_share(&all).rate()));
         let (minutes, requests) = (timeline.minutes_of(period), totals[1].count);
@@ -134,7 +138,7 @@ pub struct Cause {
     /// `None` if no figure of any requests has moved.
     pub affected: Option<AffectedRequests>,
     /// The figure of the affected requests over time.
-    pub series: Option<FigureSeries>,
+    pub series: Option<RequestMetricSeries>,
     /// The value before and during the fault, for the worst component.
     pub each: (f64, f64),
     /// The unit of `each`.

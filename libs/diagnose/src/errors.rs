@@ -2,7 +2,7 @@
 //!
 //! [`find_origins`] picks the failed spans of a trace that no other span explains. An
 //! [`ErrorGrouper`] counts them by service, operation, exception type and message template, and a
-//! [`Timeline`] gives each group its [`Trend`].
+//! [`ErrorTimeline`] gives each group its [`ErrorTrend`].
 
 mod grouper;
 mod origin;
@@ -12,8 +12,8 @@ mod tests;
 mod trend;
 
 pub use self::grouper::{
-    EntryPoint, ErrorGroup, ErrorGrouper, ErrorSite, Failure, FailureExample, GroupStats,
+    EntryPoint, ErrorGroup, ErrorGrouper, ErrorSite, FailedSpan, FailureExample, GroupStats,
 };
 pub use self::origin::{SpanOutcome, SpanRole, find_entry_points, find_origins};
 pub use self::template::{message_template, truncate_name};
-pub use self::trend::{Timeline, Trend};
+pub use self::trend::{ErrorTimeline, ErrorTrend};

@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 use clew_model::{SpanId, TraceId};
 
-pub use self::observation::{Observation, observe};
+pub use self::observation::{SpanObservation, observe};
 pub use self::query::{candidate_query, suspect_query};
 pub use self::sample::EvidenceSample;
 use self::sample::SampleGroups;

@@ -13,7 +13,7 @@ use crate::failures::FailureIncrease;
 use crate::growth::to_f64;
 use crate::slowdown::TRACES_MIN;
 use crate::table::DiagnosisTable;
-use crate::timeline::Timeline;
+use crate::timeline::DiagnosisTimeline;
 
 /// More failures than this decide the matter themselves, and are not worth reading.
 const FAILURES_MAX: f64 = 300.0;
@@ -22,7 +22,7 @@ const FAILURES_MAX: f64 = 300.0;
 #[derive(Debug, Clone)]
 pub struct FailureSuspect {
     cause: Cause,
-    timeline: Timeline,
+    timeline: DiagnosisTimeline,
     /// All failures of the edge.
     counts: Vec<Proportion>,
     search: ChangePointSearch,
@@ -31,7 +31,7 @@ pub struct FailureSuspect {
 impl FailureSuspect {
     pub(crate) fn new(
         table: &DiagnosisTable<'_>,
-        timeline: &Timeline,
+        timeline: &DiagnosisTimeline,
         failing: &FailureIncrease,
         counts: Vec<Proportion>,
         search: ChangePointSearch,

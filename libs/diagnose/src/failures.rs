@@ -11,7 +11,9 @@ use crate::growth::{evidence_score, to_f64};
 use crate::slowdown::{EVIDENCE_MIN, TRACES_MIN};
 use crate::sums::SeriesTotals;
 use crate::table::{DiagnosisTable, ServiceEdge};
-use crate::timeline::{Timeline, count_traces, failure_share, repetition_growth, split_totals};
+use crate::timeline::{
+    DiagnosisTimeline, count_traces, failure_share, repetition_growth, split_totals,
+};
 
 /// The probability that chance alone makes any series significant.
 const SIGNIFICANCE: f64 = 0.01;
@@ -49,7 +51,7 @@ impl FailureSeries {
     /// `None` if there are too few failures for any change to be significant.
     fn new(
         table: &DiagnosisTable<'_>,
-        timeline: &Timeline,
+        timeline: &DiagnosisTimeline,
         edge: &ServiceEdge,
         components: Range<u32>,
     ) -> Option<FailureSeries> {
@@ -92,7 +94,7 @@ impl FailureSeries {
 /// All edges that fail more often, and those for which that is only probable.
 pub(crate) fn find_failures(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
 ) -> (Vec<FailureIncrease>, Vec<FailureSuspect>) {
     let series_of = |edge: &ServiceEdge| {
         let Some(whole) = FailureSeries::new(table, timeline, edge, edge.components.clone()) else {
@@ -135,7 +137,7 @@ pub(crate) fn find_failures(
 
 fn measure(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     edge: ServiceEdge,
     period: FaultPeriod,
     evidence: f64,

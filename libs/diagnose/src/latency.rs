@@ -4,14 +4,14 @@
 use clew_rollup::ServiceIdentity;
 
 use crate::blame::{ComponentGrowth, SuspectService, compare_components, rank_suspects};
-use crate::causes::{CAUSES_MAX, Finding};
+use crate::causes::{CAUSES_MAX, CauseCandidate};
 use crate::change_point::MINUTES_ENOUGH;
 use crate::diagnosis::{Cause, CauseKind};
 use crate::period::{PeriodSplit, find_split};
 use crate::slowdown::EVIDENCE_MIN;
 use crate::sums::Summand;
 use crate::table::{DiagnosisTable, PeriodStats};
-use crate::timeline::Timeline;
+use crate::timeline::DiagnosisTimeline;
 
 /// The evidence needed if individual samples are compared.
 const EVIDENCE_MIN_OF_SAMPLES: f64 = 1.6;
@@ -54,9 +54,9 @@ fn evidence(table: &DiagnosisTable<'_>, before: &PeriodStats, now: &PeriodStats)
 /// The slow services, by descending evidence. The window is `window_minutes` long.
 pub(crate) fn compare_few_minutes(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     window_minutes: usize,
-) -> Vec<Finding> {
+) -> Vec<CauseCandidate> {
     let is_outlier = |now: &PeriodStats, evidence: f64| {
         let is_part = now.minutes.len() < timeline.len() - timeline.window_start;
         is_part && now.minutes.len() == 1 && evidence < EVIDENCE_MIN_OF_SHORT.1
@@ -76,7 +76,7 @@ pub(crate) fn compare_few_minutes(
     };
     let obvious = (by_samples && is_busy(&before, &now)).then(|| compare(false));
     let causes = obvious.filter(|causes| !causes.is_empty()).unwrap_or_else(|| compare(by_samples));
-    let finding = |cause: Cause| Finding {
+    let finding = |cause: Cause| CauseCandidate {
         per_request: cause.ms_per_request,
         cause,
         period: period.clone(),

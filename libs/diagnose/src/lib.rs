@@ -45,18 +45,18 @@ use std::ops::Range;
 
 use clew_rollup::{FamilySet, Minute, Rollup, RollupSelection, SeriesFamily};
 
-use crate::causes::{Finding, SymptomCauses};
+use crate::causes::{CauseCandidate, SymptomCauses};
 use crate::change_point::{FaultPeriod, score_needed};
-use crate::consequences::Anomalies;
+use crate::consequences::DetectedAnomalies;
 use crate::table::DiagnosisTable;
-use crate::timeline::{Timeline, failure_share};
+use crate::timeline::{DiagnosisTimeline, failure_share};
 
-pub use affected::{AffectedRequests, Figure, FigureSeries};
+pub use affected::{AffectedRequests, RequestMetric, RequestMetricSeries};
 pub use completion::{RequestOverview, RollupCoverage};
 pub use diagnosis::{Cause, CauseKind, CauseUnit, Diagnosis, RequestChange, Symptom};
 pub use evidence::{
-    AttributeOwner, DistinguishingAttribute, EvidenceSample, Observation, SpanEvidence,
-    SpanLocation, add_evidence, candidate_query, observe, suspect_query,
+    AttributeOwner, DistinguishingAttribute, EvidenceSample, SpanEvidence, SpanLocation,
+    SpanObservation, add_evidence, candidate_query, observe, suspect_query,
 };
 pub use failure_suspect::FailureSuspect;
 pub use queue_lag::{LagHistory, QueueEdge};
@@ -98,18 +98,20 @@ pub fn diagnose_with_suspects(
     query: &DiagnosisQuery,
 ) -> (Diagnosis, Vec<FailureSuspect>) {
     let mut table = DiagnosisTable::new(rollup, query.service.as_deref());
-    let timeline = Timeline::new(&table, query);
+    let timeline = DiagnosisTimeline::new(&table, query);
     if timeline.is_short() {
         table.add_votes();
     }
     let (table, timeline) = (&table, &timeline);
     let ([first, second], suspects) = find_causes(table, timeline, query);
     let (about, period) = match first.findings.first() {
-        Some(Finding { cause, period, .. }) => (cause.about(), period.clone()),
+        Some(CauseCandidate { cause, period, .. }) => (cause.about(), period.clone()),
         None => unexplained_change(timeline, query.about),
     };
-    let with_minutes =
-        |Finding { cause, period, .. }| Cause { minutes: timeline.minutes_of(&period), ..cause };
+    let with_minutes = |CauseCandidate { cause, period, .. }| Cause {
+        minutes: timeline.minutes_of(&period),
+        ..cause
+    };
     let diagnosis = Diagnosis {
         changed: RequestChange::new(table, timeline, about, query.quantile, &period),
         causes: first.findings.into_iter().chain(second.findings).map(with_minutes).collect(),
@@ -122,10 +124,10 @@ pub fn diagnose_with_suspects(
 /// The causes of both symptoms, the better lead first.
 fn find_causes(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     query: &DiagnosisQuery,
 ) -> ([SymptomCauses; 2], Vec<FailureSuspect>) {
-    let (mut found, mut suspects) = (Anomalies::default(), Vec::new());
+    let (mut found, mut suspects) = (DetectedAnomalies::default(), Vec::new());
     if timeline.window_start == timeline.len() {
         return Default::default();
     }
@@ -164,7 +166,10 @@ fn find_causes(
 }
 
 /// What to report if there is no cause.
-fn unexplained_change(timeline: &Timeline, about: Option<Symptom>) -> (Symptom, FaultPeriod) {
+fn unexplained_change(
+    timeline: &DiagnosisTimeline,
+    about: Option<Symptom>,
+) -> (Symptom, FaultPeriod) {
     let failures = Vec::from_iter(timeline.requests().iter().map(failure_share));
     let risen = timeline.search(score_needed(1, FAILURES_SIGNIFICANCE)).run(&failures, |_| 1.0);
     match (about, risen) {

@@ -3,7 +3,7 @@
 
 use crate::change_point::FaultPeriod;
 use crate::table::{DiagnosisTable, PeriodStats};
-use crate::timeline::Timeline;
+use crate::timeline::DiagnosisTimeline;
 
 /// Another start or end must have this many times the evidence of the given one, plus this margin.
 /// With enough attempts, chance always finds one that is slightly better.
@@ -22,7 +22,7 @@ pub(crate) struct PeriodSplit {
 /// caller's split unless another one is clearly better.
 pub(crate) fn find_split(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     evaluate: impl Fn(&PeriodStats, &PeriodStats) -> f64,
 ) -> PeriodSplit {
     let minutes = Vec::from_iter(timeline.stats(table));

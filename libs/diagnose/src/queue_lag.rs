@@ -10,7 +10,7 @@ use std::sync::Arc;
 use clew_rollup::{CallSide, ConnectionType, DurationHistogram, Minute, Rollup, RollupSeries};
 
 use crate::DiagnosisQuery;
-use crate::affected::{AffectedRequests, Figure, FigureSeries, chart_minutes};
+use crate::affected::{AffectedRequests, RequestMetric, RequestMetricSeries, chart_minutes};
 use crate::counts::{median, poisson_deviance};
 use crate::diagnosis::{Cause, CauseKind};
 use crate::growth::to_f64;
@@ -29,8 +29,11 @@ const SKEW: (f64, f64) = (10_000.0, 0.05);
 /// A minute lags if at least this share of its messages is late, as with one stuck partition.
 const LATE_SHARE_MIN: f64 = 0.1;
 
-/// Minimum number of late messages, and the minimum [deviance](poisson_deviance) of that number.
-const SIGNIFICANT: (f64, f64) = (5.0, 20.0);
+/// A backlog has at least this many late messages.
+const LATE_MESSAGES_MIN: f64 = 5.0;
+
+/// Below this [deviance](poisson_deviance), the number of late messages may be due to chance.
+const DEVIANCE_MIN: f64 = 20.0;
 
 /// With this many other backlogs of a similar size, backlogs are normal for a queue.
 const RECURRENCES_MAX: usize = 2;
@@ -112,7 +115,7 @@ pub(crate) fn find_queue_edges(index: &SeriesIndex<'_>, query: &DiagnosisQuery) 
         let in_window = means.iter().filter(|(minute, _)| query.window.contains(minute));
         let growth = in_window.map(|(_, ms)| ms - usual).fold(0.0, f64::max);
         let count = to_f64(edge.count(&query.window));
-        if is_linked && count >= SIGNIFICANT.0 {
+        if is_linked && count >= LATE_MESSAGES_MIN {
             edges.push((count, edge));
         } else if !is_linked && growth >= LATE_SHARE_MIN * (late_threshold(usual) - usual) {
             edges.push((growth / late_threshold(usual), edge));
@@ -258,8 +261,8 @@ impl LagHistory {
             (count_late(&before, threshold_ms) + 0.5) / (to_f64(before.total()) + 1.0);
         let expected = usual_share * backlog.messages;
         let deviance = poisson_deviance(backlog.late, expected);
-        if backlog.late < SIGNIFICANT.0.max(2.0 * expected)
-            || deviance < SIGNIFICANT.1
+        if backlog.late < LATE_MESSAGES_MIN.max(2.0 * expected)
+            || deviance < DEVIANCE_MIN
             || backlogs.iter().filter(is_similar).count() > RECURRENCES_MAX
             || LagHistory::is_clock_step(&now, threshold_ms, usual_ms)
         {
@@ -285,12 +288,18 @@ impl LagHistory {
             affected: Some(AffectedRequests {
                 service: Arc::clone(&edge.consumer),
                 operation: Arc::default(),
-                figure: Figure::Lag,
+                figure: RequestMetric::Lag,
                 before: each.0,
                 now: each.1,
                 requests: edge.count(&backlog.minutes),
             }),
-            series: Some(FigureSeries::new(Figure::Lag, shown, step, (each.0, Some(onset)), value)),
+            series: Some(RequestMetricSeries::new(
+                RequestMetric::Lag,
+                shown,
+                step,
+                (each.0, Some(onset)),
+                value,
+            )),
             ..Cause::new(CauseKind::Queue, Arc::clone(&edge.consumer))
         })
     }

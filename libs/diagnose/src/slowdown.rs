@@ -16,7 +16,9 @@ use crate::component::{ANY_CLASS, MinuteCell};
 use crate::growth::{evidence_score, log_growth, to_f64};
 use crate::sums::SeriesTotals;
 use crate::table::{DiagnosisTable, ServiceEdge};
-use crate::timeline::{Timeline, count_traces, repetition_growth, shows_correlation, split_totals};
+use crate::timeline::{
+    DiagnosisTimeline, count_traces, repetition_growth, shows_correlation, split_totals,
+};
 
 /// The probability that chance alone makes any series significant. Each is searched at several
 /// levels.
@@ -59,7 +61,7 @@ pub(crate) struct Slowdown {
 }
 
 /// Samples that are expected to take equally long.
-struct Stratum<'a> {
+struct LatencyStratum<'a> {
     component: u32,
     class: u32,
     cells: Vec<&'a MinuteCell<'a>>,
@@ -70,7 +72,7 @@ struct Stratum<'a> {
 struct TailCounts(Vec<Vec<Proportion>>);
 
 impl TailCounts {
-    fn new(timeline: &Timeline, stratum: &Stratum<'_>) -> TailCounts {
+    fn new(timeline: &DiagnosisTimeline, stratum: &LatencyStratum<'_>) -> TailCounts {
         let histograms = || stratum.cells.iter().map(|cell| &cell.stats.durations);
         let (first, last) = DurationHistogram::bucket_extent(histograms()).unwrap_or_default();
         let mut levels = vec![0u64; usize::from(last - first) + 1];
@@ -158,7 +160,10 @@ impl TailCounts {
 }
 
 /// All edges that got slower.
-pub(crate) fn find_slowdowns(table: &DiagnosisTable<'_>, timeline: &Timeline) -> Vec<Slowdown> {
+pub(crate) fn find_slowdowns(
+    table: &DiagnosisTable<'_>,
+    timeline: &DiagnosisTimeline,
+) -> Vec<Slowdown> {
     let edges = Vec::from_iter(table.edges());
     let search = timeline.search(score_needed(table.components.len() + edges.len(), SIGNIFICANCE));
     edges.into_iter().filter_map(|edge| find_slowdown(table, timeline, &search, edge)).collect()
@@ -166,9 +171,9 @@ pub(crate) fn find_slowdowns(table: &DiagnosisTable<'_>, timeline: &Timeline) ->
 
 fn stratify<'a>(
     table: &'a DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     edge: &ServiceEdge,
-) -> Vec<Stratum<'a>> {
+) -> Vec<LatencyStratum<'a>> {
     let used = |cells: &'a [MinuteCell<'a>]| {
         Vec::from_iter(cells.iter().filter(|cell| timeline.position(cell).is_some()))
     };
@@ -181,7 +186,7 @@ fn stratify<'a>(
         for cells in table.times_at(component).chunk_by(|a, b| a.class == b.class) {
             let (class, cells) = (cells[0].class, used(cells));
             if count(&cells) >= STRATUM_SAMPLES_MIN {
-                strata.push(Stratum { component, class, cells });
+                strata.push(LatencyStratum { component, class, cells });
             } else {
                 rest.extend(cells);
             }
@@ -189,20 +194,20 @@ fn stratify<'a>(
         if let Some(first) = rest.first() {
             let is_one_class = rest.iter().all(|cell| cell.class == first.class);
             let class = if is_one_class { first.class } else { ANY_CLASS };
-            strata.push(Stratum { component, class, cells: rest });
+            strata.push(LatencyStratum { component, class, cells: rest });
         }
     }
     // Which series exceed the limits of a rollup differs from minute to minute. Only their sum with
     // the others is comparable.
-    let is_overflow = |stratum: &Stratum<'_>| {
+    let is_overflow = |stratum: &LatencyStratum<'_>| {
         *table.components[stratum.component as usize].operation == *OVERFLOW_NAME
     };
     let largest =
         strata.iter().max_by_key(|stratum| (!is_overflow(stratum), count(&stratum.cells)));
     match largest.filter(|_| strata.iter().any(is_overflow)) {
-        Some(&Stratum { component, class, .. }) => {
+        Some(&LatencyStratum { component, class, .. }) => {
             let cells = strata.into_iter().flat_map(|stratum| stratum.cells).collect();
-            vec![Stratum { component, class, cells }]
+            vec![LatencyStratum { component, class, cells }]
         }
         None => strata,
     }
@@ -212,12 +217,12 @@ fn stratify<'a>(
 /// stratum, so that a fault in a rare one is not diluted.
 fn find_slowdown(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     search: &ChangePointSearch,
     edge: ServiceEdge,
 ) -> Option<Slowdown> {
     let strata = stratify(table, timeline, &edge);
-    let totals = |strata: &[Stratum<'_>]| {
+    let totals = |strata: &[LatencyStratum<'_>]| {
         timeline.totals(strata.iter().flat_map(|stratum| stratum.cells.iter().copied()))
     };
     // The counts of a stratum are computed again when needed: those of all may not fit into memory.
@@ -236,9 +241,9 @@ fn find_slowdown(
 /// Measures a significant change. `None` if it is too small to matter.
 fn measure(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     edge: &ServiceEdge,
-    strata: &[Stratum<'_>],
+    strata: &[LatencyStratum<'_>],
     level: usize,
     change: ChangePoint,
 ) -> Option<Slowdown> {

@@ -9,7 +9,7 @@ use crate::component::{ComponentEndpoints, LatencyComponent, MinuteCell};
 use crate::signals::MinuteSignals;
 use crate::slots::{SeriesSlot, SeriesSlots};
 use crate::sums::{KeyedSums, SeriesTotals, Summand};
-use crate::timeline::Timeline;
+use crate::timeline::DiagnosisTimeline;
 use crate::votes::VoteTotals;
 
 /// The stats of some minutes.
@@ -173,7 +173,7 @@ impl<'a> DiagnosisTable<'a> {
     }
 
     /// Counts the samples of each component, and computes the votes while its cells are still in
-    /// the CPU cache. Only a [short](Timeline::is_short) timeline needs these.
+    /// the CPU cache. Only a [short](DiagnosisTimeline::is_short) timeline needs these.
     pub(crate) fn add_votes(&mut self) {
         let mut signals = MinuteSignals::new(self.minutes.len());
         for ((component, endpoints), bounds) in
@@ -241,7 +241,11 @@ impl<'a> DiagnosisTable<'a> {
     }
 
     /// The whole calls on an edge in each minute.
-    pub(crate) fn call_totals(&self, timeline: &Timeline, edge: &ServiceEdge) -> Vec<SeriesTotals> {
+    pub(crate) fn call_totals(
+        &self,
+        timeline: &DiagnosisTimeline,
+        edge: &ServiceEdge,
+    ) -> Vec<SeriesTotals> {
         let both =
             |stats: &PeriodStats| stats.calls_on(edge, true).plus(stats.calls_on(edge, false));
         timeline.stats(self).map(both).collect()

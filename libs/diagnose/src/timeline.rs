@@ -22,7 +22,7 @@ const LONG_MINUTES: usize = 20;
 const TRACES_ENOUGH: u64 = 100;
 
 #[derive(Debug, Clone)]
-pub(crate) struct Timeline {
+pub(crate) struct DiagnosisTimeline {
     /// Each minute, and its [position in the table](MinuteCell::minute).
     minutes: Vec<(Minute, usize)>,
     /// The reverse: for each minute of the table, its position here.
@@ -36,8 +36,8 @@ pub(crate) struct Timeline {
     pub(crate) earliest_onset: usize,
 }
 
-impl Timeline {
-    pub(crate) fn new(table: &DiagnosisTable<'_>, query: &DiagnosisQuery) -> Timeline {
+impl DiagnosisTimeline {
+    pub(crate) fn new(table: &DiagnosisTable<'_>, query: &DiagnosisQuery) -> DiagnosisTimeline {
         let start = query.window.start;
         let baseline = query.baseline.clone().unwrap_or(0..start);
         let mut minutes = Vec::from_iter(table.minutes_in(baseline));
@@ -53,7 +53,7 @@ impl Timeline {
         let requests = minutes.iter().map(|(_, at)| table.minutes[*at].1.all_requests()).collect();
         // Its names are empty, so it comes first.
         let orphan_class = table.classes.first().filter(|of| of.service.is_empty()).map(|_| 0);
-        Timeline {
+        DiagnosisTimeline {
             orphan_class,
             minutes,
             positions,
@@ -74,7 +74,7 @@ impl Timeline {
     }
 
     pub(crate) const fn search(&self, score_min: f64) -> ChangePointSearch {
-        let Timeline { earliest_onset, window_start, .. } = *self;
+        let DiagnosisTimeline { earliest_onset, window_start, .. } = *self;
         ChangePointSearch { earliest_onset, window_start, score_min }
     }
 
@@ -174,7 +174,7 @@ impl Timeline {
             .map(|stats| DurationHistogram::sum(stats.iter().map(|stats| &stats.durations)))
     }
 
-    /// Like [`Timeline::durations`], for statistics.
+    /// Like [`DiagnosisTimeline::durations`], for statistics.
     pub(crate) fn samples<'a>(
         &self,
         cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,

@@ -13,7 +13,7 @@ use crate::component::{ANY_CLASS, MinuteCell};
 use crate::growth::{evidence_score, to_f64, z_score};
 use crate::slowdown::{EVIDENCE_MIN, TRACES_MIN};
 use crate::table::{DiagnosisTable, ServiceEdge};
-use crate::timeline::{Timeline, shows_correlation, split_totals};
+use crate::timeline::{DiagnosisTimeline, shows_correlation, split_totals};
 
 /// The probability that chance alone makes any series significant.
 const SIGNIFICANCE: f64 = 0.001;
@@ -67,7 +67,7 @@ pub(crate) struct TrafficIncrease {
 /// All significant increases in traffic.
 pub(crate) fn find_traffic_increases(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
 ) -> Vec<TrafficIncrease> {
     let mut edges = Vec::from_iter(table.edges().filter(|edge| edge.caller.is_some()));
     let search = timeline.search(score_needed(edges.len() + table.classes.len(), SIGNIFICANCE));
@@ -97,7 +97,7 @@ struct ClassCounts {
 impl ClassCounts {
     fn new<'a>(
         table: &DiagnosisTable<'_>,
-        timeline: &Timeline,
+        timeline: &DiagnosisTimeline,
         cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,
     ) -> ClassCounts {
         let mut by_class = BTreeMap::<u32, Vec<f64>>::new();
@@ -136,7 +136,7 @@ fn pair_classes(calls: &ClassCounts, visits: &ClassCounts) -> Vec<(u32, Vec<Prop
 /// not count as more calls.
 fn find_more_calls(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     search: &ChangePointSearch,
     edge: &ServiceEdge,
     classes: &[(u32, Vec<Proportion>)],
@@ -171,7 +171,7 @@ fn find_more_calls(
 
 fn measure_calls(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     edge: &ServiceEdge,
     classes: &[(u32, Vec<Proportion>)],
     change: ChangePoint,
@@ -223,7 +223,7 @@ fn measure_calls(
 /// Whether several requests of a class are slower than usual.
 fn has_slow_requests(
     table: &DiagnosisTable<'_>,
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     class: u32,
     period: &FaultPeriod,
 ) -> bool {
@@ -238,7 +238,7 @@ fn has_slow_requests(
 
 /// `cells` are the requests of one class.
 fn find_mix_shift(
-    timeline: &Timeline,
+    timeline: &DiagnosisTimeline,
     search: &ChangePointSearch,
     cells: &[MinuteCell<'_>],
 ) -> Option<TrafficIncrease> {

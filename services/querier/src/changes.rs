@@ -9,14 +9,14 @@ use clew_coordinator::changes::{
     BoundedList, ChangeReport, ChangesRequest, RELEASE_OPERATIONS_MAX, find_changes,
 };
 use clew_diagnose::changes::{
-    OperationComparison, Presence, PresenceChange, Release, ReleaseComparison, ReleaseVerdict,
-    RequestStats,
+    OperationComparison, PresenceChange, PresenceTransition, Release, ReleaseComparison,
+    ReleaseVerdict, RequestStats,
 };
-use clew_rollup::Minute;
 use http::{HeaderMap, Uri};
 use serde_json::{Value, json};
 
-use crate::comparison::Comparison;
+use crate::comparison::ComparisonParams;
+use crate::diagnose::encode::{self, time};
 use crate::http::admission::run_limited;
 use crate::http::query_string::QueryParams;
 use crate::http::response::{serialize_json, with_partial_header};
@@ -34,8 +34,8 @@ pub(crate) async fn changes(
         let tenants = tenant::request_tenants(&headers, &api.config)?;
         let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
         let limits = api.limits.for_tenants(&tenants);
-        let Comparison { window, baseline, service } =
-            Comparison::parse(&parameters, &limits, api.deps.clock.now_unix())?;
+        let ComparisonParams { window, baseline, service } =
+            ComparisonParams::parse(&parameters, &limits, api.deps.clock.now_unix())?;
         let request = ChangesRequest { window, baseline, service };
         let PartialResult { value, missing } =
             Box::pin(find_changes(&api.coordinator, &tenants, &request)).await?;
@@ -127,8 +127,8 @@ fn presence_json<T>(
     let change = |change: &PresenceChange<T>| {
         let mut shown = subject_json(&change.subject);
         shown["change"] = json!(match change.presence {
-            Presence::Appeared => "appeared",
-            Presence::Vanished => "vanished",
+            PresenceTransition::Appeared => "appeared",
+            PresenceTransition::Vanished => "vanished",
         });
         shown["at"] = json!(time(change.at));
         shown["per_minute"] = json!(rounded(change.per_minute));
@@ -138,9 +138,5 @@ fn presence_json<T>(
 }
 
 fn rounded(number: f64) -> f64 {
-    (number * 1e3).round() / 1e3
-}
-
-fn time(minute: Minute) -> String {
-    prost_types::Timestamp { seconds: i64::from(minute) * 60, nanos: 0 }.to_string()
+    encode::rounded(number, 3)
 }

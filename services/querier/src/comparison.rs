@@ -17,7 +17,7 @@ const MINUTES_MAX: usize = 2 * 24 * 60;
 
 /// What a request compares, in whole minutes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Comparison {
+pub(crate) struct ComparisonParams {
     /// From `start`, `end` and `since`. By default, the last hour.
     pub(crate) window: Range<Minute>,
     /// From `baseline_start` and `baseline_end`. It does not overlap the window.
@@ -25,12 +25,12 @@ pub(crate) struct Comparison {
     pub(crate) service: Option<String>,
 }
 
-impl Comparison {
+impl ComparisonParams {
     pub(crate) fn parse(
         parameters: &QueryParams,
         limits: &QueryConfig,
         now: UnixNanos,
-    ) -> Result<Comparison, ApiError> {
+    ) -> Result<ComparisonParams, ApiError> {
         let (start, end) = range(parameters, limits, now)?;
         let window = minutes(("start", start), ("end", end))?;
         let baseline =
@@ -46,7 +46,11 @@ impl Comparison {
                 }
             };
         let baseline = baseline.map(|baseline| exclude_window(baseline, &window)).transpose()?;
-        Ok(Comparison { window, baseline, service: parameters.get("service").map(str::to_owned) })
+        Ok(ComparisonParams {
+            window,
+            baseline,
+            service: parameters.get("service").map(str::to_owned),
+        })
     }
 }
 

@@ -1,6 +1,6 @@
 //! `GET /api/diagnose`: why requests are slow, or fail.
 
-mod encode;
+pub(crate) mod encode;
 mod evidence;
 mod figures;
 
@@ -15,7 +15,7 @@ use clew_model::UnixNanos;
 use http::{HeaderMap, Uri};
 
 use self::encode::diagnosis_json;
-use crate::comparison::{Comparison, parse_filter};
+use crate::comparison::{ComparisonParams, parse_filter};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
@@ -54,7 +54,8 @@ fn parse_request(
     limits: &QueryConfig,
     now: UnixNanos,
 ) -> Result<DiagnoseRequest, ApiError> {
-    let Comparison { window, baseline, service } = Comparison::parse(parameters, limits, now)?;
+    let ComparisonParams { window, baseline, service } =
+        ComparisonParams::parse(parameters, limits, now)?;
     let query = parse_filter(parameters, limits)?;
     if service.is_some() && query.is_some() {
         return Err(ApiError::bad_request(

@@ -8,13 +8,13 @@ use axum::extract::State;
 use axum::response::Response;
 use clew_coordinator::error_groups::{ErrorsReport, ErrorsRequest, ReportedGroup, group_errors};
 use clew_coordinator::{PartialResult, QueryConfig};
-use clew_diagnose::errors::{ErrorGroup, FailureExample, Trend};
+use clew_diagnose::errors::{ErrorGroup, ErrorTrend, FailureExample};
 use clew_model::{SpanId, TraceId, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute};
 use http::{HeaderMap, Uri};
 use serde_json::{Value, json};
 
-use crate::comparison::{Comparison, parse_filter};
+use crate::comparison::{ComparisonParams, parse_filter};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
@@ -61,7 +61,8 @@ fn parse_request(
     limits: &QueryConfig,
     now: UnixNanos,
 ) -> Result<ErrorsRequest, ApiError> {
-    let Comparison { window, baseline, service } = Comparison::parse(parameters, limits, now)?;
+    let ComparisonParams { window, baseline, service } =
+        ComparisonParams::parse(parameters, limits, now)?;
     let limit = parameters.get("limit").map_or(Ok(DEFAULT_LIMIT), |text| {
         text.parse().ok().filter(|limit| (1..=LIMIT_MAX).contains(limit)).ok_or_else(|| {
             let text = text.escape_debug();
@@ -127,12 +128,12 @@ fn group_json(reported: &ReportedGroup, window: &Range<Minute>, step: u32) -> Va
         "count": round_count(stats.count()),
         "baseline_count": round_count(stats.baseline_count),
         "sampled": reported.is_sampled,
-        "new": reported.trend == Trend::New,
+        "new": reported.trend == ErrorTrend::New,
         "trend": match reported.trend {
-            Trend::New => "new",
-            Trend::Rising => "rising",
-            Trend::Steady => "steady",
-            Trend::Falling => "falling",
+            ErrorTrend::New => "new",
+            ErrorTrend::Rising => "rising",
+            ErrorTrend::Steady => "steady",
+            ErrorTrend::Falling => "falling",
         },
         "series": Value::from_iter(series.into_iter().map(round_count)),
         "first_seen": format_time(first_seen),

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use clew_block::StepGrid;
 use clew_diagnose::changes::{
-    Deployment, DurationDistribution, OperationStats, Release, ReleaseComparison, StepCounts,
-    Timeline, VersionAttribute, VersionTable, VersionTraffic,
+    ChangeTimeline, Deployment, DurationDistribution, OperationStats, Release, ReleaseComparison,
+    StepCounts, VersionAttribute, VersionTable, VersionTraffic,
 };
 use clew_model::TenantId;
 use clew_rollup::{ENVIRONMENT_ATTRIBUTES, MINUTE_NANOS, Minute};
@@ -39,7 +39,7 @@ const QUANTILES: u32 = 100;
 pub(super) struct SpanVersionReader<'a> {
     coordinator: &'a QueryCoordinator,
     tenants: &'a [TenantId],
-    timeline: &'a Timeline,
+    timeline: &'a ChangeTimeline,
     /// The TraceQL conditions that find the spans of a version of a deployment.
     conditions: BTreeMap<(Deployment, Arc<str>), BTreeSet<String>>,
 }
@@ -48,7 +48,7 @@ impl<'a> SpanVersionReader<'a> {
     pub(super) const fn new(
         coordinator: &'a QueryCoordinator,
         tenants: &'a [TenantId],
-        timeline: &'a Timeline,
+        timeline: &'a ChangeTimeline,
     ) -> SpanVersionReader<'a> {
         SpanVersionReader { coordinator, tenants, timeline, conditions: BTreeMap::new() }
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use clew_diagnose::{
-    Cause, CauseKind, Diagnosis, EvidenceSample, Observation, add_evidence, candidate_query,
+    Cause, CauseKind, Diagnosis, EvidenceSample, SpanObservation, add_evidence, candidate_query,
     observe, suspect_query,
 };
 use clew_model::{TenantId, Trace, TraceId, UnixNanos};
@@ -156,7 +156,7 @@ impl PeriodSampler<'_> {
         &mut self,
         query: Option<&str>,
         limit: u32,
-    ) -> Result<Vec<Observation>, ServiceError> {
+    ) -> Result<Vec<SpanObservation>, ServiceError> {
         let EvidenceCollector { coordinator, tenants, .. } = *self.collector;
         let Some(query) = query.filter(|_| self.range.start < self.range.end) else {
             return Ok(Vec::new());
@@ -195,7 +195,7 @@ impl PeriodSampler<'_> {
         let measure = move |trace: &Trace| observe(&cause, trace, &starts, &options);
         let observations = coordinator.scan_traces(tenants, ids, self.range, measure).await?;
         let mut reservation = memory_budget::new_reservation();
-        reservation.grow(observations.iter().map(Observation::memory_bytes).sum()).await?;
+        reservation.grow(observations.iter().map(SpanObservation::memory_bytes).sum()).await?;
         self.reservations.push(reservation);
         Ok(observations)
     }

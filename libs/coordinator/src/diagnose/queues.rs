@@ -24,8 +24,8 @@ const LINKED_EDGES_MAX: usize = 1_000;
 /// Maximum number of edges of either kind that get a closer look.
 const SUSPECTS_MAX: usize = 4;
 
-/// All linked edges together are probed at about this many times, and each at least and at most at
-/// the other two numbers.
+/// Number of lag probes for consumers that link to their producers: the total, and the minimum and
+/// maximum for each consumer.
 const SCREENING_PROBES: (usize, usize, usize) = (200, 2, 12);
 
 /// Number of traces per probe: in the first look, in the closer one, and where the lag matters most.

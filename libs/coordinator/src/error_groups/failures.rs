@@ -1,7 +1,7 @@
 //! Finds the failures in whole traces.
 
 use clew_diagnose::errors::{
-    EntryPoint, ErrorGrouper, ErrorSite, Failure, FailureExample, SpanOutcome, SpanRole,
+    EntryPoint, ErrorGrouper, ErrorSite, FailedSpan, FailureExample, SpanOutcome, SpanRole,
     find_entry_points, find_origins, truncate_name,
 };
 use clew_model::Trace;
@@ -15,7 +15,7 @@ use clew_rollup::{
 };
 use clew_traceql::{AttributeScope, SpanValues};
 
-use super::Stratum;
+use super::SamplingStratum;
 use super::conventions::{SpanError, to_text};
 use crate::queries::export::ExportBatch;
 use crate::request::RequestRange;
@@ -27,7 +27,7 @@ const VERSION_ATTRIBUTES: [&str; 3] =
 /// Which failures count.
 pub(super) struct FailureReader {
     pub(super) range: RequestRange,
-    pub(super) stratum: Stratum,
+    pub(super) stratum: SamplingStratum,
     pub(super) options: RollupOptions,
 }
 
@@ -83,7 +83,7 @@ impl FailureReader {
             let (message, message_field) = error.message().unzip();
             let is_call = matches!(span.span().kind, kind::CLIENT | kind::PRODUCER);
             let peer = (is_call && !is_answered[at]).then(|| peer_name(trace, at, calls));
-            grouper.add(Failure {
+            grouper.add(FailedSpan {
                 site: ErrorSite {
                     service,
                     operation: operation_name(&span),

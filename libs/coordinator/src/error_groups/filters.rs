@@ -4,7 +4,7 @@ use clew_diagnose::errors::ErrorGroup;
 use clew_rollup::id_pattern;
 use clew_traceql::{Query, Static};
 
-use super::Stratum;
+use super::SamplingStratum;
 use super::conventions::{MESSAGE_FIELDS, all_type_conditions};
 
 const SERVICE_FIELD: &str = "resource.service.name";
@@ -28,10 +28,12 @@ pub(super) fn pattern_condition(field: &str, pattern: &str) -> String {
 }
 
 /// The failed spans of some services.
-pub(super) fn stratum_filter(stratum: &Stratum) -> String {
+pub(super) fn stratum_filter(stratum: &SamplingStratum) -> String {
     let services = match stratum {
-        Stratum::AllBut(services) if services.is_empty() => return "{ status = error }".to_owned(),
-        Stratum::AllBut(services) => {
+        SamplingStratum::AllBut(services) if services.is_empty() => {
+            return "{ status = error }".to_owned();
+        }
+        SamplingStratum::AllBut(services) => {
             // Indexes look up ranges but not negations, and it is their candidates that are sampled.
             let compare =
                 |op, name: &String| format!("{SERVICE_FIELD} {op} {}", Static::string(name));
@@ -40,7 +42,7 @@ pub(super) fn stratum_filter(stratum: &Stratum) -> String {
                 .map(|name| format!("{}) || ({}", compare("<", name), compare(">", name)));
             format!("(({}))", gaps.collect::<Vec<_>>().join(" && "))
         }
-        Stratum::Only(services) => {
+        SamplingStratum::Only(services) => {
             let names: Vec<String> = services.iter().map(|name| escape_regex(name)).collect();
             format!("{SERVICE_FIELD} =~ {}", Static::string(&names.join("|")))
         }
@@ -103,9 +105,12 @@ mod tests {
         let services = Arc::new(["a.b".to_owned(), "m".to_owned()].into());
         let filter = |stratum| stratum_filter(&stratum).replace(SERVICE_FIELD, "s");
         assert_eq!(
-            filter(Stratum::AllBut(Arc::clone(&services))),
+            filter(SamplingStratum::AllBut(Arc::clone(&services))),
             r#"{ status = error && ((s < "a.b") || (s > "a.b" && s < "m") || (s > "m")) }"#
         );
-        assert_eq!(filter(Stratum::Only(services)), r#"{ status = error && s =~ "a\\.b|m" }"#);
+        assert_eq!(
+            filter(SamplingStratum::Only(services)),
+            r#"{ status = error && s =~ "a\\.b|m" }"#
+        );
     }
 }

@@ -2,7 +2,7 @@
 
 use clew_rollup::Minute;
 
-use super::timeline::{ObservedTotals, StepCounts, Timeline, chance_all_inside, observe};
+use super::timeline::{ChangeTimeline, ObservedTotals, StepCounts, chance_all_inside, observe};
 
 /// The accepted probability that a list has an entry by chance.
 const SIGNIFICANCE: f64 = 0.02;
@@ -14,7 +14,7 @@ const PAUSE_FACTOR: usize = 2;
 const JOB_MINUTES_MAX: usize = 15;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Presence {
+pub enum PresenceTransition {
     Appeared,
     Vanished,
 }
@@ -23,7 +23,7 @@ pub enum Presence {
 #[derive(Debug, Clone, PartialEq)]
 pub struct PresenceChange<T> {
     pub subject: T,
-    pub presence: Presence,
+    pub presence: PresenceTransition,
     /// The first minute with it, or without it.
     pub at: Minute,
     /// Its rate while it was there.
@@ -48,7 +48,7 @@ impl<T: Clone + Ord> PresenceTests<T> {
     /// Tests the silence before and after a series, given the `traffic` that it is a part of.
     pub(super) fn test(
         &mut self,
-        timeline: &Timeline,
+        timeline: &ChangeTimeline,
         subject: &T,
         counts: &StepCounts,
         traffic: &StepCounts,
@@ -66,8 +66,14 @@ impl<T: Clone + Ord> PresenceTests<T> {
         let window = timeline.window_steps().start;
         let present = ObservedTotals::new(&seen[first..=last]);
         for (presence, silence, other_silence, step, is_in_window) in [
-            (Presence::Appeared, before, after, first_step, first_step >= window),
-            (Presence::Vanished, after, before, last_step + 1, last_step + 1 + pause >= window),
+            (PresenceTransition::Appeared, before, after, first_step, first_step >= window),
+            (
+                PresenceTransition::Vanished,
+                after,
+                before,
+                last_step + 1,
+                last_step + 1 + pause >= window,
+            ),
         ] {
             let is_job = is_brief && other_silence.len() > pause;
             if !is_in_window || is_job || silence.len() <= (PAUSE_FACTOR * pause).max(1) {
@@ -101,7 +107,12 @@ impl<T: Clone + Ord> PresenceTests<T> {
 }
 
 /// The rate between two steps. If possible without these, which the series only fills in part.
-fn rate_per_minute(timeline: &Timeline, counts: &StepCounts, first: usize, last: usize) -> f64 {
+fn rate_per_minute(
+    timeline: &ChangeTimeline,
+    counts: &StepCounts,
+    first: usize,
+    last: usize,
+) -> f64 {
     let steps = if last - first >= 2 { first + 1..last } else { first..last + 1 };
     let count: u64 = counts.range(steps.clone()).map(|(_, count)| count).sum();
     count as f64 / (steps.len() as f64 * f64::from(timeline.step))

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use clew_rollup::Minute;
 
 use super::timeline::{
-    Observation, ObservedTotals, StepCounts, Timeline, chance_all_inside, observe, sum_counts,
+    ChangeTimeline, ObservedTotals, ObservedTraffic, StepCounts, chance_all_inside, observe,
+    sum_counts,
 };
 use super::versions::{Deployment, VersionAttribute, VersionTable, VersionTraffic};
 
@@ -68,7 +69,7 @@ impl Release {
 }
 
 /// The releases in the window, newest first.
-pub fn find_releases(timeline: &Timeline, table: &VersionTable) -> Vec<Release> {
+pub fn find_releases(timeline: &ChangeTimeline, table: &VersionTable) -> Vec<Release> {
     let several = table.deployments.iter().filter(|(_, traffic)| traffic.versions.len() > 1);
     let threshold = SIGNIFICANCE / several.clone().count().max(1) as f64;
     let mut releases = Vec::new();
@@ -92,7 +93,7 @@ pub fn find_releases(timeline: &Timeline, table: &VersionTable) -> Vec<Release> 
 }
 
 /// The ranges of `seen` in which a version ran after an absence that was not by chance.
-fn find_runs(seen: &[Observation], threshold: f64) -> Vec<Range<usize>> {
+fn find_runs(seen: &[ObservedTraffic], threshold: f64) -> Vec<Range<usize>> {
     let active = Vec::from_iter((0..seen.len()).filter(|at| seen[*at].count > 0));
     let (Some(&first), Some(&last)) = (active.first(), active.last()) else { return Vec::new() };
     let pauses = active.windows(2).filter(|pair| pair[1] > pair[0] + 1).count();
@@ -134,7 +135,7 @@ fn find_runs(seen: &[Observation], threshold: f64) -> Vec<Range<usize>> {
 }
 
 /// The range of `seen` in which a version that was there before has taken over.
-fn find_promotion(seen: &[Observation]) -> Option<Range<usize>> {
+fn find_promotion(seen: &[ObservedTraffic]) -> Option<Range<usize>> {
     let end = seen.iter().rposition(|seen| seen.count > 0)? + 1;
     // The cumulative excess over half of the traffic is lowest where the majority changes.
     let excess = seen[..end].iter().scan(0, |sum: &mut i128, seen| {
@@ -152,7 +153,7 @@ fn find_promotion(seen: &[Observation]) -> Option<Range<usize>> {
 
 /// The traffic of one deployment.
 struct DeploymentHistory<'a> {
-    timeline: &'a Timeline,
+    timeline: &'a ChangeTimeline,
     deployment: &'a Deployment,
     traffic: &'a VersionTraffic,
     total: &'a StepCounts,
@@ -163,7 +164,7 @@ impl DeploymentHistory<'_> {
     fn release(
         &self,
         version: &Arc<str>,
-        seen: &[Observation],
+        seen: &[ObservedTraffic],
         run: Range<usize>,
     ) -> Option<Release> {
         let DeploymentHistory { timeline, traffic, .. } = self;
@@ -216,9 +217,9 @@ impl DeploymentHistory<'_> {
 }
 
 /// Where the last observations start that together have enough requests for a share.
-fn recent_start(seen: &[Observation]) -> usize {
+fn recent_start(seen: &[ObservedTraffic]) -> usize {
     let mut traffic = 0;
-    let is_enough = |seen: &Observation| {
+    let is_enough = |seen: &ObservedTraffic| {
         traffic += seen.traffic;
         traffic >= SHARE_REQUESTS
     };
@@ -226,7 +227,7 @@ fn recent_start(seen: &[Observation]) -> usize {
 }
 
 /// The share at the end of a run. Its first step, which began before it, only counts if it is alone.
-fn current_share(seen: &[Observation]) -> f64 {
+fn current_share(seen: &[ObservedTraffic]) -> f64 {
     let seen = &seen[usize::from(seen.len() > 1)..];
     ObservedTotals::new(&seen[recent_start(seen)..]).share()
 }

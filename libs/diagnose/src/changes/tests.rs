@@ -13,8 +13,8 @@ use crate::{Cause, CauseKind};
 
 const START: Minute = 6_000;
 
-fn timeline() -> Timeline {
-    Timeline::new(START..START + 60, None)
+fn timeline() -> ChangeTimeline {
+    ChangeTimeline::new(START..START + 60, None)
 }
 
 /// Counts by the minute of the window.
@@ -35,7 +35,7 @@ fn noise(seed: u64) -> f64 {
     (mixed >> 11) as f64 / (1u64 << 53) as f64
 }
 
-fn presence(series: &[StepCounts], traffic: &StepCounts) -> Vec<(Presence, u32)> {
+fn presence(series: &[StepCounts], traffic: &StepCounts) -> Vec<(PresenceTransition, u32)> {
     let mut tests = PresenceTests::default();
     series.iter().for_each(|counts| tests.test(&timeline(), &(), counts, traffic));
     tests.finish().iter().map(|change| (change.presence, change.at - START)).collect()
@@ -43,13 +43,16 @@ fn presence(series: &[StepCounts], traffic: &StepCounts) -> Vec<(Presence, u32)>
 
 #[test]
 fn long_windows_get_aligned_steps_that_do_not_overlap() {
-    let timeline = Timeline::new(10_007..11_447, None);
-    assert_eq!(timeline, Timeline { baseline: 8_560..10_000, window: 10_000..11_447, step: 10 });
+    let timeline = ChangeTimeline::new(10_007..11_447, None);
+    assert_eq!(
+        timeline,
+        ChangeTimeline { baseline: 8_560..10_000, window: 10_000..11_447, step: 10 }
+    );
     assert_eq!(
         [9_999, 10_000, 11_447].map(|at| timeline.step_at(at)),
         [Some(143), Some(144), None]
     );
-    let later = Timeline::new(100..403, Some(403..404));
+    let later = ChangeTimeline::new(100..403, Some(403..404));
     assert_eq!((later.step_at(402), later.baseline), (Some(152), 404..405));
 }
 
@@ -57,9 +60,9 @@ fn long_windows_get_aligned_steps_that_do_not_overlap() {
 fn what_starts_or_stops_is_found_with_its_minute() {
     let traffic = during(0..60, 500);
     assert_eq!(presence(&[during(0..60, 30)], &traffic), []);
-    assert_eq!(presence(&[during(57..60, 30)], &traffic), [(Presence::Appeared, 57)]);
-    assert_eq!(presence(&[during(0..56, 30)], &traffic), [(Presence::Vanished, 56)]);
-    let both = [(Presence::Appeared, 20), (Presence::Vanished, 45)];
+    assert_eq!(presence(&[during(57..60, 30)], &traffic), [(PresenceTransition::Appeared, 57)]);
+    assert_eq!(presence(&[during(0..56, 30)], &traffic), [(PresenceTransition::Vanished, 56)]);
+    let both = [(PresenceTransition::Appeared, 20), (PresenceTransition::Vanished, 45)];
     assert_eq!(presence(&[during(20..45, 30)], &traffic), both);
 }
 
@@ -80,7 +83,7 @@ fn rare_operations_and_jobs_neither_appear_nor_vanish() {
     };
     let mut series = Vec::from_iter((0..5_000).map(rare));
     series.push(during(40..60, 10));
-    assert_eq!(presence(&series, &traffic), [(Presence::Appeared, 40)]);
+    assert_eq!(presence(&series, &traffic), [(PresenceTransition::Appeared, 40)]);
     for job in [during(20..30, 900), during(5..6, 900), counts(|at| 900 * u64::from(at % 30 < 8))] {
         assert_eq!(presence(&[job], &traffic), []);
     }

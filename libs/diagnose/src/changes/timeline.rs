@@ -19,7 +19,7 @@ pub type StepCounts = BTreeMap<usize, u64>;
 
 /// Numbers the steps of a baseline, and then those of a window, whenever the baseline was.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Timeline {
+pub struct ChangeTimeline {
     /// Starts at a multiple of the step, like the window.
     pub baseline: Range<Minute>,
     pub window: Range<Minute>,
@@ -27,9 +27,9 @@ pub struct Timeline {
     pub step: u32,
 }
 
-impl Timeline {
+impl ChangeTimeline {
     /// The baseline must not overlap the window. By default, it is the time just before.
-    pub fn new(window: Range<Minute>, baseline: Option<Range<Minute>>) -> Timeline {
+    pub fn new(window: Range<Minute>, baseline: Option<Range<Minute>>) -> ChangeTimeline {
         let length = window.end.saturating_sub(window.start).max(BASELINE_MINUTES_MIN);
         let baseline = baseline.unwrap_or(window.start.saturating_sub(length)..window.start);
         let fits = |step: &u32| {
@@ -45,7 +45,7 @@ impl Timeline {
             let start = align(baseline.start.saturating_add(step - 1));
             start..baseline.end.max(start.saturating_add(1))
         };
-        Timeline { baseline, window: align(window.start)..window.end, step }
+        ChangeTimeline { baseline, window: align(window.start)..window.end, step }
     }
 
     /// The minutes to read, in as few ranges as possible.
@@ -115,7 +115,7 @@ pub(super) fn sum_counts<'a>(all: impl IntoIterator<Item = &'a StepCounts>) -> S
 
 /// The count of a series in a step in which it had the chance to occur.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Observation {
+pub(super) struct ObservedTraffic {
     pub(super) step: usize,
     pub(super) count: u64,
     /// The traffic that surrounds the series. At least `count`, and at least 1.
@@ -123,10 +123,10 @@ pub(super) struct Observation {
 }
 
 /// The counts of a series in all steps with `traffic`.
-pub(super) fn observe(counts: &StepCounts, traffic: &StepCounts) -> Vec<Observation> {
+pub(super) fn observe(counts: &StepCounts, traffic: &StepCounts) -> Vec<ObservedTraffic> {
     let observation = |(&step, &traffic): (&usize, &u64)| {
         let count = counts.get(&step).copied().unwrap_or(0);
-        Observation { step, count, traffic: traffic.max(count) }
+        ObservedTraffic { step, count, traffic: traffic.max(count) }
     };
     traffic.iter().map(observation).collect()
 }
@@ -142,7 +142,7 @@ pub(super) struct ObservedTotals {
 }
 
 impl ObservedTotals {
-    pub(super) fn new(observations: &[Observation]) -> ObservedTotals {
+    pub(super) fn new(observations: &[ObservedTraffic]) -> ObservedTotals {
         ObservedTotals {
             steps: observations.len() as u64,
             active_steps: observations.iter().filter(|seen| seen.count > 0).count() as u64,

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use clew_rollup::{CallSide, ConnectionType, NamePrecision, Rollup, RollupSeries, without_ids};
 
-use super::presence::{Presence, PresenceChange, PresenceTests};
-use super::timeline::{StepCounts, Timeline, sum_counts};
+use super::presence::{PresenceChange, PresenceTests, PresenceTransition};
+use super::timeline::{ChangeTimeline, StepCounts, sum_counts};
 use super::versions::is_entry_kind;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,7 +24,7 @@ pub struct ServiceOperation {
 /// The requests that each service handled, and which services appeared or vanished.
 #[derive(Debug)]
 pub struct ServiceTraffic {
-    timeline: Timeline,
+    timeline: ChangeTimeline,
     by_service: BTreeMap<Arc<str>, StepCounts>,
     total: StepCounts,
     pub changes: Vec<PresenceChange<Arc<str>>>,
@@ -32,7 +32,7 @@ pub struct ServiceTraffic {
 
 impl ServiceTraffic {
     /// `operations` needs neither names nor histograms.
-    pub fn new(timeline: &Timeline, operations: &Rollup) -> ServiceTraffic {
+    pub fn new(timeline: &ChangeTimeline, operations: &Rollup) -> ServiceTraffic {
         let count = |is_counted: fn(u8) -> bool| {
             timeline.count_by(operations, |series| match series {
                 RollupSeries::Operation { service, kind, .. } if is_counted(*kind) => {
@@ -61,14 +61,15 @@ impl ServiceTraffic {
     }
 
     /// The services that appeared, and those that vanished.
-    fn changed_services(&self) -> impl Fn(&str, Presence) -> bool {
-        let [appeared, vanished] = [Presence::Appeared, Presence::Vanished].map(|presence| {
-            let changes = self.changes.iter().filter(|change| change.presence == presence);
-            BTreeSet::from_iter(changes.map(|change| &*change.subject))
-        });
+    fn changed_services(&self) -> impl Fn(&str, PresenceTransition) -> bool {
+        let [appeared, vanished] = [PresenceTransition::Appeared, PresenceTransition::Vanished]
+            .map(|presence| {
+                let changes = self.changes.iter().filter(|change| change.presence == presence);
+                BTreeSet::from_iter(changes.map(|change| &*change.subject))
+            });
         move |service, presence| match presence {
-            Presence::Appeared => appeared.contains(service),
-            Presence::Vanished => vanished.contains(service),
+            PresenceTransition::Appeared => appeared.contains(service),
+            PresenceTransition::Vanished => vanished.contains(service),
         }
     }
 
@@ -115,7 +116,7 @@ impl ServiceTraffic {
         messages: &BTreeMap<(Arc<str>, Arc<str>), StepCounts>,
     ) -> bool {
         let Dependency { caller, service: queue } = &change.subject;
-        let (Presence::Appeared, Some(waiting), Some(traffic), Some(step), false) = (
+        let (PresenceTransition::Appeared, Some(waiting), Some(traffic), Some(step), false) = (
             change.presence,
             messages.get(&(caller.clone(), queue.clone())),
             self.by_service.get(caller),
@@ -149,7 +150,7 @@ pub struct OperationChanges {
 
 impl OperationChanges {
     /// Adds the whole timeline of some services.
-    pub fn add(&mut self, timeline: &Timeline, operations: &Rollup) {
+    pub fn add(&mut self, timeline: &ChangeTimeline, operations: &Rollup) {
         let mut with_patterns = BTreeSet::new();
         for series in operations.series() {
             let RollupSeries::Operation { service, detail, .. } = series else { continue };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use clew_rollup::{ENVIRONMENT_ATTRIBUTES, Rollup, RollupSeries, SeriesDetail};
 
-use super::timeline::{StepCounts, Timeline};
+use super::timeline::{ChangeTimeline, StepCounts};
 
 /// The numbers of the span kinds `server` and `consumer` in OTLP.
 const ENTRY_KINDS: [u8; 2] = [2, 5];
@@ -116,7 +116,7 @@ pub struct VersionTable {
 
 impl VersionTable {
     /// `operations` needs the environment and the version as dimensions.
-    pub fn from_rollup(timeline: &Timeline, operations: &Rollup, only: Option<&str>) -> Self {
+    pub fn from_rollup(timeline: &ChangeTimeline, operations: &Rollup, only: Option<&str>) -> Self {
         let counted = timeline.count_by(operations, |series| match series {
             RollupSeries::Operation { service, kind, detail, .. }
                 if only.is_none_or(|only| *only == *service.name) =>

@@ -308,7 +308,7 @@ fn the_affected_endpoint_is_the_one_that_the_cause_slows_down() {
     });
     let affected = Vec::from_iter(found.causes.iter().map(|cause| cause.affected.clone().unwrap()));
     let names = Vec::from_iter(affected.iter().map(|of| (&*of.service, &*of.operation, of.figure)));
-    assert_eq!(names, [("web", "buy", Figure::P90), ("audit", "work", Figure::P50)]);
+    assert_eq!(names, [("web", "buy", RequestMetric::P90), ("audit", "work", RequestMetric::P50)]);
     assert!(affected[0].now > 5.0 * affected[0].before && affected[0].requests == 600);
     let series = found.causes[0].series.as_ref().unwrap();
     assert_eq!((series.start, series.step, series.values.len()), (WINDOW.start, 1, 60));

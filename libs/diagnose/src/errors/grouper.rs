@@ -60,7 +60,7 @@ pub struct FailureExample {
 
 /// A span in which a failure began.
 #[derive(Debug, Clone, Default)]
-pub struct Failure<'a> {
+pub struct FailedSpan<'a> {
     pub site: ErrorSite,
     pub message: &'a str,
     pub span: FailureExample,
@@ -74,7 +74,7 @@ pub struct Failure<'a> {
     pub message_field: Option<&'static str>,
 }
 
-/// The failures of a group. Everything but the baseline's fields is about the window.
+/// The failures of a group. Fields cover the window, unless they name the baseline.
 #[derive(Debug, Clone, Default)]
 pub struct GroupStats {
     /// Weighted failures per minute.
@@ -131,7 +131,7 @@ impl ErrorGrouper {
         ErrorGrouper { window, sites: BTreeMap::new(), groups: 0, ungrouped: 0.0, bytes: 0 }
     }
 
-    pub fn add(&mut self, failure: Failure<'_>) {
+    pub fn add(&mut self, failure: FailedSpan<'_>) {
         let minute = Minute::try_from(failure.span.start_nanos / MINUTE_NANOS).ok();
         let minute = minute.filter(|minute| self.window.contains(minute));
         let has_room = self.groups < GROUPS_MAX;
@@ -240,8 +240,8 @@ impl GroupStats {
     }
 
     /// Counts a failure in a minute of the window, or in the baseline. Returns the added bytes.
-    fn add(&mut self, failure: Failure<'_>, minute: Option<Minute>) -> usize {
-        let Failure { span, weight, .. } = failure;
+    fn add(&mut self, failure: FailedSpan<'_>, minute: Option<Minute>) -> usize {
+        let FailedSpan { span, weight, .. } = failure;
         self.observed += 1;
         self.extend_seen((span.start_nanos, span.start_nanos));
         let Some(minute) = minute else {

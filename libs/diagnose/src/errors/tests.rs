@@ -56,13 +56,13 @@ fn values_in_messages_are_masked() {
     assert_eq!(message_template(&"é".repeat(100_000)), "é".repeat(256) + "*");
 }
 
-fn failure(minute: Minute, message: &str) -> Failure<'_> {
+fn failure(minute: Minute, message: &str) -> FailedSpan<'_> {
     let span = FailureExample {
         start_nanos: u64::from(minute) * MINUTE_NANOS,
         trace_id: u128::from(minute).to_be_bytes(),
         span_id: [1; 8],
     };
-    Failure { message, span, weight: 1.0, ..Failure::default() }
+    FailedSpan { message, span, weight: 1.0, ..FailedSpan::default() }
 }
 
 /// A word without digits that is different for each number.
@@ -93,7 +93,7 @@ fn groups_are_bounded_and_no_failure_is_lost() {
     }
     for number in 0..11_000 {
         let site = ErrorSite { service: word(number), ..ErrorSite::default() };
-        grouper.add(Failure { site, ..failure(1_001, "") });
+        grouper.add(FailedSpan { site, ..failure(1_001, "") });
     }
     let (ungrouped, groups) = (grouper.ungrouped(), grouper.finish());
     assert_eq!(groups.len(), 10_000);
@@ -101,14 +101,14 @@ fn groups_are_bounded_and_no_failure_is_lost() {
     assert_eq!(groups.iter().map(|group| group.stats.count()).sum::<f64>() + ungrouped, 11_300.0);
 }
 
-/// Whether a group with these failures per minute is new, and its trend, if data begins in `since`.
-fn judge(since: Minute, weight: f64, per_minute: impl Fn(Minute) -> u32) -> (bool, Trend) {
+/// Returns whether the group is new, and its trend. The data begins at minute `since`.
+fn judge(since: Minute, weight: f64, per_minute: impl Fn(Minute) -> u32) -> (bool, ErrorTrend) {
     let mut grouper = ErrorGrouper::new(WINDOW);
     for minute in since..WINDOW.end {
         (0..per_minute(minute))
-            .for_each(|_| grouper.add(Failure { weight, ..failure(minute, "") }));
+            .for_each(|_| grouper.add(FailedSpan { weight, ..failure(minute, "") }));
     }
-    let timeline = Timeline {
+    let timeline = ErrorTimeline {
         window: (since.max(WINDOW.start)..WINDOW.end).collect(),
         baseline_minutes: WINDOW.start.saturating_sub(since) as usize,
         is_baseline_chosen: false,
@@ -121,14 +121,14 @@ fn judge(since: Minute, weight: f64, per_minute: impl Fn(Minute) -> u32) -> (boo
 fn trends_do_not_need_a_baseline() {
     for since in [940, 998, 1_000, 1_020] {
         let step = |before, after| move |minute| if minute < 1_050 { before } else { after };
-        assert_eq!(judge(since, 1.0, step(0, 1)), (true, Trend::Rising), "{since}");
-        assert_eq!(judge(since, 1.0, step(1, 6)), (false, Trend::Rising), "{since}");
-        assert_eq!(judge(since, 1.0, step(6, 1)), (false, Trend::Falling), "{since}");
-        assert_eq!(judge(since, 1.0, step(50, 60)), (false, Trend::Steady), "{since}");
+        assert_eq!(judge(since, 1.0, step(0, 1)), (true, ErrorTrend::Rising), "{since}");
+        assert_eq!(judge(since, 1.0, step(1, 6)), (false, ErrorTrend::Rising), "{since}");
+        assert_eq!(judge(since, 1.0, step(6, 1)), (false, ErrorTrend::Falling), "{since}");
+        assert_eq!(judge(since, 1.0, step(50, 60)), (false, ErrorTrend::Steady), "{since}");
         let rare = |minute| u32::from(minute % 17 == 0);
-        assert_eq!(judge(since, 1_000.0, rare), (false, Trend::Steady), "{since}");
+        assert_eq!(judge(since, 1_000.0, rare), (false, ErrorTrend::Steady), "{since}");
         let cut_short = |minute| if minute == since || minute == 1_059 { 1 } else { 100 };
-        assert_eq!(judge(since, 1.0, cut_short), (false, Trend::Steady), "{since}");
+        assert_eq!(judge(since, 1.0, cut_short), (false, ErrorTrend::Steady), "{since}");
     }
 }
 
@@ -147,7 +147,7 @@ fn a_rare_group_is_not_new_where_rare_groups_come_and_go() {
         grouper.add(failure(minute, message));
     }
     let timeline =
-        Timeline { window: WINDOW.collect(), baseline_minutes: 60, is_baseline_chosen: false };
+        ErrorTimeline { window: WINDOW.collect(), baseline_minutes: 60, is_baseline_chosen: false };
     let new = grouper.finish().into_iter().filter(|group| timeline.is_new(group));
     assert_eq!(Vec::from_iter(new.map(|group| group.template)), ["often"]);
 }

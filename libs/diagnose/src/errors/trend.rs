@@ -27,7 +27,7 @@ const CROWDED_OBSERVED_MIN: u64 = 10;
 
 /// How the frequency of a group has changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Trend {
+pub enum ErrorTrend {
     New,
     Rising,
     Steady,
@@ -36,7 +36,7 @@ pub enum Trend {
 
 /// The minutes in which the tenant has spans. Only there does the absence of failures mean anything.
 #[derive(Debug, Clone, Default)]
-pub struct Timeline {
+pub struct ErrorTimeline {
     /// Those of the window, in ascending order.
     pub window: Vec<Minute>,
     /// The number of those in the baseline.
@@ -45,7 +45,7 @@ pub struct Timeline {
     pub is_baseline_chosen: bool,
 }
 
-impl Timeline {
+impl ErrorTimeline {
     /// Whether the baseline has enough data for a group to be new if it is absent there.
     fn has_baseline(&self) -> bool {
         let needed = if self.is_baseline_chosen { 1 } else { self.window.len().div_ceil(2).max(1) };
@@ -91,8 +91,8 @@ impl Timeline {
     }
 
     /// The direction of the clearest change of the group's rate, at the start of the window or in
-    /// it. This is never [`Trend::New`].
-    pub fn rate_trend(&self, group: &ErrorGroup) -> Trend {
+    /// it. This is never [`ErrorTrend::New`].
+    pub fn rate_trend(&self, group: &ErrorGroup) -> ErrorTrend {
         let stats = &group.stats;
         let total = stats.count() + stats.baseline_count;
         // Weights add to the counts, but not to the evidence.
@@ -108,7 +108,7 @@ impl Timeline {
             true => self.quiet_minutes_min().min(self.baseline_minutes.max(1)),
             false => self.quiet_minutes_min(),
         };
-        let mut best = (EVIDENCE_MIN, Trend::Steady);
+        let mut best = (EVIDENCE_MIN, ErrorTrend::Steady);
         for (minutes_before, before) in splits {
             let (minutes_after, after) = (self.total_minutes() - minutes_before, total - before);
             if minutes_before == 0 || minutes_after == 0 {
@@ -116,9 +116,9 @@ impl Timeline {
             }
             let rates = (before / minutes_before as f64, after / minutes_after as f64);
             let trend = if rates.1 >= RATIO_MIN * rates.0 && minutes_before >= quiet_min {
-                Trend::Rising
+                ErrorTrend::Rising
             } else if rates.0 >= RATIO_MIN * rates.1 && minutes_after >= self.quiet_minutes_min() {
-                Trend::Falling
+                ErrorTrend::Falling
             } else {
                 continue;
             };

@@ -9,7 +9,7 @@ use clew_model::otlp::view::kind;
 use clew_model::otlp::{AnyValueView, SpanView};
 use clew_rollup::without_ids;
 
-use super::observation::Observation;
+use super::observation::SpanObservation;
 use super::sample::SampleGroups;
 use super::tree::SpanTree;
 use crate::diagnosis::{Cause, CauseKind};
@@ -175,8 +175,8 @@ struct PlaceGrowth {
 }
 
 fn growth_by_place<'a>(
-    affected: &[&'a Observation],
-    normal: &[&'a Observation],
+    affected: &[&'a SpanObservation],
+    normal: &[&'a SpanObservation],
 ) -> BTreeMap<&'a TimePlace, PlaceGrowth> {
     let mut sums: BTreeMap<&TimePlace, [(f64, f64); 2]> = BTreeMap::new();
     for (side, group) in [affected, normal].into_iter().enumerate() {
@@ -265,7 +265,7 @@ fn acquires_connection(name: &str) -> bool {
 
 impl AddedTime {
     /// The span to look at in a visit or call, if it has such a place.
-    pub(super) fn span_in(&self, observation: &Observation) -> Option<SpanId> {
+    pub(super) fn span_in(&self, observation: &SpanObservation) -> Option<SpanId> {
         let is_here = |slice: &&TimeSlice| match (self, &slice.place) {
             (AddedTime::InSpan { name, .. }, TimePlace::Span(span)) => name == span,
             (

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use clew_traceql::AttributeScope;
 
 use super::attributes::{AttributeValue, words};
-use super::observation::Observation;
+use super::observation::SpanObservation;
 use super::sample::{
     EvidenceSample, SampleGroups, any_per_request, percentile, share, worst_per_request,
 };
 use super::significance::{ContingencyTable, p_value};
-use super::table::{Association, ContrastTable, ValueColumn};
+use super::table::{AttributeAssociation, ContrastTable, ValueColumn};
 use super::{AttributeOwner, DistinguishingAttribute};
 use crate::diagnosis::CauseKind;
 use crate::growth::to_f64;
@@ -86,7 +86,7 @@ pub(super) struct AttributeFinding<'a> {
 }
 
 impl AttributeFinding<'_> {
-    pub(super) fn covers(&self, observation: &Observation) -> bool {
+    pub(super) fn covers(&self, observation: &SpanObservation) -> bool {
         self.conditions.iter().all(|values| values.iter().any(|value| observation.has(value)))
     }
 }
@@ -96,8 +96,8 @@ pub(super) fn find_attributes<'a>(
     sample: &'a EvidenceSample,
     groups: &SampleGroups<'a>,
 ) -> AttributeFinding<'a> {
-    let all = |group: &'a [Observation]| any_per_request(&Vec::from_iter(group));
-    let comparable = |group: &'a [Observation]| any_per_request(&groups.comparable(group));
+    let all = |group: &'a [SpanObservation]| any_per_request(&Vec::from_iter(group));
+    let comparable = |group: &'a [SpanObservation]| any_per_request(&groups.comparable(group));
     let affected = worst_per_request(&groups.affected);
     let (mut finding, before, now) = match kind {
         CauseKind::Traffic => {
@@ -118,7 +118,8 @@ pub(super) fn find_attributes<'a>(
         }
         _ => {
             let (before, now) = (comparable(&sample.baseline), comparable(&sample.now));
-            let search = |controls: &[&'a Observation], keep: &dyn Fn(&AttributeValue) -> bool| {
+            let search = |controls: &[&'a SpanObservation],
+                          keep: &dyn Fn(&AttributeValue) -> bool| {
                 let table = ContrastTable::new(&affected, controls, true, keep);
                 let finding = ValueSearch { table, coverage_min: COVERAGE_MIN }.run();
                 let is_found = !finding.conditions.is_empty();
@@ -157,10 +158,11 @@ fn explains_change(
     groups: &SampleGroups<'_>,
     sample: &EvidenceSample,
 ) -> bool {
-    let covered = |group: &[&Observation]| group.iter().filter(|each| finding.covers(each)).count();
+    let covered =
+        |group: &[&SpanObservation]| group.iter().filter(|each| finding.covers(each)).count();
     let before = covered(&groups.baseline_affected);
     let suspects = BTreeSet::from_iter(sample.suspects.iter().map(|each| each.location.trace_id));
-    let is_unbiased = |each: &&Observation| !suspects.contains(&each.location.trace_id);
+    let is_unbiased = |each: &&SpanObservation| !suspects.contains(&each.location.trace_id);
     let now = covered(&Vec::from_iter(groups.affected.iter().copied().filter(is_unbiased)));
     if before >= REQUESTS_MIN
         && share(now, sample.now.len()) < GROWTH_MIN * share(before, sample.baseline.len())
@@ -185,8 +187,8 @@ fn explains_change(
 /// The share of the requests with a value in both periods, if it differs significantly.
 fn changed_frequency(
     value: &AttributeValue,
-    before: &[&Observation],
-    now: &[&Observation],
+    before: &[&SpanObservation],
+    now: &[&SpanObservation],
 ) -> Option<(f64, f64)> {
     let [before, now] = [before, now].map(|group| {
         let eligible = Vec::from_iter(group.iter().filter(|each| each.could_have(value)));
@@ -244,7 +246,7 @@ fn rank(value: &AttributeValue) -> (usize, bool, AttributeOwner) {
 }
 
 /// A value, and how it is associated with being affected.
-type RatedValue<'t, 'a> = (&'t ValueColumn<'a>, Association);
+type RatedValue<'t, 'a> = (&'t ValueColumn<'a>, AttributeAssociation);
 
 struct ValueSearch<'a> {
     table: ContrastTable<'a>,
@@ -290,7 +292,7 @@ impl<'a> ValueSearch<'a> {
     }
 
     /// Whether an association holds up among this many that were tried.
-    fn is_finding(&self, association: &Association, tried: f64) -> bool {
+    fn is_finding(&self, association: &AttributeAssociation, tried: f64) -> bool {
         // The share of the affected requests that would not have the value by chance.
         let attributable = association.lift() / (1.0 - association.control_share);
         association.lift() >= LIFT_MIN

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::SpanLocation;
 use super::breakdown::AddedTime;
-use super::observation::{Observation, Stratum};
+use super::observation::{RequestStratum, SpanObservation};
 use super::sample::{SampleGroups, worst_per_request};
 use crate::diagnosis::{Cause, CauseKind};
 
@@ -32,7 +32,8 @@ pub(super) fn choose_examples(
     }
     let stratum = commonest_stratum(cause, &affected, groups);
     affected.retain(|each| Some(&each.stratum) == stratum);
-    let is_alike = |each: &Observation| stratum.is_none_or(|of| is_same_request(of, &each.stratum));
+    let is_alike =
+        |each: &SpanObservation| stratum.is_none_or(|of| is_same_request(of, &each.stratum));
     if !normal.iter().any(|each| is_alike(each)) {
         normal.extend(&groups.normal);
     }
@@ -43,7 +44,7 @@ pub(super) fn choose_examples(
     let [bad, normal] = [affected, normal].map(|mut group| {
         prefer(&mut group, |each| each.is_complete);
         prefer(&mut group, |each| added.is_some_and(|added| added.span_in(each).is_some()));
-        let locate = |each: &Observation| {
+        let locate = |each: &SpanObservation| {
             let failed = each.failure.as_ref().map(|failure| failure.span_id);
             let span_id = added.and_then(|added| added.span_in(each)).or(failed);
             SpanLocation { span_id: span_id.unwrap_or(each.location.span_id), ..each.location }
@@ -61,12 +62,12 @@ pub(super) fn choose_examples(
     }
 }
 
-fn is_same_request(a: &Stratum, b: &Stratum) -> bool {
+fn is_same_request(a: &RequestStratum, b: &RequestStratum) -> bool {
     (&a.root_service, &a.root_name) == (&b.root_service, &b.root_name)
 }
 
 /// Keeps only the observations with a property, unless none has it.
-fn prefer(observations: &mut Vec<&Observation>, is_better: impl Fn(&Observation) -> bool) {
+fn prefer(observations: &mut Vec<&SpanObservation>, is_better: impl Fn(&SpanObservation) -> bool) {
     if observations.iter().any(|each| is_better(each)) {
         observations.retain(|each| is_better(each));
     }
@@ -76,17 +77,17 @@ fn prefer(observations: &mut Vec<&Observation>, is_better: impl Fn(&Observation)
 /// entry endpoint that the cause names.
 fn commonest_stratum<'a>(
     cause: &Cause,
-    affected: &[&'a Observation],
+    affected: &[&'a SpanObservation],
     groups: &SampleGroups<'a>,
-) -> Option<&'a Stratum> {
-    let mut counts: BTreeMap<&Stratum, (bool, usize)> = BTreeMap::new();
+) -> Option<&'a RequestStratum> {
+    let mut counts: BTreeMap<&RequestStratum, (bool, usize)> = BTreeMap::new();
     for observation in affected {
         counts.entry(&observation.stratum).or_default().1 += 1;
     }
     for observation in groups.baseline_normal.iter().chain(&groups.normal) {
         counts.entry(&observation.stratum).and_modify(|(has_normal, _)| *has_normal = true);
     }
-    let is_named = |stratum: &Stratum| {
+    let is_named = |stratum: &RequestStratum| {
         let named = cause.affected.as_ref().map(|named| (&named.service, &named.operation));
         named == Some((&stratum.root_service, &stratum.root_name))
     };
@@ -97,7 +98,7 @@ fn commonest_stratum<'a>(
 }
 
 /// A few observations of different requests, starting with the median.
-fn around_median<'a>(observations: &[&'a Observation]) -> Vec<&'a Observation> {
+fn around_median<'a>(observations: &[&'a SpanObservation]) -> Vec<&'a SpanObservation> {
     let mut sorted = worst_per_request(observations);
     sorted.sort_by(|a, b| a.value.total_cmp(&b.value).then(a.searchable.cmp(&b.searchable)));
     let middle = sorted.len() / 2;

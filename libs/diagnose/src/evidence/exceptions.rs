@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clew_model::SpanId;
 use clew_model::otlp::{AnyValueView, KeyValueView, SpanView};
 
-use super::observation::Observation;
+use super::observation::SpanObservation;
 use super::sample::{EvidenceSample, SampleGroups, percentile, share, worst_per_request};
 use super::tree::{SpanTree, truncate};
 use crate::diagnosis::{Cause, CauseKind};
@@ -128,12 +128,15 @@ impl SpanFailure {
 
 /// Failed observations, each with its weight in the failure rate of its period.
 struct PeriodFailures<'a> {
-    failures: Vec<&'a Observation>,
+    failures: Vec<&'a SpanObservation>,
     weight: f64,
 }
 
 impl<'a> PeriodFailures<'a> {
-    fn new(observations: impl Iterator<Item = &'a Observation>, rate: f64) -> PeriodFailures<'a> {
+    fn new(
+        observations: impl Iterator<Item = &'a SpanObservation>,
+        rate: f64,
+    ) -> PeriodFailures<'a> {
         let failures = Vec::from_iter(observations.filter(|each| each.failure.is_some()));
         PeriodFailures { weight: rate / to_f64(failures.len().max(1) as u64), failures }
     }
@@ -146,7 +149,7 @@ fn keep_most_grown(
     key: fn(&SpanFailure) -> String,
     share_min: f64,
 ) {
-    let key = |observation: &Observation| observation.failure.as_ref().map(key);
+    let key = |observation: &SpanObservation| observation.failure.as_ref().map(key);
     let mut growth: BTreeMap<Option<String>, f64> = BTreeMap::new();
     for (period, sign) in periods.iter().zip([-1.0, 1.0]) {
         for failure in &period.failures {
@@ -168,7 +171,7 @@ pub(super) fn describe_failures<'a>(
     sample: &'a EvidenceSample,
     groups: &mut SampleGroups<'a>,
 ) {
-    let repeated = |group: &[&Observation]| {
+    let repeated = |group: &[&SpanObservation]| {
         share(group.iter().filter(|each| each.is_repeated).count(), group.len())
     };
     let rates = match cause.kind {

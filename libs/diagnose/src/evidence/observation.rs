@@ -28,7 +28,7 @@ const ANCESTORS_MAX: usize = 16;
 
 /// Only observations of the same kind of request and the same operation are compared.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Stratum {
+pub(super) struct RequestStratum {
     pub(super) root_service: Arc<str>,
     pub(super) root_name: Arc<str>,
     pub(super) operation: Arc<str>,
@@ -46,9 +46,9 @@ pub(super) struct CallEdge {
 
 /// A visit or a call in a sampled trace.
 #[derive(Debug, Clone)]
-pub struct Observation {
+pub struct SpanObservation {
     pub(super) location: SpanLocation,
-    pub(super) stratum: Stratum,
+    pub(super) stratum: RequestStratum,
     /// What the cause has increased: nanoseconds, a number of calls, or 1 for a failure.
     pub(super) value: f64,
     /// The nearest thing to it that TraceQL can filter by: the duration or the number of spans.
@@ -65,7 +65,7 @@ pub struct Observation {
     pub(super) is_repeated: bool,
 }
 
-impl Observation {
+impl SpanObservation {
     pub(super) fn has(&self, value: &AttributeValue) -> bool {
         self.attributes.binary_search_by(|own| (**own).cmp(value)).is_ok()
     }
@@ -106,7 +106,7 @@ pub fn observe(
     trace: &Trace,
     starts: &Range<u64>,
     options: &RollupOptions,
-) -> Vec<Observation> {
+) -> Vec<SpanObservation> {
     let tree = SpanTree::new(trace, options);
     let observer = TraceObserver { cause, tree: &tree };
     let mut subjects = observer.subjects();
@@ -122,7 +122,7 @@ pub fn observe(
     for (number, (at, observation)) in measured.into_iter().enumerate() {
         if number % step == 0 || Some(at) == worst {
             let attributes = observer.attributes(at, &mut reader);
-            kept.push(Observation { attributes, ..observation });
+            kept.push(SpanObservation { attributes, ..observation });
         }
     }
     kept
@@ -182,14 +182,14 @@ impl TraceObserver<'_> {
     }
 
     /// Everything but the attributes. `None` if the span says nothing about the cause.
-    fn measure(&self, at: usize) -> Option<Observation> {
+    fn measure(&self, at: usize) -> Option<SpanObservation> {
         let TraceObserver { cause, tree } = *self;
         let (span, root) = (&tree.spans[at], &tree.spans[self.root(at)]);
         let edge = is_about_calls(cause).then(|| self.edge(at));
         let operation = edge.as_ref().map_or(span.name(), |edge| &edge.operation);
-        let mut observation = Observation {
+        let mut observation = SpanObservation {
             location: tree.location(at),
-            stratum: Stratum {
+            stratum: RequestStratum {
                 root_service: root.service.into(),
                 root_name: without_ids(root.name()).into(),
                 operation: without_ids(operation).into(),
@@ -250,7 +250,7 @@ impl TraceObserver<'_> {
         tree.waits(entry).into_iter().filter(|at| is_counted(*at) && !is_nested(*at)).collect()
     }
 
-    fn count_calls(&self, entry: usize, observation: &mut Observation) {
+    fn count_calls(&self, entry: usize, observation: &mut SpanObservation) {
         let TraceObserver { cause, tree } = *self;
         let calls = self.calls_of_visit(entry);
         let is_named = |at: &&usize| is_operation(&cause.operation, tree.wait_target(**at).1);
@@ -264,7 +264,7 @@ impl TraceObserver<'_> {
     }
 
     /// Returns `None` for a failure that began further down.
-    fn record_failure(&self, at: usize, observation: &mut Observation) -> Option<()> {
+    fn record_failure(&self, at: usize, observation: &mut SpanObservation) -> Option<()> {
         let tree = self.tree;
         let (span, is_call) = (&tree.spans[at], is_about_calls(self.cause));
         let call = if is_call { Some(at) } else { span.parent };

@@ -8,7 +8,7 @@ use clew_traceql::{AttributeScope, Static};
 use super::AttributeOwner;
 use super::attributes::AttributeValue;
 use super::contrast::AttributeFinding;
-use super::observation::{CallEdge, Observation, is_about_calls};
+use super::observation::{CallEdge, SpanObservation, is_about_calls};
 use super::sample::{EvidenceSample, SampleGroups};
 use crate::diagnosis::{Cause, CauseKind};
 
@@ -75,7 +75,7 @@ impl SpanQuery {
 
     /// The spans that a cause is about. The calls that were `seen` show what rollups do not: whether
     /// a server sends spans, and in which direction calls are slow.
-    fn for_cause(cause: &Cause, seen: &[&Observation]) -> SpanQuery {
+    fn for_cause(cause: &Cause, seen: &[&SpanObservation]) -> SpanQuery {
         let seen = seen.iter().find_map(|observation| observation.edge.as_ref());
         let edge = CallEdge {
             caller: cause.caller.clone(),
@@ -143,7 +143,7 @@ fn two_digits(number: u64) -> u64 {
     number / unit * unit
 }
 
-fn searchable_percentile(observations: &[&Observation], percent: usize) -> Option<u64> {
+fn searchable_percentile(observations: &[&SpanObservation], percent: usize) -> Option<u64> {
     let mut values = Vec::from_iter(observations.iter().map(|each| each.searchable));
     values.sort_unstable();
     values.get(values.len() * percent / 100).copied()

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use clew_model::TraceId;
 
-use super::observation::{Observation, Stratum};
+use super::observation::{RequestStratum, SpanObservation};
 use crate::diagnosis::{Cause, CauseKind};
 use crate::growth::to_f64;
 
@@ -35,13 +35,13 @@ const AFFECTED_ENOUGH: usize = 60;
 #[derive(Debug, Clone, Default)]
 pub struct EvidenceSample {
     /// Traces of the [`candidate_query`](super::candidate_query) in the minutes of the cause.
-    pub now: Vec<Observation>,
+    pub now: Vec<SpanObservation>,
     /// The same in the baseline.
-    pub baseline: Vec<Observation>,
+    pub baseline: Vec<SpanObservation>,
     /// Further traces of the [`suspect_query`](super::suspect_query), because affected ones may be rare.
-    pub suspects: Vec<Observation>,
+    pub suspects: Vec<SpanObservation>,
     /// The same in the baseline.
-    pub baseline_suspects: Vec<Observation>,
+    pub baseline_suspects: Vec<SpanObservation>,
 }
 
 impl EvidenceSample {
@@ -69,10 +69,10 @@ pub(super) fn share(part: usize, whole: usize) -> f64 {
 }
 
 fn best_per_request<'a, K: PartialOrd>(
-    observations: &[&'a Observation],
-    key: impl Fn(&Observation) -> K,
-) -> Vec<&'a Observation> {
-    let mut best: BTreeMap<TraceId, &Observation> = BTreeMap::new();
+    observations: &[&'a SpanObservation],
+    key: impl Fn(&SpanObservation) -> K,
+) -> Vec<&'a SpanObservation> {
+    let mut best: BTreeMap<TraceId, &SpanObservation> = BTreeMap::new();
     for observation in observations {
         let best = best.entry(observation.location.trace_id).or_insert(observation);
         if key(observation) > key(best) {
@@ -83,12 +83,16 @@ fn best_per_request<'a, K: PartialOrd>(
 }
 
 /// Spans of one request are not independent, so only its worst one counts.
-pub(super) fn worst_per_request<'a>(observations: &[&'a Observation]) -> Vec<&'a Observation> {
+pub(super) fn worst_per_request<'a>(
+    observations: &[&'a SpanObservation],
+) -> Vec<&'a SpanObservation> {
     best_per_request(observations, |observation| observation.value)
 }
 
 /// One observation of each request, chosen by a hash, because IDs may count up within a trace.
-pub(super) fn any_per_request<'a>(observations: &[&'a Observation]) -> Vec<&'a Observation> {
+pub(super) fn any_per_request<'a>(
+    observations: &[&'a SpanObservation],
+) -> Vec<&'a SpanObservation> {
     best_per_request(observations, |observation| {
         let ids = observation.location.span_id.0.into_iter().chain(observation.location.trace_id.0);
         ids.fold(0u64, |hash, byte| {
@@ -99,13 +103,13 @@ pub(super) fn any_per_request<'a>(observations: &[&'a Observation]) -> Vec<&'a O
 
 /// The sorted values of the baseline.
 struct UsualValues<'a> {
-    by_stratum: BTreeMap<&'a Stratum, Vec<f64>>,
+    by_stratum: BTreeMap<&'a RequestStratum, Vec<f64>>,
     all: Vec<f64>,
 }
 
 impl<'a> UsualValues<'a> {
-    fn new(baseline: &'a [Observation]) -> UsualValues<'a> {
-        let mut by_stratum: BTreeMap<&Stratum, Vec<f64>> = BTreeMap::new();
+    fn new(baseline: &'a [SpanObservation]) -> UsualValues<'a> {
+        let mut by_stratum: BTreeMap<&RequestStratum, Vec<f64>> = BTreeMap::new();
         for observation in baseline {
             by_stratum.entry(&observation.stratum).or_default().push(observation.value);
         }
@@ -115,24 +119,24 @@ impl<'a> UsualValues<'a> {
         UsualValues { by_stratum, all }
     }
 
-    fn percentile(&self, observation: &Observation, percent: usize) -> f64 {
+    fn percentile(&self, observation: &SpanObservation, percent: usize) -> f64 {
         let values = self.by_stratum.get(&observation.stratum).unwrap_or(&self.all);
         sorted_percentile(values, percent).unwrap_or(0.0)
     }
 
-    fn exceeds(&self, observation: &Observation, percent: usize) -> bool {
+    fn exceeds(&self, observation: &SpanObservation, percent: usize) -> bool {
         let median = self.percentile(observation, 50);
         observation.value > self.percentile(observation, percent).max(median * TOLERANCE)
     }
 
-    fn excess(&self, observation: &Observation) -> f64 {
+    fn excess(&self, observation: &SpanObservation) -> f64 {
         observation.value - self.percentile(observation, 50)
     }
 
     /// The percentile that best separates the two periods.
     fn separating_percentile(&self, sample: &EvidenceSample) -> usize {
         let shift = |percent| {
-            let above = |group: &[Observation]| {
+            let above = |group: &[SpanObservation]| {
                 share(group.iter().filter(|each| self.exceeds(each, percent)).count(), group.len())
             };
             above(&sample.now) - above(&sample.baseline)
@@ -144,7 +148,7 @@ impl<'a> UsualValues<'a> {
     }
 
     /// The excess of the requests that have most of the added time or calls.
-    fn typical_excess(&self, above: &[&Observation]) -> f64 {
+    fn typical_excess(&self, above: &[&SpanObservation]) -> f64 {
         let worst = worst_per_request(above);
         let mut excesses = Vec::from_iter(worst.iter().map(|each| self.excess(each)));
         excesses.sort_by(|a, b| b.total_cmp(a));
@@ -159,12 +163,12 @@ impl<'a> UsualValues<'a> {
 
 /// Observations that are neither clearly affected nor normal are in no group.
 pub(super) struct SampleGroups<'a> {
-    pub(super) affected: Vec<&'a Observation>,
+    pub(super) affected: Vec<&'a SpanObservation>,
     /// The normal ones of the same minutes. Suspects were chosen for not looking normal.
-    pub(super) normal: Vec<&'a Observation>,
-    pub(super) baseline_normal: Vec<&'a Observation>,
+    pub(super) normal: Vec<&'a SpanObservation>,
+    pub(super) baseline_normal: Vec<&'a SpanObservation>,
     /// Those of the baseline that would count as affected.
-    pub(super) baseline_affected: Vec<&'a Observation>,
+    pub(super) baseline_affected: Vec<&'a SpanObservation>,
 }
 
 impl<'a> SampleGroups<'a> {
@@ -173,14 +177,14 @@ impl<'a> SampleGroups<'a> {
         let is_flag = matches!(kind, CauseKind::Error | CauseKind::Mix | CauseKind::Traffic);
         let usual = UsualValues::new(if is_flag { &[] } else { &sample.baseline });
         let percent = usual.separating_percentile(sample);
-        let is_above = |observation: &&Observation| usual.exceeds(observation, percent);
+        let is_above = |observation: &&SpanObservation| usual.exceeds(observation, percent);
         let mut affected =
             Vec::from_iter(sample.now.iter().chain(&sample.suspects).filter(is_above));
         let excess_min = EXCESS_FRACTION_MIN * usual.typical_excess(&affected);
-        let is_clear = |observation: &&Observation| usual.excess(observation) >= excess_min;
+        let is_clear = |observation: &&SpanObservation| usual.excess(observation) >= excess_min;
         affected.retain(is_clear);
         let normal =
-            |group: &'a [Observation]| group.iter().filter(|each| !is_above(each)).collect();
+            |group: &'a [SpanObservation]| group.iter().filter(|each| !is_above(each)).collect();
         SampleGroups {
             affected,
             normal: normal(&sample.now),
@@ -192,13 +196,13 @@ impl<'a> SampleGroups<'a> {
     /// Those of some observations that are in a stratum with affected ones.
     pub(super) fn comparable(
         &self,
-        observations: impl IntoIterator<Item = &'a Observation>,
-    ) -> Vec<&'a Observation> {
+        observations: impl IntoIterator<Item = &'a SpanObservation>,
+    ) -> Vec<&'a SpanObservation> {
         let strata = BTreeSet::from_iter(self.affected.iter().map(|each| &each.stratum));
         observations.into_iter().filter(|each| strata.contains(&each.stratum)).collect()
     }
 
-    pub(super) fn comparable_normal(&self) -> Vec<&'a Observation> {
+    pub(super) fn comparable_normal(&self) -> Vec<&'a SpanObservation> {
         self.comparable(self.baseline_normal.iter().chain(&self.normal).copied())
     }
 }

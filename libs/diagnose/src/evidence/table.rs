@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::attributes::AttributeValue;
-use super::observation::Observation;
+use super::observation::SpanObservation;
 use super::sample::share;
 use super::significance::{ContingencyTable, p_value};
 use crate::growth::to_f64;
@@ -23,7 +23,7 @@ pub(super) struct ValueColumn<'a> {
 
 /// How much more often cases have some values than controls.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Association {
+pub(super) struct AttributeAssociation {
     /// The share of the cases.
     pub(super) coverage: f64,
     /// The share of the controls, with strata weighted like the cases.
@@ -32,7 +32,7 @@ pub(super) struct Association {
     pub(super) p_value: f64,
 }
 
-impl Association {
+impl AttributeAssociation {
     pub(super) fn lift(&self) -> f64 {
         self.coverage - self.control_share
     }
@@ -50,10 +50,10 @@ pub(super) struct ContrastTable<'a> {
 }
 
 impl<'a> ContrastTable<'a> {
-    /// Both groups have at most one observation of each request.
+    /// A request may occur only once in `cases`, and once in `controls`.
     pub(super) fn new(
-        cases: &[&'a Observation],
-        controls: &[&'a Observation],
+        cases: &[&'a SpanObservation],
+        controls: &[&'a SpanObservation],
         is_stratified: bool,
         keep: &dyn Fn(&AttributeValue) -> bool,
     ) -> ContrastTable<'a> {
@@ -71,7 +71,7 @@ impl<'a> ContrastTable<'a> {
         }
         counts.retain(|value, (_, all)| (REQUESTS_MIN..strata.len()).contains(all) && keep(value));
         let column = |value: &'a AttributeValue| {
-            let entry = |(at, row): (usize, &Observation)| {
+            let entry = |(at, row): (usize, &SpanObservation)| {
                 let has = row.has(value);
                 (has || at < cases.len() || row.could_have(value)).then_some(has)
             };
@@ -93,7 +93,7 @@ impl<'a> ContrastTable<'a> {
         &self,
         values: &[&ValueColumn<'_>],
         given: Option<&ValueColumn<'_>>,
-    ) -> Association {
+    ) -> AttributeAssociation {
         let mut tables = vec![ContingencyTable::default(); self.stratum_count];
         for (at, stratum) in self.strata.iter().enumerate() {
             let has = values.iter().try_fold(true, |all, column| Some(column.has[at]? && all));
@@ -117,6 +117,6 @@ impl<'a> ContrastTable<'a> {
             _ => tables.iter().map(expected).sum::<f64>() / to_f64(compared as u64),
         };
         let p_value = if coverage > control_share { p_value(tables) } else { 1.0 };
-        Association { coverage, control_share, p_value }
+        AttributeAssociation { coverage, control_share, p_value }
     }
 }

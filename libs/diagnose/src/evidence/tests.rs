@@ -4,13 +4,13 @@ mod shop;
 
 use clew_rollup::RollupOptions;
 
-use self::shop::{Dice, Request};
+use self::shop::{Request, SeededRng};
 use super::*;
 use crate::diagnosis::CauseKind;
 
 const REQUESTS: u64 = 200;
 
-type Change<'a> = &'a dyn Fn(&mut Request, &mut Dice);
+type Change<'a> = &'a dyn Fn(&mut Request, &mut SeededRng);
 
 fn new_cause(kind: CauseKind, caller: &str, service: &str, operation: &str) -> Cause {
     Cause {
@@ -32,7 +32,7 @@ fn more_queries() -> Cause {
 
 /// `always` changes the requests of both periods, and `fault` those of the second.
 fn explain_seeded(seed: u64, mut cause: Cause, always: Change<'_>, fault: Change<'_>) -> Cause {
-    let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+    let mut dice = SeededRng(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
     let [baseline, now] = [false, true].map(|has_fault| {
         let observe_request = |number| {
             let mut request = Request::usual(number, &mut dice);
@@ -96,7 +96,7 @@ fn the_sender_of_a_more_frequent_kind_of_request_is_named() {
 fn cache_misses_became_more_frequent() {
     for misses in [8, 10] {
         let miss = |tenths: u64| {
-            move |request: &mut Request, _: &mut Dice| {
+            move |request: &mut Request, _: &mut SeededRng| {
                 let is_miss = request.number % 10 < tenths;
                 (request.cache_hit, request.queries) = (Some(!is_miss), is_miss.into());
             }
@@ -158,8 +158,9 @@ fn a_rollout_is_named_while_it_lasts_and_afterwards() {
 #[test]
 fn the_slow_shard_of_a_fan_out_is_named() {
     let call = new_cause(CauseKind::Call, "orders", "shard-3", "SELECT");
-    let fan_out =
-        |request: &mut Request, _: &mut Dice| (request.queries, request.slow_shard) = (8, Some(8));
+    let fan_out = |request: &mut Request, _: &mut SeededRng| {
+        (request.queries, request.slow_shard) = (8, Some(8))
+    };
     let cause = explain_seeded(1, call, &fan_out, &|request, _| request.slow_shard = Some(3));
     assert_eq!(values(&cause), ["span.db.name=shard-3"]);
     assert_eq!(example_spans(&cause)[0], 8);
@@ -168,7 +169,7 @@ fn the_slow_shard_of_a_fan_out_is_named() {
 #[test]
 fn a_gap_before_each_query_is_a_wait() {
     for cache_hit in [Some(false), None] {
-        let always = |request: &mut Request, _: &mut Dice| request.cache_hit = cache_hit;
+        let always = |request: &mut Request, _: &mut SeededRng| request.cache_hit = cache_hit;
         let cause = explain_seeded(1, slow_orders(), &always, &|request, _| request.own_ms[1] = 80);
         assert_eq!((cause.kind, &*cause.callee), (CauseKind::Wait, "ordersdb"));
         assert!(example_spans(&cause).iter().all(|span| *span > 3), "{cause:#?}");
@@ -179,7 +180,7 @@ fn a_gap_before_each_query_is_a_wait() {
 fn computing_is_no_wait() {
     for own_ms in [[160, 1, 2], [4, 1, 160], [50, 50, 50], [80, 20, 40]] {
         for (cache_hit, queries) in [(Some(false), 2), (None, 1), (None, 2), (None, 9)] {
-            let always = |request: &mut Request, _: &mut Dice| {
+            let always = |request: &mut Request, _: &mut SeededRng| {
                 (request.cache_hit, request.queries) = (cache_hit, queries);
             };
             let cause = explain_seeded(1, slow_orders(), &always, &|of, _| of.own_ms = own_ms);
@@ -193,7 +194,7 @@ fn more_gaps_of_the_usual_length_are_no_wait() {
     let cause = explain(slow_orders(), |request| request.queries = 60);
     assert_eq!(cause.kind, CauseKind::OwnTime);
     let miss = |tenths: u64| {
-        move |request: &mut Request, _: &mut Dice| {
+        move |request: &mut Request, _: &mut SeededRng| {
             (request.own_ms[1], request.queries) = (30, (request.number % 10 < tenths).into());
         }
     };
@@ -205,7 +206,8 @@ fn a_span_with_the_added_time_is_named() {
     for (name, kind) in
         [("acquire lock", CauseKind::OwnTime), ("pool.getConnection", CauseKind::Wait)]
     {
-        let step = |ms| move |request: &mut Request, _: &mut Dice| request.step = Some((name, ms));
+        let step =
+            |ms| move |request: &mut Request, _: &mut SeededRng| request.step = Some((name, ms));
         let cause = explain_seeded(1, slow_orders(), &step(1), &step(90));
         assert_eq!((cause.kind, cause.found.slow_span.as_deref()), (kind, Some(name)));
         assert!(example_spans(&cause).iter().all(|span| [5, 7].contains(span)), "{cause:#?}");
@@ -215,7 +217,7 @@ fn a_span_with_the_added_time_is_named() {
 #[test]
 fn the_exception_that_grew_is_named_and_not_the_commonest() {
     let failing = Cause { each: (0.1, 0.15), ..new_cause(CauseKind::Error, "", "orders", "") };
-    let background = |request: &mut Request, _: &mut Dice| {
+    let background = |request: &mut Request, _: &mut SeededRng| {
         request.exception = (request.number.is_multiple_of(10)).then_some("Cancelled");
     };
     let cause = explain_seeded(1, failing, &background, &|request, _| {
@@ -267,7 +269,7 @@ fn nothing_is_found_by_chance() {
 
 #[test]
 fn a_value_that_always_was_slow_does_not_explain_a_general_slowdown() {
-    let always = |request: &mut Request, _: &mut Dice| {
+    let always = |request: &mut Request, _: &mut SeededRng| {
         request.own_ms[2] = if request.is_large { 100 } else { 2 };
     };
     let cause = explain_seeded(1, slow_orders(), &always, &|request, _| {
@@ -287,7 +289,7 @@ fn an_empty_sample_yields_only_a_query() {
 #[test]
 fn time_before_the_only_query_may_be_a_wait() {
     let one_query =
-        |request: &mut Request, _: &mut Dice| (request.cache_hit, request.queries) = (None, 1);
+        |request: &mut Request, _: &mut SeededRng| (request.cache_hit, request.queries) = (None, 1);
     let cause = explain_seeded(1, slow_orders(), &one_query, &|request, _| request.own_ms[1] = 200);
     assert_eq!(cause.kind, CauseKind::OwnTime);
     assert_eq!(
@@ -305,7 +307,7 @@ fn the_sample_of_failed_calls_needs_no_span_of_their_server() {
 
 #[test]
 fn an_old_version_in_one_region_is_a_combination_even_on_one_pod() {
-    let versions = |request: &mut Request, _: &mut Dice| {
+    let versions = |request: &mut Request, _: &mut SeededRng| {
         request.version = if request.pod < 3 { "2.3" } else { request.version };
     };
     let cause = explain_seeded(1, slow_orders(), &versions, &|request, _| {

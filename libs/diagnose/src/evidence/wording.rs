@@ -4,7 +4,7 @@ use super::{AttributeOwner, DistinguishingAttribute};
 use crate::diagnosis::{Cause, CauseKind};
 use crate::summary::{format_ms, format_percent};
 
-/// Attributes with a short name for the summary.
+/// What the summary calls well-known attributes, such as `pod` for `k8s.pod.name`.
 const ATTRIBUTE_NOUNS: [(&str, &str); 7] = [
     ("service.version", "version"),
     ("k8s.pod.name", "pod"),

@@ -9,12 +9,12 @@ use super::figures::{affected_json, series_json};
 use crate::tempo::encode::PARTIAL;
 
 /// Rounds a number for humans. More digits would not be significant.
-pub(super) fn rounded(number: f64, digits: i32) -> f64 {
+pub(crate) fn rounded(number: f64, digits: i32) -> f64 {
     let factor = 10f64.powi(digits);
     (number * factor).round() / factor
 }
 
-pub(super) fn time(minute: Minute) -> String {
+pub(crate) fn time(minute: Minute) -> String {
     prost_types::Timestamp { seconds: i64::from(minute) * 60, nanos: 0 }.to_string()
 }
 

@@ -1,20 +1,20 @@
 //! The affected requests of a cause and their time series, as JSON.
 
-use clew_diagnose::{AffectedRequests, Figure, FigureSeries};
+use clew_diagnose::{AffectedRequests, RequestMetric, RequestMetricSeries};
 use serde_json::{Value, json};
 
 use super::encode::{rounded, time};
 
 /// The name of a figure, its unit, and the number of its decimal places.
-const fn describe(figure: Figure) -> (&'static str, &'static str, i32) {
+const fn describe(figure: RequestMetric) -> (&'static str, &'static str, i32) {
     match figure {
-        Figure::P50 => ("p50", "ms", 2),
-        Figure::P90 => ("p90", "ms", 2),
-        Figure::P99 => ("p99", "ms", 2),
-        Figure::Mean => ("mean", "ms", 2),
-        Figure::Lag => ("lag", "ms", 2),
-        Figure::ErrorRate => ("error_rate", "rate", 4),
-        Figure::PerMinute => ("per_minute", "per_minute", 1),
+        RequestMetric::P50 => ("p50", "ms", 2),
+        RequestMetric::P90 => ("p90", "ms", 2),
+        RequestMetric::P99 => ("p99", "ms", 2),
+        RequestMetric::Mean => ("mean", "ms", 2),
+        RequestMetric::Lag => ("lag", "ms", 2),
+        RequestMetric::ErrorRate => ("error_rate", "rate", 4),
+        RequestMetric::PerMinute => ("per_minute", "per_minute", 1),
     }
 }
 
@@ -31,7 +31,7 @@ pub(super) fn affected_json(affected: &AffectedRequests) -> Value {
     })
 }
 
-pub(super) fn series_json(series: &FigureSeries) -> Value {
+pub(super) fn series_json(series: &RequestMetricSeries) -> Value {
     let (figure, unit, digits) = describe(series.figure);
     let values = series.values.iter().map(|value| value.map(|value| rounded(value, digits)));
     json!({

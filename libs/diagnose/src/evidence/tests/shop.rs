@@ -8,9 +8,9 @@ use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use clew_model::{Trace, TraceId};
 
 /// A seeded xorshift generator.
-pub(super) struct Dice(pub(super) u64);
+pub(super) struct SeededRng(pub(super) u64);
 
-impl Dice {
+impl SeededRng {
     pub(super) fn below(&mut self, limit: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -79,7 +79,7 @@ struct Span<'a> {
 }
 
 impl Span<'_> {
-    fn encode(&self, trace: TraceId, dice: &mut Dice) -> Vec<u8> {
+    fn encode(&self, trace: TraceId, dice: &mut SeededRng) -> Vec<u8> {
         let mut out = Vec::new();
         put_bytes_field(&mut out, 1, &trace.0);
         put_bytes_field(&mut out, 2, &self.id.to_be_bytes());
@@ -104,7 +104,7 @@ impl Span<'_> {
 }
 
 impl Request {
-    pub(super) fn usual(number: u64, dice: &mut Dice) -> Request {
+    pub(super) fn usual(number: u64, dice: &mut SeededRng) -> Request {
         Request {
             number,
             customer: dice.below(3_000),
@@ -123,7 +123,7 @@ impl Request {
     }
 
     /// The spans below the entry span of `orders`, and the time at which that ends.
-    fn steps(&self, mut time: u64, dice: &mut Dice) -> (Vec<Span<'static>>, u64) {
+    fn steps(&self, mut time: u64, dice: &mut SeededRng) -> (Vec<Span<'static>>, u64) {
         let mut spans: Vec<Span<'_>> = Vec::new();
         let mut add = |time: &mut u64, micros: u64, span: Span<'static>| {
             let id = 4 + spans.len() as u64;
@@ -159,7 +159,7 @@ impl Request {
         (spans, time + dice.around(self.own_ms[2]))
     }
 
-    pub(super) fn to_trace(&self, dice: &mut Dice) -> Trace {
+    pub(super) fn to_trace(&self, dice: &mut SeededRng) -> Trace {
         let id = TraceId((u128::from(dice.below(1 << 40)) << 64 | 1).to_be_bytes());
         let start = 1_000_000;
         let (steps, end) = self.steps(start + 200, dice);
