@@ -147,7 +147,9 @@ def test_all_disks_of_the_metastore_are_lost_and_a_backup_is_restored(apart):
     backup = apart.clew("catalog", "backup")
     assert backup.returncode == 0, backup.stderr
     listed = json.loads(apart.with_bucket("catalog", "list", "--json").stdout)
-    assert listed[0]["backup"] in backup.stdout and listed[0]["objects"] > 0
+    # The metastore also makes backups by itself, and one of them may be listed first.
+    [made] = [each for each in listed if each["backup"] in backup.stdout]
+    assert made["objects"] > 0
     # Flushed after the backup, and not flushed at all.
     send(ledger, first=10)
     apart.flush()
