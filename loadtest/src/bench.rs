@@ -5,6 +5,7 @@
 //! until every span is in blocks, the bytes in the bucket, the memory, and queries of blocks. The
 //! second keeps all spans in memory. It shows how soon a span is found, and queries of recent data.
 
+mod baseline;
 mod cache;
 mod clickhouse;
 mod compare;
@@ -23,6 +24,7 @@ use std::time::Duration;
 
 use clew_runtime::Deps;
 
+pub use self::baseline::{BaselineReport, CostRatio, IngestCost, run_baseline};
 pub use self::cache::{CacheCost, CacheReport, run_cache};
 pub use self::clickhouse::{ClickHouseReport, run_clickhouse};
 pub use self::compare::compare;
@@ -48,6 +50,8 @@ pub const REFERENCE_TRACES: u64 = 50_000;
 /// Timestamps are fixed, so that every run sends the same bytes.
 const BASE_UNIX_NANOS: u64 = 1_750_000_000_000_000_000;
 const INTERVAL_NANOS: u64 = 12_000_000;
+/// Requests in flight, unless a scenario says otherwise.
+const SENDERS: usize = 16;
 /// Reads per second while fresh data is sent.
 const READS_PER_SECOND: f64 = 20.0;
 
@@ -218,13 +222,33 @@ impl BenchRun<'_> {
         reads_per_second: f64,
         stats: &Arc<RunStats>,
     ) -> Result<SendOutcome, LoadtestError> {
+        self.send_to_all(server, &[], SENDERS, pace, reads_per_second, stats).await
+    }
+
+    /// Sends with `senders` requests in flight, spread evenly over `server` and `others`.
+    async fn send_to_all(
+        &self,
+        server: &LocalServer,
+        others: &[LocalServer],
+        senders: usize,
+        pace: SendRate,
+        reads_per_second: f64,
+        stats: &Arc<RunStats>,
+    ) -> Result<SendOutcome, LoadtestError> {
         const CONNECTIONS: usize = 4;
+        let connect = |server: &LocalServer| {
+            server.otlp(CONNECTIONS, request_options(), self.deps.clock.clone())
+        };
+        let mut otlp = connect(server)?;
+        for other in others {
+            otlp = otlp.with_connections_of(connect(other)?);
+        }
         let plan = SendPlan {
             data_set: self.data_set.clone(),
             send_limit: SendLimit::Traces,
             pace,
             connections: CONNECTIONS,
-            in_flight: 4,
+            in_flight: senders / CONNECTIONS,
             make_ahead: true,
             generators: 2,
             retry_for: Duration::from_secs(120),
@@ -233,7 +257,7 @@ impl BenchRun<'_> {
             tenant_header: false,
         };
         let context = RunContext {
-            otlp: server.otlp(CONNECTIONS, request_options(), self.deps.clock.clone())?,
+            otlp,
             tempo: self.tempo(server)?,
             process: None,
             stats: Arc::clone(stats),

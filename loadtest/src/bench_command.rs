@@ -39,6 +39,10 @@ pub(crate) struct BenchArgs {
     /// Only compare text searches and aggregations with ClickHouse, on the same data
     #[arg(long, conflicts_with_all = ["nodes", "cache_share", "sampling", "diagnose"])]
     clickhouse: bool,
+    /// Only measure the main costs, also with many shards and nodes, as ratios to those of this
+    /// other program with one shard
+    #[arg(long, conflicts_with_all = ["nodes", "cache_share", "sampling", "diagnose", "clickhouse"])]
+    baseline: Option<PathBuf>,
     /// A Python interpreter that has the package `chdb`, for --clickhouse
     #[arg(long, default_value = "python3")]
     python: PathBuf,
@@ -87,6 +91,9 @@ pub(crate) async fn bench(args: &BenchArgs, deps: &Deps) -> Result<bool, Loadtes
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else if let Some(share) = args.cache_share {
         let report = bench::run_cache(&options, share, deps, on_progress).await?;
+        (report.to_string(), report.is_clean(), write_json(json, &report))
+    } else if let Some(baseline) = &args.baseline {
+        let report = bench::run_baseline(&options, baseline, deps, on_progress).await?;
         (report.to_string(), report.is_clean(), write_json(json, &report))
     } else if args.sampling {
         let report = bench::run_sampling(&options, deps, on_progress).await?;

@@ -84,6 +84,11 @@ impl LocalCluster {
         self.servers().map(|server| Ok(server.process().usage()?.cpu)).sum()
     }
 
+    /// Bytes that all nodes have written to disk so far.
+    pub(crate) fn written_bytes(&self) -> Result<u64, LoadtestError> {
+        self.servers().map(|server| server.process().written_bytes()).sum()
+    }
+
     /// The highest peak memory of any node.
     pub(crate) fn peak_rss_bytes(&self) -> Result<u64, LoadtestError> {
         let peaks = self.servers().map(|server| Ok(server.process().usage()?.peak_rss_bytes));

@@ -279,7 +279,7 @@ impl BenchRun<'_> {
     }
 
     /// The bytes of all live blocks.
-    async fn live_bytes(&self, server: &LocalServer) -> Result<f64, LoadtestError> {
+    pub(super) async fn live_bytes(&self, server: &LocalServer) -> Result<f64, LoadtestError> {
         let response = self.tempo(server)?.admin(Method::GET, "/status/tenants").await?;
         let tenants: Value = serde_json::from_slice(&response.body).unwrap_or_default();
         let bytes = tenants.as_array().into_iter().flatten().filter_map(|of| of["bytes"].as_f64());
