@@ -134,9 +134,35 @@ pub fn otlp_requirement(method: &Method) -> AccessRequirement {
     }
 }
 
+/// What a request to Zipkin's port needs. `/api/v2/spans` takes spans with POST, and lists their
+/// names with GET.
+pub fn zipkin_requirement(method: &Method, path: &str) -> AccessRequirement {
+    if path == "/health" {
+        AccessRequirement::Nothing
+    } else if method == Method::GET || method == Method::HEAD {
+        READ
+    } else {
+        otlp_requirement(method)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn on_zipkins_port_the_method_decides() {
+        let write = AccessRequirement::Tenant(Permission::Write);
+        for (method, path, expected) in [
+            (Method::POST, "/api/v2/spans", write),
+            (Method::GET, "/api/v2/spans", READ),
+            (Method::HEAD, "/api/v2/traces", READ),
+            (Method::OPTIONS, "/api/v2/spans", AccessRequirement::Nothing),
+            (Method::GET, "/health", AccessRequirement::Nothing),
+        ] {
+            assert_eq!(zipkin_requirement(&method, path), expected, "{method} {path}");
+        }
+    }
 
     #[test]
     fn every_route_is_found_with_and_without_a_prefix() {

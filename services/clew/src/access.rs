@@ -19,8 +19,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use clew_access::{
-    AccessDenial, AccessRequirement, Authenticator, Credential, Credentials, JwtIssuer, RouteTable,
-    SigningKeys, check_site, otlp_requirement,
+    AccessDenial, AccessRequirement, Authenticator, Credential, Credentials, JwtIssuer, Permission,
+    RouteTable, SigningKeys, check_site, otlp_requirement, zipkin_requirement,
 };
 use clew_config::ConfigError;
 use clew_net::tls::ClientNames;
@@ -34,6 +34,7 @@ use self::file::AccessFile;
 use self::keys::JwksSource;
 pub(crate) use self::port::PortKind;
 use crate::http_client::FileFetcher;
+use crate::protocol_ports::enabled_ports;
 
 /// How long repeated refusals with the same reason are not logged. The metric counts all.
 const LOG_SUPPRESSION_PERIOD: Duration = Duration::from_secs(60);
@@ -143,7 +144,8 @@ fn unprotected_address(config: &Config) -> Option<&str> {
         |addr: &&str| addr.parse::<SocketAddr>().is_ok_and(|addr| addr.ip().is_unspecified());
     let otlp = [&*config.otlp_grpc_addr, &config.otlp_http_addr];
     let otlp = otlp.into_iter().filter(|_| config.runs(Role::Distributor));
-    let open = std::iter::once(&*config.http_addr).chain(otlp).find(is_open);
+    let others = enabled_ports(config).map(|port| port.addr);
+    let open = std::iter::once(&*config.http_addr).chain(otlp).chain(others).find(is_open);
     open.filter(|_| config.server.tls.client_ca_file.is_empty())
 }
 
@@ -169,7 +171,9 @@ impl AccessGuard {
     async fn admit(&self, port: PortKind, head: &mut Parts) -> Result<bool, AccessDenial> {
         let requirement = match port {
             PortKind::Api => self.routes.requirement(&head.method, head.uri.path()),
-            PortKind::Otlp => Some(otlp_requirement(&head.method)),
+            PortKind::Otlp | PortKind::JaegerCollector => Some(otlp_requirement(&head.method)),
+            PortKind::JaegerQuery => Some(AccessRequirement::Tenant(Permission::Read)),
+            PortKind::Zipkin => Some(zipkin_requirement(&head.method, head.uri.path())),
         };
         if requirement == Some(AccessRequirement::Nothing) {
             return Ok(true);

@@ -6,6 +6,7 @@ mod cli;
 mod grpc_errors;
 mod http_client;
 mod node_gauges;
+mod protocol_ports;
 mod serve;
 mod session;
 mod skewed_clock;

@@ -20,6 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use crate::access::{AccessControl, PortKind};
 use crate::http_client::{HttpFileFetcher, ReqwestClient};
 use crate::node_gauges::{ClusterGaugeUpdater, ClusterGauges, NodeGauges};
+use crate::protocol_ports::ProtocolListeners;
 use crate::skewed_clock;
 use crate::status::ProcessStatus;
 
@@ -91,6 +92,7 @@ struct ProcessListeners {
     rpc: Option<Listener>,
     otlp_grpc: Option<Listener>,
     otlp_http: Option<Listener>,
+    protocols: ProtocolListeners,
 }
 
 /// Runs until a signal arrives or the log fails. `warnings` are about the settings.
@@ -128,10 +130,11 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
         publish_cluster_metrics(&config, &deps, &started, &stages.background);
         status.set_api(started.clone());
         server.ready().await?;
+        listeners.protocols.serve(&config, &started, &access, &deps, &stages);
         if let Some(router) = started.otlp {
             let router = access.guard(PortKind::Otlp, router);
             for listener in [listeners.otlp_grpc, listeners.otlp_http].into_iter().flatten() {
-                serve(listener, router.clone(), otlp_limits(&config), &deps, &stages.otlp);
+                serve(listener, router.clone(), ingest_limits(&config), &deps, &stages.otlp);
             }
         }
         status.set_ready(true);
@@ -197,7 +200,7 @@ fn cores() -> usize {
 }
 
 /// Serves a port until the stage ends.
-fn serve(
+pub(crate) fn serve(
     listener: Listener,
     router: Router,
     limits: ListenerLimits,
@@ -208,7 +211,8 @@ fn serve(
     stage.spawn(|stop| http_server::serve(listener, router, limits, clock, tasks, stop));
 }
 
-fn otlp_limits(config: &Config) -> ListenerLimits {
+/// The limits of a port that takes spans.
+pub(crate) fn ingest_limits(config: &Config) -> ListenerLimits {
     let age_max = config.distributor.connection_age_max.0;
     ListenerLimits { age_max: (!age_max.is_zero()).then_some(age_max), ..config.server.limits() }
 }
@@ -240,6 +244,7 @@ impl ProcessListeners {
                 .await?,
             otlp_grpc: bind_if(ingests, "otlp_grpc_addr", &config.otlp_grpc_addr, public).await?,
             otlp_http: bind_if(ingests, "otlp_http_addr", &config.otlp_http_addr, public).await?,
+            protocols: ProtocolListeners::bind(config, public).await?,
         })
     }
 }
@@ -253,7 +258,7 @@ async fn bind_if(
     Ok(if wanted { Some(bind(key, addr, credentials).await?) } else { None })
 }
 
-async fn bind(
+pub(crate) async fn bind(
     key: &'static str,
     addr: &str,
     credentials: &Option<TlsCredentials>,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use clew_access::JwtIssuer;
 use clew_config::ConfigError;
+use clew_model::TenantId;
 use clew_net::http_server::ListenerLimits;
 use clew_rollup::{RollupFormat, RollupOptions};
 use clew_runtime::Clock;
@@ -75,6 +76,8 @@ pub struct Config {
     pub rpc: RpcConfig,
     pub server: ServerConfig,
     pub access: AccessConfig,
+    pub jaeger: crate::protocol_config::JaegerConfig,
+    pub zipkin: crate::protocol_config::ZipkinConfig,
     pub bucket: clew_storage::BucketConfig,
     pub telemetry: crate::telemetry::TelemetryConfig,
     pub span_metrics: crate::span_metrics::SpanMetricsConfig,
@@ -105,7 +108,7 @@ pub struct RpcConfig {
     pub tls: clew_net::tls::MutualTlsConfig,
 }
 
-/// The public ports: the query API, and OTLP over gRPC and HTTP.
+/// The public ports: the query API, OTLP over gRPC and HTTP, and Jaeger's and Zipkin's over TCP.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ServerConfig {
@@ -122,7 +125,7 @@ pub struct ServerConfig {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct AccessConfig {
-    /// YAML file with the credentials for the query API and the OTLP ports. `clew token new` adds
+    /// YAML file with the credentials for the public ports. `clew token new` adds
     /// entries to it. Changes take effect within seconds. Empty: anybody who can reach the ports
     /// may use them.
     pub file: String,
@@ -182,6 +185,8 @@ impl Default for Config {
             rpc: RpcConfig::default(),
             server: ServerConfig::default(),
             access: AccessConfig::default(),
+            jaeger: crate::JaegerConfig::default(),
+            zipkin: crate::ZipkinConfig::default(),
             bucket: clew_storage::BucketConfig::from_url(""),
             telemetry: crate::telemetry::TelemetryConfig::default(),
             span_metrics: crate::SpanMetricsConfig::default(),
@@ -246,6 +251,20 @@ impl Config {
         Ok(members)
     }
 
+    /// The tenant of the spans that this process receives over UDP; `None` if it receives none.
+    ///
+    /// # Errors
+    /// [`ConfigError`] if the tenant is invalid, or missing where UDP would bypass a check.
+    pub fn jaeger_udp_tenant(&self) -> Result<Option<TenantId>, ConfigError> {
+        if !self.runs(Role::Distributor) {
+            return Ok(None);
+        }
+        let is_protected = !self.access.file.is_empty()
+            || !self.server.tls.client_ca_file.is_empty()
+            || self.access.issuer(self.multitenancy_enabled)?.is_some();
+        self.jaeger.udp_tenant(self.multitenancy_enabled, is_protected)
+    }
+
     /// The name of this node.
     pub fn node_name(&self) -> &str {
         let given = &self.node.name;
@@ -308,6 +327,7 @@ impl Config {
         self.rpc.tls.is_on()?;
         self.server.tls.is_on()?;
         self.access.issuer(self.multitenancy_enabled)?;
+        self.jaeger_udp_tenant()?;
         if let Some(error) = self.validation_error() {
             let (key, message) = error.split_once(": ").unwrap_or(("config", &error));
             return Err(config_error(key.trim_start_matches("config key "), message));

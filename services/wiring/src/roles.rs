@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::Router;
 use clew_catalog::{FeatureRange, RegisterNode, RoleSet, SharedTopology};
 use clew_config::ConfigError;
+use clew_distributor::Distributor;
 use clew_ingester::Ingester;
 use clew_metastore_client::MetastoreClient;
 use clew_net::rpc::Channel;
@@ -38,6 +39,9 @@ pub struct PublicServices {
     pub otlp: Option<Router>,
     /// The routes of the querier.
     pub queries: Option<Router>,
+    /// For the routes of other protocols.
+    pub distributor: Option<Arc<Distributor>>,
+    pub querier: Option<Querier>,
     /// The metastore, in this process or another one.
     pub metastore: Channel,
     pub topology: watch::Receiver<SharedTopology>,
@@ -73,7 +77,7 @@ impl Server {
             config.ingester.trace_horizon.0,
             self.deps.clock.clone(),
         ));
-        let otlp = self.start_distributor(&router)?;
+        let distributor = self.start_distributor(&router)?;
         let querier = self.start_querier(&metastore, &router)?;
         if let Some(querier) = &querier {
             self.querier.get_or_init(|| querier.clone());
@@ -86,8 +90,17 @@ impl Server {
             platform.stages.logs.spawn(|stop| ingester.run(stop));
         }
         self.start_heartbeats(&metastore)?;
+        let otlp = distributor.as_deref().map(Distributor::router);
         let queries = querier.as_ref().map(Querier::router);
-        Ok(PublicServices { otlp, queries, metastore, topology: self.topology.subscribe(), router })
+        Ok(PublicServices {
+            otlp,
+            queries,
+            distributor,
+            querier,
+            metastore,
+            topology: self.topology.subscribe(),
+            router,
+        })
     }
 
     async fn start_metastore(
@@ -216,7 +229,7 @@ impl Server {
     fn start_distributor(
         &self,
         router: &Arc<ClusterRouter>,
-    ) -> Result<Option<Router>, StartupError> {
+    ) -> Result<Option<Arc<Distributor>>, StartupError> {
         let Server { config, deps, platform, .. } = self;
         if !config.runs(Role::Distributor) {
             return Ok(None);
@@ -228,7 +241,7 @@ impl Server {
         let deps = Deps { tasks: TaskSpawner::new(platform.cores), ..deps.clone() };
         let distributor = config.distributor.clone().build(deps, parts)?;
         platform.stages.otlp.spawn(|stop| distributor.watch_redaction_rules(stop));
-        Ok(Some(distributor.router()))
+        Ok(Some(Arc::new(distributor)))
     }
 
     fn start_querier(

@@ -5,7 +5,7 @@ use clew_runtime::{StopToken, TaskSpawner};
 /// The stages of a process, in the order in which they end. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct ShutdownStages {
-    /// The OTLP ports close first, so that no more spans arrive.
+    /// The ports that take spans close first, so that no more arrive.
     pub otlp: ShutdownStage,
     /// The ingester acknowledges the requests that it has accepted.
     pub(crate) logs: ShutdownStage,

@@ -94,16 +94,16 @@ const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
 ];
 
 /// The paths of a router, which only its debug output shows.
-fn paths(port: PortKind, router: &Router) -> BTreeSet<(bool, String)> {
+fn paths(port: PortKind, router: &Router) -> BTreeSet<(PortKind, String)> {
     let shown = format!("{router:?}");
     let parts = shown.split("RouteId(").filter_map(|part| part.split_once("): \""));
     let paths = parts.filter_map(|(_, rest)| rest.split('"').next());
     let paths = paths.filter(|path| path.starts_with('/') && !path.contains("__private"));
-    paths.map(|path| (port == PortKind::Api, path.to_owned())).collect()
+    paths.map(|path| (port, path.to_owned())).collect()
 }
 
 /// The routes that the process has.
-fn served_routes() -> BTreeSet<(bool, String)> {
+fn served_routes() -> BTreeSet<(PortKind, String)> {
     let (deps, config) = (Deps::system(1), Config::default());
     let (_, topology) = watch::channel(SharedTopology::default());
     let pool = ChannelPool::new(Dialer::new(&deps.clock, None));
@@ -130,9 +130,9 @@ fn served_routes() -> BTreeSet<(bool, String)> {
 
 #[tokio::test]
 async fn every_route_has_an_entry_in_the_table() {
-    let listed = REQUIREMENTS.iter().flat_map(|(_, port, paths)| {
-        paths.iter().map(|path| (*port == PortKind::Api, (*path).to_owned()))
-    });
+    let listed = REQUIREMENTS
+        .iter()
+        .flat_map(|(_, port, paths)| paths.iter().map(|path| (*port, (*path).to_owned())));
     assert_eq!(served_routes(), listed.collect());
 }
 

@@ -1,0 +1,90 @@
+//! The ports for Jaeger's and Zipkin's protocols. They have the TLS, access control and shutdown of
+//! the ports for OTLP and for queries.
+
+use axum::Router;
+use clew_net::http_server::Listener;
+use clew_net::tls::TlsCredentials;
+use clew_runtime::Deps;
+use clew_wiring::{Config, PublicServices, Role, ShutdownStages};
+
+use crate::access::{AccessControl, PortKind};
+use crate::serve::{ServeError, bind, ingest_limits, serve};
+
+/// A port that the settings open in this process.
+pub(crate) struct ProtocolPort<'a> {
+    /// The setting that has its address.
+    key: &'static str,
+    pub(crate) addr: &'a str,
+    kind: PortKind,
+}
+
+/// The TCP ports that are enabled, and that a role of this process serves.
+pub(crate) fn enabled_ports(config: &Config) -> impl Iterator<Item = ProtocolPort<'_>> {
+    let Config { jaeger, zipkin, .. } = config;
+    let (ingests, queries) = (config.runs(Role::Distributor), config.runs(Role::Querier));
+    let collects = jaeger.enabled && ingests;
+    [
+        (collects, "jaeger.grpc_addr", &jaeger.grpc_addr, PortKind::JaegerCollector),
+        (collects, "jaeger.thrift_http_addr", &jaeger.thrift_http_addr, PortKind::JaegerCollector),
+        (jaeger.enabled && queries, "jaeger.query_addr", &jaeger.query_addr, PortKind::JaegerQuery),
+        (zipkin.enabled && (ingests || queries), "zipkin.addr", &zipkin.addr, PortKind::Zipkin),
+    ]
+    .into_iter()
+    .filter_map(|(is_open, key, addr, kind)| is_open.then_some(ProtocolPort { key, addr, kind }))
+}
+
+/// The bound sockets of [`enabled_ports`].
+pub(crate) struct ProtocolListeners(Vec<(PortKind, Listener)>);
+
+impl ProtocolListeners {
+    pub(crate) async fn bind(
+        config: &Config,
+        credentials: &Option<TlsCredentials>,
+    ) -> Result<ProtocolListeners, ServeError> {
+        let mut listeners = Vec::new();
+        for ProtocolPort { key, addr, kind } in enabled_ports(config) {
+            listeners.push((kind, bind(key, addr, credentials).await?));
+        }
+        Ok(ProtocolListeners(listeners))
+    }
+
+    /// Serves each port until its stage ends. Those that take spans close first.
+    pub(crate) fn serve(
+        self,
+        config: &Config,
+        services: &PublicServices,
+        access: &AccessControl,
+        deps: &Deps,
+        stages: &ShutdownStages,
+    ) {
+        for (kind, listener) in self.0 {
+            let Some(router) = build_router(kind, config, services) else { continue };
+            let takes_spans = kind != PortKind::JaegerQuery && config.runs(Role::Distributor);
+            let (limits, stage) = if takes_spans {
+                (ingest_limits(config), &stages.otlp)
+            } else {
+                (config.server.limits(), &stages.api)
+            };
+            serve(listener, access.guard(kind, router), limits, deps, stage);
+        }
+        for ProtocolPort { key, addr, .. } in enabled_ports(config) {
+            tracing::info!(key, addr, "listening");
+        }
+    }
+}
+
+/// The routes of a port, or `None` if no role of this process serves it.
+fn build_router(kind: PortKind, _config: &Config, services: &PublicServices) -> Option<Router> {
+    let PublicServices { distributor, querier, .. } = services;
+    match kind {
+        // Both ports for spans serve both protocols, like those for OTLP.
+        PortKind::JaegerCollector => distributor.as_ref().map(|_distributor| Router::new()),
+
+        // The query API, with the web UI if there is one.
+        PortKind::JaegerQuery => querier.as_ref().map(|_querier| Router::new()),
+
+        // One port for spans and for queries.
+        PortKind::Zipkin => Some(Router::new()),
+        PortKind::Api | PortKind::Otlp => None,
+    }
+}
