@@ -648,6 +648,35 @@ paths:
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
 
+  /api/mcp:
+    post:
+      operationId: callMcp
+      summary: List and call tools for assistants
+      tags: [Search]
+      x-permission: read
+      description: The Model Context Protocol over streamable HTTP, without sessions. `tools/list` describes the tools.
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, description: A JSON-RPC request or notification.}
+            example: {jsonrpc: "2.0", id: 1, method: tools/list}
+      responses:
+        "200":
+          description: The JSON-RPC response. A tool that fails sets `isError` in its result.
+          content:
+            application/json: {schema: {type: object}}
+        "202": {description: A notification was accepted.}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden", description: "A permission is missing, or `Origin` is another site."}
+        default:
+          description: The request is not valid in the protocol.
+          content:
+            application/json: {schema: {type: object}}
+            text/plain: {schema: {type: string}}
+
   /api/slos:
     get:
       operationId: listSlos

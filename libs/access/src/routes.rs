@@ -61,6 +61,8 @@ const API: &[(&str, AccessRequirement)] = &[
     ("/api/diagnose", READ),
     ("/api/errors", READ),
     ("/api/export", READ),
+    // Its tools call only routes that need `READ`.
+    ("/api/mcp", READ),
     ("/api/slos", READ),
     // GET on these only requires `READ`; see `RouteTable::requirement`.
     ("/api/slos/{name}", OPERATE),

@@ -4,6 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::http::uri::Scheme;
 use clew_config::ConfigError;
 use clew_net::http_server::{self, Listener, ListenerLimits};
 use clew_net::rpc::{ChannelPool, Dialer};
@@ -114,6 +115,9 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
     // While the log is replayed, health checks already report the process as alive but not ready.
     let status = ProcessStatus::new(&config, deps.metrics.clone());
     let router = access.guard(PortKind::Api, status.router());
+    // Links in responses need the scheme, which a request in HTTP/1.1 does not have.
+    let scheme = if certificates.public.is_some() { Scheme::HTTPS } else { Scheme::HTTP };
+    let router = router.layer(axum::Extension(scheme));
     serve(listeners.http, router, config.server.limits(), &deps, &stages.api);
     let platform = open_platform(&config, &deps, &certificates, stages.clone())?;
     let mut signalled = std::pin::pin!(wait_for_signal());

@@ -20,6 +20,7 @@ mod errors;
 mod export;
 mod http;
 mod limits;
+mod mcp;
 mod metrics;
 mod prometheus;
 mod querier;

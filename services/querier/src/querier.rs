@@ -120,6 +120,7 @@ impl Querier {
             .route("/api/errors", any(errors::errors))
             .route("/api/export", any(export::export))
             .with_state(Arc::clone(&self.api));
+        let routes = crate::mcp::add_route(routes, &self.api);
         let routes = if prefix.is_empty() { routes } else { Router::new().nest(prefix, routes) };
         routes
             .merge(ui::router(prefix))

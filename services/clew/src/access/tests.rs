@@ -63,6 +63,7 @@ const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
             "/api/errors",
             "/api/export",
             "/api/echo",
+            "/api/mcp",
             "/api/metrics/query",
             "/api/metrics/query_range",
             "/api/openapi.yaml",

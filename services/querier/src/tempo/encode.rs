@@ -13,7 +13,7 @@ mod tags;
 mod trace;
 mod value;
 
-pub(crate) use diff::{DiffSide, diff_json};
+pub(crate) use diff::{DiffSide, attribute_changes, diff_json, value_json};
 pub(crate) use explain::explanation_json;
 pub(crate) use metrics::{instant_json, range_json};
 pub(crate) use outline::outline_json;

@@ -197,7 +197,10 @@ fn field_changes(base: &DiffSide, at: usize, compare: &DiffSide, other: usize) -
     changes
 }
 
-fn attribute_changes(base: &SpanView<'_>, compare: &SpanView<'_>) -> Result<Vec<Value>, WireError> {
+pub(crate) fn attribute_changes(
+    base: &SpanView<'_>,
+    compare: &SpanView<'_>,
+) -> Result<Vec<Value>, WireError> {
     let all = |span: &SpanView<'_>| -> Result<BTreeMap<String, Value>, WireError> {
         let pair = |pair: Result<clew_model::otlp::KeyValueView<'_>, _>| {
             let pair = pair?;
@@ -223,7 +226,7 @@ fn attribute_changes(base: &SpanView<'_>, compare: &SpanView<'_>) -> Result<Vec<
 }
 
 /// A value as plain JSON.
-fn value_json(value: &AnyValueView<'_>, depth: usize) -> Result<Value, WireError> {
+pub(crate) fn value_json(value: &AnyValueView<'_>, depth: usize) -> Result<Value, WireError> {
     Ok(match value {
         _ if depth > DEPTH_MAX => Value::Null,
         AnyValueView::Empty => Value::Null,

@@ -1,0 +1,224 @@
+//! The arguments of a tool call. Models spell names and values in many ways, and all that have one
+//! meaning are understood.
+
+use std::collections::BTreeMap;
+
+use clew_model::time::{format_rfc3339, parse_duration, parse_timestamp};
+use clew_model::{SpanId, TraceId, UnixNanos};
+use serde_json::{Map, Value, json};
+
+use super::tokens::shorten_text;
+use super::tools::{ParameterType, ToolDefinition};
+use crate::http::error::ApiError;
+
+/// Names that the HTTP API or other servers use, in lower case and without separators.
+const ALIASES: [(&str, &str); 8] = [
+    ("q", "query"),
+    ("traceql", "query"),
+    ("since", "start"),
+    ("from", "start"),
+    ("to", "end"),
+    ("until", "end"),
+    ("servicename", "service"),
+    ("tag", "attribute"),
+];
+
+const SECOND: u64 = 1_000_000_000;
+const DEFAULT_RANGE_SECONDS: u64 = 3_600;
+
+/// Smaller numbers are durations without a unit, and larger ones typos.
+const PLAUSIBLE_SECONDS: std::ops::Range<u64> = 100_000_000..1 << 32;
+
+/// A time range in Unix seconds.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TimeWindow {
+    pub(super) start: u64,
+    pub(super) end: u64,
+}
+
+impl TimeWindow {
+    /// The whole minutes that the window overlaps.
+    pub(super) const fn whole_minutes(self) -> TimeWindow {
+        TimeWindow { start: self.start / 60 * 60, end: self.end.div_ceil(60) * 60 }
+    }
+
+    pub(super) fn parameters(self) -> Vec<(&'static str, String)> {
+        vec![("start", self.start.to_string()), ("end", self.end.to_string())]
+    }
+
+    pub(super) fn to_json(self) -> Value {
+        json!({ "start": format_seconds(self.start), "end": format_seconds(self.end) })
+    }
+}
+
+pub(super) fn format_seconds(seconds: u64) -> String {
+    format_rfc3339(UnixNanos::from_seconds(seconds))
+}
+
+/// The arguments that are set, as texts, by the names of the tool's parameters.
+pub(super) struct ToolArguments {
+    values: BTreeMap<&'static str, String>,
+    now: UnixNanos,
+}
+
+impl ToolArguments {
+    pub(super) fn parse(
+        tool: &ToolDefinition,
+        given: Map<String, Value>,
+        now: UnixNanos,
+    ) -> Result<ToolArguments, ApiError> {
+        let fold = |name: &str| name.replace(['_', '-', '.'], "").to_ascii_lowercase();
+        let mut values = BTreeMap::new();
+        for (name, value) in given {
+            let text = match value {
+                // Some clients send every parameter, whether it is set or not.
+                Value::Null => continue,
+                Value::String(text) if text.trim().is_empty() => continue,
+                Value::String(text) => text,
+                Value::Number(_) | Value::Bool(_) => value.to_string(),
+                _ => return Err(invalid(&name, &value.to_string(), "use a single value")),
+            };
+            let folded = fold(&name);
+            let meant = ALIASES.iter().find(|(alias, _)| *alias == folded);
+            let meant = meant.map_or(folded.as_str(), |(_, name)| name);
+            let Some(parameter) = tool.parameters.iter().find(|it| fold(it.name) == meant) else {
+                let known = Vec::from_iter(tool.parameters.iter().map(|it| it.name)).join(", ");
+                let (tool, name) = (tool.name, shorten_text(&name, 50));
+                let message = format!("{tool} has no argument {name:?}; it takes {known}");
+                return Err(ApiError::bad_request(message));
+            };
+            if values.insert(parameter.name, parameter.kind.check(parameter.name, text)?).is_some()
+            {
+                return Err(ApiError::bad_request(format!("give {} only once", parameter.name)));
+            }
+        }
+        match tool.parameters.iter().find(|it| it.is_required && !values.contains_key(it.name)) {
+            Some(it) => {
+                Err(ApiError::bad_request(format!("{} is required. {}", it.name, it.description)))
+            }
+            None => Ok(ToolArguments { values, now }),
+        }
+    }
+
+    pub(super) fn text(&self, name: &str) -> Option<&str> {
+        self.values.get(name).map(String::as_str)
+    }
+
+    pub(super) fn count(&self, name: &str) -> Option<usize> {
+        self.text(name)?.parse().ok()
+    }
+
+    pub(super) fn is_true(&self, name: &str) -> bool {
+        self.text(name) == Some("true")
+    }
+
+    pub(super) fn offset(&self) -> usize {
+        self.count("offset").unwrap_or(0)
+    }
+
+    /// The TraceQL in `query`. A bare condition gets its braces.
+    pub(super) fn query(&self) -> Option<String> {
+        let query = self.text("query")?.trim();
+        let wrapped = format!("{{ {query} }}");
+        let is_bare = !query.starts_with('{') && clew_traceql::parse(&wrapped).is_ok();
+        Some(if is_bare { wrapped } else { query.to_owned() })
+    }
+
+    pub(super) fn duration_nanos(&self, name: &str) -> Result<Option<u64>, ApiError> {
+        let Some(text) = self.text(name) else { return Ok(None) };
+        let nanos = parse_duration(text).ok().and_then(|it| u64::try_from(it.as_nanos()).ok());
+        nanos.map(Some).ok_or_else(|| invalid(name, text, "use a unit, as in 500ms, 2s or 5m"))
+    }
+
+    /// From `start` to `end`. By default, the last hour.
+    pub(super) fn window(&self) -> Result<TimeWindow, ApiError> {
+        let end = self.time("end")?.unwrap_or(self.now.0).div_ceil(SECOND);
+        let start = self.time("start")?.map(|nanos| nanos / SECOND);
+        let start = start.unwrap_or(end.saturating_sub(DEFAULT_RANGE_SECONDS));
+        if start >= end {
+            let [start, end, now] = [start, end, self.now.as_seconds()].map(format_seconds);
+            return Err(ApiError::bad_request(format!(
+                "start ({start}) must be before end ({end}). A duration such as 15m counts back \
+                 from now, which is {now}"
+            )));
+        }
+        Ok(TimeWindow { start, end })
+    }
+
+    /// A time in Unix nanoseconds.
+    pub(super) fn time(&self, name: &str) -> Result<Option<u64>, ApiError> {
+        let Some(text) = self.text(name) else { return Ok(None) };
+        let time = match parse_age(text) {
+            Some(age) => self.now.0.checked_sub(age),
+            None => parse_timestamp(text.trim().trim_end_matches(" UTC")).ok().map(|time| time.0),
+        };
+        let time = time.filter(|nanos| PLAUSIBLE_SECONDS.contains(&(nanos / SECOND)));
+        time.map(Some).ok_or_else(|| {
+            let now = format_rfc3339(self.now);
+            let advice = format!(
+                "use a duration before now such as 15m or 2h, RFC 3339 such as {now} (now), or \
+                 Unix time"
+            );
+            invalid(name, text, &advice)
+        })
+    }
+
+    pub(super) fn trace_id(&self, name: &str) -> Result<TraceId, ApiError> {
+        let text = self.text(name).unwrap_or_default();
+        let advice = "use up to 32 hex digits, as diagnose and search_traces return them";
+        TraceId::parse_padded(&hex_digits(text)).map_err(|_| invalid(name, text, advice))
+    }
+
+    pub(super) fn span_id(&self) -> Result<Option<SpanId>, ApiError> {
+        let Some(text) = self.text("span_id") else { return Ok(None) };
+        let advice = "use up to 16 hex digits, as trace_outline returns them";
+        let id = u64::from_str_radix(&hex_digits(text), 16);
+        id.map(|id| Some(SpanId(id.to_be_bytes()))).map_err(|_| invalid("span_id", text, advice))
+    }
+}
+
+impl ParameterType {
+    /// The usual spelling of a value of this type.
+    fn check(self, name: &str, text: String) -> Result<String, ApiError> {
+        let word = text.trim().to_ascii_lowercase();
+        match self {
+            ParameterType::Text => Ok(text),
+            ParameterType::Count => match word.trim_end_matches(".0").parse::<u32>() {
+                Ok(count) => Ok(count.to_string()),
+                Err(_) => Err(invalid(name, &text, "use a whole number that is not negative")),
+            },
+            ParameterType::Flag => match word.as_str() {
+                "true" | "yes" | "1" => Ok("true".to_owned()),
+                "false" | "no" | "0" => Ok("false".to_owned()),
+                _ => Err(invalid(name, &text, "use true or false")),
+            },
+            ParameterType::Choice(choices) if choices.contains(&word.as_str()) => Ok(word),
+            ParameterType::Choice(choices) => {
+                Err(invalid(name, &text, &format!("use one of {}", choices.join(", "))))
+            }
+        }
+    }
+}
+
+/// The nanoseconds before now that `now`, `15m`, `-15m`, `now-15m`, `last 15 minutes` or
+/// `15 minutes ago` stand for.
+fn parse_age(text: &str) -> Option<u64> {
+    let text = text.trim().to_ascii_lowercase();
+    if text == "now" {
+        return Some(0);
+    }
+    let prefixes = ["now-", "now -", "-", "last ", "past "];
+    let rest = prefixes.iter().find_map(|prefix| text.strip_prefix(prefix)).unwrap_or(&text);
+    let age = parse_duration(rest.trim_end_matches("ago").trim()).ok()?;
+    u64::try_from(age.as_nanos()).ok()
+}
+
+/// Logs also have IDs with `0x`, or in the form of a UUID.
+fn hex_digits(text: &str) -> String {
+    text.trim().trim_start_matches("0x").replace('-', "")
+}
+
+pub(super) fn invalid(name: &str, text: &str, advice: &str) -> ApiError {
+    let (name, text) = (shorten_text(name, 50), shorten_text(text, 100));
+    ApiError::bad_request(format!("invalid {name}: {text:?}; {advice}"))
+}
