@@ -14,6 +14,7 @@ const LAYERS: [&[&str]; 12] = [
     &["clew-model", "librocksdb-sys"],
     &[
         "clew-access",
+        "clew-jaeger",
         "clew-proto",
         "clew-redaction",
         "clew-ring",
@@ -54,9 +55,10 @@ const LAYERS: [&[&str]; 12] = [
 const FEATURES: &str = "clew-test-features";
 
 /// Crates without clock, I/O or async runtime, and what they must not touch.
-const PURE: [&str; 13] = [
+const PURE: [&str; 14] = [
     "clew-access",
     "clew-export",
+    "clew-jaeger",
     "clew-model",
     "clew-traceql",
     "clew-catalog",
@@ -69,7 +71,7 @@ const PURE: [&str; 13] = [
     "clew-sampling",
     "clew-slo",
 ];
-const IMPURE: [&str; 9] = [
+const IMPURE: [&str; 10] = [
     "tokio",
     "tonic",
     "object_store",
