@@ -125,7 +125,8 @@ def tokens(file):
 @pytest.fixture(scope="module")
 def server(clew_of_module, tokens, file):
     return clew_of_module("multitenancy_enabled=true", f"access.file={file}", "querier.http_api_prefix=/tempo",
-                          "querier.leader_wait=25s", "distributor.redaction.rules=[drop password]")
+                          "querier.leader_wait=25s", "distributor.redaction.rules=[drop password]",
+                          "querier.query.search_range_max=24h")
 
 
 @pytest.fixture(scope="module")
@@ -283,6 +284,7 @@ def test_times_are_understood_in_many_forms(assistant):
     ("diagnose", {"服" * 20_000: 1}, "it takes service, query"),
     ("search_traces", {"query": "{ name = "}, "line 1"),
     ("search_traces", {"query": "{}", "service": "shop"}, 'resource.service.name = "shop"'),
+    ("search_traces", {"start": "2d"}, "search_range_max"),
     ("search_traces", {"min_duration": 500}, "use a unit"),
     ("search_traces", {"service": ["a", "b"]}, "a single value"),
     ("metrics", {"query": "{}"}, "count_over_time()"),
