@@ -200,6 +200,10 @@ def test_public_ports_speak_tls(clew, authority, tmp_path):
         with urllib.request.urlopen(sent, context=context, timeout=30) as answer:
             assert answer.status == 200
     assert '"trace"' in get(f"/api/v2/traces/{'01' * 16}")
+    call = b'{"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "search_traces"}}'
+    sent = urllib.request.Request(url + "/api/mcp", call, {"Content-Type": "application/json"})
+    with urllib.request.urlopen(sent, context=context, timeout=30) as answer:
+        assert f"{url}/#/search" in answer.read().decode()
     with pytest.raises((OSError, http.client.HTTPException)):
         server.get("/ready")
     # With an authority for clients, those that it has not signed are refused.
