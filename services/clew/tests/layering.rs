@@ -71,7 +71,7 @@ const PURE: [&str; 14] = [
     "clew-sampling",
     "clew-slo",
 ];
-const IMPURE: [&str; 10] = [
+const IMPURE: [&str; 9] = [
     "tokio",
     "tonic",
     "object_store",
