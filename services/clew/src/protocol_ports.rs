@@ -4,6 +4,7 @@
 use axum::Router;
 use clew_net::http_server::Listener;
 use clew_net::tls::TlsCredentials;
+use clew_querier::JaegerUi;
 use clew_runtime::Deps;
 use clew_wiring::{Config, PublicServices, Role, ShutdownStages};
 
@@ -34,7 +35,11 @@ pub(crate) fn enabled_ports(config: &Config) -> impl Iterator<Item = ProtocolPor
 }
 
 /// The bound sockets of [`enabled_ports`].
-pub(crate) struct ProtocolListeners(Vec<(PortKind, Listener)>);
+pub(crate) struct ProtocolListeners {
+    listeners: Vec<(PortKind, Listener)>,
+    /// Read when the ports are bound, so that a wrong directory fails the start at once.
+    jaeger_ui: Option<JaegerUi>,
+}
 
 impl ProtocolListeners {
     pub(crate) async fn bind(
@@ -45,7 +50,7 @@ impl ProtocolListeners {
         for ProtocolPort { key, addr, kind } in enabled_ports(config) {
             listeners.push((kind, bind(key, addr, credentials).await?));
         }
-        Ok(ProtocolListeners(listeners))
+        Ok(ProtocolListeners { listeners, jaeger_ui: load_jaeger_ui(config)? })
     }
 
     /// Serves each port until its stage ends. Those that take spans close first.
@@ -57,8 +62,10 @@ impl ProtocolListeners {
         deps: &Deps,
         stages: &ShutdownStages,
     ) {
-        for (kind, listener) in self.0 {
-            let Some(router) = build_router(kind, config, services) else { continue };
+        for (kind, listener) in self.listeners {
+            let Some(router) = build_router(kind, config, services, self.jaeger_ui.as_ref()) else {
+                continue;
+            };
             let takes_spans = kind != PortKind::JaegerQuery && config.runs(Role::Distributor);
             let (limits, stage) = if takes_spans {
                 (ingest_limits(config), &stages.otlp)
@@ -73,15 +80,30 @@ impl ProtocolListeners {
     }
 }
 
+fn load_jaeger_ui(config: &Config) -> Result<Option<JaegerUi>, ServeError> {
+    let directory = &config.jaeger.ui_dir;
+    let is_served = enabled_ports(config).any(|port| port.kind == PortKind::JaegerQuery);
+    let load = || JaegerUi::load(directory.as_ref()).map_err(ServeError::JaegerUi);
+    (is_served && !directory.is_empty()).then(load).transpose()
+}
+
 /// The routes of a port, or `None` if no role of this process serves it.
-fn build_router(kind: PortKind, _config: &Config, services: &PublicServices) -> Option<Router> {
+fn build_router(
+    kind: PortKind,
+    config: &Config,
+    services: &PublicServices,
+    jaeger_ui: Option<&JaegerUi>,
+) -> Option<Router> {
     let PublicServices { distributor, querier, .. } = services;
     match kind {
         // Both ports for spans serve both protocols, like those for OTLP.
         PortKind::JaegerCollector => distributor.as_ref().map(|_distributor| Router::new()),
 
         // The query API, with the web UI if there is one.
-        PortKind::JaegerQuery => querier.as_ref().map(|_querier| Router::new()),
+        PortKind::JaegerQuery => {
+            let http_port = config.http_addr.rsplit_once(':')?.1.parse().ok()?;
+            querier.as_ref().map(|querier| querier.jaeger_router(jaeger_ui.cloned(), http_port))
+        }
 
         // One port for spans and for queries.
         PortKind::Zipkin => Some(Router::new()),

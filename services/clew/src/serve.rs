@@ -36,6 +36,8 @@ pub(crate) enum ServeError {
     Runtime(std::io::Error),
     #[error("config key {key}: cannot listen on {addr}: {source}")]
     Listen { key: &'static str, addr: String, source: std::io::Error },
+    #[error("config key jaeger.ui_dir: {0}")]
+    JaegerUi(clew_querier::JaegerUiError),
     #[error("config key data_dir: cannot create {path}: {source}")]
     DataDir { path: String, source: std::io::Error },
     #[error(
@@ -57,7 +59,7 @@ impl ServeError {
     /// Whether the cause is an invalid setting.
     pub(crate) fn is_config_error(&self) -> bool {
         match self {
-            ServeError::Config(_) => true,
+            ServeError::Config(_) | ServeError::JaegerUi(_) => true,
             ServeError::Roles(error) => error.is_config_error(),
             _ => false,
         }

@@ -2,8 +2,9 @@
 //! queries, and `clew_ruler` the periodic tasks.
 //!
 //! - [`QuerierConfig::build`] creates a [`Querier`], and [`Querier::router`] has its routes.
-//! - `tempo`, `prometheus`, `diagnose` and `admin` each parse the requests of one API, and encode
-//!   its responses. `http` has what they share.
+//! - `tempo`, `prometheus`, `jaeger`, `diagnose` and `admin` each parse the requests of one API, and
+//!   encode its responses. `http` has what they share, and `trace_reader` what Jaeger's and Zipkin's
+//!   APIs read.
 //! - A response is either complete or says what is missing: in the header `X-Clew-Partial` and, if
 //!   the format has room for it, as `status: PARTIAL` with a message. If nothing can be read, the
 //!   status is 503.
@@ -19,6 +20,7 @@ mod diagnose;
 mod errors;
 mod export;
 mod http;
+mod jaeger;
 mod limits;
 mod mcp;
 mod metrics;
@@ -26,12 +28,14 @@ mod prometheus;
 mod querier;
 mod state;
 mod tempo;
+mod trace_reader;
 mod ui;
 
 pub use clew_coordinator::{LeaderConnection, LeafService, PeerQuerier, QueryConfig, ReadRouter};
 pub use clew_ruler::http_client::{HttpClient, HttpResponse};
 pub use clew_ruler::{RemoteWriteConfig, SloConfig};
 pub use config::{DiskCacheConfig, QuerierBuildError, QuerierConfig};
+pub use jaeger::{JaegerUi, JaegerUiError};
 pub use querier::{Querier, QuerierDeps};
 pub use state::VersionInfo;
 pub use tempo::grpc::StreamingService;

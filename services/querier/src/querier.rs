@@ -20,6 +20,7 @@ use tower_http::compression::CompressionLayer;
 
 use crate::config::{DiskCacheConfig, QuerierBuildError, QuerierConfig};
 use crate::http::limiter::QueryLimiter;
+use crate::jaeger::JaegerUi;
 use crate::limits::TenantQueryLimits;
 use crate::metrics::QuerierMetrics;
 use crate::state::{QuerierState, VersionInfo};
@@ -126,6 +127,12 @@ impl Querier {
             .merge(ui::router(prefix))
             .layer(CompressionLayer::new())
             .route_service(&path, self.server())
+    }
+
+    /// Jaeger's query API, for a port of its own. Without `ui`, the pages of Jaeger's UI redirect
+    /// to Clew's, which is on `http_port`.
+    pub fn jaeger_router(&self, ui: Option<JaegerUi>, http_port: u16) -> Router {
+        crate::jaeger::router(&self.api, ui, http_port).layer(CompressionLayer::new())
     }
 
     /// The streaming form of the API, for a gRPC port.

@@ -43,6 +43,31 @@ const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
     ),
     (AccessRequirement::Cluster(Permission::Operate), PortKind::Api, &["/flush"]),
     (
+        AccessRequirement::Tenant(Permission::Read),
+        PortKind::JaegerQuery,
+        &[
+            "/",
+            "/api/archive/{id}",
+            "/api/dependencies",
+            "/api/metrics/calls",
+            "/api/metrics/errors",
+            "/api/metrics/latencies",
+            "/api/metrics/minstep",
+            "/api/operations",
+            "/api/services",
+            "/api/services/{*rest}",
+            "/api/traces",
+            "/api/traces/{id}",
+            "/api/v3/dependencies",
+            "/api/v3/operations",
+            "/api/v3/services",
+            "/api/v3/trace-summaries",
+            "/api/v3/traces",
+            "/api/v3/traces/{id}",
+            "/{*page}",
+        ],
+    ),
+    (
         AccessRequirement::Cluster(Permission::Monitor),
         PortKind::Api,
         &[
@@ -125,6 +150,7 @@ fn served_routes() -> BTreeSet<(PortKind, String)> {
     let status = ProcessStatus::new(&config, deps.metrics);
     let mut all = paths(PortKind::Otlp, &distributor.router());
     all.extend(paths(PortKind::Api, &querier.router()));
+    all.extend(paths(PortKind::JaegerQuery, &querier.jaeger_router(None, 3200)));
     all.extend(paths(PortKind::Api, &status.router()));
     all
 }

@@ -161,7 +161,7 @@ pub(crate) fn parse_search(
     Ok(request)
 }
 
-fn check_search(request: &SearchRequest, limits: &QueryConfig) -> Result<(), ApiError> {
+pub(crate) fn check_search(request: &SearchRequest, limits: &QueryConfig) -> Result<(), ApiError> {
     let SearchRequest { min_duration_nanos, max_duration_nanos, limit, spans_per_spanset, .. } =
         *request;
     if max_duration_nanos != 0 && max_duration_nanos < min_duration_nanos {

@@ -1,0 +1,220 @@
+//! What the query APIs of Jaeger and Zipkin read, in terms of neither: services, operations,
+//! dependencies, and searches that return whole traces.
+
+pub(crate) mod conditions;
+pub(crate) mod services;
+
+use std::time::Duration;
+
+use clew_coordinator::request::metrics::check_length;
+use clew_coordinator::request::{RequestRange, SearchRequest, TagValuesQuery};
+use clew_coordinator::{
+    MissingSources, PartialResult, QueryConfig, SearchProgress, TraceLookupResult,
+};
+use clew_model::{TenantId, Trace, TraceId, UnixNanos};
+use clew_proto::tempopb::TraceSearchMetadata;
+use clew_runtime::memory_budget::MemoryReservation;
+use clew_traceql::{FieldExpr, FieldRef};
+use futures::{Stream, StreamExt as _, TryStreamExt as _};
+use http::HeaderMap;
+
+use crate::http::error::ApiError;
+use crate::http::tenant::request_tenants;
+use crate::state::QuerierState;
+use crate::tempo::client_options::PartialSearchPolicy;
+use crate::tempo::params::check_search;
+
+/// Number of traces that one request looks up at the same time.
+const CONCURRENT_LOOKUPS: usize = 8;
+
+/// The [reason](MissingSources::reasons) if a trace exceeds `trace_bytes_max`.
+pub(crate) const TRACE_TOO_LARGE: &str = "trace_too_large";
+
+/// Reads for one request, with its tenants and their limits.
+pub(crate) struct TraceReader<'a> {
+    pub(crate) api: &'a QuerierState,
+    pub(crate) tenants: Vec<TenantId>,
+    pub(crate) limits: QueryConfig,
+    partial: PartialSearchPolicy,
+}
+
+/// A search for the newest traces.
+#[derive(Debug, Clone)]
+pub(crate) struct TraceSearch {
+    /// In TraceQL.
+    pub(crate) query: String,
+    pub(crate) range: RequestRange,
+    /// With 0, nothing is found.
+    pub(crate) limit: u32,
+}
+
+/// A trace with its spans. Span IDs that a client and a server share have been made unique.
+#[derive(Debug)]
+pub(crate) struct FetchedTrace {
+    pub(crate) trace: Trace,
+    /// Whether the trace is too large, so that some of its spans are missing.
+    pub(crate) too_large: bool,
+    /// The number of traces that it stands for, if others were dropped by sampling.
+    pub(crate) weight: u64,
+    _reservations: Vec<MemoryReservation>,
+}
+
+/// A trace to fetch, and where to look for it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct TraceLocation {
+    id: TraceId,
+    range: Option<RequestRange>,
+}
+
+impl<'a> TraceReader<'a> {
+    pub(crate) fn new(api: &'a QuerierState, headers: &HeaderMap) -> Result<Self, ApiError> {
+        let tenants = request_tenants(headers, &api.config)?;
+        let partial = PartialSearchPolicy::from_headers(headers, &api.config)?;
+        Ok(TraceReader { api, limits: api.limits.for_tenants(&tenants), tenants, partial })
+    }
+
+    /// The range of a search that names no start: `lookback` before `end`, or as much as the limit
+    /// allows.
+    pub(crate) fn default_range(&self, end: UnixNanos, lookback: Duration) -> RequestRange {
+        let longest = self.limits.search_range_max.0;
+        let lookback = if longest.is_zero() { lookback } else { lookback.min(longest) };
+        RequestRange { start: UnixNanos(end.0.saturating_sub(saturating_nanos(lookback))), end }
+    }
+
+    /// The values of a field on all stored spans that match `filter`, sorted.
+    pub(crate) async fn list_values(
+        &self,
+        field: &FieldRef,
+        filter: &FieldExpr,
+    ) -> Result<PartialResult<Vec<String>>, ApiError> {
+        let query = format!("{{ {filter} }}");
+        check_length(&query, &self.limits)?;
+        let tag = field.to_string();
+        let request = TagValuesQuery { tag, decoded_again: None, query, range: None, limit: 0 };
+        let PartialResult { value, missing } =
+            self.api.coordinator.tag_values(&self.tenants, &request).await?;
+        let mut value: Vec<String> = value.values.into_iter().map(|found| found.value).collect();
+        value.sort_unstable();
+        value.dedup();
+        Ok(PartialResult { value, missing })
+    }
+
+    /// The matching traces with their spans, newest first.
+    pub(crate) async fn search_traces(
+        &self,
+        search: &TraceSearch,
+    ) -> Result<PartialResult<Vec<FetchedTrace>>, ApiError> {
+        let PartialResult { value: locations, mut missing } = self.locate_traces(search).await?;
+        let fetched = self.collect_traces(locations).await?;
+        missing.merge(fetched.missing);
+        self.check_complete(&missing)?;
+        Ok(PartialResult { value: fetched.value, missing })
+    }
+
+    /// These traces in the given order, without those that are unknown. `range` limits the blocks
+    /// to look in.
+    pub(crate) async fn fetch_traces(
+        &self,
+        ids: &[TraceId],
+        range: Option<RequestRange>,
+    ) -> Result<PartialResult<Vec<FetchedTrace>>, ApiError> {
+        self.collect_traces(ids.iter().map(|id| TraceLocation { id: *id, range }).collect()).await
+    }
+
+    /// The matching traces without their spans, newest first.
+    pub(crate) async fn locate_traces(
+        &self,
+        search: &TraceSearch,
+    ) -> Result<PartialResult<Vec<TraceLocation>>, ApiError> {
+        check_length(&search.query, &self.limits)?;
+        let request = SearchRequest {
+            query: search.query.clone(),
+            // Leaves read an end of 0 as no range at all.
+            range: Some(RequestRange { end: search.range.end.max(UnixNanos(1)), ..search.range }),
+            limit: search.limit,
+            spans_per_spanset: 1,
+            ..SearchRequest::default()
+        };
+        check_search(&request, &self.limits)?;
+        if search.limit == 0 {
+            return Ok(PartialResult { value: Vec::new(), missing: MissingSources::default() });
+        }
+        let no_progress = SearchProgress::default();
+        let PartialResult { value, missing } =
+            self.api.coordinator.search(&self.tenants, &request, &no_progress).await?;
+        self.check_complete(&missing)?;
+        let value = value.response.traces.iter().filter_map(|found| self.locate(found)).collect();
+        Ok(PartialResult { value, missing })
+    }
+
+    /// Fetches traces in the given order, a few at a time. Unknown ones are `None`.
+    pub(crate) fn stream_traces(
+        &self,
+        locations: Vec<TraceLocation>,
+    ) -> impl Stream<Item = Result<PartialResult<Option<FetchedTrace>>, ApiError>> + Send + Unpin
+    {
+        let lookups = futures::stream::iter(locations).map(|at| self.fetch_trace(at));
+        lookups.buffered(CONCURRENT_LOOKUPS).boxed()
+    }
+
+    /// Fails a search that could not read everything, unless the client accepts that.
+    pub(crate) fn check_complete(&self, missing: &MissingSources) -> Result<(), ApiError> {
+        if missing.reasons().all(|reason| reason == TRACE_TOO_LARGE) {
+            return Ok(());
+        }
+        self.partial.check(missing).inspect_err(|_| self.api.count_missing(missing))
+    }
+
+    /// The rest of a trace is within the horizon of what the search saw of it, which spares the
+    /// look-up all other blocks.
+    fn locate(&self, found: &TraceSearchMetadata) -> Option<TraceLocation> {
+        let horizon = saturating_nanos(self.api.config.trace_horizon.0);
+        let start = found.start_time_unix_nano;
+        let end = start.saturating_add((u64::from(found.duration_ms) + 1) * 1_000_000);
+        let range = RequestRange {
+            start: UnixNanos(start.saturating_sub(horizon)),
+            end: UnixNanos(end.saturating_add(horizon)),
+        };
+        let has_times = start > 0 && found.duration_ms < u32::MAX;
+        let id = TraceId::parse_padded(&found.trace_id).ok()?;
+        Some(TraceLocation { id, range: has_times.then_some(range) })
+    }
+
+    async fn collect_traces(
+        &self,
+        locations: Vec<TraceLocation>,
+    ) -> Result<PartialResult<Vec<FetchedTrace>>, ApiError> {
+        let mut all = PartialResult { value: Vec::new(), missing: MissingSources::default() };
+        let mut lookups = self.stream_traces(locations);
+        while let Some(PartialResult { value, missing }) = lookups.try_next().await? {
+            all.value.extend(value);
+            all.missing.merge(missing);
+        }
+        Ok(all)
+    }
+
+    async fn fetch_trace(
+        &self,
+        TraceLocation { id, range }: TraceLocation,
+    ) -> Result<PartialResult<Option<FetchedTrace>>, ApiError> {
+        let PartialResult { value, mut missing } =
+            self.api.coordinator.trace(&self.tenants, id, range, None).await?;
+        let TraceLookupResult { trace, too_large, weight, reservations, .. } = value;
+        if too_large {
+            let max = self.limits.trace_bytes_max.0;
+            let why = format!("trace exceeds max size (max bytes: {max})");
+            missing.add(TRACE_TOO_LARGE, format!("trace {id}"), why);
+        }
+        let value = trace.filter(|trace| !trace.spans.is_empty()).map(|trace| FetchedTrace {
+            trace,
+            too_large,
+            weight,
+            _reservations: reservations,
+        });
+        Ok(PartialResult { value, missing })
+    }
+}
+
+pub(crate) fn saturating_nanos(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+}
