@@ -38,7 +38,7 @@ pub struct GroupOptions {
     pub payload_bytes_max: usize,
     /// Maximum number of proposals in flight. Others wait, and are refused when they time out.
     pub proposals_max: usize,
-    /// The newest entries kept in memory, in bytes.
+    /// The newest entries kept in memory, in bytes. Fewer if the process has many groups.
     pub tail_bytes_max: usize,
     /// Entries in one message to a replica, in bytes, unless a single one is larger.
     pub replicate_bytes_max: usize,

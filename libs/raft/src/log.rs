@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use openraft::storage::{LogFlushed, RaftLogStorage};
@@ -19,6 +20,10 @@ use crate::runtime;
 use crate::store::keys::{self, MetaKey};
 use crate::store::{LogStore, SyncMode, WriteOp};
 use crate::types::{RaftEntry, RaftLogId, RaftTypeConfig, RaftVote, StorageError, StorageIOError};
+
+/// The newest entries that all groups of a process keep in memory together, in bytes. Each gets an
+/// equal share.
+const TAILS_BYTES_MAX: usize = 32 << 20;
 
 /// Size limits for caching and replicating a log.
 #[derive(Debug, Clone, Copy)]
@@ -133,6 +138,7 @@ impl GroupLog {
         let purged = purged(&store, group)?;
         let last = last_log_id(&store, group)?;
         let state = GroupLogState { purged, last, ..GroupLogState::default() };
+        store.open_logs.fetch_add(1, Ordering::Relaxed);
         Ok(Arc::new(GroupLog { store, group, limits, state: Mutex::new(state) }))
     }
 
@@ -193,6 +199,11 @@ impl GroupLog {
         Ok(entries)
     }
 
+    fn tail_bytes_max(&self) -> usize {
+        let share = TAILS_BYTES_MAX / self.store.open_logs.load(Ordering::Relaxed).max(1);
+        self.limits.tail_bytes_max.min(share)
+    }
+
     async fn append(&self, entries: Vec<RaftEntry>) -> Result<(), RaftGroupError> {
         let ops = entries.iter().map(|entry| WriteOp::Put {
             family: keys::LOG,
@@ -200,7 +211,7 @@ impl GroupLog {
             value: codec::frame(&codec::entry_to_msg(entry)),
         });
         self.store.write(ops.collect(), SyncMode::Yes).await?;
-        self.state.lock().push(entries, self.limits.tail_bytes_max);
+        self.state.lock().push(entries, self.tail_bytes_max());
         Ok(())
     }
 
@@ -254,6 +265,12 @@ impl GroupLog {
         };
         let id = codec::log_id_from_msg(&codec::unframe::<LogIdMsg>("committed id", record)?)?;
         Ok(Some(id).min(self.state.lock().last))
+    }
+}
+
+impl Drop for GroupLog {
+    fn drop(&mut self) {
+        self.store.open_logs.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -24,6 +24,7 @@ mod writer;
 #[cfg(feature = "rocksdb")]
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
 use std::thread::JoinHandle;
 
 use bytes::Bytes;
@@ -49,6 +50,8 @@ pub struct LogStore {
     inner: Arc<LogWriter>,
     queue: Mutex<Option<mpsc::UnboundedSender<WriteJob>>>,
     writer: Mutex<Option<JoinHandle<()>>>,
+    /// The number of groups whose log is open, which share the memory for their newest entries.
+    pub(crate) open_logs: AtomicUsize,
 }
 
 impl LogStore {
@@ -95,7 +98,8 @@ impl LogStore {
         // Unbounded, because each group has only a few writes in flight and waits for them.
         let (queue, jobs) = mpsc::unbounded_channel();
         let queue = Mutex::new(Some(queue));
-        (Arc::new(LogStore { inner, queue, writer: Mutex::new(None) }), jobs)
+        let (writer, open_logs) = (Mutex::new(None), AtomicUsize::new(0));
+        (Arc::new(LogStore { inner, queue, writer, open_logs }), jobs)
     }
 
     /// The groups that have a replica on this disk.

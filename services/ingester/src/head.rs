@@ -8,6 +8,7 @@
 
 mod segment;
 
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
@@ -38,11 +39,27 @@ const BATCH_BYTES_MAX: u64 = 256 << 20;
 pub(crate) struct HeadMemory {
     used: AtomicUsize,
     max: usize,
+    active: Mutex<ActiveSegments>,
+}
+
+/// The active segments of all heads, as far as they have spans.
+#[derive(Debug, Default)]
+struct ActiveSegments {
+    count: usize,
+    bytes: usize,
 }
 
 impl HeadMemory {
     pub(crate) fn new(max: usize) -> HeadMemory {
-        HeadMemory { used: AtomicUsize::new(0), max }
+        HeadMemory { used: AtomicUsize::new(0), max, active: Mutex::default() }
+    }
+
+    /// Records that a head's active segment has changed its size.
+    fn resize_active(&self, recorded: &AtomicUsize, bytes: usize) {
+        let mut active = self.active.lock();
+        let before = recorded.swap(bytes, Ordering::Relaxed);
+        active.bytes = active.bytes + bytes - before;
+        active.count = active.count + usize::from(bytes > 0) - usize::from(before > 0);
     }
 
     /// Bytes in use and the bound, if the bound is reached.
@@ -69,13 +86,13 @@ pub(crate) struct Head {
     /// Held while an entry is applied, so that a segment ends between two entries. Locked before
     /// `segments`.
     current_epoch: Mutex<HeadEpoch>,
-    /// Locked before `current_epoch`.
-    decompressor: Mutex<BatchDecompressor>,
     consumed: watch::Sender<u64>,
     flushed: watch::Sender<u64>,
     budget: Arc<HeadMemory>,
     /// This head's part of the budget's usage.
     charged: AtomicUsize,
+    /// The part of `charged` that is in the active segment.
+    charged_active: AtomicUsize,
     /// Seeds the hash tables, so that senders cannot provoke collisions.
     hash_seed: u64,
 }
@@ -132,9 +149,9 @@ impl Head {
             consumed: watch::Sender::new(0),
             flushed: watch::Sender::new(0),
             current_epoch: Mutex::default(),
-            decompressor: Mutex::default(),
             budget,
             charged: AtomicUsize::new(0),
+            charged_active: AtomicUsize::new(0),
             hash_seed,
         }
     }
@@ -174,14 +191,12 @@ impl Head {
         intake: &IntakeContext,
         is_full: impl Fn(&HeadSegment) -> bool,
     ) {
-        // A consumer of an earlier epoch releases this lock at its next entry.
-        let mut decompressor = self.decompressor.lock();
         for entry in entries {
             let current_epoch = self.current_epoch.lock();
             if *current_epoch != epoch {
                 return;
             }
-            let active = self.apply_entry(entry, intake, &mut decompressor);
+            let active = self.apply_entry(entry, intake);
             drop(current_epoch);
             if is_full(&active) {
                 break;
@@ -190,12 +205,7 @@ impl Head {
         self.charge(&self.segments.read());
     }
 
-    fn apply_entry(
-        &self,
-        entry: CommittedEntry,
-        intake: &IntakeContext,
-        decompressor: &mut BatchDecompressor,
-    ) -> Arc<HeadSegment> {
+    fn apply_entry(&self, entry: CommittedEntry, intake: &IntakeContext) -> Arc<HeadSegment> {
         let (active, older) = {
             let segments = self.segments.read();
             (segments.active.clone(), segments.sealed.iter().cloned().collect::<Vec<_>>())
@@ -211,7 +221,7 @@ impl Head {
                             older: &older,
                             intake,
                         };
-                        let taken = apply_batch(&destination, &batch, decompressor);
+                        let taken = apply_batch(&destination, &batch);
                         record_outcome(taken, log_id, &intake.metrics);
                     }
                 }
@@ -232,7 +242,18 @@ impl Head {
         let sealed =
             std::mem::replace(&mut segments.active, Arc::new(HeadSegment::new(through.index)));
         segments.sealed.push_back(sealed);
+        self.budget.resize_active(&self.charged_active, 0);
         Some(through)
+    }
+
+    /// Whether the active segment should be flushed early, because the active segments of all heads
+    /// fill three quarters of the budget and this is one of the larger ones. Many shards would
+    /// otherwise reach the limit together, and refuse spans until all of them are flushed.
+    pub(crate) fn should_make_room(&self) -> bool {
+        let active = self.budget.active.lock();
+        let own = self.charged_active.load(Ordering::Relaxed);
+        active.bytes >= self.budget.max - self.budget.max / 4
+            && own.saturating_mul(active.count) >= active.bytes
     }
 
     /// The oldest sealed segment: the next to be flushed.
@@ -302,8 +323,10 @@ impl Head {
 
     /// Updates the budget with the current size of the segments.
     fn charge(&self, segments: &HeadSegments) {
-        let all = segments.sealed.iter().chain([&segments.active]);
-        let bytes: usize = all.map(|segment| segment.memory_bytes()).sum();
+        let active = segments.active.memory_bytes();
+        self.budget.resize_active(&self.charged_active, active);
+        let sealed: usize = segments.sealed.iter().map(|segment| segment.memory_bytes()).sum();
+        let bytes = sealed + active;
         let before = self.charged.swap(bytes, Ordering::Relaxed);
         if bytes >= before {
             self.budget.used.fetch_add(bytes - before, Ordering::Relaxed);
@@ -315,6 +338,7 @@ impl Head {
 
 impl Drop for Head {
     fn drop(&mut self) {
+        self.budget.resize_active(&self.charged_active, 0);
         self.budget.used.fetch_sub(self.charged.load(Ordering::Relaxed), Ordering::Relaxed);
     }
 }
@@ -335,15 +359,17 @@ pub fn read_entry(data: &Bytes) -> (u64, u64) {
     (metrics.consumed_spans.get(), metrics.damaged_batches.get())
 }
 
-/// A zstd context, created lazily and reused: in a cluster, batches are small, and creating a
-/// context costs as much as using it.
-#[derive(Default)]
-struct BatchDecompressor(Option<Decompressor<'static>>);
+thread_local! {
+    /// Creating a zstd context costs as much as decompressing a small batch. One per head would
+    /// take memory for every shard.
+    static DECOMPRESSOR: RefCell<Option<Decompressor<'static>>> = const { RefCell::new(None) };
+}
 
-impl std::fmt::Debug for BatchDecompressor {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_tuple("BatchDecompressor").field(&self.0.is_some()).finish()
-    }
+fn decompress(frame: &[u8], capacity: usize) -> std::io::Result<Vec<u8>> {
+    DECOMPRESSOR.with_borrow_mut(|decompressor| match decompressor {
+        Some(decompressor) => decompressor.decompress(frame, capacity),
+        None => decompressor.insert(Decompressor::new()?).decompress(frame, capacity),
+    })
 }
 
 /// The segment that receives a batch, and the older data that may hold its traces.
@@ -365,7 +391,6 @@ struct BatchOutcome {
 fn apply_batch(
     destination: &BatchDestination<'_>,
     batch: &Batch,
-    decompressor: &mut BatchDecompressor,
 ) -> Result<BatchOutcome, IngesterError> {
     let decode = |reason: String| IngesterError::Decode { what: "a batch of the log", reason };
     let tenant = TenantId::parse(&batch.tenant).map_err(|error| decode(error.to_string()))?;
@@ -373,13 +398,7 @@ fn apply_batch(
         return Err(decode(format!("{} bytes decompressed", batch.raw_bytes)));
     }
     let capacity = usize::try_from(batch.raw_bytes).unwrap_or(usize::MAX);
-    let decompressor = match &mut decompressor.0 {
-        Some(decompressor) => decompressor,
-        unmade => unmade.insert(Decompressor::new().map_err(|error| decode(error.to_string()))?),
-    };
-    let raw = decompressor
-        .decompress(&batch.traces, capacity)
-        .map_err(|error| decode(error.to_string()))?;
+    let raw = decompress(&batch.traces, capacity).map_err(|error| decode(error.to_string()))?;
     let table = destination.active.tenant_or_new(&tenant, destination.hash_seed);
     let mut spans = table.table.write();
     let pushed = spans.push(&Bytes::from(raw))?;

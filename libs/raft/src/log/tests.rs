@@ -314,3 +314,16 @@ proptest! {
         tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(run(steps));
     }
 }
+
+#[test]
+fn many_groups_share_the_memory_for_their_tails() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_store(dir.path());
+    let limits = LogLimits { tail_bytes_max: 8 << 20, ..LIMITS };
+    let open =
+        |shard| GroupLog::open(Arc::clone(&store), GroupId::shard(shard, 1), limits).unwrap();
+    let mut logs: Vec<_> = (0..64).map(open).collect();
+    assert_eq!(logs.iter().map(|log| log.tail_bytes_max()).sum::<usize>(), TAILS_BYTES_MAX);
+    logs.truncate(2);
+    assert_eq!(logs[0].tail_bytes_max(), limits.tail_bytes_max);
+}

@@ -267,3 +267,27 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_larger_heads_make_room_before_the_budget_is_used_up() {
+    let intake = Fixture::new().intake;
+    let fill = |budget: &Arc<HeadMemory>| {
+        [1, 1, 200].map(|traces| {
+            let head = Head::new(budget.clone(), 7);
+            let spans: Vec<_> = (1..=traces).map(|trace| (trace, 1)).collect();
+            head.consume(head.reset(0), vec![entry(1, "a", &spans)], &intake, |_| false);
+            head
+        })
+    };
+    let roomy = Arc::new(HeadMemory::new(1 << 30));
+    let heads = fill(&roomy);
+    assert_eq!(heads.each_ref().map(Head::should_make_room), [false; 3]);
+    let tight = Arc::new(HeadMemory::new(roomy.used() + 1));
+    let heads = fill(&tight);
+    assert_eq!(tight.exceeded(), None);
+    assert_eq!(heads.each_ref().map(Head::should_make_room), [false, false, true]);
+    heads[2].seal().unwrap();
+    assert_eq!(heads.each_ref().map(Head::should_make_room), [false; 3]);
+    drop(heads);
+    assert_eq!(tight.active.lock().count, 0);
+}
