@@ -55,6 +55,8 @@ pub(crate) struct ClientActors {
     pub(crate) queriers: Vec<String>,
     pub(crate) stats: Arc<Mutex<ActorStats>>,
     pub(crate) speed_up: SpeedUpFlag,
+    /// See [`SimOptions::bursts`](crate::SimOptions::bursts).
+    pub(crate) bursts: bool,
 }
 
 /// Whether clients do everything ten times as often, for moments in which that reveals the most.

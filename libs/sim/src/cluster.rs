@@ -35,6 +35,8 @@ pub(crate) struct SimCluster {
     absent: Mutex<BTreeSet<HostName>>,
     /// Replicas that have lost their disks.
     wiped: Mutex<BTreeSet<ReplicaId>>,
+    /// Requests that were combined with others, in the processes that have ended.
+    pub(crate) combined_requests: Mutex<u64>,
     _directory: TempDir,
 }
 
@@ -79,6 +81,7 @@ impl SimCluster {
             running,
             absent,
             wiped,
+            combined_requests: Mutex::default(),
             _directory: directory,
         })
     }
@@ -145,6 +148,7 @@ impl SimCluster {
         if let Some(panic) = running.process.panicked() {
             self.journal.violation("P7", format_args!("{} panicked: {panic}", node.name));
         }
+        *self.combined_requests.lock() += running.combined_requests();
         // All data is minutes old, and the retention is weeks.
         let expired = running.expired_blocks();
         if expired > 0 {

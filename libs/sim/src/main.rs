@@ -77,6 +77,7 @@ fn main() -> ExitCode {
             .init();
     }
     let options = |seed, print_events| SimOptions {
+        bursts: SimOptions::for_seed(seed).bursts,
         seed,
         chaos: Duration::from_secs(args.seconds),
         layout: args.layout.unwrap_or(ClusterLayout::for_seed(seed)),
@@ -210,8 +211,9 @@ fn print_report(report: &std::io::Result<SimReport>, with_events: bool) -> ExitC
             return ExitCode::FAILURE;
         }
     };
-    let SimReport { seed, hash, events, clock, next_random, violations, last, done, faults } =
-        report;
+    let SimReport {
+        seed, hash, events, clock, next_random, violations, last, done, faults, ..
+    } = report;
     let clock = clock.as_secs_f64();
     print_line(&format!(
         "seed {seed}: {} in {clock:.3} s, {faults} faults, {events} events, hash {hash:016x}, next {next_random:016x}; {done}",

@@ -167,6 +167,11 @@ impl RunningProcess {
         text.lines().find_map(value).unwrap_or(0)
     }
 
+    /// How many requests this process has combined with others.
+    pub(crate) fn combined_requests(&self) -> u64 {
+        self.count("clew_distributor_combined_requests_total")
+    }
+
     /// How many objects and blocks retention has dropped in this process.
     pub(crate) fn expired_blocks(&self) -> u64 {
         self.count("clew_compactor_expired_blocks_total")

@@ -83,6 +83,9 @@ pub struct SimOptions {
     pub layout: ClusterLayout,
     /// With fewer shards, more happens to each.
     pub shards: u32,
+    /// Whether writers send each span in a request of its own, all at once, so that distributors
+    /// combine them.
+    pub bursts: bool,
     /// Whether every event is printed.
     pub print_events: bool,
     /// An injected bug that should be found.
@@ -100,6 +103,7 @@ impl SimOptions {
             chaos,
             layout: ClusterLayout::for_seed(seed),
             shards: 16,
+            bursts: seed % 7 == 6,
             print_events: false,
             injected_bug: None,
             only: None,
@@ -121,6 +125,8 @@ pub struct SimReport {
     pub clock: Duration,
     /// How many faults there were, with those that were left out.
     pub faults: u64,
+    /// How many requests distributors have combined with others.
+    pub combined_requests: u64,
     /// The promises that were broken.
     pub violations: Vec<String>,
     /// The last events.
@@ -180,6 +186,7 @@ async fn simulate(options: &SimOptions, polls: PollCounter) -> std::io::Result<S
         queriers: cluster.nodes_with_role(Role::Querier).map(SimNode::http_addr).collect(),
         stats: Arc::default(),
         speed_up: SpeedUpFlag::default(),
+        bursts: options.bursts,
     };
     let metastore = cluster.metastore(&actors.client.name).map_err(std::io::Error::other)?;
     let mut simulation = Simulation {
@@ -201,6 +208,7 @@ async fn simulate(options: &SimOptions, polls: PollCounter) -> std::io::Result<S
         next_random: rng.next_u64(),
         clock: simulation.clock.monotonic(),
         faults,
+        combined_requests: *simulation.cluster.combined_requests.lock(),
         violations: simulation.journal.violations(),
         last: simulation.journal.recent_events(),
         done,

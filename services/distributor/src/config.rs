@@ -55,6 +55,10 @@ pub struct DistributorConfig {
     /// Maximum uncompressed size of a batch of spans for one shard. Requests with more are split; a
     /// larger span is sent alone.
     pub batch_bytes_max: ByteSize,
+    /// How long a small request may wait for concurrent ones of its tenant, so that they share
+    /// batches. This makes many shards cheaper. A request that arrives alone never waits. 0:
+    /// requests are not combined.
+    pub linger_max: HumanDuration,
     /// How long the shards may take to acknowledge a request.
     pub append_timeout: HumanDuration,
     /// How long to wait for the election of a leader if a shard has none. Counts towards
@@ -111,6 +115,7 @@ impl Default for DistributorConfig {
             tenant_rate_spans: 0,
             tenant_burst_spans: 100_000,
             batch_bytes_max: ByteSize::mebi(4),
+            linger_max: HumanDuration::millis(200),
             append_timeout: HumanDuration::seconds(10),
             leader_wait: HumanDuration::seconds(6),
             retry_after: HumanDuration::seconds(1),
@@ -207,6 +212,11 @@ impl DistributorConfig {
     /// Resources are repeated for each shard, so one request could fill memory many times over.
     pub(crate) fn batches_bytes_max(&self) -> usize {
         self.decompressed_bytes_max.as_usize().saturating_mul(2)
+    }
+
+    /// `linger_max`, shortened so that most of `append_timeout` is left for the shards.
+    pub(crate) fn linger_limit(&self) -> std::time::Duration {
+        self.linger_max.0.min(self.append_timeout.0 / 10)
     }
 
     /// The limits of a request that its scan checks.

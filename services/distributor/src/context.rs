@@ -8,12 +8,13 @@ use clew_model::otlp::request::ScannedSpan;
 use clew_model::otlp::{ScanLimits, ScannedRequest};
 use clew_runtime::Deps;
 
-use crate::admission::{AdmissionController, AdmissionPermit};
+use crate::admission::AdmissionController;
 use crate::body::BodyLimits;
+use crate::combine::RequestCombiner;
 use crate::config::DistributorConfig;
 use crate::error::PushError;
 use crate::metrics::IngestMetrics;
-use crate::plan::{self, NoWritableShard, PackedBatch, ShardBatch};
+use crate::plan::{self, NoWritableShard, RequestPart};
 use crate::rate::RateLimiter;
 use crate::redaction::RedactionSource;
 use crate::ring_cache::{RingCache, TenantShardLookup};
@@ -32,6 +33,7 @@ pub(crate) struct IngestContext {
     pub(crate) redaction: RedactionSource,
     pub(crate) scan_limits: ScanLimits,
     pub(crate) rings: RingCache,
+    pub(crate) combiner: RequestCombiner,
 }
 
 impl IngestContext {
@@ -42,7 +44,7 @@ impl IngestContext {
         spans: &[ScannedSpan],
         candidates: &TenantShardLookup,
         avoid: &BTreeSet<clew_ring::ShardId>,
-    ) -> Result<Vec<ShardBatch>, NoWritableShard> {
+    ) -> Result<Vec<RequestPart>, NoWritableShard> {
         let bytes_max = self.config.batch_bytes_max.as_usize();
         let leader = |shard| self.router.leader(shard);
         plan::partition_by_shard(
@@ -55,14 +57,13 @@ impl IngestContext {
         )
     }
 
-    /// Packs parts; see [`plan::pack`].
-    pub(crate) fn pack(
-        &self,
-        scan: &mut ScannedRequest,
-        parts: Vec<ShardBatch>,
-        permit: &mut AdmissionPermit,
-    ) -> Result<Vec<PackedBatch>, PushError> {
-        plan::pack(scan, parts, self.config.batches_bytes_max(), permit)
+    /// Refuses a request whose parts are too large together, as each repeats its resources.
+    pub(crate) fn check_size(&self, parts: &[RequestPart]) -> Result<(), PushError> {
+        let bytes_max = self.config.batches_bytes_max();
+        if parts.iter().map(|part| part.raw_bytes).sum::<usize>() > bytes_max {
+            return Err(PushError::TooLarge { form: "after regrouping by shard", bytes_max });
+        }
+        Ok(())
     }
 
     pub(crate) fn unavailable(&self, reason: &'static str, message: &str) -> PushError {

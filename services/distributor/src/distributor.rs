@@ -13,6 +13,7 @@ use clew_model::TenantId;
 use clew_runtime::{Deps, ServiceError, StopToken};
 
 use crate::admission::{AdmissionController, AdmissionLimits};
+use crate::combine::RequestCombiner;
 use crate::config::{DistributorBuildError, DistributorConfig};
 use crate::content_encoding::ContentEncoding;
 use crate::context::IngestContext;
@@ -78,6 +79,7 @@ impl DistributorConfig {
             byte_rates: RateLimiter::new(RateUnit::Bytes),
             span_rates: RateLimiter::new(RateUnit::Spans),
             rings: RingCache::default(),
+            combiner: RequestCombiner::default(),
             config: self,
         };
         Ok(Distributor { ingest: Arc::new(ingest) })

@@ -11,13 +11,16 @@
 //!   clients retry. Storing a span twice does no harm, because readers keep one per identity.
 //! - All spans of a trace in a request go to the same shard: its home, or a fallback while the home
 //!   cannot be written to.
+//! - Concurrent requests of a tenant share batches, but each has its own outcome.
 //! - Bodies, decompressed bytes, nesting, spans, requests and bytes in progress are limited. A
 //!   request that does not fit now is refused at once with a retry hint, never queued.
 //! - Requests are not traced: Clew's own spans would multiply here.
 
 mod admission;
+mod append;
 mod attributes;
 mod body;
+mod combine;
 mod compression;
 mod config;
 mod content_encoding;
@@ -29,6 +32,7 @@ mod grpc;
 mod http;
 mod metrics;
 mod misdirected;
+mod pack;
 mod plan;
 mod push;
 mod rate;

@@ -37,6 +37,10 @@ pub(crate) struct IngestMetrics {
     pub(crate) append_failures: IntCounterVec,
     /// Batches sent to a shard that is not the home of their traces.
     pub(crate) fallback_batches: IntCounter,
+    /// Batches sent to shards.
+    pub(crate) batches: IntCounter,
+    /// Requests that were sent together with others.
+    pub(crate) combined_requests: IntCounter,
 }
 
 /// The counters of one tenant.
@@ -107,6 +111,14 @@ impl IngestMetrics {
             inflight_bytes: metrics
                 .gauge("clew_distributor_inflight_bytes", "Memory used by requests in progress."),
             append_failures,
+            batches: metrics.counter(
+                "clew_distributor_batches_total",
+                "Batches sent to shards. The fewer spans a batch has, the more each of them costs.",
+            ),
+            combined_requests: metrics.counter(
+                "clew_distributor_combined_requests_total",
+                "Requests that were sent to the shards together with concurrent ones.",
+            ),
             fallback_batches: metrics.counter(
                 "clew_distributor_fallback_batches_total",
                 "Batches sent to another shard than usual, because the shard of their traces was \

@@ -1,25 +1,18 @@
-//! Partitions the spans of a request by shard, and packs each partition as one batch.
+//! Partitions the spans of a request by shard.
 //!
-//! No allocation per span: spans are positions in the request's body, and each batch is encoded
-//! straight from there.
+//! No allocation per span: spans are positions in the request's body.
 
 use std::collections::{BTreeSet, HashMap};
 
-use bytes::Bytes;
 use clew_model::TraceId;
+use clew_model::otlp::ScannedRequest;
 use clew_model::otlp::request::ScannedSpan;
-use clew_model::otlp::{ScannedRequest, regroup};
 use clew_ring::{CandidateShards, ShardId};
 
-use crate::admission::AdmissionPermit;
-use crate::error::PushError;
 use crate::router::LeaderNode;
 
-/// A low level: the distributor is CPU-bound, and higher levels gain little.
-const ZSTD_LEVEL: i32 = 1;
-
-/// A part of a request's spans that goes to one shard.
-pub(crate) struct ShardBatch {
+/// The spans of a request that go to one shard.
+pub(crate) struct RequestPart {
     pub(crate) shard: ShardId,
     /// Its leader when this was planned.
     pub(crate) leader: LeaderNode,
@@ -27,15 +20,8 @@ pub(crate) struct ShardBatch {
     pub(crate) fallback: bool,
     /// The spans, in the order sent; at least one.
     pub(crate) spans: Vec<ScannedSpan>,
-    /// Size when encoded, in bytes.
+    /// An upper bound of its size when encoded, in bytes.
     pub(crate) raw_bytes: usize,
-}
-
-/// A batch that is encoded, compressed and ready to send.
-pub(crate) struct PackedBatch {
-    pub(crate) part: ShardBatch,
-    /// A zstd frame of an encoded `TracesData`.
-    pub(crate) traces: Bytes,
 }
 
 /// None of the candidate shards of a trace is writable.
@@ -46,7 +32,7 @@ pub(crate) struct NoWritableShard {
 }
 
 /// Partitions `spans` by shard: each trace goes to its first candidate shard that has a leader and
-/// is not in `avoid`. Batches are cut at about `bytes_max` bytes.
+/// is not in `avoid`. Parts are cut at about `bytes_max` bytes.
 ///
 /// # Errors
 /// [`NoWritableShard`] if a trace has no such shard; then nothing of the request should be sent.
@@ -57,9 +43,9 @@ pub(crate) fn partition_by_shard(
     leader: impl Fn(ShardId) -> Option<LeaderNode>,
     avoid: &BTreeSet<ShardId>,
     bytes_max: usize,
-) -> Result<Vec<ShardBatch>, NoWritableShard> {
+) -> Result<Vec<RequestPart>, NoWritableShard> {
     let mut leaders = LeaderCache { find_leader: leader, leaders: HashMap::new(), avoid };
-    let mut open: Vec<OpenBatch> = Vec::new();
+    let mut open: Vec<OpenPart> = Vec::new();
     let mut open_at: HashMap<(ShardId, bool), usize> = HashMap::new();
     let mut parts = Vec::new();
     let mut last: Option<(TraceId, usize)> = None;
@@ -70,11 +56,7 @@ pub(crate) fn partition_by_shard(
             _ => {
                 let (shard, fallback, leader) = leaders.choose(&candidates(span.trace_id))?;
                 *open_at.entry((shard, fallback)).or_insert_with(|| {
-                    let spans = Vec::with_capacity(spans.len() / 8 + 1);
-                    open.push(OpenBatch {
-                        part: empty_batch(shard, leader, fallback, spans),
-                        last: None,
-                    });
+                    open.push(OpenPart { part: empty_part(shard, leader, fallback), last: None });
                     open.len() - 1
                 })
             }
@@ -85,8 +67,8 @@ pub(crate) fn partition_by_shard(
         open.part.spans.push(*span);
         open.last = Some((span.resource, span.scope));
         if open.part.raw_bytes >= bytes_max {
-            let ShardBatch { shard, ref leader, fallback, .. } = open.part;
-            let next = empty_batch(shard, leader.clone(), fallback, Vec::new());
+            let RequestPart { shard, ref leader, fallback, .. } = open.part;
+            let next = empty_part(shard, leader.clone(), fallback);
             parts.push(std::mem::replace(&mut open.part, next));
             open.last = None;
         }
@@ -95,23 +77,18 @@ pub(crate) fn partition_by_shard(
     Ok(parts)
 }
 
-fn empty_batch(
-    shard: ShardId,
-    leader: LeaderNode,
-    fallback: bool,
-    spans: Vec<ScannedSpan>,
-) -> ShardBatch {
-    ShardBatch { shard, leader, fallback, spans, raw_bytes: 0 }
+fn empty_part(shard: ShardId, leader: LeaderNode, fallback: bool) -> RequestPart {
+    RequestPart { shard, leader, fallback, spans: Vec::new(), raw_bytes: 0 }
 }
 
 /// A part still being filled.
-struct OpenBatch {
-    part: ShardBatch,
+struct OpenPart {
+    part: RequestPart,
     /// Resource and scope of its last span.
     last: Option<(u32, u32)>,
 }
 
-impl OpenBatch {
+impl OpenPart {
     /// Bytes that `span` adds, with its resource and scope if they are not yet there; the framing
     /// is an upper bound.
     fn cost(&self, scan: &ScannedRequest, span: &ScannedSpan) -> usize {
@@ -152,47 +129,4 @@ impl<F: Fn(ShardId) -> Option<LeaderNode>> LeaderCache<'_, F> {
         }
         Err(NoWritableShard { home })
     }
-}
-
-/// Encodes and compresses each part. Their compressed bytes are counted in `permit`.
-///
-/// # Errors
-/// [`PushError::TooLarge`] when the parts together would have more than `bytes_max` bytes,
-/// [`PushError::Busy`] when they do not fit into memory now.
-pub(crate) fn pack(
-    scan: &mut ScannedRequest,
-    parts: Vec<ShardBatch>,
-    bytes_max: usize,
-    permit: &mut AdmissionPermit,
-) -> Result<Vec<PackedBatch>, PushError> {
-    let sum: usize = parts.iter().map(|part| part.raw_bytes).sum();
-    if sum > bytes_max {
-        return Err(PushError::TooLarge { form: "after regrouping by shard", bytes_max });
-    }
-    let mut compressor = compressor().map_err(|error| PushError::Internal(error.to_string()))?;
-    let mut packed = Vec::with_capacity(parts.len());
-    for mut part in parts {
-        permit.grow(part.raw_bytes)?;
-        let counted = part.raw_bytes;
-        // Swap this batch's spans into the scan, so that the encoder sees only those.
-        let others = std::mem::replace(&mut scan.spans, std::mem::take(&mut part.spans));
-        let encoded = regroup(scan, |_| 0, 1).pop().unwrap_or_default();
-        part.spans = std::mem::replace(&mut scan.spans, others);
-        part.raw_bytes = encoded.len();
-        let traces = compressor
-            .compress(&encoded)
-            .map_err(|error| PushError::Internal(format!("zstd: {error}")))?;
-        drop(encoded);
-        permit.shrink(counted);
-        permit.grow(traces.len())?;
-        packed.push(PackedBatch { part, traces: traces.into() });
-    }
-    Ok(packed)
-}
-
-fn compressor() -> std::io::Result<zstd::bulk::Compressor<'static>> {
-    let mut compressor = zstd::bulk::Compressor::new(ZSTD_LEVEL)?;
-    // Checked again wherever the batch is read: on the wire, in the log, on every replica.
-    compressor.include_checksum(true)?;
-    Ok(compressor)
 }

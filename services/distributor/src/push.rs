@@ -1,4 +1,4 @@
-//! The write path of one request: decode, check, divide by shard, pack, append, acknowledge.
+//! The write path of one request: decode, check, divide by shard, deliver, acknowledge.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,8 +12,10 @@ use clew_model::otlp::{
 use clew_model::{TenantId, UnixNanos};
 use clew_redaction::{GROWTH_MAX, TenantRedactionRules};
 use clew_runtime::CpuPhase;
+use parking_lot::Mutex;
 
 use crate::admission::AdmissionPermit;
+use crate::append::AcceptedRequest;
 use crate::content_encoding::ContentEncoding;
 use crate::context::IngestContext;
 use crate::deliver::Delivery;
@@ -21,7 +23,7 @@ use crate::error::PushError;
 use crate::plan::NoWritableShard;
 use crate::rate::TenantRates;
 
-/// Larger bodies are checked and packed off the async threads; this much takes about a fifth of a
+/// Larger bodies are checked and divided off the async threads; this much takes about a fifth of a
 /// millisecond.
 const INLINE_BYTES_MAX: usize = 64 << 10;
 
@@ -63,7 +65,7 @@ pub(crate) struct PushRequest {
     pub(crate) permit: AdmissionPermit,
 }
 
-/// A request that is packed, if it has any spans to store.
+/// A request that is divided by shard, if it has any spans to store.
 struct PreparedPush {
     outcome: PushOutcome,
     delivery: Option<Delivery>,
@@ -129,7 +131,7 @@ impl IngestContext {
 
     fn prepare_blocking(&self, incoming: PushRequest) -> Result<PreparedPush, PushError> {
         let _cpu = self.deps.cpu.measure(CpuPhase::Receive);
-        let PushRequest { tenant, raw, coding, format, mut permit, .. } = incoming;
+        let PushRequest { tenant, raw, coding, format, mut permit, deadline } = incoming;
         let received = self.deps.clock.now_unix();
         let body = coding.decode(raw, self.scan_limits.request_bytes_max, &mut permit)?;
         let (body, mut ignored) = match format {
@@ -155,7 +157,7 @@ impl IngestContext {
         self.count(&tenant, received_bytes, &scan, &outcome);
         let delivery = match outcome.accepted {
             0 => None,
-            _ => Some(self.pack_first(tenant, received, scan, permit)?),
+            _ => Some(self.plan_delivery(tenant, received, deadline, scan, permit)?),
         };
         Ok(PreparedPush { outcome, delivery })
     }
@@ -242,10 +244,11 @@ impl IngestContext {
         }
     }
 
-    fn pack_first(
+    fn plan_delivery(
         &self,
         tenant: TenantId,
         received: UnixNanos,
+        deadline: Option<Duration>,
         mut scan: ScannedRequest,
         mut permit: AdmissionPermit,
     ) -> Result<Delivery, PushError> {
@@ -264,9 +267,10 @@ impl IngestContext {
             let message = format!("neither shard {home} nor its alternatives have a leader");
             self.unavailable("no_leader", &message)
         })?;
-        drop(spans);
-        let batches = self.pack(&mut scan, parts, &mut permit)?;
-        let is_settling = self.router.is_settling(candidates.generation());
-        Ok(Delivery { tenant, received, scan, candidates, is_settling, batches, permit })
+        self.check_size(&parts)?;
+        let generation = candidates.generation();
+        let (is_settling, permit) = (self.router.is_settling(generation), Mutex::new(permit));
+        let request = AcceptedRequest { tenant, received, scan, generation, is_settling, permit };
+        Ok(Delivery { request: Arc::new(request), deadline, candidates, parts })
     }
 }

@@ -458,7 +458,8 @@ impl Shard {
         let size = || (active.spans(), active.memory_bytes());
         let aged = is_due_by_age(age, size, flush) && sealed < SEALED_MAX;
         // Other shards may use most of the memory, so each frees what it can.
-        let is_memory_full = sealed == 0 && (self.budget.exceeded().is_some() || self.head.should_make_room());
+        let is_memory_full =
+            sealed == 0 && (self.budget.exceeded().is_some() || self.head.should_make_room());
         if (aged || is_memory_full || is_full(&active, flush)) && self.head.seal().is_some() {
             self.sealed.notify_one();
         }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_runtime::StopToken;
+use futures::future::join_all;
 use serde_json::{Value, json};
 
 use super::{ClientActors, NAMES, RESPONSE_TIMEOUT};
@@ -73,7 +74,10 @@ impl ClientActors {
             }
             let body = self.encode(&span_refs);
             let batch = SpanBatch { number, tenant, span_refs, body };
-            if stop.run_until_stopped(self.send(&batch)).await.is_none() {
+            let sent = async {
+                if self.bursts { self.send_burst(&batch).await } else { self.send(&batch).await }
+            };
+            if stop.run_until_stopped(sent).await.is_none() {
                 return;
             }
             for (trace, span) in &batch.span_refs {
@@ -177,12 +181,28 @@ impl ClientActors {
         Bytes::from(body.to_string())
     }
 
+    /// Sends each span of a batch in a request of its own, all at once to one distributor.
+    async fn send_burst(&self, batch: &SpanBatch) {
+        let to = self.pick(&self.distributors);
+        let send_span = |span_ref: &(TraceIndex, usize)| {
+            let span_refs = vec![*span_ref];
+            let single = SpanBatch { body: self.encode(&span_refs), span_refs, ..*batch };
+            async move { self.send_first_to(Some(to), &single).await }
+        };
+        join_all(batch.span_refs.iter().map(send_span)).await;
+    }
+
     /// Sends a batch until it is acknowledged, or given up.
     async fn send(&self, batch: &SpanBatch) {
+        self.send_first_to(None, batch).await;
+    }
+
+    /// As [`ClientActors::send`]. The first attempt goes to `first`, if there is one.
+    async fn send_first_to(&self, mut first: Option<&str>, batch: &SpanBatch) {
         self.ledger.record_sent(&batch.span_refs);
         let attempts = if self.rng.below(20) == 0 { 1 } else { ATTEMPTS };
         for attempt in 1..=attempts {
-            let to = self.pick(&self.distributors);
+            let to = first.take().unwrap_or_else(|| self.pick(&self.distributors));
             let body = batch.body.clone();
             let sent =
                 self.client.post_json(to, "/v1/traces", batch.tenant, body, RESPONSE_TIMEOUT);

@@ -31,6 +31,14 @@ fn promises_hold_with_separate_roles() {
     promises_hold(105, ClusterLayout::Separate);
 }
 
+#[test]
+fn promises_hold_when_requests_are_combined() {
+    let (chaos, layout) = (Duration::from_secs(60), ClusterLayout::Combined);
+    let options = SimOptions { chaos, layout, shards: 4, bursts: true, ..SimOptions::for_seed(6) };
+    let report = run(&options).unwrap();
+    assert!(report.violations.is_empty() && report.combined_requests > 20, "{report:#?}");
+}
+
 /// With these seeds, a new node finds another bucket, or crashes after its clock has jumped.
 #[test]
 fn a_single_node_survives_early_faults() {

@@ -142,7 +142,9 @@ async fn a_shard_that_calls_a_checked_batch_invalid_does_not_lose_the_clients_sp
 
 #[tokio::test]
 async fn a_shard_that_hangs_is_given_up_after_the_append_timeout() {
-    let cluster = Cluster::single();
+    // Otherwise the request could also end because no other shard is left.
+    let leader_wait = HumanDuration::seconds(3600);
+    let cluster = Cluster::new(1, false, DistributorConfig { leader_wait, ..Default::default() });
     cluster.shards.set_behaviour(0, ShardBehaviour::Hang);
     let pending = cluster.post_protobuf(request(&[span(1, 1, "a")]));
     tokio::pin!(pending);
@@ -154,7 +156,7 @@ async fn a_shard_that_hangs_is_given_up_after_the_append_timeout() {
     let response = pending.await;
     assert_eq!(response.status, StatusCode::SERVICE_UNAVAILABLE);
     assert_eq!(response.header("retry-after"), Some("1"));
-    // Packing for other shards may have begun when the request was given up, and ends a little
+    // The search for other shards may have begun when the request was given up, and ends a little
     // later.
     let timeouts = "clew_distributor_append_failures_total{reason=\"timeout\"}";
     let state = || (cluster.metric("clew_distributor_inflight_bytes"), cluster.metric(timeouts));

@@ -71,6 +71,7 @@ async fn bytes_in_flight_are_bounded() {
         body_bytes_max: Size(2_000),
         decompressed_bytes_max: Size(2_000),
         bytes_in_flight_max: Size(10_000),
+        linger_max: HumanDuration::seconds(0),
         ..DistributorConfig::default()
     };
     let cluster = Cluster::new(1, false, config);

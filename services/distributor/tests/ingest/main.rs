@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "test code fails by panicking")]
 
 mod cluster;
+mod combining;
 mod faults;
 mod formats;
 mod grpc;

@@ -1,0 +1,207 @@
+//! One attempt to append the parts of some requests: packs them into batches, makes one call to
+//! each node that leads their shards, and reports the outcome of each part to its request.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_model::otlp::ScannedRequest;
+use clew_model::{ErrorKind, TenantId, UnixNanos};
+use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
+use clew_proto::shard::v1::{AppendFailure, AppendRequest, append_outcome};
+use clew_runtime::{CpuPhase, ServiceError};
+use futures::future::join_all;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use crate::admission::AdmissionPermit;
+use crate::context::IngestContext;
+use crate::error::PushError;
+use crate::pack::{PackedBatch, pack_requests};
+use crate::plan::RequestPart;
+
+/// The append timeout is divided into this many attempts, so that there is time to try another
+/// shard if a leader hangs.
+const ATTEMPTS: u32 = 3;
+
+/// Added to the timeout of a call, so that the response can still arrive.
+const RESPONSE_MARGIN: Duration = Duration::from_millis(500);
+
+/// Compressed bytes in one call, unless a single batch has more.
+const CALL_BYTES_MAX: usize = 16 << 20;
+
+/// A request that has passed all checks.
+pub(crate) struct AcceptedRequest {
+    pub(crate) tenant: TenantId,
+    pub(crate) received: UnixNanos,
+    /// The body, resources and scopes. Its spans are in the parts.
+    pub(crate) scan: ScannedRequest,
+    /// The generation of the shard map that it is routed by.
+    pub(crate) generation: u64,
+    /// Whether the shard map changed recently, so that its traces may have spans in other shards.
+    pub(crate) is_settling: bool,
+    pub(crate) permit: Mutex<AdmissionPermit>,
+}
+
+/// The parts of a request that are to be appended.
+pub(crate) struct PendingRequest {
+    pub(crate) request: Arc<AcceptedRequest>,
+    pub(crate) parts: Vec<PendingPart>,
+}
+
+/// A part, and the channel for its outcome.
+pub(crate) struct PendingPart {
+    pub(crate) part: RequestPart,
+    done: oneshot::Sender<PartOutcome>,
+}
+
+/// A part that was not acknowledged, and why.
+pub(crate) struct PartFailure {
+    pub(crate) part: RequestPart,
+    pub(crate) error: ServiceError,
+}
+
+enum PartOutcome {
+    Acknowledged,
+    Failed(Box<PartFailure>),
+    /// No batch could be made, so no other shard is worth trying.
+    NotSent(Box<PushError>),
+}
+
+/// Receives the outcomes of the parts of one request.
+pub(crate) struct PartOutcomes(Vec<oneshot::Receiver<PartOutcome>>);
+
+impl PendingRequest {
+    pub(crate) fn new(
+        request: Arc<AcceptedRequest>,
+        parts: Vec<RequestPart>,
+    ) -> (PendingRequest, PartOutcomes) {
+        let with_channel = |part| {
+            let (done, outcome) = oneshot::channel();
+            (PendingPart { part, done }, outcome)
+        };
+        let (parts, outcomes) = parts.into_iter().map(with_channel).unzip();
+        (PendingRequest { request, parts }, PartOutcomes(outcomes))
+    }
+}
+
+impl PendingPart {
+    fn finish(self, outcome: impl FnOnce(RequestPart) -> PartOutcome) {
+        // The request may have timed out.
+        let _ = self.done.send(outcome(self.part));
+    }
+
+    /// Reports that the part could not be packed.
+    pub(crate) fn refuse(self, error: &PushError) {
+        self.finish(|_| PartOutcome::NotSent(Box::new(error.clone())));
+    }
+}
+
+impl PartOutcomes {
+    /// Waits for all parts, and returns those that their shards did not acknowledge.
+    ///
+    /// # Errors
+    /// [`PushError::Busy`] when the batches did not fit into memory.
+    pub(crate) async fn collect_failures(self) -> Result<Vec<PartFailure>, PushError> {
+        let mut failures = Vec::new();
+        for outcome in self.0 {
+            match outcome.await {
+                Ok(PartOutcome::Acknowledged) => {}
+                Ok(PartOutcome::Failed(failure)) => failures.push(*failure),
+                Ok(PartOutcome::NotSent(error)) => return Err(*error),
+                Err(_) => return Err(PushError::Internal("the append was aborted".to_owned())),
+            }
+        }
+        Ok(failures)
+    }
+}
+
+/// Appends requests of one tenant, in a task of its own, so that none depends on another's.
+pub(crate) fn start_append(ingest: &Arc<IngestContext>, requests: Vec<PendingRequest>) {
+    if requests.len() > 1 {
+        ingest.metrics.combined_requests.inc_by(requests.len() as u64);
+    }
+    ingest.deps.tasks.spawn(append_requests(ingest.clone(), requests));
+}
+
+async fn append_requests(ingest: Arc<IngestContext>, requests: Vec<PendingRequest>) {
+    let context = ingest.clone();
+    let pack = move || {
+        let _cpu = context.deps.cpu.measure(CpuPhase::Receive);
+        pack_requests(requests, context.config.batch_bytes_max.as_usize())
+    };
+    // If packing panics, the channels of the parts close, which fails their requests.
+    let Ok(batches) = ingest.deps.tasks.compute(pack).await else { return };
+    join_all(group_by_node(batches).into_iter().map(|call| append_batches(&ingest, call))).await;
+}
+
+/// Appends batches for shards that one node leads.
+async fn append_batches(ingest: &IngestContext, batches: Vec<PackedBatch>) {
+    let Some(leader) = batches.first().map(|packed| packed.leader.clone()) else { return };
+    let has_fallback = |packed: &&PackedBatch| packed.parts.iter().any(|of| of.part.fallback);
+    ingest.metrics.fallback_batches.inc_by(batches.iter().filter(has_fallback).count() as u64);
+    ingest.metrics.batches.inc_by(batches.len() as u64);
+    let timeout = ingest.append_timeout() / ATTEMPTS;
+    let request = AppendRequest {
+        batches: batches.iter().map(|packed| packed.message.clone()).collect(),
+        patience_millis: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
+    };
+    let mut client = ShardServiceClient::new(leader.channel);
+    let response = client.append(request);
+    let response =
+        ingest.deps.clock.timeout(timeout.saturating_add(RESPONSE_MARGIN), response).await;
+    let mut outcomes = match response {
+        Some(Ok(response)) => Ok(response.into_inner().outcomes.into_iter()),
+        Some(Err(status)) => Err(ServiceError::from(status)),
+        None => Err(timeout_error("the leader of the shard does not respond")),
+    };
+    for packed in batches {
+        let error = match outcomes.as_mut().map(|all| all.next().and_then(|next| next.outcome)) {
+            Ok(Some(append_outcome::Outcome::Index(_))) => None,
+            Ok(Some(append_outcome::Outcome::Failure(failure))) => Some(to_service_error(failure)),
+            Ok(None) => {
+                Some(timeout_error("the leader of the shard did not report the result for a batch"))
+            }
+            Err(error) => Some(error.clone()),
+        };
+        for pending in packed.into_parts() {
+            pending.finish(|part| match error.clone() {
+                None => PartOutcome::Acknowledged,
+                Some(error) => PartOutcome::Failed(Box::new(PartFailure { part, error })),
+            });
+        }
+    }
+}
+
+/// The batches by the node that leads their shards, in calls of a bounded size.
+fn group_by_node(batches: Vec<PackedBatch>) -> Vec<Vec<PackedBatch>> {
+    let mut calls: Vec<Vec<PackedBatch>> = Vec::new();
+    // For each node, the index and size of the call that is being filled.
+    let mut open: BTreeMap<u64, (usize, usize)> = BTreeMap::new();
+    for packed in batches {
+        let bytes = packed.bytes();
+        match open.get_mut(&packed.leader.node) {
+            Some((call, sum)) if *sum + bytes <= CALL_BYTES_MAX => {
+                *sum += bytes;
+                calls[*call].push(packed);
+            }
+            _ => {
+                open.insert(packed.leader.node, (calls.len(), bytes));
+                calls.push(vec![packed]);
+            }
+        }
+    }
+    calls
+}
+
+fn timeout_error(message: &str) -> ServiceError {
+    ServiceError::new(ErrorKind::Unavailable, "append_unanswered", message)
+}
+
+fn to_service_error(failure: AppendFailure) -> ServiceError {
+    let AppendFailure { kind, reason, message, retry_after_millis } = failure;
+    let retry_after = (retry_after_millis > 0).then(|| Duration::from_millis(retry_after_millis));
+    // An unknown kind from a later release must not end the request.
+    let kind = ErrorKind::from_name(&kind).unwrap_or(ErrorKind::Unavailable);
+    ServiceError { kind, reason, message, retry_after }
+}

@@ -1,0 +1,321 @@
+//! Packs the parts of requests into batches: one per shard, in which each resource and scope occurs
+//! once. Spans are copied straight from the bodies of their requests.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use bytes::Bytes;
+use clew_model::otlp::ScannedRequest;
+use clew_model::otlp::request::ScannedSpan;
+use clew_model::wire::{bytes_field_len, put_bytes_field, put_len_header};
+use clew_proto::shard::v1::{Batch, ShardBatch};
+use zstd::bulk::Compressor;
+
+use crate::append::{AcceptedRequest, PendingPart, PendingRequest};
+use crate::error::PushError;
+use crate::router::LeaderNode;
+
+/// A low level: the distributor is CPU-bound, and higher levels gain little.
+const ZSTD_LEVEL: i32 = 1;
+
+/// Field numbers. `ResourceSpans` and `ScopeSpans` have the same layout.
+const RESOURCE_SPANS: u32 = 1;
+const MESSAGE: u32 = 1;
+const CHILDREN: u32 = 2;
+const SCHEMA_URL: u32 = 3;
+
+thread_local! {
+    /// Creating a context costs as much as compressing a small batch.
+    static COMPRESSOR: RefCell<Option<Compressor<'static>>> = const { RefCell::new(None) };
+}
+
+/// A batch that is ready to send, and the parts whose spans it has.
+pub(crate) struct PackedBatch {
+    pub(crate) leader: LeaderNode,
+    pub(crate) message: ShardBatch,
+    pub(crate) parts: Vec<PendingPart>,
+    reservation: BatchReservation,
+}
+
+impl PackedBatch {
+    /// The compressed size.
+    pub(crate) fn bytes(&self) -> usize {
+        self.reservation.bytes
+    }
+
+    /// Frees the batch. If that came after the outcomes, a client could find its memory still used.
+    pub(crate) fn into_parts(self) -> Vec<PendingPart> {
+        self.parts
+    }
+}
+
+/// The memory of a batch, which is counted in the permit of one of its requests.
+struct BatchReservation {
+    request: Arc<AcceptedRequest>,
+    bytes: usize,
+}
+
+impl BatchReservation {
+    fn new(request: &Arc<AcceptedRequest>, bytes: usize) -> Result<BatchReservation, PushError> {
+        request.permit.lock().grow(bytes)?;
+        Ok(BatchReservation { request: request.clone(), bytes })
+    }
+}
+
+impl Drop for BatchReservation {
+    fn drop(&mut self) {
+        self.request.permit.lock().shrink(self.bytes);
+    }
+}
+
+/// What parts must have in common to share a batch.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct BatchKey {
+    shard: u32,
+    node: u64,
+    generation: u64,
+    /// The traces are to be marked as split.
+    fallback: bool,
+}
+
+/// The parts of one batch, each with the position of its request; at least one.
+struct PlannedBatch {
+    key: BatchKey,
+    leader: LeaderNode,
+    parts: Vec<(usize, PendingPart)>,
+    raw_bytes: usize,
+}
+
+/// Packs requests of one tenant into batches of up to `bytes_max` before compression, unless a
+/// single part is larger. Parts whose batch does not fit into memory are refused here.
+pub(crate) fn pack_requests(pending: Vec<PendingRequest>, bytes_max: usize) -> Vec<PackedBatch> {
+    let (requests, parts): (Vec<_>, Vec<_>) =
+        pending.into_iter().map(|pending| (pending.request, pending.parts)).unzip();
+    let mut encoder = BatchEncoder::new(requests.iter().map(|request| &request.scan));
+    let mut packed = Vec::new();
+    for planned in plan_batches(&requests, parts, bytes_max) {
+        let made = make_batch(&planned, &requests, &mut encoder);
+        let parts = planned.parts.into_iter().map(|(_, part)| part);
+        match made {
+            Ok((batch, reservation)) => packed.push(PackedBatch {
+                leader: planned.leader,
+                message: ShardBatch { shard: planned.key.shard, batch: Some(batch) },
+                parts: parts.collect(),
+                reservation,
+            }),
+            Err(error) => parts.for_each(|part| part.refuse(&error)),
+        }
+    }
+    packed
+}
+
+fn plan_batches(
+    requests: &[Arc<AcceptedRequest>],
+    parts: Vec<Vec<PendingPart>>,
+    bytes_max: usize,
+) -> Vec<PlannedBatch> {
+    let mut batches: Vec<PlannedBatch> = Vec::new();
+    // The position of the batch that is being filled.
+    let mut open: BTreeMap<BatchKey, usize> = BTreeMap::new();
+    for (position, (request, parts)) in requests.iter().zip(parts).enumerate() {
+        for pending in parts {
+            let part = &pending.part;
+            let key = BatchKey {
+                shard: part.shard.0,
+                node: part.leader.node,
+                generation: request.generation,
+                fallback: part.fallback || request.is_settling,
+            };
+            let raw_bytes = part.raw_bytes;
+            match open.get(&key).map(|at| &mut batches[*at]) {
+                Some(batch) if batch.raw_bytes + raw_bytes <= bytes_max => {
+                    batch.raw_bytes += raw_bytes;
+                    batch.parts.push((position, pending));
+                }
+                _ => {
+                    open.insert(key, batches.len());
+                    let (leader, parts) = (part.leader.clone(), vec![(position, pending)]);
+                    batches.push(PlannedBatch { key, leader, parts, raw_bytes });
+                }
+            }
+        }
+    }
+    batches
+}
+
+fn make_batch(
+    planned: &PlannedBatch,
+    requests: &[Arc<AcceptedRequest>],
+    encoder: &mut BatchEncoder<'_>,
+) -> Result<(Batch, BatchReservation), PushError> {
+    let first = &requests[planned.parts[0].0];
+    let parts = || planned.parts.iter().map(|(at, pending)| (*at, pending.part.spans.as_slice()));
+    let uncompressed = BatchReservation::new(first, planned.raw_bytes)?;
+    let encoded = encoder.encode(parts());
+    let raw_bytes = encoded.len() as u64;
+    let traces =
+        compress(&encoded).map_err(|error| PushError::Internal(format!("zstd: {error}")))?;
+    drop((encoded, uncompressed));
+    let reservation = BatchReservation::new(first, traces.len())?;
+    let spans: usize = parts().map(|(_, spans)| spans.len()).sum();
+    let batch = Batch {
+        tenant: first.tenant.as_str().to_owned(),
+        received_unix_nanos: first.received.0,
+        // A batch has at most 4 GiB, and so fewer spans than that.
+        spans: u32::try_from(spans).unwrap_or(u32::MAX),
+        raw_bytes,
+        traces,
+        generation: planned.key.generation,
+        fallback: planned.key.fallback,
+    };
+    Ok((batch, reservation))
+}
+
+fn compress(encoded: &[u8]) -> std::io::Result<Bytes> {
+    COMPRESSOR.with_borrow_mut(|compressor| {
+        let compressor = match compressor {
+            Some(compressor) => compressor,
+            None => {
+                let mut made = Compressor::new(ZSTD_LEVEL)?;
+                // Checked wherever the batch is read: on the wire, in the log, on every replica.
+                made.include_checksum(true)?;
+                compressor.insert(made)
+            }
+        };
+        let mut compressed = compressor.compress(encoded)?;
+        // It was allocated for the worst case.
+        compressed.shrink_to_fit();
+        Ok(compressed.into())
+    })
+}
+
+/// A resource or a scope, as encoded.
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct SpanEnvelope<'a> {
+    message: &'a [u8],
+    schema_url: &'a [u8],
+}
+
+impl SpanEnvelope<'_> {
+    /// The length of its `ResourceSpans` or `ScopeSpans`, with children of this length.
+    fn len_with(&self, children: usize) -> usize {
+        let field_len = |number, bytes: &[u8]| match bytes.len() {
+            0 => 0,
+            length => bytes_field_len(number, length),
+        };
+        field_len(MESSAGE, self.message) + children + field_len(SCHEMA_URL, self.schema_url)
+    }
+}
+
+fn put_unless_empty(out: &mut Vec<u8>, number: u32, bytes: &[u8]) {
+    if !bytes.is_empty() {
+        put_bytes_field(out, number, bytes);
+    }
+}
+
+/// Numbers distinct envelopes in the order of their first use. A scope is distinct for each
+/// resource, its parent.
+#[derive(Default)]
+struct EnvelopeTable<'a> {
+    numbers: HashMap<(usize, SpanEnvelope<'a>), usize>,
+    envelopes: Vec<SpanEnvelope<'a>>,
+}
+
+impl<'a> EnvelopeTable<'a> {
+    fn intern(&mut self, parent: usize, message: &'a [u8], schema_url: &'a [u8]) -> usize {
+        let envelope = SpanEnvelope { message, schema_url };
+        *self.numbers.entry((parent, envelope)).or_insert_with(|| {
+            self.envelopes.push(envelope);
+            self.envelopes.len() - 1
+        })
+    }
+}
+
+/// An encoded span, with the numbers of its resource and scope.
+struct NumberedSpan<'a> {
+    resource: usize,
+    scope: usize,
+    bytes: &'a [u8],
+}
+
+/// One request, and the numbers of those of its resources and scopes that were used so far.
+struct NumberedRequest<'a> {
+    scan: &'a ScannedRequest,
+    resources: Vec<Option<usize>>,
+    scopes: Vec<Option<usize>>,
+}
+
+/// Encodes spans of several requests as `TracesData`. Each resource and scope of a request is hashed
+/// once, however many batches it occurs in.
+struct BatchEncoder<'a> {
+    requests: Vec<NumberedRequest<'a>>,
+    resources: EnvelopeTable<'a>,
+    scopes: EnvelopeTable<'a>,
+}
+
+impl<'a> BatchEncoder<'a> {
+    fn new(scans: impl Iterator<Item = &'a ScannedRequest>) -> BatchEncoder<'a> {
+        let requests = scans.map(|scan| NumberedRequest {
+            scan,
+            resources: vec![None; scan.resources.len()],
+            scopes: vec![None; scan.scopes.len()],
+        });
+        let (resources, scopes) = Default::default();
+        BatchEncoder { requests: requests.collect(), resources, scopes }
+    }
+
+    /// `span` is from the scan of the request at `position`, so its indexes are valid there.
+    fn number_span(&mut self, position: usize, span: &ScannedSpan) -> NumberedSpan<'a> {
+        let request = &mut self.requests[position];
+        let (scan, resource, scope) = (request.scan, span.resource as usize, span.scope as usize);
+        let resource = *request.resources[resource].get_or_insert_with(|| {
+            let sent = &scan.resources[resource];
+            self.resources.intern(0, &sent.message, &sent.schema_url)
+        });
+        let scope = *request.scopes[scope].get_or_insert_with(|| {
+            let sent = &scan.scopes[scope];
+            self.scopes.intern(resource, &sent.message, &sent.schema_url)
+        });
+        NumberedSpan { resource, scope, bytes: scan.span_bytes(span) }
+    }
+
+    /// Encodes spans, given with the positions of their requests. Those of a scope keep their order.
+    fn encode<'s>(&mut self, parts: impl Iterator<Item = (usize, &'s [ScannedSpan])>) -> Vec<u8> {
+        let mut spans = Vec::new();
+        for (position, part) in parts {
+            spans.extend(part.iter().map(|span| self.number_span(position, span)));
+        }
+        spans.sort_by_key(|span| (span.resource, span.scope));
+        let runs = || spans.chunk_by(|a, b| a.resource == b.resource);
+        let length = runs().map(|run| bytes_field_len(RESOURCE_SPANS, self.resource_len(run)));
+        let mut out = Vec::with_capacity(length.sum());
+        for run in runs() {
+            let resource = self.resources.envelopes[run[0].resource];
+            put_len_header(&mut out, RESOURCE_SPANS, self.resource_len(run));
+            put_unless_empty(&mut out, MESSAGE, resource.message);
+            for run in run.chunk_by(|a, b| a.scope == b.scope) {
+                let scope = self.scopes.envelopes[run[0].scope];
+                put_len_header(&mut out, CHILDREN, self.scope_len(run));
+                put_unless_empty(&mut out, MESSAGE, scope.message);
+                run.iter().for_each(|span| put_bytes_field(&mut out, CHILDREN, span.bytes));
+                put_unless_empty(&mut out, SCHEMA_URL, scope.schema_url);
+            }
+            put_unless_empty(&mut out, SCHEMA_URL, resource.schema_url);
+        }
+        out
+    }
+
+    /// The length of the `ResourceSpans` of a run of spans with one resource.
+    fn resource_len(&self, run: &[NumberedSpan<'_>]) -> usize {
+        let scopes = run.chunk_by(|a, b| a.scope == b.scope);
+        let scopes = scopes.map(|run| bytes_field_len(CHILDREN, self.scope_len(run))).sum();
+        self.resources.envelopes[run[0].resource].len_with(scopes)
+    }
+
+    /// The length of the `ScopeSpans` of a run of spans with one scope.
+    fn scope_len(&self, run: &[NumberedSpan<'_>]) -> usize {
+        let spans = run.iter().map(|span| bytes_field_len(CHILDREN, span.bytes.len())).sum();
+        self.scopes.envelopes[run[0].scope].len_with(spans)
+    }
+}
