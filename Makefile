@@ -240,6 +240,7 @@ system: ## Install missing system packages (Debian)
 .PHONY: python
 python: system
 	@.ci/python $(VENV) services/clew/tests/e2e/requirements.txt
+	@.ci/python $(CACHE)/venv-legacy services/clew/tests/e2e/requirements-legacy.txt
 
 .PHONY: clean
 clean: ## Remove build results, and the data in .clew

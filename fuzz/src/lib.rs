@@ -8,6 +8,7 @@
 mod block;
 mod catalog;
 mod ingester;
+mod jaeger;
 mod otlp;
 mod promql;
 mod rollup;
@@ -34,6 +35,9 @@ const fn target(name: &'static str, check: fn(&[u8]), seeds: fn() -> Vec<Vec<u8>
 pub static TARGETS: &[FuzzTarget] = &[
     target("otlp_json", otlp::otlp_json, seeds::otlp_json),
     target("otlp_protobuf", otlp::otlp_scan, seeds::otlp_protobuf),
+    target("jaeger_thrift", jaeger::check_thrift, jaeger::thrift_seeds),
+    target("jaeger_protobuf", jaeger::check_protobuf, jaeger::protobuf_seeds),
+    target("jaeger_json", jaeger::check_json, jaeger::json_seeds),
     target("log_entry", ingester::log_entry, seeds::log_entries),
     target("traceql", |data| traceql::check_text(&String::from_utf8_lossy(data)), seeds::traceql),
     target("promql", promql::check, promql::seeds),

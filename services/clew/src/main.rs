@@ -5,6 +5,7 @@ mod allocator;
 mod cli;
 mod grpc_errors;
 mod http_client;
+mod jaeger_udp;
 mod node_gauges;
 mod protocol_ports;
 mod serve;

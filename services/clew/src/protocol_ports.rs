@@ -9,6 +9,7 @@ use clew_runtime::Deps;
 use clew_wiring::{Config, PublicServices, Role, ShutdownStages};
 
 use crate::access::{AccessControl, PortKind};
+use crate::jaeger_udp::JaegerUdpListener;
 use crate::serve::{ServeError, bind, ingest_limits, serve};
 
 /// A port that the settings open in this process.
@@ -34,9 +35,10 @@ pub(crate) fn enabled_ports(config: &Config) -> impl Iterator<Item = ProtocolPor
     .filter_map(|(is_open, key, addr, kind)| is_open.then_some(ProtocolPort { key, addr, kind }))
 }
 
-/// The bound sockets of [`enabled_ports`].
+/// The bound sockets of [`enabled_ports`], and those for Jaeger's datagrams.
 pub(crate) struct ProtocolListeners {
     listeners: Vec<(PortKind, Listener)>,
+    udp: Vec<JaegerUdpListener>,
     /// Read when the ports are bound, so that a wrong directory fails the start at once.
     jaeger_ui: Option<JaegerUi>,
 }
@@ -50,7 +52,8 @@ impl ProtocolListeners {
         for ProtocolPort { key, addr, kind } in enabled_ports(config) {
             listeners.push((kind, bind(key, addr, credentials).await?));
         }
-        Ok(ProtocolListeners { listeners, jaeger_ui: load_jaeger_ui(config)? })
+        let udp = JaegerUdpListener::bind_all(config).await?;
+        Ok(ProtocolListeners { listeners, udp, jaeger_ui: load_jaeger_ui(config)? })
     }
 
     /// Serves each port until its stage ends. Those that take spans close first.
@@ -62,6 +65,11 @@ impl ProtocolListeners {
         deps: &Deps,
         stages: &ShutdownStages,
     ) {
+        if let Some(distributor) = &services.distributor {
+            for listener in self.udp {
+                listener.serve(distributor.handle(), deps, &stages.otlp);
+            }
+        }
         for (kind, listener) in self.listeners {
             let Some(router) = build_router(kind, config, services, self.jaeger_ui.as_ref()) else {
                 continue;
@@ -97,7 +105,7 @@ fn build_router(
     let PublicServices { distributor, querier, .. } = services;
     match kind {
         // Both ports for spans serve both protocols, like those for OTLP.
-        PortKind::JaegerCollector => distributor.as_ref().map(|_distributor| Router::new()),
+        PortKind::JaegerCollector => distributor.as_ref().map(|role| role.jaeger_router()),
 
         // The query API, with the web UI if there is one.
         PortKind::JaegerQuery => {

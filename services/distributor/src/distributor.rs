@@ -44,7 +44,7 @@ pub struct Distributor {
 /// A cheap handle for pushing spans.
 #[derive(Clone)]
 pub struct DistributorHandle {
-    ingest: Arc<IngestContext>,
+    pub(crate) ingest: Arc<IngestContext>,
 }
 
 impl DistributorConfig {

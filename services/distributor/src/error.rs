@@ -29,10 +29,13 @@ pub(crate) enum PushError {
     /// The body is not an OTLP request.
     #[error(transparent)]
     Model(#[from] ModelError),
+    /// The body is not a valid message of Jaeger or Zipkin.
+    #[error("{0}")]
+    Untranslatable(String),
     /// The body is larger than allowed.
     #[error("the request body is too large {form}: more than {bytes_max} bytes")]
     TooLarge {
-        /// `as sent` or `after decompression`.
+        /// `as sent`, `after decompression` or `as OTLP`.
         form: &'static str,
         /// The limit in bytes.
         bytes_max: usize,
@@ -81,6 +84,15 @@ pub(crate) enum PushError {
          the API port, 3200 by default"
     )]
     NotOtlp,
+    /// The request is not for a route of Jaeger's collector.
+    #[error(
+        "this port only accepts Jaeger's spans, over gRPC or as Thrift (POST /api/traces): by \
+         default, OTLP goes to port 4317 or 4318, and Jaeger's queries to 16686"
+    )]
+    NotJaeger,
+    /// A body for Jaeger's collector is of another content type.
+    #[error("unsupported content type {0}: use application/x-thrift")]
+    NotThrift(String),
     /// The method is not POST.
     #[error("send spans with POST /v1/traces")]
     NotPost,
@@ -137,6 +149,9 @@ impl PushError {
             | PushError::ZstdWindow { .. }
             | PushError::OtherSignal(_)
             | PushError::NotOtlp
+            | PushError::NotJaeger
+            | PushError::NotThrift(_)
+            | PushError::Untranslatable(_)
             | PushError::NotPost
             | PushError::TooManySpans { .. }
             | PushError::BrokenBody(_)
@@ -161,7 +176,7 @@ impl PushError {
             PushError::Model(ModelError::TooLarge { .. }) | PushError::TooLarge { .. } => {
                 "too_large"
             }
-            PushError::Model(_) => "malformed_request",
+            PushError::Model(_) | PushError::Untranslatable(_) => "malformed_request",
             PushError::Coding { .. } => "malformed_compression",
             PushError::TooManySpans { .. } => "too_many_spans",
             PushError::BrokenBody(_) => "broken_body",
@@ -170,9 +185,10 @@ impl PushError {
             PushError::Evicted { .. } => "body_given_up",
             PushError::OtherSignal(_) => "other_signal",
             PushError::NotOtlp | PushError::NotPost => "not_otlp",
+            PushError::NotJaeger => "not_jaeger",
             PushError::Framing(_) => "malformed_frame",
             PushError::UnknownCoding(_) => "unknown_compression",
-            PushError::UnknownType(_) => "unknown_content_type",
+            PushError::UnknownType(_) | PushError::NotThrift(_) => "unknown_content_type",
             PushError::Busy { .. } => "busy",
             PushError::RateLimited { unit: RateUnit::Bytes, .. } => "rate_limited",
             PushError::RateLimited { unit: RateUnit::Spans, .. } => "span_rate_limited",
@@ -202,10 +218,12 @@ impl PushError {
             PushError::Model(ModelError::TooLarge { .. }) | PushError::TooLarge { .. } => {
                 StatusCode::PAYLOAD_TOO_LARGE
             }
-            PushError::UnknownCoding(_) | PushError::UnknownType(_) => {
+            PushError::UnknownCoding(_) | PushError::UnknownType(_) | PushError::NotThrift(_) => {
                 StatusCode::UNSUPPORTED_MEDIA_TYPE
             }
-            PushError::OtherSignal(_) | PushError::NotOtlp => StatusCode::NOT_FOUND,
+            PushError::OtherSignal(_) | PushError::NotOtlp | PushError::NotJaeger => {
+                StatusCode::NOT_FOUND
+            }
             PushError::NotPost => StatusCode::METHOD_NOT_ALLOWED,
             PushError::Deadline => StatusCode::GATEWAY_TIMEOUT,
             _ => http_status(self.kind()),
@@ -216,9 +234,10 @@ impl PushError {
     pub(crate) fn grpc_code(&self) -> Code {
         match self {
             PushError::Tenant(TenantError::Missing) => Code::Unauthenticated,
-            PushError::UnknownCoding(_) | PushError::OtherSignal(_) | PushError::NotOtlp => {
-                Code::Unimplemented
-            }
+            PushError::UnknownCoding(_)
+            | PushError::OtherSignal(_)
+            | PushError::NotOtlp
+            | PushError::NotJaeger => Code::Unimplemented,
             PushError::Deadline => Code::DeadlineExceeded,
             _ => grpc_code(self.kind()),
         }
@@ -272,6 +291,9 @@ mod tests {
             PushError::Evicted { retry_after },
             PushError::OtherSignal("metrics"),
             PushError::NotOtlp,
+            PushError::NotJaeger,
+            PushError::NotThrift("x".to_owned()),
+            PushError::Untranslatable("x".to_owned()),
             PushError::NotPost,
             PushError::Framing("x"),
             PushError::UnknownCoding("x".to_owned()),

@@ -40,14 +40,24 @@ pub(crate) async fn export(
     State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
 ) -> Response<Body> {
+    receive(&ingest, request, "grpc", BodyFormat::Protobuf, response::success_protobuf).await
+}
+
+/// Ingests the message of a unary call, and counts the call.
+pub(crate) async fn receive(
+    ingest: &Arc<IngestContext>,
+    request: Request<Body>,
+    protocol: &str,
+    format: BodyFormat,
+    encode_response: fn(&PushOutcome) -> Vec<u8>,
+) -> Response<Body> {
     let started = ingest.deps.clock.monotonic();
-    let taken = accept_request(&ingest, started, request).await;
+    let taken = accept_request(ingest, format, started, request).await;
     let code = taken.as_ref().map_or_else(PushError::grpc_code, |_| Code::Ok);
-    ingest.metrics.requests.with_label_values(&["grpc", &format!("{code:?}")]).inc();
-    let seconds = (ingest.deps.clock.monotonic() - started).as_secs_f64();
-    ingest.metrics.request_seconds.with_label_values(&["grpc"]).observe(seconds);
+    let elapsed = ingest.deps.clock.monotonic() - started;
+    ingest.metrics.record_request(protocol, &format!("{code:?}"), elapsed);
     match taken {
-        Ok(outcome) => success(&outcome),
+        Ok(outcome) => success(&encode_response(&outcome)),
         Err(refusal) => error_response(&refusal),
     }
 }
@@ -66,6 +76,7 @@ pub(crate) fn is_grpc(content_type: &HeaderValue) -> bool {
 
 async fn accept_request(
     ingest: &Arc<IngestContext>,
+    format: BodyFormat,
     started: Duration,
     request: Request<Body>,
 ) -> Result<PushOutcome, PushError> {
@@ -73,7 +84,7 @@ async fn accept_request(
     let known = tenant.clone().ok();
     let deadline = parse_timeout(request.headers()).map(|timeout| started.saturating_add(timeout));
     let taken = match tenant {
-        Ok(tenant) => push_for_tenant(ingest, tenant, deadline, request).await,
+        Ok(tenant) => push_for_tenant(ingest, tenant, format, deadline, request).await,
         Err(error) => Err(PushError::Tenant(error)),
     };
     if let Err(refusal) = &taken {
@@ -85,6 +96,7 @@ async fn accept_request(
 async fn push_for_tenant(
     ingest: &Arc<IngestContext>,
     tenant: TenantId,
+    format: BodyFormat,
     deadline: Option<Duration>,
     request: Request<Body>,
 ) -> Result<PushOutcome, PushError> {
@@ -106,7 +118,6 @@ async fn push_for_tenant(
         }
     }?;
     let (coding, raw) = unframe(framed, coding)?;
-    let format = BodyFormat::Protobuf;
     ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, permit }).await
 }
 
@@ -155,13 +166,12 @@ fn parse_timeout(headers: &HeaderMap) -> Option<Duration> {
     }
 }
 
-fn success(outcome: &PushOutcome) -> Response<Body> {
-    let message = response::success_protobuf(outcome);
+fn success(message: &[u8]) -> Response<Body> {
     let mut framed = BytesMut::with_capacity(FRAMING + message.len());
     framed.put_u8(0);
     // The message is limited to a few kilobytes.
     framed.put_u32(u32::try_from(message.len()).unwrap_or(u32::MAX));
-    framed.put_slice(&message);
+    framed.put_slice(message);
     let mut trailers = HeaderMap::new();
     trailers.insert(Status::GRPC_STATUS, HeaderValue::from_static("0"));
     let frames = [Frame::data(framed.freeze()), Frame::trailers(trailers)].map(Ok::<_, Infallible>);

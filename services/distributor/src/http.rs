@@ -25,37 +25,48 @@ use crate::{response, tenant};
 pub(crate) const PATH: &str = "/v1/traces";
 
 /// The longest content type shown to the client, in bytes.
-const TYPE_BYTES_MAX: usize = 128;
+pub(crate) const TYPE_BYTES_MAX: usize = 128;
 
 /// Handles `POST /v1/traces`.
 pub(crate) async fn export(
     State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
 ) -> Response<Body> {
+    let format = parse_content_type(request.headers());
+    let known = format.as_ref().ok().copied();
+    let protocol = match known {
+        Some(BodyFormat::Json) => "http_json",
+        Some(_) => "http_protobuf",
+        None => "http",
+    };
+    receive(&ingest, request, protocol, format, |result| match result {
+        Ok(outcome) => success(known, outcome),
+        Err(refusal) => error_response(known, refusal),
+    })
+    .await
+}
+
+/// Ingests the body of a request, unless `format` is a refusal, and counts the request.
+pub(crate) async fn receive(
+    ingest: &Arc<IngestContext>,
+    request: Request<Body>,
+    protocol: &str,
+    format: Result<BodyFormat, PushError>,
+    build_response: impl FnOnce(&Result<PushOutcome, PushError>) -> Response<Body>,
+) -> Response<Body> {
     let started = ingest.deps.clock.monotonic();
     let (head, body) = request.into_parts();
     let mut upload = IncomingBody::new(&head, body);
-    let format = parse_content_type(&head.headers);
-    let protocol = match format {
-        Ok(BodyFormat::Protobuf) => "http_protobuf",
-        Ok(BodyFormat::Json) => "http_json",
-        Err(_) => "http",
-    };
-    let response = match format {
-        Ok(format) => match accept_request(&ingest, format, &head, &mut upload).await {
-            Ok(outcome) => success(format, &outcome),
-            Err(refusal) => error_response(Some(format), &refusal),
-        },
+    let response = build_response(&match format {
+        Ok(format) => accept_request(ingest, format, &head, &mut upload).await,
         Err(refusal) => {
             ingest.metrics.record_refused(None, refusal.reason());
-            error_response(None, &refusal)
+            Err(refusal)
         }
-    };
+    });
     upload.drain(&ingest.deps.clock).await;
-    let status = response.status();
-    ingest.metrics.requests.with_label_values(&[protocol, status.as_str()]).inc();
-    let seconds = (ingest.deps.clock.monotonic() - started).as_secs_f64();
-    ingest.metrics.request_seconds.with_label_values(&[protocol]).observe(seconds);
+    let elapsed = ingest.deps.clock.monotonic() - started;
+    ingest.metrics.record_request(protocol, response.status().as_str(), elapsed);
     response
 }
 
@@ -116,10 +127,10 @@ fn parse_content_encoding(headers: &HeaderMap) -> Result<ContentEncoding, PushEr
     }
 }
 
-fn success(format: BodyFormat, outcome: &PushOutcome) -> Response<Body> {
+fn success(format: Option<BodyFormat>, outcome: &PushOutcome) -> Response<Body> {
     let (content_type, body) = match format {
-        BodyFormat::Protobuf => (PROTOBUF, response::success_protobuf(outcome)),
-        BodyFormat::Json => (JSON, response::success_json(outcome).to_string().into()),
+        Some(BodyFormat::Json) => (JSON, response::success_json(outcome).to_string().into()),
+        _ => (PROTOBUF, response::success_protobuf(outcome)),
     };
     respond(StatusCode::OK, content_type, body)
 }
@@ -129,9 +140,14 @@ pub(crate) fn error_response(format: Option<BodyFormat>, refusal: &PushError) ->
     let (content_type, body) = match format {
         Some(BodyFormat::Protobuf) => (PROTOBUF, response::status_protobuf(refusal)),
         Some(BodyFormat::Json) => (JSON, response::status_json(refusal).to_string().into()),
-        None => (TEXT, format!("{}\n", refusal.message()).into()),
+        Some(BodyFormat::Translated(_)) | None => (TEXT, format!("{}\n", refusal.message()).into()),
     };
     with_hints(respond(refusal.http_status(), content_type, body), refusal)
+}
+
+/// A response with a line of text, or an empty one.
+pub(crate) fn text_response(status: StatusCode, line: Option<String>) -> Response<Body> {
+    respond(status, TEXT, line.map(|line| line + "\n").unwrap_or_default().into())
 }
 
 const PROTOBUF: HeaderValue = HeaderValue::from_static("application/x-protobuf");

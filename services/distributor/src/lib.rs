@@ -30,6 +30,7 @@ mod distributor;
 mod error;
 mod grpc;
 mod http;
+mod jaeger;
 mod metrics;
 mod misdirected;
 mod pack;
@@ -42,6 +43,7 @@ mod response;
 mod ring_cache;
 mod router;
 mod tenant;
+mod translate;
 mod uploads;
 
 pub use config::{DistributorBuildError, DistributorConfig, RedactionConfig};

@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use clew_model::TenantId;
 use clew_redaction::RedactionCounts;
@@ -30,7 +31,7 @@ pub(crate) struct IngestMetrics {
     /// Requests answered, by protocol and by HTTP status or gRPC code.
     pub(crate) requests: IntCounterVec,
     /// Seconds from a request's headers to its response, by protocol.
-    pub(crate) request_seconds: HistogramVec,
+    request_seconds: HistogramVec,
     /// Bytes of memory held by requests.
     pub(crate) inflight_bytes: IntGauge,
     /// Batches that a shard did not acknowledge, by reason.
@@ -166,6 +167,12 @@ impl IngestMetrics {
         for (action, count) in counts.by_action().into_iter().filter(|(_, count)| *count > 0) {
             self.redacted.with_label_values(&[&tenant.label, action]).inc_by(count);
         }
+    }
+
+    /// Counts a request that was answered with `code`.
+    pub(crate) fn record_request(&self, protocol: &str, code: &str, elapsed: Duration) {
+        self.requests.with_label_values(&[protocol, code]).inc();
+        self.request_seconds.with_label_values(&[protocol]).observe(elapsed.as_secs_f64());
     }
 
     /// Counts a refused request, with its tenant if that is known.

@@ -22,6 +22,7 @@ use crate::deliver::Delivery;
 use crate::error::PushError;
 use crate::plan::NoWritableShard;
 use crate::rate::TenantRates;
+use crate::translate::SpanTranslator;
 
 /// Larger bodies are checked and divided off the async threads; this much takes about a fifth of a
 /// millisecond.
@@ -50,6 +51,8 @@ impl PushOutcome {
 pub(crate) enum BodyFormat {
     Protobuf,
     Json,
+    /// Another protocol than OTLP.
+    Translated(SpanTranslator),
 }
 
 /// A request, independent of its protocol.
@@ -134,9 +137,16 @@ impl IngestContext {
         let PushRequest { tenant, raw, coding, format, mut permit, deadline } = incoming;
         let received = self.deps.clock.now_unix();
         let body = coding.decode(raw, self.scan_limits.request_bytes_max, &mut permit)?;
+        let mut untranslated = Rejections::default();
         let (body, mut ignored) = match format {
             BodyFormat::Protobuf => (unwrap_trace_response(body), IgnoredFields::default()),
             BodyFormat::Json => self.rewrite_json(&body, &mut permit)?,
+            BodyFormat::Translated(translator) => {
+                let bytes_max = self.scan_limits.request_bytes_max;
+                let (otlp, rejected) = translator.rewrite(body, bytes_max, &mut permit)?;
+                untranslated = rejected;
+                (otlp, IgnoredFields::default())
+            }
         };
         let (rates, received_bytes) = (self.router.rates(&tenant), body.len() as u64);
         let now = self.deps.clock.monotonic();
@@ -147,6 +157,9 @@ impl IngestContext {
             Some(rules) => self.redact(&tenant, rules, body, &mut permit)?,
         };
         let mut scan = self.scan(body, &mut permit)?;
+        for (reason, spans, example) in untranslated.iter() {
+            (0..spans).for_each(|_| scan.rejected.add(reason, &example));
+        }
         ignored.merge(std::mem::take(&mut scan.ignored));
         let outcome = PushOutcome {
             accepted: scan.spans.len() as u64,

@@ -32,7 +32,8 @@ pub(crate) fn success_json(outcome: &PushOutcome) -> Value {
     json!({ "partialSuccess": { "rejectedSpans": rejected, "errorMessage": message } })
 }
 
-fn message(outcome: &PushOutcome) -> Option<String> {
+/// What the client should know about an accepted request.
+pub(crate) fn message(outcome: &PushOutcome) -> Option<String> {
     let rejected = (!outcome.rejected.is_empty()).then(|| outcome.rejected.message());
     let parts: Vec<String> = rejected.into_iter().chain(outcome.ignored.warning()).collect();
     (!parts.is_empty()).then(|| shorten(parts.join("; "), MESSAGE_BYTES_MAX))

@@ -30,6 +30,11 @@ const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
     (AccessRequirement::SignIn, PortKind::Api, &["/", "/ui/{build}/{file}", "/api/session"]),
     // `/` is what answers all other paths.
     (AccessRequirement::Tenant(Permission::Write), PortKind::Otlp, &["/", "/v1/traces", EXPORT]),
+    (
+        AccessRequirement::Tenant(Permission::Write),
+        PortKind::JaegerCollector,
+        &["/", "/api/traces", "/jaeger.api_v2.CollectorService/PostSpans"],
+    ),
     (AccessRequirement::Tenant(Permission::Write), PortKind::Api, &["/v1/traces"]),
     (
         AccessRequirement::Tenant(Permission::Delete),
@@ -149,6 +154,7 @@ fn served_routes() -> BTreeSet<(PortKind, String)> {
     let querier = config.querier.clone().build(deps.clone(), parts).unwrap();
     let status = ProcessStatus::new(&config, deps.metrics);
     let mut all = paths(PortKind::Otlp, &distributor.router());
+    all.extend(paths(PortKind::JaegerCollector, &distributor.jaeger_router()));
     all.extend(paths(PortKind::Api, &querier.router()));
     all.extend(paths(PortKind::JaegerQuery, &querier.jaeger_router(None, 3200)));
     all.extend(paths(PortKind::Api, &status.router()));

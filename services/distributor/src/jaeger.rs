@@ -1,0 +1,140 @@
+//! Jaeger's protocols for spans: gRPC, Thrift over HTTP, and Thrift in datagrams.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::response::Response;
+use axum::routing::post;
+use bytes::Bytes;
+use clew_jaeger::{JaegerError, OtlpRequest, datagram_to_otlp, protobuf_to_otlp, thrift_to_otlp};
+use clew_model::TenantId;
+use clew_model::otlp::Rejections;
+use http::HeaderMap;
+use http::header::CONTENT_TYPE;
+
+use crate::content_encoding::ContentEncoding;
+use crate::context::IngestContext;
+use crate::error::PushError;
+use crate::push::{BodyFormat, PushRequest};
+use crate::translate::{SpanTranslator, accept_http};
+use crate::{Distributor, DistributorHandle, grpc};
+
+const GRPC_PATH: &str = "/jaeger.api_v2.CollectorService/PostSpans";
+const HTTP_PATH: &str = "/api/traces";
+
+const GRPC: SpanTranslator = SpanTranslator {
+    protocol: "jaeger_grpc",
+    translate: |body, bytes_max| into_parts(protobuf_to_otlp(body, bytes_max)),
+};
+
+const THRIFT_HTTP: SpanTranslator = SpanTranslator {
+    protocol: "jaeger_thrift_http",
+    translate: |body, bytes_max| into_parts(thrift_to_otlp(body, bytes_max)),
+};
+
+const THRIFT_UDP: SpanTranslator = SpanTranslator {
+    protocol: "jaeger_thrift_udp",
+    translate: |body, bytes_max| into_parts(datagram_to_otlp(body, bytes_max)),
+};
+
+impl Distributor {
+    /// The routes of Jaeger's collector: gRPC, and Thrift over HTTP.
+    pub fn jaeger_router(&self) -> Router {
+        Router::new()
+            .route(HTTP_PATH, post(post_thrift).fallback(refuse))
+            .route(GRPC_PATH, post(post_spans))
+            .fallback(refuse)
+            .with_state(self.handle().ingest)
+    }
+}
+
+impl DistributorHandle {
+    /// Admits a datagram for Jaeger's agent, and returns the work of ingesting it, or `None` if
+    /// the distributor is too busy. The sender gets no response, so only metrics show a refusal.
+    pub fn admit_jaeger_datagram(
+        &self,
+        tenant: &TenantId,
+        raw: Bytes,
+    ) -> Option<impl Future<Output = ()> + Send + use<>> {
+        let (ingest, tenant) = (self.ingest.clone(), tenant.clone());
+        let started = ingest.deps.clock.monotonic();
+        let admitted = ingest.admission.admit_complete(raw.len());
+        let permit = admitted
+            .inspect_err(|refusal| record_datagram(&ingest, &tenant, started, Some(refusal)))
+            .ok()?;
+        let (coding, format) = (ContentEncoding::Identity, BodyFormat::Translated(THRIFT_UDP));
+        let request =
+            PushRequest { tenant: tenant.clone(), raw, coding, format, deadline: None, permit };
+        Some(async move {
+            let refusal = ingest.ingest(request).await.err();
+            record_datagram(&ingest, &tenant, started, refusal.as_ref());
+        })
+    }
+}
+
+/// Counts a datagram under the code that a gRPC call would get.
+fn record_datagram(
+    ingest: &IngestContext,
+    tenant: &TenantId,
+    started: Duration,
+    refusal: Option<&PushError>,
+) {
+    if let Some(refusal) = refusal {
+        ingest.metrics.record_refused(Some(tenant), refusal.reason());
+    }
+    let code = refusal.map_or(tonic::Code::Ok, PushError::grpc_code);
+    let elapsed = ingest.deps.clock.monotonic() - started;
+    ingest.metrics.record_request(THRIFT_UDP.protocol, &format!("{code:?}"), elapsed);
+}
+
+async fn post_thrift(State(ingest): State<Arc<IngestContext>>, request: Request) -> Response {
+    let translator = check_content_type(request.headers()).map(|()| THRIFT_HTTP);
+    accept_http(&ingest, request, translator).await
+}
+
+async fn post_spans(ingest: State<Arc<IngestContext>>, request: Request) -> Response {
+    if !is_grpc(&request) {
+        return refuse(ingest, request).await;
+    }
+    // `PostSpansResponse` has no fields, so it cannot tell about rejected spans.
+    let format = BodyFormat::Translated(GRPC);
+    grpc::receive(&ingest, request, GRPC.protocol, format, |_| Vec::new()).await
+}
+
+/// Tells the sender of any other request what this port is for.
+async fn refuse(State(ingest): State<Arc<IngestContext>>, request: Request) -> Response {
+    let refusal = PushError::NotJaeger;
+    if is_grpc(&request) {
+        ingest.metrics.record_refused(None, refusal.reason());
+        return grpc::error_response(&refusal);
+    }
+    accept_http(&ingest, request, Err(refusal)).await
+}
+
+fn is_grpc(request: &Request) -> bool {
+    request.headers().get(CONTENT_TYPE).is_some_and(grpc::is_grpc)
+}
+
+fn check_content_type(headers: &HeaderMap) -> Result<(), PushError> {
+    let text = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("none");
+    let media_type = text.split(';').next().unwrap_or_default().trim();
+    let known = ["application/x-thrift", "application/vnd.apache.thrift.binary"];
+    if known.iter().any(|known| media_type.eq_ignore_ascii_case(known)) {
+        return Ok(());
+    }
+    Err(PushError::NotThrift(crate::error::shorten(text.to_owned(), crate::http::TYPE_BYTES_MAX)))
+}
+
+fn into_parts(
+    translated: Result<OtlpRequest, JaegerError>,
+) -> Result<(Vec<u8>, Rejections), PushError> {
+    match translated {
+        Ok(OtlpRequest { bytes, rejected }) => Ok((bytes, rejected)),
+        Err(JaegerError::TooLarge { bytes_max }) => {
+            Err(PushError::TooLarge { form: "as OTLP", bytes_max })
+        }
+        Err(error) => Err(PushError::Untranslatable(error.to_string())),
+    }
+}

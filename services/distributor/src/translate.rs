@@ -1,0 +1,75 @@
+//! Requests in other protocols than OTLP. After decompression, they are translated to OTLP, and
+//! then take the same path: the same limits, redaction and metrics.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use bytes::Bytes;
+use clew_model::otlp::Rejections;
+use http::{Request, Response, StatusCode};
+
+use crate::admission::AdmissionPermit;
+use crate::context::IngestContext;
+use crate::error::PushError;
+use crate::http::{error_response, receive, text_response};
+use crate::push::BodyFormat;
+use crate::response;
+
+/// How many times as large as its original a translation may be. That much is reserved. The spans
+/// of real clients stay below two.
+const GROWTH_MAX: usize = 4;
+
+/// What any translation may take on top of that, since tiny requests grow the most.
+const SLACK_BYTES: usize = 16 << 10;
+
+/// Translates a body to an OTLP request of at most the given size, and counts the spans that it
+/// leaves out.
+pub(crate) type TranslateFn = fn(&[u8], usize) -> Result<(Vec<u8>, Rejections), PushError>;
+
+/// The translation from one encoding of one protocol.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SpanTranslator {
+    /// The label `protocol` of metrics.
+    pub(crate) protocol: &'static str,
+    pub(crate) translate: TranslateFn,
+}
+
+impl PartialEq for SpanTranslator {
+    fn eq(&self, other: &SpanTranslator) -> bool {
+        self.protocol == other.protocol
+    }
+}
+
+impl Eq for SpanTranslator {}
+
+impl SpanTranslator {
+    /// Replaces `body`, which `permit` covers, with its translation.
+    pub(crate) fn rewrite(
+        self,
+        body: Bytes,
+        bytes_max: usize,
+        permit: &mut AdmissionPermit,
+    ) -> Result<(Bytes, Rejections), PushError> {
+        let reserved = bytes_max.min(GROWTH_MAX * body.len() + SLACK_BYTES);
+        permit.grow(reserved)?;
+        let (otlp, rejected) = (self.translate)(&body, reserved)?;
+        permit.shrink((body.len() + reserved).saturating_sub(otlp.len()));
+        Ok((otlp.into(), rejected))
+    }
+}
+
+/// Handles an HTTP request, or refuses it if it has no translator. Success is a 202, whose text
+/// tells about rejected spans; errors are plain text, too.
+pub(crate) async fn accept_http(
+    ingest: &Arc<IngestContext>,
+    request: Request<Body>,
+    translator: Result<SpanTranslator, PushError>,
+) -> Response<Body> {
+    let protocol = translator.as_ref().map_or("http", |translator| translator.protocol);
+    let format = translator.map(BodyFormat::Translated);
+    receive(ingest, request, protocol, format, |result| match result {
+        Ok(outcome) => text_response(StatusCode::ACCEPTED, response::message(outcome)),
+        Err(refusal) => error_response(None, refusal),
+    })
+    .await
+}
