@@ -339,6 +339,37 @@ paths:
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
+  /api/import:
+    post:
+      operationId: importFile
+      summary: Store the spans of a file
+      tags: [Ingest]
+      x-permission: write
+      description: >-
+        The format is recognised by content: OTLP, the collector's files, or a download from Tempo, Grafana, Jaeger or
+        Zipkin, also with gzip or zstd. The limit is 64 MiB. A request with an `Origin` header must have the content type
+        `application/octet-stream`. After an error, some spans may be stored. Unknown parameters are refused.
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - name: shift_to_now
+          in: query
+          description: Move all timestamps by the same amount, so that the latest span ends now.
+          schema: {type: boolean, default: false}
+      requestBody:
+        content:
+          application/octet-stream: {}
+          application/json: {schema: {}}
+      responses:
+        "200":
+          description: What was stored, and what was skipped.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ImportReport"}}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthorized"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "503": {$ref: "#/components/responses/Unavailable"}
+        default: {$ref: "#/components/responses/Error"}
   /api/search/tags:
     get:
       operationId: listTagNamesV1
@@ -1661,6 +1692,37 @@ components:
         text/plain: {schema: {type: string}}
 
   schemas:
+    ImportReport:
+      type: object
+      required: [spans, traces, traces_exact, start, end, shift_ms, first_traces, formats, skipped, warnings]
+      properties:
+        spans: {type: integer, description: The spans that were stored.}
+        traces: {type: integer}
+        traces_exact: {type: boolean, description: False if there are more traces than were counted.}
+        start: {type: [string, "null"], format: date-time}
+        end: {type: [string, "null"], format: date-time}
+        shift_ms: {type: integer, description: What was added to every timestamp.}
+        first_traces:
+          type: array
+          maxItems: 20
+          items:
+            type: object
+            properties:
+              trace_id: {type: string}
+              name: {type: string}
+              start: {type: [string, "null"], format: date-time}
+              end: {type: [string, "null"], format: date-time}
+        formats: {type: array, items: {type: string}}
+        skipped: {type: array, description: What is lost., items: {$ref: "#/components/schemas/ImportProblem"}}
+        warnings: {type: array, items: {$ref: "#/components/schemas/ImportProblem"}}
+    ImportProblem:
+      type: object
+      required: [reason, count, spans, message]
+      properties:
+        reason: {type: string, examples: [invalid_trace_id, truncated, unknown_format]}
+        count: {type: integer, description: How often it occurred.}
+        spans: {type: integer, description: The spans that are lost. 0 if they cannot be counted.}
+        message: {type: string, description: Describes the first occurrence.}
     Time:
       type: string
       description: Unix seconds, milliseconds, microseconds or nanoseconds, or RFC 3339.

@@ -7,6 +7,7 @@
 
 mod block;
 mod catalog;
+mod import;
 mod ingester;
 mod jaeger;
 mod otlp;
@@ -38,6 +39,7 @@ pub static TARGETS: &[FuzzTarget] = &[
     target("jaeger_thrift", jaeger::check_thrift, jaeger::thrift_seeds),
     target("jaeger_protobuf", jaeger::check_protobuf, jaeger::protobuf_seeds),
     target("jaeger_json", jaeger::check_json, jaeger::json_seeds),
+    target("import", import::check, import::seeds),
     target("log_entry", ingester::log_entry, seeds::log_entries),
     target("traceql", |data| traceql::check_text(&String::from_utf8_lossy(data)), seeds::traceql),
     target("promql", promql::check, promql::seeds),

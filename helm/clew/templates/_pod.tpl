@@ -174,6 +174,11 @@ spec:
           # Kubernetes 1.35 and later copy the node's zone to its pods; before, this is empty.
           valueFrom: {fieldRef: {fieldPath: "metadata.labels['{{ $root.Values.ingester.zoneLabel }}']"}}
           {{- end }}
+        {{- if and (eq .role "querier") (not (dig "querier" "import_otlp_url" "" $root.Values.config)) }}
+        # Not in clew.yaml, which pods of an earlier release also read during an upgrade.
+        - name: CLEW_QUERIER_IMPORT_OTLP_URL
+          value: {{ include "clew.scheme" $root }}://{{ include "clew.otlpHost" $root }}:4318
+        {{- end }}
         {{- include "clew.bucketEnv" $root | nindent 8 }}
         {{- include "clew.rpcTlsEnv" $root | nindent 8 }}
         {{- with concat $tls.env $root.Values.global.extraEnv }}

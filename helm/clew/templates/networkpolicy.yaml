@@ -2,6 +2,7 @@
 {{- $root := . -}}
 {{- $policy := .Values.networkPolicy }}
 {{- $resourcePolicies := (include "clew.resourcePolicies" . | fromYaml).roles }}
+{{- $imports := ne (dig "querier" "import_enabled" true .Values.config | toString) "false" }}
 {{- $nodes := list "metastore" "ingester" "distributor" "compactor" "querier" }}
 {{- $called := list "metastore" "ingester" "querier" }}
 {{- if and (eq .Values.mode "distributed") .Values.single.keep }}
@@ -45,7 +46,7 @@ spec:
         - podSelector:
             matchLabels: {{- include "clew.selectorLabels" (dict "root" $root "role" "") | nindent 14 }}
             matchExpressions:
-              - {key: app.kubernetes.io/component, operator: In, values: [prober, test, collector]}
+              - {key: app.kubernetes.io/component, operator: In, values: [prober, test, collector{{ if $imports }}, querier{{ end }}]}
       {{- end }}
     {{- end }}
     {{- if has $role (list "single" "querier") }}
@@ -105,6 +106,13 @@ spec:
     # Metrics and alerts from spans.
     - ports: [{port: {{ include "clew.urlPort" . }}, protocol: TCP}]
     {{- end }}
+    {{- end }}
+    {{- if and $imports (eq $role "querier") }}
+    # Imported files.
+    - ports: [{port: 4318, protocol: TCP}]
+      to:
+        - podSelector:
+            matchLabels: {{- include "clew.selectorLabels" (dict "root" $root "role" "distributor") | nindent 14 }}
     {{- end }}
     {{- if and (has $role (list "prober" "test")) (or $root.Values.prober.otlpUrl $root.Values.prober.queryUrl) }}
     # What it watches may be anywhere.

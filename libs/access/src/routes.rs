@@ -63,6 +63,7 @@ const API: &[(&str, AccessRequirement)] = &[
     ("/api/export", READ),
     // Its tools call only routes that need `READ`.
     ("/api/mcp", READ),
+    ("/api/import", AccessRequirement::Tenant(Permission::Write)),
     ("/api/slos", READ),
     // GET on these only requires `READ`; see `RouteTable::requirement`.
     ("/api/slos/{name}", OPERATE),

@@ -39,6 +39,8 @@ pub(crate) enum ClewCommand {
     Errors(clew_tools::cli::ErrorsArgs),
     /// Write the spans that match a query as Parquet, JSON lines, CSV or OTLP
     Export(clew_tools::cli::ExportArgs),
+    /// Load files of traces: OTLP, or downloads from Tempo, Grafana, Jaeger and Zipkin
+    Import(clew_tools::cli::ImportArgs),
     /// Check the error budget of an SLO
     Slo(SloArgs),
     /// Back up the catalog, or restore it after the metastore has lost most or all of its disks

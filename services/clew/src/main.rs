@@ -5,6 +5,7 @@ mod allocator;
 mod cli;
 mod grpc_errors;
 mod http_client;
+mod import;
 mod jaeger_udp;
 mod node_gauges;
 mod protocol_ports;
@@ -77,6 +78,9 @@ fn main() -> ExitCode {
         ClewCommand::Errors(args) => run_and_print(async |_| clew_tools::errors::run(args).await),
         ClewCommand::Export(command) => {
             run_writing(async |out| clew_tools::export::run(command, out).await)
+        }
+        ClewCommand::Import(args) => {
+            run_query(async |out| clew_tools::import::command::run(args, out).await)
         }
         ClewCommand::Slo(command) => check_slo(command),
         ClewCommand::Delete(command) => run_and_print(async |_| delete::run(command).await),

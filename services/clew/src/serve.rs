@@ -20,6 +20,7 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::access::{AccessControl, PortKind};
 use crate::http_client::{HttpFileFetcher, ReqwestClient};
+use crate::import::ImportService;
 use crate::node_gauges::{ClusterGaugeUpdater, ClusterGauges, NodeGauges};
 use crate::protocol_ports::ProtocolListeners;
 use crate::skewed_clock;
@@ -137,6 +138,7 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
         status.set_api(started.clone());
         server.ready().await?;
         listeners.protocols.serve(&config, &started, &access, &deps, &stages);
+        status.set_import(ImportService::new(&config, started.otlp.clone(), &deps.clock));
         if let Some(router) = started.otlp {
             let router = access.guard(PortKind::Otlp, router);
             for listener in [listeners.otlp_grpc, listeners.otlp_http].into_iter().flatten() {

@@ -1,5 +1,5 @@
 //! The routes of the API port that every process has, whatever its roles: readiness, metrics,
-//! status, session and flush. The query API is added once the querier is built.
+//! status, session, flush and import. The query API is added once the querier is built.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -21,6 +21,7 @@ use clew_wiring::{Config, PublicServices, is_grpc};
 use serde_json::json;
 use tower::ServiceExt;
 
+use crate::import::ImportService;
 use crate::{grpc_errors, session};
 
 /// The state of a process. Cheap to clone.
@@ -32,6 +33,7 @@ struct ProcessStatusInner {
     metrics: MetricsRegistry,
     ready: AtomicBool,
     api: OnceLock<PublicServices>,
+    import: OnceLock<ImportService>,
 }
 
 impl ProcessStatus {
@@ -41,6 +43,7 @@ impl ProcessStatus {
             metrics,
             ready: AtomicBool::new(false),
             api: OnceLock::new(),
+            import: OnceLock::new(),
         }))
     }
 
@@ -54,6 +57,11 @@ impl ProcessStatus {
         if self.0.api.set(started).is_err() {
             tracing::error!("the query API was set twice");
         }
+    }
+
+    /// Starts to accept imports. Only the first call has an effect.
+    pub(crate) fn set_import(&self, service: ImportService) {
+        self.0.import.get_or_init(|| service);
     }
 
     /// The routes of the API port.
@@ -71,6 +79,7 @@ impl ProcessStatus {
             .route("/flush", post(flush))
             .route("/v1/traces", any(misdirected_otlp))
             .route(&format!("{prefix}/api/session"), get(session))
+            .route(&format!("{prefix}/api/import"), post(import))
             .fallback(query);
         if !prefix.is_empty() {
             // The web UI requests these below the prefix, because a proxy may forward nothing else.
@@ -122,6 +131,13 @@ async fn status(State(status): State<ProcessStatus>) -> Response {
 
 async fn session(State(status): State<ProcessStatus>, request: Parts) -> Response {
     session::describe(&status.0.config, &request)
+}
+
+async fn import(State(status): State<ProcessStatus>, request: Request) -> Response {
+    match status.0.import.get() {
+        Some(service) => service.import(request).await,
+        None => starting_response(),
+    }
 }
 
 async fn config(State(status): State<ProcessStatus>) -> Response {

@@ -28,6 +28,7 @@ const LAYERS: [&[&str]; 12] = [
         "clew-catalog",
         "clew-diagnose",
         "clew-export",
+        "clew-import",
         "clew-net",
         "clew-promql",
         "clew-sampling",
@@ -55,7 +56,7 @@ const LAYERS: [&[&str]; 12] = [
 const FEATURES: &str = "clew-test-features";
 
 /// Crates without clock, I/O or async runtime, and what they must not touch.
-const PURE: [&str; 14] = [
+const PURE: [&str; 15] = [
     "clew-access",
     "clew-export",
     "clew-jaeger",
@@ -70,6 +71,7 @@ const PURE: [&str; 14] = [
     "clew-diagnose",
     "clew-sampling",
     "clew-slo",
+    "clew-import",
 ];
 const IMPURE: [&str; 9] = [
     "tokio",

@@ -35,6 +35,11 @@ pub struct QuerierConfig {
     /// The URL to which the web UI links for the logs of a span, with the placeholders `{traceId}`,
     /// `{spanId}`, `{service}`, `{from}` and `{to}`. Empty: no link.
     pub logs_url: String,
+    /// Whether files of traces may be imported through the API port (`/api/import`).
+    pub import_enabled: bool,
+    /// Address of the distributors' OTLP/HTTP port, such as `http://distributor:4318`, to which a
+    /// process without the distributor role sends [imported files](../guides/import.md).
+    pub import_otlp_url: String,
     /// Limits of one request.
     pub query: QueryConfig,
     /// Maximum number of queries that run at the same time.
@@ -110,6 +115,8 @@ impl Default for QuerierConfig {
             partial_search_enabled: true,
             http_api_prefix: String::new(),
             logs_url: String::new(),
+            import_enabled: true,
+            import_otlp_url: String::new(),
             query: QueryConfig::default(),
             concurrent_queries_max: 64,
             tenant_queries_percent: 100,
@@ -215,7 +222,13 @@ impl QuerierConfig {
         let receiver = &self.remote_write;
         let is_address = |url: &str| url.starts_with("http://") || url.starts_with("https://");
         let is_off = receiver.url.is_empty();
-        let checks: [(&'static str, bool, String, &'static str); 17] = [
+        let checks: [(&'static str, bool, String, &'static str); 18] = [
+            (
+                "import_otlp_url",
+                self.import_otlp_url.is_empty() || is_address(&self.import_otlp_url),
+                self.import_otlp_url.clone(),
+                "an http:// or https:// URL",
+            ),
             (
                 "logs_url",
                 self.logs_url.is_empty() || is_address(&self.logs_url),

@@ -19,6 +19,7 @@ pub mod explain;
 pub mod export;
 pub mod fsck;
 pub mod http_client;
+pub mod import;
 mod metastore;
 pub mod migrate;
 pub mod probe;

@@ -5,7 +5,7 @@
 mod client;
 pub mod metrics;
 pub mod search;
-mod text;
+pub(crate) mod text;
 pub mod trace;
 
 use std::io::{self, Write};
@@ -70,7 +70,7 @@ fn report_status(response: &Value) -> ResultStatus {
     ResultStatus::Partial
 }
 
-fn print_note(text: &str) {
+pub(crate) fn print_note(text: &str) {
     // If standard error is closed, there is nobody to tell.
     let _ = writeln!(io::stderr(), "clew: {text}");
 }

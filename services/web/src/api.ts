@@ -36,7 +36,8 @@ export interface Options {
   tenant?: string;
   accept?: string;
   method?: string;
-  body?: string;
+  /** JSON, or a file. */
+  body?: string | Blob;
 }
 
 /** The response to a request; throws a `Refusal` unless it is a success. */
@@ -51,7 +52,9 @@ export async function request(
   if (/[^ -~]/.test(tenantName))
     throw new Refusal(400, `the tenant “${tenantName}” has an unsupported character`);
   if (tenantName) headers['x-scope-orgid'] = tenantName;
-  if (options.body !== undefined) headers['content-type'] = 'application/json';
+  if (options.body !== undefined) {
+    headers['content-type'] = options.body instanceof Blob ? 'application/octet-stream' : 'application/json';
+  }
   const init: RequestInit = { headers, method: options.method ?? 'GET' };
   if (options.signal) init.signal = options.signal;
   if (options.body !== undefined) init.body = options.body;

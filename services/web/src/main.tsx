@@ -10,6 +10,7 @@ import './style/shell.css';
 import './style/diagnose.css';
 import './style/errors.css';
 import './style/home.css';
+import './style/import.css';
 import './style/map.css';
 import './style/search.css';
 import './style/service.css';
@@ -26,6 +27,7 @@ const ClusterPage = lazy(async () => (await import('./cluster/page.tsx')).Cluste
 const ComparePage = lazy(async () => (await import('./compare/page.tsx')).ComparePage);
 const DiagnosePage = lazy(async () => (await import('./diagnose/page.tsx')).DiagnosePage);
 const ErrorsPage = lazy(async () => (await import('./errors/page.tsx')).ErrorsPage);
+const ImportPage = lazy(async () => (await import('./import/page.tsx')).ImportPage);
 const ServicePage = lazy(async () => (await import('./service/page.tsx')).ServicePage);
 const MapPage = lazy(async () => (await import('./map/page.tsx')).MapPage);
 const SearchPage = lazy(async () => (await import('./search/page.tsx')).SearchPage);
@@ -39,6 +41,7 @@ const PAGES: Page[] = [
   { path: 'map', title: 'Map', view: MapPage, listed: true, ranged: true },
   { path: 'cluster', title: 'Cluster', view: ClusterPage, listed: true, ranged: false },
   { path: 'compare', title: 'Compare', view: ComparePage, listed: false, ranged: false },
+  { path: 'import', title: 'Import', view: ImportPage, listed: false, ranged: false },
   { path: 'trace', title: 'Trace', view: TracePage, listed: false, ranged: false },
   { path: 'service', title: 'Service', view: ServicePage, listed: false, ranged: true },
 ];

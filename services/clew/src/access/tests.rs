@@ -35,7 +35,7 @@ const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
         PortKind::JaegerCollector,
         &["/", "/api/traces", "/jaeger.api_v2.CollectorService/PostSpans"],
     ),
-    (AccessRequirement::Tenant(Permission::Write), PortKind::Api, &["/v1/traces"]),
+    (AccessRequirement::Tenant(Permission::Write), PortKind::Api, &["/v1/traces", "/api/import"]),
     (
         AccessRequirement::Tenant(Permission::Delete),
         PortKind::Api,

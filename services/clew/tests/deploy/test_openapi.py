@@ -212,6 +212,7 @@ def test_errors_are_described(server):
 def test_changes_match_their_schemas(start):
     server = start()
     check(server, "exportTraces", body=export(trace(1) + trace(600)))
+    assert check(server, "importFile", {"shift_to_now": "false"}, [export(trace(1)), {"a": 1}])["skipped"]
     check(server, "putSlo", {"name": "orders"}, {"service": "shop", "target": 0.99})
     check(server, "deleteSlo", {"name": "orders"})
     check(server, "putSamplingRules", body={"rules": ["keep some after 6h"], "bytes_per_day": "1GiB"})

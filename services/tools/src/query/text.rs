@@ -11,7 +11,7 @@ fn is_unsafe(character: char) -> bool {
 }
 
 /// The text on one line, with unsafe characters written as `\n` or `\u{1b}`.
-pub(super) fn escape(text: &str) -> String {
+pub(crate) fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
         match is_unsafe(character) {
@@ -23,7 +23,7 @@ pub(super) fn escape(text: &str) -> String {
 }
 
 /// JSON on one line. It also escapes the unsafe characters that JSON allows in strings.
-pub(super) fn format_json(value: &Value) -> String {
+pub(crate) fn format_json(value: &Value) -> String {
     let json = value.to_string();
     let mut escaped = String::with_capacity(json.len());
     for character in json.chars() {

@@ -1,6 +1,7 @@
 // Settings of the viewer, kept in this browser.
 import type { Signal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
+import { href } from '../route.ts';
 import { session } from '../session.ts';
 import { logsPattern, theme, zone } from '../settings.ts';
 import { Icon } from './icon.tsx';
@@ -46,6 +47,9 @@ export function Settings() {
               }}
             />
           </Field>
+          <a href={href('import')} onClick={close}>
+            Import files of traces
+          </a>
         </form>
       )}
     </Popover>

@@ -1,5 +1,6 @@
 // What surrounds every page: the bar at the top, and the message if the page itself fails.
 import { Component, type ComponentChildren, type FunctionComponent } from 'preact';
+import { DropZone } from '../import/drop-zone.tsx';
 import { running } from '../load.ts';
 import { href, place, refreshed, tenant } from '../route.ts';
 import { Icon } from './icon.tsx';
@@ -56,6 +57,7 @@ export function Shell({ pages }: { pages: Page[] }) {
         <EmptyTenantNotice />
         <Guard key={place.value.page}>{page ? <page.view /> : <Nowhere />}</Guard>
       </main>
+      <DropZone />
     </>
   );
 }

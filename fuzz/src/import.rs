@@ -1,0 +1,46 @@
+//! Files for `clew import`.
+
+use std::ops::ControlFlow;
+
+use clew_import::{ImportLimits, TimeShift, read_trace_file};
+use clew_model::otlp::request::VALUE_DEPTH_MAX;
+use clew_model::otlp::{ScanLimits, scan};
+
+use crate::seeds;
+
+/// Every batch is a valid request with the spans that it counts, and a file without spans says why.
+pub(crate) fn check(mut data: &[u8]) {
+    let limits = ImportLimits { record_bytes_max: 1 << 12, decompressed_bytes_max: 1 << 20 };
+    let scan_limits = ScanLimits { depth_max: VALUE_DEPTH_MAX, ..ScanLimits::default() };
+    let mut spans = 0;
+    let report = read_trace_file(&mut data, limits, TimeShift(-1_000), &mut |batch| {
+        spans += batch.span_count();
+        for half in batch.split() {
+            let scanned = scan(&half.encode().into(), &scan_limits).unwrap();
+            assert_eq!(scanned.spans.len(), half.span_count());
+        }
+        ControlFlow::Continue(())
+    });
+    assert!(spans > 0 || !report.skipped.is_empty());
+}
+
+pub(crate) fn seeds() -> Vec<Vec<u8>> {
+    let texts = [
+        r#"[[{"traceId":"00000000000000a1","id":"00000000000000b2","name":"get","timestamp":1.5,"tags":{"a":"b"}}]]"#,
+        r#"{"data":[{"traceID":"a1","spans":[{"traceID":"a1","spanID":"b2","operationName":"get","startTime":1,
+            "duration":2,"processID":"p1"}],"processes":{"p1":{"serviceName":"shop"}}}],"errors":null}"#,
+        r#"{"results":{"A":{"frames":[{"schema":{"fields":[{"name":"traceID"},{"name":"spanID"},
+            {"name":"operationName"},{"name":"startTime"},{"name":"duration"},{"name":"logs"}]},
+            "data":{"values":[["a1"],["b2"],["get"],[1.5],[2],[[{"timestamp":2,"fields":[]}]]]}}]}}}"#,
+        "sep=;\r\ntraceID;spanID;operationName;startTime;duration;tags\r\na1;b2;get;1.5;2;\"[{\"\"key\"\":1}]\"",
+    ];
+    let mut seeds: Vec<Vec<u8>> = texts.map(Vec::from).into();
+    seeds.push(texts[0].encode_utf16().flat_map(u16::to_le_bytes).collect());
+    for request in seeds::otlp_json().into_iter().chain(seeds::otlp_protobuf()) {
+        for message in [zstd::bulk::compress(&request, 1).unwrap(), request] {
+            let length = u32::try_from(message.len()).unwrap().to_be_bytes();
+            seeds.extend([[&length[..], &message].concat(), message]);
+        }
+    }
+    seeds
+}

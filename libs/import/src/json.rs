@@ -1,0 +1,128 @@
+//! JSON documents, one after another. Arrays, and the objects in which APIs wrap their results, are
+//! streamed. Any other object is a record, which is recognised by its keys.
+
+pub(crate) mod otlp;
+pub(crate) mod raw;
+mod record;
+mod scanner;
+
+use std::borrow::Cow;
+use std::io::Read;
+
+use self::record::JsonRecord;
+use self::scanner::{JsonScanner, OTLP_LINE, is_comment};
+use crate::collector::SpanCollector;
+use crate::encoding::{NOT_UTF8, decode_text};
+use crate::error::ReadError;
+
+/// How deeply arrays and wrappers may be nested around records.
+const DEPTH_MAX: u32 = 16;
+
+/// Whether `text` starts with a document, apart from comments, or has nothing else.
+pub(crate) fn is_json(text: &[u8]) -> bool {
+    let mut lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii_start);
+    let first = lines.find(|line| !line.is_empty() && !is_comment(line));
+    matches!(first, None | Some([b'{' | b'[', ..]))
+}
+
+/// Whether a line of `text` is one of the collector's file exporter.
+pub(crate) fn has_otlp_line(text: &[u8]) -> bool {
+    text.split(|byte| *byte == b'\n').any(|line| line.starts_with(OTLP_LINE))
+}
+
+pub(crate) fn read_documents(
+    input: &mut dyn Read,
+    collector: &mut SpanCollector<'_>,
+) -> Result<(), ReadError> {
+    let mut reader = JsonReader { scanner: JsonScanner::new(input), collector };
+    while let Some(first) = reader.scanner.peek_document()? {
+        let result = match first {
+            b'{' | b'[' => reader.read_value(0),
+            _ => Err(reader.scanner.unexpected("an object or an array")),
+        };
+        let Err(error) = result else { continue };
+        reader.collector.position.line = reader.scanner.error_line();
+        let ReadError::Malformed(message) = error else { return Err(error) };
+        reader.collector.skip("malformed", 0, message);
+        reader.scanner.skip_to_next_document()?;
+    }
+    Ok(())
+}
+
+struct JsonReader<'i, 'c, 's> {
+    scanner: JsonScanner<'i>,
+    collector: &'c mut SpanCollector<'s>,
+}
+
+impl JsonReader<'_, '_, '_> {
+    fn read_value(&mut self, depth: u32) -> Result<(), ReadError> {
+        if depth > DEPTH_MAX {
+            return Err(ReadError::Malformed("the JSON is nested too deeply".to_owned()));
+        }
+        if self.scanner.enter(b'{')? {
+            return self.read_object(depth);
+        }
+        if !self.scanner.enter(b'[')? {
+            self.collector.position.line = self.scanner.line;
+            if self.scanner.read_value(4)?.is_none_or(|value| value != b"null") {
+                self.collector.skip("unknown_format", 0, "a value is neither a span nor a trace");
+            }
+            return Ok(());
+        }
+        while self.scanner.next_element()? {
+            self.read_value(depth + 1)?;
+        }
+        Ok(())
+    }
+
+    fn read_object(&mut self, depth: u32) -> Result<(), ReadError> {
+        let (line, mut record) = (self.scanner.line, JsonRecord::default());
+        while let Some(key) = self.scanner.next_key()? {
+            match (&*normalize_key(&key), self.scanner.peek()?) {
+                ("resourcespans" | "batches", b'[') => self.read_resources()?,
+                // Tempo, Jaeger's API v3, and Grafana's query inspector.
+                ("trace" | "result" | "response", b'{')
+                // Jaeger, Tempo's search, and Grafana's responses and panel data.
+                | ("data" | "traces" | "frames" | "series", b'[') => self.read_value(depth + 1)?,
+                // Grafana's responses, by the name of the query.
+                ("results", b'{') => {
+                    self.scanner.enter(b'{')?;
+                    while self.scanner.next_key()?.is_some() {
+                        self.read_value(depth + 1)?;
+                    }
+                }
+                (name, _) => {
+                    let room = self.collector.limits.record_bytes_max.saturating_sub(record.bytes());
+                    let value = match JsonRecord::is_other_signal(name) {
+                        true => self.scanner.skip_value().map(|()| Some("null".to_owned()))?,
+                        false => self.read_text(room)?,
+                    };
+                    record.add(key, value, room);
+                    continue;
+                }
+            }
+            record.is_wrapper = true;
+        }
+        self.collector.position.line = line;
+        record.convert(self.collector)
+    }
+
+    /// The text of the next value, unless it is longer than `bytes_max`.
+    fn read_text(&mut self, bytes_max: usize) -> Result<Option<String>, ReadError> {
+        self.scanner.peek()?;
+        self.collector.position.line = self.scanner.line;
+        let Some(bytes) = self.scanner.read_value(bytes_max)? else { return Ok(None) };
+        Ok(Some(String::from_utf8(bytes).unwrap_or_else(|error| {
+            self.collector.warn("not_utf8", NOT_UTF8);
+            decode_text(error.as_bytes()).into_owned()
+        })))
+    }
+}
+
+/// Protobuf's JSON has keys in lowerCamelCase or snake_case, and Go's encoder in UpperCamelCase.
+fn normalize_key(key: &str) -> Cow<'_, str> {
+    match key.bytes().any(|byte| byte == b'_' || byte.is_ascii_uppercase()) {
+        true => key.replace('_', "").to_ascii_lowercase().into(),
+        false => key.into(),
+    }
+}

@@ -1,0 +1,312 @@
+//! OTLP in JSON. It is transcoded span by span, so that a request of any size can be read, and an
+//! invalid span is skipped alone.
+
+use bytes::Bytes;
+use clew_model::ModelError;
+use clew_model::otlp::{json_to_protobuf, scan};
+use clew_model::wire::{ProtobufReader, begin_message, end_message, put_bytes_field};
+use serde_json::{Map, Value};
+
+use super::raw::parse_value;
+use super::{JsonReader, normalize_key};
+use crate::batch::CHILDREN;
+use crate::collector::{NO_SCAN_LIMITS, SpanCollector};
+use crate::error::ReadError;
+
+const FORMAT: &str = "OTLP JSON";
+
+/// Spans wait for the end of their resource, because its other fields may follow them, until they
+/// take this many bytes.
+const PENDING_BYTES_MAX: usize = 16 << 20;
+
+/// The fields of a `ResourceSpans` or `ScopeSpans` that were read so far, in protobuf.
+#[derive(Default)]
+struct PendingEnvelope {
+    fields: Vec<u8>,
+    children: Vec<u8>,
+    /// Why its spans cannot be imported.
+    defect: Option<String>,
+    /// Whether some of its spans have been delivered.
+    is_flushed: bool,
+}
+
+#[derive(Default)]
+struct PendingResource {
+    resource: PendingEnvelope,
+    scope: PendingEnvelope,
+    /// Spans in the children of `scope`, and in those of both envelopes.
+    scope_spans: u64,
+    spans: u64,
+}
+
+impl PendingResource {
+    fn close_scope(&mut self, collector: &mut SpanCollector<'_>) {
+        let spans = std::mem::take(&mut self.scope_spans);
+        let children = std::mem::take(&mut self.scope.children);
+        match &self.scope.defect {
+            _ if spans == 0 => {}
+            Some(defect) => {
+                self.spans -= spans;
+                collector.skip("malformed_scope", spans, defect);
+            }
+            None => {
+                let out = &mut self.resource.children;
+                let start = begin_message(out, CHILDREN);
+                out.extend_from_slice(&self.scope.fields);
+                out.extend_from_slice(&children);
+                end_message(out, start);
+            }
+        }
+    }
+
+    fn flush(&mut self, collector: &mut SpanCollector<'_>) -> Result<(), ReadError> {
+        self.close_scope(collector);
+        (self.resource.is_flushed, self.scope.is_flushed) = (true, true);
+        let spans = std::mem::take(&mut self.spans);
+        let mut content = std::mem::take(&mut self.resource.children);
+        match &self.resource.defect {
+            _ if spans == 0 => Ok(()),
+            Some(defect) => {
+                collector.skip("malformed_resource", spans, defect);
+                Ok(())
+            }
+            None => {
+                content.extend_from_slice(&self.resource.fields);
+                let mut request = Vec::new();
+                put_bytes_field(&mut request, 1, &content);
+                collector.add_request(FORMAT, request.into())
+            }
+        }
+    }
+}
+
+/// The message in which a piece of JSON belongs.
+#[derive(Clone, Copy)]
+enum OtlpLevel {
+    ResourceSpans,
+    ScopeSpans,
+}
+
+impl JsonReader<'_, '_, '_> {
+    /// Reads the array `resourceSpans`.
+    pub(super) fn read_resources(&mut self) -> Result<(), ReadError> {
+        self.scanner.is_in_request = true;
+        self.read_objects(|reader| {
+            let mut pending = PendingResource::default();
+            let result = reader.read_resource(&mut pending);
+            // The spans before an error are kept, unless their resource would have followed.
+            let is_complete = result.is_ok() || !pending.resource.fields.is_empty();
+            if is_complete && !matches!(result, Err(ReadError::Stopped)) {
+                pending.flush(reader.collector)?;
+            }
+            result
+        })?;
+        self.scanner.is_in_request = false;
+        Ok(())
+    }
+
+    fn read_resource(&mut self, pending: &mut PendingResource) -> Result<(), ReadError> {
+        while let Some(key) = self.scanner.next_key()? {
+            match &*normalize_key(&key) {
+                "scopespans" | "instrumentationlibraryspans" => {
+                    self.read_objects(|reader| reader.read_scope(pending))?;
+                }
+                name @ ("resource" | "schemaurl") => {
+                    self.read_field(OtlpLevel::ResourceSpans, name, &mut pending.resource)?;
+                }
+                _ => self.skip_unknown_field(&key)?,
+            }
+        }
+        Ok(())
+    }
+
+    fn read_scope(&mut self, pending: &mut PendingResource) -> Result<(), ReadError> {
+        pending.scope = PendingEnvelope::default();
+        while let Some(key) = self.scanner.next_key()? {
+            match &*normalize_key(&key) {
+                "spans" if self.scanner.enter(b'[')? => {
+                    while self.scanner.next_element()? {
+                        self.read_span(pending)?;
+                    }
+                }
+                name @ ("scope" | "instrumentationlibrary" | "schemaurl") => {
+                    self.read_field(OtlpLevel::ScopeSpans, name, &mut pending.scope)?;
+                }
+                _ => self.skip_unknown_field(&key)?,
+            }
+        }
+        pending.close_scope(self.collector);
+        self.flush_if_full(pending)
+    }
+
+    fn read_span(&mut self, pending: &mut PendingResource) -> Result<(), ReadError> {
+        let Some(span) = self.read_text(self.collector.limits.record_bytes_max)? else {
+            self.collector.skip_too_large(1, "a span");
+            return Ok(());
+        };
+        let transcode = |span: &str| {
+            let request = transcode_field(OtlpLevel::ScopeSpans, "spans", &format!("[{span}]"))?;
+            let rejected = scan(&request, &NO_SCAN_LIMITS).map_err(describe_error)?.rejected;
+            Ok::<_, String>((request, rejected))
+        };
+        let mut result = transcode(&span);
+        if !result.as_ref().is_ok_and(|(_, rejected)| rejected.is_empty())
+            && let Some(repaired) = repair(&span)
+        {
+            result = transcode(&repaired);
+        }
+        match result {
+            Err(message) => self.collector.skip("malformed_span", 1, message),
+            Ok((_, rejected)) if !rejected.is_empty() => self.collector.skip_rejected(&rejected),
+            Ok((request, _)) => {
+                pending.scope.children.extend_from_slice(first_field(first_field(&request)));
+                pending.scope_spans += 1;
+                pending.spans += 1;
+            }
+        }
+        self.flush_if_full(pending)
+    }
+
+    fn flush_if_full(&mut self, pending: &mut PendingResource) -> Result<(), ReadError> {
+        let bytes = pending.resource.children.len() + pending.scope.children.len();
+        match bytes > self.collector.limits.record_bytes_max.min(PENDING_BYTES_MAX) {
+            true => pending.flush(self.collector),
+            false => Ok(()),
+        }
+    }
+
+    /// Reads a field of an envelope other than its children.
+    fn read_field(
+        &mut self,
+        level: OtlpLevel,
+        name: &str,
+        envelope: &mut PendingEnvelope,
+    ) -> Result<(), ReadError> {
+        let room = self.collector.limits.record_bytes_max.saturating_sub(envelope.fields.len());
+        let transcoded = match self.read_text(room)? {
+            None => Err(format!("its {name} is too large")),
+            Some(value) => transcode_field(level, name, &value)
+                .or_else(|message| transcode_field(level, name, &repair(&value).ok_or(message)?)),
+        };
+        let request = match transcoded {
+            Ok(request) => request,
+            Err(message) => {
+                envelope.defect = Some(message);
+                return Ok(());
+            }
+        };
+        let field = match level {
+            OtlpLevel::ResourceSpans => first_field(&request),
+            OtlpLevel::ScopeSpans => first_field(first_field(&request)),
+        };
+        envelope.fields.extend_from_slice(field);
+        if envelope.is_flushed && !field.is_empty() {
+            let message = "comes after so many spans that the first ones were imported without it";
+            match name {
+                "schemaurl" => self.collector.warn("late_field", format!("a schemaUrl {message}")),
+                _ => self.collector.skip("late_field", 0, format!("a resource or scope {message}")),
+            }
+        }
+        Ok(())
+    }
+
+    /// OTLP ignores unknown fields, but a list next to `scopeSpans` or `spans` may have spans.
+    fn skip_unknown_field(&mut self, key: &str) -> Result<(), ReadError> {
+        if self.scanner.peek()? == b'[' {
+            self.collector.position.line = self.scanner.line;
+            self.collector.skip("unknown_fields", 0, format!("OTLP has no list {key:?} here"));
+        }
+        self.scanner.skip_value()
+    }
+
+    /// Calls `read` after the opening brace of each object in an array, which may be null.
+    fn read_objects(
+        &mut self,
+        mut read: impl FnMut(&mut Self) -> Result<(), ReadError>,
+    ) -> Result<(), ReadError> {
+        if !self.scanner.enter(b'[')? {
+            return self.skip_null("an array");
+        }
+        while self.scanner.next_element()? {
+            match self.scanner.enter(b'{')? {
+                true => read(self)?,
+                false => self.skip_null("an object")?,
+            }
+        }
+        Ok(())
+    }
+
+    fn skip_null(&mut self, expected: &str) -> Result<(), ReadError> {
+        match self.scanner.peek()? {
+            b'n' => self.scanner.skip_value(),
+            _ => Err(self.scanner.unexpected(expected)),
+        }
+    }
+}
+
+/// A request that has nothing but this field.
+fn transcode_field(level: OtlpLevel, name: &str, value: &str) -> Result<Bytes, String> {
+    transcode_request(&match level {
+        OtlpLevel::ResourceSpans => format!(r#"{{"resourceSpans":[{{"{name}":{value}}}]}}"#),
+        OtlpLevel::ScopeSpans => {
+            format!(r#"{{"resourceSpans":[{{"scopeSpans":[{{"{name}":{value}}}]}}]}}"#)
+        }
+    })
+}
+
+pub(crate) fn transcode_request(json: &str) -> Result<Bytes, String> {
+    json_to_protobuf(json.as_bytes(), &NO_SCAN_LIMITS).map(Bytes::from).map_err(describe_error)
+}
+
+/// The message without its position, which is not that in the file.
+fn describe_error(error: ModelError) -> String {
+    match error {
+        ModelError::Json { message, .. } => message,
+        other => other.to_string(),
+    }
+}
+
+/// The content of the first field of a message.
+fn first_field(message: &[u8]) -> &[u8] {
+    let field = ProtobufReader::new(message).next_field().ok().flatten();
+    field.and_then(|field| field.bytes().ok()).unwrap_or_default()
+}
+
+/// Corrects what Grafana writes into its downloads, although OTLP does not allow it.
+fn repair(json: &str) -> Option<String> {
+    let mut value = parse_value(json).ok()?;
+    repair_value(&mut value);
+    Some(value.to_string())
+}
+
+fn repair_value(value: &mut Value) {
+    match value {
+        Value::Array(elements) => elements.iter_mut().for_each(repair_value),
+        Value::Object(members) => repair_object(members),
+        _ => {}
+    }
+}
+
+fn repair_object(members: &mut Map<String, Value>) {
+    // JavaScript takes any number without a fraction for an integer, even 1e300.
+    if members.get("intValue").is_some_and(|value| value.is_number() && !value.is_i64())
+        && let Some(value) = members.remove("intValue")
+    {
+        members.insert("doubleValue".to_owned(), value);
+    }
+    for (key, value) in members {
+        match (&*normalize_key(key), &*value) {
+            ("traceid", Value::String(id)) => *value = pad_id(id, 32).into(),
+            ("spanid" | "parentspanid", Value::String(id)) => *value = pad_id(id, 16).into(),
+            ("stringvalue", Value::Null | Value::String(_)) => {}
+            ("stringvalue", other) => *value = other.to_string().into(),
+            _ => repair_value(value),
+        }
+    }
+}
+
+/// Restores the leading zeros of a hexadecimal ID.
+pub(crate) fn pad_id(id: &str, digits: usize) -> String {
+    let is_hex = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_hexdigit());
+    if is_hex { format!("{id:0>digits$}") } else { id.to_owned() }
+}

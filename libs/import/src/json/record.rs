@@ -1,0 +1,144 @@
+//! An object that is recognised by its keys: a span of Zipkin, a trace of Jaeger, or a data frame.
+
+use std::collections::BTreeMap;
+
+use super::raw::{RawJson, VALUE_BYTES_MAX, without_position};
+use crate::collector::SpanCollector;
+use crate::error::ReadError;
+use crate::grafana;
+
+/// The memory that a member takes besides its text.
+const MEMBER_OVERHEAD_BYTES: usize = 128;
+
+/// Limits the memory for the processes of a trace.
+const PROCESSES_MAX: usize = 100_000;
+
+/// The members of an object that were not streamed.
+#[derive(Default)]
+pub(super) struct JsonRecord {
+    /// The text of each value, which may be invalid.
+    members: BTreeMap<String, String>,
+    bytes: usize,
+    is_too_large: bool,
+    /// Whether it also had a member that was streamed.
+    pub(super) is_wrapper: bool,
+}
+
+impl JsonRecord {
+    /// Whether a normalised key is that of logs, metrics or profiles, which the collector may write
+    /// into the same file as spans.
+    pub(super) fn is_other_signal(name: &str) -> bool {
+        matches!(name, "resourcelogs" | "resourcemetrics" | "resourceprofiles")
+    }
+
+    pub(super) const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// `value` is `None` if it did not fit into the `room` that is left.
+    pub(super) fn add(&mut self, key: String, value: Option<String>, room: usize) {
+        match value.filter(|_| room > 0) {
+            Some(value) => {
+                self.bytes += key.len() + value.len() + MEMBER_OVERHEAD_BYTES;
+                self.members.insert(key, value);
+            }
+            None => self.is_too_large = true,
+        }
+    }
+
+    pub(super) fn convert(self, collector: &mut SpanCollector<'_>) -> Result<(), ReadError> {
+        if self.is_too_large {
+            collector.skip_too_large(0, "a trace or a data frame");
+            return Ok(());
+        }
+        let members = self.members.iter().map(|(key, text)| Ok((&**key, RawJson::new(text)?)));
+        let members: BTreeMap<&str, RawJson<'_>> = match members.collect::<Result<_, String>>() {
+            Ok(members) => members,
+            Err(message) => {
+                collector.skip("malformed", 0, message);
+                return Ok(());
+            }
+        };
+        let get = |key: &str| members.get(key).copied();
+        let has = |key: &str| members.contains_key(key);
+        if has("traceId") && (has("id") || has("localEndpoint")) {
+            collector.skip("unknown_format", 1, "Zipkin's JSON cannot be imported");
+            return Ok(());
+        }
+        if let Some(spans) = get("spans").filter(|_| has("traceID") || has("processes")) {
+            return convert_jaeger_trace(get("traceID"), spans, get("processes"), collector);
+        }
+        if let Some(fields) = get("schema").and_then(|schema| schema.get("fields")) {
+            let columns = get("data").and_then(|data| data.get("values"));
+            return grafana::read_frame(fields, columns, collector);
+        }
+        match get("fields") {
+            Some(fields) => grafana::read_frame(fields, None, collector)?,
+            None => self.report(&members, collector),
+        }
+        Ok(())
+    }
+
+    /// Reports what an object without spans of its own says, or what it seems to be.
+    fn report(&self, members: &BTreeMap<&str, RawJson<'_>>, collector: &mut SpanCollector<'_>) {
+        let text = |key: &str| members.get(key).map(|value| value.text());
+        let has = |key: &str| members.contains_key(key);
+        let mut errors = ["errors", "error"].into_iter().filter_map(text);
+        if let Some(error) = errors.find(|error| !matches!(*error, "null" | "[]" | "{}" | "\"\"")) {
+            collector.skip("error_response", 0, format_args!("the download has an error: {error}"));
+        } else if text("status") == Some("\"PARTIAL\"") {
+            let message = text("message").unwrap_or("the server says so");
+            collector.warn("partial", format_args!("the downloaded trace is partial: {message}"));
+        } else if members.keys().any(|key| Self::is_other_signal(&super::normalize_key(key))) {
+            collector.warn("other_signal", "logs, metrics and profiles are left out");
+        } else if has("traceID") && (has("rootServiceName") || has("startTimeUnixNano")) {
+            let message = "this is the result of a search: download the traces themselves";
+            collector.skip("search_result", 0, message);
+        } else if has("trace_id") && has("span_id") {
+            let message = "this is a row of a table: use `clew export --format otlp-json`";
+            collector.skip("unknown_format", 0, message);
+        } else if !self.is_wrapper && members.values().any(|value| value.text() != "null") {
+            let keys = members.keys().take(5).copied().collect::<Vec<_>>().join(", ");
+            let formats = "OTLP, Tempo, Grafana, Jaeger or Zipkin";
+            let message = format_args!("an object with the keys {keys} is not from {formats}");
+            collector.skip("unknown_format", 0, message);
+        }
+    }
+}
+
+/// Converts span by span, so that an invalid one is skipped alone.
+fn convert_jaeger_trace(
+    trace_id: Option<RawJson<'_>>,
+    spans: RawJson<'_>,
+    processes: Option<RawJson<'_>>,
+    collector: &mut SpanCollector<'_>,
+) -> Result<(), ReadError> {
+    let trace_id = trace_id.map(RawJson::text).filter(|id| id.len() < 64).unwrap_or("null");
+    let processes = processes.into_iter().flat_map(RawJson::members);
+    let processes: BTreeMap<_, _> = processes.take(PROCESSES_MAX).collect();
+    for span in spans.elements() {
+        let id = span.get("processID").and_then(RawJson::as_name);
+        if id.is_some() && processes.len() == PROCESSES_MAX {
+            collector.skip("too_large", 1, "a trace has too many processes");
+            continue;
+        }
+        let process = id.and_then(|id| processes.get_key_value(id));
+        let process = process.map(|(id, process)| format!("\"{id}\":{}", process.text()));
+        let (span, process) = (span.text(), process.unwrap_or_default());
+        if span.len() + process.len() > VALUE_BYTES_MAX {
+            let message = format_args!("a span has more than {VALUE_BYTES_MAX} bytes");
+            collector.skip("too_large", 1, message);
+            continue;
+        }
+        let json =
+            format!(r#"{{"traceID":{trace_id},"spans":[{span}],"processes":{{{process}}}}}"#);
+        match clew_jaeger::json_to_otlp(json.as_bytes(), collector.limits.record_bytes_max) {
+            Ok(request) => {
+                collector.skip_rejected(&request.rejected);
+                collector.add_request("Jaeger JSON", request.bytes.into())?;
+            }
+            Err(error) => collector.skip("malformed_span", 1, without_position(&error.to_string())),
+        }
+    }
+    Ok(())
+}

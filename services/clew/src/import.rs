@@ -1,0 +1,276 @@
+//! `POST /api/import`: imports a file of traces, for the web UI and for `clew import`.
+//!
+//! The spans always pass through the OTLP route of a distributor, so that its limits and its
+//! redaction rules apply.
+
+use std::io::{self, Read};
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::{Body, BodyDataStream, to_bytes};
+use axum::extract::{Query, Request};
+use axum::http::header::{AUTHORIZATION, CONTENT_TYPE, ORIGIN, RETRY_AFTER};
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use clew_import::{ImportLimits, TimeShift};
+use clew_runtime::{Clock, TaskSpawner};
+use clew_tools::http_client::causes;
+use clew_tools::import::{
+    BatchSender, PushFailure, PushResponse, PushTransport, RetryLimits, find_interval, import_file,
+    report_json, summary_json,
+};
+use clew_wiring::Config;
+use futures::StreamExt as _;
+use reqwest::redirect::Policy;
+use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
+use tower::ServiceExt as _;
+
+/// A file is kept in memory, because shifting its timestamps reads it twice.
+const BODY_BYTES_MAX: usize = 64 << 20;
+
+const LIMITS: ImportLimits =
+    ImportLimits { record_bytes_max: 32 << 20, decompressed_bytes_max: 1 << 30 };
+
+/// Imports that run at the same time, and how long another one waits for its turn.
+const IMPORTS_MAX: usize = 2;
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long an upload may stall, and how long it may take together with its import.
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+const IMPORT_TIMEOUT: Duration = Duration::from_secs(300);
+
+/// Longer waits are left to the client, because others wait for their turn.
+const RETRY_LIMITS: RetryLimits =
+    RetryLimits { throttled: Duration::from_secs(15), unavailable: Duration::from_secs(15) };
+
+const RETRY_DELAY: Duration = Duration::from_secs(1);
+
+/// What the distributor needs to know about the caller.
+static FORWARDED_HEADERS: [HeaderName; 2] =
+    [AUTHORIZATION, HeaderName::from_static("x-scope-orgid")];
+
+/// Handles the imports of a process.
+pub(crate) struct ImportService {
+    is_enabled: bool,
+    distributor: Option<DistributorRoute>,
+    slots: Arc<Semaphore>,
+    /// Threads of its own, because a reader waits for the distributor.
+    tasks: TaskSpawner,
+    clock: Clock,
+}
+
+enum DistributorRoute {
+    Local(Router),
+    Remote { url: String, client: OnceCell<reqwest::Client> },
+}
+
+impl ImportService {
+    /// `otlp` has the routes of the distributor, if this process runs one.
+    pub(crate) fn new(config: &Config, otlp: Option<Router>, clock: &Clock) -> ImportService {
+        let remote = config.querier.import_otlp_url.trim_end_matches('/');
+        let remote = (!remote.is_empty()).then(|| DistributorRoute::Remote {
+            url: format!("{}/v1/traces", remote.trim_end_matches("/v1/traces")),
+            client: OnceCell::new(),
+        });
+        ImportService {
+            is_enabled: config.querier.import_enabled,
+            distributor: otlp.map(DistributorRoute::Local).or(remote),
+            slots: Arc::new(Semaphore::new(IMPORTS_MAX)),
+            tasks: TaskSpawner::new(IMPORTS_MAX),
+            clock: clock.clone(),
+        }
+    }
+
+    pub(crate) async fn import(&self, request: Request) -> Response {
+        let (head, body) = request.into_parts();
+        let mut body = body.into_data_stream();
+        let importing = Box::pin(self.try_import(&head, &mut body));
+        let result = self.clock.timeout(IMPORT_TIMEOUT, importing).await.unwrap_or_else(|| {
+            let message = "the import takes too long, and may be incomplete: use `clew import`";
+            Err(refusal(StatusCode::GATEWAY_TIMEOUT, message))
+        });
+        result.unwrap_or_else(|failure| failure_response(&failure))
+    }
+
+    async fn try_import(
+        &self,
+        head: &Parts,
+        body: &mut BodyDataStream,
+    ) -> Result<Response, PushFailure> {
+        let (distributor, shift_to_now, slot) = match self.admit(head).await {
+            Ok(admitted) => admitted,
+            Err(failure) => {
+                self.drain(body).await;
+                return Err(failure);
+            }
+        };
+        let file = UploadedFile { bytes: self.receive(body).await?, _slot: Arc::new(slot) };
+        let mut shift = TimeShift::default();
+        if shift_to_now {
+            let interval = find_interval(&self.tasks, file.clone(), LIMITS).await;
+            shift = TimeShift::ending_at(interval, self.clock.now_unix());
+        }
+        let forwarded = FORWARDED_HEADERS.iter().flat_map(|name| {
+            head.headers.get_all(name).iter().map(|value| (name.clone(), value.clone()))
+        });
+        let transport = DistributorTransport { distributor, headers: forwarded.collect() };
+        let mut sender = BatchSender::new(transport, self.clock.clone(), RETRY_LIMITS);
+        let (report, result) =
+            import_file(&self.tasks, file.clone(), LIMITS, shift, &mut sender).await;
+        drop(file);
+        let summary = sender.summary();
+        result.map_err(|mut failure| {
+            if summary.spans > 0 {
+                failure.message += &format!("; only {} spans were imported", summary.spans);
+            }
+            failure
+        })?;
+        let mut json = summary_json(summary, shift);
+        for (key, value) in report_json(&report).as_object().into_iter().flatten() {
+            json[key] = value.clone();
+        }
+        Ok(([(CONTENT_TYPE, "application/json")], json.to_string()).into_response())
+    }
+
+    async fn admit(
+        &self,
+        head: &Parts,
+    ) -> Result<(&DistributorRoute, bool, OwnedSemaphorePermit), PushFailure> {
+        if !self.is_enabled {
+            let message = "imports are turned off on this port (querier.import_enabled): use \
+                           `clew import --otlp-url`";
+            return Err(refusal(StatusCode::FORBIDDEN, message));
+        }
+        // Any site can make a browser send a form with the user's credentials, but not this type.
+        let is_binary =
+            head.headers.get(CONTENT_TYPE).is_some_and(|t| t == "application/octet-stream");
+        if head.headers.contains_key(ORIGIN) && !is_binary {
+            let message = "browsers must use the content type application/octet-stream";
+            return Err(refusal(StatusCode::UNSUPPORTED_MEDIA_TYPE, message));
+        }
+        let shift_to_now = parse_shift(&head.uri)?;
+        let distributor = self.distributor.as_ref().ok_or_else(|| {
+            let message = "this process does not run the distributor role: set \
+                           querier.import_otlp_url, or use `clew import --otlp-url`";
+            refusal(StatusCode::CONFLICT, message)
+        })?;
+        let slot = self.clock.timeout(QUEUE_TIMEOUT, self.slots.clone().acquire_owned()).await;
+        let slot = slot.and_then(Result::ok).ok_or_else(|| PushFailure {
+            retry_after: Some(RETRY_DELAY),
+            ..refusal(
+                StatusCode::TOO_MANY_REQUESTS,
+                "too many imports in progress, try again later",
+            )
+        })?;
+        Ok((distributor, shift_to_now, slot))
+    }
+
+    async fn receive(&self, body: &mut BodyDataStream) -> Result<Bytes, PushFailure> {
+        let mut file = Vec::new();
+        loop {
+            let chunk = match self.clock.timeout(STALL_TIMEOUT, body.next()).await {
+                Some(None) => return Ok(file.into()),
+                Some(Some(Ok(chunk))) => chunk,
+                Some(Some(Err(error))) => {
+                    let message = format!("the upload is incomplete: {error}");
+                    return Err(refusal(StatusCode::BAD_REQUEST, &message));
+                }
+                None => return Err(refusal(StatusCode::REQUEST_TIMEOUT, "the upload has stalled")),
+            };
+            if file.len() + chunk.len() > BODY_BYTES_MAX {
+                drop(file);
+                self.drain(body).await;
+                let mebibytes = BODY_BYTES_MAX >> 20;
+                let message = format!(
+                    "the file has more than {mebibytes} MiB: compress it, or use `clew import`"
+                );
+                return Err(refusal(StatusCode::PAYLOAD_TOO_LARGE, &message));
+            }
+            file.extend_from_slice(&chunk);
+        }
+    }
+
+    /// Many clients read the response only after they have sent everything.
+    async fn drain(&self, body: &mut BodyDataStream) {
+        let draining = async { while let Some(Ok(_)) = body.next().await {} };
+        self.clock.timeout(STALL_TIMEOUT, draining).await;
+    }
+}
+
+fn parse_shift(uri: &Uri) -> Result<bool, PushFailure> {
+    let invalid = |message: String| refusal(StatusCode::BAD_REQUEST, &message);
+    let Query(parameters) = Query::<Vec<(String, String)>>::try_from_uri(uri)
+        .map_err(|error| invalid(error.body_text()))?;
+    // A misspelled name must not import the spans at the wrong time.
+    parameters.iter().try_fold(false, |_, (name, value)| match &*value.to_ascii_lowercase() {
+        _ if name != "shift_to_now" => {
+            Err(invalid(format!("unknown parameter {name:?}: there is only shift_to_now")))
+        }
+        "true" | "1" => Ok(true),
+        "false" | "0" => Ok(false),
+        _ => Err(invalid(format!("invalid shift_to_now {value:?}: use true or false"))),
+    })
+}
+
+fn refusal(status: StatusCode, message: &str) -> PushFailure {
+    PushFailure { status: Some(status), message: message.to_owned(), retry_after: None }
+}
+
+fn failure_response(failure: &PushFailure) -> Response {
+    let status = failure.status.filter(|status| status.as_u16() >= 400);
+    let text = format!("{}\n", failure.message);
+    let mut response = (status.unwrap_or(StatusCode::BAD_GATEWAY), text).into_response();
+    if let Some(delay) = failure.retry_after {
+        response.headers_mut().insert(RETRY_AFTER, delay.as_secs().into());
+    }
+    response
+}
+
+/// Keeps its slot for as long as a thread reads it, even if the client has gone.
+#[derive(Clone)]
+struct UploadedFile {
+    bytes: Bytes,
+    _slot: Arc<OwnedSemaphorePermit>,
+}
+
+impl Read for UploadedFile {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let chunk = self.bytes.split_to(buffer.len().min(self.bytes.len()));
+        buffer[..chunk.len()].copy_from_slice(&chunk);
+        Ok(chunk.len())
+    }
+}
+
+struct DistributorTransport<'a> {
+    distributor: &'a DistributorRoute,
+    headers: HeaderMap,
+}
+
+impl PushTransport for DistributorTransport<'_> {
+    async fn push(&self, body: Vec<u8>) -> Result<PushResponse, PushFailure> {
+        let failed = |error: &dyn std::error::Error| PushFailure::without_response(causes(error));
+        match self.distributor {
+            DistributorRoute::Remote { url, client } => {
+                let build = async || reqwest::Client::builder().redirect(Policy::none()).build();
+                let client = client.get_or_try_init(build).await.map_err(|error| failed(&error))?;
+                PushResponse::fetch(client.post(url).headers(self.headers.clone()), body).await
+            }
+            DistributorRoute::Local(router) => {
+                let mut request = Request::new(Body::from(body));
+                *request.method_mut() = Method::POST;
+                *request.uri_mut() = Uri::from_static("/v1/traces");
+                *request.headers_mut() = self.headers.clone();
+                let protobuf = HeaderValue::from_static(PushResponse::PROTOBUF);
+                request.headers_mut().insert(CONTENT_TYPE, protobuf);
+                let Ok(response) = router.clone().oneshot(request).await;
+                let (head, body) = response.into_parts();
+                let body = to_bytes(body, PushResponse::BODY_BYTES_MAX).await;
+                let body = body.map_err(|error| failed(&error))?.into();
+                Ok(PushResponse { status: head.status, headers: head.headers, body })
+            }
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Imports files of traces, for `clew import` and for the route `/api/import`: a thread reads a
+//! file, while its spans are sent to a server.
+
+pub mod command;
+mod response;
+mod sender;
+
+use std::io::Read;
+use std::ops::ControlFlow;
+
+use clew_import::{FileReport, ImportLimits, ImportSummary, SpanBatch, TimeShift, read_trace_file};
+use clew_model::time::format_rfc3339;
+use clew_model::{TimeInterval, UnixNanos};
+use clew_runtime::TaskSpawner;
+use serde_json::{Value, json};
+use tokio::sync::mpsc;
+
+pub use self::response::{PushFailure, PushResponse};
+pub use self::sender::{BatchSender, PushTransport, RetryLimits};
+
+/// Batches that are read ahead.
+const QUEUED_BATCHES: usize = 2;
+
+/// The time that the spans of a file cover. This reads the whole file, unless the caller is
+/// cancelled.
+pub async fn find_interval(
+    tasks: &TaskSpawner,
+    input: impl Read + Send + 'static,
+    limits: ImportLimits,
+) -> TimeInterval {
+    let (reading, mut batches) = read_batches(tasks, input, limits, TimeShift::default());
+    let covering = async {
+        let mut interval = TimeInterval::default();
+        while let Some(batch) = batches.recv().await {
+            interval = interval.covering(batch.interval());
+        }
+        interval
+    };
+    tokio::join!(reading, covering).1
+}
+
+/// Imports a file. The report includes the spans that the server rejected. After a failure, the
+/// rest of the file is not read.
+pub async fn import_file<T: PushTransport>(
+    tasks: &TaskSpawner,
+    input: impl Read + Send + 'static,
+    limits: ImportLimits,
+    shift: TimeShift,
+    sender: &mut BatchSender<T>,
+) -> (FileReport, Result<(), PushFailure>) {
+    let (reading, mut batches) = read_batches(tasks, input, limits, shift);
+    let sending = async {
+        let mut result = Ok(());
+        while result.is_ok()
+            && let Some(batch) = batches.recv().await
+        {
+            result = sender.send(batch).await;
+        }
+        batches.close();
+        result
+    };
+    let (mut report, result) = tokio::join!(reading, sending);
+    report.skipped.merge(&sender.take_rejected());
+    (report, result)
+}
+
+/// The reading stops when the receiver is closed.
+fn read_batches(
+    tasks: &TaskSpawner,
+    mut input: impl Read + Send + 'static,
+    limits: ImportLimits,
+    shift: TimeShift,
+) -> (impl Future<Output = FileReport>, mpsc::Receiver<SpanBatch>) {
+    let (queue, batches) = mpsc::channel(QUEUED_BATCHES);
+    let read = move || {
+        read_trace_file(&mut input, limits, shift, &mut |batch| match queue.blocking_send(batch) {
+            Ok(()) => ControlFlow::Continue(()),
+            Err(_) => ControlFlow::Break(()),
+        })
+    };
+    let reading = async move {
+        tasks.compute(read).await.unwrap_or_else(|error| {
+            let mut report = FileReport::default();
+            report.skipped.add("internal", 0, error);
+            report
+        })
+    };
+    (reading, batches)
+}
+
+/// The members of a response of `/api/import` that describe the file.
+pub fn report_json(report: &FileReport) -> Value {
+    json!({ "formats": report.formats, "skipped": report.skipped, "warnings": report.warnings })
+}
+
+/// The members of a response of `/api/import` that describe what was stored.
+pub fn summary_json(summary: &ImportSummary, shift: TimeShift) -> Value {
+    let time = |nanos: u64| (nanos > 0).then(|| format_rfc3339(UnixNanos(nanos)));
+    let first_traces = summary.first_traces.iter().map(|trace| {
+        let TimeInterval { start, end } = trace.interval;
+        let id = trace.id.to_string();
+        json!({ "trace_id": id, "name": trace.name, "start": time(start), "end": time(end) })
+    });
+    json!({
+        "spans": summary.spans,
+        "traces": summary.trace_count(),
+        "traces_exact": !summary.has_uncounted_traces,
+        "start": time(summary.interval.start),
+        "end": time(summary.interval.end),
+        "shift_ms": shift.0 / 1_000_000,
+        "first_traces": first_traces.collect::<Vec<_>>(),
+    })
+}

@@ -1,1 +1,0 @@
-import{a,b,c}from"./chunk-5RNJ3ZDW.js";import"./chunk-BCOM5LGM.js";import"./chunk-O44S263W.js";import"./chunk-53JW5BYA.js";import"./chunk-5AW47NXF.js";import"./chunk-LFS6ARHI.js";import"./chunk-2YJBRA3B.js";import"./chunk-KZFVGBKR.js";import"./chunk-TH3YPC2O.js";import"./chunk-SQE76S5B.js";export{a as ErrorsPage,c as GroupDetails,b as GroupSummary};

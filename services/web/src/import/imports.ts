@@ -1,0 +1,84 @@
+// The files that were imported since the page was loaded: `POST /api/import`.
+import { type Signal, signal } from '@preact/signals';
+import { json } from '../api.ts';
+import { go, tenant } from '../route.ts';
+
+/** The server's limit. Browsers show no response that comes before the end of the upload. */
+const FILE_MEBIBYTES_MAX = 64;
+
+export interface ImportProblem {
+  reason: string;
+  count: number;
+  spans: number;
+  message: string;
+}
+
+/** Times are in RFC 3339, and null if the spans have none. */
+export interface ImportedTimes {
+  start: string | null;
+  end: string | null;
+}
+
+export interface ImportReport extends ImportedTimes {
+  spans: number;
+  traces: number;
+  traces_exact: boolean;
+  shift_ms: number;
+  first_traces: ({ trace_id: string; name: string } & ImportedTimes)[];
+  formats: string[];
+  skipped: ImportProblem[];
+  warnings: ImportProblem[];
+}
+
+export interface FileImport {
+  id: number;
+  file: File;
+  tenant: string;
+  shiftsToNow: boolean;
+  /** Undefined while the import waits or runs. */
+  outcome: Signal<ImportReport | Error | undefined>;
+}
+
+/** The latest first. */
+export const imports = signal<FileImport[]>([]);
+export const shiftToNow = signal(false);
+
+/** Files are sent one after another, because the server takes only few at a time. */
+let queue = Promise.resolve();
+
+export function importFiles(files: File[], shiftsToNow: boolean): void {
+  for (const file of files) {
+    const outcome: FileImport['outcome'] = signal(undefined);
+    const entry = { id: imports.value.length, file, tenant: tenant.value, shiftsToNow, outcome };
+    imports.value = [entry, ...imports.value];
+    enqueue(entry);
+  }
+  go('import');
+}
+
+/** Sends a file again, for the tenant that is selected now. */
+export function retry(entry: FileImport): void {
+  entry.tenant = tenant.value;
+  entry.outcome.value = undefined;
+  enqueue(entry);
+}
+
+function enqueue(entry: FileImport): void {
+  queue = queue.then(async () => {
+    entry.outcome.value = await upload(entry).catch((error: Error) => error);
+  });
+}
+
+async function upload({ file, tenant, shiftsToNow }: FileImport): Promise<ImportReport> {
+  if (file.size > FILE_MEBIBYTES_MAX * 2 ** 20) {
+    throw new Error(`The file has more than ${FILE_MEBIBYTES_MAX} MiB: compress it, or use “clew import”.`);
+  }
+  // Otherwise a directory would look like a failure of the network.
+  await file
+    .slice(0, 1)
+    .arrayBuffer()
+    .catch(() =>
+      Promise.reject(new Error('This cannot be read. If it is a directory, drop the files in it.')),
+    );
+  return json('api/import', { shift_to_now: String(shiftsToNow) }, { method: 'POST', body: file, tenant });
+}
