@@ -7,9 +7,10 @@ import struct
 import subprocess
 import time
 
+import pytest
+
 import legacy_clients
 import npm
-import pytest
 from harness import free_ports, http
 
 PORTS = ("grpc", "thrift_http", "query", "thrift_compact", "thrift_binary")
@@ -74,7 +75,9 @@ def test_the_exporters_of_opentelemetry_for_python(jaeger):
     for transport, trace_id in sent.items():
         spans = fetch_spans(jaeger, trace_id, 2)
         (resource, scope, pay), (_, _, order) = spans["pay"], spans["order"]
-        assert read_attributes(resource) == {"service.name": "shop", "region": "north"}, transport
+        # The Thrift exporter sends the attributes of the resource only as tags of spans.
+        process_tags = {"region": "north"} if transport == "grpc" else {}
+        assert read_attributes(resource) == {"service.name": "shop", **process_tags}, transport
         assert (scope.name, scope.version) == ("checkout", "1.2"), transport
         assert (order.kind, pay.kind, pay.parent_span_id) == (2, 3, order.span_id), transport
         assert (order.status.code, pay.status.code, pay.status.message) == (0, 2, "declined"), transport
@@ -106,6 +109,14 @@ def test_jaeger_client_for_node(jaeger, transport):
     assert audit.parent_span_id == add.span_id
     assert [read_attributes(link) for link in audit.links] == [{"opentracing.ref_type": "follows_from"}]
 
+    jaeger.flush()
+    (trace,) = http("GET", f"http://127.0.0.1:{jaeger.jaeger_ports['query']}/api/traces/{trace_id}").json()["data"]
+    returned = {span["operationName"]: span for span in trace["spans"]}
+    assert [reference["refType"] for reference in returned["audit"]["references"]] == ["FOLLOWS_FROM"]
+    assert {"key": "payload", "type": "binary", "value": "AP8="} in returned["store"]["tags"]
+    assert [field["key"] for field in returned["store"]["logs"][0]["fields"]] == ["event", "cause"]
+    assert (trace["traceID"], returned["store"]["flags"]) == (trace_id.rjust(16, "0"), 1)
+
 
 def test_an_invalid_span_is_rejected_alone(jaeger):
     answer = post(jaeger, gzip.compress(encode_batch(0, 0x71)), {**THRIFT, "Content-Encoding": "gzip"})
@@ -115,7 +126,7 @@ def test_an_invalid_span_is_rejected_alone(jaeger):
 
 def test_refusals_name_their_cause(jaeger):
     for answer, status, cause in [
-        (post(jaeger, encode_batch(1)[:-3]), 400, "truncated"),
+        (post(jaeger, encode_batch(1)[:-1]), 400, "truncated"),
         (post(jaeger, b"\x0f\0\x02\x0c\x7f\xff\xff\xff"), 400, "exceeds the message"),
         (post(jaeger, b"{}", {"Content-Type": "application/json"}), 415, "use application/x-thrift"),
         (post(jaeger, b"", path="/v1/traces"), 404, "OTLP goes to port 4317"),
