@@ -103,6 +103,7 @@ impl JsonReader<'_, '_, '_> {
             }
             record.is_wrapper = true;
         }
+        self.scanner.is_in_request = false;
         self.collector.position.line = line;
         record.convert(self.collector)
     }

@@ -82,6 +82,12 @@ fn a_line_that_is_cut_off_anywhere_does_not_affect_the_next() {
 }
 
 #[test]
+fn an_array_may_have_a_request_per_line() {
+    let text = format!("[\n{},\n{}\n]", request(&["a"]), request(&["b"]));
+    assert_reads(text.as_bytes(), &["a", "b"], &[]);
+}
+
+#[test]
 fn a_file_that_is_cut_off_anywhere_says_so() {
     let text = request(&["a", "b"]);
     for cut in 1..text.len() {

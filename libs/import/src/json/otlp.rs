@@ -100,9 +100,7 @@ impl JsonReader<'_, '_, '_> {
                 pending.flush(reader.collector)?;
             }
             result
-        })?;
-        self.scanner.is_in_request = false;
-        Ok(())
+        })
     }
 
     fn read_resource(&mut self, pending: &mut PendingResource) -> Result<(), ReadError> {

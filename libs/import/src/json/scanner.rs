@@ -27,8 +27,8 @@ pub(super) struct JsonScanner<'a> {
     at: usize,
     /// Counted from 1.
     pub(super) line: u64,
-    /// Whether this is inside `resourceSpans`, where a line that starts another request shows that
-    /// the previous line was cut off.
+    /// Whether this is inside an OTLP request, where a line that starts another one shows that the
+    /// previous line was cut off.
     pub(super) is_in_request: bool,
     /// Whether the last error left the position at the start of a line.
     is_at_line_start: bool,
