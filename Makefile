@@ -189,6 +189,10 @@ incidents: bench-build python ## Score diagnoses of simulated incidents, with te
 bench-compare: bench-build ## Compare the cost of two commits (A=main B=HEAD)
 	loadtest/bench-compare $(BENCH_PROGRAMS) $(BENCH_PROFILE) $(A) $(B) $(ARGS)
 
+.PHONY: bench-weeks
+bench-weeks: system ## Count reads and round trips with the blocks of 96 shards and 14 days
+	.ci/cargo test $(TEST_BUILD) --profile $(BENCH_PROFILE) --test weeks -- --ignored --nocapture
+
 .PHONY: bench-pieces
 bench-pieces: system ## Measure parts of ingest and search (ARGS="block" for some)
 	.ci/cargo bench --locked --workspace --profile $(BENCH_PROFILE) --bench pieces -- $(ARGS)

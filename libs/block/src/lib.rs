@@ -51,6 +51,9 @@ pub use format::object::{pack, pack_last};
 pub use format::removed_traces::RemovedTraces;
 pub use format::services::ServiceDictionary;
 pub use format::trace_filter::TraceFilter;
+pub use format::trace_index::{
+    TRACE_INDEX_BLOCKS_MAX, TraceIndexEntry, TraceIndexLayout, TraceIndexPage, TraceIndexWriter,
+};
 pub use format::trace_table::{TraceEntry, TraceExtent, TraceTable};
 pub use index::{BlockSearcher, IndexPart, OpenIndexPart, PartCache};
 pub use lookup::any_field::AnyFieldLookup;

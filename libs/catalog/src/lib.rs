@@ -46,6 +46,7 @@ mod limits;
 mod member;
 mod memory;
 mod object;
+mod object_map;
 mod outcome;
 mod planner;
 pub mod restore;
@@ -54,7 +55,9 @@ mod shard;
 mod state;
 mod timeline;
 mod topology;
+mod trace_index;
 mod view;
+mod view_transfer;
 mod wire;
 
 pub use backup::{BACKUP_HEAD_BYTES, BackupKey, BackupSummary, CatalogBackup};
@@ -116,5 +119,7 @@ pub use state::{
 };
 pub use timeline::{AgeSource, Timeline};
 pub use topology::{SharedTopology, Topology};
+pub use trace_index::TraceIndexKey;
 pub use view::{CatalogView, ClusterMembers};
+pub use view_transfer::ViewDelta;
 pub use wire::view::{decode_changes, encode_changes};

@@ -37,6 +37,7 @@ use crate::lease::Lease;
 use crate::limits::TenantLimits;
 use crate::member::{NodeInfo, ReplicaInfo};
 use crate::object::{ObjectMeta, QuarantinedBlock};
+use crate::object_map::ObjectMap;
 use crate::outcome::{CommandError, CommandOutcome, LeadershipOutcome};
 use crate::sampling::VersionedSampling;
 use crate::shard::{ShardLog, ShardPlacement};
@@ -47,7 +48,7 @@ pub use slo_records::SLO_RECORD_BYTES_MAX;
 pub use slos::{SLO_BYTES_MAX, SLO_NAME_BYTES_MAX, SLOS_MAX, TENANT_SLOS_MAX};
 
 /// The blocks of each tenant, by object.
-pub(crate) type TenantObjects = BTreeMap<TenantId, BTreeMap<ObjectKey, Arc<ObjectMeta>>>;
+pub(crate) type TenantObjects = BTreeMap<TenantId, ObjectMap>;
 
 /// Since when retention and sampling are paused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,7 +93,7 @@ pub struct CatalogState {
     pub(crate) replica_disks: BTreeMap<ReplicaId, DiskId>,
     pub(crate) last_incarnation: u64,
     pub(crate) shards: BTreeMap<ShardId, ShardLog>,
-    pub(crate) objects: BTreeMap<ObjectKey, Arc<ObjectMeta>>,
+    pub(crate) objects: ObjectMap,
     pub(crate) quarantined: BTreeMap<(TenantId, ObjectKey), QuarantinedBlock>,
     /// Compactions in progress.
     pub(crate) jobs: BTreeMap<JobId, CompactionJob>,
@@ -336,7 +337,7 @@ impl CatalogState {
         let last = ObjectKey::flush(shard, incarnation, through, u64::MAX);
         let mut border = after;
         let mut objects = Vec::new();
-        for object in self.objects.range(first..=last).map(|(_, object)| object) {
+        for object in self.objects.between(first, last) {
             if object.from != border {
                 return None;
             }
@@ -358,12 +359,12 @@ impl CatalogState {
     ) -> Vec<Arc<ObjectMeta>> {
         let first = ObjectKey::flush(shard, Incarnation(0), 0, 0);
         let last = ObjectKey::flush(shard, incarnation, u64::MAX, u64::MAX);
-        let flushed = self.objects.range(first..=last).map(|(_, object)| object);
+        let flushed = self.objects.between(first, last);
         let flushed = flushed.filter(|object| is_recent(object.data_at));
         let (low, high) = (JobId(0), JobId(u64::MAX));
         let (low, high) =
             (ObjectKey::compacted(shard, low, 0), ObjectKey::compacted(shard, high, u64::MAX));
-        let compacted = self.objects.range(low..=high).map(|(_, object)| object);
+        let compacted = self.objects.between(low, high);
         let compacted = compacted.filter(|object| is_recent(object.data_at));
         let mut objects: Vec<_> = flushed.chain(compacted).cloned().collect();
         objects.sort_by_key(|object| (object.data_at, object.key));

@@ -14,6 +14,7 @@ use crate::ids::{ClusterId, DeletionId, ReplicaId};
 use crate::key::ObjectKey;
 use crate::member::{NodeInfo, ReplicaInfo};
 use crate::object::{ObjectMeta, QuarantinedBlock, TenantBlock};
+use crate::object_map::ObjectMap;
 use crate::shard::ShardView;
 use crate::state::{CatalogState, TenantObjects, index_object, remove_block};
 
@@ -57,6 +58,19 @@ pub struct ClusterMembers {
 impl CatalogState {
     /// What a query of `tenants` needs, or of all tenants if the list is empty.
     pub fn view(&self, tenants: &[TenantId]) -> CatalogView {
+        let mut view = self.view_without_objects(tenants);
+        view.objects = match &view.scope {
+            None => self.by_tenant.clone(),
+            Some(set) => set
+                .iter()
+                .filter_map(|tenant| self.by_tenant.get_key_value(tenant))
+                .map(|(tenant, objects)| (tenant.clone(), objects.clone()))
+                .collect(),
+        };
+        view
+    }
+
+    pub(crate) fn view_without_objects(&self, tenants: &[TenantId]) -> CatalogView {
         self.scoped_view((!tenants.is_empty()).then(|| tenants.iter().cloned().collect()))
     }
 
@@ -67,14 +81,6 @@ impl CatalogState {
 
     fn scoped_view(&self, scope: Option<BTreeSet<TenantId>>) -> CatalogView {
         let covered = |tenant: &TenantId| scope.as_ref().is_none_or(|set| set.contains(tenant));
-        let objects = match &scope {
-            None => self.by_tenant.clone(),
-            Some(set) => set
-                .iter()
-                .filter_map(|tenant| self.by_tenant.get_key_value(tenant))
-                .map(|(tenant, objects)| (tenant.clone(), objects.clone()))
-                .collect(),
-        };
         let quarantined = self.quarantined.iter().filter(|((tenant, _), _)| covered(tenant));
         CatalogView {
             revision: self.revision,
@@ -94,7 +100,7 @@ impl CatalogState {
             gaps: self.gaps.clone(),
             map_guessed: self.map_guessed,
             scope,
-            objects,
+            objects: TenantObjects::new(),
         }
     }
 
@@ -120,9 +126,44 @@ impl CatalogView {
         &self,
         tenant: &TenantId,
     ) -> impl Iterator<Item = (&Arc<ObjectMeta>, &TenantBlock)> {
-        let objects = self.objects.get(tenant).into_iter().flat_map(BTreeMap::values);
-        let tenant = tenant.clone();
-        objects.filter_map(move |object| Some((object, object.block(&tenant)?)))
+        with_blocks(
+            self.objects.get(tenant).into_iter().flat_map(ObjectMap::values),
+            tenant.clone(),
+        )
+    }
+
+    /// Those of [`CatalogView::blocks`] that are in one shard.
+    pub fn shard_blocks(
+        &self,
+        tenant: &TenantId,
+        shard: ShardId,
+    ) -> impl Iterator<Item = (&Arc<ObjectMeta>, &TenantBlock)> {
+        let objects = self.objects.get(tenant).into_iter();
+        with_blocks(objects.flat_map(move |objects| objects.in_shard(shard)), tenant.clone())
+    }
+
+    /// Those of [`CatalogView::blocks`] that overlap a period, including both ends. The cost
+    /// follows their number.
+    pub fn blocks_between(
+        &self,
+        tenant: &TenantId,
+        start: UnixNanos,
+        end: UnixNanos,
+    ) -> impl Iterator<Item = (&Arc<ObjectMeta>, &TenantBlock)> {
+        let objects = self.objects.get(tenant).into_iter();
+        let near = objects.flat_map(move |objects| objects.scan_period(start, end));
+        with_blocks(near, tenant.clone())
+            .filter(move |(_, block)| block.min_time <= end && start <= block.max_time)
+    }
+
+    /// The object with this key, if a query of `tenant` reads it.
+    pub fn object(&self, tenant: &TenantId, key: &ObjectKey) -> Option<&Arc<ObjectMeta>> {
+        self.objects.get(tenant)?.get(key)
+    }
+
+    /// The number of blocks of all tenants.
+    pub fn block_count(&self) -> usize {
+        self.objects.values().map(ObjectMap::len).sum()
     }
 
     /// The damaged blocks of `tenant`, ordered by object key. A query that needs one is partial.
@@ -262,6 +303,13 @@ impl CatalogView {
     pub fn shard_map(&self) -> ShardMap {
         build_shard_map(&self.generations)
     }
+}
+
+fn with_blocks<'a>(
+    objects: impl Iterator<Item = &'a Arc<ObjectMeta>>,
+    tenant: TenantId,
+) -> impl Iterator<Item = (&'a Arc<ObjectMeta>, &'a TenantBlock)> {
+    objects.filter_map(move |object| Some((object, object.block(&tenant)?)))
 }
 
 impl ClusterMembers {

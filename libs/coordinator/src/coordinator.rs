@@ -19,6 +19,7 @@ use crate::metrics::CoordinatorMetrics;
 use crate::partial::quarantine::{DamageReporter, DamageReports};
 use crate::snapshot::catalog_view::CatalogViewCache;
 use crate::snapshot::rings::GenerationRings;
+use crate::trace_index::TraceIndexReader;
 
 /// The caches for merged rollups get the process's memory divided by this.
 const MERGED_ROLLUPS_CACHE_SHARE: u64 = 64;
@@ -31,6 +32,7 @@ pub struct QueryCoordinator {
     pub(crate) shards: ShardClients,
     pub(crate) blocks: BlockExecutor,
     pub(crate) merged_rollups: MergedRollupStore,
+    pub(crate) trace_indexes: TraceIndexReader,
     pub(crate) placer: BlockPlacer,
     pub(crate) rings: GenerationRings,
     pub(crate) reports: DamageReports,
@@ -73,6 +75,7 @@ impl QueryCoordinator {
                 deps.clock.clone(),
                 deps.memory / MERGED_ROLLUPS_CACHE_SHARE,
             ),
+            trace_indexes: TraceIndexReader::new(bucket.clone(), deps),
             blocks: BlockExecutor::new(bucket, disk, deps, &config),
             placer: BlockPlacer::new(deps.clock.clone(), config.hedge_after.0),
             rings: GenerationRings::default(),
@@ -91,7 +94,7 @@ impl QueryCoordinator {
     /// Reads the catalog, on which queries fall back while the metastore is unavailable.
     ///
     /// # Errors
-    /// [`ServiceError`] if the metastore is unavailable, or the catalog is too large to be sent.
+    /// [`ServiceError`] if the metastore is unavailable.
     pub async fn preload_catalog(&self) -> Result<(), ServiceError> {
         self.views.preload().await
     }

@@ -31,6 +31,7 @@ pub mod request;
 mod snapshot;
 mod split;
 mod timeout;
+mod trace_index;
 
 pub use admin::deletion::DeletionResult;
 pub use admin::series_deletion::SeriesDeletionRequest;

@@ -1,5 +1,8 @@
 //! A client of the metastore, which changes and reads the catalog.
 
+mod views;
+
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,6 +15,8 @@ use clew_proto::metastore::v1::metastore_service_client::MetastoreServiceClient;
 use clew_proto::metastore::v1::{ApplyRequest, FlushesOf, ViewRequest, ViewResponse};
 use clew_runtime::{Clock, ServiceError};
 use tonic::{Response, Status};
+
+pub use self::views::ViewScope;
 
 /// How long to wait for a response. The metastore itself gives up earlier.
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -117,9 +122,7 @@ impl MetastoreClient {
     /// # Errors
     /// [`ServiceError`] if the metastore is unavailable or its response is malformed.
     pub async fn view(&self, tenant: Option<&str>) -> Result<CatalogView, ServiceError> {
-        let tenants = tenant.map(str::to_owned).into_iter().collect();
-        let response = self.read(ViewRequest { tenants, ..ViewRequest::default() }).await?;
-        CatalogView::decode(&response.view).map_err(decode_error)
+        self.current_view(ViewScope { tenant, shard: None }, None).await.map(Arc::unwrap_or_clone)
     }
 
     /// The shards and their watermarks, without any blocks.

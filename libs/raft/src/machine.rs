@@ -19,6 +19,8 @@ use crate::types::{
     StorageError, StorageIOError, StoredMembership,
 };
 
+type SnapshotEncoder = Box<dyn FnOnce() -> Vec<u8> + Send + Sync>;
+
 /// A deterministic state machine that a group replicates.
 pub trait StateMachine: Send + Sync + 'static {
     /// What the proposer of a command gets when it is applied.
@@ -30,6 +32,12 @@ pub trait StateMachine: Send + Sync + 'static {
 
     /// The whole state as bytes.
     fn snapshot(&self) -> Vec<u8>;
+
+    /// Captures the state between two commands. The result encodes it while commands are applied.
+    fn prepare_snapshot(&self) -> SnapshotEncoder {
+        let bytes = self.snapshot();
+        Box::new(move || bytes)
+    }
 
     /// Replaces the state by that of a snapshot.
     ///
@@ -135,7 +143,7 @@ impl<S: StateMachine> RaftStateMachine<RaftTypeConfig> for StateMachineAdapter<S
         replies
     }
 
-    /// Serializes the state here, between two applies. The builder only writes it to disk.
+    /// Captures the state here, between two applies. The builder encodes it and writes it to disk.
     async fn get_snapshot_builder(&mut self) -> MachineSnapshotBuilder {
         let state = Arc::clone(&self.state);
         let meta = SnapshotMeta {
@@ -148,7 +156,7 @@ impl<S: StateMachine> RaftStateMachine<RaftTypeConfig> for StateMachineAdapter<S
             group: self.group,
             saving: Arc::clone(&self.saving),
             meta,
-            bytes: runtime::blocking(move || Ok(state.read().snapshot())).await,
+            encoder: runtime::blocking(move || Ok(state.read().prepare_snapshot())).await,
         }
     }
 
@@ -199,12 +207,13 @@ pub(crate) struct MachineSnapshotBuilder {
     group: GroupId,
     saving: Arc<tokio::sync::Mutex<()>>,
     meta: SnapshotMeta,
-    bytes: Result<Vec<u8>, RaftGroupError>,
+    encoder: Result<SnapshotEncoder, RaftGroupError>,
 }
 
 impl MachineSnapshotBuilder {
     async fn build(&mut self) -> Result<Snapshot, RaftGroupError> {
-        let bytes = std::mem::replace(&mut self.bytes, Ok(Vec::new()))?;
+        let encode = std::mem::replace(&mut self.encoder, Ok(Box::new(Vec::new)))?;
+        let bytes = runtime::blocking(move || Ok(encode())).await?;
         let saving = self.saving.lock().await;
         // A newer one may have been installed meanwhile.
         let current = self.store.snapshot_meta(self.group)?.and_then(|meta| meta.last_log_id);

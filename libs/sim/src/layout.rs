@@ -90,7 +90,8 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
         query_timeout: HumanDuration::seconds(20),
         concurrent_queries_max: crate::noisy_tenant::CONCURRENT_QUERIES,
         cache_bytes: AutoBytes::Bytes(64 << 20),
-        filter_cache_bytes: ByteSize::mebi(64),
+        // So small that look-ups by ID use trace indexes.
+        filter_cache_bytes: ByteSize(8 << 10),
         merge_rollups_above: ByteSize(1),
         ..clew_querier::QuerierConfig::default()
     };

@@ -36,6 +36,7 @@ mod slo;
 mod stalled_senders;
 mod targeted_faults;
 mod time;
+mod trace_indexes;
 
 pub use injected_bugs::{DETECTION_SEEDS_MAX, INJECTED_BUGS};
 pub use layout::ClusterLayout;

@@ -28,6 +28,7 @@ use crate::network::{HostName, SimNetwork};
 use crate::node::{NodeEnvironment, SimNode, client_clock};
 use crate::restore::{RestoreScenario, has_restore};
 use crate::slo::has_slo;
+use crate::trace_indexes::find_unused_index;
 
 /// Without faults, all spans are flushed and their rollups merged after this time.
 const ROLLUPS_MERGED: Duration = Duration::from_secs(35);
@@ -421,6 +422,10 @@ impl Simulation {
         if let Some(key) = dead.first() {
             let count = dead.len();
             self.journal.violation("P5", format_args!("{count} dead objects are left, as {key}"));
+        }
+        let unused = |state: &CatalogState| find_unused_index(state, there.keys());
+        if let Some(key) = self.cluster.with_newest_catalog(unused).flatten() {
+            self.journal.violation("X1", format_args!("{key} has outlived its blocks"));
         }
         let is_block = |key: &&String| {
             let prefixes = [ObjectKey::FLUSH_PREFIX, ObjectKey::COMPACTED_PREFIX];

@@ -89,7 +89,8 @@ impl Compactor {
     pub async fn run(self, stop: StopToken) {
         let worker = &self.worker;
         let jobs = (0..worker.config.jobs_max).map(|_| worker.work(stop.clone()));
-        futures::join!(join_all(jobs), worker.sweep(stop.clone()));
+        let indexes = Box::pin(worker.index_traces(&worker.node, stop.clone()));
+        futures::join!(join_all(jobs), worker.sweep(stop.clone()), indexes);
     }
 }
 

@@ -30,12 +30,14 @@ mod split_flags;
 mod split_id_cache;
 mod sweep;
 mod throttle;
+mod trace_index;
 
 pub use compactor::{Compactor, CompactorDeps};
 pub use config::{CompactorConfig, RetentionConfig, SamplingConfig};
 pub use error::CompactorError;
 pub use pages::block_identity;
 pub use sampling::{RuleEvaluator, SamplingDecision};
+pub use trace_index::TraceIndexer;
 
 /// A failpoint at which tests can abort the process.
 pub(crate) fn crash_point(name: &str) {

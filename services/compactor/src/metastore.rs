@@ -27,6 +27,10 @@ impl CompactionClient {
         CompactionClient { catalog: MetastoreClient::new(channel, clock), jobs }
     }
 
+    pub(crate) fn catalog(&self) -> &MetastoreClient {
+        &self.catalog
+    }
+
     /// Applies a command to the catalog. An error other than a refusal leaves its outcome unknown.
     pub(crate) async fn apply<R: CatalogRequest>(
         &self,

@@ -87,6 +87,7 @@ impl MetastoreService for FakeMetastore {
             unchanged: false,
             view: Bytes::from(view.encode()),
             flushes: flushes.unwrap_or_default(),
+            ..ViewResponse::default()
         }))
     }
 }

@@ -25,8 +25,10 @@ mod restore;
 mod service;
 mod status;
 mod time;
+mod views;
 
 pub use awaiting_restore::AwaitingRestore;
 pub use config::MetastoreConfig;
 pub use error::MetastoreError;
 pub use member::{Metastore, MetastoreDeps};
+pub use views::ViewReply;

@@ -29,6 +29,12 @@ impl StateMachine for CatalogMachine {
         self.state.encode()
     }
 
+    /// A copy shares its objects with the state, so commands need not wait for the encoding.
+    fn prepare_snapshot(&self) -> Box<dyn FnOnce() -> Vec<u8> + Send + Sync> {
+        let state = self.state.clone();
+        Box::new(move || state.encode())
+    }
+
     fn restore(&mut self, bytes: &[u8]) -> Result<(), clew_raft::RaftGroupError> {
         self.state =
             CatalogState::decode(bytes).map_err(|error| clew_raft::RaftGroupError::Corrupt {

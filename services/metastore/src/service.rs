@@ -9,7 +9,7 @@ use clew_catalog::{
     AgeSource as _, CLOCKS_APART_MAX, CatalogRequest as _, CatalogState, ClusterId, ClusterOutcome,
     CreateCluster, Incarnation, NodeId, ShardId,
 };
-use clew_model::{TenantId, UnixNanos};
+use clew_model::UnixNanos;
 use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
 use clew_proto::metastore::v1::cluster_service_server::{ClusterService, ClusterServiceServer};
 use clew_proto::metastore::v1::member_service_server::{MemberService, MemberServiceServer};
@@ -32,6 +32,7 @@ use crate::heartbeats::LastHeartbeat;
 use crate::leader::{forwarded, is_forwarded};
 use crate::levels::{decode_feature_range, encode_feature_range};
 use crate::member::{Metastore, MetastoreInner};
+use crate::views::ViewReply;
 
 /// Maximum number of flushes in one response.
 const FLUSHES_MAX: usize = 4_096;
@@ -111,40 +112,18 @@ impl Metastore {
     }
 
     async fn view(&self, request: ViewRequest) -> Result<ViewResponse, MetastoreError> {
-        let tenants = request
-            .tenants
-            .iter()
-            .map(|tenant| TenantId::parse(tenant))
-            .collect::<Result<Vec<_>, _>>()
-            .map_err(|error| MetastoreError::BadRequest(error.to_string()))?;
         // Everything up to the confirmed index is applied here, so what is read now includes it.
         self.0.read_barrier().await?;
         if let Some(wanted) = &request.flushes_of {
             return Ok(self.flushes(wanted));
         }
-        let known = request.known_revision;
-        let view = self.0.group.with_state(|machine| {
+        let reply = self.0.group.with_state(|machine| {
             let state = &machine.state;
             self.0.metrics.revision.set(i64::try_from(state.revision()).unwrap_or(i64::MAX));
             self.0.metrics.objects.set(i64::try_from(state.objects().len()).unwrap_or(i64::MAX));
-            let unchanged =
-                known > 0 && state.changes_since(known).is_some_and(|changes| changes.is_empty());
-            if unchanged {
-                Err(state.revision())
-            } else if request.shards_only {
-                Ok(state.shards_view())
-            } else {
-                Ok(state.view(&tenants))
-            }
+            ViewReply::read(state, &request)
         });
-        Ok(match view {
-            Err(revision) => ViewResponse { revision, unchanged: true, ..ViewResponse::default() },
-            Ok(view) => ViewResponse {
-                revision: view.revision,
-                view: Bytes::from(view.encode()),
-                ..ViewResponse::default()
-            },
-        })
+        Ok(reply?.encode())
     }
 
     fn flushes(&self, wanted: &FlushesOf) -> ViewResponse {

@@ -19,6 +19,7 @@ use crate::deletion::Deletion;
 use crate::ids::JobId;
 use crate::key::ObjectKey;
 use crate::object::{LEVEL_MAX, ObjectMeta, TenantBlock};
+use crate::object_map::ChunkBounds;
 use crate::state::CatalogState;
 use crate::timeline::AgeSource;
 
@@ -60,17 +61,35 @@ enum CompactionClass {
 impl CatalogState {
     /// The job that should begin next, if there is one.
     pub fn plan_job(&self, options: &CompactionOptions, now: impl AgeSource) -> Option<PlannedJob> {
+        // Nearly all objects of a large cluster are finished: too large or merged too often.
+        let is_open = |level: u32, size: u64| {
+            level == 0 || level < options.levels && size <= mergeable_bytes_max(level, options)
+        };
+        let has_open = |bounds: &ChunkBounds| {
+            let mut levels = (0..).zip(bounds.smallest);
+            levels.any(|(level, size)| size.is_some_and(|size| is_open(level, size)))
+        };
+        self.plan_rollups(options, now).or_else(|| self.plan_rewrite(options, now)).or_else(|| {
+            let open = self.objects.scan(has_open).filter(|o| is_open(o.level, o.size));
+            plan_merge(&self.group_available(open, options, now), options, now)
+        })
+    }
+
+    /// The objects that a job could take, by group, oldest first.
+    fn group_available<'a>(
+        &self,
+        objects: impl Iterator<Item = &'a Arc<ObjectMeta>>,
+        options: &CompactionOptions,
+        now: impl AgeSource,
+    ) -> BTreeMap<CompactionGroup, Vec<&'a ObjectMeta>> {
         let mut groups: BTreeMap<CompactionGroup, Vec<&ObjectMeta>> = BTreeMap::new();
-        for object in self.objects.values().filter(|object| self.is_available(object, options, now))
-        {
+        for object in objects.filter(|object| self.is_available(object, options, now)) {
             groups.entry(self.compaction_group(object, options)).or_default().push(object);
         }
         for objects in groups.values_mut() {
             objects.sort_unstable_by_key(|object| (object.data_at, object.key));
         }
-        self.plan_rollups(options, now)
-            .or_else(|| self.plan_rewrite(&groups, options, now))
-            .or_else(|| plan_merge(&groups, options, now))
+        groups
     }
 
     /// Whether a job could take the object.
@@ -113,12 +132,7 @@ impl CatalogState {
     }
 
     /// Plans a job for objects that contain deleted data or are due for sampling.
-    fn plan_rewrite(
-        &self,
-        groups: &BTreeMap<CompactionGroup, Vec<&ObjectMeta>>,
-        options: &CompactionOptions,
-        now: impl AgeSource,
-    ) -> Option<PlannedJob> {
+    fn plan_rewrite(&self, options: &CompactionOptions, now: impl AgeSource) -> Option<PlannedJob> {
         let due: Vec<&Deletion> = self
             .deletions
             .values()
@@ -128,7 +142,7 @@ impl CatalogState {
         // Neighbours share traces, so a second job would have to wait for the first anyway.
         let sampling: BTreeSet<ShardId> =
             self.sampling_jobs(options, now).map(|job| job.shard).collect();
-        let is_due = |object: &&&ObjectMeta| {
+        let is_due = |object: &&Arc<ObjectMeta>| {
             let concerns = |deletion: &&Deletion| {
                 deletion.applies_to(object.revision) && object.block(&deletion.tenant).is_some()
             };
@@ -137,12 +151,10 @@ impl CatalogState {
                 || !sampling.contains(&object.shard())
                     && self.is_due_for_sampling(object, options, now)
         };
-        groups.iter().find_map(|(group, objects)| {
-            let dirty: Vec<&ObjectMeta> = objects.iter().filter(is_due).copied().collect();
-            let inputs = first_job_inputs(&dirty, options);
-            let level = group.level.max(1);
-            (!inputs.is_empty()).then_some(PlannedJob { inputs, level })
-        })
+        let may_be_any = !due.is_empty() || self.may_sample(options);
+        let dirty = self.objects.scan(|bounds| may_be_any || bounds.has_dead_bytes).filter(is_due);
+        let (group, objects) = self.group_available(dirty, options, now).pop_first()?;
+        Some(PlannedJob { inputs: first_job_inputs(&objects, options), level: group.level.max(1) })
     }
 
     /// The objects and blocks that retention drops now.
@@ -156,7 +168,11 @@ impl CatalogState {
         }
         let over = self.blocks_over_quota(options);
         let mut drops = DropBlocks { objects: Vec::new(), blocks: Vec::new() };
-        for object in self.objects.values() {
+        let may_have_expired = self.expiry_filter(options, now);
+        let may_drop = |bounds: &ChunkBounds| {
+            !over.is_empty() || bounds.has_dead_bytes || may_have_expired(bounds)
+        };
+        for object in self.objects.scan(may_drop) {
             if drops.objects.len() + drops.blocks.len() >= DROPS_MAX {
                 break;
             }
@@ -283,7 +299,8 @@ impl CatalogState {
             if self.quarantined.keys().any(|(owner, _)| owner == tenant) {
                 return None;
             }
-            for object in self.by_tenant.get(tenant).into_iter().flat_map(|o| o.values()) {
+            let objects = self.by_tenant.get(tenant).into_iter();
+            for object in objects.flat_map(|objects| objects.scan_period(low, high)) {
                 let is_input = inputs.iter().any(|input| input.key == object.key);
                 let Some(block) = object.block(tenant) else { continue };
                 let is_near = block.min_time <= high && block.max_time >= low;
@@ -311,12 +328,8 @@ fn plan_merge(
         if group.level >= levels {
             return None;
         }
-        // Merging a few large objects costs as much as before and gains little.
-        let share = match group.level {
-            0 => 2,
-            _ => u64::try_from(options.fan_in).unwrap_or(u64::MAX).max(2),
-        };
-        let small = |object: &&&ObjectMeta| object.size <= options.input_bytes_max / share;
+        let bytes_max = mergeable_bytes_max(group.level, options);
+        let small = |object: &&&ObjectMeta| object.size <= bytes_max;
         let small: Vec<&ObjectMeta> = objects.iter().filter(small).copied().collect();
         let begins = UnixNanos(group.window.saturating_mul(nanos(window)));
         // As long as lower levels of the window still produce objects, this level is not complete.
@@ -334,6 +347,15 @@ fn plan_merge(
     });
     // The oldest first, so that a busy shard does not block the others.
     plans.min_by_key(|(oldest, _)| *oldest).map(|(_, plan)| plan)
+}
+
+/// Larger objects are not merged: merging a few of them costs as much as before and gains little.
+fn mergeable_bytes_max(level: u32, options: &CompactionOptions) -> u64 {
+    let share = match level {
+        0 => 2,
+        _ => u64::try_from(options.fan_in).unwrap_or(u64::MAX).max(2),
+    };
+    options.input_bytes_max / share
 }
 
 /// The first objects that one job can take, ascending.

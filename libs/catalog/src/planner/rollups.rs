@@ -3,10 +3,8 @@
 //! Expiry waits for such a job for a limited time. After that, the spans are dropped together with
 //! their rollups.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
-
-use clew_ring::ShardId;
 
 use super::compaction::PlannedJob;
 use super::options::{CompactionOptions, nanos};
@@ -14,6 +12,7 @@ use crate::compaction::JOB_INPUTS_MAX;
 use crate::feature::FeatureLevel;
 use crate::key::ObjectKey;
 use crate::object::{ObjectMeta, ROLLUP_LEVEL, TenantBlock};
+use crate::object_map::ChunkBounds;
 use crate::state::CatalogState;
 use crate::timeline::AgeSource;
 
@@ -46,6 +45,20 @@ impl CatalogState {
         }
         let retention = self.settings(&block.tenant).retention(options.retention);
         retention.age.is_some_and(|kept| age >= kept)
+    }
+
+    /// Tells whether a chunk of objects may have expired blocks.
+    pub(super) fn expiry_filter(
+        &self,
+        options: &CompactionOptions,
+        now: impl AgeSource,
+    ) -> impl Fn(&ChunkBounds) -> bool {
+        let own = self.settings.values().filter_map(|own| own.retention(options.retention).age);
+        let (shortest, rollups) = (own.chain(options.retention.age).min(), options.rollups);
+        move |bounds| {
+            let kept = [bounds.oldest_spans.zip(shortest), bounds.oldest_rollups.zip(rollups)];
+            kept.into_iter().flatten().any(|(oldest, kept)| now.age(oldest) >= kept)
+        }
     }
 
     /// Whether an expired object should wait for a job that extracts its rollups.
@@ -82,12 +95,16 @@ impl CatalogState {
     ) -> Option<PlannedJob> {
         options.rollups.filter(|_| self.retention_pause.is_none())?;
         let window = nanos(options.window.max(Duration::from_secs(1)));
-        let mut windows: BTreeMap<(ShardId, u64), RollupWindow> = BTreeMap::new();
-        for object in self.objects.values() {
-            let rollup_window =
-                windows.entry((object.shard(), object.data_at.0 / window)).or_default();
-            let is_available =
-                self.is_available(object, options, now) && !self.has_pending_deletion(object);
+        let window_of = |object: &Arc<ObjectMeta>| (object.shard(), object.data_at.0 / window);
+        let is_available = |object: &ObjectMeta| {
+            self.is_available(object, options, now) && !self.has_pending_deletion(object)
+        };
+        let old = self.objects.scan(self.expiry_filter(options, now));
+        let due = old.filter(|o| self.awaits_rollup_job(o, options, now) && is_available(o));
+        let first = due.map(window_of).min()?;
+        let mut rollup_window = RollupWindow::default();
+        for object in self.objects.in_shard(first.0).filter(|object| window_of(object) == first) {
+            let is_available = is_available(object);
             match object.is_rollup_only() {
                 true if is_available => rollup_window.kept.push(object.key),
                 false if is_available && self.awaits_rollup_job(object, options, now) => {
@@ -96,8 +113,7 @@ impl CatalogState {
                 _ => rollup_window.has_remaining = true,
             }
         }
-        let RollupWindow { expired, kept, has_remaining } =
-            windows.into_values().find(|rollup_window| !rollup_window.expired.is_empty())?;
+        let RollupWindow { expired, kept, has_remaining } = rollup_window;
         let mut inputs = expired;
         inputs.truncate(JOB_INPUTS_MAX / 2);
         if !has_remaining || kept.len() >= options.fan_in {

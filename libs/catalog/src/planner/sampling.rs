@@ -27,7 +27,7 @@ impl CatalogState {
         ages
     }
 
-    fn may_sample(&self, options: &CompactionOptions) -> bool {
+    pub(super) fn may_sample(&self, options: &CompactionOptions) -> bool {
         self.feature_level >= FeatureLevel::AGE_SAMPLING
             && !options.sampling.is_empty()
             && self.retention_pause.is_none()
@@ -160,7 +160,7 @@ impl CatalogState {
         let shard = inputs.first()?.shard();
         let blocks = inputs.iter().flat_map(|input| &input.tenants);
         let step = blocks.filter_map(|block| options.sampling.reached(&block.tenant, age)).max()?;
-        let mut shard_items = self.objects.values().filter(|object| object.shard() == shard);
+        let mut shard_items = self.objects.in_shard(shard);
         let is_fresh =
             shard_items.any(|object| now.age(object.data_at) <= age.saturating_sub(step));
         self.shards.get(&shard).filter(|_| !is_fresh).map(|log| log.watermark.index)

@@ -144,7 +144,7 @@ impl CatalogState {
         index_object(&mut self.by_tenant, &object, |tenant| {
             !self.quarantined.contains_key(&(tenant.clone(), object.key))
         });
-        self.objects.insert(object.key, Arc::clone(&object));
+        self.objects.insert(Arc::clone(&object));
         object
     }
 
@@ -201,7 +201,7 @@ pub(crate) fn index_object(
     for tenant in object.tenants.iter().map(|block| &block.tenant) {
         if readable(tenant) {
             let objects = index.entry(tenant.clone()).or_default();
-            objects.insert(object.key, Arc::clone(object));
+            objects.insert(Arc::clone(object));
         }
     }
 }

@@ -108,14 +108,6 @@ impl WireMessage for Arc<ObjectMeta> {
     }
 }
 
-impl KeyedValue for Arc<ObjectMeta> {
-    type Key = ObjectKey;
-
-    fn key(&self) -> Self::Key {
-        self.key
-    }
-}
-
 impl KeyedValue for QuarantinedBlock {
     type Key = (TenantId, ObjectKey);
 

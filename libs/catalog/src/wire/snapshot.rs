@@ -18,6 +18,7 @@ use crate::ids::{LogPosition, ReplicaId, RequestId};
 use crate::key::ObjectKey;
 use crate::lease::Lease;
 use crate::object::ObjectMeta;
+use crate::object_map::ObjectMap;
 use crate::shard::{ShardLeadership, ShardLog, ShardView};
 use crate::state::{CatalogState, RetentionPause};
 
@@ -113,7 +114,8 @@ fn rebuild_derived_state(state: &mut CatalogState) {
     for job in state.jobs.values() {
         state.busy.extend(job.inputs.iter().map(|key| (*key, job.job)));
     }
-    for object in std::mem::take(&mut state.objects).into_values() {
+    let objects: Vec<_> = std::mem::take(&mut state.objects).values().cloned().collect();
+    for object in objects {
         state.insert_object(Arc::unwrap_or_clone(object));
     }
 }
@@ -133,8 +135,6 @@ fn check_consistency(state: &CatalogState) -> Result<()> {
     ensure(held == state.busy.len(), "duplicates")
 }
 
-type ObjectMap = BTreeMap<ObjectKey, Arc<ObjectMeta>>;
-
 /// Two fields: the sorted names of all tenants, and the objects, which refer to them by index.
 mod tenant_table {
     use super::*;
@@ -145,14 +145,19 @@ mod tenant_table {
         let tenants: Vec<TenantId> = tenants.into_iter().cloned().collect();
         super::put(out, number, &tenants);
         out.tenants = tenants;
-        values::put(out, number + 1, objects);
+        objects.values().for_each(|object| object.put(out, number + 1));
         out.tenants.clear();
     }
 
     pub(super) fn get(fields: MessageFields<'_>, number: u32) -> Result<ObjectMap> {
         let tenants: Vec<TenantId> = super::get(fields, number)?;
         ensure(tenants.is_sorted_by(|a, b| a < b), "tenants")?;
-        values::get(MessageFields { tenants: &tenants, ..fields }, number + 1)
+        let (fields, mut objects) =
+            (MessageFields { tenants: &tenants, ..fields }, ObjectMap::default());
+        for object in super::get::<Vec<Arc<ObjectMeta>>>(fields, number + 1)? {
+            ensure(objects.insert(object).is_none(), "duplicates")?;
+        }
+        Ok(objects)
     }
 }
 

@@ -13,11 +13,13 @@ use crate::changes::{CatalogChange, ChangeKind};
 use crate::error::CatalogDecodeError;
 use crate::object::ObjectMeta;
 use crate::view::{CatalogView, ClusterMembers};
+use crate::view_transfer::ViewDelta;
 
 const VIEW_VERSION: u32 = 1;
 
 messages! {
     ClusterMembers { 2: revision, 3: now, 4: nodes, 5: replicas }
+    ViewDelta { 2: changed, 3: view }
     CatalogChange { 1: revision, 2: kind with inline }
 }
 
@@ -31,7 +33,8 @@ impl WireMessage for CatalogView {
         values::put(out, 6, &self.shards);
         put(out, 7, &self.scope.is_none());
         self.scope.iter().flatten().for_each(|tenant| put(out, 8, tenant));
-        let objects: BTreeMap<_, _> = self.objects.values().flatten().collect();
+        let objects = self.objects.values().flat_map(|objects| objects.values());
+        let objects: BTreeMap<_, _> = objects.map(|object| (object.key, object)).collect();
         for object in objects.into_values() {
             let mut object = ObjectMeta::clone(object);
             // A reader must not see the blocks of other tenants in a shared object.
@@ -142,6 +145,21 @@ impl CatalogView {
     /// If the bytes are malformed, or come from a later release.
     pub fn decode(bytes: &[u8]) -> Result<CatalogView> {
         decode(VIEW_VERSION, bytes, CatalogView::read)
+    }
+}
+
+impl ViewDelta {
+    /// Encodes the delta.
+    pub fn encode(&self) -> Vec<u8> {
+        encode(VIEW_VERSION, |out| self.write(out))
+    }
+
+    /// Decodes the delta.
+    ///
+    /// # Errors
+    /// If the bytes are malformed, or come from a later release.
+    pub fn decode(bytes: &[u8]) -> Result<ViewDelta> {
+        decode(VIEW_VERSION, bytes, ViewDelta::read)
     }
 }
 

@@ -44,7 +44,12 @@ pub(crate) fn period_inputs(
     let mut inputs = BTreeMap::from_iter(periods.into_iter().map(|period| (period, empty)));
     // Blocks with the same deletions share their lists, which may be long.
     let mut tombstones = BTreeMap::new();
-    for block in snapshot.blocks.iter().chain(&snapshot.rollups) {
+    let starts = inputs.keys().map(|period| period.start);
+    let ends = inputs.keys().map(|period| period.minutes().end);
+    let Some((start, end)) = starts.min().zip(ends.max()) else { return inputs };
+    // One more minute on both sides, because times are rounded to minutes below.
+    let range = time_range(&(start.saturating_sub(1)..end.saturating_add(1))).widened(horizon);
+    for block in &snapshot.select_blocks(range, |_, _| true) {
         let (place, mut block_digest) = (&block.block, None);
         let near = RequestRange { start: place.min_time, end: place.max_time }.widened(horizon);
         for length in [HOUR, DAY] {

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::CatalogView;
+use clew_metastore_client::ViewScope;
 use clew_model::{ErrorKind, TenantId};
-use clew_proto::metastore::v1::ViewRequest;
 use clew_query::RollupPlan;
 use clew_rollup::{
     DEFAULT_DIMENSIONS, FamilySet, Minute, RollupOptions, RollupSelection, RollupWriter,
@@ -57,8 +57,7 @@ type WantedRollups = BTreeMap<MergedRollupKey, TenantId>;
 
 pub struct RollupMerger<'a> {
     coordinator: &'a QueryCoordinator,
-    view: Option<CatalogView>,
-    revision: u64,
+    view: Option<Arc<CatalogView>>,
     /// What the previous round wanted.
     wanted: WantedRollups,
     /// When the bucket was last found to have exactly those.
@@ -71,7 +70,6 @@ impl RollupMerger<'_> {
         RollupMerger {
             coordinator,
             view: None,
-            revision: 0,
             wanted: WantedRollups::new(),
             complete_at: None,
             failed_at: BTreeMap::new(),
@@ -143,13 +141,9 @@ impl RollupMerger<'_> {
 
     async fn refresh_view(&mut self) -> Result<(), ServiceError> {
         let QueryCoordinator { catalog, clock, .. } = self.coordinator;
-        let request = ViewRequest { known_revision: self.revision, ..ViewRequest::default() };
-        let response = with_timeout(clock, VIEW_TIMEOUT, catalog.read(request)).await;
-        let response = response.ok_or_else(|| merge_error("the metastore does not respond"))??;
-        if !response.unchanged {
-            self.view = Some(CatalogView::decode(&response.view).map_err(merge_error)?);
-            self.revision = response.revision;
-        }
+        let view = Box::pin(catalog.current_view(ViewScope::default(), self.view.clone()));
+        let view = with_timeout(clock, VIEW_TIMEOUT, view).await;
+        self.view = Some(view.ok_or_else(|| merge_error("the metastore does not respond"))??);
         Ok(())
     }
 

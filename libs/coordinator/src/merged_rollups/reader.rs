@@ -80,11 +80,8 @@ impl QueryCoordinator {
     ) -> Vec<MergedRollupSlice> {
         let (selection, options) = (plan.selection(), plan.options());
         let range = time_range(&selection.minutes);
-        let places = snapshot.blocks.iter().chain(&snapshot.rollups).map(|block| &block.block);
-        let block_bytes: u64 = places
-            .filter(|place| range.overlaps(place.min_time, place.max_time))
-            .map(|place| place.length)
-            .sum();
+        let blocks = snapshot.select_blocks(range, |_, _| true);
+        let block_bytes: u64 = blocks.iter().map(|block| block.block.length).sum();
         let bytes_min = self.config.merge_rollups_above.0;
         let has_details = selection.families.iter().all(|family| MERGED_FAMILIES.contains(&family))
             && selection.dimensions.iter().flatten().all(|name| options.has_dimension(name));

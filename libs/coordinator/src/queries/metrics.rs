@@ -208,7 +208,7 @@ impl SubqueryRun<'_> {
         let wide = !plan.split().is_empty() && !plan.is_single_filter();
         let mut blocks = snapshot.remaining_blocks(range, coordinator.horizon(), wide, missing);
         if plan.uses_rollups() {
-            blocks.extend(snapshot.sampled_out_in(range).cloned());
+            blocks.extend(snapshot.sampled_out_in(range));
         }
         tenant_partials.extent = SearchExtent::from_blocks(&blocks);
         progress.add_steps(blocks.len() + snapshot.cuts.len());

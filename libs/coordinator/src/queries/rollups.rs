@@ -20,7 +20,6 @@ use crate::fanout::leaf_query::RollupLeafQuery;
 use crate::fanout::run::{ReadStep, SnapshotRead};
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::RequestRange;
-use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
 
 /// The sum of the rollups of some tenants.
@@ -44,6 +43,8 @@ impl SnapshotRead for RollupPlan {
         coordinator.read_rollups(snapshot, self, last, missing).await
     }
 }
+
+const HOUR_NANOS: u64 = 3_600_000_000_000;
 
 fn request_range(plan: &RollupPlan) -> RequestRange {
     let clew_query::TimeRange { start, end } = plan.range();
@@ -144,9 +145,10 @@ impl QueryCoordinator {
         let plan = &plan.with_split(split.ids().iter().copied());
         // Every span counts at its own start or end, so blocks outside of the range have none.
         let mut blocks = snapshot.remaining_blocks(range, 0, false, missing);
-        let overlaps =
-            |kept: &&BlockRef| plan.overlaps(kept.block.min_time, kept.block.max_time, 0);
-        blocks.extend(snapshot.rollups.iter().filter(overlaps).cloned());
+        // Without spans, stats count from the start of their hour.
+        blocks.extend(snapshot.select_blocks(range.widened(HOUR_NANOS), |_, kept| {
+            kept.spans == 0 && plan.overlaps(kept.min_time, kept.max_time, 0)
+        }));
         let query = RollupLeafQuery(plan);
         let (of_blocks, heads) = futures::join!(
             self.query_blocks(snapshot, &blocks, &query, missing),

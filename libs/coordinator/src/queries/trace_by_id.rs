@@ -55,7 +55,8 @@ impl SnapshotRead for TraceLookup {
         missing: &mut MissingSources,
     ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
         snapshot.report_known_missing(self.range, missing);
-        let blocks = snapshot.blocks_in(self.range, 0, false);
+        let blocks = snapshot.blocks_for_trace(self.range, self.id);
+        let blocks = Box::pin(coordinator.blocks_with_trace(snapshot, &blocks, self.id)).await;
         let fetch = FetchLeafQuery { ids: &[self.id], detail: FetchDetail::Spans };
         let mut heads_missing = MissingSources::default();
         let (heads, block_fragments) = futures::join!(

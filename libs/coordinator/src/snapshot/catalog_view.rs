@@ -1,14 +1,14 @@
-//! Views of the catalog. The metastore confirms them for every query, and they are only decoded
-//! when they change.
+//! Views of the catalog. The metastore confirms them for every query, and sends only what has
+//! changed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clew_catalog::CatalogView;
-use clew_metastore_client::{MetastoreClient, is_transient};
+use clew_metastore_client::{MetastoreClient, ViewScope, is_transient};
 use clew_model::{ErrorKind, TenantId};
-use clew_proto::metastore::v1::{ViewRequest, ViewResponse};
+use clew_proto::metastore::v1::ViewResponse;
 use clew_runtime::{Clock, ServiceError};
 use parking_lot::Mutex;
 
@@ -30,14 +30,16 @@ pub(crate) struct CatalogViewCache {
     age_max: Duration,
     objects_max: usize,
     cached: Mutex<CachedViews>,
+    /// Held while a view of several pages is loaded, so that concurrent queries load it once.
+    loading: tokio::sync::Mutex<()>,
 }
 
 #[derive(Default)]
 struct CachedViews {
     views: BTreeMap<TenantId, CachedView>,
     objects: usize,
-    /// The view of all tenants from the start of the process, and when it was confirmed. It stands
-    /// in for the tenants that have not been queried since.
+    /// The view of all tenants from the start of the process, and when it was confirmed. The first
+    /// query of a tenant starts from it.
     preloaded: Option<(Arc<CatalogView>, Duration)>,
     /// Since when all attempts to reach the metastore have failed.
     unavailable_since: Option<Duration>,
@@ -53,6 +55,17 @@ struct CachedView {
     objects: usize,
 }
 
+impl CachedView {
+    fn new(view: Arc<CatalogView>, revision: u64, confirmed_at: Duration) -> CachedView {
+        let objects = view.block_count() + 1;
+        CachedView { view, revision, confirmed_at, used_at: confirmed_at, objects }
+    }
+}
+
+fn scope(tenant: &TenantId) -> ViewScope<'_> {
+    ViewScope { tenant: Some(tenant.as_str()), shard: None }
+}
+
 impl CatalogViewCache {
     pub(crate) fn new(
         client: MetastoreClient,
@@ -61,16 +74,17 @@ impl CatalogViewCache {
         age_max: Duration,
         objects_max: usize,
     ) -> CatalogViewCache {
-        CatalogViewCache { client, clock, wait, age_max, objects_max, cached: Mutex::default() }
+        let (cached, loading) = Default::default();
+        CatalogViewCache { client, clock, wait, age_max, objects_max, cached, loading }
     }
 
     /// Reads the catalog of all tenants, so that their first queries get an answer even if the
-    /// metastore is unavailable by then. A catalog that is larger than the cache is not kept.
+    /// metastore is unavailable by then. A catalog that is larger than the cache is not kept,
+    /// unless it has a single tenant, whose first query would load it anyway.
     pub(crate) async fn preload(&self) -> Result<(), ServiceError> {
         let requested_at = self.clock.monotonic();
         let view = self.client.view(None).await?;
-        let objects: usize = view.tenants().map(|tenant| view.blocks(tenant).count()).sum();
-        if objects <= self.objects_max {
+        if view.block_count() <= self.objects_max || view.tenants().nth(1).is_none() {
             self.cached.lock().preloaded = Some((Arc::new(view), requested_at));
         }
         Ok(())
@@ -84,56 +98,61 @@ impl CatalogViewCache {
         tenant: &TenantId,
         missing: &mut MissingSources,
     ) -> Result<Arc<CatalogView>, ServiceError> {
-        let known = self.cached.lock().views.get(tenant).cloned();
-        let known_revision = known.as_ref().map_or(0, |cached| cached.revision);
-        let failure = match self.fetch(tenant, known_revision).await {
-            Ok(response) => match self.accept(tenant, known.as_ref(), response) {
-                Ok(view) => return Ok(view),
-                Err(error) => error,
-            },
+        let failure = match Box::pin(self.refresh(tenant)).await {
+            Ok(view) => return Ok(view),
             Err(error) => error,
         };
-        let last = known.map(|cached| (cached.view, cached.confirmed_at));
-        let last = last.or_else(|| self.cached.lock().preloaded.clone());
+        let last = self.known_view(tenant).map(|cached| (cached.view, cached.confirmed_at));
         let usable = last.filter(|(_, confirmed_at)| self.is_recent(*confirmed_at));
         let Some((view, _)) = usable else { return Err(failure) };
         missing.add("metastore", "metastore".to_owned(), failure.message);
         Ok(view)
     }
 
+    fn known_view(&self, tenant: &TenantId) -> Option<CachedView> {
+        let cached = self.cached.lock();
+        cached.views.get(tenant).cloned().or_else(|| {
+            let (all, confirmed_at) = cached.preloaded.as_ref()?;
+            Some(CachedView::new(Arc::new(all.for_tenant(tenant)), all.revision, *confirmed_at))
+        })
+    }
+
+    async fn refresh(&self, tenant: &TenantId) -> Result<Arc<CatalogView>, ServiceError> {
+        let mut loading = None;
+        loop {
+            let known = self.known_view(tenant);
+            let response = self.fetch(tenant, known.as_ref().map_or(0, |v| v.revision)).await?;
+            if response.next_object.is_none() || loading.is_some() {
+                return self.accept(tenant, known.as_ref(), response).await;
+            }
+            loading = self.loading.try_lock().ok();
+            if loading.is_some() {
+                return self.accept(tenant, known.as_ref(), response).await;
+            }
+            // Another query may be loading the same view, so start again when it is done.
+            drop(response);
+            loading = Some(self.loading.lock().await);
+        }
+    }
+
     fn is_recent(&self, confirmed_at: Duration) -> bool {
         self.clock.monotonic().saturating_sub(confirmed_at) <= self.age_max
     }
 
-    fn accept(
+    async fn accept(
         &self,
         tenant: &TenantId,
         known: Option<&CachedView>,
         response: ViewResponse,
     ) -> Result<Arc<CatalogView>, ServiceError> {
-        let now = self.clock.monotonic();
-        let view = match (response.unchanged, known) {
-            (true, Some(cached)) => Arc::clone(&cached.view),
-            (true, None) => {
-                return Err(decode_error("no change since a view that was never requested"));
-            }
-            (false, _) => {
-                let view = CatalogView::decode(&response.view).map_err(decode_error)?;
-                if !view.covers(tenant) {
-                    return Err(decode_error("the view does not cover the tenant"));
-                }
-                Arc::new(view)
-            }
-        };
-        let objects = view.blocks(tenant).count() + 1;
-        let cached = CachedView {
-            view: Arc::clone(&view),
-            revision: response.revision,
-            confirmed_at: now,
-            used_at: now,
-            objects,
-        };
-        self.insert(tenant, cached);
+        let (now, revision) = (self.clock.monotonic(), response.revision);
+        let known = known.map(|cached| Arc::clone(&cached.view));
+        let view = self.client.complete_view(scope(tenant), known, response).await;
+        let view = view.map_err(|error| ServiceError { kind: ErrorKind::Unavailable, ..error })?;
+        if !view.covers(tenant) {
+            return Err(decode_error("the view does not cover the tenant"));
+        }
+        self.insert(tenant, CachedView::new(Arc::clone(&view), revision.max(view.revision), now));
         Ok(view)
     }
 
@@ -171,12 +190,7 @@ impl CatalogViewCache {
         let since = self.cached.lock().unavailable_since.unwrap_or(began);
         let deadline = since.saturating_add(self.wait);
         loop {
-            let request = ViewRequest {
-                tenants: vec![tenant.to_string()],
-                known_revision,
-                ..ViewRequest::default()
-            };
-            let response = self.client.read(request);
+            let response = self.client.read(scope(tenant).request(known_revision));
             let error = match with_timeout(&self.clock, self.wait.max(ATTEMPT_MIN), response).await
             {
                 Some(Ok(response)) => return Ok(response),
@@ -209,6 +223,7 @@ fn decode_error(error: impl std::fmt::Display) -> ServiceError {
 mod tests {
     use clew_catalog::CatalogState;
     use clew_net::rpc::Channel;
+    use clew_proto::metastore::v1::ViewRequest;
     use clew_proto::metastore::v1::metastore_service_server::MetastoreServiceServer;
     use clew_runtime::clock::ManualTime;
 
@@ -263,24 +278,24 @@ mod tests {
         ViewResponse { revision, view, ..ViewResponse::default() }
     }
 
-    #[test]
-    fn least_recently_used_views_are_evicted() {
+    #[tokio::test]
+    async fn least_recently_used_views_are_evicted() {
         let (views, time) = views(2);
         for name in ["a", "b", "c"] {
             time.advance(Duration::from_secs(1));
-            views.accept(&tenant(name), None, response(&tenant(name), 1)).unwrap();
+            views.accept(&tenant(name), None, response(&tenant(name), 1)).await.unwrap();
         }
         let cached = views.cached.lock();
         let kept: Vec<&str> = cached.views.keys().map(TenantId::as_str).collect();
         assert_eq!((kept, cached.objects), (vec!["b", "c"], 2));
     }
 
-    #[test]
-    fn a_late_response_does_not_replace_a_newer_view() {
+    #[tokio::test]
+    async fn a_late_response_does_not_replace_a_newer_view() {
         let (views, _time) = views(10);
         let a = tenant("a");
-        views.accept(&a, None, response(&a, 7)).unwrap();
-        views.accept(&a, None, response(&a, 5)).unwrap();
+        views.accept(&a, None, response(&a, 7)).await.unwrap();
+        views.accept(&a, None, response(&a, 5)).await.unwrap();
         assert_eq!(views.cached.lock().views[&a].revision, 7);
     }
 
@@ -297,15 +312,15 @@ mod tests {
         assert!(views.fresh_view(&a, &mut missing).await.is_err());
     }
 
-    #[test]
-    fn invalid_responses_are_refused() {
+    #[tokio::test]
+    async fn invalid_responses_are_refused() {
         let (views, _time) = views(10);
         let a = tenant("a");
         let unchanged = ViewResponse { revision: 1, unchanged: true, ..ViewResponse::default() };
-        assert!(views.accept(&a, None, unchanged).is_err());
+        assert!(views.accept(&a, None, unchanged).await.is_err());
         let garbage = ViewResponse { view: vec![0xff; 9].into(), ..response(&a, 1) };
-        assert!(views.accept(&a, None, garbage).is_err());
-        assert!(views.accept(&a, None, response(&tenant("b"), 1)).is_err());
+        assert!(views.accept(&a, None, garbage).await.is_err());
+        assert!(views.accept(&a, None, response(&tenant("b"), 1)).await.is_err());
         assert!(views.cached.lock().views.is_empty());
     }
 }

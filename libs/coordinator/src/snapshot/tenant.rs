@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use clew_catalog::{
-    CatalogView, DataGap, DeletionId, ObjectKey, ObjectMeta, QuarantinedBlock, ShardId, TenantBlock,
+    CatalogView, ClusterId, DataGap, DeletionId, ObjectMeta, QuarantinedBlock, ShardId, TenantBlock,
 };
 use clew_model::{TenantId, TraceId};
 use clew_proto::query::v1::Cut;
@@ -29,13 +29,12 @@ type Tombstones = (Arc<[TraceId]>, DeletedNames);
 #[derive(Debug)]
 pub(crate) struct TenantSnapshot {
     pub(crate) tenant: TenantId,
-    /// The tenant's readable blocks, with the latest end first.
-    pub(crate) blocks: Vec<BlockRef>,
-    /// Blocks that only have rollups, and no spans.
-    pub(crate) rollups: Vec<BlockRef>,
-    /// Those of `rollups` whose traces were all dropped by sampling. Unlike those of expired spans,
-    /// they still have every minute.
-    sampled_out: Vec<BlockRef>,
+    /// Blocks are selected from it on demand, because a query needs few of a million.
+    view: Arc<CatalogView>,
+    /// The shards whose blocks are read; `None` for all.
+    pub(crate) shards: Option<BTreeSet<ShardId>>,
+    /// Objects that were flushed after the view was taken.
+    newer: Vec<Arc<ObjectMeta>>,
     /// The entries to read from the heads.
     pub(crate) cuts: Vec<Cut>,
     /// Split traces in the heads.
@@ -76,9 +75,9 @@ impl QueryCoordinator {
             }
             let mut snapshot = TenantSnapshot {
                 tenant: tenant.clone(),
-                blocks: Vec::new(),
-                rollups: Vec::new(),
-                sampled_out: Vec::new(),
+                view: Arc::clone(&view),
+                shards: candidates.clone(),
+                newer: Vec::new(),
                 cuts: Vec::new(),
                 head_split_ids: Vec::new(),
                 quarantined: view
@@ -100,7 +99,12 @@ impl QueryCoordinator {
                     Err(error) => snapshot.mark_shard_missing(shard.shard.0, error),
                 }
             }
-            snapshot.take_blocks(&view, newer, is_candidate);
+            // A view that was taken during a flush may already contain its objects.
+            newer.retain(|object| {
+                view.object(tenant, &object.key).is_none()
+                    && snapshot.quarantined.iter().all(|damaged| damaged.object != object.key)
+            });
+            snapshot.newer = newer;
             return Ok(snapshot);
         }
     }
@@ -108,35 +112,28 @@ impl QueryCoordinator {
 
 impl TenantSnapshot {
     /// The blocks of a tenant in a view. This is only for planning: it reports nothing as missing.
-    pub(crate) fn without_heads(view: &CatalogView, tenant: &TenantId) -> TenantSnapshot {
-        let mut snapshot = TenantSnapshot {
+    pub(crate) fn without_heads(view: &Arc<CatalogView>, tenant: &TenantId) -> TenantSnapshot {
+        TenantSnapshot {
             tenant: tenant.clone(),
-            blocks: Vec::new(),
-            rollups: Vec::new(),
-            sampled_out: Vec::new(),
+            view: Arc::clone(view),
+            shards: None,
+            newer: Vec::new(),
             cuts: Vec::new(),
             head_split_ids: Vec::new(),
             quarantined: Vec::new(),
             gaps: Vec::new(),
             missing: MissingSources::default(),
-        };
-        snapshot.take_blocks(view, Vec::new(), |_| true);
-        snapshot
+        }
     }
 
     /// A snapshot of the same tenant with one head, and nothing else.
     pub(crate) fn with_only_head(&self, cut: Cut) -> TenantSnapshot {
-        TenantSnapshot {
-            tenant: self.tenant.clone(),
-            blocks: Vec::new(),
-            rollups: Vec::new(),
-            sampled_out: Vec::new(),
-            cuts: vec![cut],
-            head_split_ids: Vec::new(),
-            quarantined: Vec::new(),
-            gaps: Vec::new(),
-            missing: MissingSources::default(),
-        }
+        let empty = TenantSnapshot::without_heads(&self.view, &self.tenant);
+        TenantSnapshot { shards: Some(BTreeSet::new()), cuts: vec![cut], ..empty }
+    }
+
+    pub(crate) fn cluster(&self) -> Option<ClusterId> {
+        self.view.cluster
     }
 
     fn mark_shard_missing(&mut self, shard: u32, error: ShardSnapshotError) {
@@ -149,51 +146,47 @@ impl TenantSnapshot {
         self.missing.add("shard", shard_name(shard), why);
     }
 
-    fn take_blocks(
-        &mut self,
-        view: &CatalogView,
-        newer: Vec<Arc<ObjectMeta>>,
-        is_candidate: impl Fn(ShardId) -> bool,
-    ) {
-        // A map by key, because a view that was taken during a flush may already contain its
-        // objects.
-        let mut blocks: BTreeMap<ObjectKey, (TenantBlock, Tombstones)> = BTreeMap::new();
+    /// The blocks that overlap `range` and are `wanted`, ordered by key.
+    pub(crate) fn select_blocks(
+        &self,
+        range: RequestRange,
+        wanted: impl Fn(&ObjectMeta, &TenantBlock) -> bool,
+    ) -> Vec<BlockRef> {
+        let TenantSnapshot { tenant, view, shards, newer, .. } = self;
+        let is_selected = |object: &ObjectMeta, block: &TenantBlock| {
+            range.overlaps(block.min_time, block.max_time)
+                && shards.as_ref().is_none_or(|shards| shards.contains(&object.shard()))
+                && wanted(object, block)
+        };
+        let listed: Box<dyn Iterator<Item = _>> = match shards {
+            None => Box::new(view.blocks_between(tenant, range.start, range.end)),
+            Some(shards) => Box::new(shards.iter().flat_map(|s| view.shard_blocks(tenant, *s))),
+        };
+        let to_block_ref = |object: &ObjectMeta, block: &TenantBlock, lists: Tombstones| BlockRef {
+            object: object.key,
+            block: block.clone(),
+            deleted: lists.0,
+            deleted_names: lists.1,
+        };
         // Many blocks can share a list, because a deletion applies to all blocks that are older
         // than it.
         let mut deleted: BTreeMap<Option<DeletionId>, Tombstones> = BTreeMap::new();
-        let listed = view.blocks(&self.tenant).filter(|(object, _)| is_candidate(object.shard()));
-        let mut expired = BTreeSet::new();
-        for (object, block) in listed {
-            expired.extend(object.is_rollup_only().then_some(object.key));
-            let first = view.first_deletion(&self.tenant, object.revision);
+        let mut blocks = Vec::new();
+        for (object, block) in listed.filter(|(object, block)| is_selected(object, block)) {
+            let first = view.first_deletion(tenant, object.revision);
             let lists = deleted.entry(first).or_insert_with(|| {
-                let names = view.deleted_names(&self.tenant, object.revision);
-                (view.deleted(&self.tenant, object.revision).into(), names.into_iter().collect())
+                let names = view.deleted_names(tenant, object.revision);
+                (view.deleted(tenant, object.revision).into(), names.into_iter().collect())
             });
-            blocks.insert(object.key, (block.clone(), lists.clone()));
+            blocks.push(to_block_ref(object, block, lists.clone()));
         }
         for object in newer {
-            if let Some(block) = object.block(&self.tenant)
-                && !blocks.contains_key(&object.key)
-                && self.quarantined.iter().all(|damaged| damaged.object != object.key)
-            {
-                // No deletion in the view applies to objects that were flushed after the view was
-                // taken.
-                blocks.insert(object.key, (block.clone(), Tombstones::default()));
-            }
+            // No deletion in the view applies to objects that were flushed after it was taken.
+            let block = object.block(tenant).filter(|block| is_selected(object, block));
+            blocks.extend(block.map(|block| to_block_ref(object, block, Tombstones::default())));
         }
-        let to_block_ref = |(object, (block, (deleted, deleted_names)))| BlockRef {
-            object,
-            block,
-            deleted,
-            deleted_names,
-        };
-        let blocks = blocks.into_iter().map(to_block_ref);
-        (self.rollups, self.blocks) = blocks.partition(|block| block.block.spans == 0);
-        let unexpired = self.rollups.iter().filter(|block| !expired.contains(&block.object));
-        self.sampled_out = unexpired.cloned().collect();
-        let newest = |block: &BlockRef| (std::cmp::Reverse(block.block.max_time), block.object);
-        self.blocks.sort_by_key(newest);
+        blocks.sort_by_key(|block| block.object);
+        blocks
     }
 
     /// Reports damaged and lost data that may overlap `range`.
@@ -216,23 +209,31 @@ impl TenantSnapshot {
     pub(crate) fn is_nothing_readable(&self, missing: &MissingSources) -> bool {
         let heads =
             self.cuts.iter().filter(|cut| !missing.contains(&shard_name(cut.shard))).count();
-        let named = |block: &&BlockRef| !missing.contains(&block.display_name());
-        heads == 0 && !missing.is_empty() && !self.blocks.iter().any(|block| named(&block))
+        let is_missing = |block: &BlockRef| missing.contains(&block.display_name());
+        heads == 0
+            && !missing.is_empty()
+            && self.blocks_in(RequestRange::ALL, 0, false).iter().all(is_missing)
     }
 
-    /// The blocks that overlap `range`. With `wide`, this includes blocks within `horizon`
+    /// The blocks with spans that overlap `range`, the latest end first.
+    /// With `wide`, this includes blocks within `horizon`
     /// nanoseconds of it, which may have fragments of traces in the range.
     pub(crate) fn blocks_in(&self, range: RequestRange, horizon: u64, wide: bool) -> Vec<BlockRef> {
         let range = if wide { range.widened(horizon) } else { range };
-        let wanted = |block: &&BlockRef| range.overlaps(block.block.min_time, block.block.max_time);
-        self.blocks.iter().filter(wanted).cloned().collect()
+        let mut blocks = self.select_blocks(range, |_, block| block.spans > 0);
+        blocks.sort_by_key(|block| std::cmp::Reverse(block.block.max_time));
+        blocks
     }
 
-    /// The blocks that overlap `range` and have no spans left after sampling.
-    pub(crate) fn sampled_out_in(&self, range: RequestRange) -> impl Iterator<Item = &BlockRef> {
-        let overlaps =
-            move |block: &&BlockRef| range.overlaps(block.block.min_time, block.block.max_time);
-        self.sampled_out.iter().filter(overlaps)
+    /// The blocks that overlap `range`, and whose range of IDs includes `id`.
+    pub(crate) fn blocks_for_trace(&self, range: RequestRange, id: TraceId) -> Vec<BlockRef> {
+        self.select_blocks(range, |_, block| block.spans > 0 && block.may_hold(&id))
+    }
+
+    /// The blocks that overlap `range` and have no spans left after sampling. Unlike those of expired
+    /// spans, their rollups still have every minute.
+    pub(crate) fn sampled_out_in(&self, range: RequestRange) -> Vec<BlockRef> {
+        self.select_blocks(range, |object, block| block.spans == 0 && !object.is_rollup_only())
     }
 
     /// The result of [`TenantSnapshot::blocks_in`], without blocks that are already reported as
@@ -246,7 +247,7 @@ impl TenantSnapshot {
         missing: &MissingSources,
     ) -> Vec<BlockRef> {
         let mut blocks = self.blocks_in(range, horizon, wide);
-        blocks.retain(|block| !missing.contains(&block.display_name()));
+        blocks.retain(|block| missing.is_empty() || !missing.contains(&block.display_name()));
         blocks
     }
 }

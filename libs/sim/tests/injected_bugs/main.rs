@@ -8,8 +8,10 @@ use clew_sim::{DETECTION_SEEDS_MAX, INJECTED_BUGS};
 /// The cheapest run that is known to detect a bug. A single node costs a fifth of a cluster.
 fn cheapest_options(name: &str) -> &'static str {
     match name.trim_start_matches("bug::") {
-        "ack_before_commit" | "any_bucket" | "forget_removed" | "purge_first" | "seal_too_far"
-        | "trust_own_clock" | "uploads_in_queue" => "--layout single",
+        "ack_before_commit" | "any_bucket" | "forget_removed" | "index_covers_all"
+        | "purge_first" | "seal_too_far" | "trust_own_clock" | "uploads_in_queue" => {
+            "--layout single"
+        }
         "unknown_is_new" => "--layout single --from 2",
         "horizon_from_now" | "late_is_new" => "--layout single --seconds 5",
         "members_of_now" | "no_compare_and_set" => "--layout separate --from 2",

@@ -69,7 +69,9 @@ impl QueryCoordinator {
     ) -> Result<Option<FetchedFragments>, ServiceError> {
         let (tenant, mut missing) = (&snapshot.tenant, MissingSources::default());
         let view = self.views.fresh_view(tenant, &mut missing).await?;
-        let live = view.blocks(tenant).find(|(object, block)| object.key == key && block.spans > 0);
+        let live =
+            view.object(tenant, &key).and_then(|object| Some((object, object.block(tenant)?)));
+        let live = live.filter(|(_, block)| block.spans > 0);
         let Some((object, block)) = live else { return Ok(None) };
         let blocks = [BlockRef {
             object: key,
@@ -94,7 +96,7 @@ impl QueryCoordinator {
         missing: &mut MissingSources,
     ) -> Result<ReadStep<FetchedFragments>, ServiceError> {
         snapshot.cuts.retain(|cut| cut.shard == shard.0);
-        snapshot.blocks.retain(|block| block.object.shard() == shard);
+        snapshot.shards = Some([shard].into());
         let head = self.fragments_from_heads(&snapshot, fetch, false, missing).await?;
         let ReadStep::Done(mut fragments) = head else { return Ok(ReadStep::Moved) };
         let blocks = snapshot.blocks_in(range, 0, false);

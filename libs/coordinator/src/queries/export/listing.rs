@@ -4,7 +4,7 @@
 //! memory allows. Those that a merge has replaced go first, because they stay in the bucket only
 //! for a grace period.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use clew_catalog::{ObjectKey, ShardId};
@@ -59,8 +59,9 @@ pub(super) struct TraceGroup {
 #[derive(Debug)]
 pub(super) struct TraceListing {
     pub(super) plan: ExportPlan,
-    /// Its `blocks` are those that have not been listed.
     pub(super) snapshot: TenantSnapshot,
+    /// The blocks that have not been listed.
+    blocks: Vec<BlockRef>,
     split: SplitSet,
     /// For each trace of the split set, whether it has been listed.
     is_split_listed: Vec<bool>,
@@ -83,7 +84,7 @@ struct HeadCandidates {
 
 impl TraceListing {
     pub(super) fn has_blocks(&self) -> bool {
-        !self.snapshot.blocks.is_empty()
+        !self.blocks.is_empty()
     }
 
     pub(super) fn is_finished(&self) -> bool {
@@ -97,7 +98,7 @@ impl TraceListing {
     pub(super) fn memory_bytes(&self) -> u64 {
         // The plan has a copy of the split set.
         let split = self.split.ids().len() * (2 * size_of::<TraceId>() + size_of::<bool>());
-        self.listed_bytes() + (split + self.snapshot.blocks.len() * size_of::<BlockRef>()) as u64
+        self.listed_bytes() + (split + self.blocks.len() * size_of::<BlockRef>()) as u64
     }
 
     pub(super) fn next_group(&self) -> Option<&TraceGroup> {
@@ -179,10 +180,11 @@ impl QueryCoordinator {
                 self.metrics.restarts.inc();
                 continue;
             };
-            snapshot.blocks = snapshot.blocks_in(cursor.range, self.horizon(), !split.is_empty());
+            let blocks = snapshot.blocks_in(cursor.range, self.horizon(), !split.is_empty());
             let mut listing = TraceListing {
                 plan: cursor.plan.with_split(&split),
                 snapshot,
+                blocks,
                 is_split_listed: vec![false; split.ids().len()],
                 split,
                 groups: VecDeque::new(),
@@ -250,16 +252,15 @@ impl QueryCoordinator {
         let (tenant, mut missing) = (&listing.snapshot.tenant, MissingSources::default());
         let view = self.views.fresh_view(tenant, &mut missing).await?;
         listing.policy.check_sources(&missing)?;
-        let live: BTreeSet<ObjectKey> = view.blocks(tenant).map(|(object, _)| object.key).collect();
-        listing.snapshot.blocks.sort_by_key(|block| live.contains(&block.object));
-        let count = listing.snapshot.blocks.len().min(BLOCKS_AT_ONCE);
-        let sources = self.blocks.sources(&listing.snapshot.blocks[..count]);
+        listing.blocks.sort_by_key(|block| view.object(tenant, &block.object).is_some());
+        let count = listing.blocks.len().min(BLOCKS_AT_ONCE);
+        let sources = self.blocks.sources(&listing.blocks[..count]);
         let mut reads = Vec::new();
         for source in &sources {
             reads.push(listing.plan.find_candidates(source.as_ref()));
         }
         let mut found = Vec::new();
-        for (block, read) in listing.snapshot.blocks.iter().zip(join_all(reads).await) {
+        for (block, read) in listing.blocks.iter().zip(join_all(reads).await) {
             let read = read.map_err(to_service_error).map_err(|error| match error.kind {
                 // It is not the export that does not exist.
                 ErrorKind::NotFound => ServiceError { kind: ErrorKind::Unavailable, ..error },
@@ -270,7 +271,7 @@ impl QueryCoordinator {
                 listing.policy.skip_source("block", source, error).map(|()| Default::default())
             })?);
         }
-        let blocks: Vec<BlockRef> = listing.snapshot.blocks.drain(..count).collect();
+        let blocks: Vec<BlockRef> = listing.blocks.drain(..count).collect();
         for (BlockRef { object, block, .. }, candidates) in blocks.into_iter().zip(found) {
             let range = RequestRange { start: block.min_time, end: block.max_time };
             let ids = candidates.whole.iter().map(|trace| trace.id).collect();

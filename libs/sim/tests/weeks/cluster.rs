@@ -1,0 +1,224 @@
+//! A catalog of many days, a bucket with the blocks that queries may read, and empty heads.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use clew_block::{
+    BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, SpanTable, TablePrefix, pack, write_block,
+};
+use clew_catalog::*;
+use clew_metastore::ViewReply;
+use clew_model::wire::{put_bytes_field, put_fixed64_field};
+use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_proto::metastore::v1::metastore_service_server::MetastoreService;
+use clew_proto::metastore::v1::{ApplyRequest, ApplyResponse, ViewRequest, ViewResponse};
+use clew_proto::query::v1::{LeafRequest, LeafResponse};
+use clew_proto::shard::v1::shard_service_server::ShardService;
+use clew_proto::shard::v1::*;
+use clew_querier::{LeaderConnection, ReadRouter};
+use clew_query::{QueryEngine, QueryLimits};
+use clew_ring::hash::mix;
+use clew_runtime::TaskSpawner;
+use clew_storage::simulated::SimulatedStore;
+use tonic::{Request, Response, Status};
+
+pub(crate) const SECOND: u64 = 1_000_000_000;
+
+/// The size of a real block, which the catalog reports for objects without bytes.
+const ABSENT_BYTES: u64 = 1_000;
+
+#[derive(Clone)]
+pub(crate) struct TestCluster {
+    pub(crate) catalog: MemoryCatalog,
+    pub(crate) store: SimulatedStore,
+}
+
+/// A trace ID in one third of the range of IDs.
+pub(crate) fn trace_id(third: u8, number: u64) -> TraceId {
+    let mut id = u128::from(mix(number)).to_be_bytes();
+    id[0] = third * 85;
+    TraceId(id)
+}
+
+fn block_bytes(key: ObjectKey, ids: &[TraceId], span: u64, at: u64) -> (Vec<u8>, Vec<TenantBlock>) {
+    let (mut scope, mut resource, mut data) = (Vec::new(), Vec::new(), Vec::new());
+    for id in ids {
+        let mut fields = Vec::new();
+        put_bytes_field(&mut fields, 1, &id.0);
+        put_bytes_field(&mut fields, 2, &span.to_be_bytes());
+        put_bytes_field(&mut fields, 5, format!("op-{id}").as_bytes());
+        put_fixed64_field(&mut fields, 7, at - SECOND);
+        put_fixed64_field(&mut fields, 8, at);
+        put_bytes_field(&mut scope, 2, &fields);
+    }
+    put_bytes_field(&mut resource, 2, &scope);
+    put_bytes_field(&mut data, 1, &resource);
+    let mut table = SpanTable::new(1);
+    table.push(&Bytes::from(data)).unwrap();
+    let (incarnation, through) = key.flushed().map_or((0, 0), |(i, through)| (i.0, through));
+    let (shard, from) = (key.shard().0.into(), through.saturating_sub(1));
+    let meta = BlockMeta {
+        tenant: TenantId::single(),
+        origin: BlockOrigin { shard, incarnation, from, through },
+        lineage: Vec::new(),
+        compaction_meta: CompactionMeta::default(),
+    };
+    let rows = TablePrefix { table: &table, rows_max: u32::MAX };
+    let block = write_block(&[rows], &BlockOptions::default(), meta).unwrap();
+    pack(vec![(TenantId::single(), block)]).unwrap()
+}
+
+impl TestCluster {
+    pub(crate) fn new(shards: u32) -> TestCluster {
+        let (catalog, at) = (MemoryCatalog::new(), UnixNanos(1));
+        let node = NodeId::parse("node-0").unwrap();
+        let create = CreateCluster { cluster: ClusterId([1; 16]), shard_count: shards };
+        catalog.propose(create, at).unwrap();
+        let register = RegisterNode {
+            node: node.clone(),
+            addr: "127.0.0.1:9095".to_owned(),
+            zone: String::new(),
+            capacity: 1,
+            roles: RoleSet::ALL,
+            features: FeatureRange::SUPPORTED,
+        };
+        catalog.propose(register, at).unwrap();
+        catalog.propose(IssueReplicaId { disk: DiskId([1; 16]), node, holds: None }, at).unwrap();
+        for shard in 0..shards {
+            let request = RequestId(u128::from(shard).to_be_bytes());
+            let (shard, replicas) = (ShardId(shard), vec![ReplicaId(1)]);
+            catalog.propose(OpenShardLog { shard, replicas, replaces: None, request }, at).unwrap();
+        }
+        TestCluster { catalog, store: SimulatedStore::default() }
+    }
+
+    /// The shards that a look-up of this trace reads.
+    pub(crate) fn candidate_shards(&self, id: TraceId) -> BTreeSet<ShardId> {
+        let map = self.catalog.read(|state| Arc::clone(&state.generations()[0].map));
+        let ring = clew_ring::Ring::new(map);
+        ring.candidate_shards(&TenantId::single(), id, 0).all().iter().copied().collect()
+    }
+
+    /// An object with one span of each trace. Without traces, it is only in the catalog, so a query
+    /// that reads it is partial.
+    fn object(&self, key: ObjectKey, ids: &[TraceId], at: u64) -> ObjectMeta {
+        let mut tenants = vec![TenantBlock {
+            tenant: TenantId::single(),
+            offset: 0,
+            length: ABSENT_BYTES,
+            tail_length: 100,
+            min_time: UnixNanos(at - SECOND),
+            max_time: UnixNanos(at),
+            spans: 1,
+            traces: 1,
+            splits: 0,
+            ids: None,
+        }];
+        let mut size = ABSENT_BYTES;
+        if !ids.is_empty() {
+            let span = self.catalog.read(CatalogState::revision);
+            let (bytes, blocks) = block_bytes(key, ids, span, at);
+            (size, tenants) = (bytes.len() as u64, blocks);
+            self.store.insert(&key.to_string(), bytes.into());
+        }
+        let index = key.flushed().map_or(0, |(_, through)| through);
+        ObjectMeta {
+            key,
+            size,
+            from: index.saturating_sub(1),
+            through: LogPosition { term: 1, leader: 1, index },
+            level: key.flushed().is_none().into(),
+            created_at: UnixNanos(0),
+            data_at: UnixNanos(0),
+            revision: 0,
+            tenants,
+        }
+    }
+
+    pub(crate) fn flush(&self, shard: ShardId, ids: &[TraceId], at: u64) -> ObjectKey {
+        let log = self.catalog.read(|state| state.shard_log(shard).unwrap().clone());
+        let key = ObjectKey::flush(shard, log.incarnation, log.watermark.index + 1, mix(at));
+        let mut object = self.object(key, ids, at);
+        if ids.is_empty() {
+            // Enough for whatever a job makes of it.
+            object.tenants[0].spans = 100;
+        }
+        self.catalog.propose(CommitFlush { object }, UnixNanos(at)).unwrap();
+        key
+    }
+
+    /// Registers the three blocks that a merge makes of 24 flushes, each with a third of the IDs.
+    pub(crate) fn merge(&self, shard: ShardId, ids: &[Vec<TraceId>; 3], at: u64) {
+        let (inputs, now) = (vec![self.flush(shard, &[], at)], UnixNanos(at));
+        let (worker, request) = (String::new(), RequestId([0; 16]));
+        let begin = BeginJob { inputs: inputs.clone(), level: 1, worker, request, expires_at: now };
+        let outcome = self.catalog.propose(begin, now).unwrap().response;
+        let JobOutcome::Begun { job } = outcome else { panic!("{outcome:?}") };
+        let output = |(third, ids): (u8, &Vec<TraceId>)| {
+            let key = ObjectKey::compacted(shard, job, mix(job.0 + u64::from(third)));
+            let (mut object, mut highest) = (self.object(key, ids, at), [0xff; 16]);
+            let mut lowest = [0; 16];
+            (lowest[0], highest[0]) = (third * 85, third * 85 + 84);
+            object.tenants[0].ids = Some((TraceId(lowest), TraceId(highest)));
+            object
+        };
+        let outputs = (0..3).zip(ids).map(output).collect();
+        let (kept, removed, sampled) = (Vec::new(), Vec::new(), Duration::ZERO);
+        self.catalog.propose(CommitJob { job, outputs, kept, removed, sampled }, now).unwrap();
+        self.catalog.propose(ConfirmDeleted { objects: inputs }, now).unwrap();
+    }
+}
+
+#[tonic::async_trait]
+impl MetastoreService for TestCluster {
+    async fn apply(&self, _: Request<ApplyRequest>) -> Result<Response<ApplyResponse>, Status> {
+        Err(Status::unimplemented("apply"))
+    }
+
+    async fn view(&self, request: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
+        let reply = self.catalog.read(|state| ViewReply::read(state, request.get_ref()));
+        Ok(Response::new(reply.unwrap().encode()))
+    }
+}
+
+/// The leader of every shard.
+pub(crate) struct EmptyHeads;
+
+impl ReadRouter for EmptyHeads {
+    fn leader(&self, _: ShardId) -> Option<LeaderConnection> {
+        Some(LeaderConnection::Here(Arc::new(EmptyHeads)))
+    }
+}
+
+macro_rules! shard_service {
+    ($($unused:ident($request:ty) -> $response:ty;)*) => {
+        #[tonic::async_trait]
+        impl ShardService for EmptyHeads {
+            async fn cut(&self, cut: Request<CutRequest>) -> Result<Response<CutResponse>, Status> {
+                let taken = cut_response::Taken { upto: cut.get_ref().watermark, ..Default::default() };
+                Ok(Response::new(CutResponse { answer: Some(cut_response::Answer::Taken(taken)) }))
+            }
+
+            async fn ask(&self, ask: Request<LeafRequest>) -> Result<Response<LeafResponse>, Status> {
+                let engine = QueryEngine::new(TaskSpawner::new(1), QueryLimits::default());
+                let outcome = engine.execute(&[], ask.into_inner().question.unwrap()).await.unwrap();
+                Ok(Response::new(LeafResponse { answer: Some(outcome.response), failed: Vec::new() }))
+            }
+
+            $(async fn $unused(&self, _: Request<$request>) -> Result<Response<$response>, Status> {
+                Err(Status::unimplemented(stringify!($unused)))
+            })*
+        }
+    };
+}
+
+shard_service! {
+    append(AppendRequest) -> AppendResponse;
+    search(ShardSearchRequest) -> ShardSearchResponse;
+    fetch(ShardFetchRequest) -> ShardFetchResponse;
+    tag_names(ShardTagNamesRequest) -> ShardTagNamesResponse;
+    tag_values(ShardTagValuesRequest) -> ShardTagValuesResponse;
+    flush(FlushRequest) -> FlushResponse;
+}
