@@ -134,7 +134,8 @@ RULES = [
     ("containerSecurityContext", {"type": "object"}),
     ("nodePorts", {"type": "object", "additionalProperties": False, "properties": {
         name: {"type": "integer", "minimum": 1, "maximum": 65535}
-        for name in ("http", "otlp-grpc", "otlp-http")}}),
+        for name in ("http", "otlp-grpc", "otlp-http", "jaeger-grpc", "jaeger-http", "jaeger-compact",
+                     "jaeger-binary", "jaeger-query", "zipkin")}}),
     ("service.type", words("ClusterIP", "NodePort", "LoadBalancer")),
     ("externalTrafficPolicy", words("", "Cluster", "Local")),
     ("sessionAffinity", words("", "None", "ClientIP")),

@@ -138,7 +138,24 @@ rpc:
       # -- The secret's key for the private key.
       keyKey: tls.key
 
-# Ports 3200, 4317 and 4318 (docs/operations/kubernetes.md).
+# Jaeger's protocols (docs/guides/jaeger-and-zipkin.md).
+jaeger:
+  # -- Receive spans on ports 14250 and 14268 of the distributors, and answer queries on port 16686
+  # of the queriers.
+  enabled: false
+  # -- Also receive spans on the UDP ports 6831 and 6832, without acknowledgement, TLS or
+  # credentials.
+  udpEnabled: false
+  # -- The tenant of those spans. Required with multitenancy or access control.
+  udpTenant: ""
+
+# Zipkin's API (docs/guides/jaeger-and-zipkin.md).
+zipkin:
+  # -- Receive spans and answer queries on port 9411 of the distributors. Queriers answer queries
+  # on that port, too.
+  enabled: false
+
+# The public ports, such as 3200, 4317 and 4318 (docs/operations/kubernetes.md).
 server:
   tls:
     existingSecret:
@@ -244,8 +261,8 @@ single:
     clusterIP: ""
     loadBalancerIP: ""
     loadBalancerClass: ""
-    # -- Node ports for `http`, `otlp-grpc` and `otlp-http`. Kubernetes chooses those that are not
-    # given.
+    # -- Node ports by the name of the port, such as `http`, `otlp-grpc` or `zipkin`. Kubernetes
+    # chooses those that are not given.
     nodePorts: {}
     loadBalancerSourceRanges: []
     externalTrafficPolicy: ""

@@ -98,7 +98,7 @@
 {{- end -}}
 {{- $_ := set $config "metastore" (dict "members" $members "shards" (int $preset.shards)) -}}
 {{- end -}}
-{{- toYaml (mergeOverwrite $config (deepCopy .Values.config)) -}}
+{{- toYaml (mergeOverwrite $config (include "clew.protocolConfig" . | fromYaml) (deepCopy .Values.config)) -}}
 {{- end -}}
 
 {{/* The checksum of the settings that a role reads, so that the others do not restart its pods:
@@ -116,6 +116,7 @@
 {{- $weight := dig "querier" "query" "weight_attribute" "" $config -}}
 {{- if and $weight (has .role (list "ingester" "compactor")) }}{{ $_ := set $config "weight_attribute" $weight }}{{ end -}}
 {{- if has .role (list "distributor" "metastore") }}{{ $_ := unset $config "span_metrics" }}{{ end -}}
+{{- if not (has .role (list "single" "distributor" "querier")) }}{{ $config = omit $config "jaeger" "zipkin" }}{{ end -}}
 {{- range $section := $all -}}
 {{- if not (has $section $roles) -}}
 {{- $read := dict -}}

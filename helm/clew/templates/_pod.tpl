@@ -199,6 +199,9 @@ spec:
         {{- if or (has .role (list "metastore" "ingester" "querier")) (and $distributed (eq .role "single")) }}
         - {name: rpc, containerPort: 9095, protocol: TCP}
         {{- end }}
+        {{- range (include "clew.protocolPorts" (dict "root" $root "role" .role) | fromYaml).ports }}
+        - {name: {{ .name }}, containerPort: {{ .port }}, protocol: {{ .protocol }}}
+        {{- end }}
         {{- with $c.extraPorts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -60,6 +60,15 @@ spec:
               - {key: app.kubernetes.io/component, operator: In, values: [prober, test]}
       {{- end }}
     {{- end }}
+    {{- range (include "clew.protocolPorts" (dict "root" $root "role" $role) | fromYaml).ports }}
+    {{- $from := ternary $policy.otlpFrom $policy.queryFrom .takesSpans }}
+    {{- /* Zipkin's port also answers queries. */}}
+    {{- if and $from .takesSpans (eq .name "zipkin") }}{{ $from = concat $from $policy.queryFrom }}{{ end }}
+    - ports: [{port: {{ .port }}, protocol: {{ .protocol }}}]
+      {{- with $from }}
+      from: {{- toYaml . | nindent 8 }}
+      {{- end }}
+    {{- end }}
     {{- with $own }}{{- with .networkPolicy }}{{- with .extraIngress }}
     {{- toYaml . | nindent 4 }}
     {{- end }}{{- end }}{{- end }}

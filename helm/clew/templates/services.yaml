@@ -39,9 +39,13 @@ spec:
     {{- if has $role (list "single" "distributor") }}
     {{- $ports = concat $ports (list (dict "name" "otlp-grpc" "port" 4317 "appProtocol" (include "clew.grpcProtocol" $root)) (dict "name" "otlp-http" "port" 4318)) }}
     {{- end }}
+    {{- range $port := (include "clew.protocolPorts" (dict "root" $root "role" $role) | fromYaml).ports }}
+    {{- if eq $port.name "jaeger-grpc" }}{{ $_ := set $port "appProtocol" (include "clew.grpcProtocol" $root) }}{{ end }}
+    {{- $ports = append $ports (omit $port "takesSpans") }}
+    {{- end }}
     {{- range $port := $ports }}
     {{- $_ := set $port "targetPort" $port.name }}
-    {{- $_ := set $port "protocol" "TCP" }}
+    {{- $_ := set $port "protocol" (default "TCP" $port.protocol) }}
     {{- with get (default dict $service.nodePorts) $port.name }}{{ $_ := set $port "nodePort" (int .) }}{{ end }}
     - {{- toYaml $port | nindent 6 }}
     {{- end }}

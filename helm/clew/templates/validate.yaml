@@ -98,6 +98,20 @@
     {{- fail (printf "config.%s: the chart sets this itself. Remove it from config" $key) -}}
   {{- end -}}
 {{- end -}}
+{{- range $section := list "jaeger" "zipkin" -}}
+  {{- range $key, $_ := omit (get $.Values.config $section | default dict) "ui_dir" -}}
+    {{- fail (printf "config.%s.%s: the chart sets this itself. Use the values below %s, which also open the ports" $section $key $section) -}}
+  {{- end -}}
+{{- end -}}
+{{- if .Values.jaeger.udpEnabled -}}
+  {{- if not .Values.jaeger.enabled -}}
+    {{- fail "jaeger.udpEnabled: this also needs jaeger.enabled" -}}
+  {{- end -}}
+  {{- $isChecked := or .Values.multitenancy .Values.access.existingSecret.name .Values.server.tls.clientSecret.name (dig "access" "jwt" "issuer" "" .Values.config) -}}
+  {{- if and $isChecked (not .Values.jaeger.udpTenant) -}}
+    {{- fail "jaeger.udpTenant: UDP has neither tenants nor credentials. Name the tenant that anybody who reaches the ports may write to, which is single-tenant without multitenancy" -}}
+  {{- end -}}
+{{- end -}}
 {{- if dig "rpc" "tls" "" .Values.config -}}
   {{- fail "config.rpc.tls: use rpc.tls.existingSecret, which also mounts the files" -}}
 {{- end -}}
