@@ -18,6 +18,7 @@ mod seeds;
 mod traceql;
 mod units;
 mod yaml;
+mod zipkin;
 
 use std::path::Path;
 
@@ -43,6 +44,8 @@ pub static TARGETS: &[FuzzTarget] = &[
     target("log_entry", ingester::log_entry, seeds::log_entries),
     target("traceql", |data| traceql::check_text(&String::from_utf8_lossy(data)), seeds::traceql),
     target("promql", promql::check, promql::seeds),
+    target("zipkin_json", zipkin::check_json, zipkin::json_seeds),
+    target("zipkin_protobuf", zipkin::check_protobuf, zipkin::protobuf_seeds),
     target("yaml", yaml::check, yaml::seeds),
     target("units", units::check, units::seeds),
     target("sampling_rules", rules::check_sampling, rules::sampling_seeds),

@@ -13,6 +13,7 @@ mod serve;
 mod session;
 mod skewed_clock;
 mod status;
+mod zipkin_port;
 
 use std::io::Write as _;
 use std::process::ExitCode;

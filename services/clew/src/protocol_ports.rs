@@ -11,6 +11,7 @@ use clew_wiring::{Config, PublicServices, Role, ShutdownStages};
 use crate::access::{AccessControl, PortKind};
 use crate::jaeger_udp::JaegerUdpListener;
 use crate::serve::{ServeError, bind, ingest_limits, serve};
+use crate::zipkin_port;
 
 /// A port that the settings open in this process.
 pub(crate) struct ProtocolPort<'a> {
@@ -71,7 +72,8 @@ impl ProtocolListeners {
             }
         }
         for (kind, listener) in self.listeners {
-            let Some(router) = build_router(kind, config, services, self.jaeger_ui.as_ref()) else {
+            let Some(router) = build_router(kind, config, services, self.jaeger_ui.as_ref(), deps)
+            else {
                 continue;
             };
             let takes_spans = kind != PortKind::JaegerQuery && config.runs(Role::Distributor);
@@ -101,20 +103,19 @@ fn build_router(
     config: &Config,
     services: &PublicServices,
     jaeger_ui: Option<&JaegerUi>,
+    deps: &Deps,
 ) -> Option<Router> {
     let PublicServices { distributor, querier, .. } = services;
     match kind {
         // Both ports for spans serve both protocols, like those for OTLP.
         PortKind::JaegerCollector => distributor.as_ref().map(|role| role.jaeger_router()),
-
         // The query API, with the web UI if there is one.
         PortKind::JaegerQuery => {
             let http_port = config.http_addr.rsplit_once(':')?.1.parse().ok()?;
             querier.as_ref().map(|querier| querier.jaeger_router(jaeger_ui.cloned(), http_port))
         }
-
         // One port for spans and for queries.
-        PortKind::Zipkin => Some(Router::new()),
+        PortKind::Zipkin => Some(zipkin_port::router(config, services, &deps.clock)),
         PortKind::Api | PortKind::Otlp => None,
     }
 }

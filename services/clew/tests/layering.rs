@@ -20,6 +20,7 @@ const LAYERS: [&[&str]; 12] = [
         "clew-ring",
         "clew-runtime",
         "clew-traceql",
+        "clew-zipkin",
         FEATURES,
     ],
     &["clew-config", "clew-rollup"],
@@ -56,7 +57,7 @@ const LAYERS: [&[&str]; 12] = [
 const FEATURES: &str = "clew-test-features";
 
 /// Crates without clock, I/O or async runtime, and what they must not touch.
-const PURE: [&str; 15] = [
+const PURE: [&str; 16] = [
     "clew-access",
     "clew-export",
     "clew-jaeger",
@@ -71,6 +72,7 @@ const PURE: [&str; 15] = [
     "clew-diagnose",
     "clew-sampling",
     "clew-slo",
+    "clew-zipkin",
     "clew-import",
 ];
 const IMPURE: [&str; 9] = [

@@ -90,6 +90,9 @@ pub(crate) enum PushError {
          default, OTLP goes to port 4317 or 4318, and Jaeger's queries to 16686"
     )]
     NotJaeger,
+    /// The request is not for the route of Zipkin's spans.
+    #[error("this port only accepts spans of Zipkin's API v2: send them with POST /api/v2/spans")]
+    NotZipkin,
     /// A body for Jaeger's collector is of another content type.
     #[error("unsupported content type {0}: use application/x-thrift")]
     NotThrift(String),
@@ -150,6 +153,7 @@ impl PushError {
             | PushError::OtherSignal(_)
             | PushError::NotOtlp
             | PushError::NotJaeger
+            | PushError::NotZipkin
             | PushError::NotThrift(_)
             | PushError::Untranslatable(_)
             | PushError::NotPost
@@ -186,6 +190,7 @@ impl PushError {
             PushError::OtherSignal(_) => "other_signal",
             PushError::NotOtlp | PushError::NotPost => "not_otlp",
             PushError::NotJaeger => "not_jaeger",
+            PushError::NotZipkin => "not_zipkin",
             PushError::Framing(_) => "malformed_frame",
             PushError::UnknownCoding(_) => "unknown_compression",
             PushError::UnknownType(_) | PushError::NotThrift(_) => "unknown_content_type",
@@ -221,9 +226,10 @@ impl PushError {
             PushError::UnknownCoding(_) | PushError::UnknownType(_) | PushError::NotThrift(_) => {
                 StatusCode::UNSUPPORTED_MEDIA_TYPE
             }
-            PushError::OtherSignal(_) | PushError::NotOtlp | PushError::NotJaeger => {
-                StatusCode::NOT_FOUND
-            }
+            PushError::OtherSignal(_)
+            | PushError::NotOtlp
+            | PushError::NotJaeger
+            | PushError::NotZipkin => StatusCode::NOT_FOUND,
             PushError::NotPost => StatusCode::METHOD_NOT_ALLOWED,
             PushError::Deadline => StatusCode::GATEWAY_TIMEOUT,
             _ => http_status(self.kind()),
@@ -237,7 +243,8 @@ impl PushError {
             PushError::UnknownCoding(_)
             | PushError::OtherSignal(_)
             | PushError::NotOtlp
-            | PushError::NotJaeger => Code::Unimplemented,
+            | PushError::NotJaeger
+            | PushError::NotZipkin => Code::Unimplemented,
             PushError::Deadline => Code::DeadlineExceeded,
             _ => grpc_code(self.kind()),
         }
@@ -292,6 +299,7 @@ mod tests {
             PushError::OtherSignal("metrics"),
             PushError::NotOtlp,
             PushError::NotJaeger,
+            PushError::NotZipkin,
             PushError::NotThrift("x".to_owned()),
             PushError::Untranslatable("x".to_owned()),
             PushError::NotPost,

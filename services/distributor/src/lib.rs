@@ -45,6 +45,7 @@ mod router;
 mod tenant;
 mod translate;
 mod uploads;
+mod zipkin;
 
 pub use config::{DistributorBuildError, DistributorConfig, RedactionConfig};
 pub use distributor::{Distributor, DistributorDeps, DistributorHandle};

@@ -30,6 +30,7 @@ mod state;
 mod tempo;
 mod trace_reader;
 mod ui;
+mod zipkin;
 
 pub use clew_coordinator::{LeaderConnection, LeafService, PeerQuerier, QueryConfig, ReadRouter};
 pub use clew_ruler::http_client::{HttpClient, HttpResponse};

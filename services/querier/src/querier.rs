@@ -135,6 +135,11 @@ impl Querier {
         crate::jaeger::router(&self.api, ui, http_port).layer(CompressionLayer::new())
     }
 
+    /// Zipkin's query API.
+    pub fn zipkin_router(&self) -> Router {
+        crate::zipkin::router(&self.api)
+    }
+
     /// The streaming form of the API, for a gRPC port.
     pub fn server(&self) -> StreamingQuerierServer<StreamingService> {
         StreamingService::new(Arc::clone(&self.api)).server()

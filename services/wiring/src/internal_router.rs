@@ -20,6 +20,9 @@ use tower::ServiceExt;
 const WRONG_PORT: &str = "this port is for nodes of the cluster: by default, send OTLP to 4317 or \
                           4318, and queries to 3200\n";
 
+/// Below this path, queriers answer the Zipkin queries that distributors forward.
+pub const ZIPKIN_PREFIX: &str = "/zipkin";
+
 /// The services that exist so far. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct InternalRouter(Arc<RwLock<Router>>);
@@ -51,7 +54,7 @@ async fn forward(
     State(internal_router): State<InternalRouter>,
     request: Request,
 ) -> Response<Body> {
-    if !is_grpc(request.headers()) {
+    if !is_grpc(request.headers()) && !request.uri().path().starts_with(ZIPKIN_PREFIX) {
         return (StatusCode::NOT_FOUND, WRONG_PORT).into_response();
     }
     let router = internal_router.0.read().clone();

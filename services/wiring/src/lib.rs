@@ -23,7 +23,7 @@ mod topology;
 
 pub use config::{AccessConfig, Config, NodeConfig, Role, RpcConfig, ServerConfig};
 pub use error::StartupError;
-pub use internal_router::is_grpc;
+pub use internal_router::{ZIPKIN_PREFIX, is_grpc};
 pub use protocol_config::{JaegerConfig, ZipkinConfig};
 pub use roles::PublicServices;
 pub use router::ClusterRouter;

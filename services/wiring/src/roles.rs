@@ -22,6 +22,7 @@ use crate::config::{Config, Role};
 use crate::disk_check::DiskCheck;
 use crate::error::StartupError;
 use crate::heartbeat::HeartbeatSender;
+use crate::internal_router::ZIPKIN_PREFIX;
 use crate::router::ClusterRouter;
 use crate::server::Server;
 use crate::span_metrics::BucketBound;
@@ -83,7 +84,14 @@ impl Server {
             self.querier.get_or_init(|| querier.clone());
             routes.add_service(querier.server()).add_service(querier.block_server());
         }
-        self.internal_router.set_services(routes.routes());
+        let mut routes = routes.routes();
+        if let Some(querier) = querier.as_ref().filter(|_| config.zipkin.enabled) {
+            routes = routes
+                .into_axum_router()
+                .nest_service(ZIPKIN_PREFIX, querier.zipkin_router())
+                .into();
+        }
+        self.internal_router.set_services(routes);
         self.start_compactor(&metastore)?;
         if let Some(ingester) = ingester {
             self.ingester.get_or_init(|| ingester.handle());

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use serde_json::Value;
+
 use super::raw::{RawJson, VALUE_BYTES_MAX, without_position};
 use crate::collector::SpanCollector;
 use crate::error::ReadError;
@@ -62,8 +64,7 @@ impl JsonRecord {
         let get = |key: &str| members.get(key).copied();
         let has = |key: &str| members.contains_key(key);
         if has("traceId") && (has("id") || has("localEndpoint")) {
-            collector.skip("unknown_format", 1, "Zipkin's JSON cannot be imported");
-            return Ok(());
+            return convert_zipkin_span(&members, collector);
         }
         if let Some(spans) = get("spans").filter(|_| has("traceID") || has("processes")) {
             return convert_jaeger_trace(get("traceID"), spans, get("processes"), collector);
@@ -102,6 +103,25 @@ impl JsonRecord {
             let formats = "OTLP, Tempo, Grafana, Jaeger or Zipkin";
             let message = format_args!("an object with the keys {keys} is not from {formats}");
             collector.skip("unknown_format", 0, message);
+        }
+    }
+}
+
+fn convert_zipkin_span(
+    members: &BTreeMap<&str, RawJson<'_>>,
+    collector: &mut SpanCollector<'_>,
+) -> Result<(), ReadError> {
+    let members =
+        members.iter().map(|(key, value)| format!("{}:{}", Value::from(*key), value.text()));
+    let json = format!("[{{{}}}]", members.collect::<Vec<_>>().join(","));
+    match clew_zipkin::json_to_otlp(json.as_bytes(), collector.limits.record_bytes_max) {
+        Ok(request) => {
+            collector.skip_rejected(&request.rejected);
+            collector.add_request("Zipkin JSON", request.bytes.into())
+        }
+        Err(error) => {
+            collector.skip("malformed_span", 1, without_position(&error.to_string()));
+            Ok(())
         }
     }
 }

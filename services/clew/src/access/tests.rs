@@ -46,6 +46,23 @@ const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
         PortKind::Api,
         &["/api/sampling", "/api/slos/{name}"],
     ),
+    (AccessRequirement::Tenant(Permission::Write), PortKind::Zipkin, &["/api/v2/spans"]),
+    (
+        AccessRequirement::Tenant(Permission::Read),
+        PortKind::Zipkin,
+        &[
+            "/",
+            "/api/v2/autocompleteKeys",
+            "/api/v2/autocompleteValues",
+            "/api/v2/dependencies",
+            "/api/v2/remoteServices",
+            "/api/v2/services",
+            "/api/v2/spans",
+            "/api/v2/trace/{id}",
+            "/api/v2/traceMany",
+            "/api/v2/traces",
+        ],
+    ),
     (AccessRequirement::Cluster(Permission::Operate), PortKind::Api, &["/flush"]),
     (
         AccessRequirement::Tenant(Permission::Read),
@@ -157,6 +174,8 @@ fn served_routes() -> BTreeSet<(PortKind, String)> {
     all.extend(paths(PortKind::JaegerCollector, &distributor.jaeger_router()));
     all.extend(paths(PortKind::Api, &querier.router()));
     all.extend(paths(PortKind::JaegerQuery, &querier.jaeger_router(None, 3200)));
+    all.extend(paths(PortKind::Zipkin, &distributor.zipkin_router()));
+    all.extend(paths(PortKind::Zipkin, &querier.zipkin_router()));
     all.extend(paths(PortKind::Api, &status.router()));
     all
 }
@@ -241,7 +260,14 @@ async fn every_route_enforces_its_permission() {
             let keys = keys.display().to_string();
             config.access.jwt = JwtConfig { keys, ..sign_on::settings() };
         };
-        let router = access(&file, with_provider).guard(*port, reached);
+        let mut router = access(&file, with_provider).guard(*port, reached);
+        if (*port, *wanted) == (PortKind::Zipkin, Permission::Read) {
+            // On this port, the method decides.
+            router = router.layer(axum::middleware::map_request(async |mut request: Request| {
+                *request.method_mut() = axum::http::Method::GET;
+                request
+            }));
+        }
         let jwt = |rights: &[Permission], claim: &str, value: Value| {
             signer.token(json!({"clew_rights": rights, "clew_tenants": ["a"], claim: value}))
         };

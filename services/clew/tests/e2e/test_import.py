@@ -139,11 +139,12 @@ def test_what_is_damaged_is_skipped_alone_and_reported(server):
 
 
 def test_other_formats_also_lose_only_what_is_damaged(server):
-    jaeger, framed = next(IDS), next(IDS)
-    download = files.jaeger(jaeger)
+    jaeger, zipkin, framed = next(IDS), next(IDS), next(IDS)
+    download, spans = files.jaeger(jaeger), files.zipkin(zipkin)
     download["data"][0]["spans"][1]["startTime"] = []
+    spans[1]["id"] = "no"
     root, child = (zstandard.compress(files.protobuf(each)) for each in files.requests(framed))
-    for trace_id, content in [(jaeger, dump(download)),
+    for trace_id, content in [(jaeger, dump(download)), (zipkin, dump(spans)),
                               (framed, files.prefixed([child[:-5], root]))]:
         code, _, errors = run_import(server, content)
         assert code == 3 and "skipped" in errors

@@ -13,7 +13,7 @@ def test_dropped_and_chosen_files_are_imported(use, server):
     contents = {
         "old": gzip.compress(files.dump(files.jaeger(OLD))),
         "shifted": files.dump(files.otlp(SHIFTED)) + b'\n{"resourceSpans":[',
-        "chosen": files.dump(files.otlp(CHOSEN)).decode().encode("utf-16"),
+        "chosen": files.dump(files.zipkin(CHOSEN)).decode().encode("utf-16"),
     }
     before = time.time_ns()
     use("drop", server, trace=OLD, **{name: base64.b64encode(each).decode() for name, each in contents.items()})

@@ -185,6 +185,8 @@ TEXT_FORMATS = {
     "grafana_panel": grafana_panel,
     "jaeger": jaeger,
     "jaeger_trace": lambda t: jaeger(t)["data"][0],
+    "zipkin": zipkin,
+    "zipkin_traces": lambda t: [zipkin(t)],
 }
 
 OTHER_FORMATS = {

@@ -1,0 +1,226 @@
+//! Writes a stored trace as Zipkin's JSON.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{Ipv4Addr, Ipv6Addr};
+
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use clew_model::id::to_hex;
+use clew_model::otlp::view::{
+    ScopeView, array_elements, kind, list_entries, resource_attributes, status,
+};
+use clew_model::otlp::{AnyValueView, KeyValueView, SpanView};
+use clew_model::trace::{SERVICE_NAME, SpanRecord};
+use clew_model::wire::{WireError, put_bytes_field, put_varint_field};
+use clew_model::{SpanId, Trace};
+use serde_json::{Map, Value};
+
+use crate::annotation::format_event;
+use crate::keys::{self, EndpointKeys};
+use crate::span::{KINDS, ZipkinAnnotation, ZipkinEndpoint, ZipkinSpan, is_default};
+use crate::to_otlp::ZipkinError;
+
+/// Deeper parts of a value become `null`.
+const VALUE_DEPTH_MAX: u32 = 64;
+
+type TagMap = BTreeMap<String, String>;
+
+/// Appends the spans of `trace` as a JSON list. Spans that were sent as shared get back the IDs
+/// that [`Trace::unshare_span_ids`] replaced.
+///
+/// # Errors
+/// [`ZipkinError::Malformed`] if a span is damaged, and [`ZipkinError::TooLarge`] as soon as `out`
+/// exceeds `bytes_max`: each span repeats its resource, so the JSON can be much larger than the
+/// trace.
+pub fn write_trace_json(
+    trace: &Trace,
+    out: &mut Vec<u8>,
+    bytes_max: usize,
+) -> Result<(), ZipkinError> {
+    let views = trace.spans.iter().map(|record| SpanView::parse(&record.bytes));
+    let views = views.collect::<Result<Vec<_>, _>>()?;
+    let clients = find_shared_clients(trace, &views);
+    // A 64-bit ID comes back with 16 digits.
+    let trace_id = to_hex(trace.id.0.strip_prefix(&[0; 8]).unwrap_or(&trace.id.0));
+    let original = |id: SpanId| to_hex(&clients.get(&id).map_or(id, |client| client.id).0);
+    out.push(b'[');
+    for (at, (record, view)) in trace.spans.iter().zip(&views).enumerate() {
+        let client = view.span().and_then(|id| clients.get(&id));
+        let span = ZipkinSpan {
+            trace_id: Some(trace_id.clone()),
+            id: view.span().map(original),
+            parent_id: client.map_or(view.parent(), |client| client.parent).map(original),
+            ..translate_span(record, view)?
+        };
+        if at > 0 {
+            out.push(b',');
+        }
+        serde_json::to_writer(&mut *out, &span)
+            .map_err(|error| ZipkinError::Malformed(error.to_string()))?;
+        if out.len() > bytes_max {
+            return Err(ZipkinError::TooLarge);
+        }
+    }
+    out.push(b']');
+    Ok(())
+}
+
+/// The client span of a call whose sides shared an ID.
+struct SharedClient {
+    id: SpanId,
+    parent: Option<SpanId>,
+}
+
+/// The client spans, by the ID that their server span was given.
+fn find_shared_clients(trace: &Trace, views: &[SpanView<'_>]) -> BTreeMap<SpanId, SharedClient> {
+    let is_shared = |view: &&SpanView<'_>| {
+        view.kind == kind::SERVER && view.attributes().flatten().any(|tag| tag.key == keys::SHARED)
+    };
+    let pairs: BTreeSet<_> =
+        views.iter().filter(is_shared).filter_map(|view| view.parent().zip(view.span())).collect();
+    let parents: BTreeSet<SpanId> = pairs.iter().map(|(parent, _)| *parent).collect();
+    let clients = views.iter().filter(|view| view.kind == kind::CLIENT).filter_map(|view| {
+        let id = view.span().filter(|id| parents.contains(id))?;
+        let server = derive_server_id(trace, id).filter(|server| pairs.contains(&(id, *server)))?;
+        Some((server, SharedClient { id, parent: view.parent() }))
+    });
+    clients.collect()
+}
+
+/// The ID that unsharing gives to the server side of `shared`.
+fn derive_server_id(trace: &Trace, shared: SpanId) -> Option<SpanId> {
+    let spans = [kind::CLIENT, kind::SERVER].map(|kind| {
+        let mut bytes = Vec::new();
+        put_bytes_field(&mut bytes, 2, &shared.0);
+        put_varint_field(&mut bytes, 6, kind.unsigned_abs().into());
+        let (resource, scope) = Default::default();
+        SpanRecord { resource, scope, bytes: bytes.into() }
+    });
+    let mut call = Trace { id: trace.id, spans: spans.into() };
+    call.unshare_span_ids();
+    SpanView::parse(&call.spans.last()?.bytes).ok()?.span()
+}
+
+/// Everything but the IDs.
+fn translate_span(record: &SpanRecord, view: &SpanView<'_>) -> Result<ZipkinSpan, WireError> {
+    let mut tags = TagMap::new();
+    add_tags(&mut tags, resource_attributes(&record.resource.bytes))?;
+    let service_name = tags.remove(SERVICE_NAME);
+    let scope = ScopeView::parse(&record.scope.bytes)?;
+    add_tags(&mut tags, scope.attributes())?;
+    add_tags(&mut tags, view.attributes())?;
+    for (key, value) in [(keys::SCOPE_NAME, scope.name), (keys::SCOPE_VERSION, scope.version)] {
+        tags.extend(non_empty(value).map(|value| (key.to_owned(), value)));
+    }
+    match view.status_code {
+        status::ERROR => {
+            tags.insert(keys::ERROR.to_owned(), view.status_message.to_owned());
+        }
+        status::OK => {
+            tags.entry(keys::STATUS_CODE.to_owned()).or_insert_with(|| "OK".to_owned());
+        }
+        _ => {}
+    }
+    let local = take_endpoint(&mut tags, &keys::LOCAL, service_name);
+    let peer = take_field(&mut tags, keys::PEER_SERVICE, non_empty);
+    let remote = take_endpoint(&mut tags, &keys::REMOTE, peer);
+    let mut annotations = Vec::new();
+    for event in view.events() {
+        let (event, mut attributes) = (event?, Map::new());
+        for attribute in event.attributes() {
+            let KeyValueView { key, value } = attribute?;
+            attributes.insert(key.to_owned(), to_json(value, VALUE_DEPTH_MAX));
+        }
+        let value = format_event(event.name, attributes);
+        annotations.push(ZipkinAnnotation { timestamp: event.time_unix_nanos / 1_000, value });
+    }
+    let nanos = view.duration_nanos();
+    let is_true = |text: &str| (text == "true").then_some(true);
+    Ok(ZipkinSpan {
+        kind: KINDS.iter().find(|(_, kind)| *kind == view.kind).map(|kind| kind.0.to_owned()),
+        name: non_empty(view.name),
+        timestamp: view.start_unix_nanos / 1_000,
+        // To Zipkin, a span without a duration has not ended.
+        duration: (nanos / 1_000).max(nanos.min(1)),
+        local_endpoint: local,
+        remote_endpoint: remote,
+        annotations,
+        debug: take_field(&mut tags, keys::DEBUG, is_true),
+        shared: take_field(&mut tags, keys::SHARED, is_true),
+        tags,
+        ..ZipkinSpan::default()
+    })
+}
+
+fn add_tags<'a>(
+    tags: &mut TagMap,
+    attributes: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>,
+) -> Result<(), WireError> {
+    for attribute in attributes {
+        let KeyValueView { key, value } = attribute?;
+        // Zipkin would show this as a failure.
+        if key == keys::ERROR
+            && matches!(value, AnyValueView::Bool(false) | AnyValueView::String("false"))
+        {
+            continue;
+        }
+        let text = match to_json(value, VALUE_DEPTH_MAX) {
+            Value::String(text) => text,
+            Value::Null => String::new(),
+            other => other.to_string(),
+        };
+        tags.insert(key.to_owned(), text);
+    }
+    Ok(())
+}
+
+/// A value as plain JSON, with bytes in base64.
+fn to_json(value: AnyValueView<'_>, depth_left: u32) -> Value {
+    let Some(depth_left) = depth_left.checked_sub(1) else { return Value::Null };
+    match value {
+        AnyValueView::Empty => Value::Null,
+        AnyValueView::String(text) => text.into(),
+        AnyValueView::Bool(flag) => flag.into(),
+        AnyValueView::Int(number) => number.into(),
+        AnyValueView::Double(number) if number.is_finite() => number.into(),
+        AnyValueView::Double(number) => number.to_string().into(),
+        AnyValueView::Bytes(bytes) => BASE64.encode(bytes).into(),
+        AnyValueView::Array(raw) => {
+            array_elements(raw).flatten().map(|element| to_json(element, depth_left)).collect()
+        }
+        AnyValueView::KeyValueList(raw) => list_entries(raw)
+            .flatten()
+            .map(|entry| (entry.key, to_json(entry.value, depth_left)))
+            .collect(),
+    }
+}
+
+fn take_endpoint(
+    tags: &mut TagMap,
+    keys: &EndpointKeys,
+    service_name: Option<String>,
+) -> Option<ZipkinEndpoint> {
+    let is_ipv6 = |text: &str| text.parse::<Ipv6Addr>().is_ok();
+    let address = take_field(tags, keys.address, |text| {
+        (text.parse::<Ipv4Addr>().is_ok() || is_ipv6(text)).then(|| text.to_owned())
+    });
+    let (ipv4, ipv6) = match address {
+        Some(address) if is_ipv6(&address) => (None, Some(address)),
+        address => (address, take_field(tags, keys.ipv6, non_empty)),
+    };
+    let port = take_field(tags, keys.port, |text| text.parse().ok()).unwrap_or(0);
+    Some(ZipkinEndpoint { service_name, ipv4, ipv6, port }).filter(|found| !is_default(found))
+}
+
+/// Removes the tag that stands for a field of the span, unless its value does not fit there.
+fn take_field<T>(tags: &mut TagMap, key: &str, parse: impl Fn(&str) -> Option<T>) -> Option<T> {
+    let text = tags.get(key)?.clone();
+    if let Some(displaced) = tags.remove(&keys::displaced(key)) {
+        return parse(&displaced);
+    }
+    parse(&text).inspect(|_| drop(tags.remove(key)))
+}
+
+fn non_empty(text: &str) -> Option<String> {
+    (!text.is_empty()).then(|| text.to_owned())
+}

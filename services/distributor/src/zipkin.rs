@@ -1,0 +1,60 @@
+//! Zipkin's API v2 for spans, in JSON and protobuf.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::response::Response;
+use axum::routing::post;
+use clew_model::otlp::Rejections;
+use clew_zipkin::{OtlpRequest, ZipkinError, json_to_otlp, protobuf_to_otlp};
+
+use crate::Distributor;
+use crate::context::IngestContext;
+use crate::error::PushError;
+use crate::http::{cors, parse_content_type};
+use crate::push::BodyFormat;
+use crate::translate::{SpanTranslator, accept_http};
+
+const JSON: SpanTranslator = SpanTranslator {
+    protocol: "zipkin_json",
+    translate: |body, bytes_max| into_parts(json_to_otlp(body, bytes_max), bytes_max),
+};
+
+const PROTOBUF: SpanTranslator = SpanTranslator {
+    protocol: "zipkin_protobuf",
+    translate: |body, bytes_max| into_parts(protobuf_to_otlp(body, bytes_max), bytes_max),
+};
+
+impl Distributor {
+    /// The route for Zipkin's spans.
+    pub fn zipkin_router(&self) -> Router {
+        let ingest = self.handle().ingest;
+        let cors = cors::layer(&ingest.config.cors_origins);
+        Router::new()
+            .route("/api/v2/spans", post(post_spans).layer(cors))
+            .fallback(refuse)
+            .with_state(ingest)
+    }
+}
+
+/// Like Zipkin, this takes any other content type for JSON, such as the default of `curl -d`.
+async fn post_spans(State(ingest): State<Arc<IngestContext>>, request: Request) -> Response {
+    let is_protobuf = parse_content_type(request.headers()) == Ok(BodyFormat::Protobuf);
+    accept_http(&ingest, request, Ok(if is_protobuf { PROTOBUF } else { JSON })).await
+}
+
+async fn refuse(State(ingest): State<Arc<IngestContext>>, request: Request) -> Response {
+    accept_http(&ingest, request, Err(PushError::NotZipkin)).await
+}
+
+fn into_parts(
+    translated: Result<OtlpRequest, ZipkinError>,
+    bytes_max: usize,
+) -> Result<(Vec<u8>, Rejections), PushError> {
+    match translated {
+        Ok(OtlpRequest { bytes, rejected }) => Ok((bytes, rejected)),
+        Err(ZipkinError::TooLarge) => Err(PushError::TooLarge { form: "as OTLP", bytes_max }),
+        Err(malformed) => Err(PushError::Untranslatable(malformed.to_string())),
+    }
+}

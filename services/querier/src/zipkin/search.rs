@@ -1,0 +1,152 @@
+//! The parameters of Zipkin's search, as TraceQL.
+
+use std::time::Duration;
+
+use clew_coordinator::request::RequestRange;
+use clew_model::UnixNanos;
+use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, SpanStatus, Static};
+use clew_zipkin::keys;
+
+use super::remote_service_fields;
+use crate::http::error::ApiError;
+use crate::http::query_string::QueryParams;
+use crate::trace_reader::TraceReader;
+use crate::trace_reader::conditions::{compare, equals_text, intrinsic, is_service};
+
+const LIMIT_DEFAULT: u64 = 10;
+const LOOKBACK_DEFAULT: Duration = Duration::from_secs(24 * 3_600);
+
+/// The most terms of an `annotationQuery`.
+const TERMS_MAX: usize = 20;
+
+/// A search without its service and its range.
+pub(super) struct ZipkinSearch {
+    /// In TraceQL. As in Zipkin, each may hold for another span of the service.
+    conditions: Vec<String>,
+    pub(super) limit: u32,
+}
+
+impl ZipkinSearch {
+    pub(super) fn parse(params: &QueryParams) -> Result<ZipkinSearch, ApiError> {
+        let mut conditions = Vec::new();
+        if let Some(name) = params.get("spanName").filter(|name| !name.eq_ignore_ascii_case("all"))
+        {
+            conditions.push(equals_in_any_case(&intrinsic(Intrinsic::Name), name));
+        }
+        if let Some(name) = params.get("remoteServiceName") {
+            let either = remote_service_fields().map(|field| equals_in_any_case(&field, name));
+            conditions.push(either.join(" || "));
+        }
+        let terms = params.get("annotationQuery").unwrap_or_default().split(" and ");
+        let terms: Vec<FieldExpr> = terms.filter_map(parse_term).take(TERMS_MAX + 1).collect();
+        if terms.len() > TERMS_MAX {
+            let message = format!("annotationQuery has more than {TERMS_MAX} terms");
+            return Err(ApiError::bad_request(message));
+        }
+        conditions.extend(terms.iter().chain(&parse_durations(params)?).map(ToString::to_string));
+        let limit = parse_positive(params, "limit")?.unwrap_or(LIMIT_DEFAULT);
+        Ok(ZipkinSearch { conditions, limit: u32::try_from(limit).unwrap_or(u32::MAX) })
+    }
+
+    /// The query for spans of one of `services`, or of any service if there are none.
+    pub(super) fn to_traceql(&self, services: &[String]) -> String {
+        let service = FieldExpr::or(services.iter().map(|name| is_service(name)));
+        let to_spanset = |condition: &String| match services {
+            [] => format!("{{ {condition} }}"),
+            _ => format!("{{ ({service}) && ({condition}) }}"),
+        };
+        match (self.conditions.as_slice(), services) {
+            ([], []) => "{}".to_owned(),
+            ([], _) => format!("{{ {service} }}"),
+            (conditions, _) => conditions.iter().map(to_spanset).collect::<Vec<_>>().join(" && "),
+        }
+    }
+}
+
+/// The `lookback` milliseconds before `endTs`.
+pub(super) fn parse_range(
+    reader: &TraceReader<'_>,
+    params: &QueryParams,
+) -> Result<RequestRange, ApiError> {
+    let to_nanos = |millis: u64| millis.saturating_mul(1_000_000);
+    let now = reader.api.deps.clock.now_unix();
+    let end = parse_positive(params, "endTs")?.map_or(now, |millis| UnixNanos(to_nanos(millis)));
+    Ok(match parse_positive(params, "lookback")? {
+        Some(millis) => {
+            RequestRange { start: UnixNanos(end.0.saturating_sub(to_nanos(millis))), end }
+        }
+        None => reader.default_range(end, LOOKBACK_DEFAULT),
+    })
+}
+
+/// `key=value` is a tag. A word alone is an annotation, or the key of a tag.
+fn parse_term(term: &str) -> Option<FieldExpr> {
+    let (key, value) = term.split_once('=').unwrap_or((term, ""));
+    let (key, value) = (key.trim(), value.trim());
+    if key.is_empty() {
+        return None;
+    }
+    let has_status =
+        |status| compare(intrinsic(Intrinsic::Status), CompareOp::Eq, Static::Status(status));
+    let is = |field, text: &str| compare(intrinsic(field), CompareOp::Eq, Static::string(text));
+    let has_text = |field| match value {
+        "" => compare(intrinsic(field), CompareOp::Ne, Static::string("")),
+        _ => is(field, value),
+    };
+    let attribute = FieldRef::attribute(None, key);
+    let mut ways = match value {
+        "" => vec![compare(attribute, CompareOp::Ne, Static::Nil), is(Intrinsic::EventName, key)],
+        _ => vec![equals_text(attribute, value)],
+    };
+    // These tags are not stored as attributes.
+    ways.extend(match (key, value) {
+        (keys::ERROR, "") | (keys::STATUS_CODE, "ERROR") => Some(has_status(SpanStatus::Error)),
+        (keys::ERROR, _) => Some(FieldExpr::and([
+            has_status(SpanStatus::Error),
+            is(Intrinsic::StatusMessage, value),
+        ])),
+        (keys::STATUS_CODE, "OK") => Some(has_status(SpanStatus::Ok)),
+        (keys::SCOPE_NAME, _) => Some(has_text(Intrinsic::InstrumentationName)),
+        (keys::SCOPE_VERSION, _) => Some(has_text(Intrinsic::InstrumentationVersion)),
+        _ => None,
+    });
+    Some(FieldExpr::or(ways))
+}
+
+fn parse_durations(params: &QueryParams) -> Result<Option<FieldExpr>, ApiError> {
+    let bound = |op, micros: u64| {
+        let nanos = i64::try_from(micros.saturating_mul(1_000)).unwrap_or(i64::MAX);
+        compare(intrinsic(Intrinsic::Duration), op, Static::Duration(nanos))
+    };
+    match (parse_positive(params, "minDuration")?, parse_positive(params, "maxDuration")?) {
+        (None, None) => Ok(None),
+        (None, Some(_)) => Err(ApiError::bad_request("maxDuration is only valid with minDuration")),
+        (Some(min), Some(max)) if max < min => {
+            Err(ApiError::bad_request("maxDuration is less than minDuration"))
+        }
+        (Some(min), max) => {
+            // Durations are shown in whole microseconds, rounded down.
+            let below = max.map(|max| bound(CompareOp::Lt, max.saturating_add(1)));
+            Ok(Some(FieldExpr::and([bound(CompareOp::Ge, min)].into_iter().chain(below))))
+        }
+    }
+}
+
+fn parse_positive(params: &QueryParams, name: &str) -> Result<Option<u64>, ApiError> {
+    let parse = |text: &str| {
+        text.trim().parse().ok().filter(|number| *number > 0).ok_or_else(|| {
+            ApiError::bad_request(format!("invalid {name}: use a whole number greater than 0"))
+        })
+    };
+    params.get(name).map(parse).transpose()
+}
+
+/// Zipkin stores names in lower case, so its users ask for that.
+fn equals_in_any_case(field: &FieldRef, text: &str) -> String {
+    let mut pattern = "(?i)".to_owned();
+    for character in text.chars() {
+        pattern.extend(r"\.+*?()|[]{}^$".contains(character).then_some('\\'));
+        pattern.push(character);
+    }
+    format!("{field} =~ {}", FieldExpr::Literal(Static::string(&pattern)))
+}
