@@ -2,5 +2,6 @@
 
 pub(crate) mod bitpacking;
 pub(crate) mod codec;
+pub(crate) mod compare;
 pub(crate) mod hash;
 pub(crate) mod simd;

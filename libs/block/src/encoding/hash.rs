@@ -30,9 +30,12 @@ pub(crate) fn hash64(seed: u64, bytes: &[u8]) -> u64 {
         state = fold(state ^ u64::from_le_bytes(*word), A);
     }
     if !rest.is_empty() {
-        let mut word = [0; 8];
-        word[..rest.len()].copy_from_slice(rest);
-        state = fold(state ^ u64::from_le_bytes(word), A);
+        // Copying a variable number of bytes into a word would call `memcpy`.
+        let word = match bytes.last_chunk() {
+            Some(last) => u64::from_le_bytes(*last) >> (64 - 8 * rest.len()),
+            None => rest.iter().rev().fold(0, |word, byte| word << 8 | u64::from(*byte)),
+        };
+        state = fold(state ^ word, A);
     }
     fold(state ^ B, C)
 }
@@ -47,6 +50,20 @@ mod tests {
         assert_eq!(hash64(0, b"clew"), 0xcf3f_6364_ef97_b1b8);
         assert_eq!(hash64(0, &[0xff; 16]), 0xfffb_0666_4a1d_edf4);
         assert_eq!(hash64(1, &[0xff; 16]), 0xb65b_10da_ed67_3dbc);
+    }
+
+    #[test]
+    fn the_last_word_is_filled_up_with_zeros() {
+        for length in 0..30u8 {
+            let bytes: Vec<u8> = (0..length).map(|at| 200 + at).collect();
+            let mut state = 7 ^ fold(u64::from(length) ^ A, B);
+            for chunk in bytes.chunks(8) {
+                let mut word = [0; 8];
+                word[..chunk.len()].copy_from_slice(chunk);
+                state = fold(state ^ u64::from_le_bytes(word), A);
+            }
+            assert_eq!(hash64(7, &bytes), fold(state ^ B, C), "{length} bytes");
+        }
     }
 
     #[test]

@@ -7,6 +7,7 @@ use clew_model::trace::{ResourceRecord, ScopeRecord};
 use hashbrown::HashTable;
 
 use crate::encoding::codec::to_u32;
+use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::hash64;
 
 /// A message with a schema URL: what resources and scopes have in common.
@@ -102,7 +103,8 @@ impl<R: SchemaRecord> RecordInterner<R> {
 
     fn is_record(&self, ordinal: u32, message: &[u8], schema_url: &str) -> bool {
         self.entries.get(ordinal as usize).is_some_and(|entry| {
-            entry.record.message() == message && entry.record.schema_url() == schema_url
+            bytes_equal(entry.record.schema_url().as_bytes(), schema_url.as_bytes())
+                && bytes_equal(entry.record.message(), message)
         })
     }
 

@@ -9,6 +9,7 @@ use clew_model::wire::put_varint;
 use hashbrown::HashTable;
 
 use crate::encoding::codec::{SectionReader, put_bytes, to_u32};
+use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 
@@ -175,7 +176,7 @@ pub(crate) struct ShapeField {
 impl ShapeField {
     #[inline]
     fn matches_definition(&self, encoding: FieldEncoding, in_event: bool, name: &[u8]) -> bool {
-        self.encoding == encoding && self.in_event == in_event && *self.name == *name
+        self.encoding == encoding && self.in_event == in_event && bytes_equal(&self.name, name)
     }
 }
 

@@ -10,6 +10,7 @@ use super::values::{PageStreams, StringColumnWriter, write_ints};
 use super::{PageEntry, PageSections};
 use crate::columns::{ColumnRow, ColumnsWriter, ParentLocation};
 use crate::encoding::codec::{DECOMPRESSED_BYTES_MAX, to_u32};
+use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::term::store::TermOrdinal;
@@ -409,7 +410,7 @@ fn intern_value(
     // Consecutive values are often equal.
     if let Some(&last) = column.numbers.last() {
         let (start, length) = distinct[last as usize];
-        if bytes[start as usize..][..length as usize] == *value {
+        if bytes_equal(&bytes[start as usize..][..length as usize], value) {
             return last;
         }
     }
@@ -417,7 +418,7 @@ fn intern_value(
     let existing = index.find(hash, |(stored_hash, stored_field, number)| {
         *stored_hash == hash && *stored_field == field && {
             let (start, length) = distinct[*number as usize];
-            bytes[start as usize..][..length as usize] == *value
+            bytes_equal(&bytes[start as usize..][..length as usize], value)
         }
     });
     if let Some((_, _, number)) = existing {

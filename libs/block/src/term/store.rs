@@ -13,6 +13,7 @@ use clew_rollup::PEER_ATTRIBUTES;
 use hashbrown::HashTable;
 
 use crate::encoding::codec::to_u32;
+use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::index::link_hash;
@@ -438,14 +439,14 @@ impl TermStore {
 
 #[inline]
 fn is_key(key: &KeyEntry, bytes: &[u8], scope: KeyScope, name: &[u8]) -> bool {
-    key.scope == scope && &bytes[key.offset as usize..][..key.length as usize] == name
+    key.scope == scope && bytes_equal(&bytes[key.offset as usize..][..key.length as usize], name)
 }
 
 #[inline]
 fn is_term(term: &TermEntry, values: &[u8], key: KeyOrdinal, code: u8, value: &[u8]) -> bool {
     term.key == key
         && term.code == code
-        && &values[term.offset as usize..][..usize::from(term.length)] == value
+        && bytes_equal(&values[term.offset as usize..][..usize::from(term.length)], value)
 }
 
 #[cfg(test)]
