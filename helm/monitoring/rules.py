@@ -242,9 +242,9 @@ def causes():
               f"sum by ({BY}, instance) (increase(clew_ingester_damaged_batches_total[1h])) > 0",
               "Clew: a committed batch cannot be read back",
               "The cause is a bad disk or a bug, on {{ $labels.instance }}."),
-        alert("ClewCatalogFull", "page", f"max by ({BY}) (clew_metastore_objects) > 700000",
+        alert("ClewCatalogFull", "page", f"max by ({BY}) (clew_metastore_objects) > 5000000",
               "Clew: the catalog is almost full",
-              "It holds {{ $value }} objects. At a million, flushes stop, and then ingest.",
+              "It holds {{ $value }} objects. At about seven million, flushes stop, and then ingest.",
               "15m"),
         alert("ClewCompactionStuck", "ticket",
               f'({total("clew_ingester_flushes_total", "6h")} * 21600 > 100) unless '

@@ -317,13 +317,13 @@ groups:
       description: The cause is a bad disk or a bug, on {{ $labels.instance }}.
       runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewdamagedbatches
   - alert: ClewCatalogFull
-    expr: max by (cluster, namespace) (clew_metastore_objects) > 700000
+    expr: max by (cluster, namespace) (clew_metastore_objects) > 5000000
     for: 15m
     labels:
       severity: page
     annotations:
       summary: 'Clew: the catalog is almost full'
-      description: It holds {{ $value }} objects. At a million, flushes stop, and then ingest.
+      description: It holds {{ $value }} objects. At about seven million, flushes stop, and then ingest.
       runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewcatalogfull
   - alert: ClewCompactionStuck
     expr: (sum by (cluster, namespace) (rate(clew_ingester_flushes_total[6h])) * 21600 > 100) unless (sum

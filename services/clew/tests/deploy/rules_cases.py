@@ -114,7 +114,7 @@ CASES = {
          s("clew_querier_requests_total", code="200"): "0+100x300"}, 60),
     "ClewDamagedBlocks": counted("clew_querier_damaged_blocks_total"),
     "ClewDamagedBatches": counted("clew_ingester_damaged_batches_total"),
-    "ClewCatalogFull": levels("clew_metastore_objects", 800_000, 600_000),
+    "ClewCatalogFull": levels("clew_metastore_objects", 5_500_000, 1_500_000),
     "ClewCompactionStuck": (
         {s("clew_ingester_flushes_total"): "0+2x900", s("clew_compactor_input_objects_total"): "5x900"},
         {s("clew_ingester_flushes_total"): "0+2x900", s("clew_compactor_input_objects_total"): "0+2x900"},
