@@ -44,7 +44,7 @@ const PROCESSOR: &str =
     "of the processors' settings, Clew has only dimensions and histogram_buckets";
 const ACTIVE_SERIES: &str = "series are limited by size (querier.remote_write.memory_max)";
 const NO_WAL: &str = "remote write needs no log of its own: it reads the stored metrics";
-const RECEIVER: &str = "Clew accepts OTLP only: put a collector with this receiver in front";
+const RECEIVER: &str = "Clew has no such receiver: put a collector with it in front";
 const COMPACTION: &str = "see compactor in the output of `clew config`";
 const TRANSPORT: &str = "these limits are fixed";
 const PUBLIC_TLS: &str = "one certificate for the query API and both OTLP ports";
@@ -112,6 +112,11 @@ const RULES: &[(&str, MigrationRule)] = &[
         "distributor.receivers.otlp",
         MigrationRule::Skipped("OTLP is always accepted; see distributor for its limits"),
     ),
+    (
+        "distributor.receivers.jaeger",
+        MigrationRule::Skipped("set jaeger.enabled, and jaeger.udp_enabled for Thrift over UDP"),
+    ),
+    ("distributor.receivers.zipkin", MigrationRule::Skipped("set zipkin.enabled")),
     ("distributor.receivers", MigrationRule::Skipped(RECEIVER)),
     (
         "distributor.max_attribute_bytes",
