@@ -30,7 +30,7 @@ pub struct SloConfig {
     pub alertmanager_headers: BTreeMap<String, Secret>,
     /// Labels that are added to every alert, such as `cluster: eu-1`.
     pub external_labels: BTreeMap<String, String>,
-    /// The URL of Clew's web UI, for links in alerts.
+    /// The URL of Clew's web UI, for links in alerts and in the results of MCP tools.
     pub ui_url: String,
 }
 
