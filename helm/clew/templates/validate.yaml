@@ -103,8 +103,8 @@
     {{- fail (printf "config.%s.%s: the chart sets this itself. Use the values below %s, which also open the ports" $section $key $section) -}}
   {{- end -}}
 {{- end -}}
-{{- if .Values.jaeger.udpEnabled -}}
-  {{- if not .Values.jaeger.enabled -}}
+{{- if (.Values.jaeger).udpEnabled -}}
+  {{- if not (.Values.jaeger).enabled -}}
     {{- fail "jaeger.udpEnabled: this also needs jaeger.enabled" -}}
   {{- end -}}
   {{- $isChecked := or .Values.multitenancy .Values.access.existingSecret.name .Values.server.tls.clientSecret.name (dig "access" "jwt" "issuer" "" .Values.config) -}}
