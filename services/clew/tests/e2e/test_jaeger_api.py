@@ -339,7 +339,7 @@ def test_monitor_tab(stored):
             labels: pytest.approx({rfc3339(second): value for second, value in points.items()}, rel=accuracy)
             for labels, points in expected.items()
         }, (metric, parameters)
-    [series] = get_json(stored, "/api/metrics/calls", {"service": "web"})["metrics"]
+    [series] = get_json(stored, "/api/metrics/calls", {"service": "web", "endTs": BASE_MS + 180_000})["metrics"]
     assert len(series["metricPoints"]) == 721
 
 
@@ -431,14 +431,14 @@ def test_tenants_and_their_limits(server):
     assert {"web", "gateway"} < set(get_json(server, "/api/services", tenant="shop|many")["data"])
 
     send(server, "small", SHOP)
-    limit(server, "small", "--search-range-max", "1h", "--metrics-range-max", "1h", "--series-max", "1")
-    eventually(lambda: get(server, "/api/traces", {"service": "web", "lookback": "2h"}, "small").status == 400)
+    limit(server, "small", "--search-range-max", "3h", "--metrics-range-max", "3h", "--series-max", "1")
+    eventually(lambda: get(server, "/api/traces", {"service": "web", "lookback": "4h"}, "small").status == 400)
     # A request that names no range gets the longest that is allowed.
     assert len(get_json(server, "/api/traces", {"service": "web"}, tenant="small")["data"]) == 3
     assert len(get_json(server, "/api/dependencies", tenant="small")["data"]) == 2
     for path, parameters, name in [
-        ("/api/dependencies", {"lookback": 7_200_000}, "metrics_range_max"),
-        ("/api/metrics/calls", {"service": ["web", "cart"], "lookback": 1_800_000}, "series_max"),
+        ("/api/dependencies", {"lookback": 14_400_000}, "metrics_range_max"),
+        ("/api/metrics/calls", {"service": ["web", "cart"], "lookback": 7_200_000}, "series_max"),
     ]:
         answer = get(server, path, parameters, "small")
         assert answer.status == 400 and name in answer.text, answer

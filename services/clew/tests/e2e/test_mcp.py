@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import functools
 import json
 import random
 import re
@@ -18,9 +19,6 @@ from harness import http
 from test_access import bearer, new_token
 from test_incidents import DEMO_CAUSES, demo, recent_end
 
-NOW = int(time.time())
-# Within one minute, so that counts over whole minutes include all spans.
-START_NANOS = (NOW // 60 - 5) * 60 * 10**9
 SERVICES = 1_000
 LARGE, HUGE, NORMAL, SLOW = (f"{number:032x}" for number in (0xA1, 0xA2, 0xA3, 0xA4))
 RANDOM = random.Random(1)
@@ -79,8 +77,14 @@ def attributes(values):
     return [{"key": key, "value": {"stringValue": value}} for key, value in values.items()]
 
 
+@functools.cache
+def start_nanos():
+    """A recent whole minute. It is taken on first use, because tests may run long after they are collected."""
+    return (int(time.time()) // 60 - 5) * 60 * 10**9
+
+
 def span(trace, number, service, name, parent=0, start=0, millis=1, kind=2, error=None, values=None):
-    begin = START_NANOS + start * 10**6
+    begin = start_nanos() + start * 10**6
     return service, {
         "traceId": trace, "spanId": f"{number:016x}", "parentSpanId": f"{parent:016x}" if parent else "",
         "name": name, "kind": kind, "startTimeUnixNano": begin, "endTimeUnixNano": begin + millis * 10**6,
@@ -269,7 +273,7 @@ def test_times_are_understood_in_many_forms(assistant):
     def start(text):
         return datetime.fromisoformat(assistant.call("search_traces", service="shop", start=text)["start"]).timestamp()
 
-    then = NOW - 900
+    then = int(time.time()) - 900
     for text in (then, str(then), then * 1000, then + 0.5, datetime.fromtimestamp(then, UTC).isoformat()):
         assert start(text) == then, text
     for text in ("15m", "now-15m", "-900s", "15 minutes ago", "last 15 min"):

@@ -77,8 +77,8 @@ def test_spans_come_back_as_they_were_sent(zipkin):
     ("remoteServices?serviceName=cart", []),
     ("autocompleteValues?key=method", ["GET", "PUT"]),
     ('autocompleteValues?key=a "b"', []),
-    (f"dependencies?endTs={NOW // 1000 + 600_000}", [{"parent": "Web", "child": "cart", "callCount": 1,
-                                                      "errorCount": 1}]),
+    pytest.param(f"dependencies?endTs={NOW // 1000 + 600_000}", [{"parent": "Web", "child": "cart", "callCount": 1,
+                 "errorCount": 1}], id="dependencies"),
     ("dependencies?endTs=1000&lookback=5000", []),
 ])
 def test_lists(zipkin, path, expected):
@@ -114,8 +114,8 @@ def test_autocomplete_keys(zipkin):
     ("traces?minDuration=901", [LONG]),
     ("traces?minDuration=900&maxDuration=900", [SHORT]),
     (f"traces?minDuration=901&maxDuration={2**63}", [LONG]),
-    (f"traces?endTs={NOW // 1000 + 1000}", [SHORT]),
-    (f"traces?endTs={NOW // 1000 + 121_000}&lookback=60000", [LONG]),
+    pytest.param(f"traces?endTs={NOW // 1000 + 1000}", [SHORT], id="endTs"),
+    pytest.param(f"traces?endTs={NOW // 1000 + 121_000}&lookback=60000", [LONG], id="endTs and lookback"),
     (f"traceMany?traceIds=a1,ff,{LONG},{SHORT},", [SHORT, LONG]),
 ])
 def test_searches(zipkin, path, expected):
