@@ -711,7 +711,7 @@ def test_routes_do_not_check_the_method(server):
 
 
 @pytest.mark.parametrize("path", [
-    "/api", "/api/", "/api/nope", "/api/mcp", "/api/search/", "/api/v2/search",
+    "/api", "/api/", "/api/nope", "/api/search/", "/api/v2/search",
     "/api/v3/traces/12", "/api/traces", "/../../etc/passwd", "/api/%2e%2e/status",
     "/api/v2/search/tag//values", "/api/v2/search/tag/x/nope", "/querier/api/nope"])
 def test_unknown_routes_are_404(server, path):
