@@ -331,7 +331,7 @@ impl<P: FnMut(&str)> BaselineRun<'_, P> {
         Ok((times[times.len() / 2].as_secs_f64() * 1e3, hits.len().min(SEARCH_LIMIT)))
     }
 
-    /// Merges all flushes in one job, if there are several.
+    /// Compacts all flushed blocks in one job. Does nothing if there are fewer than two.
     async fn compact(&self, server: &mut LocalServer) -> Result<(), LoadtestError> {
         let flushes = ScrapedMetrics::read(server).await?.objects;
         if flushes < 2.0 {

@@ -51,7 +51,7 @@ impl Distributor {
 }
 
 impl DistributorHandle {
-    /// Admits a datagram for Jaeger's agent, and returns the work of ingesting it, or `None` if
+    /// Admits a datagram of the Jaeger agent protocol. Returns a future that ingests it, or `None` if
     /// the distributor is too busy. The sender gets no response, so only metrics show a refusal.
     pub fn admit_jaeger_datagram(
         &self,

@@ -232,7 +232,7 @@ impl<'a> EnvelopeTable<'a> {
     }
 }
 
-/// An encoded span, with the numbers of its resource and scope.
+/// An encoded span, with the ordinals of its resource and scope.
 struct NumberedSpan<'a> {
     resource: usize,
     scope: usize,

@@ -21,8 +21,7 @@ pub use self::sender::{BatchSender, PushTransport, RetryLimits};
 /// Batches that are read ahead.
 const QUEUED_BATCHES: usize = 2;
 
-/// The time that the spans of a file cover. This reads the whole file, unless the caller is
-/// cancelled.
+/// Returns the time range of the spans in a file. Reads the whole file, but stops on cancellation.
 pub async fn find_interval(
     tasks: &TaskSpawner,
     input: impl Read + Send + 'static,
