@@ -350,7 +350,9 @@ impl SpanShapesBuilder {
         if let Some((_, shape)) = existing {
             return Some(*shape);
         }
-        if shapes.len() >= SHAPES_MAX || self.steps + steps.len() > STEPS_MAX {
+        // One raw field is the shape of all spans whose own shape finds no room, so it always does.
+        let is_full = shapes.len() >= SHAPES_MAX || self.steps + steps.len() > STEPS_MAX;
+        if is_full && steps != [0] {
             return None;
         }
         let ordinal = to_u32(shapes.len());
