@@ -1,8 +1,8 @@
 //! The append-only, indexed table of spans in memory. A shard leader serves recent reads from it,
 //! and flushes it to a block.
 //!
-//! A table keeps the buffers that it is given and points into them. A span costs one
-//! [`SpanTableRow`], its postings and the bytes of new values. Rows are numbered in arrival order,
+//! Spans are shredded on arrival, and refer to the terms of the index for their strings. A span costs
+//! one [`SpanTableRow`], its postings, a few bytes per field and the bytes of new values. Rows are numbered in arrival order,
 //! and every read has a row limit, so a query sees the same prefix on every leader.
 //!
 //! Readers take `&self`. The owner either locks the table or seals it.
@@ -10,10 +10,10 @@
 mod batch_layout;
 mod read;
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use bytes::Bytes;
-use clew_model::otlp::SpanView;
 use clew_model::otlp::view::kind;
 use clew_model::trace::{ResourceRecord, ScopeRecord};
 use clew_model::{TimeInterval, TraceId};
@@ -28,7 +28,7 @@ use crate::encoding::codec::to_u32;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::format::records::RecordInterner;
-use crate::term::extract::{KeyPredictor, TermExtractor, index_span};
+use crate::page::{ColumnarFields, SpanInterner, SpanScratch, StoredSpan};
 use crate::term::store::{TermStore, shorten_hash, widen_hash};
 use crate::term::{kind_byte, status_byte};
 
@@ -37,6 +37,9 @@ const NO_ROW: u32 = u32::MAX;
 
 /// The maximum number of rows of one table.
 pub const ROWS_MAX: u64 = 1 << 31;
+
+/// The maximum size of a batch. Offsets within its interned form then fit into 32 bits.
+const BATCH_BYTES_MAX: usize = 1 << 30;
 
 /// The number of consecutive traces that share one entry of [`SpanTable::newest_starts`].
 pub const TRACES_PER_START_BOUND: u32 = 128;
@@ -52,7 +55,7 @@ pub struct TablePushStats {
     pub rejected: u32,
 }
 
-/// The fixed fields of a span, and the location of its bytes.
+/// The fixed fields of a span, and the location of the others.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SpanTableRow {
     pub(crate) period: TimeInterval,
@@ -65,6 +68,7 @@ pub(crate) struct SpanTableRow {
     pub(crate) scope: u32,
     chunk: u32,
     offset: u32,
+    /// Its size as OTLP.
     pub(crate) length: u32,
 }
 
@@ -119,8 +123,10 @@ pub(crate) struct SpanTableTrace {
 #[derive(Debug)]
 pub struct SpanTable {
     seed: u64,
-    chunks: Vec<Bytes>,
-    chunk_bytes: usize,
+    /// The output of `interner`, for each batch.
+    chunks: Vec<Box<[u8]>>,
+    /// The size of the batches as OTLP, or as chunks where that is more.
+    batch_bytes: usize,
     rows: Vec<SpanTableRow>,
     metrics_columns: MetricsColumns,
     /// The trace of each row. This is a separate column because a search reads it for every match.
@@ -141,7 +147,7 @@ pub struct SpanTable {
     resources: RecordInterner<ResourceRecord>,
     scopes: RecordInterner<ScopeRecord>,
     terms: TermStore,
-    predictor: KeyPredictor,
+    interner: SpanInterner,
     /// The earliest start and the latest end of all rows.
     bounds: Option<(u64, u64)>,
 }
@@ -153,7 +159,7 @@ impl SpanTable {
         SpanTable {
             seed,
             chunks: Vec::new(),
-            chunk_bytes: 0,
+            batch_bytes: 0,
             rows: Vec::new(),
             metrics_columns: MetricsColumns::default(),
             row_traces: Vec::new(),
@@ -167,13 +173,12 @@ impl SpanTable {
             resources: RecordInterner::new(seed),
             scopes: RecordInterner::new(seed),
             terms: TermStore::new(seed),
-            predictor: KeyPredictor::default(),
+            interner: SpanInterner::new(seed),
             bounds: None,
         }
     }
 
-    /// Appends the spans of an encoded, uncompressed OTLP `TracesData` in their order and keeps the
-    /// buffer.
+    /// Appends the spans of an encoded, uncompressed OTLP `TracesData` in their order.
     ///
     /// # Errors
     /// [`BlockError::NotOtlp`] when the bytes cannot be split into spans and [`BlockError::Limit`]
@@ -186,15 +191,14 @@ impl SpanTable {
         let mut rejected = 0;
         let mut at = usize::MAX;
         let (mut resource, mut scope) = (0, 0);
-        let mut extracted = TermExtractor::default();
+        let mut scratch = SpanScratch::default();
+        let mut chunk = Vec::with_capacity(traces_data.len() / 4);
         for span in &frames.spans {
             let row = to_u32(self.rows.len());
             let raw = &traces_data[span.bytes.clone()];
-            let has_ids = |view: &SpanView<'_>| view.trace().is_some() && view.span().is_some();
-            let (terms, predictor) = (&mut self.terms, &mut self.predictor);
-            let indexed = index_span(terms, predictor, &mut extracted, raw, row, has_ids);
-            let ids =
-                indexed.ok().flatten().and_then(|view| Some((view, view.trace()?, view.span()?)));
+            let offset = to_u32(chunk.len());
+            let view = self.interner.add(raw, row, &mut self.terms, &mut scratch, &mut chunk);
+            let ids = view.and_then(|view| Some((view, view.trace()?, view.span()?)));
             let Some((view, trace, id)) = ids else {
                 rejected += 1;
                 continue;
@@ -225,7 +229,7 @@ impl SpanTable {
                 resource,
                 scope,
                 chunk: to_u32(self.chunks.len()),
-                offset: to_u32(span.bytes.start),
+                offset,
                 length: to_u32(span.bytes.len()),
             });
         }
@@ -235,8 +239,8 @@ impl SpanTable {
             rejected,
         };
         if !pushed.rows.is_empty() {
-            self.chunk_bytes += traces_data.len();
-            self.chunks.push(traces_data.clone());
+            self.batch_bytes += traces_data.len().max(chunk.len());
+            self.chunks.push(chunk.as_slice().into());
         }
         Ok(pushed)
     }
@@ -245,8 +249,8 @@ impl SpanTable {
         if (self.rows.len() + spans) as u64 > ROWS_MAX {
             return Err(BlockError::Limit { what: "rows in a table", limit: ROWS_MAX });
         }
-        if u32::try_from(bytes).is_err() {
-            return Err(BlockError::Limit { what: "bytes at once", limit: u64::from(u32::MAX) });
+        if bytes > BATCH_BYTES_MAX {
+            return Err(BlockError::Limit { what: "bytes at once", limit: BATCH_BYTES_MAX as u64 });
         }
         self.terms.reserve(bytes)
     }
@@ -375,9 +379,10 @@ impl SpanTable {
         &self.newest_starts
     }
 
-    /// About how many bytes of memory the table takes, with the buffers it keeps.
+    /// An upper estimate of the table's memory. Spans count with their size as OTLP, so that a limit
+    /// on this also bounds the block that is written from them.
     pub fn memory_bytes(&self) -> usize {
-        self.chunk_bytes
+        self.batch_bytes
             + self.rows.capacity() * (size_of::<SpanTableRow>() + MetricsColumns::ROW_BYTES + 4 + 4)
             + self.traces.capacity() * size_of::<SpanTableTrace>()
             + self.trace_index.capacity() * 5
@@ -385,6 +390,7 @@ impl SpanTable {
             + self.resources.memory_bytes()
             + self.scopes.memory_bytes()
             + self.terms.memory_bytes()
+            + self.interner.memory_bytes()
     }
 
     pub(crate) fn rows(&self) -> &[SpanTableRow] {
@@ -411,14 +417,29 @@ impl SpanTable {
         &self.scopes
     }
 
-    /// The encoded span of a row.
-    pub(crate) fn span_bytes(&self, row: &SpanTableRow) -> &[u8] {
-        &self.chunks[row.chunk as usize][row.offset as usize..][..row.length as usize]
+    #[inline]
+    pub(crate) fn stored_span(&self, row: &SpanTableRow) -> StoredSpan<'_> {
+        let bytes = &self.chunks[row.chunk as usize][row.offset as usize..];
+        StoredSpan::new(bytes, row.length, self.interner.shapes(), &self.terms)
     }
 
-    fn span_slice(&self, row: &SpanTableRow) -> Bytes {
-        let start = row.offset as usize;
-        self.chunks[row.chunk as usize].slice(start..start + row.length as usize)
+    /// The span of a row, exactly as it was sent.
+    pub(crate) fn span_bytes(&self, at: u32) -> Option<Cow<'_, [u8]>> {
+        let row = self.rows.get(at as usize)?;
+        let interned = match self.stored_span(row) {
+            StoredSpan::Encoded(bytes) => return Some(Cow::Borrowed(bytes)),
+            StoredSpan::Interned(interned) => interned,
+        };
+        let columnar = ColumnarFields {
+            trace_id: self.trace_id(self.trace_of_row(at)?)?.0,
+            span_id: row.span_id,
+            parent: Some(row.parent_id),
+            start: row.period.start,
+            end: row.period.end,
+            kind: kind_byte(row.kind),
+            status: status_byte(row.status),
+        };
+        interned.encode(&columnar).ok().map(Cow::Owned)
     }
 
     /// The rows of a trace below `rows_max`, ascending.

@@ -10,6 +10,7 @@ use clew_model::wire::WireError;
 use clew_traceql::value::Static;
 
 use crate::memtable::SpanTable;
+use crate::page::{FieldEncoding, InternedSpan, InternedValue, StoredSpan};
 use crate::rowset::row_set::RowSet;
 
 /// Field numbers of OTLP.
@@ -36,18 +37,41 @@ impl SpanTable {
         visit: &mut StoredValueVisitor<'_>,
     ) -> ControlFlow<()> {
         rows.iter().try_for_each(|row| {
-            let span = self.rows().get(row as usize).map(|row| self.span_bytes(row));
             // Damage is reported when the span is decoded, as it is if it has no value here.
-            let value = match span.and_then(|span| first_value(span, attribute).ok()?) {
-                Some(AnyValueView::String(text)) => Static::string(text),
-                Some(AnyValueView::Int(number)) => Static::Int(number),
-                Some(AnyValueView::Double(number)) => Static::Float(number),
-                Some(AnyValueView::Bool(value)) => Static::Bool(value),
-                _ => return ControlFlow::Continue(()),
-            };
-            visit(row, value)
+            let value = self.rows().get(row as usize).and_then(|row| match self.stored_span(row) {
+                StoredSpan::Encoded(span) => to_scalar(first_value(span, attribute).ok()??),
+                StoredSpan::Interned(span) => first_interned_value(&span, attribute),
+            });
+            value.map_or(ControlFlow::Continue(()), |value| visit(row, value))
         })
     }
+}
+
+fn to_scalar(value: AnyValueView<'_>) -> Option<Static> {
+    match value {
+        AnyValueView::String(text) => Some(Static::string(text)),
+        AnyValueView::Int(number) => Some(Static::Int(number)),
+        AnyValueView::Double(number) => Some(Static::Float(number)),
+        AnyValueView::Bool(value) => Some(Static::Bool(value)),
+        _ => None,
+    }
+}
+
+fn first_interned_value(span: &InternedSpan<'_>, attribute: &StoredAttribute) -> Option<Static> {
+    let (field, value) = span.fields().find(|(field, _)| {
+        field.encoding.is_attribute()
+            && field.in_event == attribute.in_event
+            && *field.name == *attribute.name.as_bytes()
+    })?;
+    to_scalar(match (field.encoding, value) {
+        (FieldEncoding::Double, InternedValue::Int(bits)) => {
+            AnyValueView::Double(f64::from_bits(bits.cast_unsigned()))
+        }
+        (_, InternedValue::Int(number)) => AnyValueView::Int(number),
+        (encoding, InternedValue::Empty) => AnyValueView::Bool(encoding == FieldEncoding::True),
+        (FieldEncoding::Text, _) => AnyValueView::String(str::from_utf8(span.bytes(value)).ok()?),
+        _ => AnyValueView::parse(span.bytes(value)).ok()?,
+    })
 }
 
 fn first_value<'a>(

@@ -27,7 +27,7 @@ pub use self::tables::{TablePrefix, write_block};
 use crate::error::BlockError;
 use crate::format::removed_traces::RemovedTraces;
 use crate::index::MappedTermStore;
-use crate::page::RowCopier;
+use crate::page::{RowCopier, StoredSpan};
 use crate::term::extract::{KeyPredictor, TermExtractor, index_span};
 use crate::term::store::TermStore;
 
@@ -117,7 +117,8 @@ impl BlockWriter {
             };
             at = Some((&record.resource, &record.scope, resource, scope));
             spans.push(PositionedSpan {
-                bytes: &record.bytes,
+                stored: StoredSpan::Encoded(&record.bytes),
+                table: 0,
                 period: view.period(),
                 span_id: id.0,
                 parent_id: view.parent().map_or([0; 8], |parent| parent.0),

@@ -3,7 +3,6 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use clew_model::otlp::SpanView;
 use clew_model::otlp::view::LINK_TYPE;
 use clew_model::trace::{ResourceRecord, RootRank, SpanRecord, Trace, TraceSummary};
 use clew_model::{TimeInterval, TraceId};
@@ -150,11 +149,12 @@ impl SpanTable {
 
     /// The span of a row, with its resource and scope.
     pub fn span(&self, row: u32) -> Option<SpanRecord> {
+        let bytes = self.span_bytes(row)?.into_owned().into();
         let row = self.rows.get(row as usize)?;
         Some(SpanRecord {
             resource: self.resources.entries()[row.resource as usize].record.clone(),
             scope: self.scopes.entries()[row.scope as usize].record.clone(),
-            bytes: self.span_slice(row),
+            bytes,
         })
     }
 
@@ -181,8 +181,8 @@ impl SpanTable {
     /// The rank of a parentless row as a candidate for the root of its trace.
     pub fn root_rank(&self, row: u32) -> Option<RootRank> {
         let info = self.rows.get(row as usize)?;
-        let is_linked_child = self.has_links_to_parents()
-            && SpanView::parse(self.span_bytes(info)).is_ok_and(|view| view.is_linked_child());
+        let is_linked_child =
+            self.has_links_to_parents() && self.stored_span(info).is_linked_child();
         Some(RootRank::new(is_linked_child, info.period, info.span_id, info.kind))
     }
 
@@ -269,10 +269,10 @@ impl TableView<'_> {
 
     /// Checks a hash match against the span's actual attribute values.
     fn has_text(&self, key: &KeyEntry, row: u32, text: &[u8]) -> Option<bool> {
-        let span = self.table.span_bytes(self.table.rows.get(row as usize)?);
+        let span = self.table.span_bytes(row)?;
         let name = self.table.terms.key_name(key);
         let mut found = false;
-        visit_texts(span, key.scope, name, &mut |value| found |= value == text).ok()?;
+        visit_texts(&span, key.scope, name, &mut |value| found |= value == text).ok()?;
         Some(found)
     }
 
@@ -520,11 +520,10 @@ impl IndexSource for TableView<'_> {
         let mut identities = Vec::new();
         for (trace, entry) in (0..).zip(&self.table.traces) {
             let Some(sum) = self.accumulate_trace(trace, &mut identities) else { continue };
-            let root = sum.root.and_then(|(_, at)| {
+            let root = sum.root.map(|(_, at)| {
                 let row = &self.table.rows[at as usize];
-                let span = SpanView::parse(self.table.span_bytes(row)).ok()?;
                 let resource = &self.table.resources.entries()[row.resource as usize].record;
-                Some((span.name, resource.service_name().unwrap_or_default()))
+                (self.table.stored_span(row).name(), resource.service_name().unwrap_or_default())
             });
             let TimeInterval { start, end } = sum.period;
             let mut info = IndexedTraceInfo { start, end, root, uncertain: entry.split };

@@ -75,21 +75,16 @@ impl<'a> PageAttributeReader<'a> {
             let mut candidates = steps.iter().filter_map(|at| shapes.fields().get(*at as usize));
             let first = candidates.find(|field| {
                 field.encoding == FieldEncoding::Raw
-                    || is_attribute(field.encoding)
+                    || field.encoding.is_attribute()
                         && field.in_event == attribute.in_event
                         && *field.name == *attribute.name.as_bytes()
             });
             AttributeLayout {
-                first: first.map(|field| field.encoding).filter(|first| is_attribute(*first)),
+                first: first.map(|field| field.encoding).filter(|first| first.is_attribute()),
                 counts: fields.map(|field| steps.iter().filter(|at| Some(**at) == field).count()),
             }
         })
     }
-}
-
-const fn is_attribute(encoding: FieldEncoding) -> bool {
-    use FieldEncoding::{Double, False, Int, Other, Text, True};
-    matches!(encoding, Text | Int | Double | True | False | Other)
 }
 
 /// The value at the current position of the column for an encoding. `text` is scratch space.

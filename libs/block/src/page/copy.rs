@@ -15,7 +15,7 @@ use clew_model::otlp::SpanView;
 use clew_model::wire::{WireError, bytes_field_len};
 
 use self::plan::{NONE, RowCopyPlan};
-use self::source::{CopiedValue, DictionaryValueInfo, put_term, put_text, resolve_bytes};
+use self::source::{CopiedValue, DictionaryValueInfo, resolve_bytes};
 use super::assemble::{PageTraceRows, SpanAssembler, missing_value_error};
 use super::decode::PageCursor;
 use super::read_values::FieldValues;
@@ -25,9 +25,11 @@ use super::{BlockRecords, PAGE, SpanPage};
 use crate::columns::{ColumnRow, ParentLocation, UnpackedRows};
 use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
-use crate::term::extract::{KeyPredictor, StandaloneFieldTerm, TermExtractor, index_span};
+use crate::term::extract::{
+    KeyPredictor, StandaloneFieldTerm, TermExtractor, index_columns, index_span,
+};
 use crate::term::store::TermStore;
-use crate::term::{TermBytes, code, intrinsic};
+use crate::term::{TermBytes, code, intrinsic, text_term};
 
 /// Copies traces from one input block to the output. Reused for all pages of the input.
 #[derive(Debug, Default)]
@@ -342,11 +344,11 @@ impl RowCopier {
                 ColumnType::Empty => match step.encoding {
                     FieldEncoding::Event => event_has_name = false,
                     FieldEncoding::EventEnd if !event_has_name => {
-                        put_text(terms, intrinsic::EVENT_NAME, b"", row);
+                        terms.add_scalar(intrinsic::EVENT_NAME, text_term(b""), row);
                     }
                     FieldEncoding::True | FieldEncoding::False => {
                         let truth = TermBytes::Byte(u8::from(step.encoding == FieldEncoding::True));
-                        put_term(terms, step.key, (code::BOOL, truth), row);
+                        terms.add_scalar(step.key, (code::BOOL, truth), row);
                     }
                     _ => {}
                 },
@@ -374,14 +376,10 @@ impl RowCopier {
         }
         if is_plain {
             if !plan.has_name {
-                put_text(terms, intrinsic::NAME, b"", row);
+                terms.add_scalar(intrinsic::NAME, text_term(b""), row);
             }
             let ColumnRow { status, kind, .. } = copied.columns;
-            put_term(terms, intrinsic::STATUS, (code::STATUS, TermBytes::Byte(status)), row);
-            put_term(terms, intrinsic::KIND, (code::KIND, TermBytes::Byte(kind)), row);
-            if copied.is_root {
-                put_term(terms, intrinsic::ROOT, (code::BOOL, TermBytes::Byte(1)), row);
-            }
+            index_columns(terms, (status, kind, copied.is_root), row);
         }
         Ok(())
     }

@@ -5,6 +5,7 @@
 //! whether it is inside an event (1 byte), its name (length and bytes); number of shapes (varint);
 //! per shape the number of its fields and their ordinals (varints).
 
+use clew_model::otlp::view::is_utf8;
 use clew_model::wire::put_varint;
 use hashbrown::HashTable;
 
@@ -12,6 +13,9 @@ use crate::encoding::codec::{SectionReader, put_bytes, to_u32};
 use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
+use crate::term::extract::weight_key;
+use crate::term::store::{KeyOrdinal, TermStore};
+use crate::term::{KeyScope, intrinsic};
 
 const SECTION: &str = "shapes";
 
@@ -129,6 +133,11 @@ impl FieldEncoding {
         FieldEncoding::ALL.get(usize::from(code)).copied()
     }
 
+    pub(crate) const fn is_attribute(self) -> bool {
+        use FieldEncoding::{Double, False, Int, Other, Text, True};
+        matches!(self, Text | Int | Double | True | False | Other)
+    }
+
     /// What its column holds.
     pub(crate) const fn column_type(self) -> ColumnType {
         match self {
@@ -174,6 +183,18 @@ pub(crate) struct ShapeField {
 }
 
 impl ShapeField {
+    /// The key under which its values are indexed, if they are.
+    pub(crate) fn intern_key(&self, terms: &mut TermStore) -> Option<KeyOrdinal> {
+        let scope = if self.in_event { KeyScope::Event } else { KeyScope::Span };
+        match self.encoding {
+            FieldEncoding::Name => Some(intrinsic::NAME),
+            FieldEncoding::StatusMessage => Some(intrinsic::STATUS_MESSAGE),
+            FieldEncoding::EventName => Some(intrinsic::EVENT_NAME),
+            FieldEncoding::TraceState => Some(weight_key(terms)),
+            encoding => encoding.is_attribute().then(|| terms.intern_key(scope, &self.name)),
+        }
+    }
+
     #[inline]
     fn matches_definition(&self, encoding: FieldEncoding, in_event: bool, name: &[u8]) -> bool {
         self.encoding == encoding && self.in_event == in_event && bytes_equal(&self.name, name)
@@ -244,6 +265,43 @@ impl SpanShapes {
         self.shapes.get(ordinal as usize).map(|shape| &**shape)
     }
 
+    /// Whether a shape can be indexed from its fields, ignoring raw ones: keys are UTF-8, event fields
+    /// are inside events and span fields outside, and no singular field is repeated.
+    pub(crate) fn is_plain(&self, steps: &[u32]) -> bool {
+        let single = |encoding| match encoding {
+            FieldEncoding::Name => Some(0),
+            FieldEncoding::Status | FieldEncoding::StatusMessage => Some(1),
+            FieldEncoding::Parent | FieldEncoding::ParentElsewhere => Some(2),
+            FieldEncoding::EventName => Some(3),
+            FieldEncoding::TraceState => Some(4),
+            _ => None,
+        };
+        let mut seen = [false; 5];
+        let mut inside = false;
+        for step in steps {
+            let Some(ShapeField { encoding, in_event, name }) = self.fields.get(*step as usize)
+            else {
+                return false;
+            };
+            if *encoding == FieldEncoding::Event {
+                seen[3] = false;
+                inside = true;
+            }
+            let is_misplaced = match encoding {
+                FieldEncoding::EventName | FieldEncoding::EventTime => !inside,
+                FieldEncoding::Name | FieldEncoding::StatusMessage => inside,
+                _ => false,
+            };
+            let is_repeated =
+                single(*encoding).is_some_and(|at: usize| std::mem::replace(&mut seen[at], true));
+            if !is_utf8(name) || *in_event != inside || is_misplaced || is_repeated {
+                return false;
+            }
+            inside &= *encoding != FieldEncoding::EventEnd;
+        }
+        true
+    }
+
     /// The ordinal of an attribute's field, if any span has it.
     pub(crate) fn attribute(
         &self,
@@ -268,6 +326,7 @@ pub(crate) struct SpanShapesBuilder {
     successors: Vec<u32>,
     shape_index: HashTable<(u64, u32)>,
     steps: usize,
+    name_bytes: usize,
 }
 
 impl SpanShapesBuilder {
@@ -280,6 +339,7 @@ impl SpanShapesBuilder {
             successors: Vec::new(),
             shape_index: HashTable::new(),
             steps: 0,
+            name_bytes: 0,
         };
         // These always exist: raw is the fallback beyond the limits, and an event needs both its
         // start and its end.
@@ -331,6 +391,7 @@ impl SpanShapesBuilder {
         }
         let ordinal = to_u32(fields.len());
         self.shapes.fields.push(ShapeField { encoding, in_event, name: name.into() });
+        self.name_bytes += name.len();
         self.successors.push(0);
         self.field_index.insert_unique(hash, (hash, ordinal), |(hash, _)| *hash);
         Some(ordinal)
@@ -364,6 +425,15 @@ impl SpanShapesBuilder {
 
     pub(crate) fn shapes(&self) -> &SpanShapes {
         &self.shapes
+    }
+
+    /// The approximate memory use in bytes.
+    pub(crate) fn memory_bytes(&self) -> usize {
+        self.shapes.fields.capacity() * (size_of::<ShapeField>() + 4)
+            + self.shapes.shapes.capacity() * size_of::<Box<[u32]>>()
+            + (self.field_index.capacity() + self.shape_index.capacity()) * 17
+            + self.name_bytes
+            + self.steps * 4
     }
 }
 

@@ -1,9 +1,13 @@
 //! Shreds the spans of a block into columns, page by page.
 
+mod interned;
+
 use clew_model::TraceId;
 use clew_model::wire::put_varint;
 use hashbrown::HashTable;
 
+use self::interned::ShapeMapping;
+use super::interned::StoredSpan;
 use super::shapes::{ColumnType, ShapeField, SpanShapes, SpanShapesBuilder};
 use super::shred::{ColumnarFields, ShreddedSpan, ShreddedValue};
 use super::values::{PageStreams, StringColumnWriter, write_ints};
@@ -21,7 +25,11 @@ pub(crate) const PAGE_BYTES_MAX: usize = 16 << 20;
 /// A span to be written to a page.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PageSpan<'a> {
-    pub(crate) bytes: &'a [u8],
+    pub(crate) stored: StoredSpan<'a>,
+    /// The position of its span table among those of the block.
+    pub(crate) table: u32,
+    /// All zero for a root span.
+    pub(crate) parent_id: [u8; 8],
     pub(crate) scope: u32,
     pub(crate) columns: ColumnRow,
 }
@@ -85,6 +93,8 @@ pub(crate) struct PagesWriter {
     /// For each term, the last page that had its value, and the value's ordinal in that page's
     /// dictionary.
     term_numbers: Vec<(u32, u32)>,
+    /// For each span table.
+    mappings: Vec<ShapeMapping>,
 }
 
 impl PagesWriter {
@@ -103,6 +113,7 @@ impl PagesWriter {
             columns: Vec::new(),
             entries: Vec::new(),
             term_numbers: Vec::new(),
+            mappings: Vec::new(),
         })
     }
 
@@ -161,7 +172,12 @@ impl PagesWriter {
     /// Like [`PagesWriter::put_bytes`], but caches the ordinal by `term`, which must identify the
     /// value within its field.
     #[inline]
-    pub(super) fn put_term(&mut self, field: u32, term: TermOrdinal, value: &[u8]) {
+    pub(super) fn put_term<'v>(
+        &mut self,
+        field: u32,
+        term: TermOrdinal,
+        value: impl FnOnce() -> &'v [u8],
+    ) {
         let page = to_u32(self.entries.len());
         let at = term as usize;
         if self.term_numbers.len() <= at {
@@ -174,7 +190,7 @@ impl PagesWriter {
             column.numbers.push(number);
             return;
         }
-        let number = self.put_bytes(field, value);
+        let number = self.put_bytes(field, value());
         self.term_numbers[at] = (page, number);
     }
 
@@ -184,7 +200,7 @@ impl PagesWriter {
         trace: &PageTrace,
         spans: &[PageSpan<'_>],
     ) -> Result<u32, BlockError> {
-        let size: usize = spans.iter().map(|span| span.bytes.len()).sum();
+        let size: usize = spans.iter().map(|span| span.stored.length()).sum();
         if self.open.first.is_some() && self.open.raw_length + size > self.target {
             self.flush()?;
         }
@@ -197,7 +213,7 @@ impl PagesWriter {
         while !rest.is_empty() {
             let mut part_size = 0;
             let fitting = rest.iter().take_while(|span| {
-                part_size += span.bytes.len();
+                part_size += span.stored.length();
                 part_size <= self.target
             });
             let (part, others) = rest.split_at(fitting.count().max(1));
@@ -240,13 +256,27 @@ impl PagesWriter {
                 kind: columns.kind,
                 status: columns.status,
             };
-            let shape = shredded.shred(&mut self.shapes, span.bytes, &columnar)?;
-            let full = BlockError::Limit { what: "shapes in a block", limit: 0 };
-            self.open.push(self.seed, self.shapes.shapes(), &shredded, shape.ok_or(full)?);
+            match &span.stored {
+                StoredSpan::Encoded(bytes) => self.put_encoded(&mut shredded, bytes, &columnar)?,
+                StoredSpan::Interned(interned) => self.put_interned(interned, span, &columnar)?,
+            }
             self.open.scopes.push(i64::from(span.scope));
-            self.open.raw_length += span.bytes.len();
+            self.open.raw_length += span.stored.length();
             self.fixed.push(row, columns);
         }
+        Ok(())
+    }
+
+    /// Shreds a span, and puts its shape and its values.
+    fn put_encoded<'a>(
+        &mut self,
+        shredded: &mut ShreddedSpan<'a>,
+        span: &'a [u8],
+        columnar: &ColumnarFields,
+    ) -> Result<(), BlockError> {
+        let shape = shredded.shred(&mut self.shapes, span, columnar)?;
+        let full = BlockError::Limit { what: "shapes in a block", limit: 0 };
+        self.open.push(self.seed, self.shapes.shapes(), shredded, shape.ok_or(full)?);
         Ok(())
     }
 

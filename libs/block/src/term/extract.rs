@@ -69,6 +69,61 @@ pub(crate) struct TermExtractor<'a> {
     links: Vec<&'a [u8]>,
 }
 
+impl<'a> TermExtractor<'a> {
+    pub(crate) fn clear(&mut self) {
+        self.items.clear();
+        self.links.clear();
+    }
+
+    /// Reads the terms of an encoded link.
+    pub(crate) fn read_link(
+        &mut self,
+        store: &mut TermStore,
+        predictor: &mut KeyPredictor,
+        raw: &'a [u8],
+    ) -> Result<(), WireError> {
+        for pair in messages(raw, LINK_ATTRIBUTES) {
+            extract_attribute(store, predictor, &mut self.items, KeyScope::Link, pair?)?;
+        }
+        for trace in messages(raw, LINK_TRACE) {
+            self.links.push(trace?);
+        }
+        Ok(())
+    }
+
+    /// Reads the terms of an encoded `AnyValue`.
+    pub(crate) fn read_value(&mut self, key: KeyOrdinal, raw: &'a [u8]) -> Result<(), WireError> {
+        extract_value(&mut self.items, key, &AnyValueView::parse(raw)?)
+    }
+
+    /// Indexes everything that was read under `row`.
+    pub(crate) fn apply(&self, store: &mut TermStore, row: u32) {
+        for trace in &self.links {
+            store.add_link(trace, row);
+        }
+        for item in &self.items {
+            if item.starts_value {
+                store.add_key_row(item.key, row);
+            }
+            let _ = store.add(item.key, item.code, &item.value, row);
+        }
+    }
+}
+
+/// Indexes what the columns of a row say: its status, its kind, and whether it is a root.
+#[inline]
+pub(crate) fn index_columns(
+    store: &mut TermStore,
+    (status, kind, is_root): (u8, u8, bool),
+    row: u32,
+) {
+    store.add_scalar(intrinsic::STATUS, (code::STATUS, TermBytes::Byte(status)), row);
+    store.add_scalar(intrinsic::KIND, (code::KIND, TermBytes::Byte(kind)), row);
+    if is_root {
+        store.add_scalar(intrinsic::ROOT, (code::BOOL, TermBytes::Byte(1)), row);
+    }
+}
+
 /// Reads the encoded span and indexes it under `row`, if `accepts` returns true. On an error,
 /// nothing is indexed, but keys without rows may have been interned.
 ///
@@ -82,17 +137,16 @@ pub(crate) fn index_span<'a>(
     row: u32,
     accepts: impl FnOnce(&SpanView<'a>) -> bool,
 ) -> Result<Option<SpanView<'a>>, WireError> {
-    let TermExtractor { items, links } = extracted;
-    items.clear();
-    links.clear();
+    extracted.clear();
     predictor.before = 0;
     let span = SpanView::parse_with(raw, |field| {
+        let items = &mut extracted.items;
         match field.number {
             ATTRIBUTES => {
                 extract_attribute(store, predictor, items, KeyScope::Span, field.bytes()?)?
             }
             EVENTS => extract_event(store, predictor, items, field.bytes()?)?,
-            LINKS => extract_link(store, predictor, items, links, field.bytes()?)?,
+            LINKS => extracted.read_link(store, predictor, field.bytes()?)?,
             _ => {}
         }
         Ok(())
@@ -100,12 +154,17 @@ pub(crate) fn index_span<'a>(
     if !accepts(&span) {
         return Ok(None);
     }
-    extract_intrinsics(items, &span);
-    if let Some((code, value)) = weight_term(span.trace_state) {
-        let key = weight_key(store);
-        items.push(ExtractedTerm { key, code, starts_value: true, value });
+    extracted.apply(store, row);
+    store.add_scalar(intrinsic::NAME, text_term(span.name.as_bytes()), row);
+    if !span.status_message.is_empty() {
+        store.add_scalar(intrinsic::STATUS_MESSAGE, text_term(span.status_message.as_bytes()), row);
     }
-    apply(store, items, links, row);
+    let (status, kind) = (status_byte(span.status_code), kind_byte(span.kind));
+    index_columns(store, (status, kind, span.parent().is_none()), row);
+    if let Some(weight) = weight_term(span.trace_state) {
+        let key = weight_key(store);
+        store.add_scalar(key, weight, row);
+    }
     Ok(Some(span))
 }
 
@@ -161,53 +220,10 @@ pub(crate) fn index_link(
     raw: &[u8],
     row: u32,
 ) -> Result<(), WireError> {
-    let (mut items, mut links) = (Vec::new(), Vec::new());
-    extract_link(store, predictor, &mut items, &mut links, raw)?;
-    apply(store, &items, &links, row);
+    let mut extracted = TermExtractor::default();
+    extracted.read_link(store, predictor, raw)?;
+    extracted.apply(store, row);
     Ok(())
-}
-
-fn extract_link<'a>(
-    store: &mut TermStore,
-    predictor: &mut KeyPredictor,
-    items: &mut Vec<ExtractedTerm<'a>>,
-    links: &mut Vec<&'a [u8]>,
-    raw: &'a [u8],
-) -> Result<(), WireError> {
-    for pair in messages(raw, LINK_ATTRIBUTES) {
-        extract_attribute(store, predictor, items, KeyScope::Link, pair?)?;
-    }
-    for trace in messages(raw, LINK_TRACE) {
-        links.push(trace?);
-    }
-    Ok(())
-}
-
-fn apply(store: &mut TermStore, items: &[ExtractedTerm<'_>], links: &[&[u8]], row: u32) {
-    for trace in links {
-        store.add_link(trace, row);
-    }
-    for item in items {
-        if item.starts_value {
-            store.add_key_row(item.key, row);
-        }
-        let _ = store.add(item.key, item.code, &item.value, row);
-    }
-}
-
-fn extract_intrinsics<'a>(items: &mut Vec<ExtractedTerm<'a>>, span: &SpanView<'a>) {
-    let mut put =
-        |key, (code, value)| items.push(ExtractedTerm { key, code, starts_value: true, value });
-    put(intrinsic::NAME, text_term(span.name.as_bytes()));
-    let status = TermBytes::Byte(status_byte(span.status_code));
-    put(intrinsic::STATUS, (code::STATUS, status));
-    put(intrinsic::KIND, (code::KIND, TermBytes::Byte(kind_byte(span.kind))));
-    if !span.status_message.is_empty() {
-        put(intrinsic::STATUS_MESSAGE, text_term(span.status_message.as_bytes()));
-    }
-    if span.parent().is_none() {
-        put(intrinsic::ROOT, (code::BOOL, TermBytes::Byte(1)));
-    }
 }
 
 fn extract_event<'a>(
@@ -243,8 +259,16 @@ fn extract_attribute<'a>(
     }
     let pair = KeyValueView::parse(raw)?;
     let key = predictor.resolve_key(store, scope, pair.key.as_bytes());
+    extract_value(items, key, &pair.value)
+}
+
+fn extract_value<'a>(
+    items: &mut Vec<ExtractedTerm<'a>>,
+    key: KeyOrdinal,
+    value: &AnyValueView<'a>,
+) -> Result<(), WireError> {
     let mut starts_value = true;
-    value_terms(&pair.value, &mut |code, value| {
+    value_terms(value, &mut |code, value| {
         items.push(ExtractedTerm { key, code, starts_value, value });
         starts_value = false;
     })

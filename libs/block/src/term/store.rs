@@ -314,6 +314,18 @@ impl TermStore {
         term
     }
 
+    /// [`TermStore::add_key_row`] and [`TermStore::add`], for a value with one term.
+    #[inline]
+    pub(crate) fn add_scalar(
+        &mut self,
+        key: KeyOrdinal,
+        (code, value): (u8, TermBytes<'_>),
+        row: u32,
+    ) -> Option<TermOrdinal> {
+        self.add_key_row(key, row);
+        self.add(key, code, &value, row)
+    }
+
     /// Notes that the span of `row` has a link to a trace. Rows come in ascending order.
     pub(crate) fn add_link(&mut self, trace: &[u8], row: u32) {
         self.links.push(row, link_hash(trace));
@@ -411,6 +423,10 @@ impl TermStore {
     /// A key's bytes.
     pub(crate) fn key_name(&self, key: &KeyEntry) -> &[u8] {
         &self.key_bytes[key.offset as usize..][..key.length as usize]
+    }
+
+    pub(crate) fn term_count(&self) -> u32 {
+        to_u32(self.terms.len())
     }
 
     pub(crate) fn term(&self, term: TermOrdinal) -> &TermEntry {

@@ -4,7 +4,6 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use clew_model::otlp::SpanView;
 use clew_model::otlp::view::status;
 use clew_model::trace::{ResourceRecord, RootRank, ScopeRecord};
 use clew_model::wire::put_varint;
@@ -250,7 +249,8 @@ impl BlockAssembler {
                 parent,
                 absent_parent: (parent == ParentLocation::Elsewhere).then_some(span.parent_id),
             };
-            page_spans.push(PageSpan { bytes: span.bytes, scope: span.scope, columns });
+            let PositionedSpan { stored, table, parent_id, scope, .. } = *span;
+            page_spans.push(PageSpan { stored, table, parent_id, scope, columns });
         }
         let page = self.pages.add(&page_trace, &page_spans)?;
         let count = |span: &PositionedSpan<'_>| (span.resource, span.status == status::ERROR);
@@ -287,13 +287,8 @@ impl BlockAssembler {
 
     /// The service and name of the root span, chosen by [`RootRank`].
     fn root(&mut self, spans: &[PositionedSpan<'_>]) -> Option<(u32, u32)> {
-        // The spans were read before, so this cannot fail.
-        fn view<'a>(span: &PositionedSpan<'a>) -> Option<SpanView<'a>> {
-            SpanView::parse(span.bytes).ok()
-        }
         let rank = |span: &&PositionedSpan<'_>| {
-            let is_linked_child = view(span).is_some_and(|view| view.is_linked_child());
-            RootRank::new(is_linked_child, span.period, span.span_id, span.kind)
+            RootRank::new(span.stored.is_linked_child(), span.period, span.span_id, span.kind)
         };
         let mut roots = spans.iter().filter(|span| span.parent_id == [0; 8]);
         let first = roots.next()?;
@@ -301,7 +296,7 @@ impl BlockAssembler {
             None => first,
             Some(second) => [first, second].into_iter().chain(roots).min_by_key(rank)?,
         };
-        let name = self.traces.texts.intern(view(root).map_or("", |view| view.name));
+        let name = self.traces.texts.intern(root.stored.name());
         Some((self.services[root.resource as usize], name))
     }
 

@@ -6,11 +6,14 @@ use clew_model::otlp::view::kind;
 
 use crate::columns::ParentLocation;
 use crate::encoding::codec::to_u32;
+use crate::page::StoredSpan;
 
 /// A span at its final row in the block.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PositionedSpan<'a> {
-    pub(super) bytes: &'a [u8],
+    pub(super) stored: StoredSpan<'a>,
+    /// The position of its span table among those of the block.
+    pub(super) table: u32,
     pub(super) period: TimeInterval,
     pub(super) span_id: [u8; 8],
     pub(super) parent_id: [u8; 8],
@@ -26,19 +29,22 @@ pub(super) struct PositionedSpan<'a> {
 #[derive(Debug, Default)]
 pub(super) struct ParentResolver {
     /// Span ID and position, sorted.
-    by_id: Vec<([u8; 8], u32)>,
+    by_id: Vec<(u64, u32)>,
 }
 
 impl ParentResolver {
     /// Reads a trace.
     pub(super) fn read(&mut self, spans: &[PositionedSpan<'_>]) {
         self.by_id.clear();
-        self.by_id.extend((0..).zip(spans).map(|(at, span): (u32, _)| (span.span_id, at)));
+        self.by_id.extend(
+            (0..).zip(spans).map(|(at, span): (u32, _)| (u64::from_be_bytes(span.span_id), at)),
+        );
         self.by_id.sort_unstable();
     }
 
     /// Positions of the spans with an ID.
     fn positions_with_id(&self, id: [u8; 8]) -> impl Iterator<Item = usize> + '_ {
+        let id = u64::from_be_bytes(id);
         let from = self.by_id.partition_point(|(other, _)| *other < id);
         let found = self.by_id.get(from..).unwrap_or_default();
         found.iter().take_while(move |(other, _)| *other == id).map(|(_, at)| *at as usize)
@@ -89,7 +95,8 @@ mod tests {
 
     fn span(id: u8, parent: u8, kind: i32, resource: u32) -> PositionedSpan<'static> {
         PositionedSpan {
-            bytes: &[],
+            stored: StoredSpan::Encoded(&[]),
+            table: 0,
             period: TimeInterval::default(),
             span_id: [id; 8],
             parent_id: [parent; 8],

@@ -8,6 +8,7 @@ use super::assemble::BlockAssembler;
 use super::open_traces::TraceArrivals;
 use super::parents::PositionedSpan;
 use super::{BlockMeta, BlockOptions, TraceFlags};
+use crate::encoding::codec::to_u32;
 use crate::error::BlockError;
 use crate::index::{DROPPED, MappedTermStore};
 use crate::memtable::{SpanTable, SpanTableRow};
@@ -42,6 +43,7 @@ pub fn write_block(
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
     let mut assembler = BlockAssembler::new(options, meta, 0)?;
+    assembler.pages_mut().set_tables(tables.iter().map(|part| part.table.terms().term_count()));
     let mut fragments: Vec<(TraceId, usize, u32, bool)> = Vec::new();
     for (at, part) in tables.iter().enumerate() {
         for (trace, entry) in (0..).zip(part.table.traces()) {
@@ -70,7 +72,7 @@ pub fn write_block(
         let whole = periods.fold(TimeInterval::default(), TimeInterval::covering);
         sources.sort_unstable_by_key(|source| {
             let row = source.row;
-            (row.period.within(whole).start, row.span_id, row.kind)
+            (row.period.within(whole).start, u64::from_be_bytes(row.span_id), row.kind)
         });
         let first_row = assembler.next_row(sources.len())?;
         spans.clear();
@@ -138,7 +140,8 @@ impl<'a> TableRowMapping<'a> {
             );
         }
         PositionedSpan {
-            bytes: table.span_bytes(row),
+            stored: table.stored_span(row),
+            table: to_u32(source.table),
             period: row.period,
             span_id: row.span_id,
             parent_id: row.parent_id,
@@ -152,7 +155,8 @@ impl<'a> TableRowMapping<'a> {
 
 /// Keeps one row per span identity. Most traces have no duplicates, and return early.
 fn drop_duplicates(tables: &[TablePrefix<'_>], sources: &mut Vec<TableRowRef<'_>>) {
-    let identity = |source: &TableRowRef<'_>| (source.row.span_id, source.row.kind);
+    let identity =
+        |source: &TableRowRef<'_>| (u64::from_be_bytes(source.row.span_id), source.row.kind);
     sources.sort_unstable_by_key(|source| (identity(source), source.table, source.at));
     if sources.windows(2).all(|pair| identity(&pair[0]) != identity(&pair[1])) {
         return;
@@ -170,11 +174,15 @@ fn drop_duplicates(tables: &[TablePrefix<'_>], sources: &mut Vec<TableRowRef<'_>
 
 /// Whether a merge keeps `a` when `b` is another version of the same span.
 fn is_preferred(tables: &[TablePrefix<'_>], a: &TableRowRef<'_>, b: &TableRowRef<'_>) -> bool {
-    let version = |source: &TableRowRef<'_>| {
+    let encode = |source: &TableRowRef<'_>| {
+        tables[source.table].table.span_bytes(source.at).unwrap_or_default()
+    };
+    let (a_bytes, b_bytes) = (encode(a), encode(b));
+    let version = |source: &TableRowRef<'_>, bytes| {
         let (table, row) = (tables[source.table].table, source.row);
         let resource = &table.resources().entries()[row.resource as usize].record;
         let scope = &table.scopes().entries()[row.scope as usize].record;
-        SpanVersion::new(table.span_bytes(row), resource, scope)
+        SpanVersion::new(bytes, resource, scope)
     };
-    trace::is_preferred(&version(a), &version(b))
+    trace::is_preferred(&version(a, &a_bytes), &version(b, &b_bytes))
 }

@@ -5,6 +5,7 @@
 mod conditions;
 mod damage;
 mod golden;
+mod interned;
 mod merge;
 mod naive;
 mod parts;

@@ -45,7 +45,7 @@ pub(crate) struct Batch {
     pub(crate) spans: Vec<TestSpan>,
 }
 
-fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
+pub(crate) fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
     let mut out = Vec::new();
     put(&mut out);
     out

@@ -1,12 +1,9 @@
 //! Copy plans, which are built once per shape of an input block.
 
-use clew_model::otlp::view::is_utf8;
 use clew_model::wire::{bytes_field_len, varint_len};
 
 use crate::page::shapes::{FieldEncoding, ShapeField, SpanShapes, SpanShapesBuilder};
-use crate::term::extract::weight_key;
 use crate::term::store::{KeyOrdinal, TermStore};
-use crate::term::{KeyScope, intrinsic};
 
 /// Marks a missing key or term.
 pub(super) const NONE: u32 = u32::MAX;
@@ -31,7 +28,6 @@ pub(super) struct RowCopyPlan {
 #[derive(Debug)]
 pub(super) struct FieldCopyStep {
     pub(super) encoding: FieldEncoding,
-    in_event: bool,
     /// The field's ordinal in the input block.
     pub(super) from: u32,
     /// The field's ordinal in the output block, once the shape is registered.
@@ -43,28 +39,13 @@ pub(super) struct FieldCopyStep {
 
 impl FieldCopyStep {
     fn new(from: u32, field: &ShapeField) -> FieldCopyStep {
-        let (encoding, in_event, key_length) = (field.encoding, field.in_event, field.name.len());
-        FieldCopyStep { encoding, in_event, from, to: NONE, key: NONE, key_length }
+        let (encoding, key_length) = (field.encoding, field.name.len());
+        FieldCopyStep { encoding, from, to: NONE, key: NONE, key_length }
     }
 
     fn register_field(&mut self, field: &ShapeField, to: u32, terms: &mut TermStore) {
         self.to = to;
-        self.key = match field.encoding {
-            FieldEncoding::Text
-            | FieldEncoding::Int
-            | FieldEncoding::True
-            | FieldEncoding::False
-            | FieldEncoding::Double
-            | FieldEncoding::Other => {
-                let scope = if field.in_event { KeyScope::Event } else { KeyScope::Span };
-                terms.intern_key(scope, &field.name)
-            }
-            FieldEncoding::Name => intrinsic::NAME,
-            FieldEncoding::StatusMessage => intrinsic::STATUS_MESSAGE,
-            FieldEncoding::EventName => intrinsic::EVENT_NAME,
-            FieldEncoding::TraceState => weight_key(terms),
-            _ => NONE,
-        };
+        self.key = field.intern_key(terms).unwrap_or(NONE);
     }
 
     /// How many bytes an attribute with an encoded value of that length takes.
@@ -128,7 +109,7 @@ impl RowCopyPlan {
         let parents = count(&[FieldEncoding::Parent, FieldEncoding::ParentElsewhere]);
         Some(RowCopyPlan {
             shape: NONE,
-            is_plain: is_plain(&steps, input_shapes),
+            is_plain: input_shapes.is_plain(shape),
             has_name: count(&[FieldEncoding::Name]) > 0,
             is_root: parents == 0,
             has_parent: count(&[FieldEncoding::Parent]) > 0,
@@ -153,46 +134,4 @@ impl RowCopyPlan {
         self.shape = shapes.shape(&ordinals)?;
         Some(())
     }
-}
-
-/// Whether a shape can be indexed from its fields, ignoring raw ones: keys are UTF-8, event fields
-/// are inside events and span fields outside, and no singular field is repeated.
-fn is_plain(steps: &[FieldCopyStep], input_shapes: &SpanShapes) -> bool {
-    let single = |step: &FieldCopyStep| match step.encoding {
-        FieldEncoding::Name => Some(0),
-        FieldEncoding::Status | FieldEncoding::StatusMessage => Some(1),
-        FieldEncoding::Parent | FieldEncoding::ParentElsewhere => Some(2),
-        FieldEncoding::EventName => Some(3),
-        FieldEncoding::TraceState => Some(4),
-        _ => None,
-    };
-    let mut counts = [0; 5];
-    let mut inside = false;
-    for step in steps {
-        let name =
-            input_shapes.fields().get(step.from as usize).map_or(&[][..], |field| &field.name);
-        if step.encoding == FieldEncoding::Event {
-            counts[3] = 0;
-            inside = true;
-        }
-        let is_event_field =
-            matches!(step.encoding, FieldEncoding::EventName | FieldEncoding::EventTime);
-        let is_span_field =
-            matches!(step.encoding, FieldEncoding::Name | FieldEncoding::StatusMessage);
-        if !is_utf8(name)
-            || step.in_event != inside
-            || (is_event_field && !inside)
-            || (is_span_field && inside)
-        {
-            return false;
-        }
-        inside &= step.encoding != FieldEncoding::EventEnd;
-        if let Some(at) = single(step) {
-            counts[at] += 1;
-            if counts[at] > 1 {
-                return false;
-            }
-        }
-    }
-    true
 }

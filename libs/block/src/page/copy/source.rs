@@ -44,20 +44,6 @@ pub(super) struct DictionaryValueInfo {
 
 const UNKNOWN: DictionaryValueInfo = DictionaryValueInfo { term: NONE, is_unique_value: false };
 
-pub(super) fn put_term(
-    terms: &mut TermStore,
-    key: KeyOrdinal,
-    term: (u8, TermBytes<'_>),
-    row: u32,
-) {
-    terms.add_key_row(key, row);
-    let _ = terms.add(key, term.0, &term.1, row);
-}
-
-pub(super) fn put_text(terms: &mut TermStore, key: KeyOrdinal, text: &[u8], row: u32) {
-    put_term(terms, key, text_term(text), row);
-}
-
 /// A value that is being copied.
 pub(super) struct CopiedValue<'a> {
     pub(super) page: &'a SpanPage,
@@ -118,7 +104,7 @@ impl CopiedValue<'_> {
         }
         if step.encoding == FieldEncoding::TraceState {
             if let Some(weight) = std::str::from_utf8(value).ok().and_then(weight_term) {
-                put_term(terms, step.key, weight, row);
+                terms.add_scalar(step.key, weight, row);
             }
             pages.put_bytes(step.to, value);
             return Ok(());
@@ -136,7 +122,7 @@ impl CopiedValue<'_> {
             Some(DictionaryValueInfo { term, is_unique_value }) if *term != NONE => {
                 terms.add_term_row(*term, row);
                 match is_unique_value {
-                    true => pages.put_term(step.to, *term, value),
+                    true => pages.put_term(step.to, *term, || value),
                     false => drop(pages.put_bytes(step.to, value)),
                 }
             }
