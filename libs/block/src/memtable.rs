@@ -55,7 +55,7 @@ pub struct TablePushStats {
     pub rejected: u32,
 }
 
-/// The fixed fields of a span, and the location of the others.
+/// The fixed fields of a span, and where its remaining fields are stored.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SpanTableRow {
     pub(crate) period: TimeInterval,

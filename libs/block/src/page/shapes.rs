@@ -265,8 +265,9 @@ impl SpanShapes {
         self.shapes.get(ordinal as usize).map(|shape| &**shape)
     }
 
-    /// Whether a shape can be indexed from its fields, ignoring raw ones: keys are UTF-8, event fields
-    /// are inside events and span fields outside, and no singular field is repeated.
+    /// Whether spans of this shape can be indexed without assembling them. This requires UTF-8 keys,
+    /// event fields only inside events, span fields only outside, and no repeated singular field. The
+    /// caller has to check raw fields.
     pub(crate) fn is_plain(&self, steps: &[u32]) -> bool {
         let single = |encoding| match encoding {
             FieldEncoding::Name => Some(0),

@@ -26,7 +26,7 @@ pub(crate) const PAGE_BYTES_MAX: usize = 16 << 20;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct PageSpan<'a> {
     pub(crate) stored: StoredSpan<'a>,
-    /// The position of its span table among those of the block.
+    /// The index of the span table that it comes from.
     pub(crate) table: u32,
     /// All zero for a root span.
     pub(crate) parent_id: [u8; 8],

@@ -12,7 +12,7 @@ use crate::page::StoredSpan;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PositionedSpan<'a> {
     pub(super) stored: StoredSpan<'a>,
-    /// The position of its span table among those of the block.
+    /// The index of the span table that it comes from.
     pub(super) table: u32,
     pub(super) period: TimeInterval,
     pub(super) span_id: [u8; 8],

@@ -87,7 +87,7 @@ fn traces_data(spans: &[Vec<u8>]) -> Bytes {
     field(1, &field(2, &scope_spans)).into()
 }
 
-/// The block of a table with these spans, after checking that the table returns them.
+/// Pushes the spans into a table, checks that it returns them unchanged, and writes it as a block.
 fn flush(spans: &[Vec<u8>], options: &BlockOptions) -> Bytes {
     let mut table = SpanTable::new(1);
     assert_eq!(table.push(&traces_data(spans)).unwrap().rejected, 0);

@@ -60,7 +60,7 @@ impl ShapeWritePlan {
 }
 
 impl PagesWriter {
-    /// Announces the span tables of the block by their numbers of terms.
+    /// Registers the input tables, given the number of terms in each. Call this before adding spans.
     pub(crate) fn set_tables(&mut self, term_counts: impl Iterator<Item = u32>) {
         let mut first_term = 0u32;
         for count in term_counts {
