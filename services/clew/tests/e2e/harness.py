@@ -31,6 +31,9 @@ THOROUGH = bool(os.environ.get("THOROUGH"))
 PORTS = range(12_000, 27_200)
 SHARES = 40
 
+# Longer than a server works on a query, so that a test on a busy machine gets the server's answer, not a timeout.
+REQUEST_TIMEOUT = 120
+
 
 @functools.cache
 def own_ports():
@@ -112,7 +115,7 @@ class Answer:
         return f"<{self.status} {self.text[:300]!r}>"
 
 
-def http(method, url, body=None, headers=None, timeout=30):
+def http(method, url, body=None, headers=None, timeout=REQUEST_TIMEOUT):
     """One request; an error status is an answer, not an exception."""
     request = urllib.request.Request(url, data=body, headers=headers or {}, method=method)
     try:
@@ -249,7 +252,7 @@ class Clew:
 
     # --- the API -------------------------------------------------------------------------------
 
-    def get(self, path, headers=None, timeout=30, **parameters):
+    def get(self, path, headers=None, timeout=REQUEST_TIMEOUT, **parameters):
         query = "?" + urllib.parse.urlencode(parameters, doseq=True) if parameters else ""
         return http("GET", self.url + path + query, headers=headers, timeout=timeout)
 

@@ -80,7 +80,7 @@ class Shop:
 @pytest.fixture(scope="module")
 def shop(clew_of_module):
     # Spans are sent at full speed, so on a busy machine a query waits long for them to be indexed.
-    return Shop(clew_of_module("multitenancy_enabled=true", "querier.leader_wait=25s"))
+    return Shop(clew_of_module("multitenancy_enabled=true", "querier.leader_wait=60s", "querier.query_timeout=110s"))
 
 
 def test_nobody_is_accused_without_a_fault(shop):
