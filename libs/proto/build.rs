@@ -12,6 +12,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     ];
     println!("cargo:rerun-if-changed={root}");
     let descriptors = protox::compile(files, [root])?;
-    tonic_prost_build::configure().bytes(".").btree_map(".").compile_fds(descriptors)?;
+    tonic_prost_build::configure()
+        .bytes(".")
+        .btree_map(".")
+        // Found traces are moved many times while they are ranked and merged.
+        .boxed(".clew.query.v1.FoundTrace.metadata")
+        .compile_fds(descriptors)?;
     Ok(())
 }

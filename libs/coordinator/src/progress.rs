@@ -84,7 +84,7 @@ impl SearchProgress {
         }
         self.advance(steps);
         let mut bytes = 0;
-        let traces = response.traces.iter().filter_map(|trace| trace.metadata.as_ref());
+        let traces = response.traces.iter().filter_map(|trace| trace.metadata.as_deref());
         let first = traces.take_while(|trace| {
             bytes += trace.encoded_len();
             bytes <= BYTES_MAX

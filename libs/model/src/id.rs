@@ -66,9 +66,10 @@ impl TraceId {
 
     /// The hexadecimal digits without leading zeros, as the Tempo search API prints them.
     pub fn to_short_hex(self) -> String {
-        let full = self.to_string();
-        let short = full.trim_start_matches('0');
-        if short.is_empty() { "0".to_owned() } else { short.to_owned() }
+        let mut digits = to_hex(&self.0);
+        let zeros = digits.len() - digits.trim_start_matches('0').len().max(1);
+        digits.drain(..zeros);
+        digits
     }
 }
 
@@ -92,12 +93,10 @@ fn hex_value(digit: u8) -> u8 {
 /// `bytes` as lower-case hexadecimal digits.
 pub fn to_hex(bytes: &[u8]) -> String {
     const DIGITS: &[u8; 16] = b"0123456789abcdef";
-    let mut text = String::with_capacity(bytes.len() * 2);
-    for byte in bytes {
-        text.push(char::from(DIGITS[usize::from(byte >> 4)]));
-        text.push(char::from(DIGITS[usize::from(byte & 15)]));
-    }
-    text
+    let digits = |byte: &u8| [DIGITS[usize::from(byte >> 4)], DIGITS[usize::from(byte & 15)]];
+    let pairs: Vec<[u8; 2]> = bytes.iter().map(digits).collect();
+    // The digits are ASCII, so this cannot fail.
+    String::from_utf8(pairs.into_flattened()).unwrap_or_default()
 }
 
 /// Decodes hexadecimal text. Returns `None` unless it is an even number of hex digits.

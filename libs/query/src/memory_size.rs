@@ -6,7 +6,7 @@ use clew_model::trace::SpanRecord;
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::common::v1::{AnyValue, KeyValue};
 use clew_proto::query::v1::{FoundTrace, Piece, SearchResponse};
-use clew_proto::tempopb::{ServiceStats, Span, SpanSet};
+use clew_proto::tempopb::{ServiceStats, Span, SpanSet, TraceSearchMetadata};
 use prost::Message;
 
 use crate::plan::SearchPlan;
@@ -14,6 +14,10 @@ use crate::search::highlight::HIGHLIGHT_BYTES;
 
 /// Average overhead of an allocation.
 const ALLOCATION: usize = 16;
+
+/// The fixed part of an entry in a search response.
+const FOUND_TRACE: usize =
+    size_of::<FoundTrace>() + size_of::<TraceSearchMetadata>() + 2 * ALLOCATION;
 
 /// A node in the map of a trace's services.
 const MAP_NODE: usize = 11 * (size_of::<String>() + size_of::<ServiceStats>());
@@ -48,20 +52,26 @@ pub(crate) fn partial_match_bytes(piece: &Piece) -> u64 {
 
 /// Size of an entry in a search response.
 pub(crate) fn found_trace_bytes(found: &FoundTrace) -> u64 {
-    let mut bytes = size_of::<FoundTrace>() + ALLOCATION;
+    u64::from(if found.memory_bytes > 0 { found.memory_bytes } else { measure_found_trace(found) })
+}
+
+/// Visits everything that an entry has allocated. That is only cheap while it is in the CPU's cache,
+/// so the result is kept in the entry.
+pub(crate) fn measure_found_trace(found: &FoundTrace) -> u32 {
+    let mut bytes = FOUND_TRACE;
     if let Some(metadata) = &found.metadata {
         let texts = [&metadata.trace_id, &metadata.root_service_name, &metadata.root_trace_name];
-        bytes += texts.into_iter().map(string_bytes).sum::<usize>();
-        let services = metadata.service_stats.keys().map(string_bytes).sum::<usize>();
+        bytes += texts.into_iter().map(|text| string_bytes(text)).sum::<usize>();
+        let services = metadata.service_stats.keys().map(|name| string_bytes(name)).sum::<usize>();
         bytes += services + MAP_NODE * (1 + metadata.service_stats.len() / 11);
         bytes += metadata.span_sets.iter().map(spanset_bytes).sum::<usize>();
     }
-    bytes as u64
+    u32::try_from(bytes).unwrap_or(u32::MAX)
 }
 
 /// Expected size of the entry for a trace with this many spans.
 pub(crate) fn estimate_result_bytes(plan: &SearchPlan, spans: u32) -> u64 {
-    let fixed = size_of::<FoundTrace>() + size_of::<SpanSet>() + MAP_NODE + 8 * ALLOCATION;
+    let fixed = FOUND_TRACE + size_of::<SpanSet>() + MAP_NODE + 7 * ALLOCATION;
     let shown = plan.spans_per_spanset().min(spans as usize);
     let span = size_of::<Span>()
         + 4 * ALLOCATION
@@ -96,6 +106,6 @@ fn attributes_bytes(pairs: &[KeyValue]) -> usize {
     pairs.iter().map(pair).sum()
 }
 
-fn string_bytes(text: &String) -> usize {
-    if text.is_empty() { 0 } else { text.capacity() + ALLOCATION }
+fn string_bytes(text: &str) -> usize {
+    if text.is_empty() { 0 } else { text.len() + ALLOCATION }
 }

@@ -32,8 +32,8 @@ use crate::engine::{LeafOutcome, QueryEngine};
 use crate::plan::SearchPlan;
 use crate::source::SpanSource;
 
-/// Found traces by rank. Boxed, because entries are large.
-pub(crate) type RankedTraces = BTreeMap<TraceRank, Box<FoundTrace>>;
+/// Found traces by rank.
+pub(crate) type RankedTraces = BTreeMap<TraceRank, FoundTrace>;
 
 impl QueryEngine {
     /// The first matching traces that are not split, up to the limit of the plan, and the IDs of
@@ -95,7 +95,7 @@ pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchRespon
             drop(insert_ranked(&mut ranked, trace.id, found, plan));
         }
     }
-    response.traces = ranked.into_values().map(|found| *found).collect();
+    response.traces = ranked.into_values().collect();
     response.inspected = Some(inspected);
     Ok(response)
 }
@@ -130,12 +130,12 @@ pub(crate) fn insert_ranked(
     id: TraceId,
     found: FoundTrace,
     plan: &SearchPlan,
-) -> Option<Box<FoundTrace>> {
+) -> Option<FoundTrace> {
     let rank = plan.page().order.rank(id, &found);
     if plan.page().is_passed(rank) {
-        return Some(Box::new(found));
+        return Some(found);
     }
-    let replaced = ranked.insert(rank, Box::new(found));
+    let replaced = ranked.insert(rank, found);
     let last = (ranked.len() > plan.limit()).then(|| ranked.pop_last()).flatten();
     last.map(|(_, found)| found).or(replaced)
 }

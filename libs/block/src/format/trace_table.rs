@@ -279,7 +279,7 @@ impl TraceTable {
 
     /// Finds the trace of `row`, starting at the ordinal `at`.
     #[inline]
-    fn seek_trace(&self, mut at: usize, row: u32) -> usize {
+    pub(crate) fn seek_trace(&self, mut at: usize, row: u32) -> usize {
         if self.row_ends.get(at).is_none_or(|end| row < *end) {
             return at;
         }

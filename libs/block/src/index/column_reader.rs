@@ -89,19 +89,24 @@ impl<'a> BlockColumns<'a> {
         self.chunk(row)?.absent_parent(row)
     }
 
-    /// Like [`BlockColumns::start_in_trace`], for many rows that are close to each other.
-    pub(crate) fn starts_in_traces(&self) -> impl FnMut(u32) -> u64 {
+    /// Finds the chunks of many rows that are close to each other.
+    pub(crate) fn chunks(self) -> impl FnMut(u32) -> Option<&'a ColumnChunk> {
         let (mut rows, mut chunk) = (0..0, None);
         move |row| {
-            if !rows.contains(&row)
-                && let Some(number) = self.pages.page_of_row(row)
-            {
+            if !rows.contains(&row) {
+                let number = self.pages.page_of_row(row)?;
                 let page = &self.pages.entries()[number];
                 rows = page.first_row..page.first_row.saturating_add(page.rows);
                 chunk = self.parts.chunk(number);
             }
-            chunk.and_then(|chunk| chunk.start_in_trace(row)).unwrap_or(0)
+            chunk
         }
+    }
+
+    /// Like [`BlockColumns::start_in_trace`], for many rows that are close to each other.
+    pub(crate) fn starts_in_traces(&self) -> impl FnMut(u32) -> u64 {
+        let mut chunk = self.chunks();
+        move |row| chunk(row).and_then(|chunk| chunk.start_in_trace(row)).unwrap_or(0)
     }
 
     /// The values of a column for ascending rows.

@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 use std::sync::{Arc, LazyLock};
 
 use clew_model::TraceId;
+use clew_model::time::TimeInterval;
 use clew_traceql::plan::{
     AnyFieldCondition, AttributeScope, FieldCondition, ScopedField, ValuePredicate,
 };
@@ -253,6 +254,18 @@ impl BlockSearcher {
         let trace = traces.get(traces.trace_of_row(row)?)?;
         let start = trace.start().saturating_add(columns.start_in_trace(row)?);
         Some((start, start.saturating_add(columns.duration(row)?)))
+    }
+
+    /// Reads the span ID, start and end of rows, which have to be in ascending order.
+    pub fn span_cursor(&self) -> impl FnMut(u32) -> Option<([u8; 8], TimeInterval)> {
+        let (traces, mut chunk_of, mut ordinal) = (self.traces(), self.columns().chunks(), 0);
+        move |row| {
+            ordinal = traces.seek_trace(ordinal, row);
+            let (trace, chunk) = (traces.get(u32::try_from(ordinal).ok()?)?, chunk_of(row)?);
+            let start = trace.start().saturating_add(chunk.start_in_trace(row)?);
+            let end = start.saturating_add(chunk.duration(row)?);
+            Some((chunk.span_id(row)?, TimeInterval { start, end }))
+        }
     }
 }
 

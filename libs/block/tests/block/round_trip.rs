@@ -208,7 +208,7 @@ proptest! {
         prop_assert_eq!(footer.spans, traces.iter().map(|trace| trace.spans.len() as u64).sum::<u64>());
         prop_assert_eq!(footer.block_length(), bytes.len() as u64);
         let table = opened.search.traces();
-        let mut row = 0;
+        let (mut row, mut read_span) = (0, opened.search.span_cursor());
         for (ordinal, trace) in (0..).zip(&traces) {
             let fetched = opened.trace(&trace.id).unwrap();
             prop_assert_eq!(fetched.as_ref(), Some(trace));
@@ -219,7 +219,9 @@ proptest! {
             let summary = trace.summary();
             let whole = TimeInterval { start: summary.start.0, end: summary.end.0 };
             for span in &trace.spans {
-                let period = SpanView::parse(&span.bytes).unwrap().period().within(whole);
+                let view = SpanView::parse(&span.bytes).unwrap();
+                let period = view.period().within(whole);
+                prop_assert_eq!(read_span(row), Some((view.span().unwrap().0, period)));
                 prop_assert_eq!(
                     opened.search.row_start_end(row), Some((period.start, period.end)));
                 prop_assert_eq!(table.trace_of_row(row), Some(ordinal));

@@ -176,7 +176,10 @@ impl QueryCoordinator {
             reservations.push(reservation);
             explanation.steps.extend(costs);
         }
-        let mut merged = merge_search(responses, plan);
+        let mut merged = match <[_; 1]>::try_from(responses) {
+            Ok([of_one_tenant]) => of_one_tenant,
+            Err(responses) => merge_search(responses, plan),
+        };
         let has_next_page = merged.traces.len() > search.limit as usize;
         merged.traces.truncate(search.limit as usize);
         let last = merged.traces.last().filter(|_| has_next_page);
@@ -290,6 +293,7 @@ fn to_tempo_response(
     extent: SearchExtent,
 ) -> tempopb::SearchResponse {
     let metrics = search_metrics(response.inspected.unwrap_or_default(), extent);
-    let traces = response.traces.into_iter().filter_map(|found| found.metadata).collect();
+    let mut traces = Vec::with_capacity(response.traces.len());
+    traces.extend(response.traces.into_iter().filter_map(|found| Some(*found.metadata?)));
     tempopb::SearchResponse { traces, metrics: Some(metrics), ..Default::default() }
 }

@@ -331,7 +331,7 @@ impl<'a> LeafSearch<'a> {
             .collect();
         LeafOutcome {
             response: SearchResponse {
-                traces: self.ranked.into_values().map(|found| *found).collect(),
+                traces: self.ranked.into_values().collect(),
                 split_candidates: encode_ids(split.ids()).into(),
                 inspected: Some(self.meter.finish()),
                 split_extents: self.split_extents.into_messages(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use clew_model::{Trace, TraceId};
-use clew_proto::query::v1::{FoundTrace, Inspected, SearchResponse};
+use clew_proto::query::v1::{Inspected, SearchResponse};
 
 use crate::engine::add_inspected;
 use crate::plan::SearchPlan;
@@ -16,12 +16,16 @@ pub fn merge_search(
     responses: impl IntoIterator<Item = SearchResponse>,
     plan: &SearchPlan,
 ) -> SearchResponse {
-    let mut found: Vec<FoundTrace> = Vec::new();
+    let responses: Vec<SearchResponse> = responses.into_iter().collect();
+    let mut ranked = Vec::with_capacity(responses.iter().map(|part| part.traces.len()).sum());
     let mut split = Vec::new();
     let mut split_extents = Vec::new();
     let mut inspected = Inspected::default();
     for mut response in responses {
-        found.append(&mut response.traces);
+        ranked.extend(response.traces.into_iter().filter_map(|found| {
+            let id = TraceId::from_wire(&found.trace_id)?;
+            Some((plan.page().order.rank(id, &found), found))
+        }));
         split_extents.append(&mut response.split_extents);
         // A leaf that sends an incomplete ID runs another release. The complete ones still count.
         let whole = response.split_candidates.len() / 16 * 16;
@@ -30,22 +34,12 @@ pub fn merge_search(
             add_inspected(&mut inspected, part);
         }
     }
-    // Entries are large, so only their positions are sorted.
-    let rank = |at: usize| {
-        let id = TraceId::from_wire(&found[at].trace_id)?;
-        Some((plan.page().order.rank(id, &found[at]), at))
-    };
-    let mut ranks: Vec<_> = (0..found.len()).filter_map(rank).collect();
-    ranks.sort_unstable();
-    let mut seen = HashSet::with_capacity(ranks.len());
-    let first: Vec<usize> = ranks
-        .into_iter()
-        .filter(|((_, id), _)| seen.insert(*id))
-        .map(|(_, at)| at)
-        .take(plan.limit())
-        .collect();
-    let mut found: Vec<Option<FoundTrace>> = found.into_iter().map(Some).collect();
-    let traces = first.into_iter().filter_map(|at| found[at].take()).collect();
+    // The traces of each response are in order, so a stable sort only merges them.
+    ranked.sort_by_key(|(rank, _)| *rank);
+    let count = ranked.len().min(plan.limit());
+    let (mut seen, mut traces) = (HashSet::with_capacity(count), Vec::with_capacity(count));
+    let distinct = ranked.into_iter().filter(|((_, id), _)| seen.insert(*id));
+    traces.extend(distinct.map(|(_, found)| found).take(count));
     let split: SplitSet = split.into_iter().collect();
     SearchResponse {
         traces,

@@ -16,6 +16,7 @@ use clew_traceql::{EvalError, FieldRef};
 use super::highlight::add_highlights;
 use crate::eval::pipeline::{DecodedTraceSpans, Spanset};
 use crate::eval::trace_view::{SpanRef, TraceView, any_value_message, span_values};
+use crate::memory_size::measure_found_trace;
 use crate::plan::{ProjectedField, SearchPlan, TraceMatcher};
 use crate::source::CandidateSpans;
 
@@ -138,6 +139,7 @@ pub(crate) fn add_attributes(found: &mut FoundTrace, attributes: Option<Vec<KeyV
         && set.attributes.is_empty()
     {
         set.attributes = attributes;
+        found.memory_bytes = measure_found_trace(found);
     }
 }
 
@@ -149,13 +151,16 @@ pub(crate) fn found_trace(summary: &TraceSummary, mut span_sets: Vec<SpanSet>) -
             span.start_time_unix_nano = summary.start.0;
         }
     }
-    FoundTrace {
+    let mut found = FoundTrace {
         trace_id: summary.id.0.to_vec().into(),
         start_unix_nanos: summary.start.0,
         duration_nanos: summary.duration_nanos(),
         span_count: summary.span_count,
-        metadata: Some(metadata(summary, span_sets)),
-    }
+        metadata: Some(Box::new(metadata(summary, span_sets))),
+        memory_bytes: 0,
+    };
+    found.memory_bytes = measure_found_trace(&found);
+    found
 }
 
 /// Multiplies the sample weight of a result.
@@ -192,10 +197,11 @@ impl MatchedSpans {
 }
 
 fn metadata(summary: &TraceSummary, span_sets: Vec<SpanSet>) -> TraceSearchMetadata {
-    let services = summary.services.iter().map(|service| {
+    let mut service_stats = BTreeMap::new();
+    for service in &summary.services {
         let stats = ServiceStats { span_count: service.spans, error_count: service.errors };
-        (service.name.to_string(), stats)
-    });
+        service_stats.insert(String::from(&*service.name), stats);
+    }
     TraceSearchMetadata {
         trace_id: summary.id.to_short_hex(),
         root_service_name: summary.root_service.as_deref().unwrap_or(NO_ROOT).to_owned(),
@@ -205,7 +211,7 @@ fn metadata(summary: &TraceSummary, span_sets: Vec<SpanSet>) -> TraceSearchMetad
         // The Tempo API also repeats the first spanset here. The API layer adds it.
         span_set: None,
         span_sets,
-        service_stats: services.collect::<BTreeMap<_, _>>(),
+        service_stats,
         weight: 0,
     }
 }
@@ -321,7 +327,7 @@ pub fn to_any_value(value: &Static) -> AnyValue {
         Static::Int(number) => Value::IntValue(*number),
         Static::Float(number) => Value::DoubleValue(*number),
         Static::Bool(truth) => Value::BoolValue(*truth),
-        Static::String(text) => Value::StringValue(text.to_string()),
+        Static::String(text) => Value::StringValue(String::from(&**text)),
         other => Value::StringValue(other.to_string()),
     };
     AnyValue { value: Some(value) }

@@ -18,6 +18,7 @@ mod rows;
 mod scan;
 mod scan_plan;
 mod search_results;
+mod shown_rows;
 mod span_trees;
 mod stored_values;
 mod verified;

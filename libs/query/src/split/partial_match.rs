@@ -102,7 +102,7 @@ pub fn evaluate_split_traces(
         }
     }
     let response = SearchResponse {
-        traces: ranked.into_values().map(|found| *found).collect(),
+        traces: ranked.into_values().collect(),
         inspected: Some(Inspected { traces, ..Inspected::default() }),
         ..SearchResponse::default()
     };

@@ -63,7 +63,7 @@ fn search(query: &str, traces: &[TraceModel]) -> Result<Vec<TraceSearchMetadata>
     let plan = SearchPlan::from_request(&request(query))?;
     let outcome = run(engine(QueryLimits::default()).search(&source(traces), &plan))?;
     assert!(outcome.failed.is_empty());
-    Ok(outcome.response.traces.into_iter().filter_map(|found| found.metadata).collect())
+    Ok(outcome.response.traces.into_iter().filter_map(|found| Some(*found.metadata?)).collect())
 }
 
 fn attributes(span: &Span) -> Vec<(&str, Value)> {

@@ -8,6 +8,7 @@ mod diff;
 mod explain;
 mod metrics;
 mod outline;
+mod raw_json;
 mod search;
 mod tags;
 mod trace;
@@ -17,7 +18,7 @@ pub(crate) use diff::{DiffSide, attribute_changes, diff_json, value_json};
 pub(crate) use explain::explanation_json;
 pub(crate) use metrics::{instant_json, range_json};
 pub(crate) use outline::outline_json;
-pub(crate) use search::{SearchJson, write_found_trace};
+pub(crate) use search::{SearchJson, put_found_trace};
 pub(crate) use tags::{
     INTRINSIC_NAMES, TagNamesJson, TagNamesV2Json, TagValuesJson, TagValuesV2Json,
 };

@@ -448,11 +448,11 @@ mod tests {
 
         let found = |names: &[(&str, u32)]| {
             let found = |(id, duration_ms): &(&str, u32)| query::FoundTrace {
-                metadata: Some(TraceSearchMetadata {
+                metadata: Some(Box::new(TraceSearchMetadata {
                     trace_id: (*id).to_owned(),
                     duration_ms: *duration_ms,
                     ..TraceSearchMetadata::default()
-                }),
+                })),
                 ..query::FoundTrace::default()
             };
             query::SearchResponse {

@@ -63,17 +63,16 @@ fn encode_event(part: Result<SearchResponse, ApiError>) -> Result<Bytes, Infalli
     let written = part.and_then(|response| {
         let missing = (!response.message.is_empty()).then_some(response.message.as_str());
         let json = SearchJson { response: &response, missing, explained: None };
-        serde_json::to_string(&json).map_err(|error| {
+        json.to_vec().map_err(|error| {
             let message = format!("cannot encode the response: {error}");
             ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
         })
     });
-    let text = match written {
-        Ok(json) => format!("data: {json}\n\n"),
+    Ok(match written {
+        Ok(json) => [b"data: ", &*json, b"\n\n"].concat().into(),
         Err(ApiError { status, message, .. }) => {
             let json = serde_json::json!({ "status": status.as_u16(), "message": message });
-            format!("event: error\ndata: {json}\n\n")
+            format!("event: error\ndata: {json}\n\n").into()
         }
-    };
-    Ok(Bytes::from(text))
+    })
 }

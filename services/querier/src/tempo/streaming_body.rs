@@ -16,13 +16,16 @@ use futures::stream;
 use http::StatusCode;
 use prost::Message;
 
-use super::encode::{SearchJson, write_found_trace};
+use super::encode::{SearchJson, put_found_trace};
 use super::responses::show_first_spanset;
 use crate::http::error::ApiError;
 use crate::state::QuerierState;
 
 /// Approximate number of bytes that are encoded at a time.
 const CHUNK_BYTES: usize = 128 << 10;
+
+/// Typical size of a trace in a search response.
+const TRACE_BYTES: usize = 1 << 10;
 
 /// How long a client may take to read a response, which stays in memory until then.
 const READ_WITHIN: Duration = Duration::from_secs(600);
@@ -157,7 +160,10 @@ impl Iterator for SearchBodyChunks {
 
     fn next(&mut self) -> Option<io::Result<Bytes>> {
         self.tail.as_ref()?;
-        let mut chunk = std::mem::take(&mut self.head);
+        let expected = self.traces.len().saturating_mul(TRACE_BYTES).min(CHUNK_BYTES);
+        // The last trace of a chunk ends past its limit.
+        let mut chunk = Vec::with_capacity(expected + 8 * TRACE_BYTES);
+        chunk.append(&mut self.head);
         while chunk.len() < CHUNK_BYTES {
             let Some(mut trace) = self.traces.next() else {
                 chunk.extend(self.tail.take().unwrap_or_default());
@@ -168,7 +174,7 @@ impl Iterator for SearchBodyChunks {
                     if self.traces.len() + 1 < self.count {
                         chunk.push(b',');
                     }
-                    if let Err(error) = write_found_trace(&trace, &mut chunk) {
+                    if let Err(error) = put_found_trace(&mut chunk, &trace) {
                         self.tail = None;
                         return Some(Err(error.into()));
                     }
@@ -235,7 +241,7 @@ mod tests {
         for traces in [0, 1, 2, 3_000] {
             let response = response(traces);
             let json = SearchJson { response: &response, missing: MISSING, explained: None };
-            let whole = serde_json::to_vec(&json).unwrap();
+            let whole = json.to_vec().unwrap();
             let parts =
                 to_bytes(body(BodyEncoding::Json, &response, Vec::new(), &clock), usize::MAX);
             assert!(parts.await.unwrap() == whole, "{traces}");

@@ -4,53 +4,32 @@
 //! same way, but never read pages.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 
 use clew_block::{Block, BlockError, BlockSearcher, RowSet};
-use clew_model::otlp::view::resource_attributes;
-use clew_model::{Trace, TraceId, id};
-use clew_proto::common::v1::AnyValue;
-use clew_proto::common::v1::any_value::Value;
+use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::FoundTrace;
 use clew_proto::query::v1::piece::Shown as ShownSpan;
 use clew_proto::tempopb::{Span, SpanSet};
-use clew_traceql::FieldRef;
-use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
-use clew_traceql::value::Static;
 
 use super::pages::{DecodedPages, group_for_decoding};
 use super::reader::BlockSource;
+use super::shown_rows::{ShownRows, ShownValueSource};
 use super::verified::VerifiedIndex;
-use super::verified_rows::VerifiedRows;
 use crate::QueryError;
-use crate::eval::trace_view::{
-    TraceView, any_value_message, kind_from_code, span_values, status_from_code,
-};
-use crate::plan::{ProjectedField, SearchPlan};
-use crate::search::trace_match::{
-    found_trace, multiply_weight, shown_span, shown_value, to_any_value,
-};
+use crate::eval::trace_view::{TraceView, span_values};
+use crate::plan::SearchPlan;
+use crate::search::trace_match::{found_trace, multiply_weight, shown_span};
 use crate::select::{PartialMatchDraft, PartialMatchDrafts, build_drafts};
 use crate::source::PartialMatches;
 use crate::split::partial_match::attach_summary;
 
-/// The inputs from which the values of shown spans are looked up.
-#[derive(Clone, Copy)]
-struct ShownValueSource<'a> {
-    block: &'a Block,
-    index: &'a BlockSearcher,
-    plan: &'a SearchPlan,
-    /// Rare strings of the query, which the index does not have.
-    texts: &'a [VerifiedRows],
-}
-
-/// A trace that matched, and which of its rows are shown.
+/// A trace that matched, and how many of its rows did.
 struct MatchedTraceRows {
     ordinal: u32,
     matched: u32,
-    /// The range of its shown rows in the list of all shown rows.
-    shown: Range<usize>,
+    /// How many of them are shown.
+    shown: usize,
     /// The sample weight of the trace.
     weight: u64,
 }
@@ -58,12 +37,10 @@ struct MatchedTraceRows {
 /// Entries with the values that the index has.
 struct IndexedResults {
     traces: Vec<MatchedTraceRows>,
-    /// The rows to show, in ascending order.
-    rows: Vec<u32>,
-    /// The spans to show, in the order of their rows.
-    spans: Vec<Option<Span>>,
-    /// Rows of spans that have to be read from pages.
-    unknown: RowSet,
+    /// The shown rows of all these traces.
+    shown: ShownRows,
+    /// The spans that were read from pages, by row.
+    read: BTreeMap<u32, Span>,
 }
 
 impl BlockSource {
@@ -84,8 +61,8 @@ impl BlockSource {
                     &matches,
                     ordinals.clone(),
                 )?;
-                Ok(if results.unknown.is_empty() && !index.is_missing_parts() {
-                    Ok(results.into_entries(index))
+                Ok(if results.shown.unknown().is_empty() && !index.is_missing_parts() {
+                    Ok(results.into_entries(index, &plan))
                 } else {
                     Err(results)
                 })
@@ -96,7 +73,7 @@ impl BlockSource {
             Err(results) => results,
         };
         let page_of = |row| block.pages().page_of_row(row);
-        let wanted: BTreeSet<usize> = results.unknown.iter().filter_map(page_of).collect();
+        let wanted: BTreeSet<usize> = results.shown.unknown().iter().filter_map(page_of).collect();
         for group in group_for_decoding(&wanted) {
             let _room = self.reserve_for_pages(&block, &group).await?;
             let pages = self.pages(&block, group).await?;
@@ -108,7 +85,8 @@ impl BlockSource {
             results = self.compute(read).await?;
         }
         // These traces were accessed above, so the index parts that this needs are loaded.
-        self.compute(move || Ok(results.into_entries(&index.search))).await
+        let plan = plan.clone();
+        self.compute(move || Ok(results.into_entries(&index.search, &plan))).await
     }
 
     pub(super) async fn read_partial_matches(
@@ -158,15 +136,14 @@ fn build_results(
             }
         }
         let weight = index.traces().weight(ordinal);
-        traces.push(MatchedTraceRows { ordinal, matched, shown: first..rows.len(), weight });
+        traces.push(MatchedTraceRows { ordinal, matched, shown: rows.len() - first, weight });
     }
     let ordinals = traces.iter().map(|matched_trace| matched_trace.ordinal);
     let sampling_weights = sender_weights(index, plan, ordinals)?;
     for (matched_trace, weight) in traces.iter_mut().zip(sampling_weights) {
         matched_trace.weight = matched_trace.weight.saturating_mul(weight);
     }
-    let (spans, unknown) = shown_rows(source, &rows)?;
-    Ok(IndexedResults { traces, rows, spans, unknown })
+    Ok(IndexedResults { traces, shown: ShownRows::look_up(source, rows)?, read: BTreeMap::new() })
 }
 
 /// The weight of each trace from sampling by its sender. Empty if all are 1.
@@ -180,33 +157,6 @@ pub(super) fn sender_weights(
         .trace_weights(&index, ordinals.map(|ordinal| rows(ordinal).unwrap_or_default()))
 }
 
-/// Builds the spans of some rows, which are in ascending order, and returns the rows that have to
-/// be read from pages.
-fn shown_rows(
-    source @ ShownValueSource { index, plan, .. }: ShownValueSource<'_>,
-    rows: &[u32],
-) -> Result<(Vec<Option<Span>>, RowSet), BlockError> {
-    index.columns().require(rows);
-    let set = RowSet::from_ascending(rows);
-    // Only the span itself tells which of its fields matched a phrase or a wildcard.
-    let mut unknown =
-        if plan.highlighter().matches_max() > 0 { set.clone() } else { RowSet::new() };
-    let mut values: Vec<ShownFieldValues> = plan
-        .shown()
-        .iter()
-        .map(|shown| ShownFieldValues::look_up_field(shown, source, rows, &set, &mut unknown))
-        .collect::<Result<_, _>>()?;
-    if index.is_missing_parts() {
-        return Ok((Vec::new(), RowSet::new()));
-    }
-    let mut spans: Vec<Option<Span>> = Vec::with_capacity(rows.len());
-    for (at, row) in rows.iter().enumerate() {
-        let existing = unknown.is_empty() || !unknown.contains(*row);
-        spans.push(existing.then(|| shown_row(index, plan.shown(), &mut values, at, *row)));
-    }
-    Ok((spans, unknown))
-}
-
 /// Creates partial matches of split traces, with the block's summary of each trace and the spans
 /// that may be shown.
 fn build_partial_matches(
@@ -217,8 +167,7 @@ fn build_partial_matches(
     drafts.pieces.sort_unstable_by_key(|piece| piece.ordinal);
     let rows: Vec<u32> =
         drafts.pieces.iter().flat_map(|piece| piece.shown.iter().map(|(_, row)| *row)).collect();
-    let (spans, _) = shown_rows(source, &rows)?;
-    let mut spans = spans.into_iter();
+    let mut spans = ShownRows::look_up(source, rows)?.into_spans(index, plan).map(|(_, span)| span);
     let sampling_weights =
         sender_weights(index, plan, drafts.pieces.iter().map(|piece| piece.ordinal))?;
     let mut sampling_weights = sampling_weights.into_iter().chain(std::iter::repeat(1));
@@ -244,204 +193,36 @@ fn build_partial_matches(
     Ok(matches)
 }
 
-/// The values that rows show for one field, in the order of the rows.
-enum ShownFieldValues {
-    /// Nothing, because the response has the value elsewhere.
-    Nothing,
-    Names(Vec<Option<AnyValue>>),
-    Attributes(Vec<Option<AnyValue>>),
-}
-
-impl ShownFieldValues {
-    /// Looks up the values to show for `rows`, which are also given as a set. Rows whose value is
-    /// not in the index are added to `unknown`.
-    fn look_up_field(
-        shown: &ProjectedField,
-        source @ ShownValueSource { block, index, .. }: ShownValueSource<'_>,
-        rows: &[u32],
-        set: &RowSet,
-        unknown: &mut RowSet,
-    ) -> Result<ShownFieldValues, BlockError> {
-        let (name, on_span, on_resource) = match &shown.field {
-            FieldRef::Attribute { parent: true, .. } | FieldRef::Parent => {
-                return Ok(ShownFieldValues::Nothing);
-            }
-            FieldRef::Attribute { scope: None, name, .. } => (name, true, true),
-            FieldRef::Attribute { scope: Some(AttributeScope::Span), name, .. } => {
-                (name, true, false)
-            }
-            FieldRef::Attribute { scope: Some(AttributeScope::Resource), name, .. } => {
-                (name, false, true)
-            }
-            FieldRef::Attribute { .. } => {
-                unknown.union_with(set);
-                return Ok(ShownFieldValues::Nothing);
-            }
-            FieldRef::Intrinsic { intrinsic, .. } => {
-                return ShownFieldValues::look_up_intrinsic(*intrinsic, source, rows, set, unknown);
-            }
-        };
-        let mut values = vec![None; rows.len()];
-        if on_span {
-            let field = ScopedField::Attribute(AttributeScope::Span, Arc::from(&**name));
-            look_up(source, &field, rows, set, &mut values, unknown)?;
-        }
-        if on_resource && !index.is_missing_parts() {
-            add_resource_values(block, index, name, rows, &mut values);
-        }
-        Ok(ShownFieldValues::Attributes(values))
-    }
-
-    fn look_up_intrinsic(
-        intrinsic: Intrinsic,
-        source: ShownValueSource<'_>,
-        rows: &[u32],
-        set: &RowSet,
-        unknown: &mut RowSet,
-    ) -> Result<ShownFieldValues, BlockError> {
-        match intrinsic {
-            Intrinsic::Duration
-            | Intrinsic::SpanId
-            | Intrinsic::TraceId
-            | Intrinsic::TraceDuration
-            | Intrinsic::RootName
-            | Intrinsic::RootService => Ok(ShownFieldValues::Nothing),
-            Intrinsic::Name => {
-                let mut names = vec![None; rows.len()];
-                let field = ScopedField::Intrinsic(Intrinsic::Name);
-                look_up(source, &field, rows, set, &mut names, unknown)?;
-                Ok(ShownFieldValues::Names(names))
-            }
-            Intrinsic::Status | Intrinsic::Kind => {
-                let columns = source.index.columns();
-                let word = |row: &u32| -> Option<AnyValue> {
-                    Some(to_any_value(&match intrinsic {
-                        Intrinsic::Kind => Static::Kind(kind_from_code(columns.kind(*row)?.into())),
-                        _ => Static::Status(status_from_code(columns.status(*row)?.into())),
-                    }))
-                };
-                Ok(ShownFieldValues::Attributes(rows.iter().map(word).collect()))
-            }
-            _ => {
-                unknown.union_with(set);
-                Ok(ShownFieldValues::Nothing)
-            }
-        }
-    }
-}
-
-/// Fills in the values of a field.
-fn look_up(
-    ShownValueSource { index, plan, texts, .. }: ShownValueSource<'_>,
-    field: &ScopedField,
-    rows: &[u32],
-    set: &RowSet,
-    values: &mut [Option<AnyValue>],
-    unknown: &mut RowSet,
-) -> Result<(), BlockError> {
-    let (mut rest, mut zeros) = (set.clone(), RowSet::new());
-    let is_of_field = |text: &&VerifiedRows| matches!(field, ScopedField::Attribute(_, name) if *name == text.name);
-    for existing in texts.iter().filter(is_of_field) {
-        for at in existing.rows.iter().filter_map(|row| rows.binary_search(row).ok()) {
-            values[at] = Some(to_any_value(&Static::String(Arc::clone(&existing.text))));
-        }
-        rest.subtract(&RowSet::from_ascending(&existing.rows));
-    }
-    if rest.is_empty() {
-        return Ok(());
-    }
-    let others = index.row_values(field, &rest, plan.predicate_for(field), &mut |row, value| {
-        // The index does not distinguish between 0 and -0.
-        if matches!(value, Static::Float(0.0)) {
-            zeros.insert(row);
-        } else if let Ok(at) = rows.binary_search(&row) {
-            values[at] = Some(to_any_value(value));
-        }
-    })?;
-    unknown.union_with(&others);
-    unknown.union_with(&zeros);
-    Ok(())
-}
-
-/// Fills in resource attributes for rows that do not have a value yet.
-fn add_resource_values(
-    block: &Block,
-    index: &BlockSearcher,
-    name: &str,
-    rows: &[u32],
-    values: &mut [Option<AnyValue>],
-) {
-    let mut existing: BTreeMap<u32, Option<AnyValue>> = BTreeMap::new();
-    for (row, value) in rows.iter().zip(values).filter(|(_, value)| value.is_none()) {
-        let Some(ordinal) = index.columns().resource(*row) else { continue };
-        let of_resource = existing.entry(ordinal).or_insert_with(|| {
-            let resource = block.records().resources.get(ordinal as usize)?;
-            let mut pairs = resource_attributes(&resource.bytes).map_while(Result::ok);
-            let message = any_value_message(&pairs.find(|pair| pair.key == name)?.value).ok()?;
-            message.value.is_some().then_some(message)
-        });
-        value.clone_from(of_resource);
-    }
-}
-
-fn shown_row(
-    index: &BlockSearcher,
-    fields: &[ProjectedField],
-    values: &mut [ShownFieldValues],
-    at: usize,
-    row: u32,
-) -> Span {
-    let (start, end) = index.row_start_end(row).unwrap_or_default();
-    let mut span = Span {
-        span_id: id::to_hex(&index.columns().span_id(row).unwrap_or_default()),
-        start_time_unix_nano: start,
-        duration_nanos: end.saturating_sub(start),
-        ..Span::default()
-    };
-    for (shown, values) in fields.iter().zip(values) {
-        match values {
-            ShownFieldValues::Nothing => {}
-            ShownFieldValues::Names(names) => {
-                if let Some(Value::StringValue(name)) = names[at].take().and_then(|n| n.value) {
-                    span.name = name;
-                }
-            }
-            ShownFieldValues::Attributes(values) => {
-                span.attributes.extend(shown_value(shown, values[at].take()));
-            }
-        }
-    }
-    span
-}
-
 impl IndexedResults {
-    /// Fills in spans that the index does not have, if they are on these pages.
+    /// Reads the spans that the index does not have, if they are on these pages.
     fn read_spans(
         &mut self,
         block: &Block,
         pages: &DecodedPages,
         plan: &SearchPlan,
     ) -> Result<(), BlockError> {
-        for (row, span) in self.rows.iter().zip(&mut self.spans).filter(|(_, span)| span.is_none())
-        {
-            let page = block.pages().page_of_row(*row).and_then(|page| pages.get(&page));
+        for row in self.shown.unknown().iter() {
+            let page = block.pages().page_of_row(row).and_then(|page| pages.get(&page));
             let Some(page) = page else { continue };
-            let Some(record) = page.span(*row, block.records())? else { continue };
+            let Some(record) = page.span(row, block.records())? else { continue };
             // A shown span does not depend on the rest of its trace.
             let trace = Trace { id: TraceId([0; 16]), spans: vec![record] };
             let view = TraceView::new(&trace)?;
-            *span = span_values(&view, 0).map(|values| shown_span(&values, plan));
+            self.read.extend(span_values(&view, 0).map(|values| (row, shown_span(&values, plan))));
             view.check()?;
         }
         Ok(())
     }
 
-    fn into_entries(mut self, index: &BlockSearcher) -> Vec<FoundTrace> {
-        let mut entries = Vec::with_capacity(self.traces.len());
-        for matched_trace in &self.traces {
+    fn into_entries(self, index: &BlockSearcher, plan: &SearchPlan) -> Vec<FoundTrace> {
+        let IndexedResults { traces, shown, mut read } = self;
+        let mut shown =
+            shown.into_spans(index, plan).map(|(row, span)| span.or_else(|| read.remove(&row)));
+        let mut entries = Vec::with_capacity(traces.len());
+        for matched_trace in traces {
+            let mut spans = Vec::with_capacity(matched_trace.shown);
+            spans.extend(shown.by_ref().take(matched_trace.shown).flatten());
             let Some(trace) = index.traces().get(matched_trace.ordinal) else { continue };
-            let shown = self.spans.get_mut(matched_trace.shown.clone()).unwrap_or_default();
-            let spans = shown.iter_mut().filter_map(Option::take).collect();
             let set = SpanSet { spans, matched: matched_trace.matched, attributes: Vec::new() };
             let mut entry = found_trace(&trace.summary(), vec![set]);
             multiply_weight(&mut entry, matched_trace.weight);

@@ -1,5 +1,4 @@
-//! Encodes responses to metrics queries. They can have millions of samples, so keys are written as
-//! raw bytes. A serializer would check each of them for characters to escape.
+//! Encodes responses to metrics queries, which can have millions of samples.
 
 use std::vec;
 
@@ -10,6 +9,7 @@ use clew_proto::tempopb::{
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::PARTIAL;
+use super::raw_json::{put, put_list};
 use super::search::SearchMetricsJson;
 use super::value::{AttributesJson, DoubleJson, Int64Json};
 
@@ -196,30 +196,6 @@ fn put_value(out: &mut Vec<u8>, value: f64) -> serde_json::Result<()> {
         }
     }
     out.push(b'}');
-    Ok(())
-}
-
-/// Writes `before` as it is, and then a value as JSON.
-#[inline]
-fn put(out: &mut Vec<u8>, before: &'static str, value: &impl Serialize) -> serde_json::Result<()> {
-    out.extend_from_slice(before.as_bytes());
-    serde_json::to_writer(out, value)
-}
-
-fn put_list<T>(
-    out: &mut Vec<u8>,
-    before: &'static str,
-    items: &[T],
-    mut put_item: impl FnMut(&mut Vec<u8>, &T) -> serde_json::Result<()>,
-) -> serde_json::Result<()> {
-    out.extend_from_slice(before.as_bytes());
-    out.push(b'[');
-    for item in items {
-        put_item(out, item)?;
-        out.push(b',');
-    }
-    out.pop_if(|last| *last == b',');
-    out.push(b']');
     Ok(())
 }
 

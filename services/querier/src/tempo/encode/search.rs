@@ -1,12 +1,11 @@
 //! The response to a search.
 
-use clew_proto::tempopb::{
-    SearchMetrics, SearchResponse, ServiceStats, Span, SpanSet, TraceSearchMetadata,
-};
+use clew_proto::tempopb::{SearchMetrics, SearchResponse, Span, SpanSet, TraceSearchMetadata};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::PARTIAL;
-use super::value::{AttributesJson, Int64Json};
+use super::raw_json::{put, put_int64, put_list, put_str};
+use super::value::{Int64Json, put_attribute};
 
 /// A search response as JSON. What is missing is in fields that Tempo does not have.
 pub(crate) struct SearchJson<'a> {
@@ -16,141 +15,117 @@ pub(crate) struct SearchJson<'a> {
     pub(crate) explained: Option<&'a serde_json::Value>,
 }
 
-/// The beginning of a response without traces.
-const NO_TRACES: &[u8] = b"{\"traces\":[";
-
 impl SearchJson<'_> {
+    pub(crate) fn to_vec(&self) -> serde_json::Result<Vec<u8>> {
+        let mut out = Vec::new();
+        put_list(&mut out, r#"{"traces":"#, &self.response.traces, put_found_trace)?;
+        self.put_rest(&mut out)?;
+        Ok(out)
+    }
+
     /// The bytes before and after the traces.
     pub(crate) fn around_traces(&self) -> serde_json::Result<(Vec<u8>, Vec<u8>)> {
-        let (metrics, next_cursor) =
-            (self.response.metrics.clone(), self.response.next_cursor.clone());
-        let response = &SearchResponse { metrics, next_cursor, ..SearchResponse::default() };
-        let mut head = serde_json::to_vec(&SearchJson { response, ..*self })?;
-        let tail = head.split_off(NO_TRACES.len());
-        Ok((head, tail))
+        let mut tail = vec![b']'];
+        self.put_rest(&mut tail)?;
+        Ok((br#"{"traces":["#.to_vec(), tail))
     }
-}
 
-pub(crate) fn write_found_trace(
-    trace: &TraceSearchMetadata,
-    out: &mut Vec<u8>,
-) -> serde_json::Result<()> {
-    serde_json::to_writer(out, &TraceJson(trace))
-}
-
-impl Serialize for SearchJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        let traces: Vec<TraceJson<'_>> = self.response.traces.iter().map(TraceJson).collect();
-        map.serialize_entry("traces", &traces)?;
+    /// Writes what follows the list of traces.
+    fn put_rest(&self, out: &mut Vec<u8>) -> serde_json::Result<()> {
+        let SearchResponse { metrics, next_cursor, .. } = self.response;
         let none = SearchMetrics::default();
-        let metrics = self.response.metrics.as_ref().unwrap_or(&none);
-        map.serialize_entry("metrics", &SearchMetricsJson(metrics))?;
-        if !self.response.next_cursor.is_empty() {
-            map.serialize_entry("nextCursor", &self.response.next_cursor)?;
+        put(out, r#","metrics":"#, &SearchMetricsJson(metrics.as_ref().unwrap_or(&none)))?;
+        if !next_cursor.is_empty() {
+            put(out, r#","nextCursor":"#, next_cursor)?;
         }
         if let Some(message) = self.missing {
-            map.serialize_entry("status", PARTIAL)?;
-            map.serialize_entry("message", message)?;
+            put(out, r#","status":"#, &PARTIAL)?;
+            put(out, r#","message":"#, &message)?;
         }
         if let Some(explained) = self.explained {
-            map.serialize_entry("explain", explained)?;
+            put(out, r#","explain":"#, explained)?;
         }
-        map.end()
+        out.push(b'}');
+        Ok(())
     }
 }
 
-struct TraceJson<'a>(&'a TraceSearchMetadata);
-
-impl Serialize for TraceJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let trace = self.0;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("traceID", &trace.trace_id)?;
-        if !trace.root_service_name.is_empty() {
-            map.serialize_entry("rootServiceName", &trace.root_service_name)?;
-        }
-        if !trace.root_trace_name.is_empty() {
-            map.serialize_entry("rootTraceName", &trace.root_trace_name)?;
-        }
-        map.serialize_entry("startTimeUnixNano", &Int64Json(trace.start_time_unix_nano))?;
-        if trace.duration_ms != 0 {
-            map.serialize_entry("durationMs", &trace.duration_ms)?;
-        }
-        if let Some(set) = trace.span_set.as_ref().or_else(|| trace.span_sets.first()) {
-            map.serialize_entry("spanSet", &SpanSetJson(set))?;
-        }
-        if !trace.span_sets.is_empty() {
-            let sets: Vec<SpanSetJson<'_>> = trace.span_sets.iter().map(SpanSetJson).collect();
-            map.serialize_entry("spanSets", &sets)?;
-        }
-        if !trace.service_stats.is_empty() {
-            let stats =
-                trace.service_stats.iter().map(|(name, stats)| (name, ServiceStatsJson(stats)));
-            map.serialize_entry("serviceStats", &ServiceStatsMapJson(stats.collect()))?;
-        }
-        if trace.weight > 1 {
-            map.serialize_entry("weight", &trace.weight)?;
-        }
-        map.end()
+pub(crate) fn put_found_trace(
+    out: &mut Vec<u8>,
+    trace: &TraceSearchMetadata,
+) -> serde_json::Result<()> {
+    put_str(out, r#"{"traceID":"#, &trace.trace_id)?;
+    if !trace.root_service_name.is_empty() {
+        put_str(out, r#","rootServiceName":"#, &trace.root_service_name)?;
     }
+    if !trace.root_trace_name.is_empty() {
+        put_str(out, r#","rootTraceName":"#, &trace.root_trace_name)?;
+    }
+    put_int64(out, r#","startTimeUnixNano":"#, trace.start_time_unix_nano)?;
+    if trace.duration_ms != 0 {
+        put(out, r#","durationMs":"#, &trace.duration_ms)?;
+    }
+    put_spansets(out, &trace.span_sets)?;
+    if !trace.service_stats.is_empty() {
+        out.extend_from_slice(br#","serviceStats":{"#);
+        for (name, stats) in &trace.service_stats {
+            put_str(out, "", name)?;
+            put(out, r#":{"spanCount":"#, &stats.span_count)?;
+            if stats.error_count != 0 {
+                put(out, r#","errorCount":"#, &stats.error_count)?;
+            }
+            out.extend_from_slice(b"},");
+        }
+        out.pop();
+        out.push(b'}');
+    }
+    if trace.weight > 1 {
+        put(out, r#","weight":"#, &trace.weight)?;
+    }
+    out.push(b'}');
+    Ok(())
 }
 
-struct ServiceStatsMapJson<'a>(Vec<(&'a String, ServiceStatsJson<'a>)>);
-
-impl Serialize for ServiceStatsMapJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_map(self.0.iter().map(|(name, stats)| (name, stats)))
+/// The Tempo API has the first spanset twice, because older clients only read `spanSet`.
+fn put_spansets(out: &mut Vec<u8>, sets: &[SpanSet]) -> serde_json::Result<()> {
+    let Some((first, others)) = sets.split_first() else { return Ok(()) };
+    out.extend_from_slice(br#","spanSet":"#);
+    let start = out.len();
+    put_spanset(out, first)?;
+    let written = start..out.len();
+    out.extend_from_slice(br#","spanSets":["#);
+    out.extend_from_within(written);
+    for set in others {
+        out.push(b',');
+        put_spanset(out, set)?;
     }
+    out.push(b']');
+    Ok(())
 }
 
-struct ServiceStatsJson<'a>(&'a ServiceStats);
-
-impl Serialize for ServiceStatsJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("spanCount", &self.0.span_count)?;
-        if self.0.error_count != 0 {
-            map.serialize_entry("errorCount", &self.0.error_count)?;
-        }
-        map.end()
+fn put_spanset(out: &mut Vec<u8>, set: &SpanSet) -> serde_json::Result<()> {
+    // Kiali reads the first span without checking, and Grafana the number. So both always exist.
+    put_list(out, r#"{"spans":"#, &set.spans, put_span)?;
+    put(out, r#","matched":"#, &set.matched)?;
+    if !set.attributes.is_empty() {
+        put_list(out, r#","attributes":"#, &set.attributes, put_attribute)?;
     }
+    out.push(b'}');
+    Ok(())
 }
 
-struct SpanSetJson<'a>(&'a SpanSet);
-
-impl Serialize for SpanSetJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut map = serializer.serialize_map(None)?;
-        // Kiali reads the first span without checking, and Grafana the number. So both always
-        // exist.
-        let spans: Vec<SpanJson<'_>> = self.0.spans.iter().map(SpanJson).collect();
-        map.serialize_entry("spans", &spans)?;
-        map.serialize_entry("matched", &self.0.matched)?;
-        if !self.0.attributes.is_empty() {
-            map.serialize_entry("attributes", &AttributesJson(&self.0.attributes))?;
-        }
-        map.end()
+fn put_span(out: &mut Vec<u8>, span: &Span) -> serde_json::Result<()> {
+    put_str(out, r#"{"spanID":"#, &span.span_id)?;
+    if !span.name.is_empty() {
+        put_str(out, r#","name":"#, &span.name)?;
     }
-}
-
-struct SpanJson<'a>(&'a Span);
-
-impl Serialize for SpanJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let span = self.0;
-        let mut map = serializer.serialize_map(None)?;
-        map.serialize_entry("spanID", &span.span_id)?;
-        if !span.name.is_empty() {
-            map.serialize_entry("name", &span.name)?;
-        }
-        map.serialize_entry("startTimeUnixNano", &Int64Json(span.start_time_unix_nano))?;
-        map.serialize_entry("durationNanos", &Int64Json(span.duration_nanos))?;
-        if !span.attributes.is_empty() {
-            map.serialize_entry("attributes", &AttributesJson(&span.attributes))?;
-        }
-        map.end()
+    put_int64(out, r#","startTimeUnixNano":"#, span.start_time_unix_nano)?;
+    put_int64(out, r#","durationNanos":"#, span.duration_nanos)?;
+    if !span.attributes.is_empty() {
+        put_list(out, r#","attributes":"#, &span.attributes, put_attribute)?;
     }
+    out.push(b'}');
+    Ok(())
 }
 
 /// How much data a query read.
@@ -187,8 +162,13 @@ impl Serialize for SearchMetricsJson<'_> {
 mod tests {
     use clew_proto::common::v1::any_value::Value;
     use clew_proto::common::v1::{AnyValue, KeyValue};
+    use clew_proto::tempopb::ServiceStats;
 
     use super::*;
+
+    fn text(json: &SearchJson<'_>) -> String {
+        String::from_utf8(json.to_vec().unwrap()).unwrap()
+    }
 
     fn attribute(key: &str, value: Value) -> KeyValue {
         KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }) }
@@ -215,7 +195,7 @@ mod tests {
             root_trace_name: "GET /".to_owned(),
             start_time_unix_nano: 1_700_000_000_000_000_000,
             duration_ms: 12,
-            span_set: Some(set.clone()),
+            span_set: None,
             span_sets: vec![set],
             service_stats: [("shop".to_owned(), ServiceStats { span_count: 3, error_count: 1 })]
                 .into(),
@@ -253,17 +233,37 @@ mod tests {
         .concat();
         let response = response();
         let json = SearchJson { response: &response, missing: None, explained: None };
-        assert_eq!(serde_json::to_string(&json).unwrap(), golden);
+        assert_eq!(text(&json), golden);
+    }
+
+    #[test]
+    fn any_names_and_several_spansets_stay_valid_json() {
+        let odd = "a\"},{\\\n\u{0}é";
+        let mut response = response();
+        let trace = &mut response.traces[0];
+        trace.root_trace_name = odd.to_owned();
+        trace.service_stats.insert(odd.to_owned(), ServiceStats { span_count: 7, error_count: 0 });
+        let attributes = vec![attribute(odd, Value::StringValue(odd.to_owned()))];
+        trace.span_sets.push(SpanSet { spans: Vec::new(), matched: 9, attributes });
+        let json = SearchJson { response: &response, missing: None, explained: None };
+        let parsed: serde_json::Value = serde_json::from_str(&text(&json)).unwrap();
+        let trace = &parsed["traces"][0];
+        assert_eq!(trace["rootTraceName"], odd);
+        assert_eq!(trace["serviceStats"][odd], serde_json::json!({ "spanCount": 7 }));
+        assert_eq!(trace["spanSets"][0], trace["spanSet"]);
+        let attribute = serde_json::json!({ "key": odd, "value": { "stringValue": odd } });
+        let second = serde_json::json!({ "spans": [], "matched": 9, "attributes": [attribute] });
+        assert_eq!(trace["spanSets"][1], second);
     }
 
     #[test]
     fn nothing_found_and_something_missing_are_told_apart() {
         let empty = SearchResponse::default();
         let whole = SearchJson { response: &empty, missing: None, explained: None };
-        assert_eq!(serde_json::to_string(&whole).unwrap(), r#"{"traces":[],"metrics":{}}"#);
+        assert_eq!(text(&whole), r#"{"traces":[],"metrics":{}}"#);
         let part = SearchJson { response: &empty, missing: Some("shard 1: gone"), explained: None };
         assert_eq!(
-            serde_json::to_string(&part).unwrap(),
+            text(&part),
             r#"{"traces":[],"metrics":{},"status":"PARTIAL","message":"shard 1: gone"}"#
         );
     }

@@ -6,6 +6,8 @@ use clew_proto::common::v1::any_value::Value;
 use clew_proto::common::v1::{AnyValue, KeyValue};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
+use super::raw_json::{put, put_str};
+
 /// Maximum depth of nested arrays and maps. Deeper ones are left out.
 const DEPTH_MAX: usize = 32;
 
@@ -25,6 +27,19 @@ impl Serialize for AttributesJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_seq(self.0.iter().map(|attribute| AttributeJson(attribute, 0)))
     }
+}
+
+/// Writes one element of [`AttributesJson`]. Strings, which most values are, bypass the serializer.
+pub(super) fn put_attribute(out: &mut Vec<u8>, attribute: &KeyValue) -> serde_json::Result<()> {
+    put_str(out, r#"{"key":"#, &attribute.key)?;
+    if let Some(AnyValue { value: Some(Value::StringValue(text)) }) = &attribute.value {
+        put_str(out, r#","value":{"stringValue":"#, text)?;
+        out.push(b'}');
+    } else {
+        put(out, r#","value":"#, &AnyValueJson(attribute.value.as_ref(), 0))?;
+    }
+    out.push(b'}');
+    Ok(())
 }
 
 struct AttributeJson<'a>(&'a KeyValue, usize);
