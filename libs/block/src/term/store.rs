@@ -35,6 +35,10 @@ const RARE_TERMS_MIN: usize = 2048;
 /// Values are rare if a key has more than one term for this many rows.
 const RARE_ROWS_PER_TERM: u64 = 3;
 
+/// The same for a key with a new value in nearly every row. It still interns a few, so that a value
+/// that becomes common gets a term.
+const UNIQUE_ROWS_PER_TERM: u64 = 32;
+
 /// The maximum total size of the values in a store, and of its keys.
 const ARENA_BYTES_MAX: u64 = u32::MAX as u64;
 
@@ -99,9 +103,14 @@ impl KeyEntry {
 
     /// Whether new values of this key are stored as rare values, not as terms.
     fn is_rare(&self) -> bool {
-        !self.interns_all_values
-            && self.terms.len() >= RARE_TERMS_MIN
-            && self.terms.len() as u64 * RARE_ROWS_PER_TERM >= u64::from(self.rows)
+        if self.interns_all_values || self.terms.len() < RARE_TERMS_MIN {
+            return false;
+        }
+        let (terms, rows) = (self.terms.len() as u64, u64::from(self.rows));
+        let rare = [&self.rare_texts, &self.rare_ints, &self.rare_floats];
+        let new_values = terms + rare.iter().map(|rare| rare.rows.len() as u64).sum::<u64>();
+        let is_unique = new_values >= rows - rows / UNIQUE_ROWS_PER_TERM;
+        terms * if is_unique { UNIQUE_ROWS_PER_TERM } else { RARE_ROWS_PER_TERM } >= rows
     }
 
     /// Stores a rare value. Returns false if values of this type cannot be rare.
@@ -458,7 +467,7 @@ fn is_key(key: &KeyEntry, bytes: &[u8], scope: KeyScope, name: &[u8]) -> bool {
     key.scope == scope && bytes_equal(&bytes[key.offset as usize..][..key.length as usize], name)
 }
 
-#[inline]
+#[inline(always)]
 fn is_term(term: &TermEntry, values: &[u8], key: KeyOrdinal, code: u8, value: &[u8]) -> bool {
     term.key == key
         && term.code == code
@@ -505,6 +514,24 @@ mod tests {
         store.add(event, code::STRING, &TermBytes::Borrowed(b"x"), 3);
         assert_eq!(rows(&store, span, b"x", 9), [1]);
         assert_eq!(rows(&store, event, b"x", 9), [3]);
+    }
+
+    #[test]
+    fn unique_values_are_hardly_interned_but_repeating_ones_are() {
+        let mut store = TermStore::new(7);
+        let [unique, users] = [b"a", b"b"].map(|name| store.intern_key(KeyScope::Span, name));
+        let mut add = |key, value: u32, row| {
+            let value = value.to_string();
+            store.add_scalar(key, (code::STRING, TermBytes::Borrowed(value.as_bytes())), row)
+        };
+        let mut interned = 0;
+        for row in 0..100_000 {
+            interned += u32::from(add(unique, row, row).is_some());
+            let user = add(users, row % 10_000, row);
+            assert!(user.is_some() || row < 50_000, "{row}");
+        }
+        assert!((3_000..3_200).contains(&interned), "{interned}");
+        assert!((100_000..100_040).any(|row| add(unique, u32::MAX, row).is_some()));
     }
 
     #[test]
