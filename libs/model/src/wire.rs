@@ -141,7 +141,7 @@ impl<'a> ProtobufReader<'a> {
     ///
     /// # Errors
     /// [`WireError`] when the bytes are not a valid field; the position is then unspecified.
-    #[inline]
+    #[inline(always)]
     pub fn next_field(&mut self) -> Result<Option<ProtobufField<'a>>, WireError> {
         if self.bytes.rest().is_empty() {
             return Ok(None);
@@ -178,7 +178,7 @@ impl<'a> Iterator for ProtobufReader<'a> {
     type Item = Result<ProtobufField<'a>, WireError>;
 
     /// As [`ProtobufReader::next_field`]; after an error the iterator ends.
-    #[inline]
+    #[inline(always)]
     fn next(&mut self) -> Option<Self::Item> {
         let item = self.next_field().transpose();
         if matches!(item, Some(Err(_))) {

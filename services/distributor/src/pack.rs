@@ -2,7 +2,7 @@
 //! once. Spans are copied straight from the bodies of their requests.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,6 +10,7 @@ use clew_model::otlp::ScannedRequest;
 use clew_model::otlp::request::ScannedSpan;
 use clew_model::wire::{bytes_field_len, put_bytes_field, put_len_header};
 use clew_proto::shard::v1::{Batch, ShardBatch};
+use hashbrown::HashMap;
 use zstd::bulk::Compressor;
 
 use crate::append::{AcceptedRequest, PendingPart, PendingRequest};

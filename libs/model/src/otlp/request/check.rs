@@ -6,7 +6,7 @@ use std::fmt::{Display, Formatter};
 
 use super::{RejectReason, ScanLimits, VALUE_DEPTH_MAX};
 use crate::TraceId;
-use crate::otlp::schema::{FieldKind, MessageDef, SPAN, span_field};
+use crate::otlp::schema::{FieldKind, KEY_VALUE, MessageDef, SPAN, span_field};
 use crate::otlp::view::{ScalarValueView, is_utf8, parse_short_key_value, parse_short_scalar};
 use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue};
 
@@ -212,9 +212,13 @@ impl SpanValidator<'_> {
     ) -> Result<(), SpanDefect> {
         let Some((_, known)) = def.field(field.number) else { return Ok(()) };
         if let (FieldKind::Message(inner), WireValue::Bytes(raw)) = (known.kind, field.value) {
+            if std::ptr::eq(inner, &KEY_VALUE) && depth_left > 0 && is_plain_attribute(field) {
+                return Ok(());
+            }
             return self.check_message(raw, inner, depth_left);
         }
         let checked = match known.kind {
+            FieldKind::Text if field.bytes().is_ok_and(is_utf8) => Ok(()),
             FieldKind::Text => field.text().map(drop),
             FieldKind::TraceId => return self.check_link_id(field, 16),
             FieldKind::SpanId => return self.check_link_id(field, 8),
