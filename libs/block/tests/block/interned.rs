@@ -114,13 +114,23 @@ proptest! {
 
 #[test]
 fn spans_beyond_the_limit_of_shapes_are_kept() {
-    // Each has a shape of its own. They arrive in another order than a block has them, so other shapes
-    // find room in the block than in the table.
+    // Each has a shape of its own.
     let keys = |at: u32| {
         let key = |key: u32| attribute(9, &key.to_string(), &AttributeValue::Bool(true));
         [key(at % 300), key(300 + at / 300)].concat()
     };
-    let mut spans = build_spans((0..66_000).map(keys));
+    assert_kept(build_spans((0..66_000).map(keys)));
+}
+
+#[test]
+fn spans_beyond_the_limit_of_fields_are_kept() {
+    let key = |key: u32| attribute(9, &key.to_string(), &AttributeValue::Int(key.into()));
+    assert_kept(build_spans((0..700).map(|at| (at * 100..(at + 1) * 100).flat_map(key).collect())));
+}
+
+/// The spans arrive in another order than a block has them, so others find room in the block than in
+/// the table.
+fn assert_kept(mut spans: Vec<Vec<u8>>) {
     spans.reverse();
     let block = open(&flush(&spans, &BlockOptions::default())).unwrap();
     let traces = merged(&[traces_data(&spans)]);
