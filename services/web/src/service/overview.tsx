@@ -11,7 +11,7 @@ import { Card, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
 import { percent } from '../time.ts';
 import { type Figures, loadHistory } from './figures.ts';
-import type { Subject } from './subject.ts';
+import { countInUnit, type Subject } from './subject.ts';
 
 const CHART_HEIGHT = 150;
 
@@ -55,7 +55,7 @@ export function Overview({ subject, totals, markers = [] }: Props) {
           <Stat
             label="Rate"
             value={rate === undefined ? '…' : formatRate(rate)}
-            hint={figures && `${exactCount(figures.requests)} ${unit}`}
+            hint={figures && countInUnit(figures.requests, unit)}
           />
           {chart('rate', FORMATS.rate, 0.01)}
         </Card>

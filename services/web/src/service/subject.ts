@@ -1,7 +1,7 @@
 // What a name stands for: a service, or a database, queue or host that is known from the spans of its callers.
 import type { NodeKind, NodeRef } from '../map/graph.ts';
 import { loadGraph } from '../map/load.ts';
-import { queryInstant } from '../search/metrics.ts';
+import { exactCount, queryInstant } from '../search/metrics.ts';
 import type { Span } from '../time.ts';
 import { allOf, consumerFilter, equals, ofServices, requestFilter, SERVICE_FIELD } from './filters.ts';
 
@@ -13,6 +13,10 @@ export interface Subject extends NodeRef {
   /** The range in which it was found. */
   range: Span;
 }
+
+/** Such as "1 message sent". */
+export const countInUnit = (count: number, unit: Subject['unit']) =>
+  `${exactCount(count)} ${Math.round(count) === 1 ? unit.replace(/s\b/, '') : unit}`;
 
 type Candidate = Pick<Subject, 'kind' | 'filter' | 'unit'>;
 
