@@ -114,7 +114,7 @@ impl Default for CompactorConfig {
             object_bytes_max: ByteSize::mebi(128),
             block_spans_max: 1_000_000,
             block_bytes_max: ByteSize::mebi(768),
-            zstd_level: 3,
+            zstd_level: 6,
             retention: RetentionConfig {
                 age: HumanDuration::seconds(14 * 24 * HOUR),
                 bytes: ByteSize(0),

@@ -57,7 +57,7 @@ pub struct FlushConfig {
     /// Flush a shard when its oldest span has been in memory for this long, however few spans there
     /// are.
     pub age_max: HumanDuration,
-    /// zstd compression level of spans in blocks.
+    /// zstd compression level of spans in flushed blocks. Compaction soon rewrites them.
     pub zstd_level: i32,
 }
 
@@ -87,7 +87,7 @@ impl Default for FlushConfig {
             age_target: HumanDuration::seconds(90),
             spans_min: 50_000,
             age_max: HumanDuration::seconds(600),
-            zstd_level: 3,
+            zstd_level: 1,
         }
     }
 }
