@@ -5,6 +5,7 @@ single:
   persistence: {size: 1Ti}
   headBytes: 8GiB
   cacheBytes: 4GiB
+  compaction: {jobs_max: 8, cpu_share: 1}
 metastore:
   replicas: 3
   resources: {requests: {cpu: "1", memory: 2Gi}, limits: {memory: 4Gi}}
@@ -20,6 +21,7 @@ distributor:
 compactor:
   replicas: 4
   resources: {requests: {cpu: "2", memory: 4Gi}, limits: {memory: 6Gi}}
+  compaction: {jobs_max: 2, cpu_share: 1}
 querier:
   replicas: 6
   resources: {requests: {cpu: "2", memory: 4Gi}, limits: {memory: 8Gi}}

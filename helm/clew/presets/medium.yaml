@@ -5,6 +5,7 @@ single:
   persistence: {size: 200Gi}
   headBytes: 2GiB
   cacheBytes: 1GiB
+  compaction: {jobs_max: 2, cpu_share: 1}
 metastore:
   replicas: 3
   resources: {requests: {cpu: 250m, memory: 512Mi}, limits: {memory: 2Gi}}
@@ -20,6 +21,7 @@ distributor:
 compactor:
   replicas: 2
   resources: {requests: {cpu: "1", memory: 2Gi}, limits: {memory: 4Gi}}
+  compaction: {jobs_max: 1, cpu_share: 1}
 querier:
   replicas: 3
   resources: {requests: {cpu: "1", memory: 2Gi}, limits: {memory: 4Gi}}

@@ -88,8 +88,9 @@
 {{- if .Values.server.tls.clientSecret.name }}{{ $_ := set $tls "client_ca_file" "/etc/clew-client-tls/ca.crt" }}{{ end -}}
 {{- $_ := set $config "server" (dict "tls" $tls) -}}
 {{- end -}}
-{{- if not $isSingle -}}
 {{- $preset := .Files.Get (printf "presets/%s.yaml" .Values.preset) | fromYaml -}}
+{{- with dig (ternary "single" "compactor" $isSingle) "compaction" dict $preset }}{{ $_ := set $config "compactor" . }}{{ end -}}
+{{- if not $isSingle -}}
 {{- $metastore := include "clew.component" (dict "root" . "role" "metastore") | fromYaml -}}
 {{- $name := include "clew.roleName" (dict "root" . "role" "metastore") -}}
 {{- $members := list -}}

@@ -654,6 +654,16 @@ def test_presets_are_as_the_page_on_sizing_says(preset):
         assert limit >= 3 * heads, role
 
 
+@pytest.mark.parametrize("mode", ["single", "distributed"])
+@pytest.mark.parametrize(("preset", "rate"), [("small", 20_000), ("medium", 100_000), ("large", 500_000)])
+def test_compactors_of_a_preset_may_use_the_cores_that_its_rate_needs(mode, preset, rate):
+    objects = render(cases.CASES[f"{mode}-{preset}"])
+    compactor = {"jobs_max": 1, "cpu_share": 0.5, **yaml.safe_load(settings(objects)).get("compactor", {})}
+    pods = 1 if mode == "single" else named(objects, "Deployment", "clew-compactor")["spec"]["replicas"]
+    # docs/operations/sizing.md has 13 CPU seconds per million spans.
+    assert pods * compactor["jobs_max"] * compactor["cpu_share"] >= rate * 13e-6
+
+
 def test_scaling_in_moves_data_first():
     objects = render(merged(cases.CASES["zones"], {"ingester": {"scaleIn": {"always": True}}}))
     job = named(objects, "Job", "clew-scale-in")
