@@ -89,7 +89,7 @@ impl<'a> BlockColumns<'a> {
         self.chunk(row)?.absent_parent(row)
     }
 
-    /// Finds the chunks of many rows that are close to each other.
+    /// Returns a function that finds a row's chunk. It caches the last one, so nearby rows are cheap.
     pub(crate) fn chunks(self) -> impl FnMut(u32) -> Option<&'a ColumnChunk> {
         let (mut rows, mut chunk) = (0..0, None);
         move |row| {

@@ -19,7 +19,7 @@ use crate::eval::trace_view::{any_value_message, kind_from_code, status_from_cod
 use crate::plan::{ProjectedField, SearchPlan};
 use crate::search::trace_match::{shown_value, to_any_value};
 
-/// The inputs from which the values of shown spans are looked up.
+/// Where to look up the field values of the spans in a search response.
 #[derive(Clone, Copy)]
 pub(super) struct ShownValueSource<'a> {
     pub(super) block: &'a Block,
