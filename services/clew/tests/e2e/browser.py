@@ -13,6 +13,10 @@ import npm
 
 WEB = pathlib.Path(__file__).parents[3] / "web"
 
+# Every step has its own limit, so this only ends a browser that hangs. Beside the other suites on two cores, a
+# scenario can take more than 15 times as long as alone.
+SCENARIO_TIMEOUT = 900
+
 
 @contextlib.contextmanager
 def ui_of(server):
@@ -39,7 +43,7 @@ def runner(script_name):
     def run(scenario, server, path="", **data):
         with ui_of(server) as address:
             done = subprocess.run(["node", str(script), scenario, address + path, json.dumps(data)],
-                                  capture_output=True, text=True, timeout=120, check=False,
+                                  capture_output=True, text=True, timeout=SCENARIO_TIMEOUT, check=False,
                                   env={**os.environ, "BROWSER_BINARY": binary})
         assert done.returncode == 0, done.stderr
         return json.loads(done.stdout)

@@ -60,7 +60,7 @@ class Ledger:
         self.channel = grpc.insecure_channel(self.server.otlp_grpc)
         self.stub = trace_service_pb2_grpc.TraceServiceStub(self.channel)
 
-    def send(self, message, timeout=10):
+    def send(self, message, timeout=60):
         """One export; returns whether it was acknowledged in full."""
         spans = [
             (each.trace_id.hex(), each.span_id.hex())

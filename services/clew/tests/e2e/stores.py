@@ -90,7 +90,7 @@ def moto():
     request = urllib.request.Request(f"http://127.0.0.1:{port}/traces", method="PUT", headers={
         "Authorization": "AWS4-HMAC-SHA256 Credential=key/20300101/us-east-1/s3/aws4_request, "
                          "SignedHeaders=host, Signature=none"})
-    with urllib.request.urlopen(request, timeout=10):
+    with urllib.request.urlopen(request, timeout=120):
         pass
     return Store(s3_settings(port, "/deep/prefix"), process, folder, port)
 
@@ -163,7 +163,7 @@ def create_container(endpoint, name):
     headers["Content-Length"] = "0"
     url = f"{endpoint}/{name}?restype=container"
     request = urllib.request.Request(url, method="PUT", headers=headers)
-    with urllib.request.urlopen(request, timeout=10) as answer:
+    with urllib.request.urlopen(request, timeout=120) as answer:
         assert answer.status == 201, answer.status
 
 

@@ -92,7 +92,7 @@ class Client:
         self.channel = grpc.insecure_channel(address)
         self.metadata = metadata
 
-    def __call__(self, method, timeout=30, **fields):
+    def __call__(self, method, timeout=120, **fields):
         request, response = (CLASSES[name] for name in METHODS[method])
         call = self.channel.unary_stream(
             f"/tempopb.StreamingQuerier/{method}", request_serializer=request.SerializeToString,

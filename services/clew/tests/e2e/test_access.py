@@ -66,7 +66,7 @@ def test_spans_need_the_right_to_write(server, tokens):
     for token, code in [("", grpc.StatusCode.UNAUTHENTICATED), ("grafana", grpc.StatusCode.PERMISSION_DENIED)]:
         metadata = [("authorization", f"Bearer {tokens[token]}")] if token else []
         with pytest.raises(grpc.RpcError) as refused:
-            Ledger(server, metadata=metadata).stub.Export(request([]), timeout=10, metadata=metadata)
+            Ledger(server, metadata=metadata).stub.Export(request([]), timeout=120, metadata=metadata)
         assert refused.value.code() == code
 
 

@@ -73,7 +73,7 @@ def kept_as(store):
         request = urllib.request.Request(url, method=method, headers={
             "Authorization": "AWS4-HMAC-SHA256 Credential=key/20300101/us-east-1/s3/aws4_request, "
                              "SignedHeaders=host, Signature=none"})
-        with urllib.request.urlopen(request, timeout=10) as answer:
+        with urllib.request.urlopen(request, timeout=120) as answer:
             return answer.read().decode(), {k.lower(): v for k, v in answer.headers.items()}
     listing, _ = ask(place + "?list-type=2")
     return [ask(f"{place}/{key}", "HEAD")[1] for key in re.findall("<Key>([^<]+)</Key>", listing)]

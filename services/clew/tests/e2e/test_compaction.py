@@ -28,7 +28,7 @@ FAST = [
 ]
 
 
-def wait_for(condition, what, timeout=60):
+def wait_for(condition, what, timeout=120):
     until = time.monotonic() + timeout
     while time.monotonic() < until:
         if condition():

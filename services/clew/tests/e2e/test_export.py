@@ -359,7 +359,7 @@ def test_tenants_limits_and_invalid_requests(clew):
         answer = server.get("/api/export", headers={"X-Scope-OrgID": "a"}, **parameters)
         assert answer.status == 400 and cause in answer.text, (parameters, answer)
     address = urllib.parse.urlsplit(server.url)
-    with socket.create_connection((address.hostname, address.port), timeout=30) as connection:
+    with socket.create_connection((address.hostname, address.port), timeout=120) as connection:
         connection.sendall(b"GET /api/export?q=%7B%7D HTTP/1.0\r\nX-Scope-OrgID: a\r\n\r\n")
         assert b"needs HTTP/1.1" in connection.makefile("rb").read()
 
@@ -393,6 +393,6 @@ def test_progress_is_shown_and_an_interruption_leaves_no_file(tmp_path):
                 shown += os.read(terminal, 1_000)
             assert [path.suffix for path in tmp_path.iterdir()] == [".partial"]
             process.send_signal(signal.SIGINT)
-            assert process.wait(timeout=30) == 1
+            assert process.wait(timeout=120) == 1
     os.close(terminal)
     assert list(tmp_path.iterdir()) == []

@@ -138,7 +138,7 @@ def test_both_ports_take_both_protocols(server, ledger):
         assert len(server.trace_spans(trace_id)) == 3
         trace_id, message = batch_of(ledger)
         with grpc.insecure_channel(f"{server.host}:{port}") as channel:
-            trace_service_pb2_grpc.TraceServiceStub(channel).Export(message, timeout=20)
+            trace_service_pb2_grpc.TraceServiceStub(channel).Export(message, timeout=120)
         assert len(server.trace_spans(trace_id)) == 3
 
 
@@ -426,7 +426,7 @@ def test_bodies_over_the_limit_are_413(server):
     noise = Ledger(server).random.randbytes(1 << 20)
     for body, headers in [(noise * 3, PROTOBUF), (b" " * (3 << 20), JSON),
                           (iter([noise] * 3), PROTOBUF), (noise * 100, PROTOBUF)]:
-        answer = requests.post(server.otlp_http, data=body, headers=headers, timeout=30)
+        answer = requests.post(server.otlp_http, data=body, headers=headers, timeout=120)
         assert answer.status_code == 413, answer.text
         assert "Retry-After" not in answer.headers
     server.assert_alive()
@@ -595,7 +595,7 @@ def test_http_clients_connect_anew_and_lose_nothing(clew):
             assert time.monotonic() < until, "the connection stays"
             body = ledger.batch(traces=1, spans=1).SerializeToString()
             # requests does not send a body again whose connection ended under it.
-            answer = session.post(server.otlp_http, data=body, headers=PROTOBUF, timeout=10)
+            answer = session.post(server.otlp_http, data=body, headers=PROTOBUF, timeout=120)
             assert answer.status_code == 200
             seen |= connections_to(server.otlp_grpc.rpartition(":")[0] + f":{server.otlp_http_port}")
 
@@ -603,7 +603,7 @@ def test_http_clients_connect_anew_and_lose_nothing(clew):
 def raw_grpc(server, body, method="Export", service="TraceService", **more):
     with grpc.insecure_channel(server.otlp_grpc) as channel:
         path = f"/opentelemetry.proto.collector.trace.v1.{service}/{method}"
-        return channel.unary_unary(path)(body, timeout=20, **more)
+        return channel.unary_unary(path)(body, timeout=120, **more)
 
 
 @pytest.mark.parametrize("name", [
@@ -729,7 +729,7 @@ def test_without_a_bucket_heads_fill_senders_wait_and_nothing_is_lost(clew):
         for each in message.resource_spans[0].scope_spans[0].spans:
             each.attributes.add(key="padding").value.string_value = "p" * 500
         try:
-            ledger.stub.Export(message, timeout=30)
+            ledger.stub.Export(message, timeout=120)
         except grpc.RpcError as error:
             code = error.code()
             details = dict(error.trailing_metadata()).get("grpc-status-details-bin", b"")
@@ -744,5 +744,5 @@ def test_without_a_bucket_heads_fill_senders_wait_and_nothing_is_lost(clew):
     exchange(bucket, away)
     away.unlink()
     server.flush()
-    assert ledger.send(ledger.batch(), timeout=30)
+    assert ledger.send(ledger.batch(), timeout=120)
     ledger.verify()

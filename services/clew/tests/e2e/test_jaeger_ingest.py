@@ -32,7 +32,7 @@ def jaeger(clew_of_module):
 
 def wait_for(is_done):
     """Nobody acknowledges a datagram."""
-    deadline = time.monotonic() + 30
+    deadline = time.monotonic() + 120
     while not is_done():
         assert time.monotonic() < deadline
         time.sleep(0.02)

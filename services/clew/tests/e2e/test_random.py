@@ -285,7 +285,7 @@ def test_answers_stay_whole_while_spans_come_and_heads_are_flushed(clew):
             for span in message.resource_spans[0].scope_spans[0].spans:
                 span.trace_id = trace_id
                 sent.append(span.span_id.hex())
-            ledger.stub.Export(message, timeout=30)
+            ledger.stub.Export(message, timeout=120)
         pieces.append((trace_id.hex(), sent))
 
     def flush():

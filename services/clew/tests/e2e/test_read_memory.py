@@ -34,7 +34,7 @@ def test_large_searches_at_once_stay_within_the_budget_while_spans_come_in(clew)
     def go_on_sending():
         number = 1_000
         while not done.is_set():
-            assert ledger.send(ledger.batch(number=number), timeout=30)
+            assert ledger.send(ledger.batch(number=number), timeout=120)
             number += 1
         return number
 

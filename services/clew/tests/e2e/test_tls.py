@@ -178,7 +178,7 @@ def test_public_ports_speak_tls(clew, authority, tmp_path):
     url = server.url.replace("http://", "https://")
 
     def get(path, context=context):
-        with urllib.request.urlopen(url + path, context=context, timeout=30) as answer:
+        with urllib.request.urlopen(url + path, context=context, timeout=120) as answer:
             return answer.read().decode()
 
     wait_until(lambda: get("/ready") == "ready\n", "readiness")
@@ -194,15 +194,15 @@ def test_public_ports_speak_tls(clew, authority, tmp_path):
     message = request([span(b"\x01" * 16, b"\x02" * 8)])
     for port in (server.grpc_port, server.otlp_http_port):
         with grpc.secure_channel(f"127.0.0.1:{port}", credentials) as channel:
-            trace_service_pb2_grpc.TraceServiceStub(channel).Export(message, timeout=10)
+            trace_service_pb2_grpc.TraceServiceStub(channel).Export(message, timeout=120)
         sent = urllib.request.Request(f"https://127.0.0.1:{port}/v1/traces", message.SerializeToString(),
                                       {"Content-Type": "application/x-protobuf"})
-        with urllib.request.urlopen(sent, context=context, timeout=30) as answer:
+        with urllib.request.urlopen(sent, context=context, timeout=120) as answer:
             assert answer.status == 200
     assert '"trace"' in get(f"/api/v2/traces/{'01' * 16}")
     call = b'{"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": "search_traces"}}'
     sent = urllib.request.Request(url + "/api/mcp", call, {"Content-Type": "application/json"})
-    with urllib.request.urlopen(sent, context=context, timeout=30) as answer:
+    with urllib.request.urlopen(sent, context=context, timeout=120) as answer:
         assert f"{url}/#/search" in answer.read().decode()
     with pytest.raises((OSError, http.client.HTTPException)):
         server.get("/ready")

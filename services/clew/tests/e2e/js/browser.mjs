@@ -5,6 +5,8 @@ import { chromium } from 'playwright-core';
 
 export const DESKTOP = { width: 1280, height: 800 };
 export const PHONE = { width: 375, height: 740 };
+/** Ends a test that would hang. It is long because the other suites share the machine. */
+export const STEP_TIMEOUT = 120_000;
 
 const [name, base, given = '{}'] = process.argv.slice(2);
 export const address = base;
@@ -41,7 +43,7 @@ export async function assertNoOverflow(page) {
   for (const size of [DESKTOP, PHONE]) {
     await page.setViewportSize(size);
     // Charts follow the new width some frames later.
-    const deadline = Date.now() + 5_000;
+    const deadline = Date.now() + STEP_TIMEOUT;
     let found;
     do {
       await page.evaluate(() => new Promise(requestAnimationFrame));
@@ -65,7 +67,7 @@ export async function run(scenarios) {
     page.on('request', request => {
       if (!request.url().startsWith(address) && /^https?:/.test(request.url())) troubles.push(request.url());
     });
-    page.setDefaultTimeout(30_000);
+    page.setDefaultTimeout(STEP_TIMEOUT);
     const result = await scenarios[name](page).catch(async error => {
       throw new Error(`${error.message}\nThe page shows:\n${(await page.locator('body').innerText()).slice(0, 2_000)}`);
     });

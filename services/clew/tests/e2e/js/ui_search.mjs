@@ -1,7 +1,7 @@
 // Scenarios of the search page; test_ui_search.py describes their data.
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { assertNoOverflow, data, here, run } from './browser.mjs';
+import { STEP_TIMEOUT, assertNoOverflow, data, here, run } from './browser.mjs';
 
 const visit = (page, parameters = {}) => here(page, `#/search?${new URLSearchParams({ tenant: 'shop', ...parameters })}`);
 const field = page => page.locator('#query');
@@ -18,7 +18,7 @@ async function type(page, text) {
 
 /** Points at the chart until its tooltip has this text. A chart that is drawn again forgets the pointer. */
 async function pointAt(page, x, text) {
-  const deadline = Date.now() + 30_000;
+  const deadline = Date.now() + STEP_TIMEOUT;
   for (let turn = 0; !(await page.locator('.chart-tooltip').getByText(text).isVisible()); turn++) {
     assert.ok(Date.now() < deadline, `no tooltip with ${text}`);
     await page.locator('.chart .u-over').hover({ position: { x: x + (turn % 2), y: 5 } });
