@@ -4,6 +4,7 @@
 //! same way, but never read pages.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 
 use clew_block::{Block, BlockError, BlockSearcher, RowSet};
@@ -26,10 +27,12 @@ use crate::split::partial_match::attach_summary;
 
 /// A trace that matched, and how many of its rows did.
 struct MatchedTraceRows {
+    /// Its position among the requested traces.
+    position: usize,
     ordinal: u32,
     matched: u32,
-    /// How many of them are shown.
-    shown: usize,
+    /// The positions of those that are shown, among the shown rows of all traces.
+    shown: Range<usize>,
     /// The sample weight of the trace.
     weight: u64,
 }
@@ -59,7 +62,7 @@ impl BlockSource {
                 let results = build_results(
                     ShownValueSource { block: &block, index, plan: &plan, texts: &texts },
                     &matches,
-                    ordinals.clone(),
+                    &ordinals,
                 )?;
                 Ok(if results.shown.unknown().is_empty() && !index.is_missing_parts() {
                     Ok(results.into_entries(index, &plan))
@@ -118,12 +121,13 @@ impl BlockSource {
 fn build_results(
     source @ ShownValueSource { index, plan, .. }: ShownValueSource<'_>,
     matches: &RowSet,
-    mut ordinals: Vec<u32>,
+    ordinals: &[u32],
 ) -> Result<IndexedResults, BlockError> {
+    let mut ordinals: Vec<(u32, usize)> = ordinals.iter().copied().zip(0..).collect();
     ordinals.sort_unstable();
     let mut traces = Vec::with_capacity(ordinals.len());
     let mut rows: Vec<u32> = Vec::new();
-    for ordinal in ordinals {
+    for (ordinal, position) in ordinals {
         let Some(trace) = index.traces().get(ordinal) else { continue };
         if !plan.admits_duration(trace.duration()) {
             continue;
@@ -136,7 +140,13 @@ fn build_results(
             }
         }
         let weight = index.traces().weight(ordinal);
-        traces.push(MatchedTraceRows { ordinal, matched, shown: rows.len() - first, weight });
+        traces.push(MatchedTraceRows {
+            position,
+            ordinal,
+            matched,
+            shown: first..rows.len(),
+            weight,
+        });
     }
     let ordinals = traces.iter().map(|matched_trace| matched_trace.ordinal);
     let sampling_weights = sender_weights(index, plan, ordinals)?;
@@ -167,7 +177,8 @@ fn build_partial_matches(
     drafts.pieces.sort_unstable_by_key(|piece| piece.ordinal);
     let rows: Vec<u32> =
         drafts.pieces.iter().flat_map(|piece| piece.shown.iter().map(|(_, row)| *row)).collect();
-    let mut spans = ShownRows::look_up(source, rows)?.into_spans(index, plan).map(|(_, span)| span);
+    let rows = ShownRows::look_up(source, rows)?;
+    let mut spans = (0..rows.rows().len()).map(|at| rows.span(at, plan));
     let sampling_weights =
         sender_weights(index, plan, drafts.pieces.iter().map(|piece| piece.ordinal))?;
     let mut sampling_weights = sampling_weights.into_iter().chain(std::iter::repeat(1));
@@ -214,14 +225,16 @@ impl IndexedResults {
         Ok(())
     }
 
+    /// Creates the entries in the order in which they were requested, which is that of the response.
+    /// Merging, encoding and freeing them then walks through memory instead of jumping around in it.
     fn into_entries(self, index: &BlockSearcher, plan: &SearchPlan) -> Vec<FoundTrace> {
-        let IndexedResults { traces, shown, mut read } = self;
-        let mut shown =
-            shown.into_spans(index, plan).map(|(row, span)| span.or_else(|| read.remove(&row)));
+        let IndexedResults { mut traces, shown, mut read } = self;
+        traces.sort_unstable_by_key(|matched_trace| matched_trace.position);
+        let mut span = |at| shown.span(at, plan).or_else(|| read.remove(shown.rows().get(at)?));
         let mut entries = Vec::with_capacity(traces.len());
         for matched_trace in traces {
-            let mut spans = Vec::with_capacity(matched_trace.shown);
-            spans.extend(shown.by_ref().take(matched_trace.shown).flatten());
+            let mut spans = Vec::with_capacity(matched_trace.shown.len());
+            spans.extend(matched_trace.shown.filter_map(&mut span));
             let Some(trace) = index.traces().get(matched_trace.ordinal) else { continue };
             let set = SpanSet { spans, matched: matched_trace.matched, attributes: Vec::new() };
             let mut entry = found_trace(&trace.summary(), vec![set]);

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_block::{Block, BlockError, BlockSearcher, RowSet};
-use clew_model::id;
 use clew_model::otlp::view::resource_attributes;
+use clew_model::{TimeInterval, id};
 use clew_proto::common::v1::AnyValue;
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::tempopb::Span;
@@ -34,6 +34,8 @@ pub(super) struct ShownValueSource<'a> {
 pub(super) struct ShownRows {
     /// In ascending order.
     rows: Vec<u32>,
+    /// The span ID and the times of each row.
+    spans: Vec<([u8; 8], TimeInterval)>,
     /// For each field that the plan shows.
     values: Vec<ShownFieldValues>,
     unknown: RowSet,
@@ -58,7 +60,9 @@ impl ShownRows {
         if index.is_missing_parts() {
             return Ok(ShownRows::default());
         }
-        Ok(ShownRows { rows, values, unknown })
+        let mut read_span = index.span_cursor();
+        let spans = rows.iter().map(|row| read_span(*row).unwrap_or_default()).collect();
+        Ok(ShownRows { rows, spans, values, unknown })
     }
 
     /// The rows whose spans have to be read from pages.
@@ -66,56 +70,86 @@ impl ShownRows {
         &self.unknown
     }
 
-    /// Each row with its span, unless it is [unknown](ShownRows::unknown).
-    pub(super) fn into_spans(
-        self,
-        index: &BlockSearcher,
-        plan: &SearchPlan,
-    ) -> impl Iterator<Item = (u32, Option<Span>)> {
-        let ShownRows { rows, mut values, unknown } = self;
-        let attributes =
-            values.iter().filter(|field| matches!(field, ShownFieldValues::Attributes(_))).count();
-        let (mut read_span, are_all_known) = (index.span_cursor(), unknown.is_empty());
-        rows.into_iter().enumerate().map(move |(at, row)| {
-            if !are_all_known && unknown.contains(row) {
-                return (row, None);
-            }
-            let (span_id, period) = read_span(row).unwrap_or_default();
-            let mut span = Span {
-                span_id: id::to_hex(&span_id),
-                name: String::new(),
-                start_time_unix_nano: period.start,
-                duration_nanos: period.end.saturating_sub(period.start),
-                attributes: Vec::with_capacity(attributes),
-            };
-            for (field, values) in plan.shown().iter().zip(&mut values) {
-                values.move_into(&mut span, field, at);
-            }
-            (row, Some(span))
-        })
+    pub(super) fn rows(&self) -> &[u32] {
+        &self.rows
+    }
+
+    /// The span of the row at position `at`, unless it is [unknown](ShownRows::unknown).
+    pub(super) fn span(&self, at: usize, plan: &SearchPlan) -> Option<Span> {
+        let (span_id, period) = self.spans.get(at)?;
+        if self.unknown.contains(self.rows[at]) {
+            return None;
+        }
+        let is_attribute =
+            |field: &&ShownFieldValues| matches!(field, ShownFieldValues::Attributes(_));
+        let mut span = Span {
+            span_id: id::to_hex(span_id),
+            name: String::new(),
+            start_time_unix_nano: period.start,
+            duration_nanos: period.end.saturating_sub(period.start),
+            attributes: Vec::with_capacity(self.values.iter().filter(is_attribute).count()),
+        };
+        for (field, values) in plan.shown().iter().zip(&self.values) {
+            values.copy_into(&mut span, field, at);
+        }
+        Some(span)
     }
 }
 
-/// The values that rows show for one field, in the order of the rows.
+/// An optional value for each shown row. Rows share their values, because most have the same few.
+struct ValueColumn {
+    values: Vec<AnyValue>,
+    /// For each row, the position of its value.
+    positions: Vec<Option<usize>>,
+}
+
+impl ValueColumn {
+    fn new(rows: usize) -> ValueColumn {
+        ValueColumn { values: Vec::new(), positions: vec![None; rows] }
+    }
+
+    /// Adds a value, and returns its position.
+    fn push(&mut self, value: AnyValue) -> usize {
+        self.values.push(value);
+        self.values.len() - 1
+    }
+
+    /// Sets the value of the row at position `at`. It is shared if it equals the last one added.
+    fn set(&mut self, at: usize, value: &Static) {
+        let is_repeated = match (value, self.values.last().and_then(|last| last.value.as_ref())) {
+            (Static::String(text), Some(Value::StringValue(last))) => **text == **last,
+            _ => false,
+        };
+        let position =
+            if is_repeated { self.values.len() - 1 } else { self.push(to_any_value(value)) };
+        self.positions[at] = Some(position);
+    }
+
+    fn get(&self, at: usize) -> Option<&AnyValue> {
+        self.positions[at].map(|position| &self.values[position])
+    }
+}
+
+/// The values that rows show for one field.
 enum ShownFieldValues {
     /// Nothing, because the response has the value elsewhere.
     Nothing,
-    Names(Vec<Option<AnyValue>>),
-    Attributes(Vec<Option<AnyValue>>),
+    Names(ValueColumn),
+    Attributes(ValueColumn),
 }
 
 impl ShownFieldValues {
-    /// Moves the value of the row at position `at` into its span.
-    fn move_into(&mut self, span: &mut Span, field: &ProjectedField, at: usize) {
+    /// Copies the value of the row at position `at` into its span.
+    fn copy_into(&self, span: &mut Span, field: &ProjectedField, at: usize) {
         match self {
             ShownFieldValues::Nothing => {}
             ShownFieldValues::Names(names) => {
-                if let Some(Value::StringValue(name)) = names[at].take().and_then(|any| any.value) {
-                    span.name = name;
+                if let Some(AnyValue { value: Some(Value::StringValue(name)) }) = names.get(at) {
+                    span.name.clone_from(name);
                 }
             }
             ShownFieldValues::Attributes(values) => {
-                span.attributes.extend(shown_value(field, values[at].take()));
+                span.attributes.extend(shown_value(field, values.get(at).cloned()));
             }
         }
     }
@@ -148,7 +182,7 @@ impl ShownFieldValues {
                 return ShownFieldValues::look_up_intrinsic(*intrinsic, source, rows, set, unknown);
             }
         };
-        let mut values = vec![None; rows.len()];
+        let mut values = ValueColumn::new(rows.len());
         if on_span {
             let field = ScopedField::Attribute(AttributeScope::Span, Arc::from(&**name));
             look_up(source, &field, rows, set, &mut values, unknown)?;
@@ -174,20 +208,26 @@ impl ShownFieldValues {
             | Intrinsic::RootName
             | Intrinsic::RootService => Ok(ShownFieldValues::Nothing),
             Intrinsic::Name => {
-                let mut names = vec![None; rows.len()];
+                let mut names = ValueColumn::new(rows.len());
                 let field = ScopedField::Intrinsic(Intrinsic::Name);
                 look_up(source, &field, rows, set, &mut names, unknown)?;
                 Ok(ShownFieldValues::Names(names))
             }
             Intrinsic::Status | Intrinsic::Kind => {
                 let columns = source.index.columns();
-                let word = |row: &u32| -> Option<AnyValue> {
-                    Some(to_any_value(&match intrinsic {
-                        Intrinsic::Kind => Static::Kind(kind_from_code(columns.kind(*row)?.into())),
-                        _ => Static::Status(status_from_code(columns.status(*row)?.into())),
-                    }))
+                let word = |row: u32| {
+                    Some(match intrinsic {
+                        Intrinsic::Kind => Static::Kind(kind_from_code(columns.kind(row)?.into())),
+                        _ => Static::Status(status_from_code(columns.status(row)?.into())),
+                    })
                 };
-                Ok(ShownFieldValues::Attributes(rows.iter().map(word).collect()))
+                let mut words = ValueColumn::new(rows.len());
+                for (at, row) in rows.iter().enumerate() {
+                    if let Some(word) = word(*row) {
+                        words.set(at, &word);
+                    }
+                }
+                Ok(ShownFieldValues::Attributes(words))
             }
             _ => {
                 unknown.union_with(set);
@@ -203,26 +243,33 @@ fn look_up(
     field: &ScopedField,
     rows: &[u32],
     set: &RowSet,
-    values: &mut [Option<AnyValue>],
+    values: &mut ValueColumn,
     unknown: &mut RowSet,
 ) -> Result<(), BlockError> {
     let (mut rest, mut zeros) = (set.clone(), RowSet::new());
     let is_of_field = |text: &&VerifiedRows| matches!(field, ScopedField::Attribute(_, name) if *name == text.name);
     for existing in texts.iter().filter(is_of_field) {
+        let text = Static::String(Arc::clone(&existing.text));
         for at in existing.rows.iter().filter_map(|row| rows.binary_search(row).ok()) {
-            values[at] = Some(to_any_value(&Static::String(Arc::clone(&existing.text))));
+            values.set(at, &text);
         }
         rest.subtract(&RowSet::from_ascending(&existing.rows));
     }
     if rest.is_empty() {
         return Ok(());
     }
+    let mut next = 0;
     let others = index.row_values(field, &rest, plan.predicate_for(field), &mut |row, value| {
         // The index does not distinguish between 0 and -0.
         if matches!(value, Static::Float(0.0)) {
             zeros.insert(row);
-        } else if let Ok(at) = rows.binary_search(&row) {
-            values[at] = Some(to_any_value(value));
+            return;
+        }
+        // The rows of a value ascend, so this one often follows the last.
+        let found = if rows.get(next) == Some(&row) { Ok(next) } else { rows.binary_search(&row) };
+        if let Ok(at) = found {
+            values.set(at, value);
+            next = at + 1;
         }
     })?;
     unknown.union_with(&others);
@@ -236,17 +283,21 @@ fn add_resource_values(
     index: &BlockSearcher,
     name: &str,
     rows: &[u32],
-    values: &mut [Option<AnyValue>],
+    values: &mut ValueColumn,
 ) {
-    let mut existing: BTreeMap<u32, Option<AnyValue>> = BTreeMap::new();
-    for (row, value) in rows.iter().zip(values).filter(|(_, value)| value.is_none()) {
+    // By the ordinal of the resource.
+    let mut positions: BTreeMap<u32, Option<usize>> = BTreeMap::new();
+    for (at, row) in rows.iter().enumerate() {
+        if values.get(at).is_some() {
+            continue;
+        }
         let Some(ordinal) = index.columns().resource(*row) else { continue };
-        let of_resource = existing.entry(ordinal).or_insert_with(|| {
+        let position = *positions.entry(ordinal).or_insert_with(|| {
             let resource = block.records().resources.get(ordinal as usize)?;
             let mut pairs = resource_attributes(&resource.bytes).map_while(Result::ok);
             let message = any_value_message(&pairs.find(|pair| pair.key == name)?.value).ok()?;
-            message.value.is_some().then_some(message)
+            message.value.is_some().then(|| values.push(message))
         });
-        value.clone_from(of_resource);
+        values.positions[at] = position;
     }
 }
