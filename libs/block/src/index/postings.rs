@@ -25,7 +25,7 @@ use clew_model::wire::put_varint;
 use roaring::RoaringBitmap;
 
 use self::read::{SECTION, StoredPostingList, is_dense};
-use crate::encoding::codec::{Compressor, Decompressor, SectionReader, verify_checksum};
+use crate::encoding::codec::{Compressor, Decompressor, SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
 use crate::index::{IndexPart, IndexPartContent, LoadedIndexParts, OpenIndexPart};
 use crate::rowset::row_set::RowSet;
@@ -35,14 +35,15 @@ const FRAME_BYTES: usize = 16 << 10;
 const FRAME_LEVEL: i32 = 1;
 
 /// A list with at least one in this many rows is sorted with a bitmap. Scanning this many bits
-/// costs about as much as sorting one row.
+/// costs about as much as sorting one row. All dense lists are among them.
 const SORTED_BY_BITS: u64 = 256;
 
 /// Turns rows in any order into posting lists; reused for all lists of a block.
 #[derive(Debug)]
 pub(crate) struct PostingsWriter {
     rows: u32,
-    bits: Vec<u64>,
+    /// A bit for each row, lowest first. All are clear between lists.
+    bits: Vec<[u8; 8]>,
     /// The current frame, and where it begins in the content of all frames.
     out: Vec<u8>,
     start: usize,
@@ -71,39 +72,23 @@ impl PostingsWriter {
     pub(crate) fn new(rows: u32) -> PostingsWriter {
         PostingsWriter {
             rows,
-            bits: vec![0; (rows as usize).div_ceil(64)],
+            bits: vec![[0; 8]; (rows as usize).div_ceil(64)],
             out: Vec::new(),
             start: 0,
             frames: PackedPostingsFrames::default(),
         }
     }
 
-    /// Sorts and deduplicates `list`, appends it, and returns its new length.
+    /// Appends the rows of `list`, which may be changed, and returns how many distinct ones it has.
     pub(crate) fn put(&mut self, list: &mut Vec<u32>) -> Result<u32, BlockError> {
-        if !list.is_sorted_by(|a, b| a < b) {
-            if list.len() as u64 * SORTED_BY_BITS >= u64::from(self.rows) {
-                self.sort_by_bits(list);
-            } else {
-                list.sort_unstable();
-                list.dedup();
-            }
-        }
-        let count = crate::encoding::codec::to_u32(list.len());
-        if is_dense(count, self.rows) {
-            let mut bitmap = RoaringBitmap::new();
-            // The list is strictly ascending, so this cannot fail.
-            let _ = bitmap.append(list.iter().copied());
-            bitmap.optimize();
-            bitmap
-                .serialize_into(&mut self.out)
-                .map_err(BlockError::engine("writing a posting list"))?;
+        let count = if list.len() as u64 * SORTED_BY_BITS >= u64::from(self.rows) {
+            self.put_by_bits(list)?
         } else {
-            let mut before = 0;
-            for row in list.iter() {
-                put_varint(&mut self.out, u64::from(row - before));
-                before = *row;
-            }
-        }
+            list.sort_unstable();
+            list.dedup();
+            put_distances(&mut self.out, list.iter().copied());
+            to_u32(list.len())
+        };
         if self.out.len() >= FRAME_BYTES {
             self.end_frame()?;
         }
@@ -119,21 +104,32 @@ impl PostingsWriter {
         Ok(())
     }
 
-    /// Sorting by setting bits costs one pass over the block's rows, whatever the order.
-    fn sort_by_bits(&mut self, list: &mut Vec<u32>) {
-        for row in list.iter() {
+    /// Sorting by setting bits costs one pass over the block's rows, whatever the order. A dense list
+    /// is stored from these bits directly.
+    fn put_by_bits(&mut self, list: &[u32]) -> Result<u32, BlockError> {
+        for row in list {
             if let Some(word) = self.bits.get_mut(*row as usize / 64) {
-                *word |= 1 << (row % 64);
+                word[*row as usize / 8 % 8] |= 1 << (row % 8);
             }
         }
-        list.clear();
-        for (at, word) in (0u32..).zip(&mut self.bits) {
-            let mut left = std::mem::take(word);
-            while left != 0 {
-                list.push(at * 64 + left.trailing_zeros());
-                left &= left - 1;
-            }
+        let words = self.bits.iter().map(|word| u64::from_le_bytes(*word));
+        let count = words.clone().map(u64::count_ones).sum();
+        if is_dense(count, self.rows) {
+            let mut bitmap = RoaringBitmap::from_lsb0_bytes(0, self.bits.as_flattened());
+            bitmap.optimize();
+            bitmap
+                .serialize_into(&mut self.out)
+                .map_err(BlockError::engine("writing a posting list"))?;
+        } else {
+            let rows = (0u32..).zip(words).flat_map(|(at, word)| {
+                let remaining = |left: u64| (left != 0).then_some(left);
+                std::iter::successors(remaining(word), move |left| remaining(left & (left - 1)))
+                    .map(move |left| at * 64 + left.trailing_zeros())
+            });
+            put_distances(&mut self.out, rows);
         }
+        self.bits.fill([0; 8]);
+        Ok(count)
     }
 
     /// The raw offset at which the next list will begin.
@@ -162,10 +158,16 @@ impl PostingsWriter {
             }
             directory.extend_from_slice(&crc32c.to_le_bytes());
         }
-        let length = crate::encoding::codec::to_u32(out.len() - start);
+        let length = to_u32(out.len() - start);
         out.extend_from_slice(&length.to_le_bytes());
         Ok((out, directory))
     }
+}
+
+/// Appends ascending rows in the form of a list that is not dense.
+fn put_distances(out: &mut Vec<u8>, rows: impl Iterator<Item = u32>) {
+    let mut before = 0;
+    rows.for_each(|row| put_varint(out, u64::from(row - std::mem::replace(&mut before, row))));
 }
 
 /// The frames of the postings section, with their bytes if the whole section was read.
@@ -301,7 +303,7 @@ impl Postings {
         if let (None, PostingsFrameSource::InMemory(packed)) =
             (parts.loaded_frame(at), &frame.source)
         {
-            let number = crate::encoding::codec::to_u32(at);
+            let number = to_u32(at);
             let part = OpenIndexPart(IndexPartContent::Postings(self.open_frame(number, packed)?));
             parts.supply(IndexPart::Postings(number), part);
         }
@@ -323,6 +325,25 @@ mod tests {
 
     fn counts(postings: &Postings) -> IndexPartCounts {
         IndexPartCounts { frames: postings.len(), ..IndexPartCounts::default() }
+    }
+
+    #[test]
+    fn dense_lists_of_large_blocks_round_trip() {
+        // A roaring bitmap has a container for every 65,536 rows.
+        for rows in [65_535, 65_536, 65_537, 131_072, 200_001] {
+            for step in [1, 2, 16, 17] {
+                let expected: Vec<u32> = (0..rows).rev().step_by(step).rev().collect();
+                let mut list = expected.iter().rev().chain(&expected[..9]).copied().collect();
+                let mut writer = PostingsWriter::new(rows);
+                let (count, end) = (writer.put(&mut list).unwrap(), writer.position());
+                let (section, _) = writer.finish(PostingsWriter::new(rows)).unwrap();
+                let postings = Postings::parse(&Bytes::from(section)).unwrap();
+                let (parts, mut set) =
+                    (LoadedIndexParts::new(counts(&postings), None), RowSet::new());
+                postings.add(&(0..end), count, rows, &mut set, &parts).unwrap();
+                assert!(set.iter().eq(expected), "{rows} rows, step {step}");
+            }
+        }
     }
 
     proptest! {
