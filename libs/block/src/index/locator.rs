@@ -15,11 +15,14 @@
 //! The bytes before the slots are the *header*. A lookup needs it and three slots, which are read
 //! in chunks of 4 KiB if the block has checksums for them.
 
+mod write;
+
 use std::ops::Range;
 
 use bytes::Bytes;
 use clew_model::wire::put_varint;
 
+pub(crate) use self::write::put_locator;
 use crate::encoding::codec::{SectionReader, to_u32, verify_checksum};
 use crate::error::BlockError;
 
@@ -29,9 +32,6 @@ const SECTION: &str = "locator";
 const CHUNK_BYTES: usize = 4 << 10;
 
 const CHECK_BITS: u32 = 8;
-
-/// The number of seeds to try before falling back to a list. A seed fails once in thousands.
-const ATTEMPTS: u64 = 64;
 
 /// A value's hash and the page it lies in.
 pub(crate) type LocatorEntry = (u64, u32);
@@ -105,112 +105,8 @@ const fn slot_target(hash: u64, page: u32) -> u64 {
     (page as u64) << CHECK_BITS | (hash >> 37) & 0xff
 }
 
-/// Writes the section. Page numbers are below `pages`, and a value may occur on several pages.
-pub(crate) fn put_locator(mut values: Vec<LocatorEntry>, pages: u32) -> Vec<u8> {
-    values.sort_unstable();
-    values.dedup();
-    let mut listed: Vec<LocatorEntry> = Vec::new();
-    let mut single: Vec<LocatorEntry> = Vec::new();
-    for same in values.chunk_by(|a, b| a.0 == b.0) {
-        if same.len() == 1 { &mut single } else { &mut listed }.extend_from_slice(same);
-    }
-    let function = LocatorFunctionBuilder::build(&single);
-    if function.is_none() {
-        listed.append(&mut single);
-        listed.sort_unstable();
-    }
-    let mut out = Vec::new();
-    put_varint(&mut out, listed.len() as u64);
-    for (hash, page) in &listed {
-        out.extend_from_slice(&hash.to_le_bytes());
-        put_varint(&mut out, u64::from(*page));
-    }
-    put_varint(&mut out, u64::from(pages));
-    put_varint(&mut out, single.len() as u64);
-    if let (false, Some(LocatorFunctionBuilder { layout, slots })) = (single.is_empty(), function) {
-        out.extend_from_slice(&layout.seed.to_le_bytes());
-        out.push(layout.segment_bits.to_le_bytes()[0]);
-        put_varint(&mut out, u64::from(layout.segments));
-        put_slots(&mut out, &slots, slot_bits(pages));
-    }
-    out
-}
-
 const fn slot_bits(pages: u32) -> u32 {
     CHECK_BITS + (u32::BITS - pages.leading_zeros())
-}
-
-fn put_slots(out: &mut Vec<u8>, slots: &[u64], bits: u32) {
-    let (mut pending, mut filled) = (0u128, 0);
-    for slot in slots {
-        pending |= u128::from(*slot) << filled;
-        filled += bits;
-        while filled >= 8 {
-            out.push(pending.to_le_bytes()[0]);
-            pending >>= 8;
-            filled -= 8;
-        }
-    }
-    out.push(pending.to_le_bytes()[0]);
-}
-
-/// The slots of a function under construction.
-struct LocatorFunctionBuilder {
-    layout: LocatorLayout,
-    slots: Vec<u64>,
-}
-
-impl LocatorFunctionBuilder {
-    /// Returns `None` if no seed works, which is always the case with duplicate hashes.
-    fn build(values: &[LocatorEntry]) -> Option<LocatorFunctionBuilder> {
-        let layout = LocatorLayout::for_values(values.len());
-        (0..ATTEMPTS)
-            .find_map(|seed| LocatorFunctionBuilder::peel(values, LocatorLayout { seed, ..layout }))
-    }
-
-    /// Repeatedly removes a value that is alone in a slot, then fills the slots in reverse order.
-    fn peel(values: &[LocatorEntry], layout: LocatorLayout) -> Option<LocatorFunctionBuilder> {
-        let slot_count = layout.slot_count();
-        // For each slot, the number of remaining values and the XOR of their indexes.
-        let mut counts = vec![0u32; slot_count];
-        let mut entry_indexes = vec![0u32; slot_count];
-        for (entry_index, (hash, _)) in (0u32..).zip(values) {
-            for slot in layout.slots(mix(hash.wrapping_add(layout.seed))) {
-                counts[slot] += 1;
-                entry_indexes[slot] ^= entry_index;
-            }
-        }
-        let mut singleton_slots: Vec<usize> =
-            (0..slot_count).filter(|slot| counts[*slot] == 1).collect();
-        let mut order: Vec<(u32, u32)> = Vec::with_capacity(values.len());
-        while let Some(slot) = singleton_slots.pop() {
-            if counts[slot] != 1 {
-                continue;
-            }
-            let entry_index = entry_indexes[slot];
-            order.push((entry_index, to_u32(slot)));
-            let hash = mix(values[entry_index as usize].0.wrapping_add(layout.seed));
-            for other in layout.slots(hash) {
-                counts[other] -= 1;
-                entry_indexes[other] ^= entry_index;
-                if counts[other] == 1 {
-                    singleton_slots.push(other);
-                }
-            }
-        }
-        if order.len() < values.len() {
-            return None;
-        }
-        let mut slots = vec![0u64; slot_count];
-        for (entry_index, slot) in order.into_iter().rev() {
-            let (hash, page) = values[entry_index as usize];
-            let mixed = mix(hash.wrapping_add(layout.seed));
-            // The slot itself is still zero.
-            let others = layout.slots(mixed).into_iter().fold(0, |sum, slot| sum ^ slots[slot]);
-            slots[slot as usize] = others ^ slot_target(mixed, page);
-        }
-        Some(LocatorFunctionBuilder { layout, slots })
-    }
 }
 
 /// The layout of the section: the length of its header, and the CRC-32C of each chunk.

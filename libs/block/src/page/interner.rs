@@ -66,7 +66,8 @@ impl SpanInterner {
         scratch: &mut SpanScratch<'a>,
         out: &mut Vec<u8>,
     ) -> Option<SpanView<'a>> {
-        let view = SpanView::parse(raw).ok()?;
+        // Unlike `parse`, this is inlined, which saves copying the view.
+        let view = SpanView::parse_with(raw, |_| Ok(())).ok()?;
         let period = view.period();
         let columnar = ColumnarFields {
             trace_id: view.trace()?.0,
