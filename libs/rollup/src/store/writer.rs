@@ -1,6 +1,6 @@
 //! Divides a rollup into chunks, and chooses the tables to store.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 
 use zstd::bulk::Compressor;
@@ -43,6 +43,31 @@ pub struct RollupWriter {
 
 /// Chunks that may be added to the rollup, each with the start of its period.
 type TableChunks = Vec<(Minute, ChunkEntry, Vec<u8>)>;
+
+/// How much a rollup has of one family.
+#[derive(Default)]
+struct FamilyExtent {
+    /// Distinct and ascending.
+    minutes: Vec<Minute>,
+    series: usize,
+    cells: usize,
+}
+
+impl FamilyExtent {
+    fn measure(rollup: &Rollup, family: SeriesFamily) -> FamilyExtent {
+        let mut extent = FamilyExtent::default();
+        let mut is_counted = vec![false; rollup.keys.all().len()];
+        for (minute, series, _) in rollup.family_cells(family) {
+            if extent.minutes.last() != Some(&minute) {
+                extent.minutes.push(minute);
+            }
+            let was_counted = std::mem::replace(&mut is_counted[series as usize], true);
+            extent.series += usize::from(!was_counted);
+            extent.cells += 1;
+        }
+        extent
+    }
+}
 
 impl RollupWriter {
     /// Each of `steps` is a number of minutes that are combined into one. The first is always
@@ -158,17 +183,19 @@ impl RollupWriter {
         table: RollupTable,
         plain_bytes: Option<usize>,
     ) -> io::Result<Option<usize>> {
-        let minutes =
-            BTreeSet::from_iter(rollup.family_cells(table.family).map(|(minute, ..)| minute));
-        if minutes.is_empty() {
+        let extent = FamilyExtent::measure(rollup, table.family);
+        if extent.cells == 0 {
             return Ok(None);
         }
         let (mut first_bytes, mut shorter_steps) = (None, usize::MAX);
         for step in self.steps.clone() {
             let table = RollupTable { step, ..table };
-            let steps =
-                BTreeSet::from_iter(minutes.iter().map(|minute| minute / step.max(1))).len();
-            if !self.may_store(table, steps * SAVING_MIN <= shorter_steps) {
+            let steps = extent.minutes.chunk_by(|a, b| a / step.max(1) == b / step.max(1)).count();
+            // Every series keeps at least one cell, however long the step.
+            let may_shrink = first_bytes.is_none()
+                || table.family == SeriesFamily::Calls
+                || extent.series * SAVING_MIN <= extent.cells;
+            if !self.may_store(table, may_shrink && steps * SAVING_MIN <= shorter_steps) {
                 continue;
             }
             shorter_steps = steps;
