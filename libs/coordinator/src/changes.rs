@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use clew_diagnose::Cause;
 use clew_diagnose::changes::{
-    ChangeTimeline, Dependency, OperationChanges, PresenceChange, Release, ReleaseComparison,
-    ServiceOperation, ServiceTraffic, VersionTable, find_releases, operation_stats,
+    ChangeTimeline, Dependency, OperationChanges, PresenceChange, ReleaseComparison,
+    ServiceOperation, ServiceRelease, ServiceTraffic, VersionTable, find_releases, operation_stats,
 };
 use clew_model::TenantId;
 use clew_rollup::{
@@ -63,7 +63,7 @@ impl<T> BoundedList<T> {
 #[derive(Debug, Clone, PartialEq)]
 pub struct ChangeReport {
     pub timeline: ChangeTimeline,
-    pub releases: BoundedList<(Release, ReleaseComparison)>,
+    pub releases: BoundedList<(ServiceRelease, ReleaseComparison)>,
     pub services: BoundedList<PresenceChange<Arc<str>>>,
     pub dependencies: BoundedList<PresenceChange<Dependency>>,
     pub operations: BoundedList<PresenceChange<ServiceOperation>>,
@@ -259,7 +259,7 @@ impl<'a> ChangeReader<'a> {
     async fn find_releases(
         &mut self,
         mut versions: VersionTable,
-    ) -> Result<Vec<Release>, ServiceError> {
+    ) -> Result<Vec<ServiceRelease>, ServiceError> {
         self.spans.fill_in(&mut versions, &mut self.missing).await;
         let timeline = self.timeline.clone();
         self.coordinator.compute(move || find_releases(&timeline, &versions)).await
@@ -267,17 +267,17 @@ impl<'a> ChangeReader<'a> {
 
     async fn compare_releases(
         &mut self,
-        releases: Vec<Release>,
-    ) -> Result<Vec<(Release, ReleaseComparison)>, ServiceError> {
+        releases: Vec<ServiceRelease>,
+    ) -> Result<Vec<(ServiceRelease, ReleaseComparison)>, ServiceError> {
         let (in_rollups, in_spans): (Vec<_>, Vec<_>) =
             releases.into_iter().partition(|release| release.is_in_rollups);
         let mut compared = Vec::new();
-        for releases in in_rollups.chunks(SERVICES_AT_ONCE).map(<[Release]>::to_vec) {
+        for releases in in_rollups.chunks(SERVICES_AT_ONCE).map(<[ServiceRelease]>::to_vec) {
             let services = releases.iter().map(|release| Arc::clone(&release.deployment.service));
             let counts = version_selection(ServiceSet::Named(services.collect()));
             let selection = RollupSelection { names: true, histograms: counts.families, ..counts };
             let compare_all = move |_: &ChangeTimeline, rollup: &Rollup| {
-                let compare = |release: Release| {
+                let compare = |release: ServiceRelease| {
                     let [old, new] = release.compared_versions().map(|(version, minutes)| {
                         operation_stats(rollup, &release, version, minutes)
                     });

@@ -6,7 +6,7 @@ use crate::change_point::FaultPeriod;
 use crate::diagnosis::{Cause, CauseKind, CauseUnit};
 use crate::failures::FailureIncrease;
 use crate::latency::slow_service_cause;
-use crate::slowdown::Slowdown;
+use crate::slowdown::EdgeSlowdown;
 use crate::table::{DiagnosisTable, ServiceEdge};
 use crate::timeline::{DiagnosisTimeline, split_totals};
 use crate::volume::{TrafficIncrease, TrafficKind};
@@ -119,7 +119,7 @@ pub(crate) fn failure_causes(
 /// The services that are slower, by the time that they add.
 pub(crate) fn slow_services(
     table: &DiagnosisTable<'_>,
-    slowdowns: &[Slowdown],
+    slowdowns: &[EdgeSlowdown],
 ) -> Vec<CauseCandidate> {
     let sizes = Vec::from_iter(slowdowns.iter().map(|of| (&of.edge, of.ms_per_request)));
     let describe = |(service, own): (u32, Vec<usize>)| {

@@ -17,10 +17,10 @@ pub use comparison::{
     RequestStats, operation_stats,
 };
 pub use presence::{PresenceChange, PresenceTransition};
-pub use releases::{Release, find_releases};
+pub use releases::{ServiceRelease, find_releases};
 pub use timeline::{ChangeTimeline, StepCounts};
 pub use topology::{Dependency, OperationChanges, ServiceOperation, ServiceTraffic};
-pub use versions::{Deployment, VersionAttribute, VersionTable, VersionTraffic};
+pub use versions::{ServiceDeployment, VersionAttribute, VersionTable, VersionTraffic};
 
 #[cfg(test)]
 mod tests;

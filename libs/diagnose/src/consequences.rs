@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use crate::change_point::FaultPeriod;
 use crate::failures::FailureIncrease;
 use crate::growth::to_f64;
-use crate::slowdown::Slowdown;
+use crate::slowdown::EdgeSlowdown;
 use crate::sums::SeriesTotals;
 use crate::table::{DiagnosisTable, ServiceEdge};
 use crate::timeline::{DiagnosisTimeline, failure_share, split_totals};
@@ -27,7 +27,7 @@ const REPEATED_FAILURES_MAX: f64 = 0.05;
 #[derive(Debug, Default)]
 pub(crate) struct DetectedAnomalies {
     pub(crate) failures: Vec<FailureIncrease>,
-    pub(crate) slowdowns: Vec<Slowdown>,
+    pub(crate) slowdowns: Vec<EdgeSlowdown>,
     pub(crate) traffic: Vec<TrafficIncrease>,
 }
 
@@ -84,7 +84,7 @@ impl DetectedAnomalies {
         let has_failures =
             |period: &FaultPeriod| failures.iter().any(|failing| failing.period.overlaps(period));
         // It takes time to fail, and to back off before a retry.
-        let follows_failures = |slow: &Slowdown| {
+        let follows_failures = |slow: &EdgeSlowdown| {
             let own = timeline.totals(table.times_in(slow.edge.components.clone()));
             let mut failed = more_failures(&own, &slow.period);
             if slow.edge.caller.is_none() {
@@ -97,7 +97,7 @@ impl DetectedAnomalies {
         // A call that times out is not the fault of a service that waits for another.
         failures.retain(|failing| {
             let downstream = graph.downstream_of_slow_calls(failing);
-            let explains = |slow: &Slowdown, is_reported: bool| {
+            let explains = |slow: &EdgeSlowdown, is_reported: bool| {
                 let ServiceEdge { service, caller, .. } = slow.edge;
                 let is_same_service = service == failing.edge.service;
                 downstream.contains(&caller.unwrap_or(service))
@@ -105,7 +105,7 @@ impl DetectedAnomalies {
                     && slow.period.overlaps(&failing.period)
                     && slow.affected >= failing.affected / 4.0
             };
-            let is_elsewhere = |slow: &&Slowdown| {
+            let is_elsewhere = |slow: &&EdgeSlowdown| {
                 slow.edge.service != failing.edge.service
                     || graph.failed_calls(slow.edge.service, &slow.period) >= slow.affected / 2.0
             };
@@ -144,8 +144,8 @@ impl CallGraph<'_> {
     }
 
     /// Whether time has only moved from one component to another.
-    fn is_artifact(&self, slow: &Slowdown) -> bool {
-        let Slowdown { edge, period, .. } = slow;
+    fn is_artifact(&self, slow: &EdgeSlowdown) -> bool {
+        let EdgeSlowdown { edge, period, .. } = slow;
         if edge.caller.is_none() {
             // If a call has no client span, clock skew moves its time into the caller's own.
             let added_ms = slow.ms_per_request * self.timeline.request_count(period);

@@ -147,7 +147,7 @@ pub struct Cause {
     pub evidence: f64,
     pub found: SpanEvidence,
     /// The release with which this began. The caller fills it in.
-    pub release: Option<crate::changes::Release>,
+    pub release: Option<crate::changes::ServiceRelease>,
 }
 
 impl Cause {

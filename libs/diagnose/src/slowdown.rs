@@ -48,7 +48,7 @@ const ATTEMPTS_MAX: usize = 12;
 
 /// The time in a service, or in transit to it from one caller, has grown.
 #[derive(Debug, Clone)]
-pub(crate) struct Slowdown {
+pub(crate) struct EdgeSlowdown {
     pub(crate) edge: ServiceEdge,
     pub(crate) period: FaultPeriod,
     pub(crate) evidence: f64,
@@ -163,7 +163,7 @@ impl TailCounts {
 pub(crate) fn find_slowdowns(
     table: &DiagnosisTable<'_>,
     timeline: &DiagnosisTimeline,
-) -> Vec<Slowdown> {
+) -> Vec<EdgeSlowdown> {
     let edges = Vec::from_iter(table.edges());
     let search = timeline.search(score_needed(table.components.len() + edges.len(), SIGNIFICANCE));
     edges.into_iter().filter_map(|edge| find_slowdown(table, timeline, &search, edge)).collect()
@@ -220,7 +220,7 @@ fn find_slowdown(
     timeline: &DiagnosisTimeline,
     search: &ChangePointSearch,
     edge: ServiceEdge,
-) -> Option<Slowdown> {
+) -> Option<EdgeSlowdown> {
     let strata = stratify(table, timeline, &edge);
     let totals = |strata: &[LatencyStratum<'_>]| {
         timeline.totals(strata.iter().flat_map(|stratum| stratum.cells.iter().copied()))
@@ -246,7 +246,7 @@ fn measure(
     strata: &[LatencyStratum<'_>],
     level: usize,
     change: ChangePoint,
-) -> Option<Slowdown> {
+) -> Option<EdgeSlowdown> {
     let period = &change.period;
     let requests = timeline.request_count(period);
     let (mut components, mut affected, mut growth_sum, mut impact) = (Vec::new(), 0.0, 0.0, 0.0);
@@ -293,7 +293,7 @@ fn measure(
     }
     let evidence = evidence_score(change.deviations(), growth_sum / affected);
     components.iter_mut().for_each(|grown| grown.evidence = evidence);
-    (evidence >= EVIDENCE_MIN).then(|| Slowdown {
+    (evidence >= EVIDENCE_MIN).then(|| EdgeSlowdown {
         edge: edge.clone(),
         period: change.period,
         evidence,

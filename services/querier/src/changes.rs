@@ -9,8 +9,8 @@ use clew_coordinator::changes::{
     BoundedList, ChangeReport, ChangesRequest, RELEASE_OPERATIONS_MAX, find_changes,
 };
 use clew_diagnose::changes::{
-    OperationComparison, PresenceChange, PresenceTransition, Release, ReleaseComparison,
-    ReleaseVerdict, RequestStats,
+    OperationComparison, PresenceChange, PresenceTransition, ReleaseComparison, ReleaseVerdict,
+    RequestStats, ServiceRelease,
 };
 use http::{HeaderMap, Uri};
 use serde_json::{Value, json};
@@ -74,7 +74,7 @@ fn report_json(report: &ChangeReport) -> Value {
 }
 
 /// What identifies a release, here and in a diagnosis.
-pub(crate) fn release_json(release: &Release) -> Value {
+pub(crate) fn release_json(release: &ServiceRelease) -> Value {
     json!({
         "service": &*release.deployment.service,
         "environment": &*release.deployment.environment,
@@ -86,7 +86,7 @@ pub(crate) fn release_json(release: &Release) -> Value {
     })
 }
 
-fn compared_release_json((release, comparison): &(Release, ReleaseComparison)) -> Value {
+fn compared_release_json((release, comparison): &(ServiceRelease, ReleaseComparison)) -> Value {
     let stats = |stats: &RequestStats| {
         let [p50, p99] = [stats.p50_ms, stats.p99_ms].map(|ms| ms.map(rounded));
         json!({ "requests": stats.requests, "errors": stats.errors, "p50_ms": p50, "p99_ms": p99 })

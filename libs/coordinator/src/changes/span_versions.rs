@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use clew_block::StepGrid;
 use clew_diagnose::changes::{
-    ChangeTimeline, Deployment, DurationDistribution, OperationStats, Release, ReleaseComparison,
-    StepCounts, VersionAttribute, VersionTable, VersionTraffic,
+    ChangeTimeline, DurationDistribution, OperationStats, ReleaseComparison, ServiceDeployment,
+    ServiceRelease, StepCounts, VersionAttribute, VersionTable, VersionTraffic,
 };
 use clew_model::TenantId;
 use clew_rollup::{ENVIRONMENT_ATTRIBUTES, MINUTE_NANOS, Minute};
@@ -41,7 +41,7 @@ pub(super) struct SpanVersionReader<'a> {
     tenants: &'a [TenantId],
     timeline: &'a ChangeTimeline,
     /// The TraceQL conditions that find the spans of a version of a deployment.
-    conditions: BTreeMap<(Deployment, Arc<str>), BTreeSet<String>>,
+    conditions: BTreeMap<(ServiceDeployment, Arc<str>), BTreeSet<String>>,
 }
 
 impl<'a> SpanVersionReader<'a> {
@@ -75,7 +75,7 @@ impl<'a> SpanVersionReader<'a> {
         attribute: VersionAttribute,
         services: &BTreeSet<Arc<str>>,
         missing: &mut MissingSources,
-    ) -> Result<BTreeMap<Deployment, VersionTraffic>, ServiceError> {
+    ) -> Result<BTreeMap<ServiceDeployment, VersionTraffic>, ServiceError> {
         let field = attribute.field();
         let mut filter = format!("{field} != nil");
         if services.len() <= NAMED_SERVICES_MAX {
@@ -97,7 +97,7 @@ impl<'a> SpanVersionReader<'a> {
                 let Some(version) = attribute.parse_version(&elements) else { continue };
                 let environment = environments.iter().find_map(|name| label_text(series, name));
                 let deployment =
-                    Deployment { service, environment: environment.unwrap_or_default() };
+                    ServiceDeployment { service, environment: environment.unwrap_or_default() };
                 let condition = match value {
                     Static::Array(_) => equality(&field, version),
                     other => format!("{field} = {other}"),
@@ -123,7 +123,7 @@ impl<'a> SpanVersionReader<'a> {
     /// Compares the versions of a release that [`SpanVersionReader::fill_in`] found.
     pub(super) async fn compare(
         &self,
-        release: &Release,
+        release: &ServiceRelease,
         missing: &mut MissingSources,
     ) -> ReleaseComparison {
         let mut sides = [OperationStats::new(), OperationStats::new()];
@@ -143,7 +143,7 @@ impl<'a> SpanVersionReader<'a> {
 
     async fn operation_stats(
         &self,
-        release: &Release,
+        release: &ServiceRelease,
         version: &str,
         minutes: &Range<Minute>,
         missing: &mut MissingSources,
@@ -183,8 +183,8 @@ impl<'a> SpanVersionReader<'a> {
     }
 
     /// The condition for the requests that a version of the released deployment handled.
-    fn version_filter(&self, release: &Release, version: &str) -> Option<String> {
-        let Deployment { service, environment } = &release.deployment;
+    fn version_filter(&self, release: &ServiceRelease, version: &str) -> Option<String> {
+        let ServiceDeployment { service, environment } = &release.deployment;
         let versions = self.conditions.get(&(release.deployment.clone(), version.into()))?;
         let versions = Vec::from_iter(versions.iter().map(String::as_str)).join(" || ");
         let [name, older_name] = environment_fields();

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::releases::Release;
+use super::releases::ServiceRelease;
 use crate::{Cause, CauseKind};
 
 /// A fault may seem to begin this many minutes before its release, and this many after it.
@@ -20,7 +20,7 @@ impl Cause {
 
     /// Whether this began when the release did, or while it took over. If spans show that only
     /// the released version is affected, the fault may have taken any time to show.
-    pub fn began_with(&self, release: &Release) -> bool {
+    pub fn began_with(&self, release: &ServiceRelease) -> bool {
         let (onset, (early, late)) = (self.minutes.start, ONSET_TOLERANCE);
         let is_near = |minute: u32| {
             (minute.saturating_sub(early)..=minute.saturating_add(late)).contains(&onset)

@@ -10,8 +10,9 @@ use std::sync::Arc;
 
 use clew_rollup::{DurationHistogram, Minute, Rollup, RollupSeries, SeriesStats};
 
-use super::releases::Release;
+use super::releases::ServiceRelease;
 use super::versions::{environment_and_version, is_entry_kind};
+use crate::change_point::Proportion;
 
 /// The accepted probability of each verdict if both versions are the same.
 const SIGNIFICANCE: f64 = 0.005;
@@ -101,7 +102,7 @@ pub type OperationStats = BTreeMap<Arc<str>, RequestStats>;
 /// histograms, the environment and the version.
 pub fn operation_stats(
     rollup: &Rollup,
-    release: &Release,
+    release: &ServiceRelease,
     version: &str,
     minutes: &Range<Minute>,
 ) -> OperationStats {
@@ -200,14 +201,14 @@ fn judge(pairs: &[[&RequestStats; 2]], threshold: f64) -> ReleaseVerdict {
 
 /// Whether the second of each pair fails more often than the first.
 fn fails_more(pairs: &[[&RequestStats; 2]], threshold: f64) -> bool {
-    let frequency = |stats: &RequestStats| Frequency {
+    let failures = |stats: &RequestStats| Proportion {
         hits: stats.errors as f64,
-        total: stats.requests as f64,
+        trials: stats.requests as f64,
     };
-    let strata = Vec::from_iter(pairs.iter().map(|pair| pair.map(frequency)));
-    let sum = |term: fn(&[Frequency; 2]) -> f64| strata.iter().map(term).sum::<f64>();
-    let (errors, requests) = (sum(|[_, new]| new.hits), sum(|[_, new]| new.total));
-    let expected = sum(|[old, new]| new.total * old.hits / old.total);
+    let strata = Vec::from_iter(pairs.iter().map(|pair| pair.map(failures)));
+    let sum = |term: fn(&[Proportion; 2]) -> f64| strata.iter().map(term).sum::<f64>();
+    let (errors, requests) = (sum(|[_, new]| new.hits), sum(|[_, new]| new.trials));
+    let expected = sum(|[old, new]| new.trials * old.hits / old.trials);
     errors >= expected * ERROR_GROWTH_MIN.0
         && errors - expected >= requests * ERROR_GROWTH_MIN.1
         && chance_of_excess(&strata) < threshold
@@ -222,9 +223,9 @@ fn is_slower(pairs: &[[&RequestStats; 2]], threshold: f64) -> bool {
             let Some((from, to)) = old.quantile(quantile).zip(new.quantile(quantile)) else {
                 continue;
             };
-            let above = |durations: &DurationDistribution| Frequency {
+            let above = |durations: &DurationDistribution| Proportion {
                 hits: durations.count_above(from),
-                total: durations.total(),
+                trials: durations.total(),
             };
             strata.push([old, new].map(above));
             requests += new.total();
@@ -240,25 +241,18 @@ fn is_slower(pairs: &[[&RequestStats; 2]], threshold: f64) -> bool {
     })
 }
 
-/// How many of some requests had an outcome.
-#[derive(Debug, Clone, Copy)]
-struct Frequency {
-    hits: f64,
-    total: f64,
-}
-
 /// The probability of so many hits on the second side if both sides of each stratum have the same
 /// rate. This is a one-sided G-test, on counts and expectations that are summed over the strata.
-fn chance_of_excess(strata: &[[Frequency; 2]]) -> f64 {
+fn chance_of_excess(strata: &[[Proportion; 2]]) -> f64 {
     // Hits and misses of the first side, then of the second.
     let (mut observed, mut expected) = ([0.0; 4], [0.0; 4]);
     for [first, second] in strata {
-        let rate = (first.hits + second.hits) / (first.total + second.total).max(1.0);
+        let rate = (first.hits + second.hits) / (first.trials + second.trials).max(1.0);
         for (at, side) in [(0, first), (2, second)] {
             observed[at] += side.hits;
-            observed[at + 1] += side.total - side.hits;
-            expected[at] += side.total * rate;
-            expected[at + 1] += side.total * (1.0 - rate);
+            observed[at + 1] += side.trials - side.hits;
+            expected[at] += side.trials * rate;
+            expected[at + 1] += side.trials * (1.0 - rate);
         }
     }
     // One or two odd requests are no verdict, however unlikely they were.

@@ -9,7 +9,7 @@ use super::timeline::{
     ChangeTimeline, ObservedTotals, ObservedTraffic, StepCounts, chance_all_inside, observe,
     sum_counts,
 };
-use super::versions::{Deployment, VersionAttribute, VersionTable, VersionTraffic};
+use super::versions::{ServiceDeployment, VersionAttribute, VersionTable, VersionTraffic};
 
 /// The accepted probability that any version was absent by chance.
 const SIGNIFICANCE: f64 = 0.001;
@@ -37,8 +37,8 @@ const CONCURRENT_REQUESTS_MIN: u64 = 100;
 
 /// A version that began to serve requests.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Release {
-    pub deployment: Deployment,
+pub struct ServiceRelease {
+    pub deployment: ServiceDeployment,
     pub version: Arc<str>,
     /// The version with the most traffic just before. Empty if the spans had none.
     pub previous_version: Arc<str>,
@@ -61,7 +61,7 @@ pub struct Release {
     pub shares: Vec<Option<f64>>,
 }
 
-impl Release {
+impl ServiceRelease {
     /// The previous version and the new one, each with the minutes in which it is measured.
     pub fn compared_versions(&self) -> [(&str, &Range<Minute>); 2] {
         [(&self.previous_version, &self.previous_minutes), (&self.version, &self.minutes)]
@@ -69,7 +69,7 @@ impl Release {
 }
 
 /// The releases in the window, newest first.
-pub fn find_releases(timeline: &ChangeTimeline, table: &VersionTable) -> Vec<Release> {
+pub fn find_releases(timeline: &ChangeTimeline, table: &VersionTable) -> Vec<ServiceRelease> {
     let several = table.deployments.iter().filter(|(_, traffic)| traffic.versions.len() > 1);
     let threshold = SIGNIFICANCE / several.clone().count().max(1) as f64;
     let mut releases = Vec::new();
@@ -154,7 +154,7 @@ fn find_promotion(seen: &[ObservedTraffic]) -> Option<Range<usize>> {
 /// The traffic of one deployment.
 struct DeploymentHistory<'a> {
     timeline: &'a ChangeTimeline,
-    deployment: &'a Deployment,
+    deployment: &'a ServiceDeployment,
     traffic: &'a VersionTraffic,
     total: &'a StepCounts,
 }
@@ -166,7 +166,7 @@ impl DeploymentHistory<'_> {
         version: &Arc<str>,
         seen: &[ObservedTraffic],
         run: Range<usize>,
-    ) -> Option<Release> {
+    ) -> Option<ServiceRelease> {
         let DeploymentHistory { timeline, traffic, .. } = self;
         let (first, last) = (seen[run.start].step, seen[run.end - 1].step);
         let just_before = seen[recent_start(&seen[..run.start])].step..first;
@@ -199,7 +199,7 @@ impl DeploymentHistory<'_> {
         // Steps before the release say nothing about the share that it has now.
         let since_release = &seen[seen.partition_point(|seen| seen.step < first)..];
         let first_seen = counts.first_key_value().map(|(step, _)| *step)?;
-        Some(Release {
+        Some(ServiceRelease {
             deployment: self.deployment.clone(),
             version: Arc::clone(version),
             previous_version: Arc::clone(previous_version),

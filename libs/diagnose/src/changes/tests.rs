@@ -121,18 +121,18 @@ fn messages_that_still_wait_are_no_new_dependency() {
     }
 }
 
-fn releases(versions: &[(&str, StepCounts)]) -> Vec<Release> {
+fn releases(versions: &[(&str, StepCounts)]) -> Vec<ServiceRelease> {
     let mut traffic = VersionTraffic::new(VersionAttribute::ServiceVersion, true);
     versions.iter().for_each(|(version, counts)| traffic.add(version, true, counts.clone()));
     let mut table = VersionTable::default();
-    let deployment = Deployment { service: "cart".into(), environment: "".into() };
+    let deployment = ServiceDeployment { service: "cart".into(), environment: "".into() };
     table.fill_in(BTreeMap::from([(deployment, traffic)]));
     find_releases(&timeline(), &table)
 }
 
 fn described(versions: &[(&str, StepCounts)]) -> Vec<String> {
-    let describe = |release: &Release| {
-        let Release { previous_version, version, minutes, share, .. } = release;
+    let describe = |release: &ServiceRelease| {
+        let ServiceRelease { previous_version, version, minutes, share, .. } = release;
         let arrow = if release.is_rollback { "back to" } else { "to" };
         format!("{previous_version} {arrow} {version} at {}, {share:.1}", minutes.start - START)
     };

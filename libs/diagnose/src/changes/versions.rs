@@ -65,7 +65,7 @@ impl VersionAttribute {
 
 /// A service in one environment.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Deployment {
+pub struct ServiceDeployment {
     pub service: Arc<str>,
     /// Empty if its spans name none.
     pub environment: Arc<str>,
@@ -109,7 +109,7 @@ impl VersionTraffic {
 /// The versions of all deployments: from rollups, and from spans where those have none.
 #[derive(Debug, Default)]
 pub struct VersionTable {
-    pub(super) deployments: BTreeMap<Deployment, VersionTraffic>,
+    pub(super) deployments: BTreeMap<ServiceDeployment, VersionTraffic>,
     /// The services with series that do not know their version.
     unknown: BTreeSet<Arc<str>>,
 }
@@ -133,7 +133,7 @@ impl VersionTable {
                 continue;
             };
             let new = || VersionTraffic::new(VersionAttribute::ServiceVersion, true);
-            let traffic = table.deployments.entry(Deployment { service, environment });
+            let traffic = table.deployments.entry(ServiceDeployment { service, environment });
             traffic.or_insert_with(new).add(&version, are_entry_spans, counts);
         }
         table
@@ -150,7 +150,7 @@ impl VersionTable {
     }
 
     /// Adds what spans say, for the deployments whose versions were unknown or absent.
-    pub fn fill_in(&mut self, from_spans: BTreeMap<Deployment, VersionTraffic>) {
+    pub fn fill_in(&mut self, from_spans: BTreeMap<ServiceDeployment, VersionTraffic>) {
         let services = BTreeSet::from_iter(from_spans.keys().map(|key| Arc::clone(&key.service)));
         for (deployment, traffic) in from_spans {
             let is_more_complete = traffic.attribute == VersionAttribute::ServiceVersion;
