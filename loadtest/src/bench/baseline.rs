@@ -1,23 +1,28 @@
 //! The main costs of a server as ratios to those of a baseline: another program, on one node with
 //! one shard. Many shards and nodes are held to the same baseline, because the cost per span should
 //! not grow with the cluster.
+//!
+//! The speed of a virtual machine can change by half within a minute. So each cluster takes its load
+//! at the same time as a baseline of its own, and searches alternate between the two programs.
+
+mod report;
 
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use clew_runtime::Deps;
-use serde::Serialize;
 
+use self::report::{BaselineCosts, BaselinePair};
+pub use self::report::{BaselineReport, CostRatio, IngestCost};
 use super::scrape::ScrapedMetrics;
-use super::table::format_number;
 use super::{BenchOptions, BenchRun, SENDERS, build_data_set};
 use crate::check::{ExpectedSummaryIndex, Mismatches, SearchOrder, compare_search};
 use crate::error::LoadtestError;
+use crate::ledger::Ledger;
 use crate::local_cluster::LocalCluster;
 use crate::local_server::{LocalServer, ServerSetup};
 use crate::measure::{RunStats, metric_total};
-use crate::report::put_findings;
 use crate::send::SendRate;
 use crate::verify::{GroundTruth, VerifyOptions, verify, verify_rollups};
 
@@ -41,116 +46,8 @@ const ONE_SHARD: ClusterShape = ClusterShape { nodes: 1, shards: 1, senders: SEN
 const MANY_SHARDS: ClusterShape = ClusterShape { nodes: 1, shards: 96, senders: 64 };
 const THREE_NODES: ClusterShape = ClusterShape { nodes: 3, shards: 12, senders: 64 };
 
-/// The costs of a server, compared with those of the baseline.
-#[derive(Debug, Clone, Serialize)]
-pub struct BaselineReport {
-    /// Identifies the report in comparisons.
-    pub label: String,
-    pub ratios: Vec<CostRatio>,
-    /// What the ratios of ingest are calculated from.
-    pub runs: Vec<IngestCost>,
-    #[serde(skip)]
-    pub findings: Mismatches,
-}
-
-/// One cost of both programs. Lower is better.
-#[derive(Debug, Clone, Serialize)]
-pub struct CostRatio {
-    /// Includes the unit.
-    pub name: String,
-    pub baseline: f64,
-    pub measured: f64,
-    /// The required upper limit of the ratio.
-    pub must: f64,
-    pub aim: f64,
-}
-
-/// What a cluster used from the first request until all spans were in blocks.
-#[derive(Debug, Clone, Serialize)]
-pub struct IngestCost {
-    pub name: String,
-    /// Acknowledged spans.
-    pub spans: u64,
-    /// Of all nodes together.
-    pub cpu_seconds_per_million: f64,
-    /// Of all nodes together, the local bucket included.
-    pub written_bytes_per_span: f64,
-    /// Bytes of log entries, without their replicas.
-    pub log_bytes_per_span: f64,
-    pub log_entries: f64,
-    pub syncs: f64,
-    /// The peak memory of the largest process.
-    pub peak_megabytes: f64,
-}
-
-/// The costs of a program on one node with one shard.
-struct SingleShardCost {
-    ingest: IngestCost,
-    search_millis: f64,
-    search_traces: usize,
-    compacted_bytes_per_span: f64,
-}
-
-impl CostRatio {
-    /// `None` if the baseline's cost could not be measured, such as writes to a disk in memory.
-    pub fn ratio(&self) -> Option<f64> {
-        (self.baseline > 0.0).then(|| self.measured / self.baseline)
-    }
-
-    fn verdict(&self) -> &'static str {
-        match self.ratio() {
-            None => "not measured",
-            Some(ratio) if ratio <= self.aim => "meets the aim",
-            Some(ratio) if ratio <= self.must => "holds",
-            Some(_) => "misses",
-        }
-    }
-}
-
-impl BaselineReport {
-    /// Whether every response was right.
-    pub fn is_clean(&self) -> bool {
-        self.findings.total() == 0
-    }
-}
-
-impl std::fmt::Display for BaselineReport {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let titles = ["CPU s/M", "disk B/span", "log B/span", "log entries", "syncs", "peak MB"];
-        writeln!(f, "{:<32}{}", "", titles.map(|title| format!("{title:>13}")).concat())?;
-        for run in &self.runs {
-            let cells = [
-                format_number(run.cpu_seconds_per_million),
-                format_number(run.written_bytes_per_span),
-                format_number(run.log_bytes_per_span),
-                format!("{:.0}", run.log_entries),
-                format!("{:.0}", run.syncs),
-                format!("{:.0}", run.peak_megabytes),
-            ];
-            writeln!(f, "{:<32}{}", run.name, cells.map(|cell| format!("{cell:>13}")).concat())?;
-        }
-        let titles = ["baseline", "measured", "ratio", "must", "aim"];
-        writeln!(f, "\n{:<52}{}", "", titles.map(|title| format!("{title:>10}")).concat())?;
-        for cost in &self.ratios {
-            let values = [
-                Some(cost.baseline),
-                Some(cost.measured),
-                cost.ratio(),
-                Some(cost.must),
-                Some(cost.aim),
-            ];
-            let cells = values.map(|value| value.map_or_else(|| "-".to_owned(), format_number));
-            let cells = cells.map(|cell| format!("{cell:>10}")).concat();
-            writeln!(f, "{:<52}{cells}  {}", cost.name, cost.verdict())?;
-        }
-        let mut text = String::new();
-        put_findings(&mut text, &self.findings);
-        f.write_str(&text)
-    }
-}
-
-/// Runs the workload against `baseline` with one shard, then against the server of `options` with
-/// one shard, with many, and on three nodes.
+/// Runs the workload against the server of `options` with one shard, with many, and on three nodes,
+/// each time beside `baseline` with one shard.
 ///
 /// # Errors
 /// [`LoadtestError::Server`] if a server does not start, replicate, flush or compact, or any error
@@ -163,97 +60,92 @@ pub async fn run_baseline(
 ) -> Result<BaselineReport, LoadtestError> {
     let data_set = build_data_set(options);
     data_set.validate()?;
-    let bench = BenchRun { options, deps, data_set };
-    let mut run = BaselineRun { bench, progress, findings: Mismatches::default() };
-    let baseline = ServerSetup { program: baseline.to_owned(), ..options.setup.clone() };
-    let old = run.measure_single_shard("baseline, 1 shard", &baseline).await?;
-    let new = run.measure_single_shard("1 shard", &options.setup).await?;
-    let shards = run.measure_cluster("96 shards", MANY_SHARDS).await?;
-    let nodes = run.measure_cluster("3 nodes, 12 shards", THREE_NODES).await?;
-    Ok(BaselineReport {
-        label: options.label.clone(),
-        ratios: calculate_ratios(&old, &new, &shards, &nodes),
-        runs: vec![old.ingest, new.ingest, shards, nodes],
-        findings: run.findings,
-    })
+    let mut run = BaselineRun {
+        bench: BenchRun { options, deps, data_set },
+        baseline: ServerSetup { program: baseline.to_owned(), ..options.setup.clone() },
+        progress,
+        findings: Mismatches::default(),
+    };
+    let mut loaded = run.load_beside_baseline("1 shard", ONE_SHARD).await?;
+    let (search_millis, search_traces) = run.time_searches(&loaded).await?;
+    let compacted_bytes_per_span = BaselinePair {
+        baseline: run.measure_compacted(&mut loaded.baseline).await?,
+        measured: run.measure_compacted(&mut loaded.measured).await?,
+    };
+    let costs = BaselineCosts {
+        search_millis,
+        search_traces,
+        compacted_bytes_per_span,
+        one_shard: loaded.stop().await,
+        many_shards: run.load_beside_baseline("96 shards", MANY_SHARDS).await?.stop().await,
+        three_nodes: run
+            .load_beside_baseline("3 nodes, 12 shards", THREE_NODES)
+            .await?
+            .stop()
+            .await,
+    };
+    Ok(BaselineReport::new(options.label.clone(), costs, run.findings))
 }
 
-fn calculate_ratios(
-    old: &SingleShardCost,
-    new: &SingleShardCost,
-    shards: &IngestCost,
-    nodes: &IngestCost,
-) -> Vec<CostRatio> {
-    let row = |name: &str, (baseline, measured), must, aim| CostRatio {
-        name: name.to_owned(),
-        baseline,
-        measured,
-        must,
-        aim,
-    };
-    let cpu =
-        |cost: &IngestCost| (old.ingest.cpu_seconds_per_million, cost.cpu_seconds_per_million);
-    let bytes = (old.compacted_bytes_per_span, new.compacted_bytes_per_span);
-    let memory = (old.ingest.peak_megabytes, new.ingest.peak_megabytes);
-    let written = (old.ingest.written_bytes_per_span, shards.written_bytes_per_span);
-    let search = format!("CPU ms of a search that returns {} traces", new.search_traces);
-    vec![
-        row("CPU seconds per million spans until in blocks", cpu(&new.ingest), 0.75, 0.5),
-        row("bytes per span after compaction", bytes, 1.0, 0.8),
-        row("peak memory, MB", memory, 0.7, 0.55),
-        row(&search, (old.search_millis, new.search_millis), 0.5, 0.25),
-        row("96 shards: CPU seconds per million spans", cpu(shards), 1.05, 0.7),
-        row("96 shards: bytes written to disk per span", written, 1.5, 1.2),
-        row("3 nodes, 12 shards: CPU seconds per million spans", cpu(nodes), 1.7, 1.3),
-    ]
+/// A running cluster that has the data set in blocks.
+struct LoadedCluster {
+    cluster: LocalCluster,
+    cost: IngestCost,
+    truth: GroundTruth,
+}
+
+impl BaselinePair<LoadedCluster> {
+    async fn stop(mut self) -> BaselinePair<IngestCost> {
+        self.baseline.cluster.kill().await;
+        self.measured.cluster.kill().await;
+        BaselinePair { baseline: self.baseline.cost, measured: self.measured.cost }
+    }
 }
 
 struct BaselineRun<'a, P> {
     bench: BenchRun<'a>,
+    baseline: ServerSetup,
     progress: P,
     findings: Mismatches,
 }
 
 impl<P: FnMut(&str)> BaselineRun<'_, P> {
-    async fn measure_single_shard(
-        &mut self,
-        name: &str,
-        setup: &ServerSetup,
-    ) -> Result<SingleShardCost, LoadtestError> {
-        let (mut cluster, ingest, truth) = self.ingest(name, setup, ONE_SHARD).await?;
-        (self.progress)(&format!("{name}: searching"));
-        let (search_millis, search_traces) = self.time_search(&cluster.first, &truth).await?;
-        (self.progress)(&format!("{name}: compacting"));
-        self.compact(&mut cluster.first).await?;
-        let bytes = self.bench.live_bytes(&cluster.first).await?;
-        self.check(name, &cluster.first, &truth).await?;
-        cluster.kill().await;
-        let compacted_bytes_per_span = bytes / (ingest.spans as f64).max(1.0);
-        Ok(SingleShardCost { ingest, search_millis, search_traces, compacted_bytes_per_span })
-    }
-
-    async fn measure_cluster(
+    /// Starts a cluster and a baseline, sends the data set to both at once, and checks them.
+    async fn load_beside_baseline(
         &mut self,
         name: &str,
         shape: ClusterShape,
-    ) -> Result<IngestCost, LoadtestError> {
-        let options = self.bench.options;
-        let (mut cluster, cost, _) = self.ingest(name, &options.setup, shape).await?;
-        cluster.kill().await;
-        Ok(cost)
-    }
-
-    /// Starts a cluster, sends the data set, flushes it and checks it.
-    async fn ingest(
-        &mut self,
-        name: &str,
-        setup: &ServerSetup,
-        shape: ClusterShape,
-    ) -> Result<(LocalCluster, IngestCost, GroundTruth), LoadtestError> {
+    ) -> Result<BaselinePair<LoadedCluster>, LoadtestError> {
         (self.progress)(&format!("{name}: starting"));
-        let setup = setup.with(&[&format!("metastore.shards={}", shape.shards)]);
-        let cluster = LocalCluster::start(&setup, shape.nodes, &self.bench.deps.clock).await?;
+        let baseline = self.start(&self.baseline, ONE_SHARD).await?;
+        let measured = self.start(&self.bench.options.setup, shape).await?;
         (self.progress)(&format!("{name}: sending"));
+        let (to_baseline, to_measured) = futures::try_join!(
+            Box::pin(self.ingest("baseline, 1 shard", &baseline, ONE_SHARD)),
+            Box::pin(self.ingest(name, &measured, shape)),
+        )?;
+        Ok(BaselinePair {
+            baseline: self.check_ingested(baseline, to_baseline).await?,
+            measured: self.check_ingested(measured, to_measured).await?,
+        })
+    }
+
+    async fn start(
+        &self,
+        setup: &ServerSetup,
+        shape: ClusterShape,
+    ) -> Result<LocalCluster, LoadtestError> {
+        let setup = setup.with(&[&format!("metastore.shards={}", shape.shards)]);
+        LocalCluster::start(&setup, shape.nodes, &self.bench.deps.clock).await
+    }
+
+    /// Sends the data set and flushes it.
+    async fn ingest(
+        &self,
+        name: &str,
+        cluster: &LocalCluster,
+        shape: ClusterShape,
+    ) -> Result<(IngestCost, Ledger), LoadtestError> {
         let (cpu, written) = (cluster.cpu()?, cluster.written_bytes()?);
         let stats = Arc::new(RunStats::default());
         let (first, others) = (&cluster.first, &cluster.others);
@@ -284,51 +176,84 @@ impl<P: FnMut(&str)> BaselineRun<'_, P> {
             syncs: total("clew_raft_log_sync_seconds_count"),
             peak_megabytes,
         };
-        let truth = self.bench.ground_truth(outcome.ledger).await?;
-        self.check(name, others.last().unwrap_or(first), &truth).await?;
-        Ok((cluster, cost, truth))
+        Ok((cost, outcome.ledger))
     }
 
-    async fn check(
+    async fn check_ingested(
         &mut self,
-        name: &str,
-        server: &LocalServer,
-        truth: &GroundTruth,
-    ) -> Result<(), LoadtestError> {
-        (self.progress)(&format!("{name}: checking"));
-        let tempo = self.bench.tempo(server)?;
+        cluster: LocalCluster,
+        (cost, ledger): (IngestCost, Ledger),
+    ) -> Result<LoadedCluster, LoadtestError> {
+        let loaded = LoadedCluster { cluster, cost, truth: self.bench.ground_truth(ledger).await? };
+        self.check(&loaded).await?;
+        Ok(loaded)
+    }
+
+    async fn check(&mut self, loaded: &LoadedCluster) -> Result<(), LoadtestError> {
+        let LoadedCluster { cluster, cost, truth } = loaded;
+        (self.progress)(&format!("{}: checking", cost.name));
+        let tempo = self.bench.tempo(cluster.others.last().unwrap_or(&cluster.first))?;
         let options =
             VerifyOptions { traces: self.bench.options.by_id, order: SearchOrder::Newest };
         self.findings.append(verify(truth, &tempo, options, |_| {}).await?.findings);
         verify_rollups(truth, &tempo, &mut self.findings).await
     }
 
-    /// The median CPU time of the large search in milliseconds, and the number of its results.
+    /// The median CPU times of the large search in milliseconds, and the number of its results.
+    async fn time_searches(
+        &mut self,
+        loaded: &BaselinePair<LoadedCluster>,
+    ) -> Result<(BaselinePair<f64>, usize), LoadtestError> {
+        (self.progress)("searching");
+        self.bench.wait_until_idle(&loaded.baseline.cluster.first).await?;
+        self.bench.wait_until_idle(&loaded.measured.cluster.first).await?;
+        let (mut baseline, mut measured, mut results) = (Vec::new(), Vec::new(), 0);
+        for _ in 0..self.bench.options.repeats.queries.max(1) {
+            baseline.push(self.time_search(&loaded.baseline).await?.0);
+            let time;
+            (time, results) = self.time_search(&loaded.measured).await?;
+            measured.push(time);
+        }
+        let median = |mut times: Vec<Duration>| {
+            times.sort();
+            times[times.len() / 2].as_secs_f64() * 1e3
+        };
+        Ok((BaselinePair { baseline: median(baseline), measured: median(measured) }, results))
+    }
+
+    /// Runs and checks the large search. Returns its CPU time and the number of its results.
     async fn time_search(
         &mut self,
-        server: &LocalServer,
-        truth: &GroundTruth,
-    ) -> Result<(f64, usize), LoadtestError> {
+        LoadedCluster { cluster, truth, .. }: &LoadedCluster,
+    ) -> Result<(Duration, usize), LoadtestError> {
         let mut classes = truth.classes.iter().zip(&truth.results.hits);
         let (query, hits) = classes
             .find(|(class, _)| class.name == SEARCH_CLASS)
             .and_then(|(class, hits)| class.queries.first().zip(hits.first()))
             .ok_or_else(|| LoadtestError::Usage(format!("no query class {SEARCH_CLASS}")))?;
+        let server = &cluster.first;
         let (tempo, text) = (self.bench.tempo(server)?, query.criterion.to_traceql());
+        let before = server.process().thread_times()?;
+        let response = tempo.search(query.tenant, &text, SEARCH_LIMIT, truth.range).await?;
+        let time = server.process().thread_times()?.since(&before);
         let index = ExpectedSummaryIndex::new(&truth.results.traces);
-        self.bench.wait_until_idle(server).await?;
-        let mut times = Vec::new();
-        for _ in 0..self.bench.options.repeats.queries.max(1) {
-            let before = server.process().thread_times()?;
-            let response = tempo.search(query.tenant, &text, SEARCH_LIMIT, truth.range).await?;
-            times.push(server.process().thread_times()?.since(&before));
-            let (status, body) = (response.status, &response.body);
-            let differences =
-                compare_search(hits, &index, SEARCH_LIMIT, SearchOrder::Newest, status, body);
-            self.findings.record(SEARCH_CLASS, &response.uri, differences);
-        }
-        times.sort();
-        Ok((times[times.len() / 2].as_secs_f64() * 1e3, hits.len().min(SEARCH_LIMIT)))
+        let (status, body) = (response.status, &response.body);
+        let differences =
+            compare_search(hits, &index, SEARCH_LIMIT, SearchOrder::Newest, status, body);
+        self.findings.record(SEARCH_CLASS, &response.uri, differences);
+        Ok((time, hits.len().min(SEARCH_LIMIT)))
+    }
+
+    /// Compacts and checks a single node. Returns the bytes per span of its blocks.
+    async fn measure_compacted(
+        &mut self,
+        loaded: &mut LoadedCluster,
+    ) -> Result<f64, LoadtestError> {
+        (self.progress)(&format!("{}: compacting", loaded.cost.name));
+        self.compact(&mut loaded.cluster.first).await?;
+        let bytes = self.bench.live_bytes(&loaded.cluster.first).await?;
+        self.check(loaded).await?;
+        Ok(bytes / (loaded.cost.spans as f64).max(1.0))
     }
 
     /// Compacts all flushed blocks in one job. Does nothing if there are fewer than two.
@@ -352,50 +277,5 @@ impl<P: FnMut(&str)> BaselineRun<'_, P> {
             clock.sleep(COMPACTION_POLL).await;
         }
         Err(LoadtestError::Server("the flushes were not merged in time".to_owned()))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn ingest(cpu_seconds_per_million: f64, written_bytes_per_span: f64) -> IngestCost {
-        IngestCost {
-            name: String::new(),
-            spans: 1,
-            cpu_seconds_per_million,
-            written_bytes_per_span,
-            log_bytes_per_span: 0.0,
-            log_entries: 0.0,
-            syncs: 0.0,
-            peak_megabytes: 100.0,
-        }
-    }
-
-    fn single_shard(ingest: IngestCost) -> SingleShardCost {
-        SingleShardCost {
-            ingest,
-            search_millis: 8.0,
-            search_traces: 7,
-            compacted_bytes_per_span: 50.0,
-        }
-    }
-
-    #[test]
-    fn every_cluster_is_compared_with_the_single_shard_of_the_baseline() {
-        let (old, new) = (single_shard(ingest(10.0, 0.0)), single_shard(ingest(5.0, 0.0)));
-        let ratios = calculate_ratios(&old, &new, &ingest(10.0, 9.0), &ingest(18.0, 9.0));
-        let findings = Mismatches::default();
-        let report = BaselineReport { label: String::new(), ratios, runs: Vec::new(), findings };
-        let table = report.to_string();
-        for (name, end) in [
-            ("CPU seconds", "0.50 0.75 0.50 meets the aim"),
-            ("96 shards: CPU", "1.00 1.05 0.70 holds"),
-            ("96 shards: bytes", "- 1.50 1.20 not measured"),
-            ("3 nodes", "1.80 1.70 1.30 misses"),
-        ] {
-            let line = table.lines().find(|line| line.starts_with(name)).unwrap();
-            assert!(Vec::from_iter(line.split_whitespace()).join(" ").ends_with(end), "{table}");
-        }
     }
 }
