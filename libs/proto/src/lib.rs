@@ -1,10 +1,13 @@
-//! Messages and gRPC stubs generated from `/proto` at build time; nothing here is written by hand.
+//! Messages and gRPC stubs generated from `/proto` at build time. Only
+//! [`tempopb::ServiceStatsEntry`] is written by hand.
 //!
 //! Compatibility: fields are only added, numbers are never reused, and a reader keeps working when
 //! a field it does not know appears.
 
 #![allow(unreachable_pub, clippy::all, reason = "generated; documented in /proto")]
 #![allow(rust_2018_idioms, reason = "generated")]
+
+mod service_stats;
 
 /// Messages and services between the roles.
 pub mod clew {
@@ -51,6 +54,8 @@ pub mod opentelemetry {
 
 /// Messages of the Tempo query API.
 pub mod tempopb {
+    pub use crate::service_stats::ServiceStatsEntry;
+
     tonic::include_proto!("tempopb");
 }
 

@@ -6,7 +6,7 @@ use clew_model::trace::SpanRecord;
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::common::v1::{AnyValue, KeyValue};
 use clew_proto::query::v1::{FoundTrace, Piece, SearchResponse};
-use clew_proto::tempopb::{ServiceStats, Span, SpanSet, TraceSearchMetadata};
+use clew_proto::tempopb::{ServiceStatsEntry, Span, SpanSet, TraceSearchMetadata};
 use prost::Message;
 
 use crate::plan::SearchPlan;
@@ -19,8 +19,11 @@ const ALLOCATION: usize = 16;
 const FOUND_TRACE: usize =
     size_of::<FoundTrace>() + size_of::<TraceSearchMetadata>() + 2 * ALLOCATION;
 
-/// A node in the map of a trace's services.
-const MAP_NODE: usize = 11 * (size_of::<String>() + size_of::<ServiceStats>());
+/// A service of a trace, without the bytes of its name.
+const SERVICE: usize = size_of::<ServiceStatsEntry>() + 2 * ALLOCATION;
+
+/// The number of services that a trace is expected to have at most.
+const SERVICES_EXPECTED: usize = 6;
 
 /// A shown attribute whose value is not known yet.
 const ATTRIBUTE: usize = size_of::<KeyValue>() + 3 * ALLOCATION + 16;
@@ -62,8 +65,8 @@ pub(crate) fn measure_found_trace(found: &FoundTrace) -> u32 {
     if let Some(metadata) = &found.metadata {
         let texts = [&metadata.trace_id, &metadata.root_service_name, &metadata.root_trace_name];
         bytes += texts.into_iter().map(|text| string_bytes(text)).sum::<usize>();
-        let services = metadata.service_stats.keys().map(|name| string_bytes(name)).sum::<usize>();
-        bytes += services + MAP_NODE * (1 + metadata.service_stats.len() / 11);
+        // Names are not shared if the entry came from another node.
+        bytes += metadata.service_stats.iter().map(|of| SERVICE + of.name.len()).sum::<usize>();
         bytes += metadata.span_sets.iter().map(spanset_bytes).sum::<usize>();
     }
     u32::try_from(bytes).unwrap_or(u32::MAX)
@@ -71,7 +74,7 @@ pub(crate) fn measure_found_trace(found: &FoundTrace) -> u32 {
 
 /// Expected size of the entry for a trace with this many spans.
 pub(crate) fn estimate_result_bytes(plan: &SearchPlan, spans: u32) -> u64 {
-    let fixed = FOUND_TRACE + size_of::<SpanSet>() + MAP_NODE + 7 * ALLOCATION;
+    let fixed = FOUND_TRACE + size_of::<SpanSet>() + SERVICES_EXPECTED * SERVICE + 7 * ALLOCATION;
     let shown = plan.spans_per_spanset().min(spans as usize);
     let span = size_of::<Span>()
         + 4 * ALLOCATION

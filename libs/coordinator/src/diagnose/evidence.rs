@@ -179,7 +179,7 @@ impl PeriodSampler<'_> {
             let mut spans = 0;
             for trace in &found.value.response.traces {
                 let size: u64 =
-                    trace.service_stats.values().map(|of| u64::from(of.span_count)).sum();
+                    trace.service_stats.iter().map(|of| u64::from(of.stats.span_count)).sum();
                 if let Ok(id) = TraceId::parse_padded(&trace.trace_id)
                     && spans < SLICE_SPANS_ENOUGH
                     && size <= TRACE_SPANS_MAX

@@ -176,7 +176,8 @@ fn select_traces(
     for trace in found {
         let Ok(id) = TraceId::parse_padded(&trace.trace_id) else { continue };
         if spans < SPANS_ENOUGH && counted.insert(id) {
-            spans += trace.service_stats.values().map(|of| u64::from(of.span_count)).sum::<u64>();
+            spans +=
+                trace.service_stats.iter().map(|of| u64::from(of.stats.span_count)).sum::<u64>();
             let (start, end) = trace_extent(trace);
             let (start, end) = (range.start.min(start), range.end.max(end));
             selected.push((id, RequestRange { start, end }.widened(MARGIN_NANOS)));
@@ -187,7 +188,7 @@ fn select_traces(
 
 #[cfg(test)]
 mod tests {
-    use clew_proto::tempopb::ServiceStats;
+    use clew_proto::tempopb::{ServiceStats, ServiceStatsEntry};
 
     use super::*;
 
@@ -208,7 +209,10 @@ mod tests {
     fn a_trace_is_selected_once_and_large_ones_end_the_sample() {
         let trace = |id: u8, span_count| TraceSearchMetadata {
             trace_id: format!("{id:x}"),
-            service_stats: [("a".to_owned(), ServiceStats { span_count, error_count: 0 })].into(),
+            service_stats: vec![ServiceStatsEntry {
+                name: "a".into(),
+                stats: ServiceStats { span_count, error_count: 0 },
+            }],
             ..TraceSearchMetadata::default()
         };
         let found = [trace(1, 10), trace(2, 300_000), trace(3, 10), trace(4, 10)];

@@ -7,7 +7,7 @@ use clew_model::{SpanId, Trace, TraceId, TraceSummary, id};
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::common::v1::{AnyValue, KeyValue};
 use clew_proto::query::v1::{FoundTrace, SearchResponse};
-use clew_proto::tempopb::{ServiceStats, Span, SpanSet, TraceSearchMetadata};
+use clew_proto::tempopb::{ServiceStats, ServiceStatsEntry, Span, SpanSet, TraceSearchMetadata};
 use clew_traceql::eval::{EventLinkCursor, SpanValues};
 use clew_traceql::plan::{AttributeScope, Intrinsic};
 use clew_traceql::value::Static;
@@ -109,7 +109,7 @@ fn evaluate_view(
         }
     };
     view.check()?;
-    Ok(Some(found_trace(summary, span_sets)))
+    Ok(Some(found_trace(summary.clone(), span_sets)))
 }
 
 /// The message for a spanset.
@@ -145,7 +145,7 @@ pub(crate) fn add_attributes(found: &mut FoundTrace, attributes: Option<Vec<KeyV
 
 /// Creates the entry of a trace with the spans that matched. Spans without a time are shown at the
 /// start of the trace.
-pub(crate) fn found_trace(summary: &TraceSummary, mut span_sets: Vec<SpanSet>) -> FoundTrace {
+pub(crate) fn found_trace(summary: TraceSummary, mut span_sets: Vec<SpanSet>) -> FoundTrace {
     for span in span_sets.iter_mut().flat_map(|set| &mut set.spans) {
         if span.start_time_unix_nano == 0 {
             span.start_time_unix_nano = summary.start.0;
@@ -196,22 +196,22 @@ impl MatchedSpans {
     }
 }
 
-fn metadata(summary: &TraceSummary, span_sets: Vec<SpanSet>) -> TraceSearchMetadata {
-    let mut service_stats = BTreeMap::new();
-    for service in &summary.services {
-        let stats = ServiceStats { span_count: service.spans, error_count: service.errors };
-        service_stats.insert(String::from(&*service.name), stats);
-    }
+fn metadata(summary: TraceSummary, span_sets: Vec<SpanSet>) -> TraceSearchMetadata {
+    let duration_ms = u32::try_from(summary.duration_nanos() / 1_000_000).unwrap_or(u32::MAX);
+    let service_stats = summary.services.into_iter().map(|service| ServiceStatsEntry {
+        name: service.name,
+        stats: ServiceStats { span_count: service.spans, error_count: service.errors },
+    });
     TraceSearchMetadata {
         trace_id: summary.id.to_short_hex(),
         root_service_name: summary.root_service.as_deref().unwrap_or(NO_ROOT).to_owned(),
         root_trace_name: summary.root_name.as_deref().unwrap_or_default().to_owned(),
         start_time_unix_nano: summary.start.0,
-        duration_ms: u32::try_from(summary.duration_nanos() / 1_000_000).unwrap_or(u32::MAX),
+        duration_ms,
         // The Tempo API also repeats the first spanset here. The API layer adds it.
         span_set: None,
         span_sets,
-        service_stats,
+        service_stats: service_stats.collect(),
         weight: 0,
     }
 }

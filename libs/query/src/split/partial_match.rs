@@ -140,7 +140,7 @@ fn evaluate_split_trace(
     }
     let shown = sets.iter().map(|set| shown_spanset(set, &joined, pieces, plan));
     let shown = shown.collect::<Option<Vec<_>>>()?;
-    let mut found = found_trace(&summary, shown);
+    let mut found = found_trace(summary, shown);
     // Spans that arrived after downsampling have no weight, so the maximum is right.
     multiply_weight(&mut found, pieces.iter().map(|piece| piece.weight).max().unwrap_or(1));
     multiply_weight(&mut found, pieces.iter().map(|piece| piece.sender_weight).min().unwrap_or(1));

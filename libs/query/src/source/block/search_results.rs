@@ -237,7 +237,7 @@ impl IndexedResults {
             spans.extend(matched_trace.shown.filter_map(&mut span));
             let Some(trace) = index.traces().get(matched_trace.ordinal) else { continue };
             let set = SpanSet { spans, matched: matched_trace.matched, attributes: Vec::new() };
-            let mut entry = found_trace(&trace.summary(), vec![set]);
+            let mut entry = found_trace(trace.summary(), vec![set]);
             multiply_weight(&mut entry, matched_trace.weight);
             entries.push(entry);
         }

@@ -56,7 +56,7 @@ pub(super) fn build_results(
         for row in builder.first_matches(plan.spans_per_spanset()) {
             set.spans.extend(shown_row(table, row, plan)?);
         }
-        results.entries.push(found_trace(&summary, vec![set]));
+        results.entries.push(found_trace(summary, vec![set]));
         of_entries.push(ordinal);
     }
     let weights = sender_weights(table, rows_max, plan, &of_entries)?;

@@ -1,6 +1,8 @@
 //! The response to a search.
 
-use clew_proto::tempopb::{SearchMetrics, SearchResponse, Span, SpanSet, TraceSearchMetadata};
+use clew_proto::tempopb::{
+    SearchMetrics, SearchResponse, ServiceStatsEntry, Span, SpanSet, TraceSearchMetadata,
+};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::PARTIAL;
@@ -68,7 +70,7 @@ pub(crate) fn put_found_trace(
     put_spansets(out, &trace.span_sets)?;
     if !trace.service_stats.is_empty() {
         out.extend_from_slice(br#","serviceStats":{"#);
-        for (name, stats) in &trace.service_stats {
+        for ServiceStatsEntry { name, stats } in &trace.service_stats {
             put_str(out, "", name)?;
             put(out, r#":{"spanCount":"#, &stats.span_count)?;
             if stats.error_count != 0 {
@@ -174,6 +176,10 @@ mod tests {
         KeyValue { key: key.to_owned(), value: Some(AnyValue { value: Some(value) }) }
     }
 
+    fn service(name: &str, span_count: u32, error_count: u32) -> ServiceStatsEntry {
+        ServiceStatsEntry { name: name.into(), stats: ServiceStats { span_count, error_count } }
+    }
+
     fn response() -> SearchResponse {
         let set = SpanSet {
             spans: vec![Span {
@@ -197,8 +203,7 @@ mod tests {
             duration_ms: 12,
             span_set: None,
             span_sets: vec![set],
-            service_stats: [("shop".to_owned(), ServiceStats { span_count: 3, error_count: 1 })]
-                .into(),
+            service_stats: vec![service("shop", 3, 1)],
             weight: 0,
         };
         let metrics = SearchMetrics {
@@ -242,7 +247,7 @@ mod tests {
         let mut response = response();
         let trace = &mut response.traces[0];
         trace.root_trace_name = odd.to_owned();
-        trace.service_stats.insert(odd.to_owned(), ServiceStats { span_count: 7, error_count: 0 });
+        trace.service_stats.push(service(odd, 7, 0));
         let attributes = vec![attribute(odd, Value::StringValue(odd.to_owned()))];
         trace.span_sets.push(SpanSet { spans: Vec::new(), matched: 9, attributes });
         let json = SearchJson { response: &response, missing: None, explained: None };
