@@ -116,7 +116,7 @@ pub(crate) struct SpanTableTrace {
     rows: u32,
     pub(crate) split: bool,
     /// Whether it has a duplicate span.
-    repeated: bool,
+    pub(crate) repeated: bool,
 }
 
 /// An append-only, indexed table of spans in memory.

@@ -34,14 +34,21 @@ pub fn pack(
     mut blocks: Vec<(TenantId, Vec<u8>)>,
 ) -> Result<(Vec<u8>, Vec<TenantBlock>), BlockError> {
     blocks.sort_by(|(a, _), (b, _)| a.cmp(b));
-    let mut object = Vec::with_capacity(blocks.iter().map(|(_, block)| block.len()).sum());
+    let length: usize = blocks.iter().map(|(_, block)| block.len()).sum();
+    let mut object = Vec::new();
     let mut entries = Vec::with_capacity(blocks.len());
     for (tenant, block) in blocks {
         let footer = BlockFooter::parse(&block)?;
         if footer.tenant != tenant || footer.block_length() != block.len() as u64 {
             return Err(BlockError::corrupt("footer", "it belongs to another block"));
         }
-        object.extend_from_slice(&block);
+        if object.is_empty() {
+            // Most objects have one block, which is then not copied.
+            object = block;
+            object.reserve_exact(length - object.len());
+        } else {
+            object.extend_from_slice(&block);
+        }
         let entry = footer.block_range(object.len() as u64);
         entries.push(entry.ok_or_else(|| BlockError::corrupt("footer", "its block is longer"))?);
     }

@@ -47,7 +47,7 @@ pub(crate) enum InternedValue<'a> {
 }
 
 impl InternedValue<'_> {
-    #[inline]
+    #[inline(always)]
     pub(super) fn put(self, out: &mut Vec<u8>) {
         match self {
             InternedValue::Empty => {}

@@ -356,7 +356,7 @@ impl SpanShapesBuilder {
 
     /// Interns a field that follows `before` in the current span. Returns `None` if there are too
     /// many.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn field(
         &mut self,
         before: u32,
@@ -369,6 +369,17 @@ impl SpanShapesBuilder {
         {
             return Some(predicted);
         }
+        self.unpredicted_field(before, encoding, in_event, name)
+    }
+
+    #[inline(never)]
+    fn unpredicted_field(
+        &mut self,
+        before: u32,
+        encoding: FieldEncoding,
+        in_event: bool,
+        name: &[u8],
+    ) -> Option<u32> {
         let field = self.find_field(encoding, in_event, name)?;
         if let Some(follower) = self.successors.get_mut(before as usize) {
             *follower = field;

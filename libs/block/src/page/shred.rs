@@ -90,7 +90,7 @@ impl<'a> ShreddedSpan<'a> {
     }
 
     /// Records a field, as raw bytes if there are too many fields.
-    #[inline]
+    #[inline(always)]
     fn push_field(
         &mut self,
         shapes: &mut SpanShapesBuilder,
@@ -114,7 +114,7 @@ impl<'a> ShreddedSpan<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn push_attribute(
         &mut self,
         shapes: &mut SpanShapesBuilder,

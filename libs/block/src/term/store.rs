@@ -17,7 +17,7 @@ use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::index::link_hash;
-use crate::term::{KeyScope, TermBytes, code, intrinsic, with_bytes};
+use crate::term::{KeyScope, TermBytes, code, intrinsic, long_string};
 use crate::text::{KeyTemplates, TemplateBudget};
 
 /// Position of a key in its store.
@@ -304,7 +304,7 @@ impl TermStore {
 
     /// Adds `row` to the rows of a term. Rows come in ascending order; a row counts once. Returns
     /// the term, unless the value is rare and kept apart.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn add(
         &mut self,
         key: KeyOrdinal,
@@ -312,11 +312,28 @@ impl TermStore {
         value: &TermBytes<'_>,
         row: u32,
     ) -> Option<TermOrdinal> {
+        let bytes = match value {
+            TermBytes::Borrowed(bytes) => *bytes,
+            TermBytes::Word(word) => word,
+            TermBytes::Byte(byte) => std::slice::from_ref(byte),
+            TermBytes::Empty => &[],
+            TermBytes::Long(text) => return self.add_long(key, code, text, row),
+        };
+        self.add_bytes(key, code, bytes, row)
+    }
+
+    /// Not inlined, because the term of a long text needs a large stack frame.
+    #[inline(never)]
+    fn add_long(
+        &mut self,
+        key: KeyOrdinal,
+        code: u8,
+        text: &[u8],
+        row: u32,
+    ) -> Option<TermOrdinal> {
         let next = to_u32(self.terms.len());
-        let term = with_bytes(value, |bytes| self.add_bytes(key, code, bytes, row));
-        if let TermBytes::Long(text) = value
-            && term == Some(next)
-        {
+        let term = self.add_bytes(key, code, &long_string(text), row);
+        if term == Some(next) {
             let templates = self.keys[key as usize].templates.get_or_insert_default();
             templates.add_long(next, text, self.seed, &mut self.template_budget);
         }
@@ -324,7 +341,7 @@ impl TermStore {
     }
 
     /// [`TermStore::add_key_row`] and [`TermStore::add`], for a value with one term.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn add_scalar(
         &mut self,
         key: KeyOrdinal,

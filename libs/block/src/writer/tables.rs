@@ -64,10 +64,12 @@ pub fn write_block(
                 row: &part.table.rows()[row as usize],
             }));
         }
-        let Some((id, ..)) = same.first() else { continue };
+        let Some(&(id, table, trace, _)) = same.first() else { continue };
         let split = same.iter().any(|fragment| fragment.3);
         arrivals.add(sources.iter().map(|source| mapping.arrival(source)), split);
-        drop_duplicates(tables, &mut sources);
+        if same.len() > 1 || tables[table].table.traces()[trace as usize].repeated {
+            drop_duplicates(tables, &mut sources);
+        }
         let periods = sources.iter().map(|source| source.row.period);
         let whole = periods.fold(TimeInterval::default(), TimeInterval::covering);
         sources.sort_unstable_by_key(|source| {
@@ -79,7 +81,7 @@ pub fn write_block(
         for (row, source) in (first_row..).zip(&sources) {
             spans.push(mapping.assign_row(&mut assembler, source, row));
         }
-        assembler.add_trace(*id, TraceFlags { split, ..TraceFlags::default() }, &spans)?;
+        assembler.add_trace(id, TraceFlags { split, ..TraceFlags::default() }, &spans)?;
     }
     assembler.keep_span_trees(arrivals.open_ordinals(options.open_percent_max));
     let stores: Vec<MappedTermStore<'_>> = tables
@@ -153,7 +155,7 @@ impl<'a> TableRowMapping<'a> {
     }
 }
 
-/// Keeps one row per span identity. Most traces have no duplicates, and return early.
+/// Keeps one row per span identity.
 fn drop_duplicates(tables: &[TablePrefix<'_>], sources: &mut Vec<TableRowRef<'_>>) {
     let identity =
         |source: &TableRowRef<'_>| (u64::from_be_bytes(source.row.span_id), source.row.kind);

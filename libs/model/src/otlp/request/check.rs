@@ -127,7 +127,7 @@ pub(super) fn check_span(raw: &[u8], limits: &ScanLimits) -> Result<TraceId, Spa
 
 /// The fast path: whether the field is a valid scalar attribute in its usual encoding, which needs
 /// no further checks.
-#[inline]
+#[inline(always)]
 fn is_plain_attribute(field: &ProtobufField<'_>) -> bool {
     let WireValue::Bytes(raw) = field.value else { return false };
     let Some((key, value)) = parse_short_key_value(raw) else { return false };
