@@ -17,6 +17,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .btree_map(".")
         // Found traces are moved many times while they are ranked and merged.
         .boxed(".clew.query.v1.FoundTrace.metadata")
+        // Only protobuf responses have this copy of the first spanset.
+        .boxed(".tempopb.TraceSearchMetadata.spanSet")
         .extern_path(".tempopb.ServiceStatsEntry", "crate::tempopb::ServiceStatsEntry")
         .compile_fds(descriptors)?;
     Ok(())

@@ -1,9 +1,10 @@
 //! Merges the responses of several leaves.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeMap;
 
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::{Inspected, SearchResponse};
+use hashbrown::HashSet;
 
 use crate::engine::add_inspected;
 use crate::plan::SearchPlan;
@@ -17,15 +18,12 @@ pub fn merge_search(
     plan: &SearchPlan,
 ) -> SearchResponse {
     let responses: Vec<SearchResponse> = responses.into_iter().collect();
-    let mut ranked = Vec::with_capacity(responses.iter().map(|part| part.traces.len()).sum());
+    let mut traces = Vec::with_capacity(responses.iter().map(|part| part.traces.len()).sum());
     let mut split = Vec::new();
     let mut split_extents = Vec::new();
     let mut inspected = Inspected::default();
     for mut response in responses {
-        ranked.extend(response.traces.into_iter().filter_map(|found| {
-            let id = TraceId::from_wire(&found.trace_id)?;
-            Some((plan.page().order.rank(id, &found), found))
-        }));
+        traces.append(&mut response.traces);
         split_extents.append(&mut response.split_extents);
         // A leaf that sends an incomplete ID runs another release. The complete ones still count.
         let whole = response.split_candidates.len() / 16 * 16;
@@ -35,11 +33,12 @@ pub fn merge_search(
         }
     }
     // The traces of each response are in order, so a stable sort only merges them.
-    ranked.sort_by_key(|(rank, _)| *rank);
-    let count = ranked.len().min(plan.limit());
-    let (mut seen, mut traces) = (HashSet::with_capacity(count), Vec::with_capacity(count));
-    let distinct = ranked.into_iter().filter(|((_, id), _)| seen.insert(*id));
-    traces.extend(distinct.map(|(_, found)| found).take(count));
+    let (order, limit) = (plan.page().order, plan.limit());
+    traces.sort_by(|a, b| order.compare(a, b));
+    let mut seen = HashSet::with_capacity(traces.len().min(limit));
+    traces.retain(|found| {
+        seen.len() < limit && TraceId::from_wire(&found.trace_id).is_some_and(|id| seen.insert(id))
+    });
     let split: SplitSet = split.into_iter().collect();
     SearchResponse {
         traces,

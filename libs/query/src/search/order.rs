@@ -79,6 +79,12 @@ impl SortOrder {
         (self.key(self.value(found)), id)
     }
 
+    /// Compares the ranks of two entries. Their IDs are elsewhere in memory, so only ties read them.
+    pub(crate) fn compare(self, a: &FoundTrace, b: &FoundTrace) -> std::cmp::Ordering {
+        let key = |found| self.key(self.value(found));
+        key(a).cmp(&key(b)).then_with(|| a.trace_id.cmp(&b.trace_id))
+    }
+
     /// The ranks of a trace whose value is between `min` and `max`.
     pub(crate) fn bounds(self, id: TraceId, min: u64, max: u64) -> RankBounds {
         let (best, worst) = if self.ascending { (min, max) } else { (max, min) };

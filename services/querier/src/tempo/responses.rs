@@ -51,7 +51,7 @@ pub(crate) async fn run_search(
 
 /// Copies the first spanset to `span_set`, the only field that older clients read.
 pub(crate) fn show_first_spanset(trace: &mut tempopb::TraceSearchMetadata) {
-    trace.span_set = trace.span_sets.first().cloned();
+    trace.span_set = trace.span_sets.first().cloned().map(Box::new);
 }
 
 /// The response to a metrics query.

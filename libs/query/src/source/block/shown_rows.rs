@@ -77,7 +77,7 @@ impl ShownRows {
     /// The span of the row at position `at`, unless it is [unknown](ShownRows::unknown).
     pub(super) fn span(&self, at: usize, plan: &SearchPlan) -> Option<Span> {
         let (span_id, period) = self.spans.get(at)?;
-        if self.unknown.contains(self.rows[at]) {
+        if !self.unknown.is_empty() && self.unknown.contains(self.rows[at]) {
             return None;
         }
         let is_attribute =
