@@ -89,7 +89,8 @@ fn spans_show_what_the_query_mentions() {
     assert_eq!(metadata.root_service_name, "<root span not yet received>");
     assert_eq!(metadata.root_trace_name, "");
     assert_eq!((metadata.start_time_unix_nano, metadata.duration_ms), (10_000_000, 12));
-    let stats = &metadata.service_stats["shop"];
+    let shop = metadata.service_stats.iter().find(|entry| &*entry.name == "shop");
+    let stats = shop.unwrap().stats;
     assert_eq!((stats.span_count, stats.error_count), (2, 2));
     let [set] = &metadata.span_sets[..] else { panic!("{:?}", metadata.span_sets) };
     assert_eq!(metadata.span_set, None, "the API layer repeats the set");

@@ -102,7 +102,7 @@ fn entry(found: &FoundTrace) -> TraceEntry {
         services: metadata
             .service_stats
             .iter()
-            .map(|(name, stats)| (name.clone(), stats.span_count, stats.error_count))
+            .map(|entry| (entry.name.to_string(), entry.stats.span_count, entry.stats.error_count))
             .collect(),
         weight: metadata.weight.max(1),
     }
