@@ -198,10 +198,7 @@ async fn measure(shards: u32, days: u64, merges_per_day: u64) {
     let path = format!("/api/search?q=%7Bname%3D%22op-{wanted}%22%7D&{range}");
     let search = querier.get("selective search, last hour", &path).await;
     assert_eq!(search.body.matches("\"traceID\"").count(), 1, "{}", search.body);
-    let path = format!("/api/metrics/query?q=%7B%7D%7Ccount_over_time()&{range}");
-    let count = TestQuerier::start(&cluster).await.get("count, last hour", &path).await;
-    let count: serde_json::Value = serde_json::from_str(&count.body).unwrap();
-    assert_eq!(count["series"][0]["value"].as_f64(), Some(f64::from(recent + 1)));
+    measure_rates(&cluster, recent + 1).await;
 
     // The first index of a shard is that of its flushes, and the next ones are of days.
     let damaged: Vec<_> = indexes(&cluster).into_iter().take(2).collect();
@@ -228,6 +225,28 @@ async fn measure(shards: u32, days: u64, merges_per_day: u64) {
     let current = cluster.catalog.read(|state| state.view(&[]));
     let known = Some(Arc::new(view));
     assert_eq!(*catalog.current_view(Default::default(), known).await.unwrap(), current);
+}
+
+/// Asks for the rate of the last hour, which has this many `spans`, in both query languages.
+async fn measure_rates(cluster: &TestCluster, spans: u32) {
+    let cold = async |what: &str, path: String| {
+        let cost = TestQuerier::start(cluster).await.get(what, &path).await;
+        serde_json::from_str::<serde_json::Value>(&cost.body).unwrap()
+    };
+    // The first step ends at `start`.
+    let (start, end) = ((NOW - HOUR) / SECOND + 60, NOW / SECOND);
+    let path =
+        format!("/api/metrics/query_range?q=%7B%7D%7Crate()&start={start}&end={end}&step=60s");
+    let traceql = cold("rate in TraceQL, last hour", path).await;
+    let samples = traceql["series"][0]["samples"].as_array().unwrap();
+    let sum: f64 = samples.iter().filter_map(|sample| sample["value"].as_f64()).sum();
+    assert!((sum * 60.0 - f64::from(spans)).abs() < 1e-6, "{spans} spans: {traceql}");
+
+    let query = "sum(rate(traces_spanmetrics_calls_total%5B1h%5D))";
+    let path = format!("/prometheus/api/v1/query?query={query}&time={end}");
+    let promql = cold("rate in PromQL, last hour", path).await;
+    let rate: f64 = promql["data"]["result"][0]["value"][1].as_str().unwrap().parse().unwrap();
+    assert!((rate * 3_600.0 - f64::from(spans)).abs() < 1e-6, "{spans} spans: {promql}");
 }
 
 fn measure_metastore(state: &CatalogState, days: u64) {
