@@ -22,7 +22,7 @@ const FOUND_TRACE: usize =
 /// A service of a trace, without the bytes of its name.
 const SERVICE: usize = size_of::<ServiceStatsEntry>() + 2 * ALLOCATION;
 
-/// The number of services that a trace is expected to have at most.
+/// The assumed number of services in a trace, until its entry is built and measured.
 const SERVICES_EXPECTED: usize = 6;
 
 /// A shown attribute whose value is not known yet.

@@ -46,8 +46,8 @@ const ONE_SHARD: ClusterShape = ClusterShape { nodes: 1, shards: 1, senders: SEN
 const MANY_SHARDS: ClusterShape = ClusterShape { nodes: 1, shards: 96, senders: 64 };
 const THREE_NODES: ClusterShape = ClusterShape { nodes: 3, shards: 12, senders: 64 };
 
-/// Runs the workload against the server of `options` with one shard, with many, and on three nodes,
-/// each time beside `baseline` with one shard.
+/// Benchmarks the server with one shard, with 96 shards, and on three nodes. In each case, `baseline`
+/// runs the same workload at the same time, with one shard.
 ///
 /// # Errors
 /// [`LoadtestError::Server`] if a server does not start, replicate, flush or compact, or any error
@@ -87,7 +87,7 @@ pub async fn run_baseline(
     Ok(BaselineReport::new(options.label.clone(), costs, run.findings))
 }
 
-/// A running cluster that has the data set in blocks.
+/// A running cluster that has ingested and flushed the data set.
 struct LoadedCluster {
     cluster: LocalCluster,
     cost: IngestCost,
@@ -244,7 +244,7 @@ impl<P: FnMut(&str)> BaselineRun<'_, P> {
         Ok((time, hits.len().min(SEARCH_LIMIT)))
     }
 
-    /// Compacts and checks a single node. Returns the bytes per span of its blocks.
+    /// Compacts a single-node cluster and verifies its data. Returns the stored bytes per span.
     async fn measure_compacted(
         &mut self,
         loaded: &mut LoadedCluster,

@@ -322,7 +322,7 @@ impl TermStore {
         self.add_bytes(key, code, bytes, row)
     }
 
-    /// Not inlined, because the term of a long text needs a large stack frame.
+    /// Not inlined, to keep the buffer for the truncated text out of the hot path's stack frame.
     #[inline(never)]
     fn add_long(
         &mut self,

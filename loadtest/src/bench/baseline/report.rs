@@ -25,7 +25,7 @@ pub struct CostRatio {
     pub name: String,
     pub baseline: f64,
     pub measured: f64,
-    /// The required upper limit of the ratio.
+    /// The highest acceptable ratio.
     pub must: f64,
     pub aim: f64,
 }
@@ -36,9 +36,9 @@ pub struct IngestCost {
     pub name: String,
     /// Acknowledged spans.
     pub spans: u64,
-    /// Of all nodes together.
+    /// Summed over all nodes.
     pub cpu_seconds_per_million: f64,
-    /// Of all nodes together, the local bucket included.
+    /// Summed over all nodes, including writes to the local bucket.
     pub written_bytes_per_span: f64,
     /// Bytes of log entries, without their replicas.
     pub log_bytes_per_span: f64,
@@ -48,7 +48,7 @@ pub struct IngestCost {
     pub peak_megabytes: f64,
 }
 
-/// Something of the baseline, and the same of the program that is measured.
+/// One value for the baseline and one for the server under test.
 pub(super) struct BaselinePair<T> {
     pub(super) baseline: T,
     pub(super) measured: T,
