@@ -191,7 +191,7 @@ bench-compare: bench-build ## Compare the cost of two commits (A=main B=HEAD)
 
 .PHONY: bench-weeks
 bench-weeks: system ## Count reads and round trips with the blocks of 96 shards and 14 days
-	.ci/cargo test $(TEST_BUILD) --profile $(BENCH_PROFILE) --test weeks -- --ignored --nocapture
+	.ci/cargo test $(TEST_BUILD) --profile $(BENCH_PROFILE) --test it two_weeks -- --ignored --nocapture
 
 .PHONY: bench-pieces
 bench-pieces: system ## Measure parts of ingest and search (ARGS="block" for some)

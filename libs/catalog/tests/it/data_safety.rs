@@ -1,0 +1,263 @@
+//! A restored catalog removes nothing until an operator resumes it, and deletions leave neither
+//! names nor values behind.
+
+use std::time::Duration;
+
+use clew_catalog::*;
+use clew_model::{TenantId, TraceId, UnixNanos};
+
+const HOUR: Duration = Duration::from_secs(3_600);
+
+/// When the only object is flushed.
+const FLUSHED: UnixNanos = hours(1_000);
+
+const fn hours(count: u64) -> UnixNanos {
+    UnixNanos(count * 3_600_000_000_000)
+}
+
+fn tenant() -> TenantId {
+    TenantId::parse("anvil").unwrap()
+}
+
+/// Options under which nothing is ever removed.
+fn keep_all() -> CompactionOptions {
+    CompactionOptions {
+        fan_in: 3,
+        input_bytes_max: 10_000,
+        levels: 2,
+        window: Duration::from_secs(60),
+        settle: Duration::from_secs(5),
+        own_object_bytes: 5_000,
+        retention: Retention::default(),
+        rollups: None,
+        sampling: SamplingAges::default(),
+        lease: Duration::from_secs(30),
+        deletion_delay: Duration::ZERO,
+        grace: Duration::ZERO,
+        horizon: Duration::from_secs(60),
+    }
+}
+
+fn expire_after(age: Duration) -> CompactionOptions {
+    CompactionOptions { retention: Retention { age: Some(age), bytes: None }, ..keep_all() }
+}
+
+fn sample_after(age: Duration) -> CompactionOptions {
+    let sampling = SamplingAges { common: vec![age], ..SamplingAges::default() };
+    CompactionOptions { sampling, ..keep_all() }
+}
+
+fn apply<R: CatalogRequest>(
+    state: &mut CatalogState,
+    at: UnixNanos,
+    request: R,
+) -> Result<R::Response, CommandError> {
+    let outcome = state.apply(state.revision() + 1, &request.into_command().encode(at));
+    // Whatever matters has to survive a snapshot.
+    let reopened = CatalogState::decode(&state.encode()).unwrap();
+    assert_eq!(reopened.retention_pause(), state.retention_pause());
+    assert!(reopened.deletions().eq(state.deletions()));
+    R::response(outcome)
+}
+
+fn object() -> ObjectMeta {
+    ObjectMeta {
+        key: ObjectKey::flush(ShardId(0), Incarnation(1), 5, 1),
+        size: 100,
+        from: 0,
+        through: LogPosition { term: 1, leader: 1, index: 5 },
+        level: 0,
+        created_at: FLUSHED,
+        data_at: FLUSHED,
+        revision: 0,
+        tenants: vec![TenantBlock {
+            tenant: tenant(),
+            offset: 0,
+            length: 100,
+            tail_length: 10,
+            min_time: FLUSHED,
+            max_time: FLUSHED,
+            spans: 1,
+            traces: 1,
+            splits: 0,
+            ids: None,
+        }],
+    }
+}
+
+/// A catalog of that level with one object.
+fn catalog(level: u32) -> CatalogState {
+    let (mut state, node) = (CatalogState::new(), NodeId::parse("node-0").unwrap());
+    let register = RegisterNode {
+        node: node.clone(),
+        addr: "127.0.0.1:9095".to_owned(),
+        zone: String::new(),
+        capacity: 1,
+        roles: RoleSet::ALL,
+        features: FeatureRange::SUPPORTED,
+    };
+    let (replicas, request) = (vec![ReplicaId(1)], RequestId([1; 16]));
+    let commands = [
+        CreateCluster { cluster: ClusterId([0; 16]), shard_count: 1 }.into_command(),
+        register.into_command(),
+        IssueReplicaId { disk: DiskId([0; 16]), node, holds: None }.into_command(),
+        OpenShardLog { shard: ShardId(0), replicas, replaces: None, request }.into_command(),
+        CommitFlush { object: object() }.into_command(),
+        RaiseFeatureLevel { to: FeatureLevel(level) }.into_command(),
+    ];
+    for (command, index) in commands.iter().zip(1..) {
+        state.apply(index, &command.encode(FLUSHED));
+    }
+    assert_eq!(state.objects().len(), 1);
+    state
+}
+
+fn listing() -> BucketListing {
+    BucketListing { present: [object().key].into(), ..BucketListing::default() }
+}
+
+fn restored(level: u32) -> CatalogState {
+    restore(Ok(catalog(level)), &listing(), FLUSHED).unwrap().state
+}
+
+fn rebuilt() -> CatalogState {
+    let (replaces, covers) = Default::default();
+    let found =
+        vec![DiscoveredObject { object: object(), replaces, covers, merge_output_count: 0 }];
+    let base = RebuildOptions { cluster: ClusterId([0; 16]), shard_count: Some(1) };
+    restore(Err(base), &BucketListing { found, ..listing() }, FLUSHED).unwrap().state
+}
+
+#[test]
+fn nothing_is_removed_by_age_or_size_until_an_operator_resumes() {
+    let by_size = Retention { age: None, bytes: Some(1) };
+    let removals = [
+        expire_after(HOUR),
+        CompactionOptions { retention: by_size, ..keep_all() },
+        CompactionOptions { rollups: Some(100 * HOUR), ..expire_after(2 * HOUR) },
+        sample_after(HOUR),
+    ];
+    let now = hours(1_002);
+    for mut state in [restored(1), restored(4), restored(5), rebuilt()] {
+        let removes = |state: &CatalogState| {
+            removals.each_ref().map(|options| {
+                state.plan_drops(options, now).is_some() || state.plan_job(options, now).is_some()
+            })
+        };
+        assert_eq!(removes(&state), [false; 4]);
+        apply(&mut state, now, RaiseFeatureLevel { to: FeatureLevel(4) }).unwrap();
+        assert_eq!(removes(&state), [false; 4]);
+        apply(&mut state, now, ResumeRetention).unwrap();
+        assert_eq!(removes(&state), [true; 4]);
+    }
+}
+
+#[test]
+fn a_deletion_is_carried_out_during_the_pause_and_samples_nothing() {
+    let (mut state, now, options) = (restored(5), hours(1_002), sample_after(HOUR));
+    let (ids, request) = (vec![TraceId([1; 16])], RequestId([2; 16]));
+    let delete = DeleteTraces { tenant: tenant(), ids, query: String::new(), request };
+    apply(&mut state, now, delete).unwrap();
+    let PlannedJob { inputs, level } = state.plan_job(&options, now).unwrap();
+    let begin =
+        BeginJob { inputs, level, worker: String::new(), request, expires_at: hours(1_003) };
+    let Ok(JobOutcome::Begun { job }) = apply(&mut state, now, begin) else { panic!("no job") };
+    let spec = state.job_spec(job, &options, now).unwrap();
+    assert_eq!((spec.deletions.len(), spec.age), (1, Duration::ZERO));
+}
+
+#[test]
+fn spans_that_expired_during_a_long_pause_leave_their_rollups() {
+    let (mut state, now) = (restored(5), hours(1_050));
+    let options = CompactionOptions { rollups: Some(100 * HOUR), ..expire_after(HOUR) };
+    apply(&mut state, now, ResumeRetention).unwrap();
+    let state = CatalogState::decode(&state.encode()).unwrap();
+    assert_eq!(state.plan_drops(&options, now), None);
+    assert_eq!(state.plan_job(&options, now).unwrap().level, ROLLUP_LEVEL);
+    assert!(state.plan_drops(&options, hours(1_051)).is_some(), "they do not wait for ever");
+}
+
+#[test]
+fn below_level_5_only_a_paused_catalog_is_resumed() {
+    let refused = apply(&mut catalog(4), FLUSHED, ResumeRetention);
+    assert_eq!(
+        refused,
+        Err(CommandError::NotYet { needs: FeatureLevel(5), level: FeatureLevel(4) })
+    );
+    assert_eq!(apply(&mut restored(1), FLUSHED, ResumeRetention), Ok(()));
+}
+
+#[test]
+fn a_restored_catalog_is_newer_than_every_backup() {
+    let newest_backup = restored(5).revision() + 500;
+    let again =
+        restore(Ok(catalog(5)), &BucketListing { newest_backup, ..listing() }, FLUSHED).unwrap();
+    assert!(again.state.revision() > newest_backup);
+}
+
+#[test]
+fn only_a_setting_that_changes_asks_for_a_backup() {
+    let settings = TenantSettings { age: Some(HOUR), bytes: None };
+    let limits = TenantLimits { rate_spans: Some(5), ..TenantLimits::default() };
+    let slo = |document: &str| SetSlo {
+        tenant: tenant(),
+        name: "a".to_owned(),
+        document: document.to_owned(),
+    };
+    let mut state = catalog(5);
+    for command in [
+        SetTenant { tenant: tenant(), settings }.into_command(),
+        SetTenant { tenant: tenant(), settings: TenantSettings::default() }.into_command(),
+        SetSampling { tenant: tenant(), sampling: Some(TenantSampling::default()) }.into_command(),
+        SetSampling { tenant: tenant(), sampling: None }.into_command(),
+        SetTenantLimits { tenant: tenant(), limits }.into_command(),
+        SetTenantLimits { tenant: tenant(), limits: TenantLimits::default() }.into_command(),
+        slo("{}").into_command(),
+        slo("").into_command(),
+    ] {
+        let first = state.revision() + 1;
+        for index in [first, first + 1] {
+            state.apply(index, &command.encode(FLUSHED));
+            assert_eq!(state.settings_revision(), first, "{command:?}");
+        }
+    }
+}
+
+#[test]
+fn level_5_erases_the_queries_of_earlier_deletions() {
+    let mut state = catalog(4);
+    let (ids, query) = (vec![TraceId([1; 16])], "{ .user = `jo@example.org` }".to_owned());
+    let delete = DeleteTraces { tenant: tenant(), ids, query, request: RequestId([2; 16]) };
+    apply(&mut state, FLUSHED, delete).unwrap();
+    let has_query =
+        |state: &CatalogState| state.encode().windows(6).any(|bytes| bytes == b"jo@exa");
+    assert!(has_query(&state));
+    let mut view = state.view(&[]);
+    apply(&mut state, FLUSHED, RaiseFeatureLevel { to: FeatureLevel(5) }).unwrap();
+    assert!(!has_query(&state));
+    view.advance(state.revision(), &state.changes_since(view.revision).unwrap());
+    assert_eq!(view, state.view(&[]));
+}
+
+#[test]
+fn deleted_names_are_hidden_in_older_objects_until_these_are_gone() {
+    let delete =
+        DeleteSeries { tenant: tenant(), name_hashes: vec![9, 0, 9], request: RequestId([2; 16]) };
+    assert!(matches!(
+        apply(&mut catalog(4), FLUSHED, delete.clone()),
+        Err(CommandError::NotYet { .. })
+    ));
+    let mut state = catalog(5);
+    let accepted = apply(&mut state, FLUSHED, delete.clone());
+    assert_eq!(apply(&mut state, FLUSHED, delete), accepted);
+    let (view, older) = (state.view(&[]), state.objects().next().unwrap().revision);
+    assert_eq!(view.deleted_names(&tenant(), older), [0, 9]);
+    assert_eq!(view.deleted_names(&tenant(), state.revision()), [0u64; 0]);
+    assert_eq!(view.deleted_names(&TenantId::single(), older), [0u64; 0]);
+    let objects = vec![object().key];
+    apply(&mut state, FLUSHED, DropBlocks { objects: objects.clone(), blocks: Vec::new() })
+        .unwrap();
+    apply(&mut state, FLUSHED, ConfirmDeleted { objects }).unwrap();
+    let record = state.deletions().next().unwrap();
+    assert_eq!((record.done_at, record.named, record.name_hashes()), (Some(FLUSHED), 2, &[][..]));
+}

@@ -1,0 +1,440 @@
+//! Property tests of feature levels: they only rise, commands above the level change nothing, and
+//! old and new releases agree until the level is reached.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clew_catalog::*;
+use clew_model::{ErrorKind, UnixNanos};
+use proptest::prelude::*;
+
+fn node(number: u8) -> NodeId {
+    NodeId::parse(&format!("node-{number}")).unwrap()
+}
+
+fn addr(number: u8) -> String {
+    format!("10.0.0.{number}:9095")
+}
+
+fn register(number: u8, features: FeatureRange) -> CatalogCommand {
+    CatalogCommand::RegisterNode(RegisterNode {
+        node: node(number),
+        addr: addr(number),
+        zone: String::new(),
+        capacity: 1,
+        roles: if number == 0 { RoleSet::ALL } else { RoleSet::INGESTER },
+        features,
+    })
+}
+
+fn raise(to: u32) -> CatalogCommand {
+    CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to: FeatureLevel(to) })
+}
+
+fn forget(number: u8) -> CatalogCommand {
+    CatalogCommand::ForgetNode(ForgetNode { node: node(number) })
+}
+
+fn range(oldest: u32, newest: u32) -> FeatureRange {
+    FeatureRange { oldest: FeatureLevel(oldest), newest: FeatureLevel(newest) }
+}
+
+/// A cluster with node 0, which holds the one shard.
+fn new_cluster() -> CatalogState {
+    let mut state = CatalogState::new();
+    let disk = DiskId([0; 16]);
+    for command in [
+        CatalogCommand::CreateCluster(CreateCluster {
+            cluster: ClusterId([1; 16]),
+            shard_count: 1,
+        }),
+        register(0, range(1, 9)),
+        CatalogCommand::IssueReplicaId(IssueReplicaId { disk, node: node(0), holds: None }),
+        CatalogCommand::OpenShardLog(OpenShardLog {
+            shard: ShardId(0),
+            replicas: vec![ReplicaId(1)],
+            replaces: None,
+            request: RequestId([1; 16]),
+        }),
+    ] {
+        let outcome = apply(&mut state, &command);
+        assert!(!matches!(outcome, CommandOutcome::Refused(_)), "{outcome:?}");
+    }
+    state
+}
+
+fn apply(state: &mut CatalogState, command: &CatalogCommand) -> CommandOutcome {
+    let index = state.revision() + 1;
+    state.apply(index, &command.encode(UnixNanos(index)))
+}
+
+/// Applies a command that this release does not know.
+fn apply_unknown(state: &mut CatalogState) -> CommandOutcome {
+    let mut bytes = vec![8, 1, 17];
+    bytes.extend(u64::MAX.to_le_bytes());
+    // Field 500, a message without content.
+    bytes.extend([0xa2, 0x1f, 0]);
+    state.apply(state.revision() + 1, &bytes)
+}
+
+fn any_range() -> impl Strategy<Value = FeatureRange> {
+    (1..5u32, 0..5u32).prop_map(|(oldest, more)| range(oldest, oldest + more))
+}
+
+fn any_command() -> impl Strategy<Value = CatalogCommand> {
+    prop_oneof![
+        4 => (0..4u8, any_range()).prop_map(|(number, features)| register(number, features)),
+        1 => (0..4u32).prop_map(raise),
+        2 => (0..5u8).prop_map(forget),
+    ]
+}
+
+proptest! {
+    #[test]
+    fn the_level_never_falls_and_commands_above_it_are_refused(
+        commands in prop::collection::vec(any_command(), 0..40)
+    ) {
+        let mut state = new_cluster();
+        let mut highest = FeatureLevel::FIRST;
+        for command in commands {
+            let (before, needs) = (state.clone(), command.feature_level());
+            let outcome = apply(&mut state, &command);
+            if let CatalogCommand::RaiseFeatureLevel(RaiseFeatureLevel { to }) = &command {
+                highest = highest.max(*to);
+                prop_assert_eq!(&outcome, &CommandOutcome::FeatureLevel(highest));
+            }
+            prop_assert_eq!(state.feature_level(), highest);
+            let level = before.feature_level();
+            if needs > level {
+                prop_assert_eq!(outcome, CommandOutcome::Refused(CommandError::NotYet { needs, level }));
+                let mut unaware = before;
+                apply_unknown(&mut unaware);
+                prop_assert_eq!(unaware.encode(), state.encode());
+            }
+            let reopened = CatalogState::decode(&state.encode()).unwrap();
+            prop_assert_eq!(reopened.feature_level(), highest);
+            prop_assert_eq!(reopened.topology(), Topology {
+                revision: reopened.topology_revision(),
+                ..state.topology()
+            });
+        }
+    }
+
+    #[test]
+    fn replicas_that_ignore_what_nodes_support_agree_below_level_2(
+        nodes in prop::collection::vec((0..4u8, any_range()), 0..20)
+    ) {
+        let (mut aware, mut unaware) = (new_cluster(), new_cluster());
+        for (number, features) in nodes {
+            let outcome = apply(&mut aware, &register(number, features));
+            let old = register(number, FeatureRange::default());
+            prop_assert_eq!(outcome, apply(&mut unaware, &old));
+            prop_assert_eq!(aware.encode(), unaware.encode());
+        }
+    }
+
+    #[test]
+    fn from_level_2_on_only_nodes_that_support_the_level_are_let_in(
+        level in 2..5u32, features in any_range()
+    ) {
+        let mut state = new_cluster();
+        apply(&mut state, &raise(level));
+        let outcome = apply(&mut state, &register(1, features));
+        let is_in = state.nodes().any(|info| info.node == node(1));
+        prop_assert_eq!(is_in, features.contains(FeatureLevel(level)));
+        if let CommandOutcome::Refused(error) = outcome {
+            prop_assert_eq!(error.kind(), ErrorKind::Invalid);
+            let text = error.to_string();
+            prop_assert!(text.contains(&format!("feature level {level}")), "{}", text);
+            prop_assert!(text.contains(&format!("supports only {features}")), "{}", text);
+        }
+    }
+
+    #[test]
+    fn a_level_is_planned_that_every_node_supports(
+        level in 1..4u32,
+        most in 1..7u32,
+        ranges in prop::collection::vec(prop::option::of(any_range()), 4),
+        alive in prop::collection::btree_set(0..4u8, 0..4),
+    ) {
+        let mut state = new_cluster();
+        for number in 1..4 {
+            apply(&mut state, &register(number, FeatureRange::default()));
+        }
+        apply(&mut state, &raise(level));
+        let topology = state.topology();
+        let reported: BTreeMap<NodeId, FeatureRange> =
+            (0..4).zip(&ranges).filter_map(|(n, range)| Some((node(n), (*range)?))).collect();
+        let alive: BTreeSet<NodeId> = alive.into_iter().map(node).collect();
+        let members = [addr(0)];
+        let liveness = NodeLiveness { reported: &reported, alive: &alive, members: &members };
+        let plan = plan_feature_level(&topology, liveness, FeatureLevel(most));
+        prop_assert!(plan.level >= topology.feature_level);
+        prop_assert!(plan.level <= topology.feature_level.max(FeatureLevel(most)));
+        let newest = |node: &NodeId| reported.get(node).copied().unwrap_or_default().newest;
+        // Node 0 counts always: a shard needs it, and it is a member.
+        let counted: BTreeSet<NodeId> = alive.iter().cloned().chain([node(0)]).collect();
+        if plan.level > topology.feature_level {
+            prop_assert!(counted.iter().all(|node| newest(node) >= plan.level));
+        }
+        let holding: BTreeSet<String> = counted
+            .iter()
+            .filter(|node| newest(node) < FeatureLevel(most))
+            .map(ToString::to_string)
+            .collect();
+        prop_assert_eq!(&plan.held_by.into_iter().collect::<BTreeSet<_>>(), &holding);
+        prop_assert!(!holding.is_empty() || plan.level >= FeatureLevel(most));
+    }
+}
+
+#[test]
+fn an_unregistered_member_blocks_the_next_level() {
+    let topology = new_cluster().topology();
+    let reported = BTreeMap::from([(node(0), range(1, 5))]);
+    let alive = BTreeSet::from([node(0)]);
+    let mut members = vec![addr(0)];
+    let most = FeatureLevel(3);
+    let plan = |members: &[String]| {
+        plan_feature_level(
+            &topology,
+            NodeLiveness { reported: &reported, alive: &alive, members },
+            most,
+        )
+    };
+    assert_eq!(plan(&members), FeatureLevelPlan { level: most, held_by: vec![] });
+    members.push(addr(9));
+    assert_eq!(
+        plan(&members),
+        FeatureLevelPlan { level: FeatureLevel::FIRST, held_by: vec![addr(9)] }
+    );
+}
+
+#[test]
+fn a_node_is_forgotten_unless_a_shard_needs_it() {
+    let mut state = new_cluster();
+    apply(&mut state, &register(1, range(1, 2)));
+    let refused = apply(&mut state, &forget(1));
+    let CommandOutcome::Refused(error) = refused else { panic!("{refused:?}") };
+    assert_eq!(error.kind(), ErrorKind::Unavailable);
+    assert!(
+        error.to_string().contains("this needs feature level 2, but the cluster is at 1"),
+        "{error}"
+    );
+    apply(&mut state, &raise(2));
+    assert_eq!(
+        apply(&mut state, &forget(0)),
+        CommandOutcome::Forget(ForgetNodeOutcome::HoldsReplicas)
+    );
+    assert_eq!(apply(&mut state, &forget(1)), CommandOutcome::Forget(ForgetNodeOutcome::Forgotten));
+    assert_eq!(apply(&mut state, &forget(1)), CommandOutcome::Refused(CommandError::UnknownNode));
+    let left: Vec<_> = state.nodes().map(|info| info.node.clone()).collect();
+    assert_eq!(left, [node(0)]);
+}
+
+#[test]
+fn a_lease_has_one_holder_at_a_time() {
+    let mut state = new_cluster();
+    apply(&mut state, &raise(4));
+    let mut hold = |at: u64, number: u8, seconds: u64, progress: u64| {
+        let command = CatalogCommand::AcquireLease(AcquireLease {
+            name: "slo".to_owned(),
+            node: node(number),
+            time: std::time::Duration::from_secs(seconds),
+            progress,
+        });
+        let index = state.revision() + 1;
+        state.apply(index, &command.encode(UnixNanos::from_seconds(at)))
+    };
+    let held = |progress: u64| CommandOutcome::Lease(LeaseOutcome::Held { progress });
+    let taken = CommandOutcome::Lease(LeaseOutcome::Taken);
+    assert_eq!(hold(100, 1, 45, 7), held(7));
+    assert_eq!(hold(120, 2, 45, 0), taken);
+    // The holder can renew the lease, and progress never decreases.
+    assert_eq!(hold(130, 1, 45, 3), held(7));
+    assert_eq!(hold(174, 2, 45, 9), taken);
+    assert_eq!(hold(175, 2, 45, 0), held(7));
+    // A lease can be released.
+    assert_eq!(hold(176, 2, 0, 8), held(8));
+    assert_eq!(hold(176, 1, 45, 0), held(8));
+    assert!(matches!(hold(177, 1, 9_999, 0), CommandOutcome::Refused(_)));
+}
+
+#[test]
+fn every_process_learns_the_limits_of_tenants() {
+    let mut state = new_cluster();
+    let tenant = clew_model::TenantId::parse("anvil").unwrap();
+    let limit = |limits| {
+        CatalogCommand::SetTenantLimits(SetTenantLimits { tenant: tenant.clone(), limits })
+    };
+    let limits = TenantLimits { rate_spans: Some(10), ..TenantLimits::default() };
+    let too_early = apply(&mut state, &limit(limits));
+    assert!(
+        matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })),
+        "{too_early:?}"
+    );
+    apply(&mut state, &raise(4));
+    assert_eq!(apply(&mut state, &limit(limits)), CommandOutcome::TenantSet);
+    assert_eq!(state.topology_revision(), state.revision());
+    assert_eq!(
+        Topology::decode(&state.topology().encode()).unwrap().tenant_limits(&tenant),
+        limits
+    );
+    for wrong in [
+        TenantLimits { burst_spans: Some(0), ..limits },
+        TenantLimits { burst_bytes: Some(0), ..limits },
+        TenantLimits { queries_percent: Some(101), ..limits },
+    ] {
+        let refused = apply(&mut state, &limit(wrong));
+        assert!(
+            matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
+            "{refused:?}"
+        );
+    }
+    assert_eq!(state.topology().tenant_limits(&tenant), limits);
+    apply(&mut state, &limit(TenantLimits::default()));
+    assert!(state.topology().limits.is_empty());
+    apply(&mut state, &limit(limits));
+    let request = RequestId([9; 16]);
+    apply(&mut state, &CatalogCommand::RemoveTenant(RemoveTenant { tenant, request }));
+    assert!(state.topology().limits.is_empty());
+}
+
+#[test]
+fn slos_stay_until_they_or_their_tenant_are_removed() {
+    let mut state = new_cluster();
+    let tenant = clew_model::TenantId::parse("anvil").unwrap();
+    let set = |name: &str, document: &str| {
+        let (name, document) = (name.to_owned(), document.to_owned());
+        CatalogCommand::SetSlo(SetSlo { tenant: tenant.clone(), name, document })
+    };
+    let names = |state: &CatalogState| -> Vec<String> {
+        CatalogState::decode(&state.encode())
+            .unwrap()
+            .slos()
+            .map(|(_, name, _)| name.to_owned())
+            .collect()
+    };
+    let too_early = apply(&mut state, &set("a", "{}"));
+    assert!(
+        matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })),
+        "{too_early:?}"
+    );
+    apply(&mut state, &raise(4));
+    for name in ["a", "b"] {
+        assert_eq!(apply(&mut state, &set(name, "{}")), CommandOutcome::TenantSet);
+    }
+    for (name, document) in [("", "{}".to_owned()), ("c", "x".repeat(SLO_BYTES_MAX + 1))] {
+        let refused = apply(&mut state, &set(name, &document));
+        assert!(
+            matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
+            "{refused:?}"
+        );
+    }
+    assert_eq!(names(&state), ["a", "b"]);
+    apply(&mut state, &set("a", ""));
+    assert_eq!(names(&state), ["b"]);
+    for at in 1..TENANT_SLOS_MAX {
+        apply(&mut state, &set(&format!("more {at}"), "{}"));
+    }
+    let full = apply(&mut state, &set("one too many", "{}"));
+    assert!(matches!(full, CommandOutcome::Refused(CommandError::Full { .. })), "{full:?}");
+    let request = RequestId([9; 16]);
+    apply(
+        &mut state,
+        &CatalogCommand::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }),
+    );
+    assert!(names(&state).is_empty());
+}
+
+#[test]
+fn sampling_rules_stay_until_they_or_their_tenant_are_removed() {
+    let mut state = new_cluster();
+    let tenant = clew_model::TenantId::parse("anvil").unwrap();
+    let rules = |rule: &str| TenantSampling { rules: vec![rule.to_owned()], ..Default::default() };
+    let set = |sampling: Option<TenantSampling>| {
+        CatalogCommand::SetSampling(SetSampling { tenant: tenant.clone(), sampling })
+    };
+    let known = |state: &CatalogState| -> Vec<TenantSampling> {
+        CatalogState::decode(&state.encode())
+            .unwrap()
+            .sampling()
+            .map(|(_, own)| own.clone())
+            .collect()
+    };
+    let too_early = apply(&mut state, &set(Some(rules("keep all"))));
+    assert!(
+        matches!(too_early, CommandOutcome::Refused(CommandError::NotYet { .. })),
+        "{too_early:?}"
+    );
+    apply(&mut state, &raise(4));
+    // An empty list of rules is an override too, and differs from having none.
+    for sampling in [rules("keep all"), TenantSampling::default()] {
+        assert_eq!(apply(&mut state, &set(Some(sampling.clone()))), CommandOutcome::TenantSet);
+        assert_eq!(known(&state), [sampling]);
+    }
+    let descending = [2, 1].map(std::time::Duration::from_secs).to_vec();
+    for invalid in [
+        rules(&"x".repeat(SAMPLING_BYTES_MAX + 1)),
+        TenantSampling { ages: descending, ..Default::default() },
+    ] {
+        let refused = apply(&mut state, &set(Some(invalid)));
+        assert!(
+            matches!(refused, CommandOutcome::Refused(CommandError::Invalid { .. })),
+            "{refused:?}"
+        );
+    }
+    apply(&mut state, &set(None));
+    assert!(known(&state).is_empty());
+    apply(&mut state, &set(Some(rules("keep all"))));
+    let request = RequestId([9; 16]);
+    apply(
+        &mut state,
+        &CatalogCommand::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }),
+    );
+    assert!(known(&state).is_empty());
+}
+
+#[test]
+fn records_of_slos_are_bounded_and_go_with_their_tenant() {
+    let mut state = new_cluster();
+    let tenant = clew_model::TenantId::parse("anvil").unwrap();
+    let revision = state.revision();
+    let record = |key: u64, bytes: usize| {
+        let (tenant, record) = (tenant.clone(), vec![1; bytes]);
+        CatalogCommand::RecordSlo(RecordSlo { tenant, key, record, revision })
+    };
+    let keys = |state: &CatalogState| -> Vec<u64> {
+        CatalogState::decode(&state.encode())
+            .unwrap()
+            .slo_records(&tenant)
+            .map(|(key, _)| key)
+            .collect()
+    };
+    assert!(matches!(
+        apply(&mut state, &record(0, 1)),
+        CommandOutcome::Refused(CommandError::NotYet { .. })
+    ));
+    apply(&mut state, &raise(4));
+    let large = apply(&mut state, &record(0, SLO_RECORD_BYTES_MAX + 1));
+    assert!(matches!(large, CommandOutcome::Refused(CommandError::Invalid { .. })), "{large:?}");
+    for key in 0..TENANT_SLOS_MAX as u64 {
+        assert_eq!(apply(&mut state, &record(key, 1)), CommandOutcome::TenantSet);
+    }
+    assert!(matches!(
+        apply(&mut state, &record(999, 1)),
+        CommandOutcome::Refused(CommandError::Full { .. })
+    ));
+    // Later, a record that is no longer written is evicted.
+    for key in [0, 999] {
+        let later = record(key, 1).encode(UnixNanos::from_seconds(2_000_000_000));
+        assert_eq!(state.apply(state.revision() + 1, &later), CommandOutcome::TenantSet);
+    }
+    assert_eq!(keys(&state)[..2], [0, 2]);
+    let request = RequestId([9; 16]);
+    apply(
+        &mut state,
+        &CatalogCommand::RemoveTenant(RemoveTenant { tenant: tenant.clone(), request }),
+    );
+    // What was counted before the removal does not come back.
+    apply(&mut state, &record(0, 1));
+    assert!(keys(&state).is_empty());
+}

@@ -1,0 +1,11 @@
+//! Integration tests of the catalog.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod compaction;
+mod data_safety;
+mod features;
+mod golden;
+mod laws;
+mod protocol;
+mod restore;

@@ -1,0 +1,432 @@
+//! The language as users know it: which queries are accepted, which are refused and why, and what
+//! filters find on a few known spans. One line per statement of the specification.
+
+use std::collections::BTreeMap;
+
+use clew_traceql::eval::Highlighter;
+use clew_traceql::{
+    AnyFieldCondition, AttributeScope, EvalError, Intrinsic, PATTERNS_MAX, Prefilter,
+    QUERY_BYTES_MAX, SpanFilter, SpanKind, SpanStatus, SpanValues, Static, parse, parse_field,
+    prefilter,
+};
+
+#[test]
+fn these_queries_are_accepted() {
+    let accepted = include_str!("../language/accepted.traceql");
+    for text in accepted.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let query = parse(text).unwrap_or_else(|error| panic!("{text}: {error}"));
+        let printed = query.to_string();
+        assert_eq!(parse(&printed).as_ref(), Ok(&query), "{text} prints as {printed}");
+    }
+}
+
+#[test]
+fn these_queries_are_refused_with_a_reason() {
+    let refused = include_str!("../language/refused.traceql");
+    let mut count = 0;
+    let mut wrong = Vec::new();
+    for line in refused.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let (text, reason) = line.split_once("  ##  ").unwrap_or_else(|| panic!("{line}"));
+        let (col, reason) = reason.split_once(' ').unwrap_or_else(|| panic!("{line}"));
+        match parse(text) {
+            Ok(query) => wrong.push(format!("{text} was read as {query}")),
+            Err(error) => {
+                let placed = (error.line, error.col) == (1, col.parse().unwrap());
+                if !placed || !error.message.contains(reason) {
+                    wrong.push(format!("{line}\n    {error}"));
+                }
+            }
+        }
+        count += 1;
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+    assert!(count > 100);
+}
+
+#[test]
+fn length_and_depth_are_bounded() {
+    assert!(parse(&" ".repeat(QUERY_BYTES_MAX + 1)).is_err());
+    for (open, close) in [("(", ")"), ("!", ""), ("-(", ")"), ("1 + (", ")"), ("1 ^ ", "")] {
+        let text = format!("{{ {}1{} = 1 }}", open.repeat(9000), close.repeat(9000));
+        let error = parse(&text).unwrap_err();
+        assert!(error.message.contains("deeper than"), "{error}");
+    }
+    let spansets = |depth: usize| format!("{}{{}}{}", "(".repeat(depth), ")".repeat(depth));
+    assert!(parse(&spansets(100)).is_ok());
+    assert!(parse(&spansets(9000)).is_err());
+    let sums = format!("{{ .a{} > 1 }}", " + 1".repeat(9000));
+    assert!(parse(&sums).unwrap_err().message.contains("deeper than"));
+    assert!(parse(&"{} >> ".repeat(9000)).is_err());
+    assert!(parse(&vec!["{ .a =~ `x` }"; 100].join(" || ")).is_err());
+}
+
+#[test]
+fn long_operator_chains_do_not_count_as_nesting() {
+    let any = vec![".a = 1"; 9000].join(" || ");
+    let filter = SpanFilter::new(parse(&format!("{{ {any} }}")).unwrap().as_filter().unwrap());
+    assert!(matches!(filter.prefilter(), Prefilter::All));
+    let all = vec!["span.a = 1"; 9000].join(" && ");
+    let query = parse(&format!("{{ {all} }}")).unwrap();
+    assert!(
+        prefilter(query.as_filter().unwrap()).conditions() <= clew_traceql::plan::CONDITIONS_MAX
+    );
+}
+
+#[test]
+fn errors_say_where() {
+    let error = parse("{ .a = 1 &&\n  .b == 2 }").unwrap_err();
+    assert_eq!((error.line, error.col), (2, 7));
+    assert!(error.to_string().starts_with("parse error at line 2, col 7: "));
+    assert_eq!(error.kind(), clew_model::ErrorKind::Invalid);
+}
+
+#[test]
+fn single_fields_are_read() {
+    for text in
+        [".a", "span.a", "resource.\"a b\"", "name", "span:kind", "event:name", "nestedSetLeft"]
+    {
+        assert_eq!(parse_field(text).unwrap().to_string(), text);
+    }
+    for text in ["", "a", "a.b", "trace:name", ".a .b", "{ .a }", "parent", "1"] {
+        assert!(parse_field(text).is_err(), "{text}");
+    }
+}
+
+/// Attributes by scope and name, intrinsics, events, links.
+#[derive(Default)]
+struct Span {
+    attributes: BTreeMap<(AttributeScope, &'static str), Static>,
+    intrinsics: BTreeMap<Intrinsic, Static>,
+    events: Vec<(&'static str, Vec<(&'static str, Static)>)>,
+    links: Vec<(&'static str, Vec<(&'static str, Static)>)>,
+    parent: BTreeMap<(AttributeScope, &'static str), Static>,
+}
+
+impl SpanValues for Span {
+    fn attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
+        let mut all = self.attributes.iter();
+        all.find(|((at, key), _)| *at == scope && *key == name).map(|(_, value)| value.clone())
+    }
+
+    fn intrinsic(&self, intrinsic: Intrinsic) -> Option<Static> {
+        self.intrinsics.get(&intrinsic).cloned()
+    }
+
+    fn event_count(&self) -> usize {
+        self.events.len()
+    }
+
+    fn event_attribute(&self, event: usize, name: &str) -> Option<Static> {
+        self.events[event].1.iter().find(|(key, _)| *key == name).map(|(_, value)| value.clone())
+    }
+
+    fn event_intrinsic(&self, event: usize, intrinsic: Intrinsic) -> Option<Static> {
+        (intrinsic == Intrinsic::EventName).then(|| Static::string(self.events[event].0))
+    }
+
+    fn link_count(&self) -> usize {
+        self.links.len()
+    }
+
+    fn link_attribute(&self, link: usize, name: &str) -> Option<Static> {
+        self.links[link].1.iter().find(|(key, _)| *key == name).map(|(_, value)| value.clone())
+    }
+
+    fn link_intrinsic(&self, link: usize, intrinsic: Intrinsic) -> Option<Static> {
+        (intrinsic == Intrinsic::LinkTraceId).then(|| Static::string(self.links[link].0))
+    }
+
+    fn parent_attribute(&self, scope: AttributeScope, name: &str) -> Option<Static> {
+        let mut all = self.parent.iter();
+        all.find(|((at, key), _)| *at == scope && *key == name).map(|(_, value)| value.clone())
+    }
+
+    fn visit_attributes(
+        &self,
+        scope: AttributeScope,
+        index: usize,
+        visit: &mut dyn FnMut(&str, Static),
+    ) {
+        let (_, pairs) = match scope {
+            AttributeScope::Event => &self.events[index],
+            AttributeScope::Link => &self.links[index],
+            _ => {
+                let in_scope = self.attributes.iter().filter(|((at, _), _)| *at == scope);
+                return in_scope.for_each(|((_, key), value)| visit(key, value.clone()));
+            }
+        };
+        pairs.iter().for_each(|(key, value)| visit(key, value.clone()));
+    }
+}
+
+fn sample_span() -> Span {
+    use Static::{Array, Bool, Duration, Float, Int};
+    let text = Static::string;
+    let mut span = Span::default();
+    let attributes = [
+        (AttributeScope::Span, "int", Int(500)),
+        (AttributeScope::Span, "float", Float(0.5)),
+        (AttributeScope::Span, "text", text("hello\nworld")),
+        (AttributeScope::Span, "yes", Bool(true)),
+        (AttributeScope::Span, "no", Bool(false)),
+        (AttributeScope::Span, "both", text("span")),
+        (AttributeScope::Span, "texts", Array(vec![text("a"), text("b")])),
+        (AttributeScope::Span, "ints", Array(vec![Int(1), Int(5)])),
+        (AttributeScope::Span, "zero", Int(0)),
+        (AttributeScope::Resource, "both", text("resource")),
+        (AttributeScope::Resource, "service.name", text("shop")),
+        (AttributeScope::Instrumentation, "lib", text("otel")),
+    ];
+    for (scope, name, value) in attributes {
+        span.attributes.insert((scope, name), value);
+    }
+    span.intrinsics = BTreeMap::from([
+        (Intrinsic::Duration, Duration(2_000_000_000)),
+        (Intrinsic::TraceDuration, Duration(4_000_000_000)),
+        (Intrinsic::Name, text("GET /cart")),
+        (Intrinsic::Status, Static::Status(SpanStatus::Error)),
+        (Intrinsic::Kind, Static::Kind(SpanKind::Server)),
+        (Intrinsic::SpanId, text("00000000000000ab")),
+        (Intrinsic::TraceId, text("0000000000000000000000000000beef")),
+        (Intrinsic::RootName, text("checkout")),
+        (Intrinsic::RootService, text("frontend")),
+        (Intrinsic::NestedSetParent, Int(-1)),
+    ]);
+    span.events = vec![
+        ("exception", vec![("type", text("IO")), ("fatal", Bool(true))]),
+        ("retry", vec![("type", text("net")), ("count", Int(3))]),
+    ];
+    span.parent = BTreeMap::from([
+        ((AttributeScope::Span, "int"), Int(7)),
+        ((AttributeScope::Span, "both"), text("parent span")),
+        ((AttributeScope::Resource, "both"), text("parent resource")),
+        ((AttributeScope::Resource, "service.name"), text("gateway")),
+    ]);
+    span.links = vec![("000000000000000000000000000000cd", vec![("why", text("batch"))])];
+    span
+}
+
+fn matches(filter: &str, span: &Span) -> Result<bool, EvalError> {
+    let query = parse(filter).unwrap_or_else(|error| panic!("{filter}: {error}"));
+    SpanFilter::new(query.as_filter().unwrap()).matches(span)
+}
+
+#[test]
+fn these_filters_match_the_known_span() {
+    let span = sample_span();
+    for (expected, text) in [
+        (true, include_str!("../language/matching.traceql")),
+        (false, include_str!("../language/not_matching.traceql")),
+    ] {
+        for filter in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            assert_eq!(matches(filter, &span), Ok(expected), "{filter}");
+        }
+    }
+}
+
+#[test]
+fn an_attribute_named_like_the_wildcard_hides_the_others() {
+    let mut span = sample_span();
+    span.attributes.insert((AttributeScope::Resource, "*"), Static::string("star"));
+    span.events[0].1.push(("*", Static::Int(1)));
+    for (filter, expected) in [
+        ("{ resource.* = `star` }", true),
+        ("{ resource.* = `shop` }", false),
+        ("{ resource.* != `shop` }", true),
+        ("{ .* = `star` }", true),
+        ("{ .* = 500 }", false),
+        ("{ span.* = 500 }", true),
+        ("{ event.* = `IO` }", false),
+        ("{ event.* = `net` }", true),
+        ("{ `shop` }", true),
+    ] {
+        assert_eq!(matches(filter, &span), Ok(expected), "{filter}");
+    }
+}
+
+#[test]
+fn matches_of_phrases_and_wildcards_are_located() {
+    let span = sample_span();
+    for (text, expected) in [
+        ("{ `WORLD` }", "span.text: world"),
+        ("{ `CART` && `sho` }", "span:name: cart, resource.service.name: sho"),
+        ("{ `hello` || `world` || `absent` }", "span.text: hello"),
+        (
+            "{ `retr` && `batch` && `otel` }",
+            "event:name: retr, link.why: batch, instrumentation.lib: otel",
+        ),
+        ("{ !`cart` || .* = `b` }", "span.texts: b"),
+        ("{ !(!`cart` || span.* != 1) }", "span:name: cart"),
+        ("{ span.* =~ `.*wor.*` && 100 < .* }", "span.text: wor, span.int: 500"),
+        ("{ event.* =~ `IO|net` && event.count = 3 }", "event.type: net"),
+        ("{ span.text != nil }", ""),
+    ] {
+        let query = parse(text).unwrap();
+        let filter = query.as_filter().unwrap();
+        let cursor = SpanFilter::new(filter).matching_cursor(&span).unwrap().unwrap_or_default();
+        let found = Highlighter::new([filter]).find_matches(&span, cursor).into_iter();
+        let found = found.map(|found| format!("{}: {}", found.field, &found.text[found.range]));
+        assert_eq!(found.collect::<Vec<_>>().join(", "), expected, "{text}");
+    }
+}
+
+#[test]
+fn phrases_count_as_regular_expressions() {
+    let phrases = |count| format!("{{ {} }}", vec!["`x`"; count].join(" || "));
+    assert!(parse(&phrases(PATTERNS_MAX)).is_ok());
+    assert!(parse(&phrases(PATTERNS_MAX + 1)).unwrap_err().message.contains("and phrases"));
+}
+
+#[test]
+fn some_filters_cannot_be_evaluated() {
+    let span = sample_span();
+    for (filter, error) in [
+        ("{ 1 / 0 = 1 }", EvalError::DivisionByZero),
+        ("{ .int / .zero = 1 }", EvalError::DivisionByZero),
+        ("{ .int % 0 = 1 }", EvalError::DivisionByZero),
+        ("{ .ints + 1 = 2 }", EvalError::ArrayArithmetic),
+        ("{ -.ints = 2 }", EvalError::ArrayArithmetic),
+    ] {
+        assert_eq!(matches(filter, &span), Err(error.clone()), "{filter}");
+        assert_eq!(error.kind(), clew_model::ErrorKind::Invalid);
+    }
+    assert_eq!(matches("{ .zero != 0 && .int / .zero = 1 }", &span), Ok(false));
+}
+
+#[test]
+fn pairs_of_events_and_links_are_bounded() {
+    let mut span = sample_span();
+    span.events = vec![("e", vec![]); 2000];
+    span.links = vec![("1", vec![]); 2000];
+    let together = "{ event:name = \"x\" || link.why = \"y\" }";
+    assert_eq!(
+        matches(together, &span),
+        Err(EvalError::TooManyPairs { events: 2000, links: 2000 })
+    );
+    assert_eq!(matches("{ event:name = \"x\" && link.why = \"y\" }", &span), Ok(false));
+}
+
+#[test]
+fn spans_without_events_have_no_event_fields() {
+    let span = Span::default();
+    assert_eq!(matches("{ event.x = nil }", &span), Ok(false));
+    assert_eq!(matches("{ event.x != nil }", &span), Ok(false));
+    assert_eq!(matches("{ !(event.x = 1) }", &span), Ok(true));
+    assert_eq!(matches("{ event.x = 1 || .a = nil }", &span), Ok(true));
+}
+
+#[test]
+fn constant_filters_are_folded() {
+    for text in [
+        "{ false }",
+        "{ 1 = 2 }",
+        "{ .a && false }",
+        "{ nil = nil }",
+        "{ nil != nil }",
+        "{ !true }",
+        "{ \"a\" =~ \"b\" }",
+        "{ 1 + 1 = 3 || false }",
+        "{ .a = 1.0 / 0 }",
+    ] {
+        let query = parse(text).unwrap();
+        let filter = SpanFilter::new(query.as_filter().unwrap());
+        assert!(filter.is_never(), "{text}");
+        assert!(filter.prefilter().is_none(), "{text}");
+    }
+    for text in ["{}", "{ true }", "{ 1 < 1h }", "{ .a || 2 ^ 3 = 8 }", "{ !false }"] {
+        let query = parse(text).unwrap();
+        let filter = SpanFilter::new(query.as_filter().unwrap());
+        assert!(filter.is_always(), "{text}");
+        assert!(filter.prefilter().is_all(), "{text}");
+    }
+}
+
+#[test]
+fn prefilters_use_what_an_index_knows() {
+    for (text, expected) in [
+        ("{ span.a = 1 }", "span.a = 1"),
+        ("{ 1 < span.a }", "span.a in (1, inf)"),
+        ("{ span.a <= 1.5 }", "span.a in (-inf, 1.5]"),
+        ("{ .a = 1 }", "(span.a = 1 or resource.a = 1)"),
+        ("{ span.a != 1 }", "span.a exists"),
+        ("{ span.a !~ `x` }", "span.a exists"),
+        ("{ span.a = nil }", "all"),
+        ("{ span.a != nil }", "span.a exists"),
+        ("{ !(span.a = nil) }", "span.a exists"),
+        ("{ !(event.a = nil) }", "all"),
+        ("{ span.a }", "span.a = true"),
+        ("{ !span.a }", "span.a = false"),
+        ("{ !(span.a = 1) }", "all"),
+        ("{ span.a = span.b }", "(span.a exists and span.b exists)"),
+        ("{ span.a + span.b > 1 }", "(span.a exists and span.b exists)"),
+        ("{ span.a = 1 && span.b = nil }", "span.a = 1"),
+        ("{ span.a = 1 || span.b = nil }", "all"),
+        ("{ span.a = 1 && false }", "none"),
+        ("{ `a` && span.* = 1 }", "(phrase a and any Some(Span))"),
+        ("{ `a` || .* =~ `b` }", "(phrase a or any None)"),
+        ("{ !`a` }", "all"),
+        ("{ span.* != 1 }", "all"),
+        ("{ span.\"*\" = 1 }", "span.* = 1"),
+        ("{ trace:id = \"BEEF\" }", "trace:id = \"0000000000000000000000000000beef\""),
+        ("{ trace:duration > 1s }", "trace:duration in (1000000000, inf)"),
+        ("{ span.a > 9007199254740993 }", "span.a in [9007199254740992, inf)"),
+        ("{ span.a >= \"m\" }", "span.a in [\"m\", inf)"),
+    ] {
+        let query = parse(text).unwrap();
+        assert_eq!(format_prefilter(&prefilter(query.as_filter().unwrap())), expected, "{text}");
+    }
+}
+
+fn format_prefilter(prefilter: &Prefilter) -> String {
+    let joined = |parts: &[Prefilter], word: &str| {
+        format!("({})", parts.iter().map(format_prefilter).collect::<Vec<_>>().join(word))
+    };
+    match prefilter {
+        Prefilter::All => "all".to_owned(),
+        Prefilter::None => "none".to_owned(),
+        Prefilter::And(parts) => joined(parts, " and "),
+        Prefilter::Or(parts) => joined(parts, " or "),
+        Prefilter::Condition(condition) => format_condition(condition),
+        Prefilter::AnyField(AnyFieldCondition::Phrase(phrase)) => {
+            format!("phrase {}", phrase.text())
+        }
+        Prefilter::AnyField(AnyFieldCondition::Wildcard(scope, _)) => format!("any {scope:?}"),
+    }
+}
+
+fn format_condition(condition: &clew_traceql::FieldCondition) -> String {
+    use clew_traceql::{FieldRef, ScopedField, ValuePredicate};
+    let field = match &condition.field {
+        ScopedField::Attribute(scope, name) => FieldRef::attribute(Some(*scope), name).to_string(),
+        ScopedField::Intrinsic(intrinsic) => intrinsic.scoped_name().unwrap().to_owned(),
+    };
+    match &condition.test {
+        ValuePredicate::Exists => format!("{field} exists"),
+        ValuePredicate::Equals(value) => format!("{field} = {value}"),
+        ValuePredicate::Matches(regex) => format!("{field} =~ {regex}"),
+        ValuePredicate::NumberRange(low, high) => {
+            format!("{field} in {}", format_range(*low, *high))
+        }
+        ValuePredicate::StringRange(low, high) => {
+            let quoted = |text: std::sync::Arc<str>| Static::String(text);
+            format!(
+                "{field} in {}",
+                format_range(low.clone().map(quoted), high.clone().map(quoted))
+            )
+        }
+    }
+}
+
+fn format_range<T: std::fmt::Display>(low: std::ops::Bound<T>, high: std::ops::Bound<T>) -> String {
+    use std::ops::Bound;
+    let low = match low {
+        Bound::Included(value) => format!("[{value}"),
+        Bound::Excluded(value) => format!("({value}"),
+        Bound::Unbounded => "(-inf".to_owned(),
+    };
+    match high {
+        Bound::Included(value) => format!("{low}, {value}]"),
+        Bound::Excluded(value) => format!("{low}, {value})"),
+        Bound::Unbounded => format!("{low}, inf)"),
+    }
+}

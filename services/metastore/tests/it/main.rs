@@ -1,0 +1,7 @@
+//! Integration tests of the metastore.
+
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+mod lost;
+mod members;
+mod restart;
