@@ -161,14 +161,19 @@ impl StorageBackend for RemoteBackend {
             ReadRange::Tail(length) => (GetRange::Suffix(length), Some(length)),
         };
         let options = GetOptions { range: Some(range), ..GetOptions::default() };
-        let result = match self.store.get_opts(&self.path(key), options).await {
-            Ok(result) => result,
-            Err(
-                object_store::Error::NotSupported { .. }
-                | object_store::Error::NotImplemented { .. },
-            ) if let Some(length) = tail => return self.read_tail(key, length).await,
-            Err(error) if ignores_range(&error) => return self.read_whole(key, tail, part).await,
-            Err(error) => return Err(to_bucket_error(BucketOperation::Get, key, error)),
+        let result = match (self.store.get_opts(&self.path(key), options).await, tail) {
+            (Ok(result), _) => result,
+            (
+                Err(
+                    object_store::Error::NotSupported { .. }
+                    | object_store::Error::NotImplemented { .. },
+                ),
+                Some(length),
+            ) => return self.read_tail(key, length).await,
+            (Err(error), _) if ignores_range(&error) => {
+                return self.read_whole(key, tail, part).await;
+            }
+            (Err(error), _) => return Err(to_bucket_error(BucketOperation::Get, key, error)),
         };
         let size = result.meta.size;
         let bytes = result
