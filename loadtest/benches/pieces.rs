@@ -17,7 +17,6 @@ use clew_block::{
     Block, BlockMerger, BlockMeta, BlockOptions, BlockOrigin, BlockSearcher, BlockWriter,
     CompactionMeta, MergeStep, SearchSections, SpanTable, TablePrefix, TraceFlags, write_block,
 };
-use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, TraceWave};
 use clew_model::otlp::{ScanLimits, scan};
 use clew_model::{TenantId, Trace, TraceSummary};
 use clew_proto::shard::v1::{Batch, LogEntry};
@@ -29,6 +28,7 @@ use clew_runtime::Deps;
 use clew_traceql::eval::SpanFilter;
 use clew_traceql::parse;
 use clew_traceql::plan::{FieldCondition, Prefilter};
+use clew_workload::{DataSet, GENERATOR_VERSION, TraceWave};
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use prost::Message as _;
 

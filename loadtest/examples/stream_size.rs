@@ -5,7 +5,7 @@
 
 use std::io::Write;
 
-use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, TraceWave};
+use clew_workload::{DataSet, GENERATOR_VERSION, TraceWave};
 
 /// Log2 of the zstd window size, which holds about a hundred requests.
 const WINDOW_LOG: u32 = 27;

@@ -23,6 +23,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clew_runtime::Deps;
+use clew_workload::{DataSet, GENERATOR_VERSION};
 
 pub use self::baseline::{BaselineReport, CostRatio, IngestCost, run_baseline};
 pub use self::cache::{CacheCost, CacheReport, run_cache};
@@ -43,7 +44,6 @@ use crate::queries::{QueryClassCost, QueryTimer, RepeatCounts, measure};
 use crate::send::{RunContext, SendLimit, SendOutcome, SendPlan, SendRate};
 use crate::target::{RequestOptions, TempoClient};
 use crate::verify::{GroundTruth, VerifyOptions};
-use crate::workload::{DataSet, GENERATOR_VERSION};
 
 /// The number of traces that the goals apply to: about a million spans.
 pub const REFERENCE_TRACES: u64 = 50_000;

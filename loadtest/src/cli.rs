@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use clew_model::UnixNanos;
+use clew_workload::{DataSet, GENERATOR_VERSION, InjectedFault, TRACE_SPANS_MEAN};
 
 use crate::args::{CheckArgs, ReportArgs, TargetArgs, duration, positive};
 use crate::bench_command::{BenchArgs, CompareArgs};
@@ -14,7 +15,6 @@ use clew_loadtest::LoadtestError;
 use clew_loadtest::ledger::Ledger;
 use clew_loadtest::send::{SendLimit, SendRate};
 use clew_loadtest::target::{Compression, Protocol};
-use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, InjectedFault, TRACE_SPANS_MEAN};
 
 /// The number of traces if no option sets it.
 const TRACES_DEFAULT: u64 = 5000;

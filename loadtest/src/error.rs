@@ -12,17 +12,8 @@ pub enum LoadtestError {
     /// An invalid option or combination of options.
     #[error("{0}")]
     Usage(String),
-    /// A data set from another version of the generator, which cannot be regenerated.
-    #[error(
-        "the data set comes from version {found} of the generator, but this program has version \
-         {supported}"
-    )]
-    Generator {
-        /// The version of the data set.
-        found: u32,
-        /// The version of this program.
-        supported: u32,
-    },
+    #[error(transparent)]
+    DataSet(#[from] clew_workload::DataSetError),
     /// A malformed URL.
     #[error("invalid address {address}: {reason}")]
     Address { address: String, reason: String },
@@ -49,7 +40,7 @@ impl LoadtestError {
         match self {
             LoadtestError::Setting { .. }
             | LoadtestError::Usage(_)
-            | LoadtestError::Generator { .. }
+            | LoadtestError::DataSet(_)
             | LoadtestError::Address { .. } => ErrorKind::Invalid,
             LoadtestError::NoResponse { .. }
             | LoadtestError::Server(_)

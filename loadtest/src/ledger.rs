@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use clew_workload::DataSet;
 use serde::{Deserialize, Serialize};
 
 use crate::error::LoadtestError;
-use crate::workload::DataSet;
 
 /// The largest ledger file that is read, in bytes.
 const FILE_BYTES_MAX: u64 = 256 << 20;
@@ -109,7 +109,6 @@ impl LedgerWriter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::tests::data_set;
 
     #[test]
     fn failed_requests_are_unknown_and_unsent_waves_are_dropped() {
@@ -121,14 +120,14 @@ mod tests {
         ledger_writer.end(1, 0, false);
         ledger_writer.end(0, 0, true);
         assert_eq!(ledger_writer.in_flight(), 0);
-        let ledger = ledger_writer.close(&data_set(1000), false);
+        let ledger = ledger_writer.close(&DataSet::reference(1000), false);
         assert_eq!(ledger.data_set.traces, 128);
         assert_eq!(ledger.unknown, BTreeSet::from([(1, 0)]));
     }
 
     #[test]
     fn a_ledger_reads_back_as_written() {
-        let mut ledger = Ledger::complete(data_set(10), true);
+        let mut ledger = Ledger::complete(DataSet::reference(10), true);
         ledger.unknown.insert((3, 4));
         let text = serde_json::to_vec(&ledger).unwrap();
         assert_eq!(serde_json::from_slice::<Ledger>(&text).unwrap(), ledger);

@@ -2,7 +2,7 @@
 //! what was acknowledged, and checks through the Tempo API that all of it is found exactly once,
 //! and complete.
 //!
-//! - [`workload`] generates the traces, deterministically for a [`workload::DataSet`].
+//! - [`clew_workload`] generates the traces, deterministically.
 //! - [`send`] sends them and keeps the [`ledger`].
 //! - [`expect`] computes the expected results from the generated traces alone.
 //! - [`check`] compares responses with them, [`verify`] runs all queries, and [`queries`] measures
@@ -28,6 +28,5 @@ pub mod send;
 pub mod soak;
 pub mod target;
 pub mod verify;
-pub mod workload;
 
 pub use error::LoadtestError;

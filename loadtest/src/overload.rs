@@ -8,6 +8,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use clew_runtime::Deps;
+use clew_workload::{DataSet, GENERATOR_VERSION};
 
 use crate::error::LoadtestError;
 use crate::local_server::{LocalServer, ServerSetup};
@@ -17,7 +18,6 @@ use crate::send::{RunContext, SendLimit, SendOutcome, SendPlan, SendRate, run as
 use crate::soak::TrialProgress;
 use crate::target::{RequestOptions, TempoClient};
 use crate::verify::{GroundTruth, VerifyOptions, verify};
-use crate::workload::{DataSet, GENERATOR_VERSION};
 
 /// The offered rate, as a multiple of the sustained rate.
 const OVERLOAD_FACTOR: f64 = 2.0;

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use clew_runtime::Clock;
+use clew_workload::TraceWave;
 use serde::Serialize;
 
 use crate::check::{
@@ -15,7 +16,6 @@ use crate::expect::{ExpectedDurations, SeriesClass, VALUE_TAGS};
 use crate::measure::{LatencyHistogram, LatencySummary, ProcessMonitor};
 use crate::target::{TempoClient, TempoResponse};
 use crate::verify::{GroundTruth, VerifyOptions};
-use crate::workload::TraceWave;
 
 /// Steps per metrics query, about as many as Grafana requests.
 const STEPS: u64 = 240;

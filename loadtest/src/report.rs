@@ -8,6 +8,7 @@ mod trials;
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use clew_workload::DataSet;
 use serde::Serialize;
 
 pub use self::html::to_html;
@@ -20,7 +21,6 @@ use crate::measure::{IntervalStats, LatencySummary, ReadKind, RunStats, RunTotal
 use crate::queries::QueryClassCost;
 use crate::send::SendOutcome;
 use crate::verify::VerifyReport;
-use crate::workload::DataSet;
 
 /// All results of a run.
 #[derive(Debug, Serialize)]

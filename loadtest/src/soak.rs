@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use clew_model::UnixNanos;
 use clew_runtime::Deps;
+use clew_workload::{DataSet, GENERATOR_VERSION, TRACE_SPANS_MEAN};
 use http::StatusCode;
 
 use crate::error::LoadtestError;
@@ -19,7 +20,6 @@ use crate::report::{CrashReport, LoadtestReport};
 use crate::send::{RunContext, SendLimit, SendPlan, SendRate, run as send};
 use crate::target::{RequestOptions, SecondsRange, TempoClient, TempoResponse};
 use crate::verify::{GroundTruth, VerifyOptions, verify, verify_rollups};
-use crate::workload::{DataSet, GENERATOR_VERSION, TRACE_SPANS_MEAN};
 
 /// Connections to the server.
 const CONNECTIONS: usize = 4;

@@ -30,7 +30,7 @@ impl RequestOptions {
     fn headers(&self, tenant: u64) -> impl Iterator<Item = (String, String)> {
         let tenant = self
             .tenant_header
-            .then(|| ("x-scope-orgid".to_owned(), crate::workload::tenant_name(tenant)));
+            .then(|| ("x-scope-orgid".to_owned(), clew_workload::tenant_name(tenant)));
         self.headers.iter().cloned().chain(tenant)
     }
 }

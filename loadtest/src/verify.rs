@@ -6,6 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clew_model::TraceId;
 use clew_runtime::TaskSpawner;
+use clew_workload::{ServiceTopology, TraceWave, WorkloadRng};
 use futures::StreamExt;
 use serde::Serialize;
 
@@ -20,7 +21,6 @@ use crate::expect::{
 };
 use crate::ledger::Ledger;
 use crate::target::{SecondsRange, TempoClient};
-use crate::workload::{ServiceTopology, TraceWave, WorkloadRng};
 
 /// The number of concurrent requests.
 const IN_FLIGHT: usize = 8;

@@ -78,9 +78,10 @@ fn named_values(report: &BenchReport) -> Vec<(String, f64)> {
 
 #[cfg(test)]
 mod tests {
+    use clew_workload::DataSet;
+
     use super::super::report::{Measurement, QueryMeasurement};
     use super::*;
-    use crate::workload::tests::data_set;
 
     fn report(label: &str, cpu: f64, query: f64) -> BenchReport {
         let cost = QueryCost { cpu_ms: query, p50_ms: 1.0, p99_ms: 1.0, asked: 1, wrong: 0 };
@@ -92,7 +93,7 @@ mod tests {
         };
         BenchReport {
             label: label.to_owned(),
-            data_set: data_set(10),
+            data_set: DataSet::reference(10),
             spans: 200,
             figures: vec![figure("CPU seconds", cpu), figure("  log", cpu / 2.0)],
             queries: vec![QueryMeasurement {
@@ -120,7 +121,7 @@ mod tests {
     #[test]
     fn other_data_cannot_be_compared() {
         let mut other = report("new", 1.0, 1.0);
-        other.data_set = data_set(11);
+        other.data_set = DataSet::reference(11);
         assert!(compare(&report("old", 1.0, 1.0), &other).is_err());
     }
 

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use clew_runtime::Deps;
+use clew_workload::DataSet;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -13,7 +14,6 @@ use crate::local_server::LocalServer;
 use crate::measure::RunStats;
 use crate::send::SendRate;
 use crate::target::SecondsRange;
-use crate::workload::DataSet;
 
 /// The length of the fault, and of the time before it.
 const WINDOW_SECONDS: u64 = 600;

@@ -55,13 +55,14 @@ pub(super) fn query_goal(class: &str) -> Option<Goal> {
 
 #[cfg(test)]
 mod tests {
+    use clew_workload::DataSet;
+
     use super::*;
     use crate::expect::{SeriesClass, classes};
-    use crate::workload::tests::data_set;
 
     #[test]
     fn every_measured_search_has_a_goal() {
-        let data_set = data_set(100);
+        let data_set = DataSet::reference(100);
         for class in classes(&data_set.topology(), &data_set) {
             assert_eq!(query_goal(class.name).is_some(), class.timed, "{}", class.name);
         }

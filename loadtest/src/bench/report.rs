@@ -1,12 +1,12 @@
 //! The benchmark's result as named measurements, so that two results can be compared.
 
+use clew_workload::DataSet;
 use serde::{Deserialize, Serialize};
 
 use super::goals::{self, Goal};
 use super::results::{FlushedResults, UnflushedResults};
 use crate::measure::LatencySummary;
 use crate::queries::QueryClassCost;
-use crate::workload::DataSet;
 
 /// The result of a benchmark run.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use clew_model::TraceId;
 use clew_runtime::Deps;
+use clew_workload::{DataSet, TraceWave};
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde_json::Value;
@@ -20,7 +21,6 @@ use crate::local_server::LocalServer;
 use crate::measure::{RunStats, metric_total};
 use crate::send::SendRate;
 use crate::target::SecondsRange;
-use crate::workload::{DataSet, TraceWave};
 
 /// The most bytes per sent span that may remain after the last sampling step.
 const BYTES_MAX: f64 = 8.0;

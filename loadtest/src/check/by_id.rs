@@ -226,13 +226,12 @@ fn first_difference(expected: &str, found: &str) -> String {
 #[cfg(test)]
 mod tests {
     use clew_model::wire;
+    use clew_workload::{DataSet, ServiceTopology, TraceWave};
 
     use super::*;
-    use crate::workload::tests::data_set;
-    use crate::workload::{ServiceTopology, TraceWave};
 
     fn generate_trace() -> (ServiceTopology, TraceWave<'static>, usize) {
-        let data_set = data_set(64);
+        let data_set = DataSet::reference(64);
         let topology: &'static ServiceTopology = Box::leak(Box::new(data_set.topology()));
         let wave = TraceWave::new(topology, &data_set, 0);
         let trace = wave.traces.iter().position(|trace| trace.spans.len() > 5).unwrap();

@@ -1,8 +1,9 @@
 //! The fixed classes of queries, each with one or more concrete queries for a data set.
 
+use clew_workload::{DataSet, ServiceTopology, TraceWave, user_name};
+
 use super::criterion::TraceCriterion;
 use super::filter::{OracleComparison, OracleField, OracleFilter, OraclePattern, link_to};
-use crate::workload::{DataSet, ServiceTopology, TraceWave, user_name};
 
 /// The largest `limit` in a query, which is Tempo's default maximum.
 pub const LIMIT_MAX: usize = 262_144;
@@ -63,7 +64,7 @@ fn lookups(topology: &ServiceTopology, data_set: &DataSet, tenants: u64) -> Vec<
             let spans = trace.spans.iter().rev();
             let text = |key| {
                 spans.clone().find_map(|span| match span.attribute(key) {
-                    Some(crate::workload::GeneratedValue::Text(text)) => Some(text.to_string()),
+                    Some(clew_workload::GeneratedValue::Text(text)) => Some(text.to_string()),
                     _ => None,
                 })
             };

@@ -4,8 +4,9 @@
 
 use std::collections::BTreeMap;
 
+use clew_workload::{GeneratedSpan, GeneratedTrace, ServiceTopology};
+
 use super::filter::{OracleFilter, SpanInContext};
-use crate::workload::{GeneratedSpan, GeneratedTrace, ServiceTopology};
 
 /// The condition that a search puts on a trace.
 #[derive(Debug, Clone)]

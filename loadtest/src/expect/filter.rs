@@ -6,7 +6,7 @@ use std::fmt;
 use clew_model::TraceId;
 use regex::Regex;
 
-use crate::workload::{GeneratedSpan, GeneratedTrace, GeneratedValue, ServiceTopology, find};
+use clew_workload::{GeneratedSpan, GeneratedTrace, GeneratedValue, ServiceTopology, find};
 
 /// The field that a comparison reads.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

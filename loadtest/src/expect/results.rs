@@ -6,13 +6,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::TraceId;
+use clew_workload::{
+    DataSet, GeneratedAttribute, GeneratedTrace, GeneratedValue, ServiceTopology, TraceWave,
+};
 
 use super::classes::QueryClass;
 use super::criterion::TraceCriterion;
 use super::filter::{OracleComparison, OracleField, OracleFilter, SpanInContext};
-use crate::workload::{
-    DataSet, GeneratedAttribute, GeneratedTrace, GeneratedValue, ServiceTopology, TraceWave,
-};
 
 /// The summary of a trace that a search must return.
 #[derive(Debug, Clone, PartialEq)]
@@ -309,7 +309,6 @@ impl ExpectedTags {
 mod tests {
     use super::*;
     use crate::expect::classes;
-    use crate::workload::tests::data_set;
 
     fn print(results: &ExpectedResults) -> String {
         format!("{:?} {:?} {:?}", results.traces, results.hits, results.tags)
@@ -333,7 +332,7 @@ mod tests {
 
     #[test]
     fn a_lost_request_makes_its_traces_uncertain() {
-        let data_set = data_set(200);
+        let data_set = DataSet::reference(200);
         let topology = data_set.topology();
         let unknown_requests = BTreeSet::from([(1, 0)]);
         let mut results = ExpectedResults::collect(
@@ -356,7 +355,7 @@ mod tests {
 
     #[test]
     fn shares_of_the_reference_queries_are_as_stated() {
-        let data_set = data_set(10_000);
+        let data_set = DataSet::reference(10_000);
         let topology = data_set.topology();
         let classes = classes(&topology, &data_set);
         let none = BTreeSet::new();

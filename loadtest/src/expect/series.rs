@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::filter::{OracleComparison, OracleField, OracleFilter, SpanInContext};
-use crate::workload::{
+use clew_workload::{
     DataSet, GeneratedSpan, GeneratedTrace, GeneratedValue, ServiceTopology, TraceWave, find,
 };
+
+use super::filter::{OracleComparison, OracleField, OracleFilter, SpanInContext};
 
 const SECOND: u64 = 1_000_000_000;
 

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use clew_model::wire;
+use clew_workload::{put_attribute, put_span};
 
 use super::spec::FleetSpec;
 use super::topology::{dependencies, resource_attributes};
 use super::traces::{FleetSpan, generate_traffic};
-use crate::workload::{put_attribute, put_span};
 
 const REQUEST_SPANS: usize = 2000;
 

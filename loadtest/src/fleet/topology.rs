@@ -4,8 +4,9 @@
 //! other services directly. Its index determines the kinds of these dependencies, so it has the
 //! same traffic in fleets of every size.
 
+use clew_workload::{GeneratedAttribute, WorkloadRng};
+
 use super::spec::FleetSpec;
-use crate::workload::{GeneratedAttribute, WorkloadRng};
 
 /// The services with the first indexes have IDs in their span names.
 pub(super) const ID_SERVICES: u64 = 3;

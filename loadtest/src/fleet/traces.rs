@@ -2,13 +2,13 @@
 
 use clew_model::otlp::view::{kind, status};
 use clew_model::{SpanId, TraceId};
+use clew_workload::{GeneratedLink, GeneratedSpan, WorkloadRng};
 
 use super::spec::FleetSpec;
 use super::topology::{
     FleetDependency, FleetPeer, ID_SERVICES, database_peer, external_peer, has_http_database,
     operation_name, queue_peer, service_name,
 };
-use crate::workload::{GeneratedLink, GeneratedSpan, WorkloadRng};
 
 /// Span names with IDs are this prefix and a number.
 pub(super) const ID_NAME_PREFIX: &str = "GET /item/";

@@ -157,9 +157,10 @@ fn escape_html(text: &str) -> String {
 #[cfg(test)]
 mod tests {
 
+    use clew_workload::DataSet;
+
     use super::*;
     use crate::check::Mismatches;
-    use crate::workload::tests::data_set;
 
     fn point(at_seconds: f64) -> IntervalStats {
         IntervalStats {
@@ -190,7 +191,7 @@ mod tests {
             }],
             findings,
             points: vec![point(1.0), point(2.0)],
-            ..LoadtestReport::new("http://a\"<b>", &data_set(10))
+            ..LoadtestReport::new("http://a\"<b>", &DataSet::reference(10))
         };
         let page = to_html(&report);
         assert!(!page.contains("<script>") && !page.contains("http://a\"<b>"));

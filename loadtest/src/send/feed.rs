@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_model::{SpanId, TraceId};
 use clew_runtime::{Clock, TaskSpawner};
+use clew_workload::{DataSet, GeneratedValue, ServiceTopology, TraceWave};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -15,7 +16,6 @@ use super::pace::SendRate;
 use crate::error::LoadtestError;
 use crate::ledger::LedgerWriter;
 use crate::target::OtlpExporter;
-use crate::workload::{DataSet, GeneratedValue, ServiceTopology, TraceWave};
 
 /// When sending ends, apart from the end of the data set. Waves are always sent whole.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

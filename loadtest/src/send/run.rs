@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use clew_runtime::Deps;
+use clew_workload::DataSet;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 
@@ -17,7 +18,6 @@ use crate::error::LoadtestError;
 use crate::ledger::{Ledger, LedgerWriter};
 use crate::measure::{IntervalStats, ProcessMonitor, ResourceUsage, RunStats};
 use crate::target::{OtlpExporter, SecondsRange, TempoClient};
-use crate::workload::DataSet;
 
 /// How often resource usage is sampled and progress is shown.
 const TICK: Duration = Duration::from_secs(1);

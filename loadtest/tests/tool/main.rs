@@ -18,8 +18,8 @@ use clew_loadtest::queries::{QueryTimer, RepeatCounts, measure};
 use clew_loadtest::send::{RunContext, SendLimit, SendPlan, SendRate, run};
 use clew_loadtest::target::{Compression, OtlpExporter, Protocol, RequestOptions, TempoClient};
 use clew_loadtest::verify::{GroundTruth, VerifyOptions, VerifyReport, verify};
-use clew_loadtest::workload::{DataSet, GENERATOR_VERSION};
 use clew_runtime::Deps;
+use clew_workload::{DataSet, GENERATOR_VERSION};
 
 use crate::server::{ExportBehavior, MockBug, MockServer};
 

@@ -5,8 +5,8 @@ use clew_block::{
     Block, BlockMeta, BlockOptions, BlockOrigin, CompactionMeta, SpanTable, TablePrefix,
     write_block,
 };
-use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, TraceWave};
 use clew_model::TenantId;
+use clew_workload::{DataSet, GENERATOR_VERSION, TraceWave};
 
 /// A minute of the benchmark, which is less than one flush.
 const TRACES: u64 = 5000;

@@ -20,6 +20,7 @@ const LAYERS: [&[&str]; 12] = [
         "clew-ring",
         "clew-runtime",
         "clew-traceql",
+        "clew-workload",
         "clew-zipkin",
         FEATURES,
     ],

@@ -6,12 +6,12 @@ use std::ops::Range;
 
 use clew_model::{TraceId, wire};
 use clew_runtime::TaskSpawner;
+use clew_workload::{
+    DataSet, GeneratedAttribute, GeneratedSpan, GeneratedValue, ServiceTopology, TraceWave,
+};
 
 use super::session::{ClickHouseSession, quote_sql};
 use crate::error::LoadtestError;
-use crate::workload::{
-    DataSet, GeneratedAttribute, GeneratedSpan, GeneratedValue, ServiceTopology, TraceWave,
-};
 
 /// About 100,000 spans.
 const WAVES_PER_INSERT: u64 = 80;

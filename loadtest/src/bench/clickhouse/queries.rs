@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use clew_workload::{DataSet, WorkloadRng};
+
 use super::report::CpuTarget;
 use super::session::quote_sql;
 use super::terms::{SearchTerms, TextField, has_id};
-use crate::workload::{DataSet, WorkloadRng};
 
 /// The number of traces that Grafana asks for.
 const NEWEST: usize = 20;
@@ -214,12 +215,11 @@ pub(super) fn quote_traceql(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::tests::data_set;
 
     #[test]
     fn every_class_has_queries_to_measure_and_no_search_is_repeated() {
         let long = DataSet { long_texts: true, ..data_set(256) };
-        for (data_set, fields, count) in [(data_set(1024), 3, 6), (long, 4, 3)] {
+        for (data_set, fields, count) in [(DataSet::reference(1024), 3, 6), (long, 4, 3)] {
             let classes = build_classes(&data_set, count);
             assert_eq!(classes.len(), fields * 12 + 4);
             for class in &classes {

@@ -2,11 +2,11 @@
 
 use std::fmt;
 
+use clew_workload::DataSet;
 use serde::Serialize;
 
 use crate::bench::REFERENCE_TRACES;
 use crate::bench::table::format_number;
-use crate::workload::DataSet;
 
 /// The share of ClickHouse's CPU time that a text search may take.
 const TEXT_RATIO_MAX: f64 = 0.2;
@@ -158,7 +158,6 @@ impl fmt::Display for ClickHouseReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::tests::data_set;
 
     /// A class for which ClickHouse takes 100 ms.
     fn class(target: CpuTarget, clew_ms: f64, exact_ms: Option<f64>) -> ClassComparison {
@@ -198,7 +197,7 @@ mod tests {
         let report = ClickHouseReport {
             label: String::new(),
             clickhouse_version: String::new(),
-            data_set: data_set(1),
+            data_set: DataSet::reference(1),
             spans: 1,
             classes: vec![class(CpuTarget::Text, 1.0, None), refused],
         };

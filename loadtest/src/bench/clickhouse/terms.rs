@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::workload::{DataSet, GeneratedSpan, GeneratedValue, TraceWave, WorkloadRng, find};
+use clew_workload::{DataSet, GeneratedSpan, GeneratedValue, TraceWave, WorkloadRng, find};
 
 /// The number of waves in the sample.
 const SAMPLE_WAVES: u64 = 32;

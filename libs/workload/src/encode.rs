@@ -7,7 +7,7 @@ use super::span::{
 };
 
 /// Appends a `KeyValue` as field `number`.
-pub(crate) fn put_attribute(out: &mut Vec<u8>, number: u32, key: &str, value: &GeneratedValue<'_>) {
+pub fn put_attribute(out: &mut Vec<u8>, number: u32, key: &str, value: &GeneratedValue<'_>) {
     let value_len = value_len(value);
     let length = wire::bytes_field_len(1, key.len()) + wire::bytes_field_len(2, value_len);
     wire::put_len_header(out, number, length);
@@ -56,7 +56,7 @@ fn put_attributes(out: &mut Vec<u8>, number: u32, attributes: &[GeneratedAttribu
 
 /// Appends the content of a `Span`.
 #[allow(clippy::cast_sign_loss, reason = "kinds and codes are small positive numbers")]
-pub(crate) fn put_span(out: &mut Vec<u8>, trace: TraceId, span: &GeneratedSpan<'_>) {
+pub fn put_span(out: &mut Vec<u8>, trace: TraceId, span: &GeneratedSpan<'_>) {
     wire::put_bytes_field(out, 1, &trace.0);
     wire::put_bytes_field(out, 2, &span.span_id.0);
     if let Some(parent) = span.parent {

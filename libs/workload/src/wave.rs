@@ -153,7 +153,6 @@ mod tests {
     use clew_model::Trace;
 
     use super::*;
-    use crate::workload::tests::data_set;
 
     #[test]
     fn waves_are_fixed_by_seed_and_number() {
@@ -173,7 +172,7 @@ mod tests {
 
     #[test]
     fn requests_carry_every_span_once_and_decode() {
-        let data_set = data_set(1000);
+        let data_set = DataSet::reference(1000);
         let topology = data_set.topology();
         for number in [0, 1, data_set.waves() - 1] {
             let wave = TraceWave::new(&topology, &data_set, number);
@@ -192,7 +191,7 @@ mod tests {
 
     #[test]
     fn requests_have_200_to_500_spans() {
-        let data_set = data_set(20_000);
+        let data_set = DataSet::reference(20_000);
         let topology = data_set.topology();
         for number in 0..data_set.waves() - 1 {
             for request in &TraceWave::new(&topology, &data_set, number).requests {

@@ -137,8 +137,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::workload::tests::data_set;
-    use crate::workload::{DataSet, TraceWave};
+    use crate::{DataSet, TraceWave};
 
     fn text_of<'s>(span: &'s GeneratedSpan<'_>, key: &str) -> Option<&'s str> {
         match span.attribute(key)? {
@@ -149,7 +148,8 @@ mod tests {
 
     #[test]
     fn only_statements_and_llm_attributes_differ_from_the_default_workload() {
-        let (plain, long) = (data_set(640), DataSet { long_texts: true, ..data_set(640) });
+        let (plain, long) =
+            (DataSet::reference(640), DataSet { long_texts: true, ..data_set(640) });
         let topology = plain.topology();
         let (mut statements, mut prompts) = (Vec::new(), Vec::new());
         for number in 0..plain.waves() {
@@ -180,8 +180,8 @@ mod tests {
 
     #[test]
     fn ledgers_of_the_default_workload_do_not_name_the_option() {
-        let json = serde_json::to_string(&data_set(10)).unwrap();
+        let json = serde_json::to_string(&DataSet::reference(10)).unwrap();
         assert!(!json.contains("long_texts"), "{json}");
-        assert_eq!(serde_json::from_str::<DataSet>(&json).unwrap(), data_set(10));
+        assert_eq!(serde_json::from_str::<DataSet>(&json).unwrap(), DataSet::reference(10));
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! Arguments are the number of traces and a substring of the query names:
 //!
-//! `cargo run --release -p clew-query --example metrics -- 50000 rate`
+//! `cargo run --release -p clew-loadtest --example metrics -- 50000 rate`
 
 #![allow(clippy::cast_precision_loss, reason = "measured times are for reading")]
 
@@ -17,7 +17,6 @@ use clew_block::{
     write_block,
 };
 use clew_loadtest::expect::SeriesClass;
-use clew_loadtest::workload::{DataSet, GENERATOR_VERSION, TraceWave};
 use clew_model::TenantId;
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{
@@ -26,6 +25,7 @@ use clew_query::{
 };
 use clew_runtime::Deps;
 use clew_storage::Bucket;
+use clew_workload::{DataSet, GENERATOR_VERSION, TraceWave};
 
 /// The server's allocator, because allocation is a large part of a query's cost.
 #[global_allocator]

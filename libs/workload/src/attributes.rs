@@ -461,7 +461,7 @@ fn int(number: u64) -> GeneratedValue<'static> {
 }
 
 /// The name of the user at `position`.
-pub(crate) fn user_name(position: usize) -> String {
+pub fn user_name(position: usize) -> String {
     format!("user-{position:05}")
 }
 

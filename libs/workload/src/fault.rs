@@ -373,9 +373,8 @@ impl MutableTrace<'_, '_> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::tests::data_set;
-    use super::super::{DataSet, TraceWave};
     use super::*;
+    use crate::{DataSet, TraceWave};
 
     #[test]
     fn faults_are_parsed_or_rejected_with_a_reason() {
@@ -397,7 +396,7 @@ mod tests {
 
     #[test]
     fn faults_keep_traces_well_formed() {
-        let topology = data_set(1).topology();
+        let topology = DataSet::reference(1).topology();
         let service = topology.services[topology.services[0].callees[0]].name.clone();
         for kind in [
             "slow-service",
@@ -411,7 +410,7 @@ mod tests {
             "slow-tenant",
         ] {
             let fault: InjectedFault = format!("{kind},service={service}").parse().unwrap();
-            let healthy = data_set(640);
+            let healthy = DataSet::reference(640);
             let faulty = DataSet { faults: vec![fault], ..healthy.clone() };
             let topology = faulty.topology();
             let mut changed = 0;
