@@ -25,6 +25,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 WORKSPACE = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]
 VERSION: str = WORKSPACE["version"]
 HOME: str = WORKSPACE["repository"]
+HOMEPAGE = f"Homepage: {HOME}\n" if HOME else ""
 ARCH = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine(), platform.machine())
 # Tests pack large, unoptimised programs, and choose a quick level.
 GZIP_LEVEL = int(os.environ.get("GZIP_LEVEL", "9"))
@@ -53,17 +54,16 @@ IMAGE = {
 CONTROL = f"""Package: clew
 Version: {VERSION}
 Architecture: {ARCH}
-Maintainer: Clew <{HOME}>
+Maintainer: The Clew authors
 Depends: ca-certificates
 Section: database
 Priority: optional
-Homepage: {HOME}
-Description: trace store and query cluster
+{HOMEPAGE}Description: trace store and query cluster
  Clew stores OpenTelemetry traces and answers queries as Grafana sends them to
  Tempo. It runs as one process or as a cluster, on local disk or on a bucket.
 """
 
-COPYRIGHT = f"""Source: {HOME}
+COPYRIGHT = f"""Source: {HOME or "Clew"}
 
 Clew is licensed under the Apache License, Version 2.0; see the file LICENSE. Its programs contain
 libraries under the licences that deny.toml in the source lists, and the GNU C Library under the GNU

@@ -1,6 +1,6 @@
 # Publishes the packages, the image and the chart for a tag such as v0.2.0.
 #
-# The repository variable REGISTRY names where the image and the chart go, such as registry.example/clew-traces.
+# The repository variable REGISTRY names where the image and the chart go, such as registry.example/tracing.
 # The secrets REGISTRY_USER and REGISTRY_PASSWORD log in there; without them, the token of the workflow does.
 name: Release
 

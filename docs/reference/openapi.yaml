@@ -1,11 +1,12 @@
 openapi: 3.1.0
 info:
   title: Clew
-  version: 0.2.0
+  version: 0.3.0
   summary: A trace store with the query API of Grafana Tempo.
   license: {name: Apache-2.0, identifier: Apache-2.0}
   description: |
-    All HTTP routes of Clew. The gRPC services (OTLP and `tempopb.StreamingQuerier`) are not described here.
+    The HTTP routes on the ports of the API and of OTLP. The gRPC services (OTLP and `tempopb.StreamingQuerier`) and
+    the ports of Jaeger and Zipkin are not described here.
 
     **Access control** is off by default. When it is on, `x-permission` of each operation says what it needs:
     `write`, `read`, `delete`, `monitor` or `operate` (which includes `monitor`); `authenticated` for any valid

@@ -660,8 +660,8 @@ monitoring:
     labels: {}
     # -- Additional labels for every alert.
     alertLabels: {}
-    # -- The page that alerts link to.
-    runbookUrl: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md
+    # -- The page that alerts link to: the address of your copy of `docs/runbooks.md`.
+    runbookUrl: docs/runbooks.md
     # -- Names of alerts to leave out.
     disabledAlerts: []
   dashboards:

@@ -14,7 +14,7 @@ import sys
 import yaml
 
 CHART = pathlib.Path(__file__).resolve().parents[1] / "clew"
-RUNBOOKS = "https://github.com/clew-traces/clew/blob/main/docs/runbooks.md"
+RUNBOOKS = yaml.safe_load((CHART / "values.yaml").read_text())["monitoring"]["prometheusRule"]["runbookUrl"]
 
 BY = "cluster, namespace"
 WINDOWS = ["5m", "30m", "1h", "2h", "6h", "1d", "3d"]

@@ -12,7 +12,7 @@ groups:
       summary: 'Clew: exports are refused, and the senders are not at fault'
       description: '{{ $value | humanizePercentage }} are bad. At this rate, the error budget for 30 days
         (objective 99.9 %) is gone within five days or sooner.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewingesterrorsburnfast
+      runbook_url: docs/runbooks.md#clewingesterrorsburnfast
   - alert: ClewIngestErrorsBurnSlow
     expr: (clew:ingest_errors:ratio_rate1d > 0.003 and clew:ingest_errors:ratio_rate2h > 0.003) or (clew:ingest_errors:ratio_rate3d
       > 0.001 and clew:ingest_errors:ratio_rate6h > 0.001)
@@ -23,7 +23,7 @@ groups:
       summary: 'Clew: exports are refused, and the senders are not at fault (slow burn)'
       description: '{{ $value | humanizePercentage }} are bad. At this rate, the error budget for 30 days
         (objective 99.9 %) will not last.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewingesterrorsburnslow
+      runbook_url: docs/runbooks.md#clewingesterrorsburnslow
   - alert: ClewIngestSlowBurnFast
     expr: (clew:ingest_slow:ratio_rate1h > 0.144 and clew:ingest_slow:ratio_rate5m > 0.144) or (clew:ingest_slow:ratio_rate6h
       > 0.06 and clew:ingest_slow:ratio_rate30m > 0.06)
@@ -34,7 +34,7 @@ groups:
       summary: 'Clew: exports take more than a second to be acknowledged'
       description: '{{ $value | humanizePercentage }} are bad. At this rate, the error budget for 30 days
         (objective 99 %) is gone within five days or sooner.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewingestslowburnfast
+      runbook_url: docs/runbooks.md#clewingestslowburnfast
   - alert: ClewIngestSlowBurnSlow
     expr: (clew:ingest_slow:ratio_rate1d > 0.03 and clew:ingest_slow:ratio_rate2h > 0.03) or (clew:ingest_slow:ratio_rate3d
       > 0.01 and clew:ingest_slow:ratio_rate6h > 0.01)
@@ -45,7 +45,7 @@ groups:
       summary: 'Clew: exports take more than a second to be acknowledged (slow burn)'
       description: '{{ $value | humanizePercentage }} are bad. At this rate, the error budget for 30 days
         (objective 99 %) will not last.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewingestslowburnslow
+      runbook_url: docs/runbooks.md#clewingestslowburnslow
   - alert: ClewQueryErrorsBurnFast
     expr: (clew:query_errors:ratio_rate1h > 0.072 and clew:query_errors:ratio_rate5m > 0.072) or (clew:query_errors:ratio_rate6h
       > 0.03 and clew:query_errors:ratio_rate30m > 0.03)
@@ -56,7 +56,7 @@ groups:
       summary: 'Clew: queries fail'
       description: '{{ $value | humanizePercentage }} are bad. At this rate, the error budget for 30 days
         (objective 99.5 %) is gone within five days or sooner.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewqueryerrorsburnfast
+      runbook_url: docs/runbooks.md#clewqueryerrorsburnfast
   - alert: ClewQueryErrorsBurnSlow
     expr: (clew:query_errors:ratio_rate1d > 0.015 and clew:query_errors:ratio_rate2h > 0.015) or (clew:query_errors:ratio_rate3d
       > 0.005 and clew:query_errors:ratio_rate6h > 0.005)
@@ -67,7 +67,7 @@ groups:
       summary: 'Clew: queries fail (slow burn)'
       description: '{{ $value | humanizePercentage }} are bad. At this rate, the error budget for 30 days
         (objective 99.5 %) will not last.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewqueryerrorsburnslow
+      runbook_url: docs/runbooks.md#clewqueryerrorsburnslow
   - alert: ClewQuerySlowBurnFast
     expr: (clew:query_slow:ratio_rate1h > 0.144 and clew:query_slow:ratio_rate5m > 0.144) or (clew:query_slow:ratio_rate6h
       > 0.06 and clew:query_slow:ratio_rate30m > 0.06)
@@ -78,7 +78,7 @@ groups:
       summary: 'Clew: queries take more than 2.5 seconds'
       description: '{{ $value | humanizePercentage }} are bad. At this rate, the error budget for 30 days
         (objective 99 %) is gone within five days or sooner.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewqueryslowburnfast
+      runbook_url: docs/runbooks.md#clewqueryslowburnfast
   - alert: ClewQuerySlowBurnSlow
     expr: (clew:query_slow:ratio_rate1d > 0.03 and clew:query_slow:ratio_rate2h > 0.03) or (clew:query_slow:ratio_rate3d
       > 0.01 and clew:query_slow:ratio_rate6h > 0.01)
@@ -89,7 +89,7 @@ groups:
       summary: 'Clew: queries take more than 2.5 seconds (slow burn)'
       description: '{{ $value | humanizePercentage }} are bad. At this rate, the error budget for 30 days
         (objective 99 %) will not last.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewqueryslowburnslow
+      runbook_url: docs/runbooks.md#clewqueryslowburnslow
   - alert: ClewProbeErrorsBurnFast
     expr: (clew:probe_errors:ratio_rate1h > 0.0144 and clew:probe_errors:ratio_rate5m > 0.0144) or (clew:probe_errors:ratio_rate6h
       > 0.006 and clew:probe_errors:ratio_rate30m > 0.006)
@@ -100,7 +100,7 @@ groups:
       summary: 'Clew: a test from outside does not find traces that were just acknowledged'
       description: '{{ $value | humanizePercentage }} are bad. At this rate, the error budget for 30 days
         (objective 99.9 %) is gone within five days or sooner.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewprobeerrorsburnfast
+      runbook_url: docs/runbooks.md#clewprobeerrorsburnfast
   - alert: ClewProbeErrorsBurnSlow
     expr: (clew:probe_errors:ratio_rate1d > 0.003 and clew:probe_errors:ratio_rate2h > 0.003) or (clew:probe_errors:ratio_rate3d
       > 0.001 and clew:probe_errors:ratio_rate6h > 0.001)
@@ -111,7 +111,7 @@ groups:
       summary: 'Clew: a test from outside does not find traces that were just acknowledged (slow burn)'
       description: '{{ $value | humanizePercentage }} are bad. At this rate, the error budget for 30 days
         (objective 99.9 %) will not last.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewprobeerrorsburnslow
+      runbook_url: docs/runbooks.md#clewprobeerrorsburnslow
 - name: clew-causes
   rules:
   - alert: ClewWatermarkStuck
@@ -124,7 +124,7 @@ groups:
       description: Spans of shard {{ $labels.shard }} on {{ $labels.instance }} have waited for {{ $value
         | humanizeDuration }} to be written to the bucket. The log and the memory of the shard grow until
         it refuses spans.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewwatermarkstuck
+      runbook_url: docs/runbooks.md#clewwatermarkstuck
   - alert: ClewRegisteringStopped
     expr: clew_ingester_registering_stopped > 0
     for: 1m
@@ -134,7 +134,7 @@ groups:
       summary: 'Clew: the catalog is older than the log of a shard'
       description: '{{ $labels.instance }} has stopped {{ $value }} shards, because continuing would lose
         spans.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewregisteringstopped
+      runbook_url: docs/runbooks.md#clewregisteringstopped
   - alert: ClewCatalogBackupOld
     expr: time() - (max by (cluster, namespace) (clew_metastore_backup_timestamp_seconds) > 0) > 3600
       or (max by (cluster, namespace) (clew_metastore_backup_timestamp_seconds) == 0 and on (cluster,
@@ -147,7 +147,7 @@ groups:
       summary: 'Clew: the catalog is not backed up'
       description: '{{ if eq $value 0.0 }}There is no backup{{ else }}The last backup is {{ $value | humanizeDuration
         }} old{{ end }}.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewcatalogbackupold
+      runbook_url: docs/runbooks.md#clewcatalogbackupold
   - alert: ClewFlushFailing
     expr: sum by (cluster, namespace, step) (increase(clew_ingester_flush_failures_total[15m])) > 5
     for: 5m
@@ -156,7 +156,7 @@ groups:
     annotations:
       summary: 'Clew: flushes fail and are retried'
       description: The step {{ $labels.step }} failed {{ $value | humanize }} times within 15 minutes.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewflushfailing
+      runbook_url: docs/runbooks.md#clewflushfailing
   - alert: ClewBucketErrors
     expr: clew:bucket_errors:ratio_rate5m > 0.1
     for: 5m
@@ -166,7 +166,7 @@ groups:
       summary: 'Clew: requests to the bucket fail'
       description: '{{ $value | humanizePercentage }} of the requests fail. Flushes wait, so memory fills
         up until exports are refused. Queries about older traces fail.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewbucketerrors
+      runbook_url: docs/runbooks.md#clewbucketerrors
   - alert: ClewDiskAlmostFull
     expr: clew_disk_available_bytes / clew_disk_size_bytes < 0.1
     for: 5m
@@ -175,7 +175,7 @@ groups:
     annotations:
       summary: 'Clew: a disk is almost full'
       description: '{{ $value | humanizePercentage }} is free on {{ $labels.instance }}.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewdiskalmostfull
+      runbook_url: docs/runbooks.md#clewdiskalmostfull
   - alert: ClewDiskFilling
     expr: clew_disk_available_bytes / clew_disk_size_bytes < 0.4 and predict_linear(clew_disk_available_bytes[6h],
       345600) < 0
@@ -185,7 +185,7 @@ groups:
     annotations:
       summary: 'Clew: a disk will be full within four days'
       description: '{{ $value | humanizePercentage }} is free on {{ $labels.instance }}.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewdiskfilling
+      runbook_url: docs/runbooks.md#clewdiskfilling
   - alert: ClewShardLost
     expr: sum by (cluster, namespace) (clew_cluster_shards{health="lost"}) > 0
     for: 1m
@@ -194,7 +194,7 @@ groups:
     annotations:
       summary: 'Clew: shards have lost the majority of their replicas'
       description: '{{ $value }} shards accept no spans, and responses lack their recent ones.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewshardlost
+      runbook_url: docs/runbooks.md#clewshardlost
   - alert: ClewShardAtRisk
     expr: sum by (cluster, namespace) (clew_cluster_shards{health="at_risk"}) > 0
     for: 15m
@@ -203,7 +203,7 @@ groups:
     annotations:
       summary: 'Clew: shards stop if they lose one more replica'
       description: '{{ $value }} shards have only a bare majority of their replicas.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewshardatrisk
+      runbook_url: docs/runbooks.md#clewshardatrisk
   - alert: ClewMetastoreAtRisk
     expr: sum by (cluster, namespace) (clew_cluster_metastore_members{state="silent"}) > 0
     for: 10m
@@ -213,7 +213,7 @@ groups:
       summary: 'Clew: a member of the metastore is down'
       description: '{{ $value }} members do not answer. Without a majority, flushes and the cluster stand
         still.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewmetastoreatrisk
+      runbook_url: docs/runbooks.md#clewmetastoreatrisk
   - alert: ClewMetastoreNoLeader
     expr: sum by (cluster, namespace) (clew_metastore_leading) == 0 or (group by (cluster, namespace)
       (clew_build_info) and on (cluster, namespace) group by (cluster, namespace) (last_over_time(clew_ingester_head_limit_bytes[1h]))
@@ -225,7 +225,7 @@ groups:
       summary: 'Clew: the metastore has no leader'
       description: Flushes wait and no shard moves. Clew accepts and finds recent spans; other results
         may be incomplete.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewmetastorenoleader
+      runbook_url: docs/runbooks.md#clewmetastorenoleader
   - alert: ClewMetricsAbsent
     expr: absent(up{job="clew"} == 1)
     for: 5m
@@ -234,7 +234,7 @@ groups:
     annotations:
       summary: 'Clew: there are no metrics'
       description: Clew is down, or Prometheus does not reach it.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewmetricsabsent
+      runbook_url: docs/runbooks.md#clewmetricsabsent
   - alert: ClewProcessDown
     expr: up{job="clew"} == 0
     for: 10m
@@ -243,7 +243,7 @@ groups:
     annotations:
       summary: 'Clew: a process is down'
       description: Prometheus has not reached {{ $labels.instance }} for ten minutes.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewprocessdown
+      runbook_url: docs/runbooks.md#clewprocessdown
   - alert: ClewNotReady
     expr: clew_ready == 0
     for: 15m
@@ -252,7 +252,7 @@ groups:
     annotations:
       summary: 'Clew: a process does not become ready'
       description: '{{ $labels.instance }} is running but not ready.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewnotready
+      runbook_url: docs/runbooks.md#clewnotready
   - alert: ClewRestarting
     expr: changes(process_start_time_seconds{job="clew"}[1h]) > 3
     labels:
@@ -260,7 +260,7 @@ groups:
     annotations:
       summary: 'Clew: a process keeps restarting'
       description: '{{ $labels.instance }} started {{ $value }} times within an hour.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewrestarting
+      runbook_url: docs/runbooks.md#clewrestarting
   - alert: ClewHeadsFull
     expr: clew_ingester_head_bytes / clew_ingester_head_limit_bytes > 0.85
     for: 5m
@@ -270,7 +270,7 @@ groups:
       summary: 'Clew: the memory of an ingester for recent spans is almost full'
       description: '{{ $labels.instance }} uses {{ $value | humanizePercentage }}. At 100 %, it refuses
         spans.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewheadsfull
+      runbook_url: docs/runbooks.md#clewheadsfull
   - alert: ClewIngestSaturated
     expr: clew_distributor_inflight_bytes / clew_distributor_inflight_limit_bytes > 0.8
     for: 10m
@@ -279,7 +279,7 @@ groups:
     annotations:
       summary: 'Clew: a distributor is close to its limit'
       description: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of the bytes for requests.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewingestsaturated
+      runbook_url: docs/runbooks.md#clewingestsaturated
   - alert: ClewQueriesWait
     expr: sum by (cluster, namespace, instance) (min_over_time(clew_querier_queued_queries[5m])) > 0
     for: 15m
@@ -288,7 +288,7 @@ groups:
     annotations:
       summary: 'Clew: queries wait for their turn'
       description: '{{ $value }} queries are waiting on {{ $labels.instance }}.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewquerieswait
+      runbook_url: docs/runbooks.md#clewquerieswait
   - alert: ClewPartialAnswers
     expr: sum by (cluster, namespace) (rate(clew_querier_partial_total[15m])) / (sum by (cluster, namespace)
       (rate(clew_querier_requests_total[15m])) > 0) > 0.01
@@ -298,7 +298,7 @@ groups:
     annotations:
       summary: 'Clew: responses are incomplete'
       description: '{{ $value | humanizePercentage }} of the responses are PARTIAL.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewpartialanswers
+      runbook_url: docs/runbooks.md#clewpartialanswers
   - alert: ClewDamagedBlocks
     expr: sum by (cluster, namespace) (increase(clew_querier_damaged_blocks_total[1h])) > 0
     labels:
@@ -306,7 +306,7 @@ groups:
     annotations:
       summary: 'Clew: a block is damaged'
       description: clew block quarantined names it. Queries that need it answer PARTIAL.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewdamagedblocks
+      runbook_url: docs/runbooks.md#clewdamagedblocks
   - alert: ClewDamagedBatches
     expr: sum by (cluster, namespace, instance) (increase(clew_ingester_damaged_batches_total[1h])) >
       0
@@ -315,7 +315,7 @@ groups:
     annotations:
       summary: 'Clew: a committed batch cannot be read back'
       description: The cause is a bad disk or a bug, on {{ $labels.instance }}.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewdamagedbatches
+      runbook_url: docs/runbooks.md#clewdamagedbatches
   - alert: ClewCatalogFull
     expr: max by (cluster, namespace) (clew_metastore_objects) > 5000000
     for: 15m
@@ -324,7 +324,7 @@ groups:
     annotations:
       summary: 'Clew: the catalog is almost full'
       description: It holds {{ $value }} objects. At about seven million, flushes stop, and then ingest.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewcatalogfull
+      runbook_url: docs/runbooks.md#clewcatalogfull
   - alert: ClewCompactionStuck
     expr: (sum by (cluster, namespace) (rate(clew_ingester_flushes_total[6h])) * 21600 > 100) unless (sum
       by (cluster, namespace) (rate(clew_compactor_input_objects_total[6h])) > 0)
@@ -335,7 +335,7 @@ groups:
       summary: 'Clew: compaction does not merge anything'
       description: There are {{ $value | humanize }} new objects from the last six hours. Queries slow
         down, and the catalog fills up.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewcompactionstuck
+      runbook_url: docs/runbooks.md#clewcompactionstuck
   - alert: ClewObjectsParked
     expr: max by (cluster, namespace) (clew_compactor_parked_objects) > 0
     for: 15m
@@ -344,7 +344,7 @@ groups:
     annotations:
       summary: 'Clew: compaction cannot read some objects'
       description: It leaves {{ $value }} objects as they are. clew block parked lists them.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewobjectsparked
+      runbook_url: docs/runbooks.md#clewobjectsparked
   - alert: ClewOrphansKept
     expr: max by (cluster, namespace) (clew_compactor_orphan_collection_stopped) > 0
     for: 15m
@@ -353,7 +353,7 @@ groups:
     annotations:
       summary: 'Clew: the bucket has objects that are newer than the catalog'
       description: No unknown object is deleted from the bucket until this is settled.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#cleworphanskept
+      runbook_url: docs/runbooks.md#cleworphanskept
   - alert: ClewDeletesFailing
     expr: sum by (cluster, namespace) (increase(clew_compactor_delete_failures_total[1h])) > 10
     for: 30m
@@ -362,7 +362,7 @@ groups:
     annotations:
       summary: 'Clew: objects cannot be deleted from the bucket'
       description: '{{ $value | humanize }} attempts failed within an hour.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewdeletesfailing
+      runbook_url: docs/runbooks.md#clewdeletesfailing
   - alert: ClewSpansRejected
     expr: sum by (cluster, namespace) (rate(clew_distributor_spans_rejected_total[1h])) / (sum by (cluster,
       namespace) (rate(clew_distributor_spans_received_total[1h])) > 0) > 0.01
@@ -372,7 +372,7 @@ groups:
     annotations:
       summary: 'Clew: senders lose invalid spans'
       description: '{{ $value | humanizePercentage }} of the spans are invalid and rejected for good.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewspansrejected
+      runbook_url: docs/runbooks.md#clewspansrejected
   - alert: ClewRemoteWriteFailing
     expr: sum by (cluster, namespace, result) (increase(clew_querier_remote_write_requests_total{result=~"failed|refused"}[5m]))
       > 0
@@ -383,7 +383,7 @@ groups:
       summary: 'Clew: remote write fails'
       description: Requests to the receiver keep ending as {{ $labels.result }}. Failed ones are sent
         again; the samples of refused ones are lost.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewremotewritefailing
+      runbook_url: docs/runbooks.md#clewremotewritefailing
   - alert: ClewRemoteWriteBehind
     expr: max by (cluster, namespace) (clew_querier_remote_write_lag_seconds) > 600
     for: 15m
@@ -392,7 +392,7 @@ groups:
     annotations:
       summary: 'Clew: remote write is behind'
       description: The receiver lacks the metrics of the last {{ $value | humanizeDuration }}.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewremotewritebehind
+      runbook_url: docs/runbooks.md#clewremotewritebehind
   - alert: ClewSloEvaluationFailing
     expr: sum by (cluster, namespace) (increase(clew_querier_slo_evaluations_total{result=~"failed"}[5m]))
       > 0
@@ -402,7 +402,7 @@ groups:
     annotations:
       summary: 'Clew: the SLOs of services are not monitored'
       description: Clew cannot evaluate them, or no Alertmanager accepts their alerts.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewsloevaluationfailing
+      runbook_url: docs/runbooks.md#clewsloevaluationfailing
   - alert: ClewAlertmanagerFailing
     expr: sum by (cluster, namespace) (increase(clew_querier_alertmanager_requests_total{result=~"failed"}[5m]))
       > 0
@@ -412,7 +412,7 @@ groups:
     annotations:
       summary: 'Clew: an Alertmanager does not accept alerts'
       description: The log of the querier names it, with the reason.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewalertmanagerfailing
+      runbook_url: docs/runbooks.md#clewalertmanagerfailing
   - alert: ClewSloFileInvalid
     expr: max by (cluster, namespace) (clew_querier_slo_errors) > 0
     for: 15m
@@ -421,7 +421,7 @@ groups:
     annotations:
       summary: 'Clew: some SLOs cannot be read'
       description: Their files have {{ $value }} errors, which GET /api/slos lists.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewslofileinvalid
+      runbook_url: docs/runbooks.md#clewslofileinvalid
   - alert: ClewFileHandles
     expr: process_open_fds{job="clew"} / process_max_fds > 0.8
     for: 10m
@@ -430,7 +430,7 @@ groups:
     annotations:
       summary: 'Clew: a process is about to run out of file descriptors'
       description: '{{ $labels.instance }} uses {{ $value | humanizePercentage }} of them.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewfilehandles
+      runbook_url: docs/runbooks.md#clewfilehandles
   - alert: ClewCertificateEnds
     expr: clew_tls_certificate_expiry_timestamp_seconds - time() < 3 * 86400
     for: 1h
@@ -440,7 +440,7 @@ groups:
       summary: 'Clew: a certificate is not renewed'
       description: The certificate of port {{ $labels.port }} on {{ $labels.instance }} expires in {{
         $value | humanizeDuration }}. After that, connections fail.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewcertificateends
+      runbook_url: docs/runbooks.md#clewcertificateends
   - alert: ClewClockWrong
     expr: max by (cluster, namespace) (clew_metastore_clock_offset_seconds) > 60
     for: 5m
@@ -450,7 +450,7 @@ groups:
       summary: 'Clew: the clock of a node is wrong'
       description: It differs from the others by {{ $value | humanizeDuration }}. clew cluster status
         names the node.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewclockwrong
+      runbook_url: docs/runbooks.md#clewclockwrong
   - alert: ClewRetentionHeld
     expr: max by (cluster, namespace) (clew_metastore_drops_held) > 0
     for: 1h
@@ -459,7 +459,7 @@ groups:
     annotations:
       summary: 'Clew: retention waits for a clock to be confirmed'
       description: '{{ $value }} blocks have expired according to a single clock, which may be wrong.'
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewretentionheld
+      runbook_url: docs/runbooks.md#clewretentionheld
   - alert: ClewRetentionPaused
     expr: max by (cluster, namespace) (clew_metastore_retention_paused) > 0
     for: 15m
@@ -469,7 +469,7 @@ groups:
       summary: 'Clew: retention and sampling are paused since a restore'
       description: The bucket grows until an operator has checked the settings of tenants and run clew
         catalog resume.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewretentionpaused
+      runbook_url: docs/runbooks.md#clewretentionpaused
   - alert: ClewProbeWrong
     expr: sum by (cluster, namespace, check) (increase(clew_probe_checks_total{outcome="wrong"}[15m]))
       > 0
@@ -479,7 +479,7 @@ groups:
       summary: 'Clew: a response is wrong'
       description: The check {{ $labels.check }} of clew probe found something that was never written,
         or twice.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewprobewrong
+      runbook_url: docs/runbooks.md#clewprobewrong
   - alert: ClewProbeAbsent
     expr: absent(clew_probe_checks_total)
     for: 15m
@@ -488,4 +488,4 @@ groups:
     annotations:
       summary: 'Clew: the prober is down'
       description: clew probe does not run, or Prometheus does not reach it.
-      runbook_url: https://github.com/clew-traces/clew/blob/main/docs/runbooks.md#clewprobeabsent
+      runbook_url: docs/runbooks.md#clewprobeabsent

@@ -38,8 +38,8 @@ def test_the_image_is_built_as_packages_are_and_runs_without_rights():
     assert last.startswith("\nFROM scratch")
     assert re.search(r"^USER 65532:65532$", last, re.MULTILINE)
     assert "latest" not in text and "ADD http" not in text and "curl" not in text
-    wanted = re.search(r"rust-version = \"([\d.]+)\"", read("Cargo.toml"))[1]
-    assert f"FROM rust:{wanted}-bookworm" in text
+    tested = yaml.safe_load(read(".github/workflows/ci.yaml"))["jobs"]["test"]["container"]
+    assert f"FROM {tested} AS build" in text
 
 
 def test_what_the_build_reads_is_sent_to_it():
