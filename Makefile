@@ -7,13 +7,19 @@ SHELL := bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 
-CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/clew
+export CACHE ?= $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/clew
 export CARGO_TARGET_DIR ?= $(CACHE)/target
 VENV := $(CACHE)/venv
 PYTHON := $(VENV)/bin/python
 CLEW := $(CARGO_TARGET_DIR)/debug/clew
 DATA_DIR ?= .clew
 ARGS ?=
+
+# Development and tests share one build, whose binaries can be told to fail and whose clock can be simulated.
+DEV_BUILD := --locked --workspace --features clew/failpoints,clew-sim/simulation
+
+# Runs a command, and adds its time to the report at the end of `make test`.
+STEP := .ci/report.py step
 
 .PHONY: help
 help: ## List the targets
@@ -35,7 +41,7 @@ demo: python ## Load an hour of a web shop with a release and incidents (ARGS="-
 
 .PHONY: build
 build: system ## Build the binary
-	.ci/cargo build --locked -p clew --bin clew
+	.ci/cargo build $(DEV_BUILD) --bin clew
 
 .PHONY: release
 release: system ## Build the optimised binary (slower build, faster program)
@@ -63,59 +69,65 @@ install: release ## Copy the optimised binary to PREFIX/bin (~/.local/bin)
 PACKAGE_PROFILE ?= release
 
 .PHONY: package
-package: system ## Build a Debian package, a tarball and an image in dist/
+package: test-system ## Build a Debian package, a tarball and an image in dist/
 	packaging/build $(PACKAGE_PROFILE) $(CACHE)/package
 	SOURCE_DATE_EPOCH=$$(git log -1 --format=%ct 2>/dev/null || true) python3 packaging/package.py $(CACHE)/package dist
 
-# Most tests of the binary wait for it, so the suites run side by side, and so do their tests.
 .PHONY: test
-test: test-build python deploy-tools ## Run all tests
-	@echo "Each suite prints its results when it ends."
-	$(MAKE) --no-print-directory --jobs=3 --output-sync=target unit e2e deploy-test
+test: test-system ## Run the tests, and list what was skipped
+	@.ci/report.py run $(MAKE) --no-print-directory $(BEFORE_TESTS) suites
 
 .PHONY: test-long
-test-long: ## The same with more load, every combination, new random cases, and 50 simulated seeds
-	THOROUGH=1 PROPTEST_RNG_SEED=$(SEED) $(MAKE) --no-print-directory test sim
+test-long: test-system ## The same with the long tests, more load, new random cases, the oldest Rust, and 50 simulated seeds
+	@THOROUGH=1 PROPTEST_RNG_SEED=$(SEED) .ci/report.py run $(MAKE) --no-print-directory suites msrv sim
 
-# All tests share one build, whose binaries can be told to fail and whose clock can be simulated.
-TEST_BUILD := --locked --workspace --features clew/failpoints,clew-sim/simulation
+# Most tests of the binary wait for it, so the suites run side by side, and so do their tests.
+.PHONY: suites
+suites: test-build python deploy-tools
+	@echo "Each suite prints its results when it ends."
+	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target $(addprefix --assume-old=,$^) unit e2e deploy-test
 
 # Cargo cannot use the job server of `make test`, and would warn about it for every crate.
 .PHONY: unit
-unit: system ## Run the tests of the crates, including simulations of a cluster, and of the web UI
-	MAKEFLAGS= .ci/cargo test $(TEST_BUILD) --quiet
-	.ci/web test
+unit: test-build ## Run the tests of the crates, including simulations of a cluster, and of the web UI
+	MAKEFLAGS= $(STEP) "Rust tests" .ci/rust-tests $(DEV_BUILD)
+	MAKEFLAGS= $(STEP) doctests .ci/cargo test $(DEV_BUILD) --doc --quiet
+	$(STEP) "web UI tests" .ci/web test
 
 .PHONY: test-build
 test-build: system
-	.ci/cargo build $(TEST_BUILD) --profile test --bins --tests
+	MAKEFLAGS= $(STEP) build .ci/cargo build $(DEV_BUILD) --bins --tests --timings
 
-PYTEST := -m pytest -q -x -rsfE
+.PHONY: msrv
+msrv: system ## Check that everything compiles with the oldest supported Rust
+	$(STEP) "oldest Rust" .ci/msrv check $(DEV_BUILD) --all-targets --quiet
+
+PYTEST = -m pytest -q --maxfail=20 -rfE $(if $(TEST_REPORT),--junit-xml $(TEST_REPORT)/$@.xml)
 
 # The programs under test.
 TESTED = CLEW_BINARY=$(CLEW) CLEW_LOADTEST=$(CARGO_TARGET_DIR)/debug/clew-loadtest
 
 .PHONY: browser
 browser: system
-	@.ci/browser
+	@$(STEP) "install a browser" .ci/browser
 
 .PHONY: e2e
-e2e: test-build python browser ## Test the binary with real clients, and with crashes
-	$(TESTED) $(PYTHON) $(PYTEST) -n 4 --dist loadgroup services/clew/tests/e2e $(ARGS)
+e2e: test-system test-build python browser ## Test the binary with real clients, and with crashes
+	$(TESTED) $(STEP) "end-to-end tests" $(PYTHON) $(PYTEST) -n 4 --dist loadgroup services/clew/tests/e2e $(ARGS)
 
 DEPLOY_VENV := $(CACHE)/venv-deploy
 DEPLOY_TOOLS := $(CACHE)/prometheus
 
 .PHONY: deploy-tools
 deploy-tools: system
-	@.ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt
-	@.ci/prometheus $(DEPLOY_TOOLS)
-	@.ci/kubernetes $(CACHE)/kubernetes
+	@$(STEP) "install deployment clients" .ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt
+	@$(STEP) "install Prometheus" .ci/prometheus $(DEPLOY_TOOLS)
+	@$(STEP) "install Kubernetes" .ci/kubernetes $(CACHE)/kubernetes
 
 .PHONY: deploy-test
-deploy-test: test-build deploy-tools ## Test the chart, the image, dashboards, alerts and docs
-	PATH="$$PATH:$(DEPLOY_TOOLS)/usr/bin:$(CACHE)/kubernetes/bin" $(TESTED) $(DEPLOY_VENV)/bin/python \
-	  $(PYTEST) -n 2 --dist loadfile services/clew/tests/deploy $(ARGS)
+deploy-test: test-system test-build deploy-tools ## Test the chart, the image, dashboards, alerts and docs
+	PATH="$$PATH:$(DEPLOY_TOOLS)/usr/bin:$(CACHE)/kubernetes/bin" $(TESTED) $(STEP) "deployment tests" \
+	  $(DEPLOY_VENV)/bin/python $(PYTEST) -n 2 --dist loadfile services/clew/tests/deploy $(ARGS)
 
 KUBE_TEST = PYTHONPATH=services/clew/tests $(TESTED) $(1) -m kube --tools $(CACHE)/kubernetes $(ARGS)
 
@@ -124,7 +136,7 @@ kube-test: kube-check test-build deploy-tools ## Test the chart under load on a 
 	$(call KUBE_TEST,$(DEPLOY_VENV)/bin/python)
 
 # Refuses an unsupported machine before the build, not after it.
-kube-check: system
+kube-check: test-system
 	@$(call KUBE_TEST,python3) --check
 
 .PHONY: web
@@ -136,8 +148,9 @@ screenshots: build python browser ## Take the README's screenshots from the data
 	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/screenshots.py
 
 .PHONY: generate
-generate: build ## Write the generated files: schema and README of the chart, alerts, dashboards, configuration page
+generate: test-system build ## Write the generated files: version, schema and README of the chart, alerts, dashboards, configuration page
 	@.ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt
+	$(DEPLOY_VENV)/bin/python packaging/metadata.py
 	$(DEPLOY_VENV)/bin/python docs/reference.py $(CLEW)
 	$(DEPLOY_VENV)/bin/python helm/generate.py
 	$(DEPLOY_VENV)/bin/python helm/monitoring/rules.py
@@ -145,16 +158,18 @@ generate: build ## Write the generated files: schema and README of the chart, al
 
 .PHONY: loadtest
 loadtest: build ## Load a new local server and check every response (ARGS="--traces 50000")
-	.ci/cargo build --locked -p clew-loadtest
+	.ci/cargo build $(DEV_BUILD) --bin clew-loadtest
 	loadtest/local $(CARGO_TARGET_DIR)/debug $(ARGS)
 
 # The optimised build takes long the first time; BENCH_PROFILE=dev is for a look at ratios.
 BENCH_PROFILE ?= release
 BENCH_PROGRAMS = $(CARGO_TARGET_DIR)/$(if $(filter dev,$(BENCH_PROFILE)),debug,$(BENCH_PROFILE))
+# The whole workspace would turn failpoints on, which a release does not have.
+BENCH_PACKAGES = $(if $(filter dev,$(BENCH_PROFILE)),$(DEV_BUILD),--locked -p clew -p clew-loadtest)
 
 .PHONY: bench-build
 bench-build: system
-	.ci/cargo build --locked --profile $(BENCH_PROFILE) --workspace --bins
+	.ci/cargo build --profile $(BENCH_PROFILE) $(BENCH_PACKAGES) --bin clew --bin clew-loadtest
 
 # ClickHouse is large, so it is only installed when ARGS asks for it.
 CLICKHOUSE_VENV := $(CACHE)/venv-clickhouse
@@ -191,7 +206,7 @@ bench-compare: bench-build ## Compare the cost of two commits (A=main B=HEAD)
 
 .PHONY: bench-weeks
 bench-weeks: system ## Count reads and round trips with the blocks of 96 shards and 14 days
-	.ci/cargo test $(TEST_BUILD) --profile $(BENCH_PROFILE) --test it two_weeks -- --ignored --nocapture
+	.ci/cargo test --locked -p clew-sim --features simulation --profile $(BENCH_PROFILE) --test it two_weeks -- --ignored --nocapture
 
 .PHONY: bench-pieces
 bench-pieces: system ## Measure parts of ingest and search (ARGS="block" for some)
@@ -225,12 +240,12 @@ fuzz: system ## Fuzz every parser for a while (FUZZ_SECONDS=20), or some of them
 
 .PHONY: verify
 verify: system ## Check format, lints, layering and licences, without changing anything
-	cargo fmt --all --check
-	.ci/cargo clippy $(TEST_BUILD) --all-targets --quiet -- -D warnings
-	CACHE=$(CACHE) .ci/conda cargo-deny=0.19 --locked --log-level error check licenses bans sources
-	CACHE=$(CACHE) .ci/conda actionlint=1.7 .github/workflows/*
-	.ci/lint-python $(CACHE)/venv-lint
-	.ci/web check
+	$(STEP) rustfmt cargo fmt --all --check
+	$(STEP) clippy .ci/cargo clippy $(DEV_BUILD) --all-targets --quiet -- -D warnings
+	$(STEP) cargo-deny .ci/conda cargo-deny=0.19 --locked --log-level error check licenses bans sources
+	$(STEP) actionlint .ci/conda actionlint=1.7 .github/workflows/*
+	$(STEP) "Ruff and mypy" .ci/lint-python $(CACHE)/venv-lint
+	$(STEP) "web UI checks" .ci/web check
 
 .PHONY: fix
 fix: system ## Format the code, and apply automatic fixes
@@ -241,10 +256,15 @@ fix: system ## Format the code, and apply automatic fixes
 system: ## Install missing system packages (Debian)
 	@.ci/system
 
+# Tests and packages need a newer Python than the build.
+.PHONY: test-system
+test-system: system
+	@.ci/system 3.11
+
 .PHONY: python
 python: system
-	@.ci/python $(VENV) services/clew/tests/e2e/requirements.txt
-	@.ci/python $(CACHE)/venv-legacy services/clew/tests/e2e/requirements-legacy.txt
+	@$(STEP) "install clients" .ci/python $(VENV) services/clew/tests/e2e/requirements.txt
+	@$(STEP) "install legacy clients" .ci/python $(CACHE)/venv-legacy services/clew/tests/e2e/requirements-legacy.txt
 
 .PHONY: clean
 clean: ## Remove build results, and the data in .clew

@@ -5,6 +5,10 @@ on:
     branches: [main]
   pull_request:
   workflow_call:
+    inputs:
+      command:
+        description: What to run instead of .ci/run
+        type: string
 
 permissions:
   contents: read
@@ -14,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     # The tests use Debian's packages of Chromium, Prometheus and Alertmanager.
     container: rust:1.95-bookworm
-    timeout-minutes: 90
+    timeout-minutes: ${{ inputs.command && 360 || 90 }}
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-node@v4
@@ -28,7 +32,9 @@ jobs:
           path: |
             ~/.cache/clew
             /usr/local/cargo/registry
-          key: ci-${{ hashFiles('Cargo.lock') }}
-          restore-keys: ci-
+          key: ci-${{ hashFiles('Cargo.lock') }}-${{ github.sha }}
+          restore-keys: |
+            ci-${{ hashFiles('Cargo.lock') }}-
+            ci-
       - run: git config --global --add safe.directory "$PWD" && rustup component add clippy rustfmt
-      - run: .ci/run
+      - run: ${{ inputs.command || '.ci/run' }}

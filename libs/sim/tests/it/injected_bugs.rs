@@ -34,18 +34,34 @@ fn is_detected(name: &str, options: &str) -> bool {
     run.output().is_ok_and(|output| output.status.success())
 }
 
+fn assert_detected(name: &str) {
+    if !is_detected(name, &format!("--seeds 1 {}", cheapest_options(name))) {
+        eprintln!("the shortcut for {name} is out of date");
+        let seeds = format!("--layout separate --seeds {DETECTION_SEEDS_MAX}");
+        assert!(is_detected(name, &seeds), "{name} is not noticed");
+    }
+}
+
+/// One bug each of the log, of split traces and of rollups.
 #[test]
-fn injected_bugs_are_detected() {
-    let next = AtomicUsize::new(0);
-    let notice = || {
-        while let Some((name, what)) = INJECTED_BUGS.get(next.fetch_add(1, Ordering::Relaxed)) {
-            if !is_detected(name, &format!("--seeds 1 {}", cheapest_options(name))) {
-                eprintln!("the shortcut for {name} is out of date");
-                let seeds = format!("--layout separate --seeds {DETECTION_SEEDS_MAX}");
-                assert!(is_detected(name, &seeds), "{name} is not noticed: {what}");
+fn a_sample_is_detected() {
+    for name in ["bug::ack_before_commit", "bug::late_is_new", "bug::rollup_of_deleted"] {
+        assert_detected(name);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn all_are_detected() {
+        let next = AtomicUsize::new(0);
+        let detect = || {
+            while let Some((name, _)) = INJECTED_BUGS.get(next.fetch_add(1, Ordering::Relaxed)) {
+                assert_detected(name);
             }
-        }
-    };
-    let cores = std::thread::available_parallelism().unwrap().get();
-    std::thread::scope(|threads| (0..cores).for_each(|_| drop(threads.spawn(notice))));
+        };
+        let cores = std::thread::available_parallelism().unwrap().get();
+        std::thread::scope(|threads| (0..cores).for_each(|_| drop(threads.spawn(detect))));
+    }
 }

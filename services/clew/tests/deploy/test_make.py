@@ -46,14 +46,48 @@ def test_a_missing_tool_fails_only_in_ci(tmp_path, ci, code):
     assert done.returncode == code, done.stdout
 
 
+def test_a_run_ends_with_its_steps_and_what_it_skipped(tmp_path):
+    shutil.copy(ROOT / "services" / "clew" / "tests" / "conftest.py", tmp_path)
+    touch(tmp_path / "test_tool.py", "import pytest\ndef test_it():\n    pytest.skip('install the tool')\n"
+                                     "@pytest.mark.long\ndef test_matrix():\n    assert False\n")
+    script = '"$0/skip" linter "install it" && "$0/report.py" step suite "$1" -m pytest -q && exit 7'
+    done = subprocess.run([ROOT / ".ci" / "report.py", "run", "sh", "-c", script, ROOT / ".ci", sys.executable],
+                          cwd=tmp_path, env={"PATH": os.environ["PATH"]}, capture_output=True, text=True)
+    steps, _, skipped = done.stdout.partition("\nSkipped:\n")
+    assert done.returncode == 7 and " s  suite\n" in steps and steps.endswith(" s  total (failed)\n"), done
+    assert [line.strip() for line in skipped.splitlines()] == [
+        "linter", "install it",
+        "test_tool.py::test_it", "install the tool",
+        "test_tool.py::test_matrix", "takes long: run make test-long",
+    ]
+
+
+def check_system(directory, stubs, no_apt=""):
+    """Runs .ci/system on a machine that has Rust, Python and these programs."""
+    (directory / "bash").symlink_to(shutil.which("bash"))
+    toolchains = {"cargo": "echo cargo 1.100.0", "rustc": "echo rustc 1.100.0", "python3": "echo Python 3.11.2"}
+    for program, body in (toolchains | stubs).items():
+        touch(directory / program, f"#!/bin/sh\n{body}\n").chmod(0o755)
+    return subprocess.run([ROOT / ".ci" / "system", "3.11"], env={"PATH": str(directory), "NO_APT": no_apt},
+                          capture_output=True, text=True)
+
+
 @pytest.mark.parametrize("no_apt", ["", "1"])
 def test_system_packages_are_announced_and_can_be_declined(tmp_path, no_apt):
-    (tmp_path / "bash").symlink_to(shutil.which("bash"))
-    stubs = {"cargo": "", "apt-get": "exit 1", "id": "echo 1000", "sudo": 'echo "called: sudo $*" >&2'}
-    for program, body in stubs.items():
-        touch(tmp_path / program, f"#!/bin/sh\n{body}\n").chmod(0o755)
-    done = subprocess.run([ROOT / ".ci" / "system"], env={"PATH": str(tmp_path), "NO_APT": no_apt},
-                          capture_output=True, text=True, check=True)
+    stubs = {"apt-get": "exit 1", "id": "echo 1000", "sudo": 'echo "called: sudo $*" >&2'}
+    done = check_system(tmp_path, stubs, no_apt)
     announcement, call, _ = done.stderr.partition("called: sudo apt-get")
     assert "g++: compiles RocksDB" in announcement and "NO_APT" in announcement
-    assert bool(call) != bool(no_apt)
+    assert done.returncode == 0 and bool(call) != bool(no_apt)
+
+
+@pytest.mark.parametrize("stubs, complaint", [
+    ({}, ""),
+    ({"rustc": "echo rustc 1.89.0"}, "or later, but found rustc 1.89.0"),
+    ({"cargo": "exit 127"}, "install Rust"),
+    ({"python3": "echo Python 3.10.12"}, "python3 3.11 or later, but found Python 3.10.12"),
+    ({"python3": 'case $* in *venv*) exit 1 ;; esac'}, "set NO_APT=1 to go on"),
+])
+def test_a_machine_without_apt_is_judged_by_what_it_can_do(tmp_path, stubs, complaint):
+    done = check_system(tmp_path, dict.fromkeys(["cc", "c++", "make", "curl"], "") | stubs)
+    assert done.returncode == bool(complaint) and complaint in done.stderr, done
