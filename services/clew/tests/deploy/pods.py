@@ -168,25 +168,22 @@ class Pod:
 class Nodes:
     """The pods of a rendered release."""
 
-    def __init__(self, objects, skip=()):
+    def __init__(self, objects):
         self.objects = objects
         self.dir = pathlib.Path(tempfile.mkdtemp(prefix="clew-pods-"))
         # Of the 16 million addresses of loopback, one that hardly anybody else has.
         self.net = f"127.{random.randrange(10, 250)}.{random.randrange(1, 250)}"
         self.count = 0
         self.pods = []
-        self.describe(objects, skip)
+        self.describe(objects)
 
-    def describe(self, objects, skip=()):
+    def describe(self, objects):
         """Adds the pods of a rendered release. Pods that are there already keep address and disk, as in an
         upgrade; those that the release no longer has are stopped."""
         self.objects = objects
         before, self.pods = {pod.name: pod for pod in self.pods}, []
         for each in chart.of_kind(objects, "StatefulSet", "Deployment"):
             role = each["metadata"]["labels"]["app.kubernetes.io/component"]
-            if role in skip:
-                print(f"skipped: this binary has no role {role}")
-                continue
             for ordinal in range(each["spec"].get("replicas", 1)):
                 name = f"{each['metadata']['name']}-{ordinal}"
                 was = before.pop(name, None)

@@ -15,7 +15,6 @@ from chart import merged, render
 from cluster import wait_until
 from harness import clean_env, exchange, http
 from pods import Nodes
-from test_chart import known_roles
 from test_roles import SHARED
 from test_rules import FILES
 
@@ -126,7 +125,7 @@ class Watched:
 
 @pytest.fixture(scope="module")
 def watched():
-    nodes = Nodes(render(VALUES), skip={"compactor"} - known_roles())
+    nodes = Nodes(render(VALUES))
     made = None
     try:
         made = Watched(nodes.start())

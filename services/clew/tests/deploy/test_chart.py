@@ -79,9 +79,6 @@ def test_clew_accepts_its_settings(name, tmp_path):
             if arguments[:1] != ["serve"]:
                 continue
             role = [each for each in arguments if each.startswith("--role=")]
-            if role and role[0].removeprefix("--role=") not in known_roles():
-                print(f"skipped: this binary has no {role[0]}")
-                continue
             env = {each["name"]: each.get("value", "x") for each in container["env"]
                    if each["name"].startswith("CLEW_")}
             variables = {"POD_NAME": owner["metadata"]["name"] + "-0",
@@ -101,13 +98,6 @@ def substitute(text, variables):
     for name, value in variables.items():
         text = text.replace(f"$({name})", value)
     return text
-
-
-def known_roles():
-    """The roles that this binary has."""
-    text = run_clew("serve", "--help").stdout
-    return {role for role in ("distributor", "ingester", "metastore", "querier", "compactor")
-            if role in text}
 
 
 REFUSED = {

@@ -8,14 +8,13 @@ from chart import ROOT, render
 from cluster import wait_until
 from harness import http
 from pods import Nodes
-from test_chart import known_roles
 from test_roles import SHARED, helm_test
 from test_rules import asked_for
 
 
 @pytest.fixture(scope="module")
 def cluster():
-    nodes = Nodes(render(SHARED), skip={"compactor"} - known_roles())
+    nodes = Nodes(render(SHARED))
     try:
         yield nodes.start()
     finally:
@@ -55,10 +54,6 @@ def test_every_metric_that_is_asked_for_exists(cluster):
     text = cluster.metrics()
     exported = set(re.findall(r"^# TYPE (\S+) ", text, re.MULTILINE))
     wanted = asked_for()
-    if "compactor" not in known_roles():
-        skipped = [name for name in wanted if name.startswith("clew_compactor_")]
-        print("skipped: this binary has no compactor:", *skipped)
-        wanted = {name: where for name, where in wanted.items() if name not in skipped}
     missing = {name: where for name, where in wanted.items()
                if name not in exported and not (name in SELDOM and is_registered(name))}
     assert not missing, missing
@@ -81,9 +76,6 @@ def test_every_role_has_the_four_golden_signals(cluster):
                     "clew_querier_request_duration_seconds", "clew_querier_queued_queries"),
     }
     for role, names in signals.items():
-        if role not in known_roles():
-            print(f"skipped: this binary has no role {role}")
-            continue
         text = "\n".join(http("GET", pod.url + "/metrics").text for pod in cluster.of(role))
         for name in (*names, "process_resident_memory_bytes", "clew_ready", "clew_build_info"):
             assert re.search(rf"^# TYPE {name} ", text, re.MULTILINE), f"{role}: {name}"

@@ -11,7 +11,6 @@ from chart import merged, named, of_kind, render
 from cluster import wait_until
 from harness import Clew, http, run_clew
 from pods import Nodes, value
-from test_chart import known_roles
 
 SHARED = {"mode": "distributed", "bucket": {"url": "/bucket", "existingClaim": "shared"},
           "shutdownDelay": "1s", "prober": {"interval": "1s"}}
@@ -20,8 +19,7 @@ SHARED = {"mode": "distributed", "bucket": {"url": "/bucket", "existingClaim": "
 @pytest.fixture(scope="module")
 def cluster():
     """The preset `small` in mode distributed, on a folder that all pods share."""
-    missing = {"compactor"} - known_roles()
-    nodes = Nodes(render(SHARED), skip=missing)
+    nodes = Nodes(render(SHARED))
     try:
         yield nodes.start()
     finally:
