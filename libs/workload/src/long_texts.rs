@@ -149,7 +149,7 @@ mod tests {
     #[test]
     fn only_statements_and_llm_attributes_differ_from_the_default_workload() {
         let (plain, long) =
-            (DataSet::reference(640), DataSet { long_texts: true, ..data_set(640) });
+            (DataSet::reference(640), DataSet { long_texts: true, ..DataSet::reference(640) });
         let topology = plain.topology();
         let (mut statements, mut prompts) = (Vec::new(), Vec::new());
         for number in 0..plain.waves() {

@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn waves_are_fixed_by_seed_and_number() {
         let bytes = |seed, number| {
-            let data_set = DataSet { seed, ..data_set(1000) };
+            let data_set = DataSet { seed, ..DataSet::reference(1000) };
             let topology = data_set.topology();
             let wave = TraceWave::new(&topology, &data_set, number);
             (0..wave.requests.len())

@@ -316,7 +316,7 @@ mod tests {
 
     #[test]
     fn chunks_give_the_same_results_as_one_pass() {
-        let data_set = DataSet { tenants: 2, ..data_set(1000) };
+        let data_set = DataSet { tenants: 2, ..DataSet::reference(1000) };
         let topology = data_set.topology();
         let classes = classes(&topology, &data_set);
         let none = BTreeSet::new();

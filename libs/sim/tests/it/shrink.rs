@@ -2,9 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use clew_sim::minimize_faults;
 use proptest::prelude::*;
-
-use super::minimize_faults;
 
 proptest! {
     /// What is left fails, and would not without any one of it.

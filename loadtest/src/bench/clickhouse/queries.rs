@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn every_class_has_queries_to_measure_and_no_search_is_repeated() {
-        let long = DataSet { long_texts: true, ..data_set(256) };
+        let long = DataSet { long_texts: true, ..DataSet::reference(256) };
         for (data_set, fields, count) in [(DataSet::reference(1024), 3, 6), (long, 4, 3)] {
             let classes = build_classes(&data_set, count);
             assert_eq!(classes.len(), fields * 12 + 4);
