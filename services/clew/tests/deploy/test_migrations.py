@@ -112,11 +112,11 @@ def test_disks_grow_around_the_running_pods(new_release):
     assert "helm.sh/resource-policy" not in ingesters["metadata"]["annotations"], "uninstall would leave it"
 
 
-@pytest.mark.parametrize("commit,helm", [("017750c", "helm3"), ("a03f1ba", "helm4")])
+@pytest.mark.parametrize("commit,helm", [("017750c", "helm3"), ("a03f1ba", "helm4"), ("d964a46", "helm4")])
 def test_a_released_chart_is_upgraded_and_rolled_back(commit, helm, new_release):
     release = new_release(helm, all_objects=True).install(CLUSTER, chart=released_chart(commit))
     volumes, sets = release.volumes(), release.replicas("StatefulSet")
-    if commit == "a03f1ba":
+    if commit != "017750c":
         # With this flag, Helm leaves out the defaults of values that are new.
         release.run("helm upgrade clew helm/clew --namespace clew --reuse-values --dry-run=server")
     release.run(documented(UPGRADES, "Upgrade")[0])

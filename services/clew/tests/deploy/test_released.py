@@ -1,6 +1,7 @@
 """Values of the chart that the documentation of earlier releases showed are still taken."""
 
 import pathlib
+import tarfile
 
 import pytest
 import yaml
@@ -16,3 +17,13 @@ VALUES = [(path.parent.name, number, values) for path in sorted(RELEASES.glob("*
 def test_values_of_a_release_are_taken(release, number, values):
     done = helm("template", "clew", str(CHART), values=values)
     assert done.returncode == 0, done.stderr
+
+
+@pytest.mark.parametrize("path", sorted(RELEASES.glob("*/chart.tgz")), ids=lambda path: path.parent.name)
+def test_all_defaults_of_a_release_are_taken_and_bring_a_new_image(path):
+    """With the same tag and `IfNotPresent`, an upgrade would keep the old binary."""
+    with tarfile.open(path) as archive:
+        values, chart = (yaml.safe_load(archive.extractfile(f"clew/{name}.yaml")) for name in ("values", "Chart"))
+    done = helm("template", "clew", str(CHART), values=values)
+    assert done.returncode == 0, done.stderr
+    assert f"clew:{chart['appVersion']}" not in done.stdout

@@ -23,7 +23,7 @@ RELEASES = pathlib.Path(__file__).resolve().parents[1] / "releases"
 NAMES = sorted(path.name for path in RELEASES.iterdir() if path.is_dir())
 
 # Answers that were wrong and are corrected, by release: a pattern of the difference, and why.
-CORRECTED = {"017750c": {}, "a03f1ba": {}}
+CORRECTED = {"017750c": {}, "a03f1ba": {}, "d964a46": {}}
 
 
 def having(*folders):
@@ -93,7 +93,7 @@ def test_the_data_of_a_cluster_opens_whole(fixed_ports, clew, release, tmp_path)
     for number, node in enumerate(nodes):
         check(release, "cluster", node, first=number, every=len(nodes))
     # A flush answers 503 while a shard elects a leader, as it may on a busy machine.
-    wait_for(lambda: http("POST", nodes[0].url + "/flush", timeout=120).status in (200, 204), "a flush")
+    wait_for(lambda: http("POST", nodes[0].url + "/flush", timeout=120).status == 204, "a flush")
     check(release, "cluster", nodes[-1], every=10)
 
 
