@@ -13,11 +13,15 @@ import yaml
 
 import cases
 from chart import BUCKET, CHART, ROOT, helm, merged, named, of_kind, pod_specs, refusal, render, settings
-from harness import run_clew
+from harness import THOROUGH, run_clew
+from matrix import with_sample
 from schemas import VERSIONS, problems
 
 # Of operators; their schemas are not Kubernetes'.
 FOREIGN = {"ServiceMonitor", "PrometheusRule", "ScaledObject", "HTTPRoute", "GRPCRoute"}
+
+SAMPLE = ["single-small", "distributed-large", "every-pod-option", "access", "collector", "routes", "zones", "ipv6"]
+VARIANTS = with_sample(cases.CASES, *SAMPLE)
 
 
 @pytest.mark.parametrize("name", ["single-small", "distributed-large"])
@@ -33,7 +37,7 @@ def test_what_is_generated_is_current():
         assert done.returncode == 0, done.stderr
 
 
-@pytest.mark.parametrize("name", cases.CASES)
+@pytest.mark.parametrize("name", VARIANTS)
 def test_kubernetes_knows_every_object(name):
     objects = render(cases.CASES[name])
     checked = 0
@@ -52,7 +56,8 @@ def test_kubernetes_knows_every_object(name):
 def test_the_api_server_admits_every_object(api_server):
     """With hooks and custom resources, under the restricted pod security standard."""
     namespace = api_server.namespace("tracing")
-    objects = {json.dumps(each): each for values in cases.CASES.values() for each in render(values)}.values()
+    names = cases.CASES if THOROUGH else SAMPLE
+    objects = {json.dumps(each): each for name in names for each in render(cases.CASES[name])}.values()
     for account in {each["spec"]["serviceAccountName"] for each in of_kind(objects, "Pod")}:
         api_server.request("POST", "api/v1/namespaces/tracing/serviceaccounts", {"metadata": {"name": account}})
     assert not namespace.dry_run(each for each in objects if each["kind"] != "ServiceAccount")
@@ -66,7 +71,7 @@ def test_the_schema_check_can_fail():
         assert problems({**bad, "spec": {"prots": []}}, version), "unknown fields are refused"
 
 
-@pytest.mark.parametrize("name", cases.CASES)
+@pytest.mark.parametrize("name", VARIANTS)
 def test_clew_accepts_its_settings(name, tmp_path):
     """Each role with the variables of its container, as far as they are in the manifest."""
     objects = render(cases.CASES[name])
@@ -326,7 +331,7 @@ def full(release):
     return release if "clew" in release else f"{release}-clew"[:40].rstrip("-")
 
 
-@pytest.mark.parametrize("name", cases.CASES)
+@pytest.mark.parametrize("name", VARIANTS)
 def test_pods_are_restricted_and_bounded(name):
     """Beyond the restricted standard: resources, probes, a read-only root, and no token of the API."""
     objects = render(cases.CASES[name])

@@ -1,13 +1,17 @@
 """Simulated incidents, diagnosed without hints, and the data of `make demo`."""
 
+import json
 import pathlib
+import re
 import subprocess
 import sys
 import time
 
 import pytest
 
-from harness import clean_env
+from cluster import wait_until
+from harness import clean_env, http, run_clew
+from matrix import with_sample
 
 SIMULATOR = pathlib.Path(__file__).parents[4] / "loadtest/diagnose"
 sys.path.append(str(SIMULATOR))
@@ -16,6 +20,7 @@ import demo  # noqa: E402
 import incidents  # noqa: E402
 import scenarios  # noqa: E402
 
+README = (SIMULATOR.parents[1] / "README.md").read_text()
 # Every run cuts the same traces into the same minutes. The last one is incomplete.
 SECOND_OF_MINUTE = 25
 # These need more traffic: one for ten failures, the other to tell its version from chance.
@@ -44,7 +49,7 @@ def get(server, tenant, path, **parameters):
     return answer.json()
 
 
-@pytest.mark.parametrize("name", scenarios.SCENARIOS)
+@pytest.mark.parametrize("name", with_sample(scenarios.SCENARIOS, "bad-pod", "pool", "harmless-release"))
 def test_an_incident_is_diagnosed_and_the_verdict_holds(tenants, name):
     scenario = scenarios.SCENARIOS[name]
     rate = 90 if name in FEW_FAILURES else 40
@@ -73,9 +78,27 @@ def test_the_scorer_checks_kind_service_and_attribute(causes, affected, outcome)
     assert incidents.judge(scenarios.SCENARIOS["bad-pod"], [affected], diagnosis)[0] == outcome
 
 
-def test_the_demo_shows_its_incidents_errors_and_release(tenants):
+@pytest.fixture(scope="module")
+def end(tenants):
+    """Loads the demo, and returns the time at which it ends."""
     end = recent_end()
     demo.load(otlp_url(tenants), "demo", seed=1, end=end * 1000)
+    return end
+
+
+def test_the_readme_shows_what_the_demo_gives(tenants, end):
+    """Figures must be equal. Times may differ, and an ellipsis stands for the rest of a text."""
+    command, sample = re.search(r"(?s)```sh\nclew (diagnose .*?)\n```\s+```text\n(.*?)```", README).groups()
+    done = run_clew(*command.split(), "--url", tenants.url, "--tenant", "demo", "--end", str(end))
+    assert re.match(".*".join(map(re.escape, re.split(r"…|\S+T[\d:]+Z", sample))), done.stdout), done
+
+    path, body, sample = re.search(r"(?s)(/api/slos/\w+) -d '(.*?)'.*?```json\n(.*?)```", README).groups()
+    assert http("PUT", tenants.url + path, body.encode(), {"X-Scope-OrgID": "demo"}).status == 200
+    (slo,) = wait_until(lambda: get(tenants, "demo", "/api/slos")["slos"], "the SLO")
+    assert json.loads(sample).items() <= slo.items()
+
+
+def test_the_demo_shows_its_incidents_errors_and_release(tenants, end):
     # A new user takes a while to look.
     for delay in (0, 300):
         causes = get(tenants, "demo", "/api/diagnose", end=end + delay)["causes"]
@@ -98,6 +121,7 @@ def run_demo(url):
                           capture_output=True, text=True, timeout=300, check=False)
 
 
+@pytest.mark.own_server
 def test_the_demo_loads_into_a_server_with_default_settings(server):
     done = run_demo(otlp_url(server))
     assert done.returncode == 0 and "clew diagnose" in done.stdout, done.stderr
