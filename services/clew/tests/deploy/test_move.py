@@ -70,12 +70,12 @@ def test_one_process_becomes_a_cluster_and_one_process_again(nodes):
     sender = Sender()
     (one,) = nodes.pods
     sender.send(one)
-    assert http("POST", one.url + "/flush").status in (200, 204)
+    assert http("POST", one.url + "/flush").status == 204
     sender.send(one)
     answer(one, "catalog", "backup")
     # After the backup: some in a block, some in the log alone.
     sender.send(one)
-    assert http("POST", one.url + "/flush").status in (200, 204)
+    assert http("POST", one.url + "/flush").status == 204
     sender.send(one)
     assert one.stop() == 0
 

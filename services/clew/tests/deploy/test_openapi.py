@@ -28,6 +28,7 @@ NOW = int(time.time())
 FAST, SLOW, UNKNOWN = f"{1:032x}", f"{600:032x}", "f" * 32
 CALLS = "traces_spanmetrics_calls_total"
 RANGE = {"start": NOW - 1800, "end": NOW}
+INCIDENT = {"start": NOW - 420, "end": NOW}
 
 
 def closed(node):
@@ -140,12 +141,12 @@ READS = [
     ("listTagNames", {"scope": "span"}, "scopes"),
     ("listTagValuesV1", {"tag": "pod"}, "tagValues"),
     ("listTagValues", {"tag": "span.pod"}, "tagValues"),
-    ("queryMetricsRange", {"q": "{} | rate() by (span.pod)", "step": "5m", "explain": "true"}, "series"),
-    ("queryMetricsInstant", {"q": "{} | quantile_over_time(duration, 0.9)"}, "series"),
-    ("listChanges", {}, "step_seconds"),
-    ("diagnose", {"since": "7m", "about": "latency"}, "causes"),
-    ("diagnose", {"since": "7m", "about": "errors"}, "causes"),
-    ("listErrors", {"since": "7m", "limit": 5}, "groups"),
+    ("queryMetricsRange", {"q": "{} | rate() by (span.pod)", "step": "5m", "explain": "true", **RANGE}, "series"),
+    ("queryMetricsInstant", {"q": "{} | quantile_over_time(duration, 0.9)", **RANGE}, "series"),
+    ("listChanges", RANGE, "step_seconds"),
+    ("diagnose", {"about": "latency", **INCIDENT}, "causes"),
+    ("diagnose", {"about": "errors", **INCIDENT}, "causes"),
+    ("listErrors", {"limit": 5, **INCIDENT}, "groups"),
     ("listSlos", {}, "slos"),
     ("getSlo", {"name": "orders"}, "target"),
     ("getBuildInfo", {}, "version"),
@@ -156,13 +157,13 @@ READS = [
     ("promAlerts", {}, "data"),
     ("promBuildInfo", {}, "data"),
     *((name + variant, values, "data") for variant in ("", "Form") for name, values in [
-        ("promQuery", {"query": CALLS}),
+        ("promQuery", {"query": CALLS, "time": NOW}),
         ("promQuery", {"query": "1"}),
         ("promQueryRange", {"query": f"rate({CALLS}[5m])", "step": "5m", **RANGE}),
         ("promExemplars", {"query": "traces_spanmetrics_latency_bucket", **RANGE}),
-        ("promSeries", {"match[]": CALLS, "limit": 1}),
-        ("promLabels", {}),
-        ("promLabelValues", {"name": "service"}),
+        ("promSeries", {"match[]": CALLS, "limit": 1, **RANGE}),
+        ("promLabels", RANGE),
+        ("promLabelValues", {"name": "service", **RANGE}),
         ("promFormatQuery", {"query": "1+1"}),
         ("promMetadata", {}),
     ]),

@@ -1,9 +1,15 @@
 """Fixtures: servers that are closed, and whose logs are looked at, whatever happens."""
 
+import uuid
+
 import pytest
 
 import browser
 from harness import Clew
+
+
+def pytest_configure(config):
+    config.addinivalue_line("markers", "own_server: `server` is a process with default settings, for this test alone")
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -44,10 +50,25 @@ def clew_of_module():
     yield from starter()
 
 
+@pytest.fixture(scope="session")
+def clew_of_session():
+    """The same for servers that all tests of a process share."""
+    yield from starter()
+
+
+@pytest.fixture(scope="session")
+def shared_server(clew_of_session):
+    # Merges would change the blocks of a test, depending on what other tests have flushed.
+    return clew_of_session("multitenancy_enabled=true", "querier.leader_wait=25s",
+                           roles=["distributor", "ingester", "metastore", "querier"])
+
+
 @pytest.fixture
-def server(clew):
-    """A ready server with default settings."""
-    return clew()
+def server(request):
+    """A new tenant of the shared server. Tests of the process, and clients that name no tenant, need `own_server`."""
+    if request.node.get_closest_marker("own_server") or "use" in request.fixturenames:
+        return request.getfixturevalue("clew")()
+    return request.getfixturevalue("shared_server").as_tenant(uuid.uuid4().hex)
 
 
 @pytest.fixture(scope="module")

@@ -2,6 +2,7 @@
 
 import atexit
 import contextlib
+import copy
 import ctypes
 import fcntl
 import functools
@@ -144,6 +145,15 @@ class Clew:
         self.log = self.dir / "log"
         # ERROR in the log means that a human must look; a test that provokes it says so.
         self.errors_expected = False
+        # Sent with the requests of this object and of its ledgers.
+        self.headers = {}
+
+    def as_tenant(self, name):
+        """The same server as one tenant sees it. The process belongs to others, too, so this cannot stop it."""
+        view = copy.copy(self)
+        view.headers = {"x-scope-orgid": name}
+        view.start = view.stop = view.kill9 = view.close = None
+        return view
 
     @property
     def data(self):
@@ -254,7 +264,7 @@ class Clew:
 
     def get(self, path, headers=None, timeout=REQUEST_TIMEOUT, **parameters):
         query = "?" + urllib.parse.urlencode(parameters, doseq=True) if parameters else ""
-        return http("GET", self.url + path + query, headers=headers, timeout=timeout)
+        return http("GET", self.url + path + query, headers={**self.headers, **(headers or {})}, timeout=timeout)
 
     def search(self, q, headers=None, **parameters):
         answer = self.get("/api/search", headers=headers, q=q, **parameters)
@@ -289,7 +299,7 @@ class Clew:
     def flush(self):
         """Seals and flushes every shard; returns when registered."""
         answer = http("POST", self.url + "/flush", timeout=120)
-        assert answer.status in (200, 204), answer
+        assert answer.status == 204, answer
 
     def metastore_requests(self, method):
         """Counts rounds of background work: a compactor calls `lease` once a poll, and a node `heartbeat`."""

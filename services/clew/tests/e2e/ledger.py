@@ -47,7 +47,7 @@ class Ledger:
     def __init__(self, server, seed=1, metadata=()):
         self.server = server
         self.random = random.Random(seed)
-        self.metadata = metadata
+        self.metadata = metadata or tuple(getattr(server, "headers", {}).items())
         self.lock = threading.Lock()
         self.acked = {}
         self.unknown = {}

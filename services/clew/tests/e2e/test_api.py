@@ -503,13 +503,12 @@ def test_tag_names_are_filtered_by_q(server):
     assert either["span"] == many["span"] | {"n", "half", "neg"}
 
 
-def test_condition_groups_are_bounded_or_judged_exactly(server):
+def test_condition_groups_are_judged_exactly(server):
     """Tempo refuses more than 100 groups; who does not expand them has to answer right."""
     groups = " && ".join(f'(span.a{n} = "x" || span.n < {n + 1})' for n in range(12))
     answer = server.get("/api/v2/search/tag/span.n/values", q="{ %s }" % groups)
-    assert answer.status in (200, 400), answer
-    if answer.status == 200:
-        assert [each["value"] for each in answer.json()["tagValues"]] == ["0"]
+    assert answer.status == 200, answer
+    assert [each["value"] for each in answer.json()["tagValues"]] == ["0"]
 
 
 @pytest.mark.parametrize("path", [

@@ -12,6 +12,7 @@ from ledger import Ledger
 FLUSH_STEPS = ["sealed", "built", "uploaded", "registered", "log_told", "dropped"]
 
 
+@pytest.mark.own_server
 def test_an_unflushed_log_survives_kill_9(server):
     ledger = Ledger(server)
     for number in range(20):

@@ -73,7 +73,8 @@ def open_export(server, query, **parameters):
     connection.sock.settimeout(120)
     connection.sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 16)
     connection.sock.connect((connection.host, connection.port))
-    connection.request("GET", "/api/export?" + urllib.parse.urlencode({"q": query, **parameters}))
+    connection.request("GET", "/api/export?" + urllib.parse.urlencode({"q": query, **parameters}),
+                       headers=server.headers)
     response = connection.getresponse()
     assert response.status == 200, response.read()
     return response
@@ -87,6 +88,7 @@ def send_large(server, numbers):
     return spans
 
 
+@pytest.mark.own_server
 def test_duckdb_runs_the_sql_of_the_guide(server, tmp_path, monkeypatch):
     def served(number, user, code):
         return span(trace_id(number), span_id(0), duration=(number + 1) * 1_000_000, user__id=user,
@@ -364,6 +366,7 @@ def test_tenants_limits_and_invalid_requests(clew):
         assert b"needs HTTP/1.1" in connection.makefile("rb").read()
 
 
+@pytest.mark.own_server
 def test_the_command_chooses_the_format(server, tmp_path):
     send(server, [span(trace_id(0), span_id(0))])
 

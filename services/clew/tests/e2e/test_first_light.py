@@ -23,6 +23,7 @@ def exporter(protocol, server):
 
 
 @pytest.mark.parametrize("protocol", ["grpc", "http"])
+@pytest.mark.own_server
 def test_a_trace_of_the_real_sdk_is_found_at_once(server, protocol):
     provider = TracerProvider(resource=Resource.create({"service.name": "checkout"}))
     provider.add_span_processor(SimpleSpanProcessor(exporter(protocol, server)))
@@ -66,6 +67,7 @@ def test_a_trace_of_the_real_sdk_is_found_at_once(server, protocol):
     assert values == [{"type": "string", "value": "checkout"}]
 
 
+@pytest.mark.own_server
 def test_one_bad_span_does_not_refuse_its_batch(server):
     ledger = Ledger(server)
     good, bad = bytes(range(1, 17)), b"\0" * 16
@@ -75,6 +77,7 @@ def test_one_bad_span_does_not_refuse_its_batch(server):
     assert server.trace_spans(good.hex()) == [b"12345678".hex()]
 
 
+@pytest.mark.own_server
 def test_a_query_spans_head_and_blocks_without_gap_or_double(server):
     ledger = Ledger(server)
     trace_id = bytes(range(16, 32))
@@ -105,6 +108,7 @@ def test_a_query_spans_head_and_blocks_without_gap_or_double(server):
     assert whole[0]["spanSet"]["matched"] == 12
 
 
+@pytest.mark.own_server
 def test_newest_first_and_the_same_every_time(server):
     ledger = Ledger(server)
     base = time.time_ns() - 10**12

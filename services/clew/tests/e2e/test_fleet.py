@@ -58,6 +58,7 @@ def test_cost_depends_on_the_result_and_not_on_other_services_or_traffic(tmp_pat
     assert more_spans["service-map"] <= 1.5 * baseline["service-map"]
 
 
+@pytest.mark.own_server
 def test_steps_run_separately_and_notice_a_wrong_ledger(server, tmp_path):
     ledger = tmp_path / "ledger.json"
     target = ["--ledger", ledger, "--query-url", server.url]

@@ -26,9 +26,9 @@ def server(clew_of_module):
     return server
 
 
-def soon(server, path, statuses, **parameters):
+def soon(server, path, status, **parameters):
     answer = server.get(path, timeout=SECONDS_MAX, **parameters)
-    assert answer.status in statuses, answer
+    assert answer.status == status, answer
     assert len(answer.body) < 2_000_000
     server.assert_alive()
     return answer
@@ -57,28 +57,31 @@ QUERIES = {
     "many dots": "{ " + "." * 20_000 + " }",
     "many strings": '"' * 20_001,
 }
+TOO_LONG = {"a megabyte", "over the limit"}
+VALID = {"a long pipeline", "power", "a large repetition", "right to left", "many dots"}
 
 
 @pytest.mark.parametrize("name", QUERIES)
 def test_queries(server, name):
-    answer = soon(server, "/api/search", {200, 400, 414, 431}, q=QUERIES[name])
+    answer = soon(server, "/api/search", 431 if name in TOO_LONG else 200 if name in VALID else 400, q=QUERIES[name])
     if answer.status == 200:
         assert isinstance(answer.json()["traces"], list)
-    soon(server, "/api/v2/search/tags", {200, 400, 414, 431}, q=QUERIES[name])
-    soon(server, "/api/v2/search/tag/name/values", {200, 400, 414, 431}, q=QUERIES[name])
+    # Autocompletion ignores a query that it cannot use.
+    soon(server, "/api/v2/search/tags", 431 if name in TOO_LONG else 200, q=QUERIES[name])
+    soon(server, "/api/v2/search/tag/name/values", 431 if name in TOO_LONG else 200, q=QUERIES[name])
 
 
 def test_a_long_list_is_allowed(server):
     query = "{ " + " || ".join(f'name = "none{n}"' for n in range(800)) + ' || name = "charge" }'
-    assert len(soon(server, "/api/search", {200}, q=query).json()["traces"]) == 1
+    assert len(soon(server, "/api/search", 200, q=query).json()["traces"]) == 1
     query = "{ " + " && ".join(f'name != "none{n}"' for n in range(800)) + ' && name = "charge" }'
-    assert len(soon(server, "/api/search", {200}, q=query).json()["traces"]) == 1
+    assert len(soon(server, "/api/search", 200, q=query).json()["traces"]) == 1
 
 
 @pytest.mark.parametrize("regex", [
     "(a+)+", "(a|a)*b", "(a*)*$", "(.*)(.*)(.*)(.*)(.*)(.*)x", "(?i)(a|A|aa)+c", ".*.*.*.*=.*"])
 def test_regexes_that_explode_elsewhere(server, regex):
-    found = soon(server, "/api/search", {200}, q='{ .text =~ "%s" }' % regex).json()["traces"]
+    found = soon(server, "/api/search", 200, q='{ .text =~ "%s" }' % regex).json()["traces"]
     assert len(found) == (2 if regex == "(a+)+" or regex == "(a*)*$" else 0)
 
 
@@ -99,21 +102,24 @@ def test_regexes_that_explode_elsewhere(server, regex):
     "/api/traces/%00",
     "/api/traces/..%2f..%2fetc%2fpasswd",
     "/api/v2/search/tag/" + "a" * 50_000 + "/values",
-    "/api/v2/search/tag/span." + "%2525" * 5_000 + "/values",
     "/api/v2/search/tag/%FF/values",
-    "/api/search/tag/%00/values",
 ])
 def test_parameters(server, path):
     answer = http("GET", server.url + path, timeout=SECONDS_MAX)
-    assert 400 <= answer.status < 500 or answer.status == 200, answer
+    assert answer.status == 400, answer
     server.assert_alive()
+
+
+def test_odd_tags_have_no_values(server):
+    for path in ["/api/v2/search/tag/span." + "%2525" * 5_000 + "/values", "/api/search/tag/%00/values"]:
+        assert soon(server, path, 200).json()["tagValues"] == []
 
 
 def test_the_same_parameter_ten_thousand_times(server):
     path = "/api/search?" + "&".join(["q=%7B%7D"] * 5_000)
-    assert http("GET", server.url + path).status in (200, 400, 414, 431)
+    assert http("GET", server.url + path).status == 400
     path = "/api/search?" + "&".join(f"k{n}=v" for n in range(4_000))
-    assert http("GET", server.url + path).status in (200, 400, 414, 431)
+    assert http("GET", server.url + path).status == 400
     server.assert_alive()
 
 

@@ -323,14 +323,14 @@ def test_deep_values_are_refused_and_stored_nowhere(server, ledger, depth, form)
     else:
         answer = post(server, deep_protobuf(depth, form == "resource", trace_id))
         count = rejected(answer)[0] if answer.status == 200 else 0
-    assert answer.status == 400 or count == 1, answer
+    assert (answer.status, count) == ((400, 0) if form == "json" else (200, 1)), answer
     assert server.trace_spans(trace_id.hex()) == []
     server.assert_alive()
 
 
 def test_unknown_json_is_skipped_at_any_depth(server):
     body = b'{"x":' + b"[" * 200_000 + b"]" * 200_000 + b"}"
-    assert post(server, body, JSON).status in (200, 400)
+    assert post(server, body, JSON).status == 200
     server.assert_alive()
 
 
@@ -445,7 +445,7 @@ def test_bombs_are_413_and_cheap(server, coding):
 
 def test_a_bomb_of_bombs(server):
     body = gzip.compress(gzip.compress(gzip.compress(b"\0" * (1 << 28))))
-    assert post(server, body, {"Content-Encoding": "gzip"}).status in (400, 413)
+    assert post(server, body, {"Content-Encoding": "gzip"}).status == 400
     server.assert_alive()
 
 
@@ -527,7 +527,7 @@ def test_a_browser_may_send(server, ledger):
     preflight = http("OPTIONS", server.otlp_http, headers={
         **origin, "Access-Control-Request-Method": "POST",
         "Access-Control-Request-Headers": "content-type,x-scope-orgid"})
-    assert preflight.status in (200, 204)
+    assert preflight.status == 200
     assert preflight.headers["Access-Control-Allow-Origin"] == "https://shop.example"
     # navigator.sendBeacon sends with credentials.
     assert preflight.headers["Access-Control-Allow-Credentials"] == "true"

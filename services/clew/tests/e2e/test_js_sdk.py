@@ -14,6 +14,7 @@ def script():
 
 @pytest.mark.parametrize("encoding", ["proto", "json"])
 @pytest.mark.parametrize("compression", ["none", "gzip"])
+@pytest.mark.own_server
 def test_a_trace_of_the_javascript_sdk(server, script, encoding, compression):
     done = subprocess.run(["node", str(script), server.otlp_http, encoding, compression],
                           capture_output=True, text=True, timeout=60, check=False)

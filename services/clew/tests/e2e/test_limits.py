@@ -67,10 +67,7 @@ def test_a_search_that_reads_too_much_says_so(clew):
         assert ledger.send(ledger.batch(traces=10, spans=10, number=number))
         server.flush()
     answer = server.get("/api/search", q='{ span.unique.id != "none of them" }', limit=1_000)
-    if answer.status == 200:
-        assert answer.headers["X-Clew-Partial"] and answer.json()["status"] == "PARTIAL"
-    else:
-        assert answer.status in (400, 422, 429) and "50" in answer.text, answer
+    assert answer.status == 400 and "more than 50 spans" in answer.text, answer
     # What needs no look at many spans is answered.
     trace_id, spans = next(iter(ledger.acked.items()))
     assert server.found_ids('{ span.unique.id = "%s" }' % next(iter(spans))) == [trace_id]
@@ -136,6 +133,7 @@ def test_own_traces_go_out_and_never_feed_on_themselves(clew):
 
 
 @pytest.mark.parametrize("is_asked", [False, True])
+@pytest.mark.own_server
 def test_no_own_traces_unless_asked(clew, server, is_asked):
     endpoint = f"http://{server.otlp_grpc}"
     traced = clew("telemetry.trace_ratio=1.0", *[f"telemetry.otlp_endpoint={endpoint}"] * is_asked,
@@ -146,6 +144,7 @@ def test_no_own_traces_unless_asked(clew, server, is_asked):
     eventually(lambda: len(server.found_ids("{}")) == is_asked)
 
 
+@pytest.mark.own_server
 def test_requests_leave_no_open_files_behind(server):
     ledger = Ledger(server)
     for number in range(3):
@@ -196,6 +195,7 @@ def test_a_head_is_flushed_by_size(clew):
     ledger.verify()
 
 
+@pytest.mark.own_server
 def test_a_flush_of_nothing_writes_nothing(server):
     for _ in range(3):
         server.flush()
@@ -212,6 +212,7 @@ def test_a_flush_of_nothing_writes_nothing(server):
     ledger.verify()
 
 
+@pytest.mark.own_server
 def test_flushes_at_the_same_time(server):
     ledger = Ledger(server)
     for number in range(5):

@@ -29,7 +29,7 @@ def send(server, spans):
 
 def post(server, path, **form):
     return http("POST", f"{server.url}/prometheus/api/v1/{path}", urllib.parse.urlencode(form).encode(),
-                {"content-type": "application/x-www-form-urlencoded"}, timeout=120)
+                {"content-type": "application/x-www-form-urlencoded", **server.headers}, timeout=120)
 
 
 def data(server, path, **form):
@@ -76,8 +76,7 @@ def test_sloths_dashboards_show_alerts_and_the_budget_of_the_month(clew, tmp_pat
     assert left == [pytest.approx(1 - len(hours) * 0.1 / (0.001 * 24 * days))]
 
 
-def test_exemplars_of_the_connectors_metrics_are_in_milliseconds(clew):
-    server = clew()
+def test_exemplars_of_the_connectors_metrics_are_in_milliseconds(server):
     send(server, [("GET /", int(time.time()) - 90, False)])
     query = 'rate(traces_span_metrics_duration_milliseconds_bucket{service_name="shop"}[5m])'
     [series] = data(server, "query_exemplars", query=query)

@@ -31,6 +31,7 @@ def on(server, text):
     return replaced.replace("localhost:4318", f"127.0.0.1:{server.otlp_http_port}")
 
 
+@pytest.mark.own_server
 def test_the_first_query(server):
     assert "localhost:4317" in snippet()
     sent = subprocess.run([sys.executable, "-c", on(server, snippet())], capture_output=True,

@@ -201,6 +201,7 @@ def test_traceql_metrics_from_rollups_count_the_traces_that_sampling_dropped(
     assert increase(server, CALLS, "service") == {("shop",): count}
 
 
+@pytest.mark.own_server
 def test_fsck_leaves_merged_rollups_alone(server: Clew) -> None:
     cached = server.data / "bucket" / "merged-rollups" / "other-tenant" / "1"
     cached.parent.mkdir(parents=True)

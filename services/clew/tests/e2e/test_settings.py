@@ -326,6 +326,7 @@ def test_a_second_signal_ends_at_once(clew):
     assert server.wait_dead() == 1
 
 
+@pytest.mark.own_server
 def test_services_are_a_health_check(server):
     answer = server.get("/status/services")
     assert answer.status == 200
@@ -334,6 +335,7 @@ def test_services_are_a_health_check(server):
     assert lines == [["SERVICE", "STATUS"]] + [[role, "Running"] for role in roles]
 
 
+@pytest.mark.own_server
 def test_status_and_metrics(server):
     ledger = Ledger(server)
     assert ledger.send(ledger.batch())
@@ -359,6 +361,7 @@ def test_status_and_metrics(server):
     assert not any(name.startswith("tempo_") for name in names)
 
 
+@pytest.mark.own_server
 def test_idle_memory_is_small(server):
     assert server.metric("process_resident_memory_bytes") < 100e6
 

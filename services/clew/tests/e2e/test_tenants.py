@@ -135,7 +135,7 @@ def test_a_bad_tenant_is_400(tenants, tenant):
 
 @pytest.mark.parametrize("header", ["a|", "|a", "|", "a||b", "a|.", "a|b/c", "|".join(["t"] * 100_000)])
 def test_a_bad_part_of_a_federation_is_an_error(tenants, header):
-    assert tenants.get("/api/search?q={}", headers=as_tenant(header)).status in (400, 401, 431)
+    assert tenants.get("/api/search?q={}", headers=as_tenant(header)).status == (431 if len(header) > 150 else 400)
     tenants.assert_alive()
 
 
@@ -171,10 +171,11 @@ def test_ingest_needs_one_tenant(tenants):
     plain = {"Content-Type": "application/json"}
     for headers in [plain, {**plain, **as_tenant("a|b")}, {**plain, **as_tenant("")}]:
         answer = http("POST", tenants.otlp_http, b"{}", headers)
-        assert answer.status in (400, 401), answer
+        assert answer.status == (400 if headers.get("X-Scope-OrgID") else 401), answer
         assert json.loads(answer.body)["message"]
 
 
+@pytest.mark.own_server
 def test_the_header_is_ignored_without_multitenancy(server):
     ledger = ledger_of(server, "a")
     assert ledger.send(request([span(SHARED, b"12345678")]))

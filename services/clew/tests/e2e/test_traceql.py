@@ -143,7 +143,7 @@ def test_integer_division_by_zero_and_array_arithmetic_are_errors(filled):
     for query, word in [("{ span.n / 0 = 1 }", "zero"), ("{ span.n % 0 = 1 }", "zero"),
                         ('{ span.v + 1 = 2 && resource.service.name = "values" }', "array")]:
         answer = filled.get("/api/search", q=query)
-        assert answer.status in (400, 500), (query, answer)
+        assert answer.status == 400, (query, answer)
         assert word in answer.text, (query, answer)
     filled.assert_alive()
 

@@ -142,9 +142,8 @@ def test_a_search_is_explained(filled):
     assert nothing["steps"] == [] and "nothing can match" in nothing["plan"][0]
 
 
-def test_traces_in_two_places_are_judged_without_their_spans(clew):
+def test_traces_in_two_places_are_judged_without_their_spans(server):
     """As long as an index looks all of it up, and no span lies in both places."""
-    server = clew()
     ledger = Ledger(server)
     assert ledger.send(requests(SPANS[::2]))
     server.flush()

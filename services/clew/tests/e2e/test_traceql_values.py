@@ -113,6 +113,6 @@ def test_all_routes_read_times_and_durations_alike(filled):
             assert bool(values) == found
             counts = filled.get("/api/metrics/query", q="{} | count_over_time()", **window).json()["series"]
             assert sum(one["value"] for one in counts) == (4 if found else 0)
-    for since in ["1d12h", "3 days", "90m30s", "2.5h"]:
+    for since in ["1d12h", "3 days", "1500m30s", "25.5h"]:
         assert filled.search("{}", since=since)["traces"]
         assert filled.get("/api/metrics/query_range", q="{} | rate()", since=since, step="1 hour").json()["series"]

@@ -97,6 +97,7 @@ def test_little_is_loaded_before_the_first_paint(clew, use):
         assert "<title>Clew" in http("GET", server.url + address).text
 
 
+@pytest.mark.own_server
 def test_files_are_kept_and_the_page_is_not(server):
     page = http("GET", server.url + "/")
     assert "default-src 'none'" in page.headers["content-security-policy"]
