@@ -50,6 +50,7 @@ fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
         rollup: Some(rollup),
         open_percent_max: 100,
         text_index: true,
+        span_sizes: true,
     };
     let meta = BlockMeta {
         tenant: TenantId::parse("a").unwrap(),

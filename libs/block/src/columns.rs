@@ -8,6 +8,7 @@
 //! IDs of parents outside the block, so that a split trace can be joined without reading pages:
 //! their number (varint), the rows of their children counted from the page's first (4 bytes each,
 //! little endian, ascending), then the IDs (8 bytes each). Earlier writers left that out.
+//! From feature level 6 on, one more column follows: the size of each span as OTLP.
 
 pub(crate) mod narrow;
 pub(crate) mod quantized_duration;
@@ -63,6 +64,8 @@ pub(crate) struct ColumnsWriter {
     statuses: Vec<u64>,
     parents: Vec<u64>,
     external_parents: ExternalParentIds,
+    /// `None` if the block does not store them.
+    sizes: Option<Vec<u64>>,
 }
 
 /// IDs of parents outside the block, with the page-relative rows of their children.
@@ -92,9 +95,15 @@ pub(crate) struct ColumnRow {
     pub(crate) parent: ParentLocation,
     /// The ID of a parent outside the block, if it is known.
     pub(crate) absent_parent: Option<[u8; 8]>,
+    /// The size of the span as OTLP, or the mean of its page if the block does not store it.
+    pub(crate) size: u64,
 }
 
 impl ColumnsWriter {
+    pub(crate) fn new(has_sizes: bool) -> ColumnsWriter {
+        ColumnsWriter { sizes: has_sizes.then(Vec::new), ..ColumnsWriter::default() }
+    }
+
     pub(crate) fn push(&mut self, row: u32, values: &ColumnRow) {
         if let (ParentLocation::Elsewhere, Some(id)) = (values.parent, values.absent_parent) {
             self.external_parents.rows.extend_from_slice(&to_u32(self.starts.len()).to_le_bytes());
@@ -106,6 +115,9 @@ impl ColumnsWriter {
         self.resources.push(u64::from(values.resource));
         self.kinds.push(u64::from(values.kind));
         self.statuses.push(u64::from(values.status));
+        if let Some(sizes) = &mut self.sizes {
+            sizes.push(values.size);
+        }
         self.parents.push(match values.parent {
             ParentLocation::Root => 0,
             ParentLocation::Elsewhere => 1,
@@ -128,12 +140,17 @@ impl ColumnsWriter {
             statuses,
             parents,
             external_parents,
+            sizes,
         } = self;
         for column in [starts, durations, resources, kinds, statuses, parents] {
             put_column(out, column);
             column.clear();
         }
         external_parents.finish(out);
+        if let Some(sizes) = sizes {
+            put_column(out, sizes);
+            sizes.clear();
+        }
     }
 }
 
@@ -152,6 +169,8 @@ pub(crate) struct ColumnChunk {
     /// Rows and IDs of [`ExternalParentIds`].
     external_parent_rows: Bytes,
     external_parent_ids: Bytes,
+    sizes: Option<PackedColumn>,
+    mean_size: u64,
 }
 
 impl ColumnChunk {
@@ -170,7 +189,9 @@ impl ColumnChunk {
         let (kinds, rest) = PackedColumn::parse(&rest, rows)?;
         let (statuses, rest) = PackedColumn::parse(&rest, rows)?;
         let (parents, rest) = PackedColumn::parse(&rest, rows)?;
-        let (external_parent_rows, external_parent_ids) = parse_external_parents(&rest)?;
+        let (external_parent_rows, external_parent_ids, rest) = parse_external_parents(&rest)?;
+        // Bytes after this column are ignored, for forward compatibility.
+        let sizes = if rest.is_empty() { None } else { Some(PackedColumn::parse(&rest, rows)?.0) };
         Ok(ColumnChunk {
             first_row: entry.first_row,
             bytes: bytes.len(),
@@ -183,6 +204,8 @@ impl ColumnChunk {
             parents,
             external_parent_rows,
             external_parent_ids,
+            sizes,
+            mean_size: u64::from(entry.raw_length / rows.max(1)),
         })
     }
 
@@ -203,6 +226,11 @@ impl ColumnChunk {
         for (column, values) in columns {
             values.clear();
             column.unpack(values);
+        }
+        rows.sizes.clear();
+        match &self.sizes {
+            Some(sizes) => sizes.unpack(&mut rows.sizes),
+            None => rows.sizes.resize(rows.ids.len(), self.mean_size),
         }
         rows.external_parents.clear();
         let children = self.external_parent_rows.as_chunks::<ROW_BYTES>().0.iter();
@@ -233,6 +261,11 @@ impl ColumnChunk {
         self.durations.get(self.row_offset(row)?)
     }
 
+    /// See [`ColumnRow::size`].
+    pub(crate) fn size(&self, row: u32) -> Option<u64> {
+        self.sizes.as_ref().map_or(Some(self.mean_size), |sizes| sizes.get(self.row_offset(row)?))
+    }
+
     pub(crate) fn resource(&self, row: u32) -> Option<u32> {
         u32::try_from(self.resources.get(self.row_offset(row)?)?).ok()
     }
@@ -257,17 +290,17 @@ impl ColumnChunk {
     }
 }
 
-/// Parses the rows and IDs of external parents. Trailing bytes are ignored, for forward
-/// compatibility.
-fn parse_external_parents(rest: &Bytes) -> Result<(Bytes, Bytes), BlockError> {
+/// Parses the rows and IDs of external parents, and returns the bytes after them.
+fn parse_external_parents(rest: &Bytes) -> Result<(Bytes, Bytes, Bytes), BlockError> {
     if rest.is_empty() {
-        return Ok((Bytes::new(), Bytes::new()));
+        return Ok(Default::default());
     }
     let mut reader = SectionReader::new(SECTION, rest);
     let count = reader.count(ROW_BYTES + ID_BYTES)?;
     let from = rest.len() - reader.remaining();
     let between = from + count * ROW_BYTES;
-    Ok((rest.slice(from..between), rest.slice(between..between + count * ID_BYTES)))
+    let end = between + count * ID_BYTES;
+    Ok((rest.slice(from..between), rest.slice(between..end), rest.slice(end..)))
 }
 
 /// The columns of a page with all values unpacked; reused for all pages of a block.
@@ -281,6 +314,7 @@ pub(crate) struct UnpackedRows {
     kinds: Vec<u64>,
     statuses: Vec<u64>,
     parents: Vec<u64>,
+    sizes: Vec<u64>,
     external_parents: Vec<(u32, [u8; ID_BYTES])>,
 }
 
@@ -308,6 +342,7 @@ impl UnpackedRows {
             status: u8::try_from(*self.statuses.get(at)?).ok()?,
             parent,
             absent_parent,
+            size: *self.sizes.get(at)?,
         })
     }
 }
@@ -345,7 +380,7 @@ mod tests {
             (ParentLocation::Elsewhere, 6),
             (ParentLocation::Row(3), 7),
         ];
-        let mut writer = ColumnsWriter::default();
+        let mut writer = ColumnsWriter::new(true);
         for (parent, row) in rows {
             writer.push(
                 row,
@@ -358,6 +393,7 @@ mod tests {
                     status: 2,
                     parent,
                     absent_parent: (row == 6).then_some([9; 8]),
+                    size: 1 << row,
                 },
             );
         }
@@ -372,6 +408,7 @@ mod tests {
             assert_eq!(columns.span_id(row), Some(u64::from(row).to_be_bytes()));
             assert_eq!(columns.start_in_trace(row), Some(u64::from(row) * 10));
             assert_eq!(columns.duration(row), Some(u64::MAX - u64::from(row)));
+            assert_eq!(columns.size(row), Some(1 << row));
             assert_eq!(columns.resource(row), Some(row));
             assert_eq!((columns.kind(row), columns.status(row)), (Some(3), Some(2)));
             let external_parents = (row == 6).then_some([9; 8]);
@@ -395,6 +432,7 @@ mod tests {
                 status: 0,
                 parent: ParentLocation::Elsewhere,
                 absent_parent: None,
+                size: 0,
             },
         );
         let mut bytes = Vec::new();

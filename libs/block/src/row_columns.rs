@@ -40,7 +40,7 @@ pub trait RowColumns {
     /// When spans start, in nanoseconds since the epoch.
     fn starts(&self, rows: &[u32]) -> Vec<u64>;
 
-    /// The size of each span as OTLP. A block returns the mean size in the span's page.
+    /// The size of each span as OTLP. Blocks from below feature level 6 return the mean of its page.
     fn sizes(&self, rows: &[u32]) -> Vec<u64>;
 
     /// Durations in nanoseconds.

@@ -13,6 +13,7 @@
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
 //! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::AcquireLease`]; traces that are sampled by age; [`crate::SetTenantLimits`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
 //! | 5 | the current format of rollups, and merged rollups; sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased; phrases and wildcards in TraceQL; the text index; partitions of groups in metrics; sorted searches; trace indexes |
+//! | 6 | blocks store the size of each span |
 
 /// A feature level, starting at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -63,6 +64,9 @@ impl FeatureLevel {
     pub const TRACE_INDEX: FeatureLevel = FeatureLevel(5);
     /// Every node understands phrases and wildcards in TraceQL.
     pub const TEXT_SEARCH: FeatureLevel = FeatureLevel(5);
+    /// Blocks store the size of each span. Earlier releases would subtract estimates from the exact
+    /// sums in their rollups.
+    pub const SPAN_SIZES: FeatureLevel = FeatureLevel(6);
 }
 
 impl Default for FeatureLevel {
@@ -87,7 +91,7 @@ pub struct FeatureRange {
 impl FeatureRange {
     /// What this release supports.
     pub const SUPPORTED: FeatureRange =
-        FeatureRange { oldest: FeatureLevel::FIRST, newest: FeatureLevel(5) };
+        FeatureRange { oldest: FeatureLevel::FIRST, newest: FeatureLevel(6) };
 
     /// Whether a node with this range can be part of a cluster of that level.
     pub fn contains(&self, level: FeatureLevel) -> bool {

@@ -90,6 +90,7 @@ impl TenantMerge {
             page_level: config.zstd_level,
             rollup: Some(context.rollup_options(&inputs)),
             text_index: context.feature_level >= FeatureLevel::TEXT_INDEX,
+            span_sizes: context.feature_level >= FeatureLevel::SPAN_SIZES,
             ..BlockOptions::default()
         };
         let meta = BlockMeta {

@@ -155,6 +155,7 @@ impl Shard {
                 self.config.rollups.compatible(level >= FeatureLevel::PARTITIONED_ROLLUPS),
             ),
             text_index: level >= FeatureLevel::TEXT_INDEX,
+            span_sizes: level >= FeatureLevel::SPAN_SIZES,
             ..BlockOptions::default()
         };
         let origin = BlockOrigin {

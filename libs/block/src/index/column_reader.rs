@@ -234,18 +234,10 @@ impl<'a> BlockColumns<'a> {
         self.read_values(rows, |chunk| &chunk.statuses, |value| u32::try_from(value).unwrap_or(0))
     }
 
-    /// Estimates the OTLP size of the spans of ascending rows, as the mean size in their pages.
+    /// The OTLP sizes of the spans of ascending rows.
     pub(crate) fn sizes(&self, rows: &[u32]) -> Vec<u64> {
-        let (mut rest, mut sizes) = (rows, Vec::with_capacity(rows.len()));
-        while let Some(first) = rest.first() {
-            let page = self.pages.page_of_row(*first).and_then(|at| self.pages.entries().get(at));
-            let end = page.map_or(u32::MAX, |page| page.first_row.saturating_add(page.rows));
-            let size = page.map_or(0, |page| page.raw_length / page.rows.max(1));
-            let page_rows = rest.partition_point(|row| *row < end).max(1);
-            sizes.resize(sizes.len() + page_rows, u64::from(size));
-            rest = &rest[page_rows..];
-        }
-        sizes
+        let mut chunk = self.chunks();
+        rows.iter().map(|row| chunk(*row).and_then(|chunk| chunk.size(*row)).unwrap_or(0)).collect()
     }
 }
 

@@ -114,7 +114,8 @@ impl RowCopier {
             let missing = || BlockError::corrupt(PAGE, "a span has no resource or scope");
             let scope = page.scopes.get(at).and_then(|scope| u32::try_from(scope).ok());
             self.rows.push(CopiedRow {
-                columns,
+                // The input may only have an estimate.
+                columns: ColumnRow { size: length as u64, ..columns },
                 scope: scope.ok_or_else(missing)?,
                 is_root,
                 shape,

@@ -18,6 +18,7 @@ use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::term::store::TermOrdinal;
+use crate::writer::BlockOptions;
 
 /// The maximum size of a page's spans as OTLP, unless a single span is larger.
 pub(crate) const PAGE_BYTES_MAX: usize = 16 << 20;
@@ -98,16 +99,15 @@ pub(crate) struct PagesWriter {
 }
 
 impl PagesWriter {
-    /// `target` is how many bytes of spans a page should have.
-    pub(crate) fn new(level: i32, target: usize, seed: u64) -> Result<PagesWriter, BlockError> {
+    pub(crate) fn new(options: &BlockOptions, seed: u64) -> Result<PagesWriter, BlockError> {
         Ok(PagesWriter {
-            compressor: zstd::bulk::Compressor::new(level)
+            compressor: zstd::bulk::Compressor::new(options.page_level)
                 .map_err(BlockError::engine("starting a compressor"))?,
-            target: target.clamp(1, PAGE_BYTES_MAX),
+            target: options.page_bytes.clamp(1, PAGE_BYTES_MAX),
             seed,
             shapes: SpanShapesBuilder::new(seed),
             open: OpenPage::default(),
-            fixed: ColumnsWriter::default(),
+            fixed: ColumnsWriter::new(options.span_sizes),
             streams: PageStreams::default(),
             pages: Vec::new(),
             columns: Vec::new(),

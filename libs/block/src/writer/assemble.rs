@@ -73,7 +73,7 @@ impl BlockAssembler {
             kept_rollup: None,
             removed: RemovedTraces::default(),
             open: Vec::new(),
-            pages: PagesWriter::new(options.page_level, options.page_bytes, seed)?,
+            pages: PagesWriter::new(options, seed)?,
             traces: TraceTableWriter::default(),
             resources: RecordInterner::new(seed),
             scopes: RecordInterner::new(seed),
@@ -248,6 +248,7 @@ impl BlockAssembler {
                 status: status_byte(span.status),
                 parent,
                 absent_parent: (parent == ParentLocation::Elsewhere).then_some(span.parent_id),
+                size: span.stored.length() as u64,
             };
             let PositionedSpan { stored, table, parent_id, scope, .. } = *span;
             page_spans.push(PageSpan { stored, table, parent_id, scope, columns });

@@ -20,6 +20,8 @@ pub struct BlockOptions {
     pub open_percent_max: u8,
     /// Whether rare and long texts are indexed for regular expressions.
     pub text_index: bool,
+    /// Whether the size of each span is stored. If not, rollups count the mean of its page.
+    pub span_sizes: bool,
 }
 
 impl Default for BlockOptions {
@@ -30,6 +32,7 @@ impl Default for BlockOptions {
             rollup: Some(RollupOptions::DEFAULT),
             open_percent_max: 25,
             text_index: true,
+            span_sizes: true,
         }
     }
 }

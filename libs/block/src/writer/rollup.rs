@@ -82,8 +82,6 @@ struct UnpackedPage {
     rows: UnpackedRows,
     /// The row after its last.
     end: u32,
-    /// The mean size of its spans.
-    span_bytes: u64,
 }
 
 impl BlockRollupInput<'_> {
@@ -224,14 +222,7 @@ impl BlockRollupInput<'_> {
                     self.unpack(row, &mut page)?;
                 }
                 let Some(columns) = page.rows.row(row) else { break };
-                spans.push(rows.span(
-                    builder,
-                    row,
-                    &columns,
-                    trace.start,
-                    first_row,
-                    page.span_bytes,
-                ));
+                spans.push(rows.span(builder, row, &columns, trace.start, first_row));
                 let parent_id = columns.absent_parent.map_or(0, u64::from_be_bytes);
                 ids.push((u64::from_be_bytes(columns.span_id), parent_id));
             }
@@ -252,7 +243,7 @@ impl BlockRollupInput<'_> {
         let place = |at: u64| usize::try_from(at - begin).unwrap_or(usize::MAX);
         let chunk = self.columns.slice(place(page.columns.start)..place(page.columns.end));
         ColumnChunk::parse(&chunk, page)?.unpack(&mut into.rows);
-        (into.end, into.span_bytes) = (end(page), u64::from(page.raw_length / page.rows.max(1)));
+        into.end = end(page);
         Ok(())
     }
 
@@ -286,7 +277,6 @@ impl RowValues {
         columns: &ColumnRow,
         trace_start: u64,
         first_row: u32,
-        bytes: u64,
     ) -> RollupSpan {
         let resource = self.resources[columns.resource as usize];
         let mut span = RollupSpan {
@@ -296,7 +286,7 @@ impl RowValues {
             status: columns.status,
             start: trace_start.saturating_add(columns.start_in_trace),
             nanos: columns.duration,
-            bytes,
+            bytes: columns.size,
             parent: match columns.parent {
                 ParentLocation::Root => RollupParent::Root,
                 ParentLocation::Elsewhere => RollupParent::Missing,

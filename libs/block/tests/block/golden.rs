@@ -30,6 +30,7 @@ const GOLDEN: [&[u8]; 8] = [
 ];
 
 const PARTITIONED: &[u8] = include_bytes!("../golden/v2-partitioned-rollup.block");
+const SPAN_SIZES: &[u8] = include_bytes!("../golden/v2-span-sizes.block");
 
 fn text(text: &str) -> AttributeValue {
     AttributeValue::Text(text.to_owned())
@@ -83,14 +84,20 @@ pub(crate) fn small_batches() -> Vec<Batch> {
     ]
 }
 
-fn write_golden_block(rollup: RollupOptions) -> Vec<u8> {
+fn write_golden_block(rollup: RollupOptions, span_sizes: bool) -> Vec<u8> {
     let mut table = SpanTable::new(99);
     table.push(&traces_data(&small_batches())).unwrap();
     table.mark_split(1);
     let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
     write_block(
         &rows,
-        &BlockOptions { open_percent_max: 100, rollup: Some(rollup), text_index: false, ..OPTIONS },
+        &BlockOptions {
+            open_percent_max: 100,
+            rollup: Some(rollup),
+            text_index: false,
+            span_sizes,
+            ..OPTIONS
+        },
         meta(),
     )
     .unwrap()
@@ -98,7 +105,7 @@ fn write_golden_block(rollup: RollupOptions) -> Vec<u8> {
 
 #[test]
 fn the_first_format_is_still_read() {
-    GOLDEN.into_iter().for_each(assert_readable);
+    GOLDEN.into_iter().chain([SPAN_SIZES]).for_each(assert_readable);
 }
 
 #[test]
@@ -188,10 +195,13 @@ fn assert_readable(golden: &'static [u8]) {
 /// old file as a block of the previous release, and add a new one.
 #[test]
 fn the_same_spans_give_the_same_bytes() {
-    let formats =
-        [(RollupOptions::legacy(false), GOLDEN[7]), (RollupOptions::DEFAULT, PARTITIONED)];
-    for (options, golden) in formats {
-        let written = write_golden_block(options);
+    let formats = [
+        (RollupOptions::legacy(false), false, GOLDEN[7]),
+        (RollupOptions::DEFAULT, false, PARTITIONED),
+        (RollupOptions::DEFAULT, true, SPAN_SIZES),
+    ];
+    for (options, span_sizes, golden) in formats {
+        let written = write_golden_block(options, span_sizes);
         if written != golden {
             let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/v2.block");
             std::fs::write(path, &written).unwrap();

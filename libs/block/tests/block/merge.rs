@@ -21,6 +21,7 @@ const WIDE: BlockOptions = BlockOptions {
     rollup: Some(clew_rollup::RollupOptions::DEFAULT),
     open_percent_max: 0,
     text_index: true,
+    span_sizes: true,
 };
 
 fn build_block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {

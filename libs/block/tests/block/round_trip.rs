@@ -28,6 +28,7 @@ pub(crate) const OPTIONS: BlockOptions = BlockOptions {
     rollup: Some(clew_rollup::RollupOptions::DEFAULT),
     open_percent_max: 0,
     text_index: true,
+    span_sizes: true,
 };
 
 pub(crate) fn meta() -> BlockMeta {
