@@ -11,11 +11,12 @@ mod batch_layout;
 mod read;
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
 use clew_model::otlp::view::kind;
-use clew_model::trace::{ResourceRecord, ScopeRecord};
+use clew_model::trace::{ResourceRecord, ScopeRecord, may_be_parts};
 use clew_model::{TimeInterval, TraceId};
 use hashbrown::HashTable;
 
@@ -144,6 +145,8 @@ pub struct SpanTable {
     identities: HashTable<(u32, u32)>,
     /// The traces with a duplicate span.
     repeated: Vec<u32>,
+    /// Those of them whose duplicates may be parts of a Zipkin span.
+    with_span_parts: BTreeSet<u32>,
     resources: RecordInterner<ResourceRecord>,
     scopes: RecordInterner<ScopeRecord>,
     terms: TermStore,
@@ -170,6 +173,7 @@ impl SpanTable {
             trace_index: HashTable::new(),
             identities: HashTable::new(),
             repeated: Vec::new(),
+            with_span_parts: BTreeSet::new(),
             resources: RecordInterner::new(seed),
             scopes: RecordInterner::new(seed),
             terms: TermStore::new(seed),
@@ -216,7 +220,7 @@ impl SpanTable {
             let TimeInterval { start, end } = period;
             let (first, last) = self.bounds.unwrap_or((start, end));
             self.bounds = Some((first.min(start), last.max(end)));
-            self.mark_if_duplicate(trace, row, id.0, view.kind);
+            self.mark_if_duplicate(trace, row, id.0, view.kind, scope);
             self.row_traces.push(trace);
             self.next_rows.push(NO_ROW);
             self.metrics_columns.push(period, resource, view.kind, view.status_code);
@@ -289,21 +293,26 @@ impl SpanTable {
         }
     }
 
-    /// Marks the trace if it has a span of that ID and kind already.
-    fn mark_if_duplicate(&mut self, trace: u32, row: u32, id: [u8; 8], kind: i32) {
+    /// Marks the trace if it already has another version or another part of this span.
+    fn mark_if_duplicate(&mut self, trace: u32, row: u32, id: [u8; 8], kind: i32, scope: u32) {
         let hash = shorten_hash(hash64(self.seed ^ u64::from(trace), &id));
-        let (rows, traces) = (&self.rows, &self.row_traces);
-        let is_same = |(stored_hash, other): &(u32, u32)| {
+        let is_zipkin = || self.scopes.entries()[scope as usize].record.is_zipkin();
+        let (mut is_version, mut is_part) = (false, false);
+        for (stored_hash, other) in self.identities.iter_hash(widen_hash(hash)) {
             let at = *other as usize;
-            *stored_hash == hash
-                && traces[at] == trace
-                && rows[at].span_id == id
-                && rows[at].kind == kind
-        };
-        if self.identities.find(widen_hash(hash), is_same).is_none() {
+            if *stored_hash == hash && self.row_traces[at] == trace && self.rows[at].span_id == id {
+                is_version |= self.rows[at].kind == kind;
+                is_part |= is_zipkin() && may_be_parts(self.rows[at].kind, kind);
+            }
+        }
+        if !is_version {
             self.identities
                 .insert_unique(widen_hash(hash), (hash, row), |(hash, _)| widen_hash(*hash));
-        } else if !self.traces[trace as usize].repeated {
+        }
+        if is_part {
+            self.with_span_parts.insert(trace);
+        }
+        if (is_version || is_part) && !self.traces[trace as usize].repeated {
             self.traces[trace as usize].repeated = true;
             self.repeated.push(trace);
         }
@@ -330,6 +339,17 @@ impl SpanTable {
     /// The ordinals of the traces with a duplicate span, in no particular order.
     pub fn repeated_traces(&self) -> &[u32] {
         &self.repeated
+    }
+
+    /// The ordinals of the traces in which several rows may be parts of one span. They are also
+    /// [repeated](SpanTable::repeated_traces).
+    pub const fn traces_with_span_parts(&self) -> &BTreeSet<u32> {
+        &self.with_span_parts
+    }
+
+    /// Whether any row may be a part of a span.
+    pub fn has_zipkin_spans(&self) -> bool {
+        self.scopes.entries().iter().any(|entry| entry.record.is_zipkin())
     }
 
     /// The ordinal of a trace, if the table has a span of it.
@@ -391,6 +411,10 @@ impl SpanTable {
             + self.scopes.memory_bytes()
             + self.terms.memory_bytes()
             + self.interner.memory_bytes()
+    }
+
+    pub(crate) const fn seed(&self) -> u64 {
+        self.seed
     }
 
     pub(crate) fn rows(&self) -> &[SpanTableRow] {

@@ -65,7 +65,7 @@ impl ObjectChunk {
             for object in &self.objects {
                 for block in &object.tenants {
                     lower_to(&mut bounds.min_time, block.min_time);
-                    bounds.max_time = bounds.max_time.max(block.max_time);
+                    bounds.max_time = bounds.max_time.max(block.time_bound());
                 }
                 match object.is_rollup_only() {
                     true => lower_to(&mut bounds.oldest_rollups, object.data_at),

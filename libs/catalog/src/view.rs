@@ -153,7 +153,7 @@ impl CatalogView {
         let objects = self.objects.get(tenant).into_iter();
         let near = objects.flat_map(move |objects| objects.scan_period(start, end));
         with_blocks(near, tenant.clone())
-            .filter(move |(_, block)| block.min_time <= end && start <= block.max_time)
+            .filter(move |(_, block)| block.min_time <= end && start <= block.time_bound())
     }
 
     /// The object with this key, if a query of `tenant` reads it.

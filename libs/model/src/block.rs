@@ -30,6 +30,12 @@ pub struct TenantBlock {
 }
 
 impl TenantBlock {
+    /// The latest time that its spans can belong to. Spans without timestamps take their time from
+    /// the rest of their trace, so a block that has no others matters at any time.
+    pub const fn time_bound(&self) -> UnixNanos {
+        if self.max_time.0 == 0 && self.spans > 0 { UnixNanos(u64::MAX) } else { self.max_time }
+    }
+
     /// Whether the ID is within the block's range of trace IDs, if it has one.
     pub fn may_hold(&self, id: &TraceId) -> bool {
         self.ids.is_none_or(|(lowest, highest)| lowest <= *id && *id <= highest)

@@ -9,7 +9,7 @@
 //! - [`TraceId`] and [`SpanId`] of a stored span are never all zero.
 //! - A span's identity is (tenant, trace ID, span ID, kind); [`trace::Trace::merge`] keeps one span
 //!   per identity, chosen by a fixed total order, so merging is associative, commutative and
-//!   idempotent.
+//!   idempotent. Spans from Zipkin may come in parts, which are joined instead.
 
 mod block;
 pub mod byte_reader;
@@ -21,6 +21,7 @@ pub mod otlp;
 pub mod tenant;
 pub mod time;
 pub mod trace;
+pub mod translated;
 pub mod wire;
 
 pub use block::TenantBlock;

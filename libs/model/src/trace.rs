@@ -5,10 +5,14 @@
 //! it ended. After that, the one with the most content stays, and then the greatest by encoded
 //! bytes, resource and scope. This is a total order, so [`Trace::merge`] gives the same trace for
 //! the same spans in any order, in any grouping, and any number of times.
+//!
+//! Spans from Zipkin follow its own rules: see `span_parts`.
 
 mod decode;
 mod encode;
 mod merge;
+mod parents;
+mod span_parts;
 mod summary;
 mod unshare;
 
@@ -18,8 +22,12 @@ use bytes::Bytes;
 
 pub(crate) use self::encode::{ResourceGroup, ScopeGroup, group_spans};
 pub use self::merge::{SpanVersion, is_preferred};
+pub use self::parents::{ParentLink, ParentResolver, SpanParent};
+pub use self::span_parts::may_be_parts;
 pub use self::summary::{RootRank, SERVICE_NAME, ServiceStats, TraceSummary};
+pub use self::unshare::unshared_ids;
 use crate::TraceId;
+use crate::translated::zipkin;
 
 /// A resource as it was sent: the encoded `Resource` message and its schema URL.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
@@ -37,6 +45,13 @@ pub struct ScopeRecord {
     pub bytes: Bytes,
     /// `ScopeSpans.schema_url`.
     pub schema_url: Arc<str>,
+}
+
+impl ScopeRecord {
+    /// Whether its spans were translated from Zipkin's, and so may be parts of spans.
+    pub fn is_zipkin(&self) -> bool {
+        &*self.schema_url == zipkin::SCHEMA_URL
+    }
 }
 
 /// An encoded span with its resource and scope.

@@ -37,7 +37,11 @@ pub(crate) fn select(
         let traces = match found.set {
             OrdinalSet::All => OrdinalSet::All,
             OrdinalSet::Some(rows) if may_decide && found.exact => {
-                return select_exactly(index, selection, rows);
+                let mut selected = select_exactly(index, selection, rows)?;
+                if selection.span_part_condition(index).is_some() {
+                    selected.split = split_traces(index, selection)?;
+                }
+                return Ok(selected);
             }
             OrdinalSet::Some(rows) => {
                 let traces = index.traces_with_rows(&rows);

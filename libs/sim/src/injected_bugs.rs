@@ -14,7 +14,7 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 28] = [
+pub const INJECTED_BUGS: [(&str, &str); 29] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -26,6 +26,7 @@ pub const INJECTED_BUGS: [(&str, &str); 28] = [
     ("bug::unknown_is_new", "a trace is not split while the filters are not loaded"),
     ("bug::horizon_from_now", "a new leader only knows the flushes within the horizon from now"),
     ("bug::late_is_new", "spans that arrive after the horizon are not looked for in older blocks"),
+    ("bug::span_parts_replace", "one part of a Zipkin span replaces the others"),
     ("bug::read_without_index", "a read does not confirm leadership"),
     ("bug::commit_without_lease", "a compaction is committed after its lease was given to another"),
     ("bug::trust_own_clock", "retention goes by the clock of the metastore's leader"),

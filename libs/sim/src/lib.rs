@@ -33,6 +33,7 @@ mod sampling;
 mod scaling;
 mod shrink;
 mod slo;
+mod span_parts;
 mod stalled_senders;
 mod targeted_faults;
 mod time;

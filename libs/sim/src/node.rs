@@ -57,6 +57,11 @@ impl SimNode {
         format!("{}:4318", self.name)
     }
 
+    /// Where Zipkin's clients send spans.
+    pub(crate) fn zipkin_addr(&self) -> String {
+        format!("{}:9411", self.name)
+    }
+
     /// Where clients send queries.
     pub(crate) fn http_addr(&self) -> String {
         format!("{}:3200", self.name)
@@ -204,6 +209,7 @@ async fn run(node: SimNode, env: NodeEnvironment, own: RunningProcess) -> Result
         serve(node.http_addr(), started.queries);
         server.ready().await?;
         serve(node.otlp_addr(), started.otlp);
+        serve(node.zipkin_addr(), started.distributor.as_ref().map(|role| role.zipkin_router()));
         own.probe.lock().ready = true;
         std::future::pending().await
     };

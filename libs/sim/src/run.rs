@@ -341,6 +341,7 @@ impl Simulation {
                 self.actors.check_noisy_tenant(querier).await;
             }
         }
+        Box::pin(self.actors.check_span_parts(&self.cluster)).await;
         Box::pin(self.actors.check_long_outage(&self.cluster)).await;
     }
 

@@ -10,8 +10,8 @@ use clew_model::otlp::view::{
     ScopeView, array_elements, kind, list_entries, resource_attributes, status,
 };
 use clew_model::otlp::{AnyValueView, KeyValueView, SpanView};
-use clew_model::trace::{SERVICE_NAME, SpanRecord};
-use clew_model::wire::{WireError, put_bytes_field, put_varint_field};
+use clew_model::trace::{SERVICE_NAME, SpanRecord, unshared_ids};
+use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
 use serde_json::{Map, Value};
 
@@ -39,18 +39,21 @@ pub fn write_trace_json(
 ) -> Result<(), ZipkinError> {
     let views = trace.spans.iter().map(|record| SpanView::parse(&record.bytes));
     let views = views.collect::<Result<Vec<_>, _>>()?;
-    let clients = find_shared_clients(trace, &views);
+    let clients = find_shared_clients(&views);
     // A 64-bit ID comes back with 16 digits.
     let trace_id = to_hex(trace.id.0.strip_prefix(&[0; 8]).unwrap_or(&trace.id.0));
     let original = |id: SpanId| to_hex(&clients.get(&id).map_or(id, |client| client.id).0);
     out.push(b'[');
     for (at, (record, view)) in trace.spans.iter().zip(&views).enumerate() {
         let client = view.span().and_then(|id| clients.get(&id));
+        let span = translate_span(record, view)?;
         let span = ZipkinSpan {
             trace_id: Some(trace_id.clone()),
             id: view.span().map(original),
             parent_id: client.map_or(view.parent(), |client| client.parent).map(original),
-            ..translate_span(record, view)?
+            // Like Zipkin, this adds the flag for servers that omit it.
+            shared: span.shared.or(client.map(|_| true)),
+            ..span
         };
         if at > 0 {
             out.push(b',');
@@ -72,33 +75,17 @@ struct SharedClient {
 }
 
 /// The client spans, by the ID that their server span was given.
-fn find_shared_clients(trace: &Trace, views: &[SpanView<'_>]) -> BTreeMap<SpanId, SharedClient> {
-    let is_shared = |view: &&SpanView<'_>| {
-        view.kind == kind::SERVER && view.attributes().flatten().any(|tag| tag.key == keys::SHARED)
-    };
-    let pairs: BTreeSet<_> =
-        views.iter().filter(is_shared).filter_map(|view| view.parent().zip(view.span())).collect();
-    let parents: BTreeSet<SpanId> = pairs.iter().map(|(parent, _)| *parent).collect();
-    let clients = views.iter().filter(|view| view.kind == kind::CLIENT).filter_map(|view| {
-        let id = view.span().filter(|id| parents.contains(id))?;
-        let server = derive_server_id(trace, id).filter(|server| pairs.contains(&(id, *server)))?;
-        Some((server, SharedClient { id, parent: view.parent() }))
-    });
-    clients.collect()
-}
-
-/// The ID that unsharing gives to the server side of `shared`.
-fn derive_server_id(trace: &Trace, shared: SpanId) -> Option<SpanId> {
-    let spans = [kind::CLIENT, kind::SERVER].map(|kind| {
-        let mut bytes = Vec::new();
-        put_bytes_field(&mut bytes, 2, &shared.0);
-        put_varint_field(&mut bytes, 6, kind.unsigned_abs().into());
-        let (resource, scope) = Default::default();
-        SpanRecord { resource, scope, bytes: bytes.into() }
-    });
-    let mut call = Trace { id: trace.id, spans: spans.into() };
-    call.unshare_span_ids();
-    SpanView::parse(&call.spans.last()?.bytes).ok()?.span()
+fn find_shared_clients(views: &[SpanView<'_>]) -> BTreeMap<SpanId, SharedClient> {
+    let servers = views.iter().filter(|view| view.kind == kind::SERVER);
+    let mut pairs: BTreeSet<_> =
+        servers.filter_map(|view| view.parent().zip(view.span())).collect();
+    let mut clients = BTreeMap::new();
+    for view in views.iter().filter(|view| view.kind == kind::CLIENT) {
+        let Some(id) = view.span() else { continue };
+        let servers = unshared_ids(id).take_while(|server| pairs.remove(&(id, *server)));
+        clients.extend(servers.map(|server| (server, SharedClient { id, parent: view.parent() })));
+    }
+    clients
 }
 
 /// Everything but the IDs.
@@ -141,7 +128,8 @@ fn translate_span(record: &SpanRecord, view: &SpanView<'_>) -> Result<ZipkinSpan
         name: non_empty(view.name),
         timestamp: view.start_unix_nanos / 1_000,
         // To Zipkin, a span without a duration has not ended.
-        duration: (nanos / 1_000).max(nanos.min(1)),
+        duration: take_field(&mut tags, keys::DURATION, |text| text.parse().ok())
+            .unwrap_or((nanos / 1_000).max(nanos.min(1))),
         local_endpoint: local,
         remote_endpoint: remote,
         annotations,

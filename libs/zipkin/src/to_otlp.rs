@@ -6,6 +6,7 @@ use clew_model::TraceId;
 use clew_model::otlp::view::{kind, status};
 use clew_model::otlp::{RejectReason, Rejections};
 use clew_model::trace::SERVICE_NAME;
+use clew_model::translated::zipkin::SCHEMA_URL;
 use clew_model::wire::{
     WireError, begin_message, end_message, put_bytes_field, put_fixed64_field, put_varint_field,
 };
@@ -105,6 +106,7 @@ impl RequestBuilder {
                         put_text(out, 2, &origin.scope_version);
                     });
                     out.extend_from_slice(&spans);
+                    put_text(out, 3, SCHEMA_URL);
                 });
             });
         }
@@ -174,7 +176,14 @@ fn put_span(out: &mut Vec<u8>, ids: &SpanIds, mut span: ZipkinSpan) {
         start => start,
     };
     put_fixed64_field(out, 7, to_nanos(start));
-    put_fixed64_field(out, 8, to_nanos(start.saturating_add(span.duration)));
+    // An end without a start would put the span into 1970.
+    let end = if start == 0 { 0 } else { start.saturating_add(span.duration) };
+    put_fixed64_field(out, 8, to_nanos(end));
+    if span.timestamp == 0 && (start, span.duration) != (0, 0) {
+        span.tags.remove(keys::DURATION);
+        let micros = i64::try_from(span.duration).unwrap_or(i64::MAX);
+        put_attribute(out, SPAN_ATTRIBUTES, keys::DURATION, &micros.into());
+    }
     let (code, message) = take_status(&mut span.tags);
     let mut remote = span.remote_endpoint.unwrap_or_default();
     let peer = remote.service_name.take().map(Value::String);

@@ -75,6 +75,11 @@ impl BlockSearcher {
         self.text = Some(Arc::new(text));
     }
 
+    /// Whether any row may be a part of a span.
+    pub fn has_zipkin_spans(&self) -> bool {
+        self.records.scopes.iter().any(|scope| scope.is_zipkin())
+    }
+
     /// Returns and clears the parts that were needed but not loaded.
     pub fn take_missing_parts(&self) -> BTreeSet<IndexPart> {
         self.parts.take_missing_parts()

@@ -301,7 +301,8 @@ impl TableView<'_> {
             }
         }
         identities.sort_unstable();
-        let has_duplicates = identities.windows(2).any(|pair| pair[0] == pair[1]);
+        let has_duplicates = identities.windows(2).any(|pair| pair[0] == pair[1])
+            || self.table.with_span_parts.contains(&trace);
         sum.map(|sum| TraceAccumulator { has_duplicates, ..sum })
     }
 }

@@ -5,13 +5,13 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use clew_model::otlp::view::status;
-use clew_model::trace::{ResourceRecord, RootRank, ScopeRecord};
+use clew_model::trace::{ParentResolver, ResourceRecord, RootRank, ScopeRecord};
 use clew_model::wire::put_varint;
 use clew_model::{TimeInterval, TraceId};
 use clew_rollup::{Rollup, RollupOptions};
 
 use super::narrow::NarrowColumns;
-use super::parents::{ParentResolver, PositionedSpan};
+use super::parents::{PositionedSpan, locate_parent};
 use super::rollup::{BlockRollupInput, EncodedRollup};
 use super::{BlockMeta, BlockOptions, TraceFlags};
 use crate::columns::{ColumnRow, ParentLocation};
@@ -232,12 +232,12 @@ impl BlockAssembler {
             .map(|span| span.period)
             .fold(TimeInterval::default(), TimeInterval::covering);
         let page_trace = self.begin_trace(id, whole.start, spans.len())?;
-        self.parents.read(spans);
+        self.parents.read(spans.iter().map(PositionedSpan::link));
         let mut page_spans = Vec::with_capacity(spans.len());
         for (at, (row, span)) in (page_trace.first_row..).zip(spans).enumerate() {
             self.resources.add_row(span.resource, row);
             self.scopes.add_row(span.scope, row);
-            let parent = self.parents.resolve(at, span, spans, page_trace.first_row);
+            let parent = locate_parent(&self.parents, spans, at, page_trace.first_row);
             let period = span.period.within(whole);
             let columns = ColumnRow {
                 span_id: span.span_id,

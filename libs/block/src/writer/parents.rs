@@ -1,11 +1,9 @@
-//! Finds the parent of each span among the spans of its trace, by the same rule as
-//! `Trace::unshare_span_ids`.
+//! The spans of a trace at their rows, and the rows of their parents.
 
 use clew_model::TimeInterval;
-use clew_model::otlp::view::kind;
+use clew_model::trace::{ParentLink, ParentResolver, SpanParent};
 
 use crate::columns::ParentLocation;
-use crate::encoding::codec::to_u32;
 use crate::page::StoredSpan;
 
 /// A span at its final row in the block.
@@ -25,72 +23,30 @@ pub(super) struct PositionedSpan<'a> {
     pub(super) scope: u32,
 }
 
-/// The spans of the current trace by ID; reused for all traces.
-#[derive(Debug, Default)]
-pub(super) struct ParentResolver {
-    /// Span ID and position, sorted.
-    by_id: Vec<(u64, u32)>,
+impl PositionedSpan<'_> {
+    pub(super) const fn link(&self) -> ParentLink {
+        ParentLink { id: self.span_id, parent: self.parent_id, kind: self.kind }
+    }
 }
 
-impl ParentResolver {
-    /// Reads a trace.
-    pub(super) fn read(&mut self, spans: &[PositionedSpan<'_>]) {
-        self.by_id.clear();
-        self.by_id.extend(
-            (0..).zip(spans).map(|(at, span): (u32, _)| (u64::from_be_bytes(span.span_id), at)),
-        );
-        self.by_id.sort_unstable();
-    }
-
-    /// Positions of the spans with an ID.
-    fn positions_with_id(&self, id: [u8; 8]) -> impl Iterator<Item = usize> + '_ {
-        let id = u64::from_be_bytes(id);
-        let from = self.by_id.partition_point(|(other, _)| *other < id);
-        let found = self.by_id.get(from..).unwrap_or_default();
-        found.iter().take_while(move |(other, _)| *other == id).map(|(_, at)| *at as usize)
-    }
-
-    /// Where the parent of the span at `at` is, if the trace's first span is at `first_row`.
-    ///
-    /// A server span that shares its ID with a client span is the client span's child. Children of
-    /// a shared ID belong to the server span, unless only the client's resource reported them.
-    pub(super) fn resolve(
-        &self,
-        at: usize,
-        span: &PositionedSpan<'_>,
-        spans: &[PositionedSpan<'_>],
-        first_row: u32,
-    ) -> ParentLocation {
-        let to_location = |at: usize| ParentLocation::Row(first_row.saturating_add(to_u32(at)));
-        if span.kind == kind::SERVER
-            && let Some((client, server)) = self.shared_id_spans(span.span_id, spans)
-            && server == at
-        {
-            return to_location(client);
-        }
-        if span.parent_id == [0; 8] {
-            return ParentLocation::Root;
-        }
-        if span.parent_id == span.span_id {
-            return ParentLocation::Elsewhere;
-        }
-        if let Some((client, server)) = self.shared_id_spans(span.parent_id, spans) {
-            let client_only =
-                spans[client].resource == span.resource && spans[server].resource != span.resource;
-            return to_location(if client_only { client } else { server });
-        }
-        self.positions_with_id(span.parent_id).next().map_or(ParentLocation::Elsewhere, to_location)
-    }
-
-    /// The client and the server span of an ID that both have.
-    fn shared_id_spans(&self, id: [u8; 8], spans: &[PositionedSpan<'_>]) -> Option<(usize, usize)> {
-        let first = |kind| self.positions_with_id(id).find(|at| spans[*at].kind == kind);
-        Some((first(kind::CLIENT)?, first(kind::SERVER)?))
+/// Where the parent of the span at `at` is, if the trace's first span is at `first_row`.
+pub(super) fn locate_parent(
+    resolver: &ParentResolver,
+    spans: &[PositionedSpan<'_>],
+    at: usize,
+    first_row: u32,
+) -> ParentLocation {
+    match resolver.resolve(at, spans[at].link(), |a, b| spans[a].resource == spans[b].resource) {
+        SpanParent::Root => ParentLocation::Root,
+        SpanParent::Missing => ParentLocation::Elsewhere,
+        SpanParent::Span(parent) => ParentLocation::Row(first_row.saturating_add(parent)),
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use clew_model::otlp::view::kind;
+
     use super::*;
 
     fn span(id: u8, parent: u8, kind: i32, resource: u32) -> PositionedSpan<'static> {
@@ -109,8 +65,8 @@ mod tests {
 
     fn parents(spans: &[PositionedSpan<'_>]) -> Vec<ParentLocation> {
         let mut parents = ParentResolver::default();
-        parents.read(spans);
-        spans.iter().enumerate().map(|(at, span)| parents.resolve(at, span, spans, 10)).collect()
+        parents.read(spans.iter().map(PositionedSpan::link));
+        (0..spans.len()).map(|at| locate_parent(&parents, spans, at, 10)).collect()
     }
 
     #[test]

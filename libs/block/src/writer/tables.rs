@@ -2,7 +2,7 @@
 //! row numbers.
 
 use clew_model::trace::{self, SpanVersion};
-use clew_model::{TimeInterval, TraceId};
+use clew_model::{TimeInterval, Trace, TraceId};
 
 use super::assemble::BlockAssembler;
 use super::open_traces::TraceArrivals;
@@ -20,6 +20,9 @@ pub struct TablePrefix<'a> {
     /// Rows at or above this limit are not written.
     pub rows_max: u32,
 }
+
+/// The ID of a trace, the index of a table, its ordinal there, and whether it is marked as split.
+type TableFragment = (TraceId, usize, u32, bool);
 
 /// A row of one of the tables.
 #[derive(Debug, Clone, Copy)]
@@ -43,38 +46,42 @@ pub fn write_block(
     meta: BlockMeta,
 ) -> Result<Vec<u8>, BlockError> {
     let mut assembler = BlockAssembler::new(options, meta, 0)?;
-    assembler.pages_mut().set_tables(tables.iter().map(|part| part.table.terms().term_count()));
-    let mut fragments: Vec<(TraceId, usize, u32, bool)> = Vec::new();
+    let mut fragments: Vec<TableFragment> = Vec::new();
     for (at, part) in tables.iter().enumerate() {
         for (trace, entry) in (0..).zip(part.table.traces()) {
             fragments.push((entry.id, at, trace, entry.split));
         }
     }
     fragments.sort_unstable();
+    let (joined, joined_at) = (join_span_parts(tables, &fragments)?, tables.len());
+    let mut tables = tables.to_vec();
+    if joined.row_count() > 0 {
+        tables.push(TablePrefix { table: &joined, rows_max: u32::MAX });
+    }
+    let tables = tables.as_slice();
+    assembler.pages_mut().set_tables(tables.iter().map(|part| part.table.terms().term_count()));
     let mut mapping = TableRowMapping::new(tables);
     let (mut sources, mut arrivals) = (Vec::new(), TraceArrivals::default());
     let mut spans = Vec::new();
     for same in fragments.chunk_by(|a, b| a.0 == b.0) {
         sources.clear();
         for (_, at, trace, _) in same {
-            let part = &tables[*at];
-            sources.extend(part.table.trace_rows(*trace, part.rows_max).map(|row| TableRowRef {
-                table: *at,
-                at: row,
-                row: &part.table.rows()[row as usize],
-            }));
+            sources.extend(trace_rows(tables, *at, *trace));
         }
         let Some(&(id, table, trace, _)) = same.first() else { continue };
         let split = same.iter().any(|fragment| fragment.3);
         arrivals.add(sources.iter().map(|source| mapping.arrival(source)), split);
-        if same.len() > 1 || tables[table].table.traces()[trace as usize].repeated {
+        if let Some(trace) = joined.find(&id) {
+            sources.clear();
+            sources.extend(trace_rows(tables, joined_at, trace));
+        } else if same.len() > 1 || tables[table].table.traces()[trace as usize].repeated {
             drop_duplicates(tables, &mut sources);
         }
         let periods = sources.iter().map(|source| source.row.period);
         let whole = periods.fold(TimeInterval::default(), TimeInterval::covering);
         sources.sort_unstable_by_key(|source| {
             let row = source.row;
-            (row.period.within(whole).start, u64::from_be_bytes(row.span_id), row.kind)
+            (row.period.within(whole).start, u64::from_be_bytes(row.span_id), row.kind, source.at)
         });
         let first_row = assembler.next_row(sources.len())?;
         spans.clear();
@@ -94,6 +101,46 @@ pub fn write_block(
         })
         .collect();
     assembler.finish(&stores)
+}
+
+fn trace_rows<'a>(
+    tables: &[TablePrefix<'a>],
+    table: usize,
+    trace: u32,
+) -> impl Iterator<Item = TableRowRef<'a>> {
+    let part = tables[table];
+    let rows = part.table.trace_rows(trace, part.rows_max);
+    rows.map(move |at| TableRowRef { table, at, row: &part.table.rows()[at as usize] })
+}
+
+/// A table with the merged form of all traces that may have parts of spans. A joined span is in no
+/// row of the other tables, so it has to be indexed anew.
+fn join_span_parts(
+    tables: &[TablePrefix<'_>],
+    fragments: &[TableFragment],
+) -> Result<SpanTable, BlockError> {
+    let has_zipkin: Vec<bool> = tables.iter().map(|part| part.table.has_zipkin_spans()).collect();
+    let mut joined = SpanTable::new(tables.first().map_or(0, |part| part.table.seed()));
+    for same in fragments.chunk_by(|a, b| a.0 == b.0) {
+        let may_have_parts = match same {
+            [(_, at, trace, _)] => tables[*at].table.traces_with_span_parts().contains(trace),
+            _ => same.iter().any(|(_, at, ..)| has_zipkin[*at]),
+        };
+        if !may_have_parts {
+            continue;
+        }
+        let fetch = |(_, at, trace, _): &TableFragment| {
+            tables[*at].table.fetch(*trace, tables[*at].rows_max)
+        };
+        let Some(Trace { id, spans }) = Trace::merge(same.iter().filter_map(fetch)) else {
+            continue;
+        };
+        // One by one, because encoding would order them by resource.
+        for span in spans {
+            joined.push(&Trace { id, spans: vec![span] }.encode().into())?;
+        }
+    }
+    Ok(joined)
 }
 
 /// Maps the rows, resources and scopes of each table to those of the block.

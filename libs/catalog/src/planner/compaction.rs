@@ -289,7 +289,7 @@ impl CatalogState {
         for block in inputs.iter().flat_map(|object| &object.tenants).filter(|b| b.splits > 0) {
             let (low, high) = (
                 saturating_before(block.min_time, options.horizon),
-                saturating_after(block.max_time, options.horizon),
+                saturating_after(block.time_bound(), options.horizon),
             );
             let known = reach.entry(&block.tenant).or_insert((low, high));
             *known = (known.0.min(low), known.1.max(high));
@@ -303,7 +303,7 @@ impl CatalogState {
             for object in objects.flat_map(|objects| objects.scan_period(low, high)) {
                 let is_input = inputs.iter().any(|input| input.key == object.key);
                 let Some(block) = object.block(tenant) else { continue };
-                let is_near = block.min_time <= high && block.max_time >= low;
+                let is_near = block.min_time <= high && block.time_bound() >= low;
                 let may_have_it = object.shard() == shard && is_near && !object.is_rollup_only();
                 if may_have_it && !is_input {
                     found.insert(object.key, Arc::clone(object));

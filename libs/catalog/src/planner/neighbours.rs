@@ -61,7 +61,7 @@ impl CatalogState {
                 }
                 let its_age = now.age(object.data_at);
                 let distance = age.saturating_sub(its_age).max(its_age.saturating_sub(oldest));
-                let is_same_time = block.min_time <= high && block.max_time >= low;
+                let is_same_time = block.min_time <= high && block.time_bound() >= low;
                 let priority = match is_same_time {
                     true if distance / 2 <= options.horizon => NeighbourPriority::Required,
                     false if distance > reach => continue,
@@ -102,7 +102,7 @@ fn sampled_periods<'a>(
     let blocks = inputs.iter().flat_map(|input| &input.tenants);
     for block in blocks.filter(|block| options.sampling.reached(&block.tenant, age).is_some()) {
         let low = saturating_before(block.min_time, options.horizon);
-        let high = saturating_after(block.max_time, options.horizon);
+        let high = saturating_after(block.time_bound(), options.horizon);
         let known = periods.entry(&block.tenant).or_insert((low, high));
         *known = (known.0.min(low), known.1.max(high));
     }

@@ -51,7 +51,7 @@ pub(crate) fn period_inputs(
     let range = time_range(&(start.saturating_sub(1)..end.saturating_add(1))).widened(horizon);
     for block in &snapshot.select_blocks(range, |_, _| true) {
         let (place, mut block_digest) = (&block.block, None);
-        let near = RequestRange { start: place.min_time, end: place.max_time }.widened(horizon);
+        let near = RequestRange { start: place.min_time, end: place.time_bound() }.widened(horizon);
         for length in [HOUR, DAY] {
             let [first, last] = [near.start, near.end.max(near.start)]
                 .map(|time| RollupPeriod::containing(to_minute(time.0), length));

@@ -154,7 +154,7 @@ impl TenantSnapshot {
     ) -> Vec<BlockRef> {
         let TenantSnapshot { tenant, view, shards, newer, .. } = self;
         let is_selected = |object: &ObjectMeta, block: &TenantBlock| {
-            range.overlaps(block.min_time, block.max_time)
+            range.overlaps(block.min_time, block.time_bound())
                 && shards.as_ref().is_none_or(|shards| shards.contains(&object.shard()))
                 && wanted(object, block)
         };

@@ -1,5 +1,6 @@
 //! Merges fragments into one trace, by the rules in [`crate::trace`].
 
+use super::span_parts::join_span_parts;
 use super::{ResourceRecord, ScopeRecord, SpanRecord, Trace};
 use crate::otlp::view::SpanView;
 use crate::time::TimeInterval;
@@ -10,7 +11,8 @@ impl Trace {
     /// The result holds one span per identity (span ID, kind), sorted by (start, span ID, kind); a
     /// span without times comes as if it started with the trace. Merging is associative,
     /// commutative and idempotent. A span that does not parse has no identity but its bytes: it is
-    /// kept once, after the others of that start.
+    /// kept once, after the others of that start. The parts of a Zipkin span are joined, and spans
+    /// of different Zipkin endpoints all stay.
     pub fn merge(fragments: impl IntoIterator<Item = Trace>) -> Option<Trace> {
         let mut fragments = fragments.into_iter();
         let mut merged = fragments.next()?;
@@ -19,24 +21,51 @@ impl Trace {
             merged.id = merged.id.min(fragment.id);
             merged.spans.extend(fragment.spans);
         }
-        let mut keyed: Vec<(SpanSortKey, SpanRecord)> =
-            merged.spans.into_iter().map(|span| (SpanSortKey::from_span(&span), span)).collect();
+        let mut keyed: Vec<KeyedSpan> = merged.spans.into_iter().map(with_sort_key).collect();
+        let parts = take_span_parts(&mut keyed);
+        keyed.extend(join_span_parts(parts).into_iter().map(with_sort_key));
         keyed.sort_unstable_by(|(a, x), (b, y)| {
             let preferred =
                 || (b.end, SpanVersion::from_span(y)).cmp(&(a.end, SpanVersion::from_span(x)));
             a.identity.cmp(&b.identity).then_with(preferred)
         });
-        keyed.dedup_by(|(later, x), (kept, y)| match later.identity {
-            SpanIdentity::Span { .. } => later.identity == kept.identity,
-            SpanIdentity::Damaged => later.identity == kept.identity && x == y,
+        keyed.dedup_by(|(later, x), (kept, y)| {
+            // Zipkin's spans that were not joined are different spans, whatever their IDs.
+            let is_version = || {
+                later.identity != SpanIdentity::Damaged
+                    && !(x.scope.is_zipkin() && y.scope.is_zipkin())
+            };
+            later.identity == kept.identity && (is_version() || x == y)
         });
         let periods = keyed.iter().map(|(key, _)| key.period);
         let whole = periods.fold(TimeInterval::default(), TimeInterval::covering);
-        // Identities are now unique, except for damaged spans, whose order the stable sort keeps.
+        // The sort is stable, for the spans that still have the same identity.
         keyed.sort_by_key(|(key, _)| (key.period.within(whole).start, key.identity));
         merged.spans = keyed.into_iter().map(|(_, span)| span).collect();
         Some(merged)
     }
+}
+
+type KeyedSpan = (SpanSortKey, SpanRecord);
+
+fn with_sort_key(span: SpanRecord) -> KeyedSpan {
+    (SpanSortKey::from_span(&span), span)
+}
+
+/// Removes the spans from Zipkin that have the same ID as another one.
+fn take_span_parts(spans: &mut Vec<KeyedSpan>) -> Vec<SpanRecord> {
+    let zipkin_id = |(key, span): &KeyedSpan| match key.identity {
+        SpanIdentity::Span { id, .. } if span.scope.is_zipkin() => Some(id),
+        _ => None,
+    };
+    let mut ids: Vec<[u8; 8]> = spans.iter().filter_map(zipkin_id).collect();
+    ids.sort_unstable();
+    let repeated: Vec<[u8; 8]> =
+        ids.windows(2).filter(|pair| pair[0] == pair[1]).map(|pair| pair[0]).collect();
+    let is_part = |span: &mut KeyedSpan| {
+        zipkin_id(span).is_some_and(|id| repeated.binary_search(&id).is_ok())
+    };
+    spans.extract_if(.., is_part).map(|(_, span)| span).collect()
 }
 
 /// What a span is sorted by.

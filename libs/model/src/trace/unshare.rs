@@ -2,25 +2,16 @@
 //! span, so the server side gets an ID of its own before a trace is shown.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{ResourceRecord, Trace};
+use super::{ParentLink, ParentResolver, SpanParent, SpanRecord, Trace};
 use crate::SpanId;
 use crate::otlp::view::{SpanView, kind};
 use crate::wire::{ProtobufReader, put_bytes_field};
 
 const SPAN_ID: u32 = 2;
 const PARENT_SPAN_ID: u32 = 4;
-
-/// An ID that a client span and a server span share.
-struct SharedSpanId {
-    server: usize,
-    server_id: SpanId,
-    client_resource: Arc<ResourceRecord>,
-    server_resource: Arc<ResourceRecord>,
-}
 
 impl Trace {
     /// Gives a server span that shares its ID with a client span a new ID, derived from the old
@@ -31,80 +22,59 @@ impl Trace {
     /// and the number of spans do not change. Doing this twice has the same result as doing it
     /// once.
     pub fn unshare_span_ids(&mut self) {
-        let shared = self.shared_ids();
-        if shared.is_empty() {
+        let links: Vec<ParentLink> = self.spans.iter().map(parent_link).collect();
+        let mut resolver = ParentResolver::default();
+        resolver.read(links.iter().copied());
+        let is_shared = |link: &ParentLink| resolver.shared_client(*link).is_some();
+        if !links.iter().any(is_shared) {
             return;
         }
-        for (at, record) in self.spans.iter_mut().enumerate() {
-            let Ok(view) = SpanView::parse(&record.bytes) else { continue };
-            let Some(id) = view.span() else { continue };
-            let rewritten = match (shared.get(&id), view.parent()) {
-                (Some(pair), _) if pair.server == at => with_ids(&record.bytes, pair.server_id, id),
-                (_, Some(parent)) if parent != id => match shared.get(&parent) {
-                    Some(pair) if pair.is_parent_of(&record.resource) => {
-                        with_ids(&record.bytes, id, pair.server_id)
-                    }
-                    _ => continue,
-                },
-                _ => continue,
+        let mut used: BTreeSet<SpanId> = links.iter().map(|link| SpanId(link.id)).collect();
+        let mut sequences = BTreeMap::new();
+        let assign_id = |link: &ParentLink| {
+            let id = SpanId(link.id);
+            if !is_shared(link) {
+                return id;
+            }
+            let sequence = sequences.entry(id).or_insert_with(|| unshared_ids(id));
+            sequence.find(|candidate| used.insert(*candidate)).unwrap_or(id)
+        };
+        let ids: Vec<SpanId> = links.iter().map(assign_id).collect();
+        for (at, link) in links.iter().enumerate() {
+            let same_resource =
+                |a: usize, b: usize| self.spans[a].resource == self.spans[b].resource;
+            let SpanParent::Span(parent) = resolver.resolve(at, *link, same_resource) else {
+                continue;
             };
-            record.bytes = rewritten;
+            let (id, parent) = (ids[at], ids[parent as usize]);
+            if (id.0, parent.0) != (link.id, link.parent) {
+                self.spans[at].bytes = with_ids(&self.spans[at].bytes, id, parent);
+            }
         }
-    }
-
-    fn shared_ids(&self) -> BTreeMap<SpanId, SharedSpanId> {
-        let mut clients: BTreeMap<SpanId, usize> = BTreeMap::new();
-        let mut servers: BTreeMap<SpanId, usize> = BTreeMap::new();
-        let mut used: BTreeSet<SpanId> = BTreeSet::new();
-        for (at, record) in self.spans.iter().enumerate() {
-            let Ok(view) = SpanView::parse(&record.bytes) else { continue };
-            let Some(id) = view.span() else { continue };
-            used.insert(id);
-            match view.kind {
-                kind::CLIENT => clients.entry(id).or_insert(at),
-                kind::SERVER => servers.entry(id).or_insert(at),
-                _ => continue,
-            };
-        }
-        let mut shared = BTreeMap::new();
-        for (id, server) in servers {
-            let Some(client) = clients.get(&id) else { continue };
-            let server_id = unused_id(id, &used);
-            used.insert(server_id);
-            let pair = SharedSpanId {
-                server,
-                server_id,
-                client_resource: Arc::clone(&self.spans[*client].resource),
-                server_resource: Arc::clone(&self.spans[server].resource),
-            };
-            shared.insert(id, pair);
-        }
-        shared
     }
 }
 
-impl SharedSpanId {
-    /// Whether a child of the shared ID that `resource` reported belongs to the server span.
-    fn is_parent_of(&self, resource: &Arc<ResourceRecord>) -> bool {
-        *resource == self.server_resource || *resource != self.client_resource
-    }
+/// A damaged span is a root that no other refers to.
+fn parent_link(record: &SpanRecord) -> ParentLink {
+    let link = SpanView::parse(&record.bytes).ok().and_then(|view| {
+        let parent = view.parent().map_or([0; 8], |parent| parent.0);
+        Some(ParentLink { id: view.span()?.0, parent, kind: view.kind })
+    });
+    link.unwrap_or(ParentLink { id: [0; 8], parent: [0; 8], kind: kind::UNSPECIFIED })
 }
 
-/// An ID derived from `id` and the server's kind that no span of the trace has.
-fn unused_id(id: SpanId, used: &BTreeSet<SpanId>) -> SpanId {
-    let mut state = u64::from_be_bytes(id.0) ^ kind::SERVER.unsigned_abs() as u64;
-    loop {
+/// The endless sequence of IDs from which the server spans that share `id` get theirs.
+pub fn unshared_ids(id: SpanId) -> impl Iterator<Item = SpanId> {
+    let mut state = u64::from_be_bytes(id.0) ^ u64::from(kind::SERVER.unsigned_abs());
+    let numbers = std::iter::repeat_with(move || {
         // SplitMix64: a bijection, so it reaches every ID before it repeats one.
         state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut mixed = state;
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^= mixed >> 31;
-        let candidate = SpanId(mixed.to_be_bytes());
-        if mixed != 0 && !used.contains(&candidate) {
-            return candidate;
-        }
-    }
+        mixed ^ (mixed >> 31)
+    });
+    numbers.filter(|number| *number != 0).map(|number| SpanId(number.to_be_bytes()))
 }
 
 /// The encoded span with other IDs; every other field as it was.
@@ -137,9 +107,11 @@ fn put_ids(out: &mut Vec<u8>, id: SpanId, parent: SpanId) {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::Arc;
+
     use super::*;
     use crate::TraceId;
-    use crate::trace::SpanRecord;
+    use crate::trace::ResourceRecord;
     use crate::wire::put_varint_field;
 
     fn resource(tag: &'static [u8]) -> Arc<ResourceRecord> {
@@ -253,8 +225,13 @@ mod tests {
 
     #[test]
     fn a_taken_id_is_not_given_out() {
-        let first = unused_id(plain(2), &BTreeSet::new());
-        let second = unused_id(plain(2), &BTreeSet::from([first]));
-        assert_ne!(first, second);
+        let one = resource(b"");
+        let taken = unshared_ids(plain(2)).next().unwrap();
+        let mut other = span(3, 1, kind::INTERNAL, &one);
+        other.bytes = with_ids(&other.bytes, taken, plain(1));
+        let spans = vec![span(2, 0, kind::CLIENT, &one), span(2, 0, kind::SERVER, &one), other];
+        let mut trace = Trace { id: TraceId([1; 16]), spans };
+        trace.unshare_span_ids();
+        assert_eq!(Some(ids(&trace)[1].0), unshared_ids(plain(2)).nth(1));
     }
 }

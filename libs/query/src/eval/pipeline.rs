@@ -21,7 +21,9 @@ use clew_traceql::eval::{EventLinkCursor, SpanExpression, SpanFilter, SpanValues
 use clew_traceql::plan::Prefilter;
 use clew_traceql::value::{CompareOp, Static};
 
-pub(crate) use self::condition::{TraceCondition, fragment_prefilter};
+pub(crate) use self::condition::{
+    TraceCondition, fragment_prefilter, needs_whole_span, span_part_prefilter,
+};
 pub(crate) use self::decoded::DecodedTraceSpans;
 pub(crate) use self::run::union_spans;
 use super::structure::{SpanParent, TraceStructure};

@@ -1,31 +1,12 @@
 //! The tree of a trace: parents, nested sets and numbers of children.
 
-use clew_model::SpanId;
-use clew_model::otlp::view::kind;
+use clew_model::trace::ParentResolver;
+pub(crate) use clew_model::trace::{ParentLink, SpanParent};
 
 /// Nested set number of a span that is unreachable from any root.
 const UNREACHABLE: i64 = 0;
 /// The parent's left number, for a root.
 const NO_PARENT: i64 = -1;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum SpanParent {
-    /// The span has no parent.
-    Root,
-    /// The parent is not among the spans.
-    Missing,
-    /// The position of the parent.
-    Span(u32),
-}
-
-/// The fields of a span that determine its parent.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct ParentLink {
-    pub(crate) id: [u8; 8],
-    /// All zero for a root.
-    pub(crate) parent: [u8; 8],
-    pub(crate) kind: i32,
-}
 
 /// The spans of a trace as trees. Roots are spans without a parent, and numbering starts at 1.
 /// Spans whose ancestors did not arrive, or whose parents form a cycle, are *unreachable*.
@@ -116,50 +97,14 @@ fn number_tree(root: usize, children: &ChildLists, nodes: &mut [NestedSetNode], 
     }
 }
 
-/// Finds the parents of spans, by the same rule as `clew_model` and the block writer.
-///
-/// Two spans can have the same ID, because Zipkin reports both sides of a call under one. The
-/// server span is then the child of the client span. Children of the shared ID belong to the server
-/// span, where the work is done, unless only the client's resource reported them.
+/// The parent of each span.
 pub(crate) fn parents(
     links: &[ParentLink],
     same_resource: impl Fn(usize, usize) -> bool,
 ) -> Vec<SpanParent> {
-    let mut by_id: Vec<(SpanId, u32)> =
-        (0..).zip(links).map(|(at, link): (u32, &ParentLink)| (SpanId(link.id), at)).collect();
-    by_id.sort_unstable();
-    let with_id = |id: SpanId| {
-        let from = by_id.partition_point(|(other, _)| *other < id);
-        by_id[from..].iter().take_while(move |(other, _)| *other == id).map(|(_, at)| *at)
-    };
-    let shared = |id: SpanId| {
-        let mut several = with_id(id).skip(1);
-        several.next()?;
-        let first = |kind| with_id(id).find(|at| links[*at as usize].kind == kind);
-        Some((first(kind::CLIENT)?, first(kind::SERVER)?))
-    };
-    let parent = |(at, link): (usize, &ParentLink)| {
-        if link.kind == kind::SERVER
-            && let Some((client, server)) = shared(SpanId(link.id))
-            && server as usize == at
-        {
-            return SpanParent::Span(client);
-        }
-        if link.parent == [0; 8] {
-            return SpanParent::Root;
-        }
-        if link.parent == link.id {
-            return SpanParent::Missing;
-        }
-        let id = SpanId(link.parent);
-        if let Some((client, server)) = shared(id) {
-            let of_client =
-                same_resource(client as usize, at) && !same_resource(server as usize, at);
-            return SpanParent::Span(if of_client { client } else { server });
-        }
-        with_id(id).next().map_or(SpanParent::Missing, SpanParent::Span)
-    };
-    links.iter().enumerate().map(parent).collect()
+    let mut resolver = ParentResolver::default();
+    resolver.read(links.iter().copied());
+    links.iter().enumerate().map(|(at, link)| resolver.resolve(at, *link, &same_resource)).collect()
 }
 
 /// The children of all spans, in one list.
@@ -198,6 +143,8 @@ impl ChildLists {
 
 #[cfg(test)]
 mod tests {
+    use clew_model::otlp::view::kind;
+
     use super::*;
 
     fn span(id: u8, parent: u8, kind: i32) -> ParentLink {

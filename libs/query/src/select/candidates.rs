@@ -8,7 +8,8 @@ use clew_model::{TraceId, UnixNanos};
 use clew_proto::common::v1::KeyValue;
 use clew_traceql::plan::Prefilter;
 
-use crate::eval::pipeline::CompiledPipeline;
+use super::index::RowIndex;
+use crate::eval::pipeline::{CompiledPipeline, span_part_prefilter};
 use crate::search::order::SearchPage;
 use crate::split::split_set::SplitSet;
 
@@ -83,6 +84,12 @@ pub struct TraceSelection {
 }
 
 impl TraceSelection {
+    /// What replaces [`TraceSelection::fragment`] in a source that may have only parts of spans.
+    pub(crate) fn span_part_condition(&self, index: &impl RowIndex) -> Option<Prefilter> {
+        (!self.split.is_empty() && index.has_zipkin_spans())
+            .then(|| span_part_prefilter(&self.fragment))
+    }
+
     /// Selects the fragments of all split traces, whether they match or not, and nothing else.
     pub(crate) fn all_fragments(&self) -> TraceSelection {
         TraceSelection {

@@ -69,6 +69,11 @@ pub(crate) trait RowIndex {
         &[]
     }
 
+    /// Whether rows may be parts of spans whose other parts are in other sources.
+    fn has_zipkin_spans(&self) -> bool {
+        false
+    }
+
     /// The spans of a trace, or `None` if they have to be decoded.
     fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>>;
 

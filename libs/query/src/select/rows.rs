@@ -76,7 +76,9 @@ pub(super) fn split_traces(
     if split.is_empty() {
         return Ok(Vec::new());
     }
-    let traces = match condition_rows(index, &selection.fragment)?.set {
+    let of_parts = selection.span_part_condition(index);
+    let traces = match condition_rows(index, of_parts.as_ref().unwrap_or(&selection.fragment))?.set
+    {
         OrdinalSet::All => None,
         OrdinalSet::Some(rows) => Some(index.traces_with_rows(&rows)),
     };

@@ -15,6 +15,7 @@ use clew_traceql::plan::{AnyFieldCondition, AttributeScope, FieldCondition};
 use clew_traceql::value::Static;
 use parking_lot::RwLock;
 
+use crate::eval::pipeline::needs_whole_span;
 use crate::eval::structure::{ParentLink, SpanParent, parents};
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
@@ -84,7 +85,9 @@ impl TableSource {
 
     fn new(name: &str, table: TableHandle, rows_max: u32, tasks: TaskSpawner) -> TableSource {
         let info = table.peek(|table| {
-            let (min_time, max_time) = table.start_end().unwrap_or((0, u64::MAX));
+            // Spans without timestamps can belong to any time.
+            let (min_time, max_time) =
+                table.start_end().filter(|(_, end)| *end > 0).unwrap_or((0, u64::MAX));
             SourceInfo {
                 name: Arc::from(name),
                 kind: SourceKind::Head,
@@ -114,17 +117,41 @@ struct TableSnapshot<'a> {
     rows_max: u32,
 }
 
+impl TableSnapshot<'_> {
+    /// Each condition may hold for another part of a span. So if a trace with parts has one of the
+    /// rows, all its rows are added. Such a trace is always decoded, so the result stays exact.
+    fn add_span_parts(&self, mut found: LookupResult, always: bool) -> LookupResult {
+        let traces = self.table.traces_with_span_parts().iter();
+        let traces = traces.filter(|trace| always || self.has_row(**trace, &found.rows));
+        let mut rows: Vec<u32> =
+            traces.flat_map(|trace| self.table.rows_of_trace(*trace, self.rows_max)).collect();
+        if !rows.is_empty() {
+            rows.sort_unstable();
+            found.rows.union_with(&RowSet::from_ascending(&rows));
+        }
+        found
+    }
+}
+
 impl RowIndex for TableSnapshot<'_> {
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
-        self.table.lookup(condition, self.rows_max)
+        let found = self.table.lookup(condition, self.rows_max)?;
+        Ok(self.add_span_parts(found, needs_whole_span(condition)))
     }
 
     fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
-        self.table.lookup_any_field(condition, self.rows_max)
+        Ok(self.add_span_parts(self.table.lookup_any_field(condition, self.rows_max)?, false))
     }
 
     fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
+        if !self.table.traces_with_span_parts().is_empty() {
+            return None;
+        }
         self.table.filter(condition, rows)
+    }
+
+    fn has_zipkin_spans(&self) -> bool {
+        self.table.has_zipkin_spans()
     }
 
     fn trace_count(&self) -> u32 {
@@ -171,6 +198,9 @@ impl RowIndex for TableSnapshot<'_> {
 
     fn trace_rows(&self, ordinal: u32) -> Option<Box<dyn TraceRows + '_>> {
         let table = self.table;
+        if table.traces_with_span_parts().contains(&ordinal) {
+            return None;
+        }
         let entry = |row| {
             let RowSummary { span_id, kind, .. } = table.row_summary(row)?;
             Some(RowSortKey { id: u64::from_be_bytes(span_id), kind, row })
@@ -427,7 +457,11 @@ impl SpanSource for TableSource {
             let rows = match within {
                 None => None,
                 Some(selection) => {
-                    match exact_rows(&TableSnapshot { table, rows_max }, &selection)? {
+                    let index = TableSnapshot { table, rows_max };
+                    let with_parts = table.traces_with_span_parts();
+                    let has_no_parts =
+                        |rows: &RowSet| !with_parts.iter().any(|trace| index.has_row(*trace, rows));
+                    match exact_rows(&index, &selection)?.filter(has_no_parts) {
                         None => return Ok(None),
                         rows => rows,
                     }

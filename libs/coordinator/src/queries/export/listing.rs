@@ -273,7 +273,7 @@ impl QueryCoordinator {
         }
         let blocks: Vec<BlockRef> = listing.blocks.drain(..count).collect();
         for (BlockRef { object, block, .. }, candidates) in blocks.into_iter().zip(found) {
-            let range = RequestRange { start: block.min_time, end: block.max_time };
+            let range = RequestRange { start: block.min_time, end: block.time_bound() };
             let ids = candidates.whole.iter().map(|trace| trace.id).collect();
             listing.add_group(TraceGroup { origin: TraceOrigin::Block(object), range, ids });
             listing.add_split(candidates.split.iter().map(|trace| trace.id).collect(), range);

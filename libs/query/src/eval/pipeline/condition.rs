@@ -105,6 +105,27 @@ pub(crate) fn fragment_prefilter(condition: &Prefilter) -> Prefilter {
     }
 }
 
+/// A prefilter that some part of a Zipkin span passes if the whole span passes `condition`. Each
+/// side of `&&` may hold for another part, so only one is kept: the same one in all sources.
+pub(crate) fn span_part_prefilter(condition: &Prefilter) -> Prefilter {
+    match condition {
+        Prefilter::Condition(condition) if needs_whole_span(condition) => Prefilter::All,
+        Prefilter::And(all) => all
+            .iter()
+            .map(span_part_prefilter)
+            .min_by_key(estimate_breadth)
+            .unwrap_or(Prefilter::All),
+        Prefilter::Or(any) => Prefilter::or(any.iter().map(span_part_prefilter)),
+        _ => condition.clone(),
+    }
+}
+
+/// Whether a span can pass a condition that none of its parts passes: one may have the timestamp,
+/// and another the duration.
+pub(crate) const fn needs_whole_span(condition: &FieldCondition) -> bool {
+    matches!(condition.field, ScopedField::Intrinsic(Intrinsic::Duration))
+}
+
 /// A rough estimate of the number of matching spans.
 fn estimate_breadth(prefilter: &Prefilter) -> u8 {
     match prefilter {

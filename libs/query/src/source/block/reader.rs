@@ -117,7 +117,7 @@ impl BlockReader {
             traces: block.place.traces,
             bytes: block.place.length,
             min_time: block.place.min_time,
-            max_time: block.place.max_time,
+            max_time: block.place.time_bound(),
         };
         BlockSource {
             reader: self.clone(),

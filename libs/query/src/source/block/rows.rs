@@ -23,6 +23,10 @@ impl RowIndex for BlockSearcher {
         BlockSearcher::filter(self, condition, rows)
     }
 
+    fn has_zipkin_spans(&self) -> bool {
+        BlockSearcher::has_zipkin_spans(self)
+    }
+
     fn trace_count(&self) -> u32 {
         u32::try_from(self.traces().entries().len()).unwrap_or(u32::MAX)
     }

@@ -148,7 +148,8 @@ impl ScanPlan {
     ) -> Result<ScanPlan, BlockError> {
         let mut known = VerifiedRowsCache::with_texts(texts.to_vec());
         let mut plan = ScanPlan::default();
-        for prefilter in prefilters(selection) {
+        let of_parts = selection.span_part_condition(index);
+        for prefilter in prefilters(selection).chain(&of_parts) {
             if plan.add_conditions(index, prefilter)? {
                 let tree = plan.look_up(&VerifiedIndex::new(index, &known, &[]), prefilter)?;
                 plan.filters.push(tree);

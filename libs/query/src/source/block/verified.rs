@@ -249,6 +249,10 @@ impl RowIndex for VerifiedIndex<'_> {
         RowIndex::filter(self.index, condition, rows)
     }
 
+    fn has_zipkin_spans(&self) -> bool {
+        self.index.has_zipkin_spans()
+    }
+
     fn trace_count(&self) -> u32 {
         RowIndex::trace_count(self.index)
     }

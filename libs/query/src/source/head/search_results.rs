@@ -41,7 +41,7 @@ pub(super) fn build_results(
     for &ordinal in ordinals {
         let Some(id) = table.trace_id(ordinal) else { continue };
         builder.count(ordinal, rows_max, matches);
-        if builder.has_duplicate_spans() {
+        if builder.has_duplicate_spans() || table.traces_with_span_parts().contains(&ordinal) {
             results.with_duplicates.push(ordinal);
             continue;
         }

@@ -1,0 +1,101 @@
+//! The parts of a Zipkin span become one span, in any order, with retries, and across flushes (P3).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use clew_wiring::Role;
+use serde_json::{Value, json};
+
+use crate::actors::ClientActors;
+use crate::actors::writer::FLUSHED;
+use crate::cluster::SimCluster;
+use crate::counts::CountQuery;
+use crate::http_client::{SimHttpResponse, percent_encode};
+use crate::node::SimNode;
+
+/// The tenant that sends parts, and nothing else.
+const TENANT: usize = 8;
+const TRACES: usize = 8;
+
+/// No single part matches this.
+const QUERY: &str = r#"{ name = "get" && status = error && span.user = "ann" }"#;
+
+const ATTEMPTS: usize = 60;
+const PAUSE: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+impl ClientActors {
+    pub(crate) async fn check_span_parts(&self, cluster: &SimCluster) {
+        let ports: Vec<String> =
+            cluster.nodes_with_role(Role::Distributor).map(SimNode::zipkin_addr).collect();
+        let [early, late] = self.draw_span_parts();
+        self.send_span_parts(&ports, early).await;
+        cluster.clock.sleep(FLUSHED).await;
+        self.send_span_parts(&ports, late).await;
+        let search = format!("/api/search?start=60&end={}&q={}", u32::MAX, percent_encode(QUERY));
+        let Some(found) = self.read_json(&search).await else { return };
+        let found = found["traces"].as_array().map_or(0, Vec::len);
+        if found != TRACES {
+            self.journal.violation("P3", format_args!("{found} of {TRACES} spans have all parts"));
+        }
+        for query in [CountQuery::Tenant, CountQuery::Promql] {
+            let (text, path) = query.request(0, cluster.clock.now_unix().0);
+            let Some(response) = self.read_json(&path).await else { return };
+            let counts = query.read(&response);
+            if counts != BTreeMap::from([("get".to_owned(), TRACES)]) {
+                self.journal.violation("P3", format_args!("{text} counts parts: {counts:?}"));
+            }
+        }
+    }
+
+    /// Two batches. Each part is in one of them, or in both.
+    fn draw_span_parts(&self) -> [Vec<Value>; 2] {
+        let micros = self.client.clock.now_unix().0 / 1_000;
+        let mut batches = [Vec::new(), Vec::new()];
+        for _ in 0..TRACES {
+            let trace_id = format!("{:016x}", self.rng.next_u64().max(1));
+            for mut part in [
+                json!({"kind": "SERVER", "name": "get", "timestamp": micros, "duration": 5}),
+                json!({"kind": "SERVER", "tags": {"error": "500"}}),
+                json!({"localEndpoint": {"serviceName": "web"}, "tags": {"user": "ann"}}),
+            ] {
+                part["traceId"] = json!(trace_id);
+                part["id"] = json!("1");
+                let skipped = self.rng.next_u64() % 3;
+                for (_, batch) in (0..).zip(&mut batches).filter(|(at, _)| *at != skipped) {
+                    batch.push(part.clone());
+                }
+            }
+        }
+        batches
+    }
+
+    async fn send_span_parts(&self, ports: &[String], parts: Vec<Value>) {
+        let (path, body) = ("/api/v2/spans", Bytes::from(Value::Array(parts).to_string()));
+        let post = || self.client.post_json(self.pick(ports), path, TENANT, body.clone(), TIMEOUT);
+        self.retry_until_complete(path, post).await;
+    }
+
+    async fn read_json(&self, path: &str) -> Option<Value> {
+        let get = || self.client.get(self.pick(&self.queriers), path, TENANT, TIMEOUT);
+        Some(self.retry_until_complete(path, get).await?.json())
+    }
+
+    async fn retry_until_complete<F: Future<Output = Option<SimHttpResponse>>>(
+        &self,
+        path: &str,
+        request: impl Fn() -> F,
+    ) -> Option<SimHttpResponse> {
+        for _ in 0..ATTEMPTS {
+            match request().await {
+                Some(response) if response.status < 300 && response.partial.is_none() => {
+                    return Some(response);
+                }
+                _ => self.client.clock.sleep(PAUSE).await,
+            }
+        }
+        self.journal.violation("heal", format_args!("no complete response to {path}"));
+        None
+    }
+}
