@@ -22,6 +22,7 @@ pub mod tenant;
 pub mod time;
 pub mod trace;
 pub mod translated;
+pub mod utf8;
 pub mod wire;
 
 pub use block::TenantBlock;

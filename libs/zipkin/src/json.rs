@@ -3,9 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Formatter};
+use std::marker::PhantomData;
 
+use clew_model::otlp::json::quoted_excerpt;
+use clew_model::utf8;
 use serde::de::value::MapAccessDeserializer;
-use serde::de::{DeserializeSeed, Error, MapAccess, SeqAccess, Visitor};
+use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::span::{PARTS_MAX, ZipkinAnnotation, ZipkinSpan};
@@ -20,7 +23,7 @@ const MESSAGE_CHARS_MAX: usize = 300;
 /// [`ZipkinError`] if the JSON is something else, or the result would exceed `bytes_max`.
 pub fn json_to_otlp(json: &[u8], bytes_max: usize) -> Result<OtlpRequest, ZipkinError> {
     // One bad byte in a tag must not cost the whole batch.
-    let text = String::from_utf8_lossy(json);
+    let text = utf8::repair(json, bytes_max).ok_or(ZipkinError::TooLarge)?;
     let mut reader = serde_json::Deserializer::from_str(text.trim_start_matches('\u{feff}'));
     let mut builder = RequestBuilder::new(bytes_max);
     match SpanSink(&mut builder).deserialize(&mut reader).and_then(|()| reader.end()) {
@@ -48,6 +51,10 @@ impl<'de> Visitor<'de> for SpanSink<'_> {
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("a span or a list of spans")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(E::invalid_type(quoted_excerpt(text), &self))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {
@@ -123,6 +130,48 @@ pub(crate) fn port<'de, D: Deserializer<'de>>(from: D) -> Result<u16, D::Error> 
     Ok(ScalarText::deserialize(from)?.0.and_then(|text| text.parse().ok()).unwrap_or(0))
 }
 
+pub(crate) fn non_text<'de, D: Deserializer<'de>, T: Deserialize<'de>>(
+    from: D,
+) -> Result<Option<T>, D::Error> {
+    NonTextSeed(PhantomData).deserialize(from)
+}
+
+/// Reads an optional object or boolean. Unlike a derived visitor, it quotes only the start of a
+/// string that it finds instead.
+struct NonTextSeed<T>(PhantomData<T>);
+
+impl<'de, T: Deserialize<'de>> DeserializeSeed<'de> for NonTextSeed<T> {
+    type Value = Option<T>;
+
+    fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<Option<T>, D::Error> {
+        from.deserialize_any(self)
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Visitor<'de> for NonTextSeed<T> {
+    type Value = Option<T>;
+
+    fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        f.write_str("an object, or a boolean for a flag")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(E::invalid_type(quoted_excerpt(text), &self))
+    }
+
+    fn visit_unit<E>(self) -> Result<Option<T>, E> {
+        Ok(None)
+    }
+
+    fn visit_bool<E: Error>(self, flag: bool) -> Result<Option<T>, E> {
+        T::deserialize(flag.into_deserializer()).map(Some)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Option<T>, A::Error> {
+        T::deserialize(MapAccessDeserializer::new(fields)).map(Some)
+    }
+}
+
 pub(crate) fn tags<'de, D: Deserializer<'de>>(
     from: D,
 ) -> Result<BTreeMap<String, String>, D::Error> {
@@ -136,6 +185,10 @@ impl<'de> Visitor<'de> for TagsVisitor {
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("an object of tags")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(E::invalid_type(quoted_excerpt(text), &self))
     }
 
     fn visit_unit<E>(self) -> Result<Self::Value, E> {
@@ -168,15 +221,19 @@ impl<'de> Visitor<'de> for AnnotationsVisitor {
         f.write_str("a list of annotations")
     }
 
+    fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(E::invalid_type(quoted_excerpt(text), &self))
+    }
+
     fn visit_unit<E>(self) -> Result<Self::Value, E> {
         Ok(Vec::new())
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
         let mut annotations = Vec::new();
-        while let Some(annotation) = list.next_element()? {
+        while let Some(annotation) = list.next_element_seed(NonTextSeed(PhantomData))? {
             if annotations.len() <= PARTS_MAX {
-                annotations.push(annotation);
+                annotations.extend(annotation);
             }
         }
         Ok(annotations)

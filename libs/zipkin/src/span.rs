@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use clew_model::otlp::view::kind;
 use serde::{Deserialize, Serialize};
 
-use crate::json::{annotations, micros, port, tags};
+use crate::json::{annotations, micros, non_text, port, tags};
 
 /// The most tags, and the most annotations, that are read of a span. This bounds memory; the
 /// distributor's limits are lower.
@@ -35,21 +35,30 @@ pub(crate) struct ZipkinSpan {
     pub(crate) timestamp: u64,
     #[serde(deserialize_with = "micros", skip_serializing_if = "is_default")]
     pub(crate) duration: u64,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "non_text", skip_serializing_if = "is_default")]
     pub(crate) local_endpoint: Option<ZipkinEndpoint>,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "non_text", skip_serializing_if = "is_default")]
     pub(crate) remote_endpoint: Option<ZipkinEndpoint>,
     #[serde(deserialize_with = "annotations", skip_serializing_if = "Vec::is_empty")]
     pub(crate) annotations: Vec<ZipkinAnnotation>,
     #[serde(deserialize_with = "tags", skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) tags: BTreeMap<String, String>,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "non_text", skip_serializing_if = "is_default")]
     pub(crate) debug: Option<bool>,
-    #[serde(skip_serializing_if = "is_default")]
+    #[serde(deserialize_with = "non_text", skip_serializing_if = "is_default")]
     pub(crate) shared: Option<bool>,
     /// Only spans of API v1 have this.
     #[serde(skip_serializing)]
     pub(crate) binary_annotations: Option<serde::de::IgnoredAny>,
+}
+
+impl ZipkinSpan {
+    /// The length of its name, tags and annotations.
+    pub(crate) fn text_bytes(&self) -> usize {
+        let tags = self.tags.iter().map(|(key, value)| key.len() + value.len());
+        let annotations = self.annotations.iter().map(|annotation| annotation.value.len());
+        self.name.iter().map(String::len).chain(tags).chain(annotations).sum()
+    }
 }
 
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -71,6 +71,11 @@ impl RequestBuilder {
         self.bytes > self.bytes_max
     }
 
+    /// How much larger the request may become.
+    pub(crate) fn bytes_left(&self) -> usize {
+        self.bytes_max.saturating_sub(self.bytes)
+    }
+
     /// Adds a span, or counts it as rejected.
     pub(crate) fn add(&mut self, mut span: ZipkinSpan) -> Result<(), ZipkinError> {
         let ids = match check_span(&span) {
@@ -87,6 +92,9 @@ impl RequestBuilder {
             Vec::new()
         });
         let before = out.len();
+        // With room to spare, so that the buffer does not double right after a huge text.
+        let text_bytes = span.text_bytes();
+        out.reserve(text_bytes + text_bytes / 16);
         put_message(out, 2, |out| put_span(out, &ids, span));
         self.bytes += out.len() - before;
         if self.is_too_large() { Err(ZipkinError::TooLarge) } else { Ok(()) }

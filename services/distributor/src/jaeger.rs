@@ -26,16 +26,19 @@ const HTTP_PATH: &str = "/api/traces";
 
 const GRPC: SpanTranslator = SpanTranslator {
     protocol: "jaeger_grpc",
+    is_text: false,
     translate: |body, bytes_max| into_parts(protobuf_to_otlp(body, bytes_max)),
 };
 
 const THRIFT_HTTP: SpanTranslator = SpanTranslator {
     protocol: "jaeger_thrift_http",
+    is_text: false,
     translate: |body, bytes_max| into_parts(thrift_to_otlp(body, bytes_max)),
 };
 
 const THRIFT_UDP: SpanTranslator = SpanTranslator {
     protocol: "jaeger_thrift_udp",
+    is_text: false,
     translate: |body, bytes_max| into_parts(datagram_to_otlp(body, bytes_max)),
 };
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_model::otlp::request::repair_exceeds;
 use clew_model::otlp::{
     IgnoredFields, RejectReason, Rejections, ScannedRequest, json_copy_len, repair_utf8, scan,
     transcode_json, unwrap_trace_response,
@@ -27,6 +28,9 @@ use crate::translate::SpanTranslator;
 /// Larger bodies are checked and divided off the async threads; this much takes about a fifth of a
 /// millisecond.
 const INLINE_BYTES_MAX: usize = 64 << 10;
+
+/// For a request that is only too large after its repair.
+pub(crate) const REPAIRED_FORM: &str = "with its invalid UTF-8 replaced";
 
 /// The result of an accepted request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -196,6 +200,8 @@ impl IngestContext {
         body: Bytes,
         permit: &mut AdmissionPermit,
     ) -> Result<Bytes, PushError> {
+        // Rules look at repaired copies of texts.
+        self.check_repaired_size(&body)?;
         let longest = GROWTH_MAX * body.len();
         permit.grow(longest)?;
         let Some(redacted) = rules.apply(&body) else {
@@ -215,12 +221,21 @@ impl IngestContext {
             return Ok(scanned);
         }
         drop(scanned);
+        self.check_repaired_size(&body)?;
         let longest = 3 * body.len();
         permit.grow(longest)?;
         let repaired = Bytes::from(repair_utf8(&body));
         permit.shrink((body.len() + longest).saturating_sub(repaired.len()));
         drop(body);
         Ok(scan(&repaired, &self.scan_limits)?)
+    }
+
+    fn check_repaired_size(&self, body: &[u8]) -> Result<(), PushError> {
+        let bytes_max = self.scan_limits.request_bytes_max;
+        if repair_exceeds(body, bytes_max) {
+            return Err(PushError::TooLarge { form: REPAIRED_FORM, bytes_max });
+        }
+        Ok(())
     }
 
     fn limit_spans(

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use axum::body::Body;
 use bytes::Bytes;
 use clew_model::otlp::Rejections;
+use clew_model::otlp::view::is_utf8;
+use clew_model::utf8::repaired_len;
 use http::{Request, Response, StatusCode};
 
 use crate::admission::AdmissionPermit;
 use crate::context::IngestContext;
 use crate::error::PushError;
 use crate::http::{error_response, receive, text_response};
-use crate::push::BodyFormat;
+use crate::push::{BodyFormat, REPAIRED_FORM};
 use crate::response;
 
 /// How many times as large as its original a translation may be. That much is reserved. The spans
@@ -31,6 +33,8 @@ pub(crate) type TranslateFn = fn(&[u8], usize) -> Result<(Vec<u8>, Rejections), 
 pub(crate) struct SpanTranslator {
     /// The label `protocol` of metrics.
     pub(crate) protocol: &'static str,
+    /// Whether the whole body is text, of which a repaired copy is made if it is not UTF-8.
+    pub(crate) is_text: bool,
     pub(crate) translate: TranslateFn,
 }
 
@@ -50,9 +54,16 @@ impl SpanTranslator {
         bytes_max: usize,
         permit: &mut AdmissionPermit,
     ) -> Result<(Bytes, Rejections), PushError> {
-        let reserved = bytes_max.min(GROWTH_MAX * body.len() + SLACK_BYTES);
+        let repaired = match self.is_text && !is_utf8(&body) {
+            true => repaired_len(&body, bytes_max)
+                .ok_or(PushError::TooLarge { form: REPAIRED_FORM, bytes_max })?,
+            false => 0,
+        };
+        let otlp_max = bytes_max.min(GROWTH_MAX * body.len() + SLACK_BYTES);
+        // Spans are collected by resource, and then copied into the request.
+        let reserved = repaired + 2 * otlp_max;
         permit.grow(reserved)?;
-        let (otlp, rejected) = (self.translate)(&body, reserved)?;
+        let (otlp, rejected) = (self.translate)(&body, otlp_max)?;
         permit.shrink((body.len() + reserved).saturating_sub(otlp.len()));
         Ok((otlp.into(), rejected))
     }

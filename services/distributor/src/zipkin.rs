@@ -18,11 +18,13 @@ use crate::translate::{SpanTranslator, accept_http};
 
 const JSON: SpanTranslator = SpanTranslator {
     protocol: "zipkin_json",
+    is_text: true,
     translate: |body, bytes_max| into_parts(json_to_otlp(body, bytes_max), bytes_max),
 };
 
 const PROTOBUF: SpanTranslator = SpanTranslator {
     protocol: "zipkin_protobuf",
+    is_text: false,
     translate: |body, bytes_max| into_parts(protobuf_to_otlp(body, bytes_max), bytes_max),
 };
 

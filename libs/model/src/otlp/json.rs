@@ -25,6 +25,7 @@ use super::request::ScanLimits;
 use crate::ModelError;
 
 pub use self::encoding::json_copy_len;
+pub use self::text::quoted_excerpt;
 
 /// The longest error message; parser messages may quote the input.
 const MESSAGE_BYTES_MAX: usize = 300;

@@ -22,7 +22,7 @@ use self::check::{SpanDefect, check_resource_or_scope, check_span};
 pub use self::limits::{ScanLimits, VALUE_DEPTH_MAX};
 pub use self::regroup::regroup;
 pub use self::rejection::{RejectReason, Rejections};
-pub use self::repair_utf8::repair_utf8;
+pub use self::repair_utf8::{repair_exceeds, repair_utf8};
 use super::IgnoredFields;
 use super::envelope::{CHILDREN, Envelope};
 use super::schema::{self, MessageDef};

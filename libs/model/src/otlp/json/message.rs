@@ -6,7 +6,7 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess,
 
 use super::number::NumberSeed;
 use super::presence::FieldPresence;
-use super::text::{BytesSeed, JsonKey, KeySeed, StringFieldFormat};
+use super::text::{BytesSeed, JsonKey, KeySeed, StringFieldFormat, quoted_excerpt};
 use crate::otlp::IgnoredFields;
 use crate::otlp::schema::{FieldDef, FieldKind, MessageDef, RESOURCE_SPANS, SCOPE_SPANS, SPAN};
 use crate::wire::{begin_message, end_message, put_bytes_field};
@@ -38,6 +38,10 @@ impl<'de> Visitor<'de> for MessageSeed<'_> {
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "an object ({})", self.def.name)
+    }
+
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(E::invalid_type(quoted_excerpt(text), &self))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
@@ -92,6 +96,10 @@ impl<'de> Visitor<'de> for RepeatedSeed<'_> {
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "an array ({})", self.field.json)
+    }
+
+    fn visit_str<E: serde::de::Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(E::invalid_type(quoted_excerpt(text), &self))
     }
 
     fn visit_unit<E: serde::de::Error>(self) -> Result<(), E> {

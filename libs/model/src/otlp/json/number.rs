@@ -5,6 +5,7 @@ use std::fmt::{self, Formatter};
 use serde::de::{DeserializeSeed, Deserializer, Error, Unexpected, Visitor};
 
 use super::presence::FieldPresence;
+use super::text::quoted_excerpt;
 use crate::otlp::schema::{FieldDef, FieldKind};
 use crate::wire::{put_fixed32_field, put_fixed64_field, put_varint_field};
 
@@ -91,7 +92,7 @@ impl Visitor<'_> for NumberSeed<'_> {
         };
         match number {
             Some(number) => self.put(number),
-            None => Err(E::invalid_value(Unexpected::Str(text), &self)),
+            None => Err(E::invalid_value(quoted_excerpt(text), &self)),
         }
     }
 }

@@ -5,7 +5,7 @@ use std::fmt::{self, Formatter};
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 
 use super::message::{RepeatedSeed, TranscodeOutput};
-use super::text::{JsonKey, KeySeed};
+use super::text::{JsonKey, KeySeed, quoted_excerpt};
 use crate::otlp::schema::TRACES_DATA;
 
 /// The fields in which query APIs return OTLP: version 2 of Tempo's, and version 3 of Jaeger's.
@@ -41,6 +41,10 @@ impl<'de> Visitor<'de> for RequestSeed<'_> {
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
         f.write_str("an object with resourceSpans")
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
+        Err(E::invalid_type(quoted_excerpt(text), &self))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<JsonEnvelope, A::Error> {

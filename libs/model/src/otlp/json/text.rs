@@ -5,7 +5,7 @@ use std::fmt::{self, Formatter};
 use base64::Engine as _;
 use base64::alphabet::{STANDARD, URL_SAFE};
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
-use serde::de::{DeserializeSeed, Deserializer, Error, Visitor};
+use serde::de::{DeserializeSeed, Deserializer, Error, Unexpected, Visitor};
 
 use crate::id::from_hex;
 use crate::otlp::schema::{FieldDef, MessageDef};
@@ -18,6 +18,12 @@ const BASE64_URL: GeneralPurpose = GeneralPurpose::new(&URL_SAFE, CONFIG);
 
 /// The longest name of an unknown field that is kept, in bytes.
 const NAME_BYTES_MAX: usize = 64;
+
+/// The start of a string, for an error. Serde would quote all of it, at up to six times its size.
+pub fn quoted_excerpt(text: &str) -> Unexpected<'_> {
+    const CHARS_MAX: usize = 64;
+    Unexpected::Str(text.char_indices().nth(CHARS_MAX).map_or(text, |(end, _)| &text[..end]))
+}
 
 /// A key of a JSON object.
 pub(super) enum JsonKey {
