@@ -1,6 +1,12 @@
 //! The tags that stand for fields of OTLP.
 
 use clew_model::otlp::view::kind;
+pub(crate) use clew_model::translated::jaeger::{
+    EVENT, MESSAGE, SHADOWED_SERVICE_NAME, TRACE_STATE,
+};
+pub(crate) use clew_model::translated::otel::{
+    LIBRARY_NAME, LIBRARY_VERSION, SCOPE_NAME, SCOPE_VERSION, STATUS_DESCRIPTION,
+};
 
 /// The service name of a resource that has none.
 pub const NO_SERVICE_NAME: &str = "OTLPResourceNoServiceName";
@@ -8,18 +14,6 @@ pub const NO_SERVICE_NAME: &str = "OTLPResourceNoServiceName";
 pub(crate) const SPAN_KIND: &str = "span.kind";
 pub(crate) const ERROR: &str = "error";
 pub(crate) const STATUS_CODE: &str = "otel.status_code";
-pub(crate) const STATUS_DESCRIPTION: &str = "otel.status_description";
-pub(crate) const SCOPE_NAME: &str = "otel.scope.name";
-pub(crate) const SCOPE_VERSION: &str = "otel.scope.version";
-pub(crate) const LIBRARY_NAME: &str = "otel.library.name";
-pub(crate) const LIBRARY_VERSION: &str = "otel.library.version";
-pub(crate) const TRACE_STATE: &str = "w3c.tracestate";
-/// The log field with the name of an event.
-pub(crate) const EVENT: &str = "event";
-/// The log field that names an event if there is no [`EVENT`].
-pub(crate) const MESSAGE: &str = "message";
-/// The resource attribute for a process tag `service.name` that contradicts the service name.
-pub(crate) const SHADOWED_SERVICE_NAME: &str = "jaeger.process.service.name";
 /// The value of `opentracing.ref_type` for a link that is no further parent.
 pub(crate) const FOLLOWS_FROM: &str = "follows_from";
 

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use clew_model::otlp::view::{LINK_TO_PARENT, LINK_TYPE, status};
 use clew_model::otlp::{RejectReason, Rejections};
 use clew_model::trace::SERVICE_NAME;
+use clew_model::translated::jaeger::SCHEMA_URL;
 use clew_model::wire::{
     begin_message, bytes_field_len, end_message, put_bytes_field, put_fixed32_field,
     put_fixed64_field, put_len_header, put_varint_field,
@@ -79,7 +80,7 @@ impl OtlpBuilder {
         let fields = SpanFields::from_tags(&span.tags);
         let scope = fields.encode_scope();
         let is_new = !self.scopes[process.0].contains_key(&scope);
-        let scope_bytes = if is_new { scope.len() + GROUP_OVERHEAD } else { 0 };
+        let scope_bytes = if is_new { scope.len() + SCHEMA_URL.len() + GROUP_OVERHEAD } else { 0 };
         let out = self.scopes[process.0].entry(scope).or_default();
         let before = out.len();
         put_message(out, 2, |out| put_span(out, span, &fields, start, end));
@@ -109,9 +110,12 @@ impl OtlpBuilder {
             put_message(&mut bytes, 1, |out| {
                 put_bytes_field(out, 1, &resource);
                 for (scope, spans) in scopes {
-                    put_len_header(out, 2, bytes_field_len(1, scope.len()) + spans.len());
+                    let envelope =
+                        bytes_field_len(1, scope.len()) + bytes_field_len(3, SCHEMA_URL.len());
+                    put_len_header(out, 2, envelope + spans.len());
                     put_bytes_field(out, 1, &scope);
                     out.extend_from_slice(&spans);
+                    put_bytes_field(out, 3, SCHEMA_URL.as_bytes());
                 }
             });
         }

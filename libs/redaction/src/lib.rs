@@ -5,15 +5,18 @@
 //! - `drop`, `hash` and `cut` select attributes by name, wherever they are: in resources, scopes,
 //!   spans, events, links, and nested in other attributes. The first matching rule applies.
 //! - `mask` replaces substrings, in every string field of OTLP.
+//! - Rules follow the values that a translation from Jaeger or Zipkin has moved or copied.
 //!
 //! Redaction runs before validation, so malformed parts are copied unchanged and rejected later.
 
+mod json_text;
 mod mask;
 mod matcher;
 mod presets;
 mod rewrite;
 mod rule;
 mod rules;
+mod translated;
 
 pub use rewrite::{GROWTH_MAX, RedactedRequest, RedactionCounts};
 pub use rule::{KEY_BYTES_MIN, RULES_MAX, RedactionRuleError};

@@ -1,5 +1,7 @@
 //! Rewrites an OTLP request field by field (opentelemetry-proto, `trace/v1/trace.proto`).
 
+mod fields;
+
 use std::borrow::Cow;
 use std::ops::Range;
 
@@ -13,6 +15,7 @@ use clew_model::wire::{
 use crate::presets::{find_credential_start, is_credential_header};
 use crate::rule::RedactionAction;
 use crate::rules::TenantRedactionRules;
+use crate::translated::{SpanProtocol, last_field, original_name, strictest};
 
 /// A rewritten request is at most this many times as long as the original.
 pub const GROWTH_MAX: usize = 3;
@@ -68,6 +71,9 @@ impl TenantRedactionRules {
             rules: self,
             counts: RedactionCounts::default(),
             secret_ranges: Vec::new(),
+            protocol: SpanProtocol::Otlp,
+            status_action: None,
+            event_action: None,
         };
         let mut out = Vec::with_capacity(body.len());
         rewriter.rewrite_message(body, OtlpMessageKind::Request, &mut out);
@@ -144,11 +150,21 @@ struct RequestRedactor<'r> {
     counts: RedactionCounts,
     /// The secrets in the current string. A field, so that the allocation is reused.
     secret_ranges: Vec<Range<usize>>,
+    /// The protocol of the current scope's spans.
+    protocol: SpanProtocol,
+    /// For the status message of the current span.
+    status_action: Option<RedactionAction>,
+    /// For the name of the current event.
+    event_action: Option<RedactionAction>,
 }
 
 impl RequestRedactor<'_> {
     fn rewrite_message(&mut self, raw: &[u8], message: OtlpMessageKind, out: &mut Vec<u8>) {
+        self.enter_message(raw, message);
         copy_message(raw, out, |number, content, out| {
+            if self.rewrite_translated_field(message, number, content, out) {
+                return true;
+            }
             match message.field_role(number) {
                 FieldRole::Message(inner) => {
                     let start = begin_message(out, number);
@@ -166,7 +182,10 @@ impl RequestRedactor<'_> {
 
     fn rewrite_attribute(&mut self, number: u32, raw: &[u8], depth_left: u32, out: &mut Vec<u8>) {
         let name = attribute_key(raw);
-        let action = self.rules.action(&name);
+        // An empty string stands for a field that an endpoint lacks.
+        let original = original_name(&name).filter(|_| last_field(raw, VALUE) != b"\x0a\x00");
+        let action =
+            strictest(self.rules.action(&name), original.and_then(|name| self.rules.action(name)));
         if action == Some(RedactionAction::Drop) {
             self.counts.dropped += 1;
             return;
@@ -251,11 +270,14 @@ impl RequestRedactor<'_> {
 
     /// Writes the keyed hash of `input` as the string value of an attribute.
     fn write_hash(&mut self, input: &[u8], out: &mut Vec<u8>) {
-        let hash = hmac::sign(&self.rules.key, input);
         let start = begin_message(out, VALUE);
-        put_bytes_field(out, 1, to_hex(&hash.as_ref()[..HASH_BYTES]).as_bytes());
+        put_bytes_field(out, 1, self.hash(input).as_bytes());
         end_message(out, start);
+    }
+
+    fn hash(&mut self, input: &[u8]) -> String {
         self.counts.hashed += 1;
+        to_hex(&hmac::sign(&self.rules.key, input).as_ref()[..HASH_BYTES])
     }
 
     /// Masks each member of a W3C trace state separately, so that the list stays valid.

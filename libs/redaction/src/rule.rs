@@ -34,8 +34,8 @@ pub enum RedactionRuleError {
     Key,
 }
 
-/// What happens to an attribute whose name matches.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// What happens to an attribute whose name matches, from the strictest action on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RedactionAction {
     Drop,
     Hash,

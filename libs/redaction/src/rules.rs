@@ -11,6 +11,7 @@ use crate::mask::Mask;
 use crate::rule::{
     KEY_BYTES_MIN, RULES_MAX, RedactionAction, RedactionRule, RedactionRuleError, RuleEffect,
 };
+use crate::translated::FieldRules;
 
 /// The redaction rules of all tenants.
 #[derive(Debug, Default)]
@@ -26,6 +27,7 @@ pub struct TenantRedactionRules {
     names: RegexSet,
     /// The action for each pattern in `names`.
     actions: Vec<RedactionAction>,
+    pub(crate) fields: FieldRules,
     pub(crate) masks: Vec<Arc<Mask>>,
     pub(crate) key: hmac::Key,
 }
@@ -90,7 +92,9 @@ impl TenantRedactionRules {
             rule: "all names together".to_owned(),
             reason: error.to_string(),
         })?;
-        Ok(TenantRedactionRules { names, actions, masks, key: key.clone() })
+        let (fields, key) = (FieldRules::default(), key.clone());
+        let rules = TenantRedactionRules { names, actions, fields, masks, key };
+        Ok(TenantRedactionRules { fields: FieldRules::new(|name| rules.action(name)), ..rules })
     }
 
     /// The action for attributes with this name. Attributes without a name are left alone.

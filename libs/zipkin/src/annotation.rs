@@ -6,7 +6,21 @@ use serde_json::{Map, Value};
 /// Longer annotations stay text, because a JSON tree takes many times the memory of its source.
 const PARSED_BYTES_MAX: usize = 64 << 10;
 
-/// The name and attributes of the event, if the annotation has this form and no nested values.
+/// Deeper annotations stay text, so that the distributor's limit on nesting does not reject them.
+const DEPTH_MAX: u32 = 8;
+
+/// Whether an attribute can hold the value exactly.
+fn fits_attribute(value: &Value, depth_left: u32) -> bool {
+    let fits = |inner| depth_left > 1 && fits_attribute(inner, depth_left - 1);
+    match value {
+        Value::Array(elements) => elements.iter().all(fits),
+        Value::Object(members) => members.values().all(fits),
+        Value::Number(number) => number.is_i64() || number.is_f64(),
+        Value::Null | Value::Bool(_) | Value::String(_) => true,
+    }
+}
+
+/// The name and attributes of the event, if the annotation has this form.
 pub(crate) fn parse_event(text: &str) -> Option<(String, Map<String, Value>)> {
     if text.len() > PARSED_BYTES_MAX {
         return None;
@@ -20,9 +34,7 @@ pub(crate) fn parse_event(text: &str) -> Option<(String, Map<String, Value>)> {
     let (Some((name, Value::Object(attributes))), None) = (entries.next(), entries.next()) else {
         return None;
     };
-    let is_scalar =
-        |value: &Value| value.is_string() || value.is_boolean() || value.is_i64() || value.is_f64();
-    attributes.values().all(is_scalar).then_some((name, attributes))
+    attributes.values().all(|value| fits_attribute(value, DEPTH_MAX)).then_some((name, attributes))
 }
 
 pub(crate) fn format_event(name: &str, attributes: Map<String, Value>) -> String {

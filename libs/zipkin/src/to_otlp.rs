@@ -270,17 +270,27 @@ fn to_nanos(micros: u64) -> u64 {
     micros.saturating_mul(1_000)
 }
 
-/// Writes a `KeyValue` with a scalar value.
+/// Writes a `KeyValue`.
 fn put_attribute(out: &mut Vec<u8>, number: u32, key: &str, value: &Value) {
     put_message(out, number, |out| {
         put_text(out, 1, key);
-        put_message(out, 2, |out| match (value, value.as_i64(), value.as_f64()) {
-            (Value::String(text), ..) => put_bytes_field(out, 1, text.as_bytes()),
-            (Value::Bool(flag), ..) => put_varint_field(out, 2, u64::from(*flag)),
-            (_, Some(integer), _) => put_varint_field(out, 3, integer.cast_unsigned()),
-            (_, _, Some(float)) => put_fixed64_field(out, 4, float.to_bits()),
-            _ => {}
-        });
+        put_value(out, 2, value);
+    });
+}
+
+fn put_value(out: &mut Vec<u8>, number: u32, value: &Value) {
+    put_message(out, number, |out| match (value, value.as_i64(), value.as_f64()) {
+        (Value::String(text), ..) => put_bytes_field(out, 1, text.as_bytes()),
+        (Value::Bool(flag), ..) => put_varint_field(out, 2, u64::from(*flag)),
+        (_, Some(integer), _) => put_varint_field(out, 3, integer.cast_unsigned()),
+        (_, _, Some(float)) => put_fixed64_field(out, 4, float.to_bits()),
+        (Value::Array(elements), ..) => put_message(out, 5, |out| {
+            elements.iter().for_each(|element| put_value(out, 1, element));
+        }),
+        (Value::Object(members), ..) => put_message(out, 6, |out| {
+            members.iter().for_each(|(key, member)| put_attribute(out, 1, key, member));
+        }),
+        _ => {}
     });
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use clew_model::translated::jaeger;
 use serde_json::{Value, json};
 
 use crate::json::otlp::{pad_id, transcode_request};
@@ -72,9 +73,11 @@ impl FrameRow {
             "name": self.text("instrumentationLibraryName"),
             "version": self.text("instrumentationLibraryVersion"),
         });
+        // Redaction has to know if fields were tags, as they are in frames without this column.
+        let schema = if self.0.contains_key("statusCode") { "" } else { jaeger::SCHEMA_URL };
         let request = json!({ "resourceSpans": [{
             "resource": { "attributes": to_attributes(&service_tags) },
-            "scopeSpans": [{ "scope": scope, "spans": [span] }],
+            "scopeSpans": [{ "scope": scope, "spans": [span], "schemaUrl": schema }],
         }] });
         transcode_request(&request.to_string())
     }
