@@ -53,6 +53,8 @@ pub use rpc::{AddressResolver, MESSAGE_DEADLINE, PeerServer, PeerTransport};
 pub use shard::ShardState;
 #[cfg(feature = "test-support")]
 pub use store::SimulatedDisk;
+#[cfg(feature = "rocksdb")]
+pub use store::repair::{DamagedLog, DroppedTail, SurvivingLog};
 pub use store::{LogOptions, LogStore};
 pub use transport::{NoPeers, Transport};
 pub use wire::MESSAGE_BYTES_MAX;

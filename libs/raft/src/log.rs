@@ -290,7 +290,7 @@ pub(crate) fn last_log_id(
     Ok(newest.map(|entry| entry.log_id).max(purged(store, group)?))
 }
 
-fn decode(key: &[u8], value: &[u8]) -> Result<RaftEntry, RaftGroupError> {
+pub(crate) fn decode(key: &[u8], value: &[u8]) -> Result<RaftEntry, RaftGroupError> {
     let msg: EntryMsg = codec::unframe("log entry", Bytes::copy_from_slice(value))?;
     let entry = codec::entry_from_msg(msg)?;
     if keys::entry_index(key) != Some(entry.log_id.index) {

@@ -82,7 +82,7 @@ impl ShardState {
         self.memberships.drain(..below.saturating_sub(1));
     }
 
-    fn current_membership(&self) -> StoredMembership {
+    pub(crate) fn current_membership(&self) -> StoredMembership {
         self.memberships.last().cloned().unwrap_or_default()
     }
 

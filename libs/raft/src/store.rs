@@ -13,11 +13,15 @@ pub(crate) mod keys;
 mod options;
 mod removed;
 #[cfg(feature = "rocksdb")]
+pub(crate) mod repair;
+#[cfg(feature = "rocksdb")]
 mod rocks;
 mod seed_group;
 #[cfg(feature = "test-support")]
 mod simulated;
 pub(crate) mod snapshots;
+#[cfg(feature = "rocksdb")]
+mod wal_file;
 mod write_op;
 mod writer;
 

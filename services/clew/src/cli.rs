@@ -59,6 +59,8 @@ pub(crate) enum ClewCommand {
     Analyse(AnalyseArgs),
     /// Check that the catalog and the bucket agree
     Fsck(FsckArgs),
+    /// Bring back a node that does not start because its log is damaged
+    Log(crate::log_repair::LogArgs),
     /// Monitor a cluster from outside: send test traces, read them back, and export the results as
     /// metrics
     Probe(ProbeArgs),

@@ -7,6 +7,7 @@ mod grpc_errors;
 mod http_client;
 mod import;
 mod jaeger_udp;
+mod log_repair;
 mod node_gauges;
 mod protocol_ports;
 mod serve;
@@ -98,6 +99,7 @@ fn main() -> ExitCode {
             run_streaming(async |out| catalog::run(command, out).await)
         }
         ClewCommand::Fsck(command) => run_streaming(async |out| fsck::run(command, out).await),
+        ClewCommand::Log(args) => run_streaming(async |out| log_repair::run(args, out)),
         ClewCommand::Probe(options) => probe(options),
         ClewCommand::Health(options) => run_and_print(async |_| probe::health(options).await),
         ClewCommand::CheckRollback(options) => run_and_print(async |_| rollback::check(&options)),

@@ -9,7 +9,7 @@ use clew_config::ConfigError;
 use clew_net::http_server::{self, Listener, ListenerLimits};
 use clew_net::rpc::{ChannelPool, Dialer};
 use clew_net::tls::{TlsCredentials, TlsMetrics};
-use clew_raft::{LogOptions, LogStore, PeerTransport};
+use clew_raft::{LogOptions, LogStore, PeerTransport, RaftGroupError};
 use clew_runtime::Deps;
 use clew_runtime::disk::register_disk_metrics;
 use clew_storage::Bucket;
@@ -25,6 +25,9 @@ use crate::node_gauges::{ClusterGaugeUpdater, ClusterGauges, NodeGauges};
 use crate::protocol_ports::ProtocolListeners;
 use crate::skewed_clock;
 use crate::status::ProcessStatus;
+
+/// Where the log database is in the data directory.
+pub(crate) const LOG_DIRECTORY: &str = "raft";
 
 /// Why a process could not start, or had to exit.
 #[derive(Debug, thiserror::Error)]
@@ -48,8 +51,15 @@ pub(crate) enum ServeError {
          catalog restore`"
     )]
     LogLost { path: String },
+    #[error(
+        "the log: {source}. A power cut can cause this. On a single node, `clew log repair \
+         --data-dir {data_dir}` drops the damaged end; with --dry-run, it only says what that is. In \
+         a cluster, run `clew log reset --data-dir {data_dir}`: the node then recovers from the \
+         other replicas before it votes"
+    )]
+    LogDamaged { data_dir: String, source: RaftGroupError },
     #[error("the log: {0}")]
-    Log(#[from] clew_raft::RaftGroupError),
+    Log(#[from] RaftGroupError),
     #[error(transparent)]
     Roles(#[from] clew_wiring::StartupError),
     #[error("cannot wait for signals: {0}")]
@@ -194,12 +204,17 @@ fn open_platform(
 }
 
 fn open_log(data_dir: &Path, deps: &Deps) -> Result<Arc<LogStore>, ServeError> {
-    let directory = data_dir.join("raft");
+    let directory = data_dir.join(LOG_DIRECTORY);
     // A replica that lost its log must not pose as the one that had it.
     if data_dir.join(clew_ingester::DISK_ID_FILE).exists() && !directory.join("CURRENT").exists() {
         return Err(ServeError::LogLost { path: directory.display().to_string() });
     }
-    Ok(LogStore::open(&directory, &LogOptions::default(), deps)?)
+    LogStore::open(&directory, &LogOptions::default(), deps).map_err(|source| match source {
+        RaftGroupError::Corrupt { .. } => {
+            ServeError::LogDamaged { data_dir: data_dir.display().to_string(), source }
+        }
+        _ => source.into(),
+    })
 }
 
 /// Number of cores that this process may use.

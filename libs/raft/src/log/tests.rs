@@ -137,6 +137,32 @@ async fn a_torn_tail_loses_only_the_torn_write() {
     }
 }
 
+#[tokio::test]
+async fn a_repair_drops_exactly_what_it_reports() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = open_store(dir.path());
+    store.claim(GROUP, crate::ReplicaId(1)).await.unwrap();
+    let (mut log, mut ends) = (open_log(&store), Vec::new());
+    for index in 0..6 {
+        // Some of these cross the blocks of the file.
+        let payload = EntryPayload::Normal(LogCommand::Data(vec![7; 20_000].into()));
+        log.blocking_append([RaftEntry { log_id: id(1, index), payload }]).await.unwrap();
+        ends.push(std::fs::read(write_ahead_log(dir.path())).unwrap().len());
+    }
+    for (last, end) in (0..5).zip(ends) {
+        let image = crash_image(dir.path());
+        let file = write_ahead_log(image.path());
+        let mut bytes = std::fs::read(&file).unwrap();
+        bytes[end + 15_000..].fill(0);
+        std::fs::write(&file, &bytes).unwrap();
+        let damaged = crate::DamagedLog::inspect(image.path(), &Deps::system(1)).unwrap().unwrap();
+        assert_eq!((damaged.dropped[0].offset, damaged.groups[0].last_index), (end, Some(last)));
+        assert!(std::fs::read(&file).unwrap() == bytes);
+        damaged.truncate().unwrap();
+        assert_eq!(last_log_id(&open_store(image.path()), GROUP).unwrap(), Some(id(1, last)));
+    }
+}
+
 /// The default recovery mode would silently drop the damaged record and all later ones.
 #[tokio::test]
 async fn a_damaged_synced_record_is_not_dropped() {

@@ -14,16 +14,46 @@ use super::options::LogOptions;
 use super::write_op::WriteOp;
 use crate::error::RaftGroupError;
 
+/// What opening does about a damaged record in the write-ahead log.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum OpenMode {
+    /// It fails.
+    Strict,
+    /// It reads up to that record, and changes nothing.
+    Preview,
+    /// It drops that record and all later ones.
+    Truncate,
+}
+
 /// An open database.
 pub(crate) struct RocksDbStore(DB);
 
 impl RocksDbStore {
     /// Opens the database in `path`, or makes it.
     pub(crate) fn open(path: &Path, options: &LogOptions) -> Result<RocksDbStore, RaftGroupError> {
+        RocksDbStore::open_as(path, options, OpenMode::Strict)
+    }
+
+    pub(crate) fn open_as(
+        path: &Path,
+        options: &LogOptions,
+        mode: OpenMode,
+    ) -> Result<RocksDbStore, RaftGroupError> {
         let cache = Cache::new_lru_cache(options.cache_bytes);
         let families = keys::FAMILIES
             .map(|family| ColumnFamilyDescriptor::new(family, family_options(options, &cache)));
-        let opened = DB::open_cf_descriptors(&database_options(options), path, families);
+        let mut database = database_options(options);
+        if mode != OpenMode::Strict {
+            database.set_wal_recovery_mode(rocksdb::DBRecoveryMode::PointInTime);
+        }
+        let opened = match mode {
+            OpenMode::Preview => {
+                DB::open_cf_descriptors_read_only(&database, path, families, false)
+            }
+            OpenMode::Strict | OpenMode::Truncate => {
+                DB::open_cf_descriptors(&database, path, families)
+            }
+        };
         opened.map(RocksDbStore).map_err(|error| match is_locked(&error) {
             true => RaftGroupError::Unable(format!(
                 "another process is using {}: stop it, or choose another data_dir",

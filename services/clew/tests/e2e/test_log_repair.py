@@ -1,0 +1,59 @@
+"""A node whose log ends in zeros names the way out, and that way works."""
+
+from cluster import Cluster, when_complete
+from harness import run_clew
+from ledger import Ledger
+
+
+def cut_power(node):
+    """Zeroes the end of the last batch. Returns the error of the next start."""
+    node.kill9()
+    path = max((node.data / "raft").glob("*.log"))
+    content = path.read_bytes()
+    path.write_bytes(content[:-8192] + bytes(8192))
+    assert node.start(wait=False).wait_dead() == 1
+    return node.tail(1)
+
+
+def run_log(node, *arguments, code=0):
+    done = run_clew("log", *arguments, "--data-dir", str(node.data))
+    assert done.returncode == code, done
+    return done.stdout + done.stderr
+
+
+def test_a_single_node_drops_the_damaged_end(clew):
+    node = clew()
+    kept, torn = Ledger(node), Ledger(node, seed=2)
+    assert kept.send(kept.batch())
+    node.flush()
+    assert kept.send(kept.batch()) and torn.send(torn.batch(traces=200))
+    assert "another process" in run_log(node, "repair", code=1)
+    assert f"clew log repair --data-dir {node.data}" in cut_power(node)
+    assert "only replica" in run_log(node, "reset", code=1)
+    *plan, _ = run_log(node, "repair", "--dry-run").splitlines()
+    assert plan[0].startswith("drops ") and plan[1].startswith("keeps metastore up to entry")
+    assert run_log(node, "repair").splitlines()[:-1] == plan
+    assert list((node.data / "damaged-log-1").glob("*.log"))
+    assert "not damaged" in run_log(node, "repair")
+    node.start()
+    kept.connect()
+    assert kept.send(kept.batch())
+    node.flush()
+    kept.verify()
+
+
+def test_a_replica_recovers_from_the_others(clew):
+    cluster = Cluster(clew, settings=["metastore.shards=2"])
+    cluster.wait_healthy()
+    damaged, other, _ = cluster.nodes
+    ledger = Ledger(damaged)
+    assert ledger.send(ledger.batch(traces=200))
+    cluster.wait_healthy()
+    assert f"clew log reset --data-dir {damaged.data}" in cut_power(damaged)
+    assert "clew log reset" in run_log(damaged, "repair", code=1)
+    run_log(damaged, "reset")
+    damaged.start()
+    cluster.wait_healthy()
+    # Now there is no majority without its vote.
+    other.kill9()
+    when_complete(ledger.verify_many)
