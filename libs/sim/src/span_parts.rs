@@ -33,7 +33,7 @@ impl ClientActors {
         self.send_span_parts(&ports, early).await;
         cluster.clock.sleep(FLUSHED).await;
         self.send_span_parts(&ports, late).await;
-        let search = format!("/api/search?start=60&end={}&q={}", u32::MAX, percent_encode(QUERY));
+        let search = format!("/api/search?q={}", percent_encode(QUERY));
         let Some(found) = self.read_json(&search).await else { return };
         let found = found["traces"].as_array().map_or(0, Vec::len);
         if found != TRACES {
