@@ -59,9 +59,11 @@ pub(crate) fn aggregate_source(
     let found = matching_rows(index, plan.selection(), plan.pipeline(), plan.is_single_filter())?;
     let MatchingRows { rows, set, all, mut undecided, split } = found;
     let range = plan.selection().range;
+    let has_span_parts = index.has_zipkin_spans();
     let inside = |split: &&crate::select::candidates::CandidateTrace| {
-        // A trace that is evaluated as a whole may need spans outside of the steps.
-        !plan.is_single_filter() || range.overlaps(split.start, split.end)
+        // A trace that is evaluated as a whole may need spans outside of the steps, and a part of a
+        // span may lack its time.
+        !plan.is_single_filter() || has_span_parts || range.overlaps(split.start, split.end)
     };
     let split = split.iter().filter(inside).map(|split| split.id).collect();
     let count = rows.len();
