@@ -24,6 +24,10 @@ use crate::trace_index::TraceIndexReader;
 /// The caches for merged rollups get the process's memory divided by this.
 const MERGED_ROLLUPS_CACHE_SHARE: u64 = 64;
 
+/// A read waits for a store that throttles for the query timeout divided by this. A query may try a
+/// block twice, and still needs time to respond.
+const THROTTLED_TIME_DIVISOR: u32 = 3;
+
 /// Runs queries over the whole cluster, and holds the caches and connections that they share.
 pub struct QueryCoordinator {
     pub(crate) config: CoordinatorConfig,
@@ -53,6 +57,8 @@ impl QueryCoordinator {
         bucket: Bucket,
         disk: Option<DiskCache>,
     ) -> (QueryCoordinator, DamageReporter) {
+        let bucket =
+            bucket.with_throttled_time_max(config.query_timeout.0 / THROTTLED_TIME_DIVISOR);
         let metrics = Arc::new(CoordinatorMetrics::new(&deps.metrics));
         let catalog = MetastoreClient::new(metastore.clone(), deps.clock.clone());
         let (reports, reporter) = DamageReports::new(deps, catalog.clone(), Arc::clone(&metrics));

@@ -145,6 +145,13 @@ impl Bucket {
         self
     }
 
+    /// Sets [`RetryPolicy::throttled_time_max`], for callers with a deadline.
+    #[must_use]
+    pub fn with_throttled_time_max(mut self, time_max: Duration) -> Bucket {
+        self.retrier.policy.throttled_time_max = time_max;
+        self
+    }
+
     /// Refuses all changes unless `owner` allows them.
     #[must_use]
     pub fn owned_by(mut self, owner: Arc<dyn OwnershipCheck>) -> Bucket {
@@ -419,7 +426,7 @@ impl Bucket {
     where
         F: Future<Output = Result<T, BucketError>>,
     {
-        match &self.hedger {
+        match self.hedger.as_ref().filter(|_| !self.retrier.reads.is_limiting()) {
             // Boxed, because two requests make a large future, which would be inlined into those of
             // all callers.
             Some(hedger) => Box::pin(hedger.run(bytes, read)).await,
@@ -439,6 +446,7 @@ impl Bucket {
                 return check_length(key, bytes, range.end - range.start);
             }
             Ok(ObjectBytes { size, .. }) => size,
+            Err(error @ BucketError::Throttled { .. }) => return Err(error),
             // Stores report a range past the end with many different errors, so check the size.
             Err(error) if error.is_transient() => match self.backend.size(key).await {
                 Ok(size) if size < range.end => size,

@@ -79,6 +79,15 @@ pub enum BucketError {
         /// The store's message.
         message: String,
     },
+    /// The store asks for fewer requests, also after backing off.
+    #[error("the object store throttles requests: {operation} {key}: {message}")]
+    Throttled {
+        operation: BucketOperation,
+        /// The key or prefix.
+        key: String,
+        /// The store's message.
+        message: String,
+    },
     /// The bucket is the wrong one, or its store lacks a feature that Clew needs. No object is
     /// damaged, but an operator has to act.
     #[error("{reason}")]
@@ -114,6 +123,7 @@ impl BucketError {
             BucketError::Truncated { .. }
             | BucketError::Denied { .. }
             | BucketError::Unavailable { .. }
+            | BucketError::Throttled { .. }
             | BucketError::Refused { .. }
             | BucketError::Unchecked { .. } => ErrorKind::Unavailable,
             BucketError::Key(_) | BucketError::Invalid { .. } | BucketError::Config(_) => {
@@ -125,8 +135,8 @@ impl BucketError {
 
     /// Whether a retry may succeed without an operator's help.
     pub(crate) fn is_transient(&self) -> bool {
-        use BucketError::{Truncated, Unavailable, Unchecked};
-        matches!(self, Unavailable { .. } | Truncated { .. } | Unchecked { .. })
+        use BucketError::{Throttled, Truncated, Unavailable, Unchecked};
+        matches!(self, Unavailable { .. } | Throttled { .. } | Truncated { .. } | Unchecked { .. })
     }
 
     pub(crate) fn unavailable(

@@ -44,6 +44,14 @@ impl ErrorResponse {
         self.status == 501 || self.code.as_deref() == Some("NotImplemented")
     }
 
+    /// Whether the store asks for fewer requests. The status has to suffice, because the response
+    /// to HEAD has no body.
+    pub(crate) fn is_throttling(&self) -> bool {
+        // S3 passes on the throttling of KMS with status 400.
+        matches!(self.status, 429 | 503)
+            || self.code.as_deref().is_some_and(|code| code.contains("Throttl"))
+    }
+
     /// What a 404 is about.
     pub(crate) fn missing(&self) -> MissingResource {
         let is_larger = |code: &str| {

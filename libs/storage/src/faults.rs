@@ -20,6 +20,8 @@ pub enum StorageFault {
     FailBefore,
     /// It takes effect, but reports a failure.
     FailAfter,
+    /// The store asks for fewer requests.
+    Throttle,
     /// The store denies access.
     Deny,
     /// A read returns only this many bytes. Other operations are unaffected.
@@ -99,6 +101,10 @@ impl FaultyBackend {
                 Ok(_) => failure(),
                 Err(error) => Err(error),
             },
+            Some(StorageFault::Throttle) => {
+                let (key, message) = (key.to_owned(), "an injected fault".to_owned());
+                Err(BucketError::Throttled { operation, key, message })
+            }
             Some(StorageFault::Deny) => {
                 let (key, message) = (key.to_owned(), "an injected fault".to_owned());
                 Err(BucketError::Denied { operation, key, message })

@@ -29,6 +29,7 @@ mod ranges;
 mod remote;
 mod retry;
 mod server_time;
+mod throttle;
 
 #[cfg(any(test, feature = "test-support"))]
 pub mod conformance;

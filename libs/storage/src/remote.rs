@@ -273,6 +273,9 @@ pub(crate) fn to_bucket_error(
     };
     let response = ErrorResponse::from_error(&error);
     let (key, message) = (key.to_owned(), error.to_string());
+    if response.as_ref().is_some_and(ErrorResponse::is_throttling) {
+        return BucketError::Throttled { operation, key, message };
+    }
     match (error, response.as_ref().map(|response| response.status)) {
         (NotFound { .. }, None) => BucketError::NotFound { key },
         (NotFound { .. }, _) | (_, Some(404)) => {

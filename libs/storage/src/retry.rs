@@ -1,6 +1,10 @@
 //! Retries transient failures, limited by attempts, by time, and by a budget for the whole bucket,
 //! so that a struggling store does not get much more load.
+//!
+//! Throttling is no failure: stores do it after any burst, to all requests at once. These retries
+//! are limited by time alone, and the [`ReadLimiter`] keeps their load low.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use clew_runtime::{Backoff, Clock, Rng};
@@ -8,6 +12,7 @@ use clew_runtime::{Backoff, Clock, Rng};
 use crate::budget::RetryBudget;
 use crate::error::{BucketError, BucketOperation};
 use crate::metrics::StorageMetrics;
+use crate::throttle::{ReadLimiter, ReadPermit};
 
 /// The retry limits and timeouts of a bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,6 +29,8 @@ pub struct RetryPolicy {
     pub bytes_per_second_min: u64,
     /// How long all attempts of a request may take together.
     pub request_time_max: Duration,
+    /// How long to wait for a store that throttles. After that, throttling counts as a failure.
+    pub throttled_time_max: Duration,
 }
 
 impl Default for RetryPolicy {
@@ -35,6 +42,7 @@ impl Default for RetryPolicy {
             attempt_time_max: Duration::from_secs(15),
             bytes_per_second_min: 1 << 20,
             request_time_max: Duration::from_secs(300),
+            throttled_time_max: Duration::from_secs(10),
         }
     }
 }
@@ -42,12 +50,16 @@ impl Default for RetryPolicy {
 /// The burst size of the retry budget.
 const RETRIES_SAVED_MAX: u32 = 50;
 
+/// The longest delay after throttling, so that queries go on soon after it ends.
+const THROTTLED_DELAY_MAX: Duration = Duration::from_secs(1);
+
 /// Runs attempts under a policy.
 #[derive(Debug, Clone)]
 pub(crate) struct Retrier {
     pub(crate) policy: RetryPolicy,
     pub(crate) clock: Clock,
     pub(crate) rng: Rng,
+    pub(crate) reads: Arc<ReadLimiter>,
     budget: RetryBudget,
     metrics: StorageMetrics,
 }
@@ -59,7 +71,8 @@ impl Retrier {
         rng: Rng,
         metrics: StorageMetrics,
     ) -> Retrier {
-        Retrier { policy, clock, rng, budget: RetryBudget::new(RETRIES_SAVED_MAX), metrics }
+        let reads = Arc::new(ReadLimiter::new(clock.clone()));
+        Retrier { policy, clock, rng, reads, budget: RetryBudget::new(RETRIES_SAVED_MAX), metrics }
     }
 
     /// Returns the first success of `attempt`, or the last failure. `bytes` is the expected
@@ -81,7 +94,13 @@ impl Retrier {
         let transfer = Duration::from_secs(bytes / self.policy.bytes_per_second_min.max(1));
         let limit = self.policy.attempt_time_max.saturating_add(transfer);
         let backoff = Backoff::new(self.policy.delay_first, self.policy.delay_max);
-        for count in 1.. {
+        let (mut failures, mut throttles) = (0, 0);
+        loop {
+            // Writes are few, and need reads to check the owner of the bucket.
+            let permit = match operation {
+                BucketOperation::Get | BucketOperation::Head => Some(self.reads.acquire().await),
+                BucketOperation::Put | BucketOperation::List | BucketOperation::Delete => None,
+            };
             let begun = self.clock.monotonic();
             let limit = limit.min(deadline.saturating_sub(begun));
             let result = self.clock.timeout(limit, attempt()).await.unwrap_or_else(|| {
@@ -96,22 +115,39 @@ impl Retrier {
             let error = match result {
                 Ok(value) => {
                     self.budget.earn();
+                    permit.iter().for_each(ReadPermit::record_served);
                     return Ok(value);
                 }
                 Err(error) => error,
             };
-            let pause = self.jitter(backoff.delay(count - 1));
+            if let BucketError::Throttled { .. } = error {
+                // Reads share their patience, or each step of a query would wait for an outage.
+                let since =
+                    permit.as_ref().map_or(started, ReadPermit::record_throttled).min(started);
+                if now < since.saturating_add(self.policy.throttled_time_max).min(deadline) {
+                    let pause = self.jitter(backoff.delay(throttles).min(THROTTLED_DELAY_MAX));
+                    throttles += 1;
+                    // Refusals are quick, so concurrency alone would not limit their rate.
+                    let with_permit = pause.min(self.policy.delay_first);
+                    self.clock.sleep(with_permit).await;
+                    drop(permit);
+                    self.clock.sleep(pause.saturating_sub(with_permit)).await;
+                    continue;
+                }
+            }
+            drop(permit);
+            let pause = self.jitter(backoff.delay(failures));
+            failures += 1;
             let again = error.is_transient()
-                && count < self.policy.attempts_max
+                && failures < self.policy.attempts_max
                 && now.saturating_add(pause) < deadline
                 && self.budget.spend();
             if !again {
                 return Err(error);
             }
-            tracing::debug!(%operation, key, %error, attempt = count, "retrying a storage request");
+            tracing::debug!(%operation, key, %error, attempt = failures, "retrying a storage request");
             self.clock.sleep(pause).await;
         }
-        Err(BucketError::unavailable(operation, key, "no request was sent"))
     }
 
     /// Half of the delay, and a random part of the other half.

@@ -124,7 +124,11 @@ impl BucketOwnership {
         topology: watch::Receiver<SharedTopology>,
     ) -> BucketOwnership {
         // Callers retry, so keep the number of attempts low.
-        let policy = RetryPolicy { attempts_max: 2, ..RetryPolicy::default() };
+        let policy = RetryPolicy {
+            attempts_max: 2,
+            throttled_time_max: Duration::ZERO,
+            ..RetryPolicy::default()
+        };
         BucketOwnership(Arc::new(BucketOwnershipInner {
             bucket: bucket.clone().with_retry_policy(policy),
             clock: deps.clock.clone(),

@@ -193,6 +193,34 @@ async fn a_listing_that_breaks_is_repeated() {
     assert!(fixture.metric(&format!("{requests}\"ok\"}} 1")));
 }
 
+#[tokio::test]
+async fn throttled_reads_outlast_the_retry_budget_and_send_no_head() {
+    let fixture = fixture();
+    fixture.run(fixture.bucket.put_new(KEY, body())).await.unwrap();
+    (0..300).for_each(|_| fixture.plan.inject(BucketOperation::Get, StorageFault::Throttle));
+    fixture.plan.inject(BucketOperation::Head, StorageFault::Deny);
+    let reads = (0..30).map(|_| fixture.bucket.get_range(KEY, 0..5));
+    let read = fixture.run(futures::future::try_join_all(reads)).await.unwrap();
+    assert_eq!(read, vec![body().slice(..5); 30]);
+    assert_eq!(fixture.plan.pending(), 1, "the fault for HEAD is left");
+}
+
+#[tokio::test]
+async fn only_the_first_read_waits_for_throttling_that_does_not_end() {
+    let fixture = fixture();
+    (0..100).for_each(|_| fixture.plan.inject(BucketOperation::Get, StorageFault::Throttle));
+    let attempts = async || {
+        let before = fixture.plan.pending();
+        let error = fixture.run(fixture.bucket.get_range(KEY, 0..5)).await.unwrap_err();
+        assert!(error.to_string().contains("throttles"), "{error}");
+        before - fixture.plan.pending()
+    };
+    assert!(attempts().await > 15);
+    assert_eq!(attempts().await, 5);
+    fixture.time.advance(Duration::from_secs(60));
+    assert!(attempts().await > 15, "this is another burst");
+}
+
 const HEDGE_AFTER: Duration = Duration::from_millis(500);
 
 impl Fixture {

@@ -293,8 +293,9 @@ async fn a_store_that_does_not_read_ranges_is_refused() {
     let error = bucket.probe("cluster/trial").await.unwrap_err().to_string();
     assert!(error.starts_with("the object store does not accept objects: "), "{error}");
     store.0.lock().quirks.always = Some(("503 Slow Down", "<Error><Code>SlowDown</Code></Error>"));
+    let bucket = bucket.with_throttled_time_max(std::time::Duration::ZERO);
     let error = bucket.probe("cluster/trial").await.unwrap_err();
-    assert!(matches!(error, BucketError::Unavailable { .. }), "no answer is none: {error}");
+    assert!(matches!(error, BucketError::Throttled { .. }), "no answer is none: {error}");
 }
 
 #[tokio::test]
