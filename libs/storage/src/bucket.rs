@@ -18,6 +18,7 @@ use crate::connect::{DiskOpenMode, connect};
 use crate::disk::DiskBackend;
 use crate::error::{BucketError, BucketOperation};
 use crate::hedge::Hedger;
+use crate::listing::ListingCursor;
 use crate::metrics::StorageMetrics;
 use crate::owner::OwnershipCheck;
 use crate::retry::{Retrier, RetryPolicy};
@@ -390,13 +391,13 @@ impl Bucket {
             return stream::once(std::future::ready(Err(error.into()))).boxed();
         }
         let bucket = self.clone();
-        // The state is the next continuation token; the outer `None` ends the listing.
-        let pages = stream::try_unfold(Some(None), move |next: Option<Option<String>>| {
+        let pages = stream::try_unfold(Some(ListingCursor::default()), move |cursor| {
             let (bucket, prefix) = (bucket.clone(), prefix.clone());
             async move {
-                let Some(next) = next else { return Ok::<_, BucketError>(None) };
-                let page = bucket.page(&prefix, next).await?;
-                Ok(Some((page.objects, page.next.map(Some))))
+                let Some(cursor) = cursor else { return Ok::<_, BucketError>(None) };
+                let page = bucket.page(&prefix, cursor.token.clone()).await?;
+                let next = cursor.advance(&page)?;
+                Ok(Some((page.objects, next)))
             }
         });
         pages.map_ok(|objects| stream::iter(objects.into_iter().map(Ok))).try_flatten().boxed()

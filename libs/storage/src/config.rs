@@ -325,7 +325,7 @@ fn has_malformed_scheme(url: &str) -> bool {
 }
 
 /// Whether an `http://` endpoint is on the loopback interface.
-fn is_loopback(endpoint: &str) -> bool {
+pub(crate) fn is_loopback(endpoint: &str) -> bool {
     let host = endpoint.trim_start_matches("http://");
     ["127.0.0.1", "[::1]", "localhost"].iter().any(|local| {
         host.strip_prefix(local).is_some_and(|rest| rest.is_empty() || rest.starts_with([':', '/']))

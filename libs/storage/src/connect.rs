@@ -2,25 +2,25 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
+use clew_config::hide_password;
 use clew_runtime::Deps;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
-use object_store::azure::MicrosoftAzureBuilder;
-use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::azure::{AzureConfigKey, MicrosoftAzureBuilder};
+use object_store::gcp::{GoogleCloudStorageBuilder, GoogleConfigKey};
 use object_store::memory::InMemory;
-use object_store::{ClientOptions, RetryConfig, StaticCredentialProvider};
+use object_store::{ClientConfigKey, RetryConfig, StaticCredentialProvider};
 
 use crate::backend::StorageBackend;
-use crate::config::{BucketConfig, BucketConfigError, BucketUrl, Encryption};
+use crate::config::{BucketConfig, BucketConfigError, BucketUrl, Encryption, is_loopback};
 use crate::disk::DiskBackend;
 use crate::remote::RemoteBackend;
 use crate::server_time::ServerTime;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const CONNECT_TIMEOUT: &str = "5s";
 
 /// Longer than any timeout of the retry policy, so that the policy decides.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
+const REQUEST_TIMEOUT: &str = "600s";
 
 /// How a local directory is opened.
 pub(crate) type DiskOpenMode = fn(&Path, &Deps) -> Result<DiskBackend, BucketConfigError>;
@@ -44,14 +44,28 @@ pub(crate) fn connect(
             let builder =
                 with_encryption(s3(config, &bucket).with_http_connector(time.clone()), config)
                     .map_err(refused)?;
+            let get = |key| builder.get_config_value(&key);
+            let endpoint =
+                get(AmazonS3ConfigKey::S3Endpoint).or_else(|| get(AmazonS3ConfigKey::Endpoint));
+            let allow_http = get(AmazonS3ConfigKey::Client(ClientConfigKey::AllowHttp));
+            check_endpoint(config, endpoint, allow_http, "AWS_ALLOW_HTTP")?;
             RemoteBackend::over_network(builder.build().map_err(refused)?, &prefix)
         }
         BucketUrl::Gs { bucket, prefix } => {
             let builder = gs(config, &bucket).with_http_connector(time.clone());
+            let get = |key| builder.get_config_value(&key);
+            let allow_http = get(GoogleConfigKey::Client(ClientConfigKey::AllowHttp));
+            check_endpoint(config, get(GoogleConfigKey::BaseUrl), allow_http, "GOOGLE_ALLOW_HTTP")?;
             RemoteBackend::over_network(builder.build().map_err(refused)?, &prefix)
         }
         BucketUrl::Az { container, prefix } => {
             let builder = az(config, &container).with_http_connector(time.clone());
+            let get = |key| builder.get_config_value(&key);
+            let allow_http = get(AzureConfigKey::Client(ClientConfigKey::AllowHttp));
+            // The client has an address of its own for the emulator.
+            let endpoint = get(AzureConfigKey::Endpoint)
+                .filter(|_| !is_true(get(AzureConfigKey::UseEmulator)));
+            check_endpoint(config, endpoint, allow_http, "AZURE_ALLOW_HTTP")?;
             RemoteBackend::over_network(builder.build().map_err(refused)?, &prefix)
         }
     }))
@@ -72,8 +86,10 @@ fn s3(config: &BucketConfig, bucket: &str) -> AmazonS3Builder {
         .with_virtual_hosted_style_request(!config.path_style)
         // Not every store supports bulk deletes; Google's S3 interface does not.
         .with_disable_bulk_delete(true)
-        .with_retry(no_retries())
-        .with_client_options(client(config));
+        .with_retry(no_retries());
+    for (key, value) in client_options(config) {
+        builder = builder.with_config(AmazonS3ConfigKey::Client(key), value);
+    }
     if !config.endpoint.is_empty() {
         let endpoint = if config.path_style {
             config.endpoint.clone()
@@ -130,10 +146,11 @@ fn with_encryption(
 }
 
 fn gs(config: &BucketConfig, bucket: &str) -> GoogleCloudStorageBuilder {
-    let mut builder = GoogleCloudStorageBuilder::from_env()
-        .with_bucket_name(bucket)
-        .with_retry(no_retries())
-        .with_client_options(client(config));
+    let mut builder =
+        GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket).with_retry(no_retries());
+    for (key, value) in client_options(config) {
+        builder = builder.with_config(GoogleConfigKey::Client(key), value);
+    }
     if !config.endpoint.is_empty() {
         builder = builder.with_base_url(config.endpoint.trim_end_matches('/'));
     }
@@ -145,10 +162,11 @@ fn gs(config: &BucketConfig, bucket: &str) -> GoogleCloudStorageBuilder {
 }
 
 fn az(config: &BucketConfig, container: &str) -> MicrosoftAzureBuilder {
-    let mut builder = MicrosoftAzureBuilder::from_env()
-        .with_container_name(container)
-        .with_retry(no_retries())
-        .with_client_options(client(config));
+    let mut builder =
+        MicrosoftAzureBuilder::from_env().with_container_name(container).with_retry(no_retries());
+    for (key, value) in client_options(config) {
+        builder = builder.with_config(AzureConfigKey::Client(key), value);
+    }
     if !config.endpoint.is_empty() {
         builder = builder.with_endpoint(config.endpoint.clone());
     }
@@ -161,12 +179,45 @@ fn az(config: &BucketConfig, container: &str) -> MicrosoftAzureBuilder {
     builder
 }
 
-/// Plain HTTP is allowed only if the configured endpoint uses it.
-fn client(config: &BucketConfig) -> ClientOptions {
-    ClientOptions::new()
-        .with_connect_timeout(CONNECT_TIMEOUT)
-        .with_timeout(REQUEST_TIMEOUT)
-        .with_allow_http(config.endpoint.starts_with("http://"))
+/// The options of the HTTP client that Clew decides. All others may come from the environment.
+fn client_options(config: &BucketConfig) -> impl Iterator<Item = (ClientConfigKey, &'static str)> {
+    let timeouts = [
+        (ClientConfigKey::ConnectTimeout, CONNECT_TIMEOUT),
+        (ClientConfigKey::Timeout, REQUEST_TIMEOUT),
+    ];
+    let is_http = config.endpoint.starts_with("http://");
+    timeouts.into_iter().chain(is_http.then_some((ClientConfigKey::AllowHttp, "true")))
+}
+
+/// Checks an endpoint that may come from the environment. The client would accept it, and then fail
+/// every request with "builder error".
+fn check_endpoint(
+    config: &BucketConfig,
+    endpoint: Option<String>,
+    allow_http: Option<String>,
+    allow_http_variable: &str,
+) -> Result<(), BucketConfigError> {
+    let Some(endpoint) = endpoint.map(|endpoint| endpoint.to_ascii_lowercase()) else {
+        return Ok(());
+    };
+    let problem = match endpoint.split_once("://") {
+        Some(("http", _)) if !is_true(allow_http) => {
+            format!("uses plain HTTP: set {allow_http_variable}=true, or bucket.endpoint")
+        }
+        Some(("http", _)) if config.sse == Encryption::Customer && !is_loopback(&endpoint) => {
+            "needs https:// with sse=customer, because every request contains the key".to_owned()
+        }
+        Some(("http" | "https", _)) => return Ok(()),
+        _ => "must begin with http:// or https://".to_owned(),
+    };
+    let message =
+        format!("the endpoint {:?} in the environment {problem}", hide_password(&endpoint));
+    Err(BucketConfigError::Provider { url: config.url.clone(), message })
+}
+
+/// Whether `object_store` reads the value of an option as true.
+fn is_true(value: Option<String>) -> bool {
+    value.is_some_and(|value| ["1", "true", "on", "yes", "y"].contains(&&*value.to_lowercase()))
 }
 
 /// [`Bucket`](crate::Bucket) retries instead, with its own clock, budget and metrics.

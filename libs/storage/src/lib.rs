@@ -22,6 +22,7 @@ mod error;
 mod error_response;
 mod hedge;
 mod key;
+mod listing;
 mod metrics;
 mod owner;
 mod probe;

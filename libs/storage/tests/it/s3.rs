@@ -31,6 +31,8 @@ struct StoreQuirks {
     broken_listings: usize,
     /// A listing gives one object at a time.
     short_pages: bool,
+    /// The continuation token on the last page of a listing.
+    last_token: Option<&'static str>,
 }
 
 #[derive(Clone, Default)]
@@ -190,6 +192,8 @@ fn list(
     }
     if until < all.len() {
         body += &format!("<NextContinuationToken>{until}</NextContinuationToken>");
+    } else if let Some(token) = quirks.last_token {
+        body += &format!("<NextContinuationToken>{token}</NextContinuationToken>");
     }
     ("200 OK", String::new(), (body + "</ListBucketResult>").into_bytes())
 }
@@ -277,6 +281,16 @@ async fn a_listing_goes_on_where_it_broke() {
     let listed: Vec<_> =
         bucket.list("flush").map_ok(|object| object.key).try_collect().await.unwrap();
     assert_eq!(listed, ["flush/0", "flush/1", "flush/2", "flush/3"]);
+}
+
+#[tokio::test]
+async fn an_empty_token_ends_a_listing_and_a_repeated_one_is_refused() {
+    let (store, bucket) =
+        store_with(StoreQuirks { last_token: Some(""), ..StoreQuirks::default() }).await;
+    bucket.probe("cluster/trial").await.unwrap();
+    store.0.lock().quirks.last_token = Some("0");
+    let error = bucket.probe("cluster/trial").await.unwrap_err();
+    assert!(error.to_string().ends_with("it repeats a continuation token"), "{error}");
 }
 
 #[tokio::test]
