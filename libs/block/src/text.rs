@@ -8,6 +8,7 @@
 //! A [`TextQuery`](query::TextQuery) has the literals that every match of an expression contains, as phrases of
 //! tokens. Templates keep case and punctuation, so a phrase that touches no ID is decided exactly.
 
+mod budget;
 mod directory;
 mod phrase;
 mod query;

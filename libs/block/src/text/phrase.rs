@@ -1,6 +1,7 @@
 //! A literal of a regular expression, as the tokens that a template has if its text contains it.
 
 use super::MatchCertainty;
+use super::budget::{BudgetExhausted, LookupBudget};
 use super::template::{OPAQUE_CHARS_MIN, UUID_GROUP_CHARS};
 use super::tokenizer::{HEX_PLACEHOLDER, OPAQUE_PLACEHOLDER, is_word_char};
 
@@ -139,13 +140,20 @@ impl TokenPhrase {
     }
 
     /// `None` if the tokens of a template do not contain the phrase.
-    pub(super) fn test(&self, tokens: &[&str]) -> Option<MatchCertainty> {
-        let test_window = |window: &[&str]| {
+    pub(super) fn test(
+        &self,
+        tokens: &[&str],
+        budget: &mut LookupBudget,
+    ) -> Result<Option<MatchCertainty>, BudgetExhausted> {
+        let mut best = None;
+        for window in tokens.windows(self.tokens.len()) {
             let mut pairs = self.tokens.iter().zip(window);
-            pairs.try_fold(self.certainty, |all, (pattern, token)| {
+            let fit = pairs.try_fold(self.certainty, |all, (pattern, token)| {
                 Some(all.min(pattern.test(token)?))
-            })
-        };
-        tokens.windows(self.tokens.len()).filter_map(test_window).max()
+            });
+            budget.spend(window.len() - pairs.len())?;
+            best = best.max(fit);
+        }
+        Ok(best)
     }
 }

@@ -4,6 +4,7 @@ use regex::Regex;
 use regex_syntax::hir::{Class, Dot, Hir, HirKind, Look};
 
 use super::MatchCertainty;
+use super::budget::{BudgetExhausted, LookupBudget};
 use super::phrase::{CharSet, TokenPhrase};
 
 /// A class with more characters is not part of a literal.
@@ -29,25 +30,36 @@ impl TextQuery {
             Some(inner) => required_by_all(inner, MatchCertainty::Certain)?,
             None => required_by_all(&items, MatchCertainty::Possible)?,
         };
-        (query.phrase_count() <= PHRASES_MAX).then_some(query)
+        (query.phrases().len() <= PHRASES_MAX).then_some(query)
     }
 
-    fn phrase_count(&self) -> usize {
+    /// From left to right.
+    pub(super) fn phrases(&self) -> Vec<&TokenPhrase> {
         match self {
-            TextQuery::Phrase(_) => 1,
+            TextQuery::Phrase(phrase) => vec![phrase],
             TextQuery::And(parts) | TextQuery::Or(parts) => {
-                parts.iter().map(TextQuery::phrase_count).sum()
+                parts.iter().flat_map(TextQuery::phrases).collect()
             }
         }
     }
 
     /// `None` if no text whose template has these tokens matches.
-    pub(super) fn test(&self, tokens: &[&str]) -> Option<MatchCertainty> {
+    pub(super) fn test(
+        &self,
+        tokens: &[&str],
+        budget: &mut LookupBudget,
+    ) -> Result<Option<MatchCertainty>, BudgetExhausted> {
         match self {
-            TextQuery::Phrase(phrase) => phrase.test(tokens),
+            TextQuery::Phrase(phrase) => phrase.test(tokens, budget),
             // `None` is the smallest value.
-            TextQuery::And(parts) => parts.iter().map(|part| part.test(tokens)).min()?,
-            TextQuery::Or(parts) => parts.iter().map(|part| part.test(tokens)).max()?,
+            TextQuery::And(parts) => {
+                parts.iter().try_fold(Some(MatchCertainty::Certain), |all, part| {
+                    Ok(all.min(part.test(tokens, budget)?))
+                })
+            }
+            TextQuery::Or(parts) => {
+                parts.iter().try_fold(None, |any, part| Ok(any.max(part.test(tokens, budget)?)))
+            }
         }
     }
 }
@@ -141,7 +153,11 @@ mod tests {
         let mut template = String::new();
         write_template(text, &mut template);
         let tokens: Vec<&str> = TokenIter(&template).collect();
-        Some(TextQuery::from_regex(pattern.regex())?.test(&tokens))
+        Some(
+            TextQuery::from_regex(pattern.regex())?
+                .test(&tokens, &mut LookupBudget::new(1, 1))
+                .unwrap(),
+        )
     }
 
     #[test]

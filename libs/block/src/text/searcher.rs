@@ -14,8 +14,9 @@ use tantivy::directory::{FileHandle, FileSlice, OwnedBytes};
 use tantivy::termdict::TermDictionary;
 use tantivy::{HasLen, InvertedIndexReader};
 
-use self::matcher::{DocumentMatches, TermQuery};
+use self::matcher::{DocumentMatches, LookupError, LookupOutcome, TermQuery};
 use super::MatchCertainty;
+use super::budget::LookupBudget;
 use super::directory::{CHUNK_BYTES, KeyDocuments, TextDirectory};
 use super::query::TextQuery;
 use super::segment::{self, FILE_EDGE_BYTES, RESIDENT_FILES};
@@ -74,6 +75,12 @@ impl TextTerms {
         [self.offsets[0]..self.offsets[1], self.offsets[1]..self.offsets[2]]
     }
 
+    /// The number of rows of a key, from the size of their lists. Most take one byte.
+    fn estimate_rows(&self, key: &KeyDocuments) -> usize {
+        let offset = |document: u32| self.offsets.get(2 + document as usize).copied().unwrap_or(0);
+        offset(key.documents.end).saturating_sub(offset(key.documents.start))
+    }
+
     fn row_list(&self, document: u32) -> Result<Range<usize>, BlockError> {
         match self.offsets.get(2 + document as usize..) {
             Some([start, end, ..]) => Ok(*start..*end),
@@ -112,7 +119,7 @@ impl TextSearcher {
     }
 
     /// The rows whose rare or long texts under a key may match. `None` if the index cannot narrow
-    /// them.
+    /// them for less than the cost of a scan.
     pub(crate) fn lookup(
         &self,
         key: u32,
@@ -123,16 +130,21 @@ impl TextSearcher {
         let Some(query) = self.parse(pattern) else { return Ok(None) };
         let Some(terms) = self.parts.text_terms() else { return incomplete() };
         let Some(dictionary) = &terms.dictionary else { return Ok(None) };
-        let query = contain_panic(TERMS, || TermQuery::resolve(&query, dictionary, key.key))?;
+        let mut budget = LookupBudget::new(terms.estimate_rows(key), self.rows as usize);
+        let resolve = || TermQuery::resolve(&query, dictionary, key.key, &mut budget);
+        let Some(query) = within_budget(resolve)? else { return Ok(None) };
         let mut matches = DocumentMatches::new();
-        if let Some(query) = query.map_err(unreadable)? {
+        if let Some(query) = query {
             if !self.require_postings(terms, &query) {
                 return incomplete();
             }
             let Some(postings) = contain_panic(TERMS, || self.postings(terms))? else {
                 return Ok(None);
             };
-            matches = contain_panic(TERMS, || query.matches(postings))?.map_err(unreadable)?;
+            let Some(found) = within_budget(|| query.matches(postings, &mut budget))? else {
+                return Ok(None);
+            };
+            matches = found;
         }
         self.rows_of(terms, key, matches).map(Some)
     }
@@ -211,6 +223,15 @@ impl TextSearcher {
         rows.sort();
         rows.dedup();
         Ok(LookupResult { rows: RowSet::from_ascending(&rows), exact })
+    }
+}
+
+/// Runs a step of a lookup. `None` if it is too expensive.
+fn within_budget<T>(step: impl FnOnce() -> LookupOutcome<T>) -> Result<Option<T>, BlockError> {
+    match contain_panic(TERMS, step)? {
+        Ok(value) => Ok(Some(value)),
+        Err(LookupError::TooExpensive) => Ok(None),
+        Err(LookupError::Unreadable(error)) => Err(unreadable(error)),
     }
 }
 

@@ -6,6 +6,7 @@
 use hashbrown::HashTable;
 
 use super::MatchCertainty;
+use super::budget::LookupBudget;
 use super::query::TextQuery;
 use super::tokenizer::{HEX_PLACEHOLDER, OPAQUE_PLACEHOLDER, TokenIter, word_length};
 use crate::encoding::codec::to_u32;
@@ -182,11 +183,13 @@ impl KeyTemplates {
             return None;
         }
         let query = TextQuery::from_regex(pattern)?;
+        let mut budget = LookupBudget::new(key.1.rows as usize, rows_max as usize);
+        budget.add_text(self.bytes);
         let test = |template: Option<&str>| match template {
-            Some(template) => query.test(&Vec::from_iter(TokenIter(template))),
-            None => Some(MatchCertainty::Possible),
+            Some(template) => query.test(&Vec::from_iter(TokenIter(template)), &mut budget),
+            None => Ok(Some(MatchCertainty::Possible)),
         };
-        let matches: Vec<Option<MatchCertainty>> = self.templates().map(test).collect();
+        let matches = self.templates().map(test).collect::<Result<Vec<_>, _>>().ok()?;
         let (mut rows, mut exact) = (Vec::new(), true);
         self.visit_rows(key, rows_max, |template, row| {
             if let Some(certainty) = matches[template] {

@@ -71,6 +71,10 @@ fn value(key: &str, n: u64) -> String {
 }
 
 fn table(spans: impl Iterator<Item = u64>) -> SpanTable {
+    table_with(spans, value)
+}
+
+fn table_with(spans: impl Iterator<Item = u64>, value: fn(&str, u64) -> String) -> SpanTable {
     let span = |n: u64| TestSpan {
         trace: (n / 30) as u8,
         id: (n % 30) as u8,
@@ -188,6 +192,24 @@ fn a_text_that_is_too_long_for_the_index_is_always_a_candidate() {
     let pattern = RegexPattern::new(".*needle.*").unwrap();
     for found in lookup_everywhere(&condition("message", &pattern)) {
         assert_eq!((found.rows.to_vec(), found.exact), (vec![OVERSIZED as u32], false));
+    }
+}
+
+#[test]
+fn a_phrase_that_fits_everywhere_is_left_to_the_scan() {
+    let statement = |_: &str, n: u64| match n {
+        0 => "VACUUM ".repeat(500),
+        _ => format!("SELECT a WHERE id IN ({}0)", "17, ".repeat(500 + n as usize)),
+    };
+    let head = table_with(0..30, statement);
+    let block = open(&flush(&head, &options(true))).unwrap().search;
+    // Only a lookup that gives up has the statement without numbers as a candidate.
+    for (phrase, expected) in [("17, ".repeat(16), (30, false)), ("id IN".to_owned(), (29, true))] {
+        let condition = condition("message", &RegexPattern::new(&format!(".*{phrase}.*")).unwrap());
+        for found in [head.lookup(&condition, u32::MAX).unwrap(), block.lookup(&condition).unwrap()]
+        {
+            assert_eq!((found.rows.len(), found.exact), expected, "{phrase}");
+        }
     }
 }
 
