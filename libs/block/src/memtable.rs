@@ -369,6 +369,11 @@ impl SpanTable {
         }
     }
 
+    /// Whether the trace is one of [`SpanTable::repeated_traces`].
+    pub fn is_repeated(&self, trace: u32) -> bool {
+        self.traces.get(trace as usize).is_some_and(|trace| trace.repeated)
+    }
+
     /// Whether the trace was marked.
     pub fn is_split(&self, trace: u32) -> bool {
         self.traces.get(trace as usize).is_some_and(|trace| trace.split)

@@ -92,7 +92,7 @@ pub fn search_traces(traces: &[Trace], plan: &SearchPlan) -> Result<SearchRespon
         let found = evaluate_trace(trace, plan)
             .map_err(|error| to_query_error(error, &gathered_source_name()))?;
         if let Some(found) = found {
-            drop(insert_ranked(&mut ranked, trace.id, found, plan));
+            insert_ranked(&mut ranked, trace.id, found, plan);
         }
     }
     response.traces = ranked.into_values().collect();
@@ -124,18 +124,18 @@ fn to_query_error(error: TraceEvalError, source: &Arc<str>) -> QueryError {
     }
 }
 
-/// Inserts an entry, and returns the one that is not on the page of the plan, if any.
+/// Inserts an entry, and keeps those that are on the page of the plan.
 pub(crate) fn insert_ranked(
     ranked: &mut RankedTraces,
     id: TraceId,
     found: FoundTrace,
     plan: &SearchPlan,
-) -> Option<FoundTrace> {
+) {
     let rank = plan.page().order.rank(id, &found);
-    if plan.page().is_passed(rank) {
-        return Some(found);
+    if !plan.page().is_passed(rank) {
+        ranked.insert(rank, found);
     }
-    let replaced = ranked.insert(rank, found);
-    let last = (ranked.len() > plan.limit()).then(|| ranked.pop_last()).flatten();
-    last.map(|(_, found)| found).or(replaced)
+    if ranked.len() > plan.limit() {
+        ranked.pop_last();
+    }
 }

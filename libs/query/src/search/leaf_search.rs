@@ -14,6 +14,7 @@ use clew_proto::query::v1::SearchResponse;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::FutureExt;
 use futures::stream::{self, StreamExt};
+use hashbrown::HashMap;
 
 use super::order::{SortField, SortOrder, TraceRank};
 use super::waves::SourceWaves;
@@ -103,6 +104,8 @@ pub(super) struct LeafSearch<'a> {
     /// without a limit.
     pub(super) needs_unlimited_pass: bool,
     ranked: RankedTraces,
+    /// The sort key of each of these.
+    ranked_keys: HashMap<TraceId, u64>,
     /// Size of these entries in memory.
     ranked_bytes: u64,
     /// Reserves memory for all of this.
@@ -151,6 +154,7 @@ impl<'a> LeafSearch<'a> {
             cut: BTreeSet::new(),
             needs_unlimited_pass: false,
             ranked: RankedTraces::new(),
+            ranked_keys: HashMap::new(),
             ranked_bytes: 0,
             reservation: memory_budget::new_reservation(),
             failed: BTreeMap::new(),
@@ -273,7 +277,7 @@ impl<'a> LeafSearch<'a> {
                 Ok((selected, fragments)) => {
                     self.add_candidates(source, selected);
                     for fragment in &fragments {
-                        self.split_extents.add_fragment(fragment, sources[source].info().kind);
+                        self.split_extents.add_fragment(fragment);
                     }
                 }
                 Err(error) => self.record_failure(source, error.into_source_error()?),
@@ -306,8 +310,10 @@ impl<'a> LeafSearch<'a> {
             self.cut.insert(source);
         }
         for fragment in selected.split {
-            let start = self.split.entry(fragment.id).or_insert(fragment.start);
-            *start = (*start).min(fragment.start);
+            // Copies elsewhere may replace any span. But a trace only matches by one that stays, and
+            // starts no later than that.
+            let start = self.split.entry(fragment.id).or_insert(fragment.end);
+            *start = (*start).max(fragment.end);
         }
     }
 
@@ -316,8 +322,7 @@ impl<'a> LeafSearch<'a> {
     }
 
     pub(super) fn finish(self) -> LeafOutcome<SearchResponse> {
-        // A whole trace starts no later than any of its fragments. So if the root does not rank
-        // them, fragments that are older than the last match are left out here.
+        // If the root does not rank split traces, those older than the last match are left out here.
         let threshold = self.threshold_rank().filter(|_| self.all_fragments.is_none());
         let split: SplitSet = self
             .split

@@ -91,12 +91,16 @@ impl SortOrder {
         RankBounds { best: (self.key(best), id), worst: (self.key(worst), id) }
     }
 
-    /// The ranks of a trace that is in one source, from the trace table alone. Duplicates do not
-    /// change its times: the copies of a span start together, and the one that ends last is kept.
+    /// The ranks of a trace that is in one source, from the trace table alone. The copies of a span
+    /// may have different times, so a trace with duplicates may start later than its first row.
     pub(crate) fn candidate_bounds(self, candidate: &CandidateTrace) -> RankBounds {
         let CandidateTrace { id, start, end, spans, has_duplicates, .. } = *candidate;
         let value = match self.field {
+            SortField::Start if has_duplicates => return self.bounds(id, start.0, end.0),
             SortField::Start => start.0,
+            SortField::Duration if has_duplicates => {
+                return self.bounds(id, 0, end.0.saturating_sub(start.0));
+            }
             SortField::Duration => end.0.saturating_sub(start.0),
             SortField::Spans if has_duplicates => return self.bounds(id, 1, u64::from(spans)),
             SortField::Spans => u64::from(spans),
@@ -132,7 +136,7 @@ impl SearchPage {
     }
 
     /// Whether the root ranks split traces by their extents before it evaluates them. The newest
-    /// traces need none, because any fragment shows how new its trace can be.
+    /// traces need none, because the matching fragments show how new their trace can be.
     pub fn needs_split_extents(&self) -> bool {
         *self != SearchPage::default()
     }

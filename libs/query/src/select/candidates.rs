@@ -47,7 +47,7 @@ pub struct CandidateTrace {
     pub end: UnixNanos,
     /// Number of its spans here, including duplicates.
     pub spans: u32,
-    /// Whether `spans` counts some twice. Only searches that sort by it find this out.
+    /// Whether `start` and `spans` may include copies of spans that do not count.
     pub has_duplicates: bool,
 }
 

@@ -13,7 +13,7 @@ use crate::search::order::{SortOrder, TraceRank};
 /// If the set has fewer rows per requested trace, it is simply searched as a whole.
 const ROWS_PER_TRACE: u64 = 64;
 
-/// The newest traces, up to the limit of `selection`, and whether any were left out. `None` if it
+/// The traces that may be among the newest, and whether any were left out. `None` if `selection`
 /// asks for another order, or if it is no slower to go through all rows.
 pub(super) fn newest_traces(
     index: &impl RowIndex,
@@ -45,12 +45,16 @@ pub(super) fn newest_traces(
         let threshold = best.last_key_value().map(|(rank, _)| *rank);
         let threshold = threshold.filter(|_| best.len() >= selection.limit);
         if threshold.is_some_and(|(key, _)| key < order.key(*bound)) {
-            return Some((best.into_values().collect(), true));
+            left_out = true;
+            break;
         }
         let first = u32::try_from(step).ok()?.checked_mul(TRACES_PER_START_BOUND)?;
         let end = first.saturating_add(TRACES_PER_START_BOUND).min(index.trace_count());
         for ordinal in (first..end).rev() {
-            let Some(candidate) = index.candidate(ordinal) else { continue };
+            let Some(candidate) = index.candidate(ordinal).filter(|trace| !trace.has_duplicates)
+            else {
+                continue;
+            };
             let rank = order.candidate_bounds(&candidate).best;
             if !may_match(selection, &candidate)
                 || threshold.is_some_and(|threshold| rank > threshold)
@@ -69,7 +73,17 @@ pub(super) fn newest_traces(
             }
         }
     }
-    Some((best.into_values().collect(), left_out))
+    // A later copy of a span can make a trace of any ordinal the newest.
+    let threshold = best.keys().nth(selection.limit - 1).copied();
+    let mut newest = Vec::from_iter(best.into_values());
+    for candidate in index.repeated().iter().filter_map(|ordinal| index.candidate(*ordinal)) {
+        if threshold.is_some_and(|threshold| order.candidate_bounds(&candidate).best > threshold) {
+            left_out = true;
+        } else if may_match(selection, &candidate) && index.has_row(candidate.ordinal, rows) {
+            newest.push(candidate);
+        }
+    }
+    Some((newest, left_out))
 }
 
 #[cfg(test)]

@@ -5,7 +5,6 @@ use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, Prefilter, S
 
 use super::candidates::{CandidateTrace, TraceSelection};
 use super::index::{FilterRows, RowIndex};
-use crate::search::order::SortField;
 
 /// A set of rows or traces. "All" is a separate case, because it is common and cheap to intersect.
 pub(super) enum OrdinalSet {
@@ -51,15 +50,7 @@ pub(super) fn whole_traces(
     traces: OrdinalSet,
 ) -> Vec<CandidateTrace> {
     let wanted = |candidate: &CandidateTrace| may_match(selection, candidate);
-    let repeated: RowSet = match selection.page.order.field {
-        SortField::Spans => index.repeated().iter().copied().collect(),
-        SortField::Start | SortField::Duration => RowSet::new(),
-    };
-    let mark = |trace: CandidateTrace| CandidateTrace {
-        has_duplicates: repeated.contains(trace.ordinal),
-        ..trace
-    };
-    let candidate = |ordinal| index.candidate(ordinal).map(mark).filter(wanted);
+    let candidate = |ordinal| index.candidate(ordinal).filter(wanted);
     match traces {
         OrdinalSet::All => (0..index.trace_count()).filter_map(candidate).collect(),
         OrdinalSet::Some(traces) => traces.iter().filter_map(candidate).collect(),

@@ -163,7 +163,8 @@ impl RowIndex for TableSnapshot<'_> {
     }
 
     fn candidate(&self, ordinal: u32) -> Option<CandidateTrace> {
-        Some(CandidateTrace::new(ordinal, &self.table.trace_extent(ordinal, self.rows_max)?))
+        let trace = CandidateTrace::new(ordinal, &self.table.trace_extent(ordinal, self.rows_max)?);
+        Some(CandidateTrace { has_duplicates: self.table.is_repeated(ordinal), ..trace })
     }
 
     fn add_rows(&self, ordinal: u32, rows: &mut RowSet) {

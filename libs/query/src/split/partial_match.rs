@@ -98,7 +98,7 @@ pub fn evaluate_split_traces(
         match evaluate_split_trace(id, of_trace, plan) {
             None => unjudged.push(id),
             Some(None) => {}
-            Some(Some(found)) => drop(insert_ranked(&mut ranked, id, found, plan)),
+            Some(Some(found)) => insert_ranked(&mut ranked, id, found, plan),
         }
     }
     let response = SearchResponse {

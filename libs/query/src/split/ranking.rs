@@ -9,7 +9,6 @@ use clew_proto::query::v1::{SearchResponse, SplitTraceExtent};
 use crate::plan::SearchPlan;
 use crate::search::order::{RankBounds, SortField, TraceRank};
 use crate::select::candidates::CandidateTrace;
-use crate::source::SourceKind;
 
 /// Minimum number of traces in the first batch.
 const FIRST_BATCH: usize = 64;
@@ -30,10 +29,9 @@ struct JoinedExtent {
 pub(crate) struct SplitExtents(BTreeMap<TraceId, JoinedExtent>);
 
 impl SplitExtents {
-    pub(crate) fn add_fragment(&mut self, fragment: &CandidateTrace, source: SourceKind) {
+    pub(crate) fn add_fragment(&mut self, fragment: &CandidateTrace) {
         let period = TimeInterval { start: fragment.start.0, end: fragment.end.0 };
-        // Only blocks are free of duplicates.
-        let spans_min = if source == SourceKind::Block { fragment.spans } else { 1 };
+        let spans_min = if fragment.has_duplicates { 1 } else { fragment.spans };
         self.add(fragment.id, JoinedExtent { period, spans_min, spans_max: fragment.spans });
     }
 
@@ -84,11 +82,15 @@ impl JoinedExtent {
         // Leaves read one trace horizon around the range. A trace that reaches out of the range may
         // go on beyond that.
         let is_complete = range.start <= start && end <= range.end;
+        // Of the copies of a span, the one that ends last counts. So the end of the trace is certain,
+        // but it may start later than its fragments.
+        let may_have_copies = !is_complete || self.spans_min < self.spans_max;
+        let latest_start = if may_have_copies { end.0 } else { start.0 };
         let (min, max) = match (order.field, is_complete) {
-            (SortField::Start, true) => (start.0, start.0),
-            (SortField::Start, false) => (0, start.0),
-            (SortField::Duration, true) => (self.period.nanos(), self.period.nanos()),
-            (SortField::Duration, false) => (self.period.nanos(), u64::MAX),
+            (SortField::Start, true) => (start.0, latest_start),
+            (SortField::Start, false) => (0, latest_start),
+            (SortField::Duration, true) => (end.0 - latest_start, self.period.nanos()),
+            (SortField::Duration, false) => (0, u64::MAX),
             (SortField::Spans, true) => (self.spans_min.into(), self.spans_max.into()),
             (SortField::Spans, false) => (self.spans_min.into(), u64::MAX),
         };

@@ -10,10 +10,10 @@ use futures::stream::{self, StreamExt};
 use super::{LeafSearch, PendingCandidate};
 use crate::QueryError;
 use crate::memory_size::found_trace_bytes;
+use crate::search::to_query_error;
 use crate::search::trace_match::{
     TraceEvalError, add_attributes, evaluate_candidate_spans, evaluate_trace, multiply_weight,
 };
-use crate::search::{insert_ranked, to_query_error};
 use crate::source::CandidateSpans;
 use crate::split::split_set::trace_ids;
 
@@ -87,8 +87,28 @@ impl LeafSearch<'_> {
 
     /// Adds an entry to the response, unless there are enough better ones.
     fn admit(&mut self, id: TraceId, found: FoundTrace) {
+        let page = self.plan.page();
+        let (key, _) = page.order.rank(id, &found);
+        // Fragments that are further apart than the horizon are found one by one. If they took two
+        // places here, the merged page would be short, and look like the last one.
+        if page.is_passed((key, id)) || self.ranked_keys.get(&id).is_some_and(|kept| *kept <= key) {
+            return;
+        }
+        self.remove_ranked(id);
         self.ranked_bytes = self.ranked_bytes.saturating_add(found_trace_bytes(&found));
-        if let Some(out) = insert_ranked(&mut self.ranked, id, found, self.plan) {
+        self.ranked_keys.insert(id, key);
+        self.ranked.insert((key, id), found);
+        if self.ranked.len() > self.plan.limit()
+            && let Some((&(_, last), _)) = self.ranked.last_key_value()
+        {
+            self.remove_ranked(last);
+        }
+    }
+
+    fn remove_ranked(&mut self, id: TraceId) {
+        if let Some(out) =
+            self.ranked_keys.remove(&id).and_then(|key| self.ranked.remove(&(key, id)))
+        {
             self.ranked_bytes = self.ranked_bytes.saturating_sub(found_trace_bytes(&out));
         }
     }
