@@ -91,6 +91,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/TraceId"
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
       responses:
@@ -119,6 +120,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/TraceId"
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Fields"
@@ -162,6 +164,7 @@ paths:
       parameters:
         - $ref: "#/components/parameters/TraceId"
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - name: limit
@@ -222,6 +225,7 @@ paths:
       description: Give both `start` and `end`, or `since`. Without them, the search covers all data.
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Fields"
@@ -266,10 +270,6 @@ paths:
           in: query
           description: "`nextCursor` of the previous page. The query and the time range must be the same."
           schema: {type: string}
-        - name: X-Clew-Allow-Partial
-          in: header
-          description: With `false`, the search fails if it cannot read a shard or a block. Overrides `querier.partial_search_enabled`.
-          schema: {type: boolean}
       responses:
         "200":
           description: The traces, by default latest start first.
@@ -379,6 +379,7 @@ paths:
       x-permission: read
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/TagScope"
         - $ref: "#/components/parameters/TagFilter"
         - $ref: "#/components/parameters/Start"
@@ -407,6 +408,7 @@ paths:
       x-permission: read
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/TagScope"
         - $ref: "#/components/parameters/TagFilter"
         - $ref: "#/components/parameters/Start"
@@ -436,6 +438,7 @@ paths:
       parameters:
         - {name: tag, in: path, required: true, description: A name without a scope., schema: {type: string}, example: service.name}
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/TagFilter"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
@@ -464,6 +467,7 @@ paths:
       parameters:
         - {name: tag, in: path, required: true, description: A name in TraceQL syntax., schema: {type: string}, example: resource.service.name}
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/TagFilter"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
@@ -492,6 +496,7 @@ paths:
       x-permission: read
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/MetricsQuery"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
@@ -528,6 +533,7 @@ paths:
       x-permission: read
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/MetricsQuery"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
@@ -557,6 +563,7 @@ paths:
       description: The time range and the baseline can each be up to two days long.
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Since"
@@ -602,6 +609,7 @@ paths:
       description: The time range and the baseline can each be up to two days long.
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Since"
@@ -639,6 +647,7 @@ paths:
       description: The time range and the baseline can each be up to two days long.
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
         - $ref: "#/components/parameters/Start"
         - $ref: "#/components/parameters/End"
         - $ref: "#/components/parameters/Since"
@@ -689,6 +698,7 @@ paths:
       description: The Model Context Protocol over streamable HTTP, without sessions. `tools/list` describes the tools.
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
       requestBody:
         required: true
         content:
@@ -717,6 +727,7 @@ paths:
       x-permission: read
       parameters:
         - $ref: "#/components/parameters/Tenant"
+        - $ref: "#/components/parameters/AllowPartial"
       responses:
         "200":
           description: The SLOs from files and those set by API.
@@ -963,6 +974,7 @@ paths:
   /prometheus/api/v1/query:
     parameters:
       - $ref: "#/components/parameters/Tenant"
+      - $ref: "#/components/parameters/AllowPartial"
     get:
       operationId: promQuery
       summary: Evaluate PromQL at one time
@@ -1007,6 +1019,7 @@ paths:
   /prometheus/api/v1/query_range:
     parameters:
       - $ref: "#/components/parameters/Tenant"
+      - $ref: "#/components/parameters/AllowPartial"
     get:
       operationId: promQueryRange
       summary: Evaluate PromQL over time, in at most 11,000 steps
@@ -1061,6 +1074,7 @@ paths:
   /prometheus/api/v1/query_exemplars:
     parameters:
       - $ref: "#/components/parameters/Tenant"
+      - $ref: "#/components/parameters/AllowPartial"
     get:
       operationId: promExemplars
       summary: Get exemplars for the series of a query
@@ -1110,6 +1124,7 @@ paths:
   /prometheus/api/v1/series:
     parameters:
       - $ref: "#/components/parameters/Tenant"
+      - $ref: "#/components/parameters/AllowPartial"
     get:
       operationId: promSeries
       summary: List series
@@ -1164,6 +1179,7 @@ paths:
   /prometheus/api/v1/labels:
     parameters:
       - $ref: "#/components/parameters/Tenant"
+      - $ref: "#/components/parameters/AllowPartial"
     get:
       operationId: promLabels
       summary: List label names
@@ -1217,6 +1233,7 @@ paths:
     parameters:
       - {name: name, in: path, required: true, schema: {type: string}}
       - $ref: "#/components/parameters/Tenant"
+      - $ref: "#/components/parameters/AllowPartial"
     get:
       operationId: promLabelValues
       summary: List the values of a label
@@ -1350,6 +1367,7 @@ paths:
   /prometheus/api/v1/rules:
     parameters:
       - $ref: "#/components/parameters/Tenant"
+      - $ref: "#/components/parameters/AllowPartial"
     get:
       operationId: promRules
       summary: List rule groups, of which there are none
@@ -1364,6 +1382,7 @@ paths:
   /prometheus/api/v1/alerts:
     parameters:
       - $ref: "#/components/parameters/Tenant"
+      - $ref: "#/components/parameters/AllowPartial"
     get:
       operationId: promAlerts
       summary: List the alerts of SLOs that fire now
@@ -1617,6 +1636,13 @@ components:
         The tenant. Required with `multitenancy_enabled`, unless the credentials are for a single tenant. Queries accept
         several, as in `a|b`; exports, sampling rules, deletions and single SLOs do not.
       schema: {type: string}
+    AllowPartial:
+      name: X-Clew-Allow-Partial
+      in: header
+      description: >-
+        With `false`, the request fails with 503 or 422 if its response would be partial. That is the default for
+        Grafana's alert rules, and for searches with `querier.partial_search_enabled=false`.
+      schema: {type: boolean}
     Fields:
       name: X-Clew-Fields
       in: header

@@ -44,7 +44,7 @@ pub use fanout::block_placer::PeerQuerier;
 pub use fanout::leaf_service::LeafService;
 pub use fanout::shard_clients::{LeaderConnection, ReadRouter};
 pub use merged_rollups::merger::RollupMerger;
-pub use partial::missing::{MissingSources, PartialResult};
+pub use partial::missing::{ESTIMATED, EXPIRED, MissingSources, PartialResult, THINNED};
 pub use partial::quarantine::DamageReporter;
 pub use progress::{ProgressUpdate, SearchProgress, SeriesProgress};
 pub use queries::metrics::{MetricsOutput, SpanCountQuery};

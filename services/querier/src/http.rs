@@ -3,7 +3,9 @@
 pub(crate) mod admission;
 pub(crate) mod body;
 pub(crate) mod error;
+pub(crate) mod header_choice;
 pub(crate) mod limiter;
+pub(crate) mod partial;
 pub(crate) mod query_string;
 pub(crate) mod response;
 pub(crate) mod tenant;

@@ -27,9 +27,8 @@ use self::monitor::MonitorMetric;
 use self::params::JaegerParams;
 use self::redirect::UiRedirect;
 pub use self::ui::{JaegerUi, JaegerUiError};
-use crate::http::admission::run_admitted;
+use crate::http::admission::try_run_limited;
 use crate::http::error::ApiError;
-use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 use crate::trace_reader::{FetchedTrace, TRACE_TOO_LARGE, TraceReader};
 
@@ -116,8 +115,6 @@ async fn respond(
     request: Request,
 ) -> Response {
     let (head, body) = request.into_parts();
-    // If the tenants are invalid, the request fails later with the reason.
-    let tenants = request_tenants(&head.headers, &api.config).unwrap_or_default();
     let query = Box::pin(async {
         let reader = TraceReader::new(api, &head.headers)?;
         let parameters = JaegerParams::read(&head, body, &reader.limits).await?;
@@ -125,8 +122,7 @@ async fn respond(
             execute(&reader, endpoint, head.uri.path(), &parameters).await?;
         Ok(api.finish(value, &missing))
     });
-    let status_code = |response: &Response| response.status().as_u16();
-    let result = run_admitted(api, route, &tenants, query, status_code).await;
+    let result = try_run_limited(api, route, &head.headers, query).await;
     result.unwrap_or_else(|error| error_response(head.uri.path(), error))
 }
 

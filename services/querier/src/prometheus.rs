@@ -25,7 +25,7 @@ use serde_json::json;
 
 use self::request::PrometheusRequest;
 use self::response::{PrometheusResponse, ResponseData, error_response};
-use crate::http::admission::run_admitted;
+use crate::http::admission::try_run_limited;
 use crate::http::error::ApiError;
 use crate::state::QuerierState;
 
@@ -98,10 +98,7 @@ pub(crate) fn routes() -> Router<Arc<QuerierState>> {
 }
 
 async fn respond(api: &Arc<QuerierState>, call: PrometheusEndpoint, request: Request) -> Response {
-    // If the tenants are invalid, the request fails later with the reason.
-    let tenants =
-        crate::http::tenant::request_tenants(request.headers(), &api.config).unwrap_or_default();
-    let status_code = |response: &Response| response.status().as_u16();
+    let headers = request.headers().clone();
     let query = Box::pin(async {
         let mut request = PrometheusRequest::read(request, &api.config).await?;
         request.limits = api.limits.for_tenants(&request.tenants);
@@ -109,7 +106,7 @@ async fn respond(api: &Arc<QuerierState>, call: PrometheusEndpoint, request: Req
         api.count_missing(&response.missing);
         response.response(api).await
     });
-    let result = run_admitted(api, call.route(), &tenants, query, status_code).await;
+    let result = try_run_limited(api, call.route(), &headers, query).await;
     result.unwrap_or_else(error_response)
 }
 

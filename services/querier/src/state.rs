@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use axum::response::Response;
-use clew_coordinator::{MissingSources, QueryCoordinator};
+use clew_coordinator::{ESTIMATED, EXPIRED, MissingSources, QueryCoordinator, THINNED};
 use clew_ruler::Ruler;
 use clew_runtime::Deps;
 
@@ -42,9 +42,10 @@ impl QuerierState {
 
     /// Counts a partial response in the metrics, by reason.
     pub(crate) fn count_missing(&self, missing: &MissingSources) {
-        // A truncated list has only reached its size limit, which says nothing about the cluster's
-        // health.
-        for reason in missing.reasons().filter(|reason| *reason != "cut") {
+        // Size limits, retention and sampling say nothing about the cluster's health.
+        let is_fault =
+            |reason: &&str| !["cut", "list", EXPIRED, THINNED, ESTIMATED].contains(reason);
+        for reason in missing.reasons().filter(is_fault) {
             self.metrics.partial.with_label_values(&[reason]).inc();
         }
     }

@@ -19,9 +19,9 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use http::HeaderMap;
 
 use crate::http::error::ApiError;
+use crate::http::partial::PartialResponsePolicy;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
-use crate::tempo::client_options::PartialSearchPolicy;
 use crate::tempo::params::check_search;
 
 /// Number of traces that one request looks up at the same time.
@@ -35,7 +35,7 @@ pub(crate) struct TraceReader<'a> {
     pub(crate) api: &'a QuerierState,
     pub(crate) tenants: Vec<TenantId>,
     pub(crate) limits: QueryConfig,
-    partial: PartialSearchPolicy,
+    partial: PartialResponsePolicy,
 }
 
 /// A search for the newest traces.
@@ -69,7 +69,7 @@ pub(crate) struct TraceLocation {
 impl<'a> TraceReader<'a> {
     pub(crate) fn new(api: &'a QuerierState, headers: &HeaderMap) -> Result<Self, ApiError> {
         let tenants = request_tenants(headers, &api.config)?;
-        let partial = PartialSearchPolicy::from_headers(headers, &api.config)?;
+        let partial = PartialResponsePolicy::from_headers(headers, &api.config)?;
         Ok(TraceReader { api, limits: api.limits.for_tenants(&tenants), tenants, partial })
     }
 
@@ -162,7 +162,7 @@ impl<'a> TraceReader<'a> {
         if missing.reasons().all(|reason| reason == TRACE_TOO_LARGE) {
             return Ok(());
         }
-        self.partial.check(missing).inspect_err(|_| self.api.count_missing(missing))
+        self.partial.check_search(missing).inspect_err(|_| self.api.count_missing(missing))
     }
 
     /// The rest of a trace is within the horizon of what the search saw of it, which spares the

@@ -8,6 +8,29 @@ const NAMED_MAX: usize = 8;
 /// Maximum length of the reason for one source, in characters.
 const REASON_CHARS_MAX: usize = 200;
 
+/// The reason if retention has removed spans.
+pub const EXPIRED: &str = "expired";
+
+/// The reason if sampling has removed spans that a response needs.
+pub const THINNED: &str = "thinned";
+
+/// The reason if weights stand for the spans that sampling has removed.
+pub const ESTIMATED: &str = "estimated";
+
+/// The reasons that a retry does not change.
+const LASTING_REASONS: [&str; 10] = [
+    "quarantined",
+    "gap",
+    "overflow",
+    "cut",
+    "list",
+    "series",
+    "filtered",
+    EXPIRED,
+    THINNED,
+    ESTIMATED,
+];
+
 /// The missing sources. If there are none, the response is complete.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct MissingSources {
@@ -43,7 +66,11 @@ impl MissingSources {
 
     /// Whether a later query may be able to read more.
     pub fn is_temporary(&self) -> bool {
-        self.reasons().any(|reason| !matches!(reason, "quarantined" | "gap"))
+        self.temporary_reasons().next().is_some()
+    }
+
+    pub fn temporary_reasons(&self) -> impl Iterator<Item = &'static str> {
+        self.reasons().filter(|reason| !LASTING_REASONS.contains(reason))
     }
 
     /// The label values for metrics.

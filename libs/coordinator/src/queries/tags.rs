@@ -242,7 +242,7 @@ impl QueryCoordinator {
             let limit = self.config.query.tag_values_bytes_max;
             let why =
                 format!("it was truncated to {limit}: use a narrower query or a shorter range");
-            missing.add("cut", "the list".to_owned(), why);
+            missing.add("list", "the list".to_owned(), why);
             // Streamed responses have no other field for this.
             metrics.additional_metrics.insert(TRUNCATED_METRIC.to_owned(), 1);
         }

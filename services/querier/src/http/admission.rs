@@ -1,5 +1,6 @@
 //! Every request passes through here. It is counted, timed, traced, queued, and given a deadline.
 
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use http::{HeaderMap, StatusCode};
 use tracing::Instrument;
 
 use super::error::ApiError;
+use super::partial::PartialResponsePolicy;
 use super::tenant;
 use crate::state::QuerierState;
 
@@ -42,13 +44,26 @@ pub(crate) async fn run_limited<F>(
 where
     F: Future<Output = Result<Response, ApiError>>,
 {
+    try_run_limited(api, route, headers, Box::pin(query))
+        .await
+        .unwrap_or_else(IntoResponse::into_response)
+}
+
+/// Like [`run_limited`], for APIs with their own format of errors. The query is boxed, because the
+/// futures of some queries are large.
+pub(crate) async fn try_run_limited(
+    api: &Arc<QuerierState>,
+    route: &'static str,
+    headers: &HeaderMap,
+    query: Pin<Box<impl Future<Output = Result<Response, ApiError>>>>,
+) -> Result<Response, ApiError> {
     // If the tenants are invalid, the request fails later with the reason.
     let tenants = tenant::request_tenants(headers, &api.config).unwrap_or_default();
-    // Boxed, because the futures of some queries are large.
-    let query = Box::pin(query);
-    let status_code = |response: &Response| response.status().as_u16();
-    let result = run_admitted(api, route, &tenants, query, status_code).await;
-    result.unwrap_or_else(IntoResponse::into_response)
+    let query = Box::pin(async {
+        let partial = PartialResponsePolicy::from_headers(headers, &api.config)?;
+        partial.check_response(query.await?)
+    });
+    run_admitted(api, route, &tenants, query, |response| response.status().as_u16()).await
 }
 
 /// Like [`run_limited`], for any type of response. `status_code` returns its code for the metrics.

@@ -52,9 +52,11 @@ pub(crate) fn with_weight_header(mut response: Response, weight: u64) -> Respons
     response
 }
 
-/// Adds the header for a partial response.
+/// Marks a partial response: with a header, and with an extension for the
+/// [policy](super::partial::PartialResponsePolicy) of its request.
 pub(crate) fn with_partial_header(mut response: Response, missing: &MissingSources) -> Response {
     if let Some(message) = missing.message() {
+        response.extensions_mut().insert(missing.clone());
         let plain = |c: char| if c.is_ascii_graphic() || c == ' ' { c } else { '?' };
         let text: String = message.chars().map(plain).take(PARTIAL_HEADER_BYTES_MAX).collect();
         if let Ok(value) = HeaderValue::try_from(text) {

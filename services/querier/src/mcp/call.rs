@@ -17,6 +17,7 @@ use super::origin::ui_base_url;
 use super::report::entries;
 use super::tools::ToolDefinition;
 use crate::http::error::ApiError;
+use crate::http::partial::{ALLOW_PARTIAL_HEADER, PartialResponsePolicy};
 use crate::http::tenant::{TENANT_HEADER, request_tenants};
 use crate::state::QuerierState;
 use crate::tempo::encode::PARTIAL;
@@ -30,6 +31,7 @@ pub(super) struct ToolCall {
     pub(super) api: Arc<QuerierState>,
     pub(super) tenants: Vec<TenantId>,
     pub(super) arguments: ToolArguments,
+    pub(super) partial: PartialResponsePolicy,
     routes: Router,
     /// As access control has checked or set it.
     tenant_header: Option<HeaderValue>,
@@ -48,6 +50,7 @@ impl ToolCall {
             api: Arc::clone(api),
             tenants: request_tenants(&head.headers, &api.config)?,
             arguments: ToolArguments::parse(tool, arguments, api.deps.clock.now_unix())?,
+            partial: PartialResponsePolicy::from_headers(&head.headers, &api.config)?,
             routes: routes.clone(),
             tenant_header: head.headers.get(TENANT_HEADER).cloned(),
             ui_url: ui_base_url(head, &api.config.slo.ui_url, &api.config.http_api_prefix),
@@ -66,6 +69,9 @@ impl ToolCall {
             .map_err(|_| ApiError::bad_request("the arguments are too long; shorten them"))?;
         if let Some(tenant) = &self.tenant_header {
             request.headers_mut().insert(TENANT_HEADER, tenant.clone());
+        }
+        if let Some(allowed) = self.partial.header_value() {
+            request.headers_mut().insert(ALLOW_PARTIAL_HEADER, HeaderValue::from_static(allowed));
         }
         let Ok(response) = self.routes.clone().oneshot(request).await;
         let (head, body) = response.into_parts();

@@ -42,6 +42,7 @@ pub(super) async fn describe_traces<const N: usize>(
                 missing.add("trace_too_large", format!("trace {id}"), why);
             }
             api.count_missing(&missing);
+            call.partial.check(&missing)?;
             *trace = value.trace.ok_or_else(|| not_found(id, missing.message()))?;
             reservations.extend(value.reservations);
             notes.extend(missing.message().as_deref().map(incomplete_note));

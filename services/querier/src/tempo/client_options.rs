@@ -1,22 +1,18 @@
-//! What a client can handle: fields that Tempo does not have, and partial search results.
+//! What a client can handle: fields that Tempo does not have, and values of every type.
 //!
 //! Grafana decodes searches and instant queries with Go's strict `jsonpb.Unmarshal`, against
 //! Tempo's messages of May 2025, so one unknown field fails the query. Unknown fields in protobuf
 //! and on streams are skipped, and need no such care.
 
-use clew_coordinator::MissingSources;
 use clew_proto::tempopb::{MetadataMetrics, SearchMetrics, SearchResponse};
+use http::HeaderMap;
 use http::header::USER_AGENT;
-use http::{HeaderMap, StatusCode};
 
-use crate::config::QuerierConfig;
 use crate::http::error::ApiError;
+use crate::http::header_choice::choose;
 
 /// The request header that selects [`ResponseFields`].
 const FIELDS_HEADER: &str = "x-clew-fields";
-
-/// The request header that overrides `querier.partial_search_enabled`.
-const ALLOW_PARTIAL_HEADER: &str = "x-clew-allow-partial";
 
 /// How the `User-Agent` of Grafana and of its Tempo plugin begins, in lower case.
 const GRAFANA_AGENTS: [&str; 2] = ["grafana", "tempo/"];
@@ -87,61 +83,6 @@ fn is_from_grafana(headers: &HeaderMap) -> bool {
         || names.any(|name| name.starts_with("x-grafana-") || GRAFANA_HEADERS.contains(&name))
 }
 
-/// What a search returns if a shard or a block could not be read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum PartialSearchPolicy {
-    /// The traces that were found, marked as partial.
-    Allow,
-    /// An error, for clients such as Grafana that would not show the mark.
-    Fail,
-}
-
-impl PartialSearchPolicy {
-    pub(crate) fn from_headers(
-        headers: &HeaderMap,
-        config: &QuerierConfig,
-    ) -> Result<PartialSearchPolicy, ApiError> {
-        let allowed = choose(headers, ALLOW_PARTIAL_HEADER, [("true", true), ("false", false)])?;
-        Ok(match allowed.unwrap_or(config.partial_search_enabled) {
-            true => PartialSearchPolicy::Allow,
-            false => PartialSearchPolicy::Fail,
-        })
-    }
-
-    pub(crate) fn check(self, missing: &MissingSources) -> Result<(), ApiError> {
-        let (PartialSearchPolicy::Fail, Some(why)) = (self, missing.message()) else {
-            return Ok(());
-        };
-        let message = format!(
-            "the search is incomplete: {why}. To get the traces that were found, send the header \
-             X-Clew-Allow-Partial: true"
-        );
-        Err(match missing.is_temporary() {
-            true => ApiError::unavailable(message),
-            false => ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message),
-        })
-    }
-}
-
-/// The choice that a header names, in any letter case.
-fn choose<T: Copy>(
-    headers: &HeaderMap,
-    name: &str,
-    choices: [(&str, T); 2],
-) -> Result<Option<T>, ApiError> {
-    let Some(value) = headers.get(name) else { return Ok(None) };
-    let value = String::from_utf8_lossy(value.as_bytes());
-    match choices.iter().find(|(word, _)| value.trim().eq_ignore_ascii_case(word)) {
-        Some((_, choice)) => Ok(Some(*choice)),
-        None => {
-            let [(one, _), (other, _)] = choices;
-            Err(ApiError::bad_request(format!(
-                "invalid header {name}: {value:?}; use {one} or {other}"
-            )))
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -171,18 +112,5 @@ mod tests {
         }
         let error = ResponseFields::from_headers(&headers(&[("X-Clew-Fields", "few")]));
         assert!(error.unwrap_err().message.ends_with("use tempo or all"));
-    }
-
-    #[test]
-    fn only_temporary_errors_are_retryable() {
-        for (reason, status, retries) in [("shard", 503, true), ("quarantined", 422, false)] {
-            let mut missing = MissingSources::default();
-            assert_eq!(PartialSearchPolicy::Fail.check(&missing), Ok(()));
-            missing.add(reason, "block 7".to_owned(), "unreadable");
-            assert_eq!(PartialSearchPolicy::Allow.check(&missing), Ok(()));
-            let error = PartialSearchPolicy::Fail.check(&missing).unwrap_err();
-            assert_eq!((error.status.as_u16(), error.retry_after.is_some()), (status, retries));
-            assert!(error.message.contains("block 7: unreadable"));
-        }
     }
 }

@@ -21,18 +21,19 @@ use clew_proto::tempopb::{
 use clew_runtime::error::retry_info_details;
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use prost::Message;
 use tokio::sync::mpsc;
 use tonic::codec::CompressionEncoding;
 use tonic::{Code, Request, Response, Status};
 
-use super::client_options::PartialSearchPolicy;
 use super::metrics_params::{parse_grpc_instant, parse_grpc_range};
 use super::params::{parse_grpc_search, parse_grpc_tag_names, parse_grpc_tag_values};
 use super::responses::{self, MetricsResult};
+use crate::config::QuerierConfig;
 use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
+use crate::http::partial::PartialResponsePolicy;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 
@@ -53,6 +54,24 @@ type ResponseStream<T> = BoxStream<'static, Result<T, Status>>;
 /// The messages of a query.
 pub(crate) type MessageReceiver<T> = mpsc::Receiver<Result<T, ApiError>>;
 
+/// What the headers of a streaming request say.
+pub(crate) struct StreamCaller {
+    tenants: Vec<TenantId>,
+    partial: PartialResponsePolicy,
+}
+
+impl StreamCaller {
+    pub(crate) fn from_headers(
+        headers: &HeaderMap,
+        config: &QuerierConfig,
+    ) -> Result<StreamCaller, ApiError> {
+        Ok(StreamCaller {
+            tenants: request_tenants(headers, config)?,
+            partial: PartialResponsePolicy::from_headers(headers, config)?,
+        })
+    }
+}
+
 #[derive(Clone)]
 pub struct StreamingService(Arc<QuerierState>);
 
@@ -68,8 +87,9 @@ impl StreamingService {
             .max_decoding_message_size(REQUEST_BYTES_MAX)
     }
 
-    fn tenants<T>(&self, request: &Request<T>) -> Result<Vec<TenantId>, Status> {
-        request_tenants(request.metadata().as_ref(), &self.0.config).map_err(to_grpc_status)
+    fn caller<T>(&self, request: &Request<T>) -> Result<StreamCaller, Status> {
+        StreamCaller::from_headers(request.metadata().as_ref(), &self.0.config)
+            .map_err(to_grpc_status)
     }
 
     /// Rejects a request before it runs.
@@ -82,7 +102,7 @@ impl StreamingService {
     fn run_unary<T, I>(
         &self,
         route: &'static str,
-        tenants: Vec<TenantId>,
+        caller: StreamCaller,
         response: impl Future<Output = Result<PartialResult<T>, ApiError>> + Send + 'static,
         packets: impl FnOnce(T) -> I + Send + 'static,
     ) -> Response<ResponseStream<T>>
@@ -92,7 +112,7 @@ impl StreamingService {
     {
         respond(self.run_streaming(
             route,
-            tenants,
+            caller,
             response,
             || None,
             move |whole| (packets(whole), ()),
@@ -105,7 +125,7 @@ impl StreamingService {
     fn run_streaming<T, W, I, H>(
         &self,
         route: &'static str,
-        tenants: Vec<TenantId>,
+        caller: StreamCaller,
         response: impl Future<Output = Result<PartialResult<W>, ApiError>> + Send + 'static,
         mut latest: impl FnMut() -> Option<T> + Send + 'static,
         packets: impl FnOnce(W) -> (I, H) + Send + 'static,
@@ -117,9 +137,15 @@ impl StreamingService {
         H: Send + 'static,
     {
         let (api, (sender, receiver)) = (Arc::clone(&self.0), mpsc::channel(WAITING_MAX));
+        // Boxed, because the futures of some queries are large.
+        let response = Box::pin(response);
         self.0.deps.tasks.spawn(async move {
-            // Boxed, because the futures of some queries are large.
-            let mut query = Box::pin(run_admitted(&api, route, &tenants, response, |_| 200));
+            let response = async {
+                let PartialResult { value, missing } = response.await?;
+                api.count_missing(&missing);
+                caller.partial.check(&missing).map(|()| value)
+            };
+            let mut query = Box::pin(run_admitted(&api, route, &caller.tenants, response, |_| 200));
             let result = loop {
                 tokio::select! {
                     result = &mut query => break result,
@@ -133,8 +159,7 @@ impl StreamingService {
                 }
             };
             match result {
-                Ok(PartialResult { value, missing }) => {
-                    api.count_missing(&missing);
+                Ok(value) => {
                     let (packets, reservation) = packets(value);
                     for packet in packets {
                         if sender.send(Ok(packet)).await.is_err() {
@@ -155,18 +180,18 @@ impl StreamingService {
     pub(crate) fn stream_search(
         &self,
         route: &'static str,
-        tenants: Vec<TenantId>,
+        caller: StreamCaller,
         request: SearchRequest,
-        partial: PartialSearchPolicy,
     ) -> MessageReceiver<SearchResponse> {
-        let (api, query_tenants, progress) =
-            (Arc::clone(&self.0), tenants.clone(), SearchProgress::with_listener());
+        let (api, tenants, progress) =
+            (Arc::clone(&self.0), caller.tenants.clone(), SearchProgress::with_listener());
+        let partial = caller.partial;
         let (listener, mut sent) = (progress.clone(), SentTraces::default());
         let response = async move {
             responses::run_search(&api, &tenants, &request, partial, &progress).await
         };
         let latest = move || Some(sent.next_update(&listener));
-        self.run_streaming(route, query_tenants, response, latest, |found| {
+        self.run_streaming(route, caller, response, latest, |found| {
             let SearchResult { response, reservations, .. } = found;
             (search_packets(response), reservations)
         })
@@ -187,26 +212,25 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<clew_proto::tempopb::SearchRequest>,
     ) -> Result<Response<Self::SearchStream>, Status> {
-        let tenants = self.tenants(&request)?;
-        let partial =
-            PartialSearchPolicy::from_headers(request.metadata().as_ref(), &self.0.config);
-        let partial = partial.map_err(to_grpc_status)?;
-        let request = parse_grpc_search(request.into_inner(), &self.0.limits.for_tenants(&tenants));
-        let request = request.and_then(|request| self.0.limits.check_search(&tenants, request));
-        let request = request.map_err(|error| self.refuse(&tenants, error))?;
-        Ok(respond(self.stream_search("stream_search", tenants, request, partial)))
+        let caller = self.caller(&request)?;
+        let request =
+            parse_grpc_search(request.into_inner(), &self.0.limits.for_tenants(&caller.tenants));
+        let request =
+            request.and_then(|request| self.0.limits.check_search(&caller.tenants, request));
+        let request = request.map_err(|error| self.refuse(&caller.tenants, error))?;
+        Ok(respond(self.stream_search("stream_search", caller, request)))
     }
 
     async fn search_tags(
         &self,
         request: Request<SearchTagsRequest>,
     ) -> Result<Response<Self::SearchTagsStream>, Status> {
-        let tenants = self.tenants(&request)?;
+        let caller = self.caller(&request)?;
         let request = parse_grpc_tag_names(request.into_inner(), &self.0.config.query)
             .map_err(to_grpc_status)?;
-        let (api, query_tenants) = (Arc::clone(&self.0), tenants.clone());
+        let (api, tenants) = (Arc::clone(&self.0), caller.tenants.clone());
         let response = async move { responses::run_tag_names_v1(&api, &tenants, &request).await };
-        Ok(self.run_unary("stream_tag_names_v1", query_tenants, response, |whole| {
+        Ok(self.run_unary("stream_tag_names_v1", caller, response, |whole| {
             let SearchTagsResponse { tag_names, metrics } = whole;
             let packet =
                 move |tag_names| SearchTagsResponse { tag_names, metrics: metrics.clone() };
@@ -218,25 +242,25 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<SearchTagsRequest>,
     ) -> Result<Response<Self::SearchTagsV2Stream>, Status> {
-        let tenants = self.tenants(&request)?;
+        let caller = self.caller(&request)?;
         let request = parse_grpc_tag_names(request.into_inner(), &self.0.config.query)
             .map_err(to_grpc_status)?;
-        let (api, query_tenants) = (Arc::clone(&self.0), tenants.clone());
+        let (api, tenants) = (Arc::clone(&self.0), caller.tenants.clone());
         let response = async move { responses::run_tag_names_v2(&api, &tenants, &request).await };
         // The size of tags is limited, so the response fits into one packet.
-        Ok(self.run_unary("stream_tag_names_v2", query_tenants, response, iter::once))
+        Ok(self.run_unary("stream_tag_names_v2", caller, response, iter::once))
     }
 
     async fn search_tag_values(
         &self,
         request: Request<SearchTagValuesRequest>,
     ) -> Result<Response<Self::SearchTagValuesStream>, Status> {
-        let tenants = self.tenants(&request)?;
+        let caller = self.caller(&request)?;
         let request = parse_grpc_tag_values(request.into_inner(), &self.0.config.query)
             .map_err(to_grpc_status)?;
-        let (api, query_tenants) = (Arc::clone(&self.0), tenants.clone());
+        let (api, tenants) = (Arc::clone(&self.0), caller.tenants.clone());
         let response = async move { responses::run_tag_values_v1(&api, &tenants, &request).await };
-        Ok(self.run_unary("stream_tag_values_v1", query_tenants, response, |whole| {
+        Ok(self.run_unary("stream_tag_values_v1", caller, response, |whole| {
             let SearchTagValuesResponse { tag_values, metrics } = whole;
             let packet =
                 move |tag_values| SearchTagValuesResponse { tag_values, metrics: metrics.clone() };
@@ -248,12 +272,12 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<SearchTagValuesRequest>,
     ) -> Result<Response<Self::SearchTagValuesV2Stream>, Status> {
-        let tenants = self.tenants(&request)?;
+        let caller = self.caller(&request)?;
         let request = parse_grpc_tag_values(request.into_inner(), &self.0.config.query)
             .map_err(to_grpc_status)?;
-        let (api, query_tenants) = (Arc::clone(&self.0), tenants.clone());
+        let (api, tenants) = (Arc::clone(&self.0), caller.tenants.clone());
         let response = async move { responses::run_tag_values_v2(&api, &tenants, &request).await };
-        Ok(self.run_unary("stream_tag_values_v2", query_tenants, response, |whole| {
+        Ok(self.run_unary("stream_tag_values_v2", caller, response, |whole| {
             let SearchTagValuesV2Response { tag_values, metrics } = whole;
             let packet = move |tag_values| SearchTagValuesV2Response {
                 tag_values,
@@ -267,20 +291,23 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<QueryRangeRequest>,
     ) -> Result<Response<Self::MetricsQueryRangeStream>, Status> {
-        let tenants = self.tenants(&request)?;
+        let caller = self.caller(&request)?;
         let now = self.0.deps.clock.now_unix();
-        let request =
-            parse_grpc_range(request.into_inner(), &self.0.limits.for_tenants(&tenants), now);
-        let request = request.map_err(|error| self.refuse(&tenants, error))?;
-        let (api, query_tenants, progress) =
-            (Arc::clone(&self.0), tenants.clone(), SeriesProgress::with_listener());
+        let request = parse_grpc_range(
+            request.into_inner(),
+            &self.0.limits.for_tenants(&caller.tenants),
+            now,
+        );
+        let request = request.map_err(|error| self.refuse(&caller.tenants, error))?;
+        let (api, tenants, progress) =
+            (Arc::clone(&self.0), caller.tenants.clone(), SeriesProgress::with_listener());
         let (listener, streamed_request) = (progress.clone(), request.clone());
         let response =
             async move { responses::run_metrics_range(&api, &tenants, &request, &progress).await };
         let latest = move || Some(responses::range_update(&listener, &streamed_request));
         Ok(respond(self.run_streaming(
             "stream_metrics_range",
-            query_tenants,
+            caller,
             response,
             latest,
             |counted| {
@@ -301,13 +328,16 @@ impl StreamingQuerier for StreamingService {
         &self,
         request: Request<QueryInstantRequest>,
     ) -> Result<Response<Self::MetricsQueryInstantStream>, Status> {
-        let tenants = self.tenants(&request)?;
+        let caller = self.caller(&request)?;
         let now = self.0.deps.clock.now_unix();
-        let request =
-            parse_grpc_instant(request.into_inner(), &self.0.limits.for_tenants(&tenants), now);
-        let request = request.map_err(|error| self.refuse(&tenants, error))?;
-        let (api, query_tenants, progress) =
-            (Arc::clone(&self.0), tenants.clone(), SeriesProgress::with_listener());
+        let request = parse_grpc_instant(
+            request.into_inner(),
+            &self.0.limits.for_tenants(&caller.tenants),
+            now,
+        );
+        let request = request.map_err(|error| self.refuse(&caller.tenants, error))?;
+        let (api, tenants, progress) =
+            (Arc::clone(&self.0), caller.tenants.clone(), SeriesProgress::with_listener());
         let (listener, mut last) = (progress.clone(), Vec::new());
         let response = async move {
             responses::run_metrics_instant(&api, &tenants, &request, &progress).await
@@ -316,7 +346,7 @@ impl StreamingQuerier for StreamingService {
         // In one packet, because clients only show the last message of such a query.
         Ok(respond(self.run_streaming(
             "stream_metrics_instant",
-            query_tenants,
+            caller,
             response,
             latest,
             |counted| (iter::once(counted.response), counted.reservation),

@@ -13,11 +13,12 @@ use clew_query::{SpanPruner, traces_bytes};
 use http::{HeaderMap, StatusCode, Uri};
 use prost::Message;
 
-use super::client_options::{PartialSearchPolicy, ResponseFields};
+use super::client_options::ResponseFields;
 use super::encode::{
     TagNamesJson, TagNamesV2Json, TagValuesJson, TagValuesV2Json, explanation_json, instant_json,
     range_json, trace_v1_json, trace_v2_json,
 };
+use super::grpc::StreamCaller;
 use super::responses::{self, MetricsResult};
 use super::sse::{search_events, wants_events};
 use super::streaming_body::{BodyEncoding, search_body, series_body};
@@ -25,6 +26,7 @@ use super::tag_path::tag_from_path;
 use super::{metrics_params, params};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
+use crate::http::partial::PartialResponsePolicy;
 use crate::http::query_string::QueryParams;
 use crate::http::response::{json, protobuf, serialize_json, wants_protobuf, with_weight_header};
 use crate::http::tenant;
@@ -66,13 +68,7 @@ pub(crate) async fn trace_v1(
     run_limited(&api, "trace_v1", &headers, async {
         let context = RequestContext::from_request(&api, &uri, &headers)?;
         let PartialResult { value, missing } = find_trace(&api, &context, &id, None).await?;
-        if value.too_large {
-            let max = api.config.query.trace_bytes_max;
-            return Err(ApiError::new(
-                StatusCode::UNPROCESSABLE_ENTITY,
-                format!("trace exceeds max size (max bytes: {})", max.0),
-            ));
-        }
+        check_trace_size(&api, &value)?;
         let Some(trace) = value.trace else {
             // In version 1, the body cannot say that it is partial, and 404 would mean "does not
             // exist".
@@ -105,6 +101,14 @@ pub(crate) async fn trace_v2(
         let context = RequestContext::from_request(&api, &uri, &headers)?;
         let prune = params::parse_prune(&context.parameters, &api.config.query)?;
         let PartialResult { value, mut missing } = find_trace(&api, &context, &id, prune).await?;
+        // Grafana ignores the status, and would say that the trace does not exist.
+        if context.fields == ResponseFields::Tempo && value.trace.is_none() && value.left_out == 0 {
+            if let Some(why) = missing.message() {
+                api.count_missing(&missing);
+                return Err(ApiError::unavailable(format!("cannot read the trace: {why}")));
+            }
+            check_trace_size(&api, &value)?;
+        }
         if value.left_out > 0 {
             let why = format!("{} spans do not match the filter", value.left_out);
             missing.add("filtered", "trace".to_owned(), why);
@@ -150,6 +154,15 @@ pub(crate) async fn trace_v2(
     .await
 }
 
+fn check_trace_size(api: &QuerierState, found: &TraceLookupResult) -> Result<(), ApiError> {
+    if !found.too_large {
+        return Ok(());
+    }
+    let message =
+        format!("trace exceeds max size (max bytes: {})", api.config.query.trace_bytes_max.0);
+    Err(ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, message))
+}
+
 pub(crate) async fn find_trace(
     api: &QuerierState,
     context: &RequestContext,
@@ -181,7 +194,7 @@ pub(crate) async fn search(
         )?;
         let request = api.limits.check_search(&context.tenants, request)?;
         let explain = params::parse_explain(&context.parameters)?;
-        let partial = PartialSearchPolicy::from_headers(&headers, &api.config)?;
+        let partial = PartialResponsePolicy::from_headers(&headers, &api.config)?;
         let PartialResult { mut value, missing } = responses::run_search(
             &api,
             &context.tenants,
@@ -221,8 +234,7 @@ async fn search_in_events(
         params::parse_search(&context.parameters, &api.limits.for_tenants(&context.tenants), now);
     let request = request.and_then(|request| api.limits.check_search(&context.tenants, request));
     let request = request.inspect_err(|error| api.limits.count(&context.tenants, error))?;
-    let partial = PartialSearchPolicy::from_headers(headers, &api.config)?;
-    search_events(api, context.tenants, request, partial).await
+    search_events(api, StreamCaller::from_headers(headers, &api.config)?, request).await
 }
 
 macro_rules! metrics_routes {

@@ -18,10 +18,10 @@ use clew_traceql::series::{Exemplar, LabelValue, SeriesLabels, StepSeries};
 use clew_traceql::{FieldRef, Intrinsic, SpanKind, SpanStatus};
 use prost::Message;
 
-use super::client_options::PartialSearchPolicy;
 use super::encode::INTRINSIC_NAMES;
 use super::paging::encode_cursor;
 use crate::http::error::ApiError;
+use crate::http::partial::PartialResponsePolicy;
 use crate::state::QuerierState;
 
 /// Series take up this many times more space in memory than as a message.
@@ -33,11 +33,11 @@ pub(crate) async fn run_search(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &SearchRequest,
-    partial: PartialSearchPolicy,
+    partial: PartialResponsePolicy,
     progress: &SearchProgress,
 ) -> Result<PartialResult<SearchResult>, ApiError> {
     let mut result = api.coordinator.search(tenants, request, progress).await?;
-    partial.check(&result.missing).inspect_err(|_| api.count_missing(&result.missing))?;
+    partial.check_search(&result.missing).inspect_err(|_| api.count_missing(&result.missing))?;
     let response = &mut result.value.response;
     if let Some(after) = result.value.next_page {
         response.next_cursor = encode_cursor(request, after);

@@ -10,14 +10,12 @@ use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use clew_coordinator::request::SearchRequest;
-use clew_model::TenantId;
 use clew_proto::tempopb::SearchResponse;
 use futures::stream;
 use http::{HeaderMap, StatusCode, header};
 
-use super::client_options::PartialSearchPolicy;
 use super::encode::SearchJson;
-use super::grpc::StreamingService;
+use super::grpc::{StreamCaller, StreamingService};
 use crate::http::error::ApiError;
 use crate::state::QuerierState;
 
@@ -33,16 +31,11 @@ pub(crate) fn wants_events(headers: &HeaderMap) -> bool {
 /// status as usual.
 pub(crate) async fn search_events(
     api: &Arc<QuerierState>,
-    tenants: Vec<TenantId>,
+    caller: StreamCaller,
     request: SearchRequest,
-    partial: PartialSearchPolicy,
 ) -> Result<Response, ApiError> {
-    let mut parts = StreamingService::new(Arc::clone(api)).stream_search(
-        "search_events",
-        tenants,
-        request,
-        partial,
-    );
+    let mut parts =
+        StreamingService::new(Arc::clone(api)).stream_search("search_events", caller, request);
     let stopping = || ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "the server is stopping");
     let first = parts.recv().await.ok_or_else(stopping)??;
     let rest = stream::unfold(parts, |mut parts| async move {

@@ -140,7 +140,7 @@ impl TraceReader<'_> {
         let mut missing = self.read_rollups(selection, visit).await?;
         if has_overflow {
             let why = "there are more services or edges than rollups keep apart";
-            missing.add("cut", "the list".to_owned(), why);
+            missing.add("list", "the list".to_owned(), why);
         }
         let mut value = Vec::new();
         for ((parent, child, connection), (calls, errors)) in edges {
