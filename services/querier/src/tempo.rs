@@ -12,6 +12,7 @@ mod outline;
 mod paging;
 pub(crate) mod params;
 mod responses;
+mod scalar_values;
 mod sse;
 mod streaming_body;
 mod tag_path;

@@ -4,10 +4,12 @@
 //! Tempo's messages of May 2025, so one unknown field fails the query. Unknown fields in protobuf
 //! and on streams are skipped, and need no such care.
 
-use clew_proto::tempopb::{MetadataMetrics, SearchMetrics, SearchResponse};
+use clew_proto::tempopb::{MetadataMetrics, SearchMetrics, SearchResponse, TraceSearchMetadata};
+use clew_traceql::series::StepSeries;
 use http::HeaderMap;
 use http::header::USER_AGENT;
 
+use super::scalar_values::{simplify_labels, unify_columns};
 use crate::http::error::ApiError;
 use crate::http::header_choice::choose;
 
@@ -58,7 +60,21 @@ impl ResponseFields {
         if self == ResponseFields::Tempo {
             response.traces.iter_mut().for_each(|trace| trace.weight = 0);
             response.next_cursor.clear();
+            self.restrict_values(&mut response.traces);
             self.restrict_search_metrics(&mut response.metrics);
+        }
+    }
+
+    /// Converts the values of attributes that the client cannot show.
+    pub(crate) fn restrict_values(self, traces: &mut [TraceSearchMetadata]) {
+        if self == ResponseFields::Tempo {
+            unify_columns(traces);
+        }
+    }
+
+    pub(crate) fn restrict_labels(self, series: &mut [StepSeries]) {
+        if self == ResponseFields::Tempo {
+            simplify_labels(series);
         }
     }
 

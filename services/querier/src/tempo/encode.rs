@@ -23,6 +23,7 @@ pub(crate) use tags::{
     INTRINSIC_NAMES, TagNamesJson, TagNamesV2Json, TagValuesJson, TagValuesV2Json,
 };
 pub(crate) use trace::{trace_v1_json, trace_v2_json};
+pub(crate) use value::non_finite_name;
 
 /// The status of a partial response.
 pub(crate) const PARTIAL: &str = "PARTIAL";

@@ -27,6 +27,7 @@ use tokio::sync::mpsc;
 use tonic::codec::CompressionEncoding;
 use tonic::{Code, Request, Response, Status};
 
+use super::client_options::ResponseFields;
 use super::metrics_params::{parse_grpc_instant, parse_grpc_range};
 use super::params::{parse_grpc_search, parse_grpc_tag_names, parse_grpc_tag_values};
 use super::responses::{self, MetricsResult};
@@ -58,6 +59,7 @@ pub(crate) type MessageReceiver<T> = mpsc::Receiver<Result<T, ApiError>>;
 pub(crate) struct StreamCaller {
     tenants: Vec<TenantId>,
     partial: PartialResponsePolicy,
+    fields: ResponseFields,
 }
 
 impl StreamCaller {
@@ -68,6 +70,7 @@ impl StreamCaller {
         Ok(StreamCaller {
             tenants: request_tenants(headers, config)?,
             partial: PartialResponsePolicy::from_headers(headers, config)?,
+            fields: ResponseFields::from_headers(headers)?,
         })
     }
 }
@@ -185,14 +188,15 @@ impl StreamingService {
     ) -> MessageReceiver<SearchResponse> {
         let (api, tenants, progress) =
             (Arc::clone(&self.0), caller.tenants.clone(), SearchProgress::with_listener());
-        let partial = caller.partial;
+        let StreamCaller { partial, fields, .. } = caller;
         let (listener, mut sent) = (progress.clone(), SentTraces::default());
         let response = async move {
             responses::run_search(&api, &tenants, &request, partial, &progress).await
         };
-        let latest = move || Some(sent.next_update(&listener));
-        self.run_streaming(route, caller, response, latest, |found| {
-            let SearchResult { response, reservations, .. } = found;
+        let latest = move || Some(sent.next_update(&listener, fields));
+        self.run_streaming(route, caller, response, latest, move |found| {
+            let SearchResult { mut response, reservations, .. } = found;
+            fields.restrict_values(&mut response.traces);
             (search_packets(response), reservations)
         })
     }
@@ -301,10 +305,12 @@ impl StreamingQuerier for StreamingService {
         let request = request.map_err(|error| self.refuse(&caller.tenants, error))?;
         let (api, tenants, progress) =
             (Arc::clone(&self.0), caller.tenants.clone(), SeriesProgress::with_listener());
+        let fields = caller.fields;
         let (listener, streamed_request) = (progress.clone(), request.clone());
-        let response =
-            async move { responses::run_metrics_range(&api, &tenants, &request, &progress).await };
-        let latest = move || Some(responses::range_update(&listener, &streamed_request));
+        let response = async move {
+            responses::run_metrics_range(&api, &tenants, &request, fields, &progress).await
+        };
+        let latest = move || Some(responses::range_update(&listener, &streamed_request, fields));
         Ok(respond(self.run_streaming(
             "stream_metrics_range",
             caller,
@@ -338,11 +344,12 @@ impl StreamingQuerier for StreamingService {
         let request = request.map_err(|error| self.refuse(&caller.tenants, error))?;
         let (api, tenants, progress) =
             (Arc::clone(&self.0), caller.tenants.clone(), SeriesProgress::with_listener());
+        let fields = caller.fields;
         let (listener, mut last) = (progress.clone(), Vec::new());
         let response = async move {
-            responses::run_metrics_instant(&api, &tenants, &request, &progress).await
+            responses::run_metrics_instant(&api, &tenants, &request, fields, &progress).await
         };
-        let latest = move || Some(responses::instant_update(&listener, &mut last));
+        let latest = move || Some(responses::instant_update(&listener, &mut last, fields));
         // In one packet, because clients only show the last message of such a query.
         Ok(respond(self.run_streaming(
             "stream_metrics_instant",
@@ -360,12 +367,14 @@ struct SentTraces(HashMap<String, TraceSearchMetadata>);
 
 impl SentTraces {
     /// New and changed traces, up to the size of a packet, and the progress of the search.
-    fn next_update(&mut self, progress: &SearchProgress) -> SearchResponse {
+    fn next_update(&mut self, progress: &SearchProgress, fields: ResponseFields) -> SearchResponse {
         let found = progress.take();
         let mut traces = Vec::new();
         let mut bytes = 0;
         let metrics = Some(responses::progress_metrics(&found));
-        for mut trace in found.latest.unwrap_or_default() {
+        let mut latest = found.latest.unwrap_or_default();
+        fields.restrict_values(&mut latest);
+        for mut trace in latest {
             responses::show_first_spanset(&mut trace);
             bytes += trace.encoded_len();
             if self.0.get(&trace.trace_id) == Some(&trace) {
@@ -492,7 +501,7 @@ mod tests {
         };
         let (progress, mut sent) = (SearchProgress::with_listener(), SentTraces::default());
         let mut latest = || {
-            let latest = sent.next_update(&progress);
+            let latest = sent.next_update(&progress, ResponseFields::All);
             let metrics = latest.metrics.unwrap();
             let names = latest.traces.into_iter().map(|trace| trace.trace_id).collect::<Vec<_>>();
             (names.join(" "), metrics.completed_jobs, metrics.total_jobs)

@@ -253,7 +253,7 @@ macro_rules! metrics_routes {
                 let explain = params::parse_explain(&context.parameters)?;
                 let no_progress = SeriesProgress::default();
                 let PartialResult { value, missing } =
-                    $respond(&api, &context.tenants, &request, &no_progress).await?;
+                    $respond(&api, &context.tenants, &request, context.fields, &no_progress).await?;
                 let MetricsResult { mut response, explanation, reservation } = value;
                 context.fields.restrict_search_metrics(&mut response.metrics);
                 let explained = explain.then(|| explanation_json(&request.expr.to_string(), &explanation));

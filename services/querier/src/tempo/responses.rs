@@ -18,6 +18,7 @@ use clew_traceql::series::{Exemplar, LabelValue, SeriesLabels, StepSeries};
 use clew_traceql::{FieldRef, Intrinsic, SpanKind, SpanStatus};
 use prost::Message;
 
+use super::client_options::ResponseFields;
 use super::encode::INTRINSIC_NAMES;
 use super::paging::encode_cursor;
 use crate::http::error::ApiError;
@@ -80,14 +81,12 @@ pub(crate) async fn run_metrics_range(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &MetricsRequest,
+    fields: ResponseFields,
     progress: &SeriesProgress,
 ) -> Result<PartialResult<MetricsResult<tempopb::QueryRangeResponse>>, ApiError> {
-    let counted = api.coordinator.metrics(tenants, request, progress).await;
-    let counted = counted.map_err(|error| api.limits.to_api_error(tenants, error));
-    let PartialResult { value, mut missing } = counted?;
-    let MetricsOutput { mut series, inspected, extent, explanation, reservation } = value;
-    api.limits.check_series(tenants, series.len())?;
-    truncate_series(&mut series, request, &mut missing);
+    let PartialResult { value, missing } =
+        query_metrics(api, tenants, request, fields, progress).await?;
+    let MetricsOutput { series, inspected, extent, explanation, reservation, .. } = value;
     let (status, message) = partial_status(&missing);
     let value = tempopb::QueryRangeResponse {
         series: all_time_series(series, request),
@@ -103,14 +102,12 @@ pub(crate) async fn run_metrics_instant(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &MetricsRequest,
+    fields: ResponseFields,
     progress: &SeriesProgress,
 ) -> Result<PartialResult<MetricsResult<tempopb::QueryInstantResponse>>, ApiError> {
-    let counted = api.coordinator.metrics(tenants, request, progress).await;
-    let counted = counted.map_err(|error| api.limits.to_api_error(tenants, error));
-    let PartialResult { value, mut missing } = counted?;
-    let MetricsOutput { mut series, inspected, extent, explanation, reservation } = value;
-    api.limits.check_series(tenants, series.len())?;
-    truncate_series(&mut series, request, &mut missing);
+    let PartialResult { value, missing } =
+        query_metrics(api, tenants, request, fields, progress).await?;
+    let MetricsOutput { series, inspected, extent, explanation, reservation, .. } = value;
     let (status, message) = partial_status(&missing);
     let value = tempopb::QueryInstantResponse {
         series: series.into_iter().map(instant_series).collect(),
@@ -121,14 +118,33 @@ pub(crate) async fn run_metrics_instant(
     Ok(PartialResult { value: MetricsResult::new(value, explanation, reservation).await?, missing })
 }
 
+async fn query_metrics(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    request: &MetricsRequest,
+    fields: ResponseFields,
+    progress: &SeriesProgress,
+) -> Result<PartialResult<MetricsOutput>, ApiError> {
+    let counted = api.coordinator.metrics(tenants, request, progress).await;
+    let PartialResult { mut value, mut missing } =
+        counted.map_err(|error| api.limits.to_api_error(tenants, error))?;
+    api.limits.check_series(tenants, value.series.len())?;
+    truncate_series(&mut value.series, request, &mut missing);
+    fields.restrict_labels(&mut value.series);
+    Ok(PartialResult { value, missing })
+}
+
 /// The series of a running metrics query that changed since the last call.
 pub(crate) fn range_update(
     progress: &SeriesProgress,
     request: &MetricsRequest,
+    fields: ResponseFields,
 ) -> tempopb::QueryRangeResponse {
     let found = progress.take();
     let metrics = Some(progress_metrics(&found));
-    let series = all_time_series(found.latest.unwrap_or_default(), request);
+    let mut latest = found.latest.unwrap_or_default();
+    fields.restrict_labels(&mut latest);
+    let series = all_time_series(latest, request);
     tempopb::QueryRangeResponse { series, metrics, ..tempopb::QueryRangeResponse::default() }
 }
 
@@ -137,10 +153,12 @@ pub(crate) fn range_update(
 pub(crate) fn instant_update(
     progress: &SeriesProgress,
     last: &mut Vec<tempopb::InstantSeries>,
+    fields: ResponseFields,
 ) -> tempopb::QueryInstantResponse {
     let found = progress.take();
     let metrics = Some(progress_metrics(&found));
-    if let Some(latest) = found.latest {
+    if let Some(mut latest) = found.latest {
+        fields.restrict_labels(&mut latest);
         *last = latest.into_iter().map(instant_series).collect();
     }
     let series = last.clone();

@@ -94,14 +94,19 @@ pub(super) struct DoubleJson(pub(super) f64);
 
 impl Serialize for DoubleJson {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // JSON does not have these numbers, so protobuf-JSON writes them as strings.
-        if self.0.is_nan() {
-            serializer.serialize_str("NaN")
-        } else if self.0.is_infinite() {
-            serializer.serialize_str(if self.0 > 0.0 { "Infinity" } else { "-Infinity" })
-        } else {
-            serializer.serialize_f64(self.0)
+        match non_finite_name(self.0) {
+            Some(name) => serializer.serialize_str(name),
+            None => serializer.serialize_f64(self.0),
         }
+    }
+}
+
+/// JSON does not have these numbers, so protobuf-JSON writes them as strings.
+pub(crate) fn non_finite_name(number: f64) -> Option<&'static str> {
+    match number {
+        f64::INFINITY => Some("Infinity"),
+        f64::NEG_INFINITY => Some("-Infinity"),
+        _ => number.is_nan().then_some("NaN"),
     }
 }
 
