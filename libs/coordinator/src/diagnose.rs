@@ -17,7 +17,7 @@ use clew_rollup::{Minute, Rollup, SeriesFamily, to_minute};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
 
-use self::evidence::EvidenceCollector;
+use self::evidence::{EvidenceCollector, time_range};
 use self::exceptions::confirm_suspects;
 use self::queues::QueueInspector;
 pub use self::request::DiagnoseRequest;
@@ -147,6 +147,8 @@ impl DiagnosisReader<'_> {
     ) -> Result<Rollup, ServiceError> {
         let DiagnosisReader { coordinator, tenants, request, sampler } = self;
         if let Some(sampler) = sampler {
+            let range = time_range(minutes.start, minutes.end);
+            coordinator.span_coverage(tenants, range, missing).await?.report(missing);
             return sampler.sample(minutes, missing).await;
         }
         let selection = rollup_selection(minutes, request.service.is_some());

@@ -14,8 +14,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_block::StepGrid;
 use clew_diagnose::errors::{ErrorGroup, ErrorGrouper, ErrorTimeline, ErrorTrend};
-use clew_model::{TenantId, UnixNanos};
+use clew_model::{TenantId, TimeInterval, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -27,6 +28,7 @@ use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SearchProgress;
 use crate::queries::export::ExportStep;
+use crate::queries::metrics::SpanCountQuery;
 use crate::request::{RequestRange, SearchRequest};
 
 /// Maximum number of traces that are read for one tenant, period and stratum.
@@ -114,6 +116,9 @@ pub async fn group_errors(
         missing: MissingSources::default(),
         reservation: memory_budget::new_reservation(),
     };
+    for minutes in [&window, &baseline] {
+        Box::pin(scan.report_removed_failures(minutes)).await?;
+    }
     let grouper = ErrorGrouper::new(window.clone());
     let (grouper, active) = scan.read_period(grouper, &window, "the window").await?;
     // Rollups outlive spans, so they cannot tell whether the failures of the baseline are known.
@@ -194,6 +199,46 @@ struct ErrorScan<'a> {
 }
 
 impl ErrorScan<'_> {
+    /// Marks the response if failures of a period are no longer stored.
+    async fn report_removed_failures(
+        &mut self,
+        minutes: &Range<Minute>,
+    ) -> Result<(), ServiceError> {
+        let range = time_range(minutes);
+        let mut coverage =
+            self.coordinator.span_coverage(self.tenants, range, &mut self.missing).await?;
+        if coverage.thinned.is_known() {
+            match self.are_all_failures_stored(minutes).await? {
+                true => coverage.thinned = TimeInterval::default(),
+                false => self.sampled.push(SamplingStratum::AllBut(Arc::default())),
+            }
+        }
+        coverage.report(&mut self.missing);
+        Ok(())
+    }
+
+    /// Most sampling rules keep all failures. Then as many are stored as rollups have counted.
+    async fn are_all_failures_stored(
+        &mut self,
+        minutes: &Range<Minute>,
+    ) -> Result<bool, ServiceError> {
+        let nanos = |minutes: u32| u64::from(minutes).saturating_mul(MINUTE_NANOS);
+        let Some(grid) = StepGrid::new(nanos(minutes.start), nanos(minutes.end - minutes.start), 1)
+        else {
+            return Ok(false);
+        };
+        let activity =
+            read_activity(self.coordinator, self.tenants, minutes, &mut self.missing).await?;
+        let failed = [SpanCountQuery { condition: "status = error".to_owned(), as_stored: true }];
+        let mut stored = 0.0;
+        for tenant in self.tenants {
+            let counted = self.coordinator.count_spans(tenant, &failed, grid).await?;
+            self.missing.merge(counted.missing);
+            stored += counted.value.iter().flatten().sum::<f64>();
+        }
+        Ok(stored >= activity.failed_spans() as f64)
+    }
+
     /// Counts the failures of a period, and returns the minutes in which it has spans.
     async fn read_period(
         &mut self,
@@ -287,7 +332,7 @@ impl ErrorScan<'_> {
     ) -> Result<(), ServiceError> {
         let mut searches = 0;
         for (group, trend) in groups.iter_mut().filter(|(_, trend)| *trend == ErrorTrend::New) {
-            let mut is_new = !self.has_unreadable_sources();
+            let mut is_new = !self.has_unknown_failures();
             if is_new && self.is_sampled(group) {
                 searches += 1;
                 is_new = searches <= CONFIRMATIONS_MAX && !self.is_late();
@@ -298,14 +343,14 @@ impl ErrorScan<'_> {
                     is_new = is_new && !self.has_match(query.clone(), minutes).await?;
                 }
             }
-            if !is_new || self.has_unreadable_sources() {
+            if !is_new || self.has_unknown_failures() {
                 *trend = timeline.rate_trend(group);
             }
         }
         Ok(())
     }
 
-    fn has_unreadable_sources(&self) -> bool {
+    fn has_unknown_failures(&self) -> bool {
         self.missing.reasons().any(|reason| reason != "cut")
     }
 

@@ -51,3 +51,4 @@ pub use queries::metrics::{MetricsOutput, SpanCountQuery};
 pub use queries::search::{QueryExplanation, SearchResult, search_metrics};
 pub use queries::tags::{TagNamesResult, TagValuesResult};
 pub use queries::trace_by_id::TraceLookupResult;
+pub use snapshot::coverage::SpanCoverage;

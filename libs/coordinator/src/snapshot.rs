@@ -2,6 +2,7 @@
 
 pub(crate) mod block_ref;
 pub(crate) mod catalog_view;
+pub(crate) mod coverage;
 pub(crate) mod rings;
 mod shard;
 pub(crate) mod tenant;

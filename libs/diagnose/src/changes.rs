@@ -14,7 +14,7 @@ mod versions;
 
 pub use comparison::{
     DurationDistribution, OperationComparison, OperationStats, ReleaseComparison, ReleaseVerdict,
-    RequestStats, operation_stats,
+    RequestCounts, RequestStats, operation_stats,
 };
 pub use presence::{PresenceChange, PresenceTransition};
 pub use releases::{ServiceRelease, find_releases};

@@ -1,7 +1,7 @@
 //! The location and summary of a block. Writers register it in the catalog, and readers get it from
 //! there.
 
-use crate::{TenantId, TraceId, UnixNanos};
+use crate::{TenantId, TimeInterval, TraceId, UnixNanos};
 
 /// One tenant's block inside an object.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -34,6 +34,13 @@ impl TenantBlock {
     /// the rest of their trace, so a block that has no others matters at any time.
     pub const fn time_bound(&self) -> UnixNanos {
         if self.max_time.0 == 0 && self.spans > 0 { UnixNanos(u64::MAX) } else { self.max_time }
+    }
+
+    /// The period of its spans up to `arrived`, when the last of them arrived (0 if unknown). So one
+    /// span from the future does not extend it over the present.
+    pub fn period_until(&self, arrived: u64) -> TimeInterval {
+        let end = if arrived == 0 { self.max_time.0 } else { self.max_time.0.min(arrived) };
+        TimeInterval { start: self.min_time.0.max(1).min(end), end }
     }
 
     /// Whether the ID is within the block's range of trace IDs, if it has one.

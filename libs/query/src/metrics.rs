@@ -33,7 +33,7 @@ mod wire;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use clew_model::{Trace, TraceId};
+use clew_model::{TimeInterval, Trace, TraceId, UnixNanos};
 use clew_proto::query::v1::Inspected;
 use clew_runtime::memory_budget;
 use futures::stream::{self, StreamExt};
@@ -69,6 +69,8 @@ pub struct PartialMetrics {
     pub split: Vec<TraceId>,
     counted_spans: CountedSpanIds,
     pub inspected: Inspected,
+    /// The period in which only the spans that sampling has left were counted, if there is one.
+    pub thinned: TimeInterval,
 }
 
 impl PartialMetrics {
@@ -79,6 +81,7 @@ impl PartialMetrics {
             split: Vec::new(),
             counted_spans: CountedSpanIds::default(),
             inspected: Inspected::default(),
+            thinned: TimeInterval::default(),
         }
     }
 
@@ -100,6 +103,7 @@ impl PartialMetrics {
     /// [`QueryError`] if there are too many series or values.
     pub fn merge(&mut self, other: PartialMetrics) -> Result<(), QueryError> {
         self.split.extend(other.split);
+        self.thinned = self.thinned.covering(other.thinned);
         self.counted_spans.merge(other.counted_spans);
         add_inspected(&mut self.inspected, &other.inspected);
         self.counts.merge(&self.plan, other.counts)
@@ -140,7 +144,12 @@ impl QueryEngine {
             );
         while let Some((at, result)) = responses.next().await {
             match result {
-                Ok(SourceMetrics { counts, split, counted_spans, .. }) => {
+                Ok((SourceMetrics { counts, split, counted_spans, .. }, thinned)) => {
+                    if let Some(period) = thinned
+                        && range.overlaps(UnixNanos(period.start), UnixNanos(period.end))
+                    {
+                        partial.thinned = partial.thinned.covering(period);
+                    }
                     partial.split.extend(split);
                     partial.counted_spans.merge(counted_spans);
                     partial.counts.merge(plan, counts)?;
@@ -156,13 +165,14 @@ impl QueryEngine {
         Ok(LeafOutcome { response: partial, failed: failures(sources, failed) })
     }
 
-    /// Runs the query on one source. Traces that its index cannot evaluate are decoded.
+    /// Runs the query on one source. Traces that its index cannot evaluate are decoded. Also returns
+    /// the period in which the counts lack what sampling has removed.
     async fn metrics_from_source(
         &self,
         source: &dyn SpanSource,
         plan: &MetricsPlan,
         meter: &Mutex<QueryMeter<'_>>,
-    ) -> Result<SourceMetrics, QueryError> {
+    ) -> Result<(SourceMetrics, Option<TimeInterval>), QueryError> {
         let mut partial = source.aggregate_metrics(plan).await?;
         meter.lock().record_counted(partial.rows);
         let mut reservation = memory_budget::new_reservation();
@@ -177,7 +187,8 @@ impl QueryEngine {
             let part = self.aggregate_traces(traces, weights, plan, &source.info().name).await?;
             partial.counts.merge(plan, part)?;
         }
-        Ok(partial)
+        let thinned = if partial.is_from_rollup { None } else { source.thinned_period().await? };
+        Ok((partial, thinned))
     }
 
     /// Counts whole, merged traces: the last step, for the split traces that the root has fetched.

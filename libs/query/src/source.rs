@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use clew_block::RowSet;
-use clew_model::{Trace, TraceId, TraceSummary, UnixNanos};
+use clew_model::{TimeInterval, Trace, TraceId, TraceSummary, UnixNanos};
 use clew_proto::query::v1::{FoundTrace, Piece};
 use clew_rollup::RollupOptions;
 use clew_traceql::plan::AttributeScope;
@@ -137,6 +137,11 @@ pub trait SpanSource: Send + Sync {
         _rows: &Arc<RowSet>,
         _ordinals: &[u32],
     ) -> Result<Option<Vec<CandidateSpans>>, QueryError> {
+        Ok(None)
+    }
+
+    /// The period from which sampling may have removed traces, if the source was sampled.
+    async fn thinned_period(&self) -> Result<Option<TimeInterval>, QueryError> {
         Ok(None)
     }
 

@@ -44,6 +44,11 @@ impl RollupSeries {
         }
     }
 
+    /// Whether a field is empty or absent, which rollups do not tell apart.
+    pub fn is_blank(&self, field: &ScopedField) -> bool {
+        self.knowledge(field) == FieldKnowledge::Blank
+    }
+
     fn knowledge(&self, field: &ScopedField) -> FieldKnowledge<'_> {
         let RollupSeries::Operation { service, name, kind, status, detail } = self else {
             return FieldKnowledge::Unknown;

@@ -285,6 +285,7 @@ impl Simulation {
         clients.kill().await;
         if self.journal.is_clean() {
             self.actors.check_sampled_traces(&continued).await;
+            self.actors.check_sampled_counts().await;
         }
         if let Some(panic) = clients.panicked() {
             self.journal.violation("harness", format_args!("a client panicked: {panic}"));

@@ -6,6 +6,7 @@
 use std::time::Duration;
 
 use crate::actors::{ClientActors, RESPONSE_TIMEOUT, list_spans};
+use crate::counts::CountQuery;
 use crate::http_client::SimHttpResponse;
 use crate::ledger::{LedgerTrace, SAMPLED_TENANT, SPANS_PER_TRACE, SpanAckState, TraceIndex};
 
@@ -74,6 +75,14 @@ impl ClientActors {
             trace.is_continued() && trace.ack_states[2] == SpanAckState::Unsent
         };
         (0..self.ledger.len()).filter(is_open).collect()
+    }
+
+    /// A count that lacks removed traces says so.
+    pub(crate) async fn check_sampled_counts(&self) {
+        let is_sampled = |group: &_| self.ledger.group_tenant(*group) == SAMPLED_TENANT;
+        if let Some(group) = (0..self.ledger.groups()).find(is_sampled) {
+            self.check_count(group, CountQuery::Group, self.pick(&self.queriers)).await;
+        }
     }
 
     /// When rules have been applied to all parts, each trace is there as a whole or gone. Those

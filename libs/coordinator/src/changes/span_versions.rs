@@ -7,8 +7,9 @@ use std::sync::Arc;
 
 use clew_block::StepGrid;
 use clew_diagnose::changes::{
-    ChangeTimeline, DurationDistribution, OperationStats, ReleaseComparison, ServiceDeployment,
-    ServiceRelease, StepCounts, VersionAttribute, VersionTable, VersionTraffic,
+    ChangeTimeline, DurationDistribution, OperationStats, ReleaseComparison, RequestCounts,
+    RequestStats, ServiceDeployment, ServiceRelease, StepCounts, VersionAttribute, VersionTable,
+    VersionTraffic,
 };
 use clew_model::TenantId;
 use clew_rollup::{ENVIRONMENT_ATTRIBUTES, MINUTE_NANOS, Minute};
@@ -35,6 +36,20 @@ const SERIES_MAX: u32 = 100_000;
 
 /// Number of evenly spaced quantiles that stand for a distribution of durations.
 const QUANTILES: u32 = 100;
+
+/// An estimate may be this many standard deviations from the true count.
+const DEVIATIONS_MAX: f64 = 4.0;
+
+/// What a query counts where sampling has removed spans.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum CountingMode {
+    /// Each stored span once.
+    Stored,
+    /// The stored spans with their weights.
+    Weighted,
+    /// All spans, if rollups have the answer.
+    Rollups,
+}
 
 pub(super) struct SpanVersionReader<'a> {
     coordinator: &'a QueryCoordinator,
@@ -87,7 +102,9 @@ impl<'a> SpanVersionReader<'a> {
         let query = format!("{{ {filter} }} | count_over_time() by ({groups})");
         let (mut found, step) = (BTreeMap::new(), self.timeline.step);
         for minutes in self.timeline.ranges() {
-            for series in &self.run(&query, &minutes, step, missing).await?.series {
+            let output = self.run(&query, &minutes, step, CountingMode::Stored, missing).await?;
+            output.coverage.report(missing);
+            for series in &output.series {
                 let service = label_text(series, SERVICE).filter(|name| services.contains(name));
                 let Some((service, value)) = service.zip(label(series, &field)) else { continue };
                 let elements = match value {
@@ -152,15 +169,31 @@ impl<'a> SpanVersionReader<'a> {
         let Some(filter) = self.version_filter(release, version) else { return Ok(stats) };
         let whole = minutes.end - minutes.start;
         let query = format!("{{ {filter} }} | count_over_time() by (name, status)");
-        for (name, count, series) in by_name(&self.run(&query, minutes, whole, missing).await?) {
-            let stats = stats.entry(name).or_default();
-            stats.requests += to_count(count);
-            if label_text(series, "status").as_deref() == Some("error") {
-                stats.errors += to_count(count);
-            }
+        let stored = self.run(&query, minutes, whole, CountingMode::Stored, missing).await?;
+        // Rules keep failed and slow requests more often than others, which only weights make up for.
+        let is_thinned = stored.coverage.thinned.is_known();
+        let mode = if is_thinned { CountingMode::Weighted } else { CountingMode::Stored };
+        let stored = request_counts(&stored);
+        let counts = match is_thinned {
+            true => request_counts(&self.run(&query, minutes, whole, mode, missing).await?),
+            false => stored.clone(),
+        };
+        for (name, RequestCounts { successes, errors }) in counts {
+            let sample = is_thinned.then(|| stored.get(&name).copied().unwrap_or_default());
+            stats.insert(
+                name,
+                RequestStats {
+                    requests: successes + errors,
+                    errors,
+                    sample,
+                    ..RequestStats::default()
+                },
+            );
         }
         let query = format!("{{ {filter} }} | quantile_over_time(duration, 0.5, 0.99) by (name)");
-        for (name, seconds, series) in by_name(&self.run(&query, minutes, whole, missing).await?) {
+        for (name, seconds, series) in
+            by_name(&self.run(&query, minutes, whole, mode, missing).await?)
+        {
             let stats = stats.entry(name).or_default();
             let is_median = label(series, "p") == Some(&Static::Float(0.5));
             *(if is_median { &mut stats.p50_ms } else { &mut stats.p99_ms }) = Some(seconds * 1e3);
@@ -171,24 +204,61 @@ impl<'a> SpanVersionReader<'a> {
             "{{ {filter} && status != error }} | quantile_over_time(duration, {grid}) by (name)"
         );
         let mut durations: BTreeMap<Arc<str>, Vec<f64>> = BTreeMap::new();
-        for (name, seconds, _) in by_name(&self.run(&query, minutes, whole, missing).await?) {
+        for (name, seconds, _) in by_name(&self.run(&query, minutes, whole, mode, missing).await?) {
             durations.entry(name).or_default().push(seconds * 1e3);
         }
         for (name, ms) in durations {
             let stats = stats.entry(name).or_default();
-            stats.successes =
-                DurationDistribution::from_quantiles(ms, stats.requests - stats.errors);
+            let observed =
+                stats.sample.map_or(stats.requests - stats.errors, |sample| sample.successes);
+            stats.successes = DurationDistribution::from_quantiles(ms, observed);
+        }
+        if is_thinned {
+            self.discard_biased_samples(release, minutes, &mut stats, missing).await?;
         }
         Ok(stats)
     }
 
+    /// No weight stands for the traces that `keep none` removes. So a sample only supports a verdict if
+    /// the weights of its operation, in all versions, add up to what rollups have counted.
+    async fn discard_biased_samples(
+        &self,
+        release: &ServiceRelease,
+        minutes: &Range<Minute>,
+        stats: &mut OperationStats,
+        missing: &mut MissingSources,
+    ) -> Result<(), ServiceError> {
+        let query =
+            format!("{{ {} }} | count_over_time() by (name, status)", request_filter(release));
+        let whole = minutes.end - minutes.start;
+        let exact = self.run(&query, minutes, whole, CountingMode::Rollups, missing).await?;
+        let is_exact = !exact.coverage.thinned.is_known();
+        let estimated = self.run(&query, minutes, whole, CountingMode::Weighted, missing).await?;
+        let [exact, estimated] = [&exact, &estimated].map(request_counts);
+        for (name, stats) in stats {
+            let Some(sample) = &mut stats.sample else { continue };
+            let weight = stats.requests as f64 / (sample.successes + sample.errors).max(1) as f64;
+            let is_close = |exact: u64, estimate: u64| {
+                exact.abs_diff(estimate) as f64 <= DEVIATIONS_MAX * (exact as f64 * weight).sqrt()
+            };
+            let agrees =
+                exact.get(name).zip(estimated.get(name)).is_some_and(|(exact, estimated)| {
+                    is_close(exact.successes, estimated.successes)
+                        && is_close(exact.errors, estimated.errors)
+                });
+            if !(is_exact && agrees) {
+                *sample = RequestCounts::default();
+            }
+        }
+        Ok(())
+    }
+
     /// The condition for the requests that a version of the released deployment handled.
     fn version_filter(&self, release: &ServiceRelease, version: &str) -> Option<String> {
-        let ServiceDeployment { service, environment } = &release.deployment;
         let versions = self.conditions.get(&(release.deployment.clone(), version.into()))?;
         let versions = Vec::from_iter(versions.iter().map(String::as_str)).join(" || ");
         let [name, older_name] = environment_fields();
-        let environment = match &**environment {
+        let environment = match &*release.deployment.environment {
             "" => format!("{name} = nil && {older_name} = nil"),
             value => format!(
                 "({} || ({name} = nil && {}))",
@@ -196,19 +266,16 @@ impl<'a> SpanVersionReader<'a> {
                 equality(&older_name, value)
             ),
         };
-        let mut filter = format!("{} && ({versions}) && {environment}", equality(SERVICE, service));
-        if release.has_entry_spans {
-            filter += &format!(" && {ENTRY_SPANS}");
-        }
-        Some(filter)
+        Some(format!("{} && ({versions}) && {environment}", request_filter(release)))
     }
 
-    /// Runs a query in steps of so many minutes. As in rollups, each stored span counts once.
+    /// Runs a query in steps of so many minutes.
     async fn run(
         &self,
         query: &str,
         minutes: &Range<Minute>,
         step: u32,
+        mode: CountingMode,
         missing: &mut MissingSources,
     ) -> Result<MetricsOutput, ServiceError> {
         let parsed = clew_traceql::parse(query);
@@ -226,13 +293,33 @@ impl<'a> SpanVersionReader<'a> {
             exemplars: 0,
             series: 0,
             series_max: SERIES_MAX,
-            as_stored: true,
+            as_stored: mode == CountingMode::Stored,
+            without_rollups: mode != CountingMode::Rollups,
         };
         let progress = SeriesProgress::default();
         let result = Box::pin(self.coordinator.metrics(self.tenants, &request, &progress)).await?;
         missing.merge(result.missing);
         Ok(result.value)
     }
+}
+
+/// The condition for the requests of the released service, in all versions and environments.
+fn request_filter(release: &ServiceRelease) -> String {
+    let service = equality(SERVICE, &release.deployment.service);
+    if release.has_entry_spans { format!("{service} && {ENTRY_SPANS}") } else { service }
+}
+
+/// The result of a count by name and status.
+fn request_counts(output: &MetricsOutput) -> BTreeMap<Arc<str>, RequestCounts> {
+    let mut all: BTreeMap<Arc<str>, RequestCounts> = BTreeMap::new();
+    for (name, count, series) in by_name(output) {
+        let counts = all.entry(name).or_default();
+        match label_text(series, "status").as_deref() {
+            Some("error") => counts.errors += to_count(count),
+            _ => counts.successes += to_count(count),
+        }
+    }
+    all
 }
 
 /// The span name and the value of each series of a query with one step.
@@ -267,7 +354,7 @@ fn text(value: &Static) -> Arc<str> {
     }
 }
 
-#[allow(clippy::cast_possible_truncation, reason = "spans are counted without weights")]
+#[allow(clippy::cast_possible_truncation, reason = "a number of spans")]
 fn to_count(value: f64) -> u64 {
     value.round() as u64
 }

@@ -104,6 +104,10 @@ impl EvidenceCollector<'_> {
         };
         let mut now = sampler(cause.minutes.clone());
         let mut before = sampler(self.baseline_minutes(&cause.minutes));
+        for range in [now.range, before.range] {
+            let coverage = self.coordinator.span_coverage(self.tenants, range, &mut now.missing);
+            coverage.await?.report(&mut now.missing);
+        }
         let (query, mut sample) = (candidate_query(cause), EvidenceSample::default());
         (sample.now, sample.baseline) = futures::try_join!(
             now.read(Some(&query), TRACES_NOW).boxed(),

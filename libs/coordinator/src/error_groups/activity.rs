@@ -27,6 +27,10 @@ pub(super) struct PeriodActivity {
 }
 
 impl PeriodActivity {
+    pub(super) fn failed_spans(&self) -> u64 {
+        self.failed_spans.values().sum()
+    }
+
     /// The fewest services without which there are at most `spans_max` failed spans.
     pub(super) fn noisy_services(&self, spans_max: u64) -> BTreeSet<String> {
         // No filter on names finds the spans of a service without one.
@@ -34,7 +38,7 @@ impl PeriodActivity {
             return BTreeSet::new();
         }
         let mut services: Vec<_> = self.failed_spans.iter().collect();
-        let mut rest: u64 = self.failed_spans.values().sum();
+        let mut rest = self.failed_spans();
         // A filter cannot name a service whose name was truncated.
         services.retain(|(name, _)| name.len() < clew_rollup::TEXT_BYTES_MAX / 2);
         services.sort_by_key(|(_, count)| Reverse(**count));

@@ -27,6 +27,7 @@ use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SeriesProgress;
 use crate::request::RequestRange;
 use crate::request::metrics::MetricsRequest;
+use crate::snapshot::coverage::SpanCoverage;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
 
@@ -44,6 +45,8 @@ pub struct MetricsOutput {
     pub series: Vec<StepSeries>,
     pub inspected: Inspected,
     pub extent: SearchExtent,
+    /// Where the series lack spans that are no longer stored.
+    pub coverage: SpanCoverage,
     pub explanation: QueryExplanation,
     /// The memory reserved for it.
     pub reservation: MemoryReservation,
@@ -76,6 +79,7 @@ struct MetricsRead<'a> {
 struct TenantPartials {
     partials: Vec<PartialMetrics>,
     extent: SearchExtent,
+    coverage: SpanCoverage,
     costs: Vec<StepCost>,
     /// The memory reserved for them.
     reservation: MemoryReservation,
@@ -110,19 +114,36 @@ impl SnapshotRead for MetricsRead<'_> {
         let split = split?;
         let split_count = split.ids().len() as u64;
         let listed = StepCost { kept: split_count, nanos, ..StepCost::new("list split traces", 0) };
+        let coverage = snapshot.coverage(range);
         let mut tenant_partials = TenantPartials {
             partials: Vec::new(),
             extent: SearchExtent::default(),
+            coverage: SpanCoverage { expired: coverage.expired, ..SpanCoverage::default() },
             costs: vec![listed],
             reservation: memory_budget::new_reservation(),
         };
         let (progress, streamed) = (self.progress, self.streamed);
         for part in self.parts {
             let run = SubqueryRun { coordinator, snapshot, range, last, part, progress, streamed };
-            let ReadStep::Done(partials) = run.run(&split, missing, &mut tenant_partials).await?
-            else {
-                return Ok(ReadStep::Moved);
+            let mut plan = part.plan.clone();
+            let partials = loop {
+                match run.run(&plan, &split, missing, &mut tenant_partials).await? {
+                    ReadStep::Moved => return Ok(ReadStep::Moved),
+                    // A removed trace may be in the rollup of one block, and in the weights of another. So
+                    // if one thinned block cannot use its rollup, none may.
+                    ReadStep::Done(partials)
+                        if plan.uses_rollups() && partials.thinned.is_known() =>
+                    {
+                        plan = plan.without_rollups()
+                    }
+                    ReadStep::Done(partials) => break partials,
+                }
             };
+            if !plan.uses_rollups() {
+                tenant_partials
+                    .coverage
+                    .add_thinned(partials.thinned.covering(coverage.thinned), range);
+            }
             tenant_partials.partials.push(partials);
         }
         Ok(ReadStep::Done(tenant_partials))
@@ -145,11 +166,11 @@ struct SubqueryRun<'a> {
 impl SubqueryRun<'_> {
     async fn run(
         self,
+        plan: &MetricsPlan,
         split: &SplitSet,
         missing: &mut MissingSources,
         tenant_partials: &mut TenantPartials,
     ) -> Result<ReadStep<PartialMetrics>, ServiceError> {
-        let plan = &self.part.plan;
         let split = split.ids().iter().copied();
         if !plan.is_local() {
             return self
@@ -418,6 +439,7 @@ impl QueryCoordinator {
             exemplars: metrics.exemplars,
             series_max: metrics.series_max,
             as_stored: metrics.as_stored,
+            without_rollups: metrics.without_rollups,
             ..query::MetricsRequest::default()
         };
         self.compile_subquery(request, metrics.grid)

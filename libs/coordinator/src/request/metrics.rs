@@ -51,6 +51,8 @@ pub struct MetricsRequest {
     pub series_max: u32,
     /// Whether each trace counts once, regardless of its sampling weight.
     pub as_stored: bool,
+    /// Whether spans are counted even if rollups have the answer.
+    pub without_rollups: bool,
 }
 
 impl MetricsRequest {
@@ -138,6 +140,7 @@ impl MetricsParams {
             series: self.series,
             series_max: limits.traceql_series_max(),
             as_stored,
+            without_rollups: false,
         })
     }
 }

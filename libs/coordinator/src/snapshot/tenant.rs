@@ -14,6 +14,7 @@ use clew_runtime::ServiceError;
 use futures::future::join_all;
 
 use super::block_ref::BlockRef;
+use super::coverage::SpanCoverage;
 use super::shard::ShardSnapshotError;
 use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::{MissingSources, shard_name};
@@ -203,6 +204,21 @@ impl TenantSnapshot {
                 missing.add("gap", gap.to_string(), why);
             }
         }
+    }
+
+    /// Where in `range` blocks have no spans left. Whether the others were thinned is in their
+    /// footers.
+    pub(crate) fn coverage(&self, range: RequestRange) -> SpanCoverage {
+        let mut coverage = SpanCoverage::default();
+        let blocks = self.view.blocks_between(&self.tenant, range.start, range.end);
+        for (object, block) in blocks.filter(|(_, block)| block.spans == 0) {
+            let period = block.period_until(object.data_at.0);
+            match object.is_rollup_only() {
+                true => coverage.add_expired(period, range),
+                false => coverage.add_thinned(period, range),
+            }
+        }
+        coverage
     }
 
     /// Whether nothing could be read: neither a head nor any of the blocks.

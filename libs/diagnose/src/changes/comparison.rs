@@ -93,6 +93,35 @@ pub struct RequestStats {
     pub p99_ms: Option<f64>,
     /// Only these decide about latency: a version that no longer fails at once is not slower.
     pub successes: DurationDistribution,
+    /// The requests that sampling has left, if the numbers above are extrapolated from them.
+    pub sample: Option<RequestCounts>,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RequestCounts {
+    pub successes: u64,
+    pub errors: u64,
+}
+
+impl RequestStats {
+    fn observed_requests(&self) -> u64 {
+        self.sample.map_or(self.requests, |sample| sample.successes + sample.errors)
+    }
+
+    /// The error rate, with its effective sample size: weights add to counts, but not to evidence.
+    fn failures(&self) -> Proportion {
+        let (hits, trials) = (self.errors as f64, self.requests as f64);
+        let log_odds_variance = |hits: f64, misses: f64| 1.0 / hits + 1.0 / misses;
+        let scale = match self.sample {
+            None => 1.0,
+            Some(RequestCounts { successes, errors }) if successes > 0 && errors > 0 => {
+                log_odds_variance(hits, trials - hits)
+                    / log_odds_variance(errors as f64, successes as f64)
+            }
+            Some(_) => self.observed_requests() as f64 / trials,
+        };
+        Proportion { hits: hits * scale.min(1.0), trials: trials * scale.min(1.0) }
+    }
 }
 
 /// The requests of one version by operation.
@@ -134,6 +163,7 @@ pub fn operation_stats(
             p50_ms: ms(0.5),
             p99_ms: ms(0.99),
             successes: DurationDistribution::from_histogram(&succeeded.durations),
+            sample: None,
         };
         (Arc::clone(name), stats)
     };
@@ -180,10 +210,12 @@ impl ReleaseComparison {
 
 /// The verdict on some operations, each with its old and its new requests.
 fn judge(pairs: &[[&RequestStats; 2]], threshold: f64) -> ReleaseVerdict {
-    let comparable = pairs.iter().filter(|pair| pair.iter().all(|stats| stats.requests > 0));
+    let comparable =
+        pairs.iter().filter(|pair| pair.iter().all(|stats| stats.observed_requests() > 0));
     let forward = Vec::from_iter(comparable.copied());
     let backward = Vec::from_iter(forward.iter().map(|&[old, new]| [new, old]));
-    let requests: u64 = forward.iter().map(|[old, new]| old.requests.min(new.requests)).sum();
+    let requests: u64 =
+        forward.iter().map(|[old, new]| old.observed_requests().min(new.observed_requests())).sum();
     if fails_more(&forward, threshold) {
         ReleaseVerdict::MoreErrors
     } else if is_slower(&forward, threshold) {
@@ -201,11 +233,7 @@ fn judge(pairs: &[[&RequestStats; 2]], threshold: f64) -> ReleaseVerdict {
 
 /// Whether the second of each pair fails more often than the first.
 fn fails_more(pairs: &[[&RequestStats; 2]], threshold: f64) -> bool {
-    let failures = |stats: &RequestStats| Proportion {
-        hits: stats.errors as f64,
-        trials: stats.requests as f64,
-    };
-    let strata = Vec::from_iter(pairs.iter().map(|pair| pair.map(failures)));
+    let strata = Vec::from_iter(pairs.iter().map(|pair| pair.map(RequestStats::failures)));
     let sum = |term: fn(&[Proportion; 2]) -> f64| strata.iter().map(term).sum::<f64>();
     let (errors, requests) = (sum(|[_, new]| new.hits), sum(|[_, new]| new.trials));
     let expected = sum(|[old, new]| new.trials * old.hits / old.trials);

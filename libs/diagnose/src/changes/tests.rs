@@ -244,3 +244,17 @@ fn a_verdict_needs_a_significant_and_sizeable_difference() {
         assert_eq!(verdict(seed, &old, &[(30, 0, 10.0), (300, 0, 300.0)]), Same, "{seed}");
     }
 }
+
+#[test]
+fn extrapolated_requests_are_no_evidence() {
+    let against = |successes, errors| {
+        let sample = Some(RequestCounts { successes, errors });
+        let old = RequestStats { sample, ..requests(1, 2_000, 20, 10.0) };
+        let [old, new] =
+            [old, requests(2, 2_000, 80, 10.0)].map(|stats| [("op".into(), stats)].into());
+        ReleaseComparison::new(old, new).verdict
+    };
+    assert_eq!(against(198, 20), ReleaseVerdict::MoreErrors);
+    assert_eq!(against(99, 1), ReleaseVerdict::Same);
+    assert_eq!(against(0, 0), ReleaseVerdict::TooFewRequests);
+}

@@ -5,6 +5,7 @@ use clew_block::NO_STEP;
 use clew_model::otlp::round_weight;
 use clew_rollup::{MINUTE_NANOS, Rollup, RollupSeries};
 use clew_traceql::series::LabelValue;
+use clew_traceql::{ScopedField, Static};
 
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
@@ -18,13 +19,23 @@ pub(crate) fn aggregate_rollup(
     rollup: &Rollup,
     plan: &MetricsPlan,
     counted_spans: CountedSpanIds,
+    is_downsampled: bool,
 ) -> Option<Result<SourceMetrics, QueryError>> {
     let filter = plan.rollup_filter()?;
+    // Only spans tell an empty service name from an absent one. After sampling, that is not worth
+    // turning all counts into estimates.
+    let label = |series: &RollupSeries, field: &ScopedField| {
+        series
+            .field(field)
+            .or_else(|| (is_downsampled && series.is_blank(field)).then_some(Static::Nil))
+    };
     // The outer `None` means that it is unknown, the inner one that the series does not match.
     let group = |series: &RollupSeries| match filter.matches(series)? {
         true => {
-            let values =
-                plan.by().iter().map(|by| series.field(by.field.fields().first()?).map(LabelValue));
+            let values = plan
+                .by()
+                .iter()
+                .map(|by| label(series, by.field.fields().first()?).map(LabelValue));
             let RollupSeries::Operation { detail, .. } = series else { return None };
             values.collect::<Option<Vec<_>>>().zip(detail.dimensions.weight()).map(Some)
         }
@@ -52,5 +63,6 @@ pub(crate) fn aggregate_rollup(
         split: Vec::new(),
         counted_spans,
         rows,
+        is_from_rollup: true,
     }))
 }

@@ -64,6 +64,7 @@ pub struct MetricsPlan {
     reported_traces: SplitSet,
     /// The groups to count. With `None`, all are counted and the limit on series applies.
     partition: Option<GroupPartition>,
+    without_rollups: bool,
 }
 
 #[derive(Debug)]
@@ -144,8 +145,13 @@ impl MetricsPlan {
             grid,
         });
         let partition = request.partition.map(GroupPartition::decode).transpose()?;
-        let plan =
-            MetricsPlan { compiled, selection, reported_traces: SplitSet::default(), partition };
+        let plan = MetricsPlan {
+            compiled,
+            selection,
+            reported_traces: SplitSet::default(),
+            partition,
+            without_rollups: request.without_rollups,
+        };
         let split = decode_ids(&request.split_ids)?;
         Ok(if request.counts_split {
             plan.reporting_span_ids(split)
@@ -223,6 +229,7 @@ impl MetricsPlan {
         MetricsRequest {
             split_ids: encode_ids(split.ids()).into(),
             counts_split,
+            without_rollups: self.without_rollups,
             partition: self.partition.map(GroupPartition::encode),
             ..request.clone()
         }
@@ -230,7 +237,11 @@ impl MetricsPlan {
 
     /// The part of a block's rollup that answers the query, if one does.
     pub(crate) fn rollup_selection(&self) -> Option<&RollupSelection> {
-        self.compiled.rollup_selection.as_ref().map(|(selection, _)| selection)
+        self.compiled
+            .rollup_selection
+            .as_ref()
+            .filter(|_| !self.without_rollups)
+            .map(|(selection, _)| selection)
     }
 
     pub(super) fn rollup_filter(&self) -> Option<&RollupFilter> {
@@ -239,7 +250,13 @@ impl MetricsPlan {
 
     /// Whether blocks answer from their rollups if they can.
     pub fn uses_rollups(&self) -> bool {
-        self.compiled.rollup_selection.is_some()
+        self.rollup_selection().is_some()
+    }
+
+    /// The same query, for which all blocks count their spans.
+    #[must_use]
+    pub fn without_rollups(&self) -> MetricsPlan {
+        MetricsPlan { without_rollups: true, ..self.clone() }
     }
 
     pub(super) fn selects_errors(&self) -> bool {

@@ -46,6 +46,8 @@ pub struct SourceMetrics {
     pub(super) counted_spans: CountedSpanIds,
     /// Number of spans that were looked at.
     pub(super) rows: usize,
+    /// Whether they include those that sampling has removed.
+    pub(super) is_from_rollup: bool,
 }
 
 /// Counts the spans of a source. The inner error belongs to the query, the outer one to the source.
@@ -105,7 +107,15 @@ pub(crate) fn aggregate_source(
         prefetch_postings(index, plan)?;
     }
     let missing = stored.into_missing();
-    Ok(Ok(SourceMetrics { counts, undecided, missing, split, counted_spans, rows: count }))
+    Ok(Ok(SourceMetrics {
+        counts,
+        undecided,
+        missing,
+        split,
+        counted_spans,
+        rows: count,
+        is_from_rollup: false,
+    }))
 }
 
 /// Requests the postings that the next pass will need, so that they are read together.

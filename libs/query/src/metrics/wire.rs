@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clew_model::TraceId;
+use clew_model::{TimeInterval, TraceId};
 use clew_proto::query::v1::metrics_value::{Array, Value};
 use clew_proto::query::v1::{
     MetricsDistribution, MetricsExemplar, MetricsResponse, MetricsSeries, MetricsValue,
@@ -35,6 +35,7 @@ impl PartialMetrics {
             split,
             counted_spans,
             inspected,
+            thinned,
             ..
         } = self;
         let partition_end = accumulator.partition().map_or(0, GroupPartition::end);
@@ -54,6 +55,8 @@ impl PartialMetrics {
             split_spans: counted_spans.encode(),
             inspected: Some(inspected),
             partition_end,
+            thinned_start_unix_nanos: thinned.start,
+            thinned_end_unix_nanos: thinned.end,
             exemplars: exemplars.into_exemplars().map(encode_exemplar).collect(),
         })
     }
@@ -73,6 +76,8 @@ impl PartialMetrics {
             inspected,
             exemplars,
             partition_end,
+            thinned_start_unix_nanos,
+            thinned_end_unix_nanos,
         } = response;
         let mut measured = PartialMetrics::empty(plan);
         measured.counts.accumulator.truncate(partition_end);
@@ -81,6 +86,8 @@ impl PartialMetrics {
         }
         measured.split = decode_ids(&split_candidates)?;
         measured.counted_spans = CountedSpanIds::decode(split_spans)?;
+        measured.thinned =
+            TimeInterval::from_span_times(thinned_start_unix_nanos, thinned_end_unix_nanos);
         measured.inspected = inspected.unwrap_or_default();
         let steps = u64::from(plan.grid().count());
         let has_values =

@@ -31,7 +31,7 @@ use std::sync::atomic::Ordering;
 
 use async_trait::async_trait;
 use clew_block::{Block, BlockError, BlockSearcher, RowSet, SpanPage};
-use clew_model::{Trace, TraceId};
+use clew_model::{TimeInterval, Trace, TraceId};
 use clew_proto::query::v1::FoundTrace;
 use clew_rollup::RollupOptions;
 use clew_runtime::memory_budget;
@@ -152,6 +152,16 @@ impl SpanSource for BlockSource {
         let mut reservation = memory_budget::new_reservation();
         let stored = self.read_stored_values(&index.block, plan, metrics.missing, &mut reservation);
         aggregate(Some(stored.await?)).await?
+    }
+
+    async fn thinned_period(&self) -> Result<Option<TimeInterval>, QueryError> {
+        // Only merges sample.
+        if self.block.flush.is_some() {
+            return Ok(None);
+        }
+        let block = self.open_block().await?;
+        let meta = &block.footer().compaction_meta;
+        Ok(meta.is_downsampled.then(|| self.block.place.period_until(meta.arrived)))
     }
 
     async fn roll_up(&self, plan: &RollupPlan, sum: &RollupSum) -> Result<IndexRollup, QueryError> {

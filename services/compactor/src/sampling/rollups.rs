@@ -5,13 +5,12 @@
 //!
 //! - It has the block's own traces, counted with the options that it records. Otherwise, queries and
 //!   later merges could not subtract them.
-//! - It has the traces that this merge drops from the block's range of IDs, which are those that
-//!   the weights of its traces stand for. So a query may use the rollups of some blocks and the weights
-//!   of others.
+//! - It has the traces that this merge drops from the block's range of IDs.
 //!
 //! Usually, the sum of the inputs' rollups meets both rules, and only traces that are joined or
 //! deleted must be decoded. If an input has other options, or the merge may write several blocks,
-//! traces are counted again. Traces that were dropped earlier then go to the last block.
+//! traces are counted again. Traces that were dropped earlier then go to the last block. So a query
+//! must not add the rollups of some sampled blocks to the weights of others.
 
 use clew_block::{BlockError, MergedTrace};
 use clew_model::{TimeInterval, Trace};

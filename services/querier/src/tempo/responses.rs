@@ -130,6 +130,9 @@ async fn query_metrics(
         counted.map_err(|error| api.limits.to_api_error(tenants, error))?;
     api.limits.check_series(tenants, value.series.len())?;
     truncate_series(&mut value.series, request, &mut missing);
+    if !request.as_stored {
+        value.coverage.report_estimates(&mut missing);
+    }
     fields.restrict_labels(&mut value.series);
     Ok(PartialResult { value, missing })
 }

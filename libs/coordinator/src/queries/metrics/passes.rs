@@ -18,6 +18,7 @@ use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SeriesProgress;
 use crate::queries::search::{QueryExplanation, SearchExtent};
 use crate::request::metrics::MetricsRequest;
+use crate::snapshot::coverage::SpanCoverage;
 
 /// Maximum number of passes of a query.
 const PASSES_MAX: usize = 1_000;
@@ -34,6 +35,7 @@ const RETRY_MEMORY_DIVISOR: usize = 4;
 struct PassTotals {
     passes: usize,
     extent: SearchExtent,
+    coverage: SpanCoverage,
     steps: Vec<StepCost>,
     cost: StepCost,
     missing: MissingSources,
@@ -48,7 +50,8 @@ impl PassTotals {
     ) -> Result<(Vec<PartialMetrics>, Vec<MemoryReservation>), ServiceError> {
         let mut sums = Vec::from_iter(parts.iter().map(|part| PartialMetrics::empty(&part.plan)));
         let mut reservations = Vec::new();
-        for TenantPartials { partials, extent, costs, reservation } in tenants {
+        for TenantPartials { partials, extent, coverage, costs, reservation } in tenants {
+            self.coverage.merge(coverage);
             if self.passes == 0 {
                 self.extent.add(extent);
             }
@@ -96,6 +99,7 @@ impl QueryCoordinator {
         let mut totals = PassTotals {
             passes: 0,
             extent: SearchExtent::default(),
+            coverage: SpanCoverage::default(),
             steps: Vec::new(),
             cost: StepCost::new("all", 0),
             missing: MissingSources::default(),
@@ -127,11 +131,11 @@ impl QueryCoordinator {
             partition = covered.and_then(GroupPartition::next);
         }
         let series = self.compute(move || evaluator.finish()).await?.map_err(to_service_error)?;
-        let PassTotals { passes, extent, steps, cost, missing } = totals;
+        let PassTotals { passes, extent, coverage, steps, cost, missing } = totals;
         let mut explanation = explain(&parts, passes);
         explanation.steps = steps;
         let inspected = cost.inspected;
-        let value = MetricsOutput { series, inspected, extent, explanation, reservation };
+        let value = MetricsOutput { series, inspected, extent, coverage, explanation, reservation };
         Ok(PartialResult { value, missing })
     }
 

@@ -92,7 +92,8 @@ impl BlockSource {
             counted = self.counted_span_ids(&self.borrow_index().await?, plan).await?;
         }
         let plan = plan.clone();
-        let aggregate = move |rollup: Rollup| aggregate_rollup(&rollup, &plan, counted);
+        let aggregate =
+            move |rollup: Rollup| aggregate_rollup(&rollup, &plan, counted, is_downsampled);
         self.rollup_without(&block, &excluded, &rollup_plan, aggregate).await?.transpose()
     }
 
