@@ -20,6 +20,8 @@ class FaultyStore:
         self.faults = 0
         # Which requests are refused for good.
         self.denies = lambda request: False
+        # Which requests are told to slow down.
+        self.throttles = lambda request: False
         # Headers that the store does not get to see.
         self.hides = set()
         self.dice = random.Random(seed)
@@ -75,7 +77,7 @@ class FaultyStore:
         if self.denies(request):
             return answer(request, 403, {}, b"<Error><Code>AccessDenied</Code></Error>")
         fault = self.fault()
-        if fault == "refuse":
+        if fault == "refuse" or self.throttles(request):
             return answer(request, 503, {}, b"<Error><Code>SlowDown</Code></Error>")
         if fault == "hang up":
             return hang_up(request)
