@@ -284,7 +284,7 @@ impl Shard {
                 Some(Ok(_)) => {}
                 Some(Err(_)) | None => return,
             }
-            let ended = stop.run_until_stopped(self.lead()).await;
+            let ended = stop.run_until_stopped(Box::pin(self.lead())).await;
             self.leading.send_replace(false);
             self.gauges.leading.set(0);
             if !self.group.leadership().borrow().is_leader {
