@@ -102,7 +102,12 @@ impl<'a> SpanVersionReader<'a> {
         let query = format!("{{ {filter} }} | count_over_time() by ({groups})");
         let (mut found, step) = (BTreeMap::new(), self.timeline.step);
         for minutes in self.timeline.ranges() {
-            let output = self.run(&query, &minutes, step, CountingMode::Stored, missing).await?;
+            let mut output =
+                self.run(&query, &minutes, step, CountingMode::Stored, missing).await?;
+            // Without weights, thinned steps seem too quiet for the absence of a version to mean anything.
+            if output.coverage.thinned.is_known() {
+                output = self.run(&query, &minutes, step, CountingMode::Weighted, missing).await?;
+            }
             output.coverage.report(missing);
             for series in &output.series {
                 let service = label_text(series, SERVICE).filter(|name| services.contains(name));

@@ -84,18 +84,19 @@ def test_counts_over_several_thinned_blocks(tenants):
 
 
 @pytest.mark.parametrize(
-    ("name", "share", "verdict"), [("weighted", "10%", "more_errors"), ("biased", "none", "too_few_requests")]
+    ("name", "share", "requests", "verdict"),
+    [("weighted", "2%", 2_000, "more_errors"), ("biased", "none", 200, "too_few_requests")],
 )
-def test_a_release_after_a_thinned_version(tenants, name, share, verdict):
+def test_a_release_after_a_thinned_version(tenants, name, share, requests, verdict):
     tenant = tenants[name]
     tenant.thin(KEEP_ERRORS, f"keep {share} after 4s", below=300)
-    tenant.send(range(20, 40), 2_000, fails_every=25, container__image__tag="2")
+    tenant.send(range(20, 40), requests, fails_every=25, container__image__tag="2")
     changes = tenant.get("/api/changes", first=10).json()
     assert [release["verdict"] for release in changes["releases"]] == [verdict]
     assert "thinned" in changes["message"]
     assert "thinned" in tenant.get("/api/diagnose", first=20, q="{ name = `op` }").json()["message"]
     errors = tenant.get("/api/errors").json()
-    assert (errors["total"], errors.get("message")) == (100, None)
+    assert (errors["total"], errors.get("message")) == (20 + requests // 25, None)
 
 
 def test_expired_spans_are_not_counted_as_none(tenants):
