@@ -75,7 +75,7 @@ def test_streams(damaged):
 
 
 def test_tools_of_assistants(damaged):
-    for name, arguments in [("search_traces", {"query": "{}"}), ("get_trace", {"trace_id": TRACE.hex()})]:
+    for name, arguments in [("search_traces", {"query": "{}"}), ("trace_outline", {"trace_id": TRACE.hex()})]:
         call = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": name, "arguments": arguments}}
         for policy in ({}, STRICT):
             headers = {"Content-Type": "application/json", **policy}
