@@ -27,7 +27,7 @@ fn check_translation(translated: Result<OtlpRequest, JaegerError>) {
     let scanned = scan(&Bytes::from(bytes), &ScanLimits::default()).unwrap();
     for part in regroup(&scanned, |_| 0, 1) {
         for trace in Trace::decode(&Bytes::from(part)).unwrap() {
-            let json = serde_json::to_vec(&JaegerTrace::from_otlp(&trace).unwrap()).unwrap();
+            let json = serde_json::to_vec(&JaegerTrace::from_otlp(&trace)).unwrap();
             assert!(clew_jaeger::json_to_otlp(&json, usize::MAX).unwrap().rejected.is_empty());
         }
     }

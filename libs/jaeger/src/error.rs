@@ -1,28 +1,17 @@
 //! Why a translation failed.
 
-use clew_model::ErrorKind;
 use clew_model::wire::WireError;
 
-/// Why a message or a trace cannot be translated.
+/// Why a message cannot be translated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum JaegerError {
     #[error("not a valid Jaeger message: {0}")]
     Malformed(String),
     #[error("the spans are too large as OTLP: more than {bytes_max} bytes")]
     TooLarge { bytes_max: usize },
-    #[error("stored spans are damaged: {0}")]
-    Damaged(#[source] WireError),
 }
 
 impl JaegerError {
-    /// What the caller should do about it.
-    pub const fn kind(&self) -> ErrorKind {
-        match self {
-            JaegerError::Malformed(_) | JaegerError::TooLarge { .. } => ErrorKind::Invalid,
-            JaegerError::Damaged(_) => ErrorKind::Corrupt,
-        }
-    }
-
     pub(crate) fn malformed(cause: impl std::fmt::Display) -> JaegerError {
         JaegerError::Malformed(cause.to_string())
     }

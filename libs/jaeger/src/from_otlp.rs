@@ -1,89 +1,91 @@
 //! A stored trace in the JSON of Jaeger's query API.
+//!
+//! Every span repeats its scope, so the JSON can be thousands of times larger than the trace. Spans,
+//! logs and processes are therefore translated one at a time, while they are serialised.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clew_model::id::to_hex;
 use clew_model::otlp::view::{LINK_TO_PARENT, LINK_TYPE, ScopeView, resource_attributes, status};
-use clew_model::otlp::{AnyValueView, EventView, KeyValueView, SpanView, any_value_to_json};
+use clew_model::otlp::{AnyValueView, EventView, KeyValueView, SpanView, plain_json};
 use clew_model::trace::{SERVICE_NAME, SpanRecord};
 use clew_model::wire::{ProtobufReader, WireError};
 use clew_model::{Trace, TraceId};
+use serde::ser::{Error as _, SerializeSeq as _, SerializeStruct as _};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
 
-use crate::{JaegerError, ReferenceType, tags};
+use crate::{ReferenceType, tags};
 
 /// Jaeger writes integers beyond this as strings, because JavaScript would round them.
 const SAFE_INTEGER_MAX: u64 = (1 << 53) - 1;
 
 /// One element of `data` in a response of Jaeger's query API.
-#[derive(Debug, Clone, PartialEq, Serialize)]
+/// Serialising it fails if a span is damaged.
+#[derive(Debug, Clone)]
 pub struct JaegerTrace {
-    #[serde(rename = "traceID", serialize_with = "serialize_trace_id")]
-    pub trace_id: TraceId,
-    pub spans: Vec<JaegerSpan>,
-    /// By [`JaegerSpan::process_id`].
-    pub processes: BTreeMap<String, JaegerProcess>,
-    #[serde(serialize_with = "serialize_warnings")]
+    trace: Trace,
     pub warnings: Vec<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct JaegerSpan {
+struct JaegerSpan<'a> {
     #[serde(rename = "traceID", serialize_with = "serialize_trace_id")]
-    pub trace_id: TraceId,
+    trace_id: TraceId,
     #[serde(rename = "spanID")]
-    pub span_id: String,
+    span_id: String,
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub flags: Option<u32>,
-    pub operation_name: String,
-    pub references: Vec<JaegerReference>,
+    flags: Option<u32>,
+    operation_name: String,
+    references: Vec<JaegerReference>,
     /// Microseconds since 1970.
-    pub start_time: u64,
+    start_time: u64,
     /// Microseconds.
-    pub duration: u64,
-    pub tags: Vec<JaegerTag>,
-    pub logs: Vec<JaegerLog>,
+    duration: u64,
+    tags: Vec<JaegerTag>,
+    #[serde(serialize_with = "serialize_logs")]
+    logs: SpanView<'a>,
     #[serde(rename = "processID")]
-    pub process_id: String,
-    #[serde(serialize_with = "serialize_warnings")]
-    pub warnings: Vec<String>,
+    process_id: String,
+    /// They are not stored.
+    warnings: (),
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct JaegerReference {
+#[derive(Serialize)]
+struct JaegerReference {
     #[serde(rename = "refType")]
-    pub ref_type: ReferenceType,
+    ref_type: ReferenceType,
     #[serde(rename = "traceID", serialize_with = "serialize_trace_id")]
-    pub trace_id: TraceId,
+    trace_id: TraceId,
     #[serde(rename = "spanID")]
-    pub span_id: String,
+    span_id: String,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct JaegerLog {
+#[derive(Serialize)]
+struct JaegerLog {
     /// Microseconds since 1970.
-    pub timestamp: u64,
-    pub fields: Vec<JaegerTag>,
+    timestamp: u64,
+    fields: Vec<JaegerTag>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct JaegerProcess {
-    pub service_name: String,
-    pub tags: Vec<JaegerTag>,
+struct JaegerProcess {
+    service_name: String,
+    tags: Vec<JaegerTag>,
 }
 
-#[derive(Debug, Clone, PartialEq, Serialize)]
-pub struct JaegerTag {
-    pub key: String,
+#[derive(Serialize)]
+struct JaegerTag {
+    key: String,
     /// `string`, `bool`, `int64`, `float64` or `binary`.
     #[serde(rename = "type")]
-    pub value_type: &'static str,
-    pub value: Value,
+    value_type: &'static str,
+    value: Value,
 }
 
 /// A trace ID as Jaeger writes it: 16 hex digits if it has only 64 bits, otherwise 32.
@@ -93,29 +95,46 @@ pub fn format_trace_id(id: TraceId) -> String {
 
 impl JaegerTrace {
     /// Translates a stored trace. A server span that shares its ID with a client span gets its own.
-    ///
-    /// # Errors
-    /// [`JaegerError::Damaged`].
-    pub fn from_otlp(trace: &Trace) -> Result<JaegerTrace, JaegerError> {
+    pub fn from_otlp(trace: &Trace) -> JaegerTrace {
         let mut trace = trace.clone();
         trace.unshare_span_ids();
-        translate_trace(&trace).map_err(JaegerError::Damaged)
+        JaegerTrace { trace, warnings: Vec::new() }
     }
 }
 
-fn translate_trace(trace: &Trace) -> Result<JaegerTrace, WireError> {
-    let (mut processes, mut process_ids) = (BTreeMap::new(), BTreeMap::<&[u8], String>::new());
-    let mut spans = Vec::with_capacity(trace.spans.len());
-    for record in &trace.spans {
-        let resource = &record.resource.bytes[..];
-        if !process_ids.contains_key(resource) {
-            let id = format!("p{}", processes.len() + 1);
-            processes.insert(id.clone(), translate_resource(resource)?);
-            process_ids.insert(resource, id);
-        }
-        spans.push(translate_span(trace.id, record, process_ids[resource].clone())?);
+impl Serialize for JaegerTrace {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let JaegerTrace { trace, warnings } = self;
+        // Spans share their resources, so few contents have to be compared.
+        let (mut by_address, mut by_content) = (BTreeMap::new(), BTreeMap::new());
+        let spans = Vec::from_iter(trace.spans.iter().map(|record| {
+            let process = *by_address.entry(Arc::as_ptr(&record.resource)).or_insert_with(|| {
+                let next = by_content.len() + 1;
+                *by_content.entry(&record.resource.bytes[..]).or_insert(next)
+            });
+            LazyTranslation(move || translate_span(trace.id, record, format!("p{process}")))
+        }));
+        let processes = BTreeMap::from_iter(by_content.into_iter().map(|(resource, process)| {
+            (format!("p{process}"), LazyTranslation(move || translate_resource(resource)))
+        }));
+        let mut object = serializer.serialize_struct("JaegerTrace", 4)?;
+        object.serialize_field("traceID", &format_trace_id(trace.id))?;
+        object.serialize_field("spans", &spans)?;
+        object.serialize_field("processes", &processes)?;
+        // Jaeger writes `null` if there are none.
+        object.serialize_field("warnings", &(!warnings.is_empty()).then_some(warnings))?;
+        object.end()
     }
-    Ok(JaegerTrace { trace_id: trace.id, spans, processes, warnings: Vec::new() })
+}
+
+/// A value that only exists while it is serialised.
+struct LazyTranslation<F>(F);
+
+impl<T: Serialize, F: Fn() -> Result<T, WireError>> Serialize for LazyTranslation<F> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let damaged = |error| S::Error::custom(format_args!("stored spans are damaged: {error}"));
+        self.0().map_err(damaged)?.serialize(serializer)
+    }
 }
 
 fn translate_resource(resource: &[u8]) -> Result<JaegerProcess, WireError> {
@@ -126,8 +145,8 @@ fn translate_resource(resource: &[u8]) -> Result<JaegerProcess, WireError> {
             (SERVICE_NAME, AnyValueView::String(name)) if service_name.is_none() => {
                 service_name = Some(name);
             }
-            (tags::SHADOWED_SERVICE_NAME, _) => process_tags.push(build_tag(SERVICE_NAME, value)),
-            _ => process_tags.push(build_tag(key, value)),
+            (tags::SHADOWED_SERVICE_NAME, _) => process_tags.push(build_tag(SERVICE_NAME, value)?),
+            _ => process_tags.push(build_tag(key, value)?),
         }
     }
     let service_name = service_name.filter(|name| !name.is_empty());
@@ -139,7 +158,7 @@ fn translate_span(
     trace_id: TraceId,
     record: &SpanRecord,
     process_id: String,
-) -> Result<JaegerSpan, WireError> {
+) -> Result<JaegerSpan<'_>, WireError> {
     let span = SpanView::parse(&record.bytes)?;
     let mut span_tags = translate_tags(&span, &ScopeView::parse(&record.scope.bytes)?)?;
     let mut flags = 0;
@@ -149,7 +168,7 @@ fn translate_span(
         if field.number == 16 {
             flags = field.fixed32().unwrap_or(0) & tags::SAMPLED_FLAG;
         } else if let (Some((key, _)), Ok(count @ 1..)) = (dropped, field.varint()) {
-            span_tags.push(build_tag(key, AnyValueView::Int(count.cast_signed())));
+            span_tags.push(build_tag(key, AnyValueView::Int(count.cast_signed()))?);
         }
     }
     Ok(JaegerSpan {
@@ -161,9 +180,9 @@ fn translate_span(
         start_time: span.start_unix_nanos / 1_000,
         duration: span.duration_nanos() / 1_000,
         tags: span_tags,
-        logs: span.events().map(|event| translate_event(&event?)).collect::<Result<_, _>>()?,
+        logs: span,
         process_id,
-        warnings: Vec::new(),
+        warnings: (),
     })
 }
 
@@ -184,13 +203,13 @@ fn translate_tags(span: &SpanView<'_>, scope: &ScopeView<'_>) -> Result<Vec<Jaeg
         (tags::TRACE_STATE, span.trace_state),
     ] {
         if !text.is_empty() && !all.iter().any(|tag| tag.key == key && tag.value == text) {
-            all.push(build_tag(key, AnyValueView::String(text)));
+            all.push(build_tag(key, AnyValueView::String(text))?);
         }
     }
     let says_error =
         |tag: &JaegerTag| tag.key == tags::ERROR && (tag.value == true || tag.value == "true");
     if span.status_code == status::ERROR && !all.iter().any(says_error) {
-        all.push(build_tag(tags::ERROR, AnyValueView::Bool(true)));
+        all.push(build_tag(tags::ERROR, AnyValueView::Bool(true))?);
     }
     Ok(all)
 }
@@ -237,7 +256,7 @@ fn translate_event(event: &EventView<'_>) -> Result<JaegerLog, WireError> {
         field.key == tags::EVENT || (field.key == tags::MESSAGE && field.value == event.name)
     };
     if !event.name.is_empty() && !fields.iter().any(has_name) {
-        fields.insert(0, build_tag(tags::EVENT, AnyValueView::String(event.name)));
+        fields.insert(0, build_tag(tags::EVENT, AnyValueView::String(event.name))?);
     }
     Ok(JaegerLog { timestamp: event.time_unix_nanos / 1_000, fields })
 }
@@ -245,10 +264,10 @@ fn translate_event(event: &EventView<'_>) -> Result<JaegerLog, WireError> {
 fn translate_attributes<'a>(
     attributes: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>,
 ) -> Result<Vec<JaegerTag>, WireError> {
-    attributes.map(|pair| pair.map(|pair| build_tag(pair.key, pair.value))).collect()
+    attributes.map(|pair| pair.and_then(|pair| build_tag(pair.key, pair.value))).collect()
 }
 
-fn build_tag(key: &str, value: AnyValueView<'_>) -> JaegerTag {
+fn build_tag(key: &str, value: AnyValueView<'_>) -> Result<JaegerTag, WireError> {
     let (value_type, value) = match value {
         AnyValueView::Empty => ("string", "".into()),
         AnyValueView::String(text) => ("string", text.into()),
@@ -262,17 +281,20 @@ fn build_tag(key: &str, value: AnyValueView<'_>) -> JaegerTag {
         AnyValueView::Double(value) => ("string", value.to_string().into()),
         AnyValueView::Bytes(bytes) => ("binary", STANDARD.encode(bytes).into()),
         AnyValueView::Array(_) | AnyValueView::KeyValueList(_) => {
-            ("string", any_value_to_json(value).to_string().into())
+            ("string", plain_json::format_value(value)?.into())
         }
     };
-    JaegerTag { key: key.to_owned(), value_type, value }
+    Ok(JaegerTag { key: key.to_owned(), value_type, value })
 }
 
 fn serialize_trace_id<S: Serializer>(id: &TraceId, serializer: S) -> Result<S::Ok, S::Error> {
     serializer.serialize_str(&format_trace_id(*id))
 }
 
-/// Jaeger writes `null` if there are none.
-fn serialize_warnings<S: Serializer>(all: &[String], serializer: S) -> Result<S::Ok, S::Error> {
-    (!all.is_empty()).then_some(all).serialize(serializer)
+fn serialize_logs<S: Serializer>(span: &SpanView<'_>, serializer: S) -> Result<S::Ok, S::Error> {
+    let mut logs = serializer.serialize_seq(None)?;
+    for event in span.events() {
+        logs.serialize_element(&LazyTranslation(|| translate_event(&event?)))?;
+    }
+    logs.end()
 }

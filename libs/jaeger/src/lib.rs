@@ -23,9 +23,7 @@ mod thrift;
 mod to_otlp;
 
 pub use self::error::JaegerError;
-pub use self::from_otlp::{
-    JaegerLog, JaegerProcess, JaegerReference, JaegerSpan, JaegerTag, JaegerTrace, format_trace_id,
-};
+pub use self::from_otlp::{JaegerTrace, format_trace_id};
 pub use self::json::json_to_otlp;
 pub use self::model::ReferenceType;
 pub use self::protobuf::protobuf_to_otlp;

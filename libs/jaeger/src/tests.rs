@@ -294,7 +294,7 @@ fn a_trace_comes_back_as_it_came_in_every_encoding() {
         requests.push(protobuf_to_otlp(&request, BYTES_MAX).unwrap());
     }
     for (at, request) in requests.into_iter().enumerate() {
-        let back = JaegerTrace::from_otlp(&decode_trace(request)).unwrap();
+        let back = JaegerTrace::from_otlp(&decode_trace(request));
         assert_eq!(serde_json::to_value(back).unwrap(), trace, "encoding {at}");
     }
 }

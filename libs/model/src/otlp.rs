@@ -3,6 +3,7 @@
 //! regrouping of requests, and the two JSON forms.
 
 pub mod json;
+pub mod plain_json;
 pub mod request;
 pub mod sampled;
 pub mod to_json;
@@ -21,7 +22,7 @@ pub use request::{
 };
 pub use sampled::{round_weight, sender_weight, weight_from_trace_state};
 pub use to_json::{
-    IdStyle, any_value_to_json, write_resource_spans_json, write_resource_spans_json_as,
+    IdStyle, any_value_to_json, stream_resource_spans_json, write_resource_spans_json_as,
 };
 pub use to_protobuf::encode_for_clients;
 pub use view::{AnyValueView, EventView, KeyValueView, LinkView, SpanView};

@@ -28,6 +28,12 @@ pub enum WireError {
     TooDeep,
 }
 
+impl From<WireError> for std::io::Error {
+    fn from(error: WireError) -> std::io::Error {
+        std::io::Error::new(std::io::ErrorKind::InvalidData, error)
+    }
+}
+
 /// The value of one field.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum WireValue<'a> {

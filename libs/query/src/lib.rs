@@ -41,7 +41,7 @@ pub use error::{QueryError, TOO_MANY_SERIES};
 pub use eval::sample_weights::SampleWeightSource;
 pub use eval::trace_view::{SpanRef, TraceView, span_values};
 pub use export::{ExportPlan, ExportedSpan};
-pub use memory_size::{response_bytes, traces_bytes};
+pub use memory_size::{envelope_bytes, response_bytes, traces_bytes};
 pub use metrics::{
     GroupPartition, MetricsEvaluator, MetricsPlan, PartialMetrics, SeriesOptions, SourceMetrics,
 };

@@ -1,6 +1,9 @@
 //! Estimates how much memory traces and responses need: structures, strings, and the overhead of
 //! the allocator.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use clew_model::Trace;
 use clew_model::trace::SpanRecord;
 use clew_proto::common::v1::any_value::Value;
@@ -45,6 +48,24 @@ pub fn response_bytes(response: &SearchResponse) -> u64 {
 pub fn traces_bytes(traces: &[Trace]) -> u64 {
     let spans = traces.iter().flat_map(|trace| &trace.spans);
     spans.map(|span| (span.bytes.len() + size_of::<SpanRecord>()) as u64).sum()
+}
+
+/// Size of the resources and scopes when each trace is encoded by itself. In a source, all traces
+/// share them.
+pub fn envelope_bytes(traces: &[Trace]) -> u64 {
+    let mut bytes = 0;
+    for trace in traces {
+        let (mut resources, mut scopes) = (BTreeSet::new(), BTreeSet::new());
+        for SpanRecord { resource, scope, .. } in &trace.spans {
+            if scopes.insert((Arc::as_ptr(resource), Arc::as_ptr(scope))) {
+                bytes += scope.bytes.len() + scope.schema_url.len();
+                if resources.insert(Arc::as_ptr(resource)) {
+                    bytes += resource.bytes.len() + resource.schema_url.len();
+                }
+            }
+        }
+    }
+    bytes as u64
 }
 
 /// A partial match consists mostly of lists of numbers, which take up more space in memory than in

@@ -37,9 +37,10 @@ pub(crate) fn parse_event(text: &str) -> Option<(String, Map<String, Value>)> {
     attributes.values().all(|value| fits_attribute(value, DEPTH_MAX)).then_some((name, attributes))
 }
 
-pub(crate) fn format_event(name: &str, attributes: Map<String, Value>) -> String {
-    if attributes.is_empty() {
+/// `attributes` is a JSON object.
+pub(crate) fn format_event(name: &str, attributes: &str) -> String {
+    if attributes == "{}" {
         return name.to_owned();
     }
-    format!("{}:{}", Value::from(name), Value::Object(attributes))
+    format!("{}:{attributes}", Value::from(name))
 }

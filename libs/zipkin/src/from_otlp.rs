@@ -1,49 +1,38 @@
 //! Writes a stored trace as Zipkin's JSON.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use clew_model::id::to_hex;
-use clew_model::otlp::view::{
-    ScopeView, array_elements, kind, list_entries, resource_attributes, status,
-};
-use clew_model::otlp::{AnyValueView, KeyValueView, SpanView};
+use clew_model::otlp::view::{ScopeView, kind, resource_attributes, status};
+use clew_model::otlp::{AnyValueView, KeyValueView, SpanView, plain_json};
 use clew_model::trace::{SERVICE_NAME, SpanRecord, unshared_ids};
 use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
-use serde_json::{Map, Value};
 
 use crate::annotation::format_event;
 use crate::keys::{self, EndpointKeys};
 use crate::span::{KINDS, ZipkinAnnotation, ZipkinEndpoint, ZipkinSpan, is_default};
-use crate::to_otlp::ZipkinError;
-
-/// Deeper parts of a value become `null`.
-const VALUE_DEPTH_MAX: u32 = 64;
 
 type TagMap = BTreeMap<String, String>;
 
-/// Appends the spans of `trace` as a JSON list. Spans that were sent as shared get back the IDs
+/// Writes the spans of `trace` as a JSON list. Spans that were sent as shared get back the IDs
 /// that [`Trace::unshare_span_ids`] replaced.
 ///
 /// # Errors
-/// [`ZipkinError::Malformed`] if a span is damaged, and [`ZipkinError::TooLarge`] as soon as `out`
-/// exceeds `bytes_max`: each span repeats its resource, so the JSON can be much larger than the
-/// trace.
-pub fn write_trace_json(
-    trace: &Trace,
-    out: &mut Vec<u8>,
-    bytes_max: usize,
-) -> Result<(), ZipkinError> {
+/// If a span is damaged, or `out` fails. Each span repeats its resource and scope, so `out` has to
+/// limit the size.
+pub fn write_trace_json(trace: &Trace, out: &mut impl io::Write) -> io::Result<()> {
     let views = trace.spans.iter().map(|record| SpanView::parse(&record.bytes));
     let views = views.collect::<Result<Vec<_>, _>>()?;
     let clients = find_shared_clients(&views);
     // A 64-bit ID comes back with 16 digits.
     let trace_id = to_hex(trace.id.0.strip_prefix(&[0; 8]).unwrap_or(&trace.id.0));
     let original = |id: SpanId| to_hex(&clients.get(&id).map_or(id, |client| client.id).0);
-    out.push(b'[');
+    out.write_all(b"[")?;
     for (at, (record, view)) in trace.spans.iter().zip(&views).enumerate() {
         let client = view.span().and_then(|id| clients.get(&id));
         let span = translate_span(record, view)?;
@@ -56,16 +45,11 @@ pub fn write_trace_json(
             ..span
         };
         if at > 0 {
-            out.push(b',');
+            out.write_all(b",")?;
         }
-        serde_json::to_writer(&mut *out, &span)
-            .map_err(|error| ZipkinError::Malformed(error.to_string()))?;
-        if out.len() > bytes_max {
-            return Err(ZipkinError::TooLarge);
-        }
+        serde_json::to_writer(&mut *out, &span)?;
     }
-    out.push(b']');
-    Ok(())
+    out.write_all(b"]")
 }
 
 /// The client span of a call whose sides shared an ID.
@@ -113,12 +97,8 @@ fn translate_span(record: &SpanRecord, view: &SpanView<'_>) -> Result<ZipkinSpan
     let remote = take_endpoint(&mut tags, &keys::REMOTE, peer);
     let mut annotations = Vec::new();
     for event in view.events() {
-        let (event, mut attributes) = (event?, Map::new());
-        for attribute in event.attributes() {
-            let KeyValueView { key, value } = attribute?;
-            attributes.insert(key.to_owned(), to_json(value, VALUE_DEPTH_MAX));
-        }
-        let value = format_event(event.name, attributes);
+        let event = event?;
+        let value = format_event(event.name, &plain_json::format_attributes(event.attributes())?);
         annotations.push(ZipkinAnnotation { timestamp: event.time_unix_nanos / 1_000, value });
     }
     let nanos = view.duration_nanos();
@@ -152,35 +132,16 @@ fn add_tags<'a>(
         {
             continue;
         }
-        let text = match to_json(value, VALUE_DEPTH_MAX) {
-            Value::String(text) => text,
-            Value::Null => String::new(),
-            other => other.to_string(),
+        let text = match value {
+            AnyValueView::Empty => String::new(),
+            AnyValueView::String(text) => text.to_owned(),
+            AnyValueView::Bytes(bytes) => BASE64.encode(bytes),
+            AnyValueView::Double(number) if !number.is_finite() => number.to_string(),
+            other => plain_json::format_value(other)?,
         };
         tags.insert(key.to_owned(), text);
     }
     Ok(())
-}
-
-/// A value as plain JSON, with bytes in base64.
-fn to_json(value: AnyValueView<'_>, depth_left: u32) -> Value {
-    let Some(depth_left) = depth_left.checked_sub(1) else { return Value::Null };
-    match value {
-        AnyValueView::Empty => Value::Null,
-        AnyValueView::String(text) => text.into(),
-        AnyValueView::Bool(flag) => flag.into(),
-        AnyValueView::Int(number) => number.into(),
-        AnyValueView::Double(number) if number.is_finite() => number.into(),
-        AnyValueView::Double(number) => number.to_string().into(),
-        AnyValueView::Bytes(bytes) => BASE64.encode(bytes).into(),
-        AnyValueView::Array(raw) => {
-            array_elements(raw).flatten().map(|element| to_json(element, depth_left)).collect()
-        }
-        AnyValueView::KeyValueList(raw) => list_entries(raw)
-            .flatten()
-            .map(|entry| (entry.key, to_json(entry.value, depth_left)))
-            .collect(),
-    }
 }
 
 fn take_endpoint(

@@ -7,6 +7,7 @@ pub(crate) mod header_choice;
 pub(crate) mod limiter;
 pub(crate) mod partial;
 pub(crate) mod query_string;
+pub(crate) mod reserved_body;
 pub(crate) mod response;
 pub(crate) mod tenant;
 pub(crate) mod time_params;

@@ -2,6 +2,7 @@
 
 mod search;
 
+use std::io::Write as _;
 use std::num::NonZeroU64;
 use std::sync::Arc;
 
@@ -12,8 +13,9 @@ use axum::routing::{MethodRouter, get};
 use clew_coordinator::request::{TagNamesQuery, TagScope};
 use clew_coordinator::{MissingSources, PartialResult};
 use clew_model::TraceId;
+use clew_query::traces_bytes;
 use clew_traceql::{AttributeScope, FieldExpr, FieldRef};
-use clew_zipkin::{ZipkinError, keys, write_trace_json};
+use clew_zipkin::{keys, write_trace_json};
 use http::{HeaderMap, StatusCode, Uri};
 use serde::Serialize;
 use tower_http::compression::CompressionLayer;
@@ -22,14 +24,13 @@ use self::search::{ZipkinSearch, parse_range};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
-use crate::http::response::{json, serialize_json, with_partial_header, with_weight_header};
+use crate::http::response::{serialize_json, with_partial_header, with_weight_header};
 use crate::state::QuerierState;
 use crate::trace_reader::conditions::is_service;
 use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch};
 
-/// The largest response. Zipkin's spans repeat their resource, so the size of a trace does not
-/// bound that of its JSON.
-const RESPONSE_BYTES_MAX: usize = 256 << 20;
+/// A trace is about this many times larger in Zipkin's JSON.
+const JSON_GROWTH: u64 = 3;
 
 /// The most IDs in a request to `traceMany`.
 const TRACE_IDS_MAX: usize = 1_000;
@@ -140,8 +141,8 @@ async fn get_trace(
                 None => ApiError::new(StatusCode::NOT_FOUND, format!("{id} not found")),
             });
         };
-        let body = encode_traces(&reader, value, "", "").await?;
-        Ok(with_weight_header(finish(&reader, json(body), &missing), weight))
+        let response = encode_traces(&reader, value, "", "").await?;
+        Ok(with_weight_header(finish(&reader, response, &missing), weight))
     };
     run_limited(&api, "zipkin_trace", &headers, query).await
 }
@@ -259,35 +260,28 @@ async fn traces_response(
     reader: &TraceReader<'_>,
     found: PartialResult<Vec<FetchedTrace>>,
 ) -> Result<Response, ApiError> {
-    let body = encode_traces(reader, found.value, "[", "]").await?;
-    Ok(finish(reader, json(body), &found.missing))
+    let response = encode_traces(reader, found.value, "[", "]").await?;
+    Ok(finish(reader, response, &found.missing))
 }
 
-/// The traces with commas between them. Encoding runs off the async threads.
+/// The traces with commas between them.
 async fn encode_traces(
     reader: &TraceReader<'_>,
     traces: Vec<FetchedTrace>,
     open: &'static str,
     close: &'static str,
-) -> Result<Vec<u8>, ApiError> {
-    let encode = move || {
-        let mut body = Vec::from(open);
-        for (at, found) in traces.into_iter().enumerate() {
-            body.extend((at > 0).then_some(b','));
-            write_trace_json(&found.trace, &mut body, RESPONSE_BYTES_MAX)?;
+) -> Result<Response, ApiError> {
+    let bytes: u64 =
+        traces.iter().map(|found| traces_bytes(std::slice::from_ref(&found.trace))).sum();
+    let response = reader.api.encode_json(JSON_GROWTH * bytes, move |out| {
+        out.write_all(open.as_bytes())?;
+        for (at, found) in traces.iter().enumerate() {
+            out.write_all(if at == 0 { b"" } else { b"," })?;
+            write_trace_json(&found.trace, out)?;
         }
-        body.extend_from_slice(close.as_bytes());
-        Ok(body)
-    };
-    reader.api.coordinator.compute(encode).await?.map_err(|error| match error {
-        ZipkinError::TooLarge => ApiError::new(
-            StatusCode::UNPROCESSABLE_ENTITY,
-            format!("the response exceeds {RESPONSE_BYTES_MAX} bytes: request fewer traces"),
-        ),
-        ZipkinError::Malformed(why) => {
-            ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("a span is damaged: {why}"))
-        }
-    })
+        out.write_all(close.as_bytes())
+    });
+    response.await
 }
 
 fn finish(reader: &TraceReader<'_>, response: Response, missing: &MissingSources) -> Response {

@@ -2,6 +2,7 @@
 //! 64-bit integers as strings, enums by name, zero values left out, bytes in base64.
 
 use std::fmt::Write as _;
+use std::io;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -25,14 +26,8 @@ pub enum IdStyle {
     Base64,
     /// Lower-case hexadecimal, as in OTLP/JSON. Only fields that were sent are printed.
     Hex,
-}
-
-/// Appends the trace's `ResourceSpans` as a JSON array with base64 IDs.
-///
-/// # Errors
-/// As [`write_resource_spans_json_as`].
-pub fn write_resource_spans_json(trace: &Trace, out: &mut String) -> Result<(), ModelError> {
-    write_resource_spans_json_as(trace, IdStyle::Base64, out)
+    /// The same with numbers for enums, which OTLP/JSON requires and strict readers insist on.
+    HexWithEnumNumbers,
 }
 
 /// Appends the trace's `ResourceSpans` as a JSON array, grouped as [`Trace::encode`] does.
@@ -46,8 +41,27 @@ pub fn write_resource_spans_json_as(
     ids: IdStyle,
     out: &mut String,
 ) -> Result<(), ModelError> {
-    let mut writer = OtlpJsonWriter { ids, out };
-    writer.write_resource_spans(&group_spans(&trace.spans)).map_err(ModelError::Damaged)
+    out.push('[');
+    let written =
+        OtlpJsonWriter { ids, out }.write_resource_spans(&group_spans(&trace.spans), |_| Ok(()));
+    out.push(']');
+    written.map_err(ModelError::Damaged)
+}
+
+/// Writes the elements of that array, a span at a time. Resources and scopes may be repeated, so
+/// the size of a trace does not bound that of its JSON.
+///
+/// # Errors
+/// If stored bytes do not parse, or `sink` fails.
+pub fn stream_resource_spans_json(
+    trace: &Trace,
+    ids: IdStyle,
+    sink: &mut dyn io::Write,
+) -> io::Result<()> {
+    let mut drain = |text: &mut String| sink.write_all(text.as_bytes()).map(|()| text.clear());
+    let out = &mut String::new();
+    OtlpJsonWriter { ids, out }.write_resource_spans(&group_spans(&trace.spans), &mut drain)?;
+    drain(out)
 }
 
 /// An attribute value in the JSON form of the search API, such as `{"intValue":"5"}`; an empty
@@ -103,8 +117,12 @@ struct OtlpJsonWriter<'o> {
 }
 
 impl OtlpJsonWriter<'_> {
-    fn write_resource_spans(&mut self, groups: &[ResourceGroup<'_>]) -> Result<(), WireError> {
-        self.out.push('[');
+    /// `drain` may take the text after each span.
+    fn write_resource_spans<E: From<WireError>>(
+        &mut self,
+        groups: &[ResourceGroup<'_>],
+        mut drain: impl FnMut(&mut String) -> Result<(), E>,
+    ) -> Result<(), E> {
         let mut first = true;
         for group in groups {
             // Kiali looks at the first scope only.
@@ -116,24 +134,28 @@ impl OtlpJsonWriter<'_> {
                 self.out.push_str(",\"scopeSpans\":[");
                 for (at, scope) in scopes.iter().enumerate() {
                     self.out.push_str(if at == 0 { "" } else { "," });
-                    self.write_scope_spans(scope)?;
+                    self.write_scope_spans(scope, &mut drain)?;
                 }
                 self.out.push(']');
                 self.write_schema_url(&group.resource.schema_url);
                 self.out.push('}');
             }
         }
-        self.out.push(']');
         Ok(())
     }
 
-    fn write_scope_spans(&mut self, group: &ScopeGroup<'_>) -> Result<(), WireError> {
+    fn write_scope_spans<E: From<WireError>>(
+        &mut self,
+        group: &ScopeGroup<'_>,
+        mut drain: impl FnMut(&mut String) -> Result<(), E>,
+    ) -> Result<(), E> {
         self.out.push_str("{\"scope\":");
         self.write_message(&group.scope.bytes, &SCOPE, VALUE_DEPTH_MAX)?;
         self.out.push_str(",\"spans\":[");
         for (at, span) in group.spans.iter().enumerate() {
             self.out.push_str(if at == 0 { "" } else { "," });
             self.write_message(&span.bytes, &SPAN, VALUE_DEPTH_MAX)?;
+            drain(self.out)?;
         }
         self.out.push(']');
         self.write_schema_url(&group.scope.schema_url);
@@ -225,7 +247,9 @@ impl OtlpJsonWriter<'_> {
             FieldKind::TraceId | FieldKind::SpanId => {
                 match self.ids {
                     IdStyle::Base64 => self.write_base64(value.bytes()?),
-                    IdStyle::Hex => self.write_text(&to_hex(value.bytes()?)),
+                    IdStyle::Hex | IdStyle::HexWithEnumNumbers => {
+                        self.write_text(&to_hex(value.bytes()?))
+                    }
                 }
                 Ok(())
             }
@@ -243,8 +267,10 @@ impl OtlpJsonWriter<'_> {
                 #[allow(clippy::cast_possible_truncation, reason = "enums are 32 bits")]
                 let number = value.varint()? as i32;
                 match names.iter().find(|(_, value)| *value == number) {
-                    Some((name, _)) => write!(self.out, "\"{name}\""),
-                    None => write!(self.out, "{number}"),
+                    Some((name, _)) if self.ids != IdStyle::HexWithEnumNumbers => {
+                        write!(self.out, "\"{name}\"")
+                    }
+                    _ => write!(self.out, "{number}"),
                 }
             }
         };

@@ -7,28 +7,25 @@
 //! the responses of Tempo, each `ResourceSpans` has one scope.
 
 use std::borrow::Cow;
+use std::io;
 
 use super::envelope::{CHILDREN, put_schema_url};
 use super::request::VALUE_DEPTH_MAX;
 use super::schema::{FieldKind, KEY_VALUE, MessageDef, RESOURCE, SCOPE, SPAN};
 use super::to_json::is_zero;
 use super::view::{parse_short_key_value, parse_short_scalar};
-use crate::ModelError;
 use crate::trace::{ScopeGroup, Trace, group_spans};
-use crate::wire::{ProtobufField, ProtobufReader, WireError, WireValue, put_bytes_field};
+use crate::wire::{
+    ProtobufField, ProtobufReader, WireError, WireValue, put_bytes_field, put_len_header,
+};
 
-/// The trace as an encoded `tempopb.Trace`, grouped as [`Trace::encode`] does apart from the
-/// scopes.
+/// Writes the trace as a `tempopb.Trace`, grouped as [`Trace::encode`] does, except that each scope
+/// repeats its resource.
 ///
 /// # Errors
-/// [`ModelError::Damaged`] when stored bytes do not parse.
-pub fn encode_for_clients(trace: &Trace) -> Result<Vec<u8>, ModelError> {
-    encode(trace).map_err(ModelError::Damaged)
-}
-
-fn encode(trace: &Trace) -> Result<Vec<u8>, WireError> {
-    let mut out = Vec::new();
-    let mut batch = Vec::new();
+/// If stored bytes do not parse, or `sink` fails.
+pub fn encode_for_clients(trace: &Trace, sink: &mut dyn io::Write) -> io::Result<()> {
+    let (mut header, mut batch) = (Vec::new(), Vec::new());
     for group in group_spans(&trace.spans) {
         let resource = normalize_message(&group.resource.bytes, &RESOURCE, VALUE_DEPTH_MAX)?;
         for scope in &group.scopes {
@@ -36,10 +33,13 @@ fn encode(trace: &Trace) -> Result<Vec<u8>, WireError> {
             put_bytes_field(&mut batch, 1, &resource);
             put_bytes_field(&mut batch, CHILDREN, &scope_spans(scope)?);
             put_schema_url(&mut batch, group.resource.schema_url.as_bytes());
-            put_bytes_field(&mut out, 1, &batch);
+            header.clear();
+            put_len_header(&mut header, 1, batch.len());
+            sink.write_all(&header)?;
+            sink.write_all(&batch)?;
         }
     }
-    Ok(out)
+    Ok(())
 }
 
 fn scope_spans(group: &ScopeGroup<'_>) -> Result<Vec<u8>, WireError> {
@@ -150,7 +150,9 @@ mod tests {
     }
 
     fn encoded(spans: Vec<SpanRecord>) -> Vec<u8> {
-        encode_for_clients(&Trace { id: TraceId([1; 16]), spans }).unwrap()
+        let mut out = Vec::new();
+        encode_for_clients(&Trace { id: TraceId([1; 16]), spans }, &mut out).unwrap();
+        out
     }
 
     #[test]
@@ -192,6 +194,7 @@ mod tests {
     #[test]
     fn damage_is_an_error() {
         let trace = Trace { id: TraceId([1; 16]), spans: vec![span(b"", b"\x0a\x09")] };
-        assert!(matches!(encode_for_clients(&trace), Err(ModelError::Damaged(_))));
+        let error = encode_for_clients(&trace, &mut io::sink()).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     }
 }

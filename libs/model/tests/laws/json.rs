@@ -3,8 +3,7 @@
 use bytes::Bytes;
 use clew_model::Trace;
 use clew_model::otlp::{
-    IdStyle, ScanLimits, any_value_to_json, json_to_protobuf, write_resource_spans_json,
-    write_resource_spans_json_as,
+    IdStyle, ScanLimits, any_value_to_json, json_to_protobuf, write_resource_spans_json_as,
 };
 use proptest::prelude::*;
 use serde_json::Value as Json;
@@ -163,7 +162,7 @@ proptest! {
     fn id_styles_differ_only_in_ids_and_in_what_may_be_left_out(span in span()) {
         let trace = one_span(&span);
         let mut base64 = String::new();
-        write_resource_spans_json(&trace, &mut base64).unwrap();
+        write_resource_spans_json_as(&trace, IdStyle::Base64, &mut base64).unwrap();
         let mut hex: Json = serde_json::from_str(&print_json(&trace, IdStyle::Hex)).unwrap();
         let mut base64: Json = serde_json::from_str(&base64).unwrap();
         for json in [&mut hex, &mut base64] {

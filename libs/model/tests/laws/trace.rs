@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use clew_model::otlp::{SpanView, encode_for_clients, write_resource_spans_json};
+use clew_model::otlp::{IdStyle, SpanView, encode_for_clients, write_resource_spans_json_as};
 use clew_model::trace::SpanRecord;
 use clew_model::{TimeInterval, Trace, TraceId};
 use proptest::prelude::*;
@@ -157,14 +157,19 @@ proptest! {
     #[test]
     fn what_clients_get_is_the_same_trace(request in request()) {
         for trace in decode(&request) {
-            let encoded = Bytes::from(encode_for_clients(&trace).unwrap());
+            let encode = |trace: &Trace| {
+                let mut out = Vec::new();
+                encode_for_clients(trace, &mut out).unwrap();
+                Bytes::from(out)
+            };
+            let encoded = encode(&trace);
             let read = Trace::decode(&encoded).unwrap().remove(0);
             prop_assert_eq!(read.spans.len(), trace.spans.len());
             // Normalisation is idempotent.
-            prop_assert_eq!(&encode_for_clients(&read).unwrap()[..], &encoded[..]);
+            prop_assert_eq!(encode(&read), encoded);
             let json = |trace: &Trace| {
                 let mut out = String::new();
-                write_resource_spans_json(trace, &mut out).unwrap();
+                write_resource_spans_json_as(trace, IdStyle::Base64, &mut out).unwrap();
                 out
             };
             prop_assert_eq!(json(&read), json(&trace));

@@ -180,6 +180,11 @@ impl MemoryBudget {
         self.0.limit
     }
 
+    /// The bytes that one query may hold.
+    pub fn query_limit(&self) -> u64 {
+        self.0.limit / 2
+    }
+
     /// The bytes that are currently reserved.
     pub fn reserved_bytes(&self) -> u64 {
         self.0.reserved.load(Ordering::Relaxed)
@@ -275,8 +280,8 @@ impl QueryMemoryAccountInner {
     async fn take(&self, bytes: u64) -> Result<(), MemoryRefusal> {
         let MemoryBudgetInner { limit, reserved, gauge, .. } = &*self.budget.0;
         let own = self.reserved.load(Ordering::Relaxed).saturating_add(bytes);
-        if own > limit / 2 {
-            return Err(MemoryRefusal::TooLarge { limit: ByteSize(limit / 2) });
+        if own > self.budget.query_limit() {
+            return Err(MemoryRefusal::TooLarge { limit: ByteSize(self.budget.query_limit()) });
         }
         let is_small = own <= (limit / 64).min(SMALL_MAX);
         if !is_small {

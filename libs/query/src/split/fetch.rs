@@ -12,7 +12,7 @@ use futures::stream::{self, StreamExt};
 use super::split_set::{SplitSet, decode_ids, encode_ids, trace_ids};
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures, trace_bytes};
-use crate::memory_size::{partial_match_bytes, traces_bytes};
+use crate::memory_size::{envelope_bytes, partial_match_bytes, traces_bytes};
 use crate::plan::SearchPlan;
 use crate::search::merge::merge_traces;
 use crate::source::SpanSource;
@@ -92,7 +92,8 @@ pub fn add_weights(
 pub fn fetched_bytes(fetched: &FetchedTraces) -> u64 {
     let pieces = fetched.pieces.iter().map(partial_match_bytes).sum::<u64>();
     let skeletons = fetched.skeletons.iter().map(|of_source| of_source.bytes() as u64).sum();
-    traces_bytes(&fetched.traces).saturating_add(pieces).saturating_add(skeletons)
+    let traces = traces_bytes(&fetched.traces) + envelope_bytes(&fetched.traces);
+    traces.saturating_add(pieces).saturating_add(skeletons)
 }
 
 impl QueryEngine {
@@ -184,6 +185,8 @@ impl QueryEngine {
             }
             None => self.fetch_traces(sources, &ids).await?,
         };
+        let mut reservation = clew_runtime::memory_budget::new_reservation();
+        reservation.grow(envelope_bytes(&response.traces)).await?;
         let response = self.tasks.compute(move || response.encode()).await?;
         Ok(LeafOutcome { response, failed })
     }

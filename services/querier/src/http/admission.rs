@@ -12,6 +12,7 @@ use tracing::Instrument;
 
 use super::error::ApiError;
 use super::partial::PartialResponsePolicy;
+use super::reserved_body::reserve_body;
 use super::tenant;
 use crate::state::QuerierState;
 
@@ -61,7 +62,7 @@ pub(crate) async fn try_run_limited(
     let tenants = tenant::request_tenants(headers, &api.config).unwrap_or_default();
     let query = Box::pin(async {
         let partial = PartialResponsePolicy::from_headers(headers, &api.config)?;
-        partial.check_response(query.await?)
+        reserve_body(partial.check_response(query.await?)?).await
     });
     run_admitted(api, route, &tenants, query, |response| response.status().as_u16()).await
 }

@@ -35,13 +35,12 @@ pub(crate) fn json(body: impl Into<Body>) -> Response {
 }
 
 pub(crate) fn serialize_json(shape: &impl serde::Serialize) -> Result<Response, ApiError> {
-    let body = serde_json::to_vec(shape).map_err(|error| {
-        ApiError::new(
-            StatusCode::INTERNAL_SERVER_ERROR,
-            format!("cannot encode the response: {error}"),
-        )
-    })?;
-    Ok(json(body))
+    serde_json::to_vec(shape).map(json).map_err(|error| encoding_error(&error))
+}
+
+pub(crate) fn encoding_error(error: &dyn std::error::Error) -> ApiError {
+    let message = format!("cannot encode the response: {error}");
+    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
 }
 
 /// Adds the header with a trace's sampling weight, unless that is 1.

@@ -25,7 +25,6 @@ use super::params::{JaegerParams, required};
 use super::v1::encode;
 use super::{shown_service, stored_service};
 use crate::http::error::ApiError;
-use crate::http::response::json;
 use crate::trace_reader::{TraceReader, saturating_nanos};
 
 /// Jaeger's defaults.
@@ -87,12 +86,12 @@ pub(super) async fn metric(
         read_series(reader, &query).await?;
     let points = check_size(reader, &query, series.len())?;
     let is_pretty = parameters.is_pretty();
-    let write = move || {
-        let _reservation = reservation;
-        encode(&query.to_family(&series), is_pretty)
-    };
     let expected = points * POINT_BYTES * if is_pretty { 2 } else { 1 };
-    Ok(PartialResult { value: json(reader.api.encode_reserved(expected, write).await?), missing })
+    let response = reader.api.encode_json(expected, move |out| {
+        let _until_the_end = &reservation;
+        encode(&query.to_family(&series), is_pretty, out)
+    });
+    Ok(PartialResult { value: response.await?, missing })
 }
 
 async fn read_series(

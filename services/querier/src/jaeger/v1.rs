@@ -1,6 +1,7 @@
 //! The API of Jaeger's UI, which Grafana, Kiali and most scripts use as well.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::time::Duration;
 
 use axum::response::Response;
@@ -12,7 +13,6 @@ use clew_model::{TraceId, UnixNanos};
 use clew_query::traces_bytes;
 use clew_rollup::MINUTE_NANOS;
 use clew_traceql::SpanKind;
-use serde::ser::Error as _;
 use serde::{Serialize, Serializer};
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ use super::filter::JaegerFilter;
 use super::params::{JaegerParams, parse_trace_id};
 use super::{find_trace, shown_service, stored_service};
 use crate::http::error::ApiError;
-use crate::http::response::{json, with_weight_header};
+use crate::http::response::{encoding_error, json, with_weight_header};
 use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch, saturating_nanos};
 
 pub(super) const TRACE_NOT_FOUND: &str = "trace not found";
@@ -57,7 +57,7 @@ struct LazyJaegerTrace(FetchedTrace);
 
 impl Serialize for LazyJaegerTrace {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut trace = JaegerTrace::from_otlp(&self.0.trace).map_err(S::Error::custom)?;
+        let mut trace = JaegerTrace::from_otlp(&self.0.trace);
         if self.0.too_large {
             trace.warnings.push("the trace is too large, so some spans are left out".to_owned());
         }
@@ -262,12 +262,8 @@ fn respond(
     missing: MissingSources,
 ) -> Result<PartialResult<Response>, ApiError> {
     let envelope = JaegerEnvelope::new(data, total, Vec::new(), &missing);
-    let body = encode(&envelope, parameters.is_pretty()).map_err(|error| {
-        ApiError::new(
-            http::StatusCode::INTERNAL_SERVER_ERROR,
-            format!("cannot encode the response: {error}"),
-        )
-    })?;
+    let mut body = Vec::new();
+    encode(&envelope, parameters.is_pretty(), &mut body).map_err(|error| encoding_error(&error))?;
     Ok(PartialResult { value: json(body), missing })
 }
 
@@ -283,10 +279,18 @@ async fn respond_with_traces(
     let (envelope, is_pretty) =
         (JaegerEnvelope::new(traces, 0, errors, &missing), parameters.is_pretty());
     let expected = JSON_GROWTH * bytes * if is_pretty { 3 } else { 1 };
-    let body = reader.api.encode_reserved(expected, move || encode(&envelope, is_pretty)).await?;
-    Ok(PartialResult { value: json(body), missing })
+    let value =
+        reader.api.encode_json(expected, move |out| encode(&envelope, is_pretty, out)).await?;
+    Ok(PartialResult { value, missing })
 }
 
-pub(super) fn encode(value: &impl Serialize, is_pretty: bool) -> serde_json::Result<Vec<u8>> {
-    if is_pretty { serde_json::to_vec_pretty(value) } else { serde_json::to_vec(value) }
+pub(super) fn encode(
+    value: &impl Serialize,
+    is_pretty: bool,
+    out: impl io::Write,
+) -> io::Result<()> {
+    match is_pretty {
+        true => Ok(serde_json::to_writer_pretty(out, value)?),
+        false => Ok(serde_json::to_writer(out, value)?),
+    }
 }

@@ -2,14 +2,15 @@
 //! so only the header says it.
 
 use std::collections::{BTreeSet, HashSet};
+use std::io::Write as _;
 
 use axum::response::Response;
 use clew_coordinator::request::RequestRange;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_model::otlp::{IdStyle, SpanView, write_resource_spans_json_as};
-use clew_model::{ModelError, Trace, TraceId};
+use clew_model::TraceId;
+use clew_model::otlp::{IdStyle, SpanView, stream_resource_spans_json};
 use clew_query::traces_bytes;
-use clew_traceql::{SpanKind, SpanStatus};
+use clew_runtime::{ServiceError, memory_budget};
 use futures::TryStreamExt as _;
 use http::StatusCode;
 use serde_json::{Value, json};
@@ -22,7 +23,7 @@ use crate::http::error::ApiError;
 use crate::http::response::{json, serialize_json, with_weight_header};
 use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch};
 
-/// A trace is up to this many times larger as OTLP/JSON.
+/// A trace is about this many times larger as OTLP/JSON.
 const JSON_GROWTH: u64 = 4;
 
 pub(super) fn error_body(error: &ApiError) -> Value {
@@ -81,14 +82,18 @@ pub(super) async fn summaries(
 ) -> Result<PartialResult<Response>, ApiError> {
     let PartialResult { value, mut missing } =
         reader.locate_traces(&parse_search(parameters)?).await?;
-    let (mut summaries, mut lookups) = (Vec::new(), reader.stream_traces(value));
+    let (mut body, mut lookups) = (String::from("{\"summaries\":["), reader.stream_traces(value));
+    let (mut reservation, mut separator) = (memory_budget::new_reservation(), "");
     while let Some(lookup) = lookups.try_next().await? {
         missing.merge(lookup.missing);
         let Some(fetched) = lookup.value else { continue };
-        summaries.push(reader.api.coordinator.compute(move || summarize(&fetched)).await?);
+        let summary =
+            reader.api.coordinator.compute(move || summarize(&fetched).to_string()).await?;
+        reservation.grow(summary.len() as u64).await.map_err(ServiceError::from)?;
+        body.extend([std::mem::replace(&mut separator, ","), &summary]);
     }
     reader.check_complete(&missing)?;
-    respond(&json!({"summaries": summaries}), missing)
+    Ok(PartialResult { value: json(body + "]}"), missing })
 }
 
 /// `GET /api/v3/dependencies`
@@ -142,34 +147,16 @@ async fn encode_traces(
 ) -> Result<Response, ApiError> {
     let bytes: u64 =
         traces.iter().map(|fetched| traces_bytes(std::slice::from_ref(&fetched.trace))).sum();
-    let encode = move || {
-        let mut out = String::from("{\"result\":{\"resourceSpans\":[");
-        for (position, fetched) in traces.into_iter().enumerate() {
-            let array = to_otlp_json(&fetched.trace)?;
-            let elements = array.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
-            out.extend([if position == 0 { "" } else { "," }, elements.unwrap_or_default()]);
+    let response = reader.api.encode_json(JSON_GROWTH * bytes, move |out| {
+        out.write_all(b"{\"result\":{\"resourceSpans\":[")?;
+        for (at, fetched) in traces.iter().enumerate() {
+            out.write_all(if at == 0 { b"" } else { b"," })?;
+            // Grafana's decoder refuses the names of enums.
+            stream_resource_spans_json(&fetched.trace, IdStyle::HexWithEnumNumbers, out)?;
         }
-        out.push_str("]}}");
-        Ok(out.into_bytes())
-    };
-    Ok(json(reader.api.encode_trace(JSON_GROWTH * bytes, encode).await?))
-}
-
-/// The `ResourceSpans` of a trace, with numbers for enums: Grafana's decoder refuses their names.
-/// The replaced patterns cannot occur in a string, where quotes are escaped.
-fn to_otlp_json(trace: &Trace) -> Result<String, ModelError> {
-    let mut text = String::new();
-    write_resource_spans_json_as(trace, IdStyle::Hex, &mut text)?;
-    let kinds = SpanKind::ALL.map(|kind| ("kind", "SPAN_KIND", kind.as_str()));
-    let codes = SpanStatus::ALL.map(|status| ("code", "STATUS_CODE", status.as_str()));
-    for (number, (field, prefix, word)) in kinds.iter().enumerate().chain(codes.iter().enumerate())
-    {
-        let named = format!("\"{field}\":\"{prefix}_{}\"", word.to_ascii_uppercase());
-        if text.contains(&named) {
-            text = text.replace(&named, &format!("\"{field}\":{number}"));
-        }
-    }
-    Ok(text)
+        out.write_all(b"]}}")
+    });
+    response.await
 }
 
 fn summarize(fetched: &FetchedTrace) -> Value {

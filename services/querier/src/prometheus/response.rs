@@ -9,7 +9,7 @@ use serde::ser::SerializeSeq;
 use serde::{Serialize, Serializer};
 
 use crate::http::error::ApiError;
-use crate::http::response::{json, serialize_json, with_partial_header};
+use crate::http::response::{serialize_json, with_partial_header};
 use crate::state::QuerierState;
 
 /// Approximate size of a value with its time as JSON.
@@ -46,8 +46,9 @@ impl PrometheusResponse {
         let PrometheusResponse { data, missing, mut warnings, reservation } = self;
         warnings.extend(missing.message().map(|message| format!("partial response: {message}")));
         let bytes = data.bytes();
-        let write = move || serde_json::to_vec(&SuccessJson { status: "success", data, warnings });
-        let response = json(api.encode_reserved(bytes, write).await?);
+        let body = SuccessJson { status: "success", data, warnings };
+        let response =
+            api.encode_json(bytes, move |out| Ok(serde_json::to_writer(out, &body)?)).await?;
         drop(reservation);
         Ok(with_partial_header(response, &missing))
     }

@@ -17,7 +17,6 @@ use super::params;
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
-use crate::http::response::json;
 use crate::http::tenant;
 use crate::state::QuerierState;
 
@@ -85,19 +84,12 @@ pub(crate) async fn diff_traces(
         let compare = whole(&request.compare, compare).await?;
         let bytes = clew_query::traces_bytes(base.trace.as_slice())
             + clew_query::traces_bytes(compare.trace.as_slice());
-        let (traces, reservations) = ((base.trace, compare.trace), (base.reservations, compare.reservations));
-        let write = move || -> Result<Vec<u8>, std::io::Error> {
-            let side = |trace: Option<_>| {
-                let trace = trace.ok_or_else(|| std::io::Error::other("no spans"))?;
-                DiffSide::new(trace).map_err(std::io::Error::other)
-            };
-            let (base, compare) = (side(traces.0)?, side(traces.1)?);
-            let json = diff_json(&base, &compare).map_err(std::io::Error::other)?;
-            Ok(serde_json::to_vec(&json)?)
-        };
-        let response = json(api.encode_reserved(GROWTH * bytes, write).await?);
-        drop(reservations);
-        Ok(response)
+        let response = api.encode_json(GROWTH * bytes, move |out| {
+            let [base, compare] = [&base, &compare].map(|found| found.trace.as_ref());
+            let (base, compare) = base.zip(compare).ok_or_else(|| std::io::Error::other("no spans"))?;
+            diff_json(&DiffSide::new(base)?, &DiffSide::new(compare)?, out)
+        });
+        response.await
     })
     .await
 }

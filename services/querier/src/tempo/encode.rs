@@ -22,7 +22,7 @@ pub(crate) use search::{SearchJson, put_found_trace};
 pub(crate) use tags::{
     INTRINSIC_NAMES, TagNamesJson, TagNamesV2Json, TagValuesJson, TagValuesV2Json,
 };
-pub(crate) use trace::{trace_v1_json, trace_v2_json};
+pub(crate) use trace::{trace_v1_json, trace_v2_json, trace_v2_protobuf};
 pub(crate) use value::non_finite_name;
 
 /// The status of a partial response.

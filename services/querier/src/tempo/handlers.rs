@@ -16,7 +16,7 @@ use prost::Message;
 use super::client_options::ResponseFields;
 use super::encode::{
     TagNamesJson, TagNamesV2Json, TagValuesJson, TagValuesV2Json, explanation_json, instant_json,
-    range_json, trace_v1_json, trace_v2_json,
+    range_json, trace_v1_json, trace_v2_json, trace_v2_protobuf,
 };
 use super::grpc::StreamCaller;
 use super::responses::{self, MetricsResult};
@@ -32,7 +32,7 @@ use crate::http::response::{json, protobuf, serialize_json, wants_protobuf, with
 use crate::http::tenant;
 use crate::state::QuerierState;
 
-/// A response is up to this many times larger as JSON.
+/// A response is about this many times larger as JSON.
 const JSON_GROWTH: u64 = 4;
 
 /// What all requests have in common.
@@ -79,10 +79,9 @@ pub(crate) async fn trace_v1(
         };
         let bytes = traces_bytes(std::slice::from_ref(&trace));
         let response = if context.protobuf {
-            protobuf(api.encode_trace(bytes, move || encode_for_clients(&trace)).await?)
+            api.encode_protobuf(bytes, move |out| encode_for_clients(&trace, out)).await?
         } else {
-            let write = move || Ok(trace_v1_json(&trace)?.into_bytes());
-            json(api.encode_trace(JSON_GROWTH * bytes, write).await?)
+            api.encode_json(JSON_GROWTH * bytes, move |out| trace_v1_json(&trace, out)).await?
         };
         drop(value.reservations);
         Ok(api.finish(with_weight_header(response, value.weight), &missing))
@@ -125,28 +124,27 @@ pub(crate) async fn trace_v2(
                 Some(_) => tempopb::PartialStatus::Partial,
                 None => tempopb::PartialStatus::Complete,
             };
-            let encode = move || {
-                let trace = value.trace.as_ref().map(encode_for_clients).transpose()?;
-                let response = tempopb::TraceByIdResponse {
-                    trace: Some(trace.unwrap_or_default().into()),
-                    metrics: Some(tempopb::TraceByIdMetrics {
-                        inspected_bytes: value.inspected_bytes,
-                        ..tempopb::TraceByIdMetrics::default()
-                    }),
-                    status: status.into(),
-                    message: message.unwrap_or_default(),
-                    weight: if weight > 1 { weight } else { 0 },
-                };
-                Ok(response.encode_to_vec())
+            let rest = tempopb::TraceByIdResponse {
+                trace: None,
+                metrics: Some(tempopb::TraceByIdMetrics {
+                    inspected_bytes: value.inspected_bytes,
+                    ..tempopb::TraceByIdMetrics::default()
+                }),
+                status: status.into(),
+                message: message.unwrap_or_default(),
+                weight: if weight > 1 { weight } else { 0 },
             };
-            protobuf(api.encode_trace(2 * bytes, encode).await?)
+            api.encode_protobuf(bytes, move |out| {
+                trace_v2_protobuf(value.trace.as_ref(), &rest, out)
+            })
+            .await?
         } else {
             let weight = context.fields.extension(Some(weight)).unwrap_or(1);
-            let write = move || {
+            let response = api.encode_json(JSON_GROWTH * bytes, move |out| {
                 let (trace, inspected) = (value.trace.as_ref(), value.inspected_bytes);
-                Ok(trace_v2_json(trace, weight, inspected, message.as_deref())?.into_bytes())
-            };
-            json(api.encode_trace(JSON_GROWTH * bytes, write).await?)
+                trace_v2_json(trace, weight, inspected, message.as_deref(), out)
+            });
+            response.await?
         };
         drop(value.reservations);
         Ok(api.finish(with_weight_header(response, weight), &missing))

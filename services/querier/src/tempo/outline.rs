@@ -15,7 +15,7 @@ use super::handlers::{RequestContext, find_trace};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
-use crate::http::response::{json, with_weight_header};
+use crate::http::response::with_weight_header;
 use crate::state::QuerierState;
 
 /// Maximum and default number of spans in an outline.
@@ -52,12 +52,11 @@ pub(crate) async fn trace_outline(
         };
         let (message, weight) = (missing.message(), value.weight);
         let expected = SPAN_BYTES * trace.spans.len().min(limit) as u64;
-        let write = move || {
-            let outline = TraceOutline::new(&trace, below, limit).map_err(std::io::Error::other)?;
-            let written = outline_json(trace.id, &outline, weight, message.as_deref());
-            written.map_err(std::io::Error::other)
-        };
-        let response = json(api.encode_reserved(expected, write).await?);
+        let response = api.encode_json(expected, move |out| {
+            let outline = TraceOutline::new(&trace, below, limit)?;
+            Ok(outline_json(trace.id, &outline, weight, message.as_deref(), out)?)
+        });
+        let response = response.await?;
         drop(value.reservations);
         Ok(api.finish(with_weight_header(response, weight), &missing))
     })

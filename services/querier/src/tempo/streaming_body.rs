@@ -8,18 +8,16 @@ use std::{io, vec};
 use axum::body::Body;
 use bytes::Bytes;
 use clew_coordinator::SearchResult;
-use clew_model::ModelError;
 use clew_proto::tempopb::{SearchResponse, TraceSearchMetadata};
-use clew_runtime::memory_budget::{self, MemoryReservation};
-use clew_runtime::{Clock, ServiceError};
+use clew_runtime::Clock;
+use clew_runtime::memory_budget::MemoryReservation;
 use futures::stream;
-use http::StatusCode;
 use prost::Message;
 
 use super::encode::{SearchJson, put_found_trace};
 use super::responses::show_first_spanset;
 use crate::http::error::ApiError;
-use crate::state::QuerierState;
+use crate::http::response::encoding_error;
 
 /// Approximate number of bytes that are encoded at a time.
 const CHUNK_BYTES: usize = 128 << 10;
@@ -29,43 +27,6 @@ const TRACE_BYTES: usize = 1 << 10;
 
 /// How long a client may take to read a response, which stays in memory until then.
 const READ_WITHIN: Duration = Duration::from_secs(600);
-
-/// Bytes whose memory is reserved until they are sent.
-struct ReservedBytes {
-    bytes: Vec<u8>,
-    _reservation: MemoryReservation,
-}
-
-impl AsRef<[u8]> for ReservedBytes {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
-    }
-}
-
-impl QuerierState {
-    /// The output of `encode`, which has approximately `expected` bytes.
-    pub(crate) async fn encode_trace(
-        &self,
-        expected: u64,
-        encode: impl FnOnce() -> Result<Vec<u8>, ModelError> + Send + 'static,
-    ) -> Result<Bytes, ApiError> {
-        self.encode_reserved(expected, encode).await
-    }
-
-    /// The same for any type of error.
-    pub(crate) async fn encode_reserved<E: std::error::Error + Send + 'static>(
-        &self,
-        expected: u64,
-        encode: impl FnOnce() -> Result<Vec<u8>, E> + Send + 'static,
-    ) -> Result<Bytes, ApiError> {
-        let mut reservation = memory_budget::new_reservation();
-        reservation.grow(expected).await.map_err(ServiceError::from)?;
-        let bytes =
-            self.coordinator.compute(encode).await?.map_err(|error| encoding_error(&error))?;
-        reservation.shrink(bytes.capacity() as u64);
-        Ok(Bytes::from_owner(ReservedBytes { bytes, _reservation: reservation }))
-    }
-}
 
 /// The format of a search response.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -150,11 +111,6 @@ fn chunked_body(
     Ok(Body::from_stream(stream::iter([Ok(first)].into_iter().chain(chunks.map(in_time)))))
 }
 
-fn encoding_error(error: &dyn std::error::Error) -> ApiError {
-    let message = format!("cannot encode the response: {error}");
-    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
-}
-
 impl Iterator for SearchBodyChunks {
     type Item = io::Result<Bytes>;
 
@@ -199,7 +155,7 @@ mod tests {
     use axum::body::to_bytes;
     use clew_proto::tempopb::{SearchMetrics, Span, SpanSet};
     use clew_runtime::clock::ManualTime;
-    use clew_runtime::{MemoryBudget, MetricsRegistry};
+    use clew_runtime::{MemoryBudget, MetricsRegistry, memory_budget};
     use futures::StreamExt;
 
     use super::*;

@@ -64,7 +64,8 @@ async fn a_trace_in_all_its_forms() {
         let v1 = cluster.get_with("/api/traces/2", &protobuf).await;
         assert_eq!(v1.headers["content-type"], "application/protobuf");
         let trace = Trace::merge(Trace::decode(&encode(&three_traces()[1])).unwrap()).unwrap();
-        let expected = encode_for_clients(&trace).unwrap();
+        let mut expected = Vec::new();
+        encode_for_clients(&trace, &mut expected).unwrap();
         assert_eq!(v1.body, expected);
         let v2 = cluster.get_with("/api/v2/traces/2", &protobuf).await;
         let v2 = tempopb::TraceByIdResponse::decode(v2.body.as_slice()).unwrap();

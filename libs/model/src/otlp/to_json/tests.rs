@@ -35,7 +35,7 @@ fn decode(json: &str) -> Trace {
 #[test]
 fn a_trace_as_tempo_prints_it() {
     let mut out = String::new();
-    write_resource_spans_json(&decode(REQUEST), &mut out).unwrap();
+    write_resource_spans_json_as(&decode(REQUEST), IdStyle::Base64, &mut out).unwrap();
     let expected = concat!(
         r#"[{"resource":{"attributes":[{"key":"service.name","value":{"stringValue":"shop"}}]},"#,
         r#""scopeSpans":[{"scope":{"name":"lib","version":"1"},"spans":[{"#,
@@ -76,7 +76,7 @@ fn one_span(bytes: Vec<u8>) -> Trace {
 
 fn print(bytes: Vec<u8>) -> Result<String, ModelError> {
     let mut out = String::new();
-    write_resource_spans_json(&one_span(bytes), &mut out)?;
+    write_resource_spans_json_as(&one_span(bytes), IdStyle::Base64, &mut out)?;
     Ok(out)
 }
 

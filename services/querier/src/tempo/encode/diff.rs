@@ -2,6 +2,7 @@
 //! removed or changed.
 
 use std::collections::BTreeMap;
+use std::io::{self, Write};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -24,18 +25,18 @@ const PATH_NUMBERS_MAX: usize = 1_000_000;
 const DEPTH_MAX: usize = 32;
 
 /// One of the two traces.
-pub(crate) struct DiffSide {
-    pub(crate) trace: Trace,
+pub(crate) struct DiffSide<'a> {
+    pub(crate) trace: &'a Trace,
     pub(crate) outline: TraceOutline,
     /// The number of each span among its siblings.
     number: Vec<usize>,
 }
 
-impl DiffSide {
+impl<'a> DiffSide<'a> {
     /// # Errors
     /// [`WireError`] if the bytes of a span are damaged.
-    pub(crate) fn new(trace: Trace) -> Result<DiffSide, WireError> {
-        let outline = TraceOutline::new(&trace, None, trace.spans.len())?;
+    pub(crate) fn new(trace: &'a Trace) -> Result<DiffSide<'a>, WireError> {
+        let outline = TraceOutline::new(trace, None, trace.spans.len())?;
         let mut siblings: BTreeMap<i64, usize> = BTreeMap::new();
         let number = |parent: &i64| {
             let count = siblings.entry((*parent).max(-1)).or_default();
@@ -105,7 +106,7 @@ struct PatchBuilder {
 }
 
 impl PatchBuilder {
-    fn path(&mut self, side: &DiffSide, at: usize) -> Option<Vec<usize>> {
+    fn path(&mut self, side: &DiffSide<'_>, at: usize) -> Option<Vec<usize>> {
         if self.is_cut {
             return None;
         }
@@ -118,24 +119,24 @@ impl PatchBuilder {
     }
 }
 
-/// The changes that turn `base` into `compare`.
+/// Writes the changes that turn `base` into `compare`, a span at a time.
 ///
 /// # Errors
-/// [`WireError`] if the bytes of a span are damaged.
-pub(crate) fn diff_json(base: &DiffSide, compare: &DiffSide) -> Result<Value, WireError> {
+/// If the bytes of a span are damaged, or `out` fails.
+pub(crate) fn diff_json(
+    base: &DiffSide<'_>,
+    compare: &DiffSide<'_>,
+    out: &mut impl Write,
+) -> io::Result<()> {
     let matches = SpanAlignment::new(&base.outline, &compare.outline);
     let mut patch = PatchBuilder { room: PATH_NUMBERS_MAX, is_cut: false };
-    let (mut modified, mut added, mut removed) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut fields, mut attributes) = (0, 0);
+    let [of_base, of_compare] = [base.trace, compare.trace]
+        .map(|trace| json!({ "traceId": trace.id.to_string(), "spanCount": trace.spans.len() }));
+    write!(out, r#"{{"version":"trace-patch-v0","base":{of_base},"compare":{of_compare}"#)?;
+    out.write_all(br#","modified":["#)?;
+    let (mut modified, mut fields, mut attributes) = (0, 0, 0);
     for (at, found) in matches.compare_to_base.iter().enumerate() {
-        let Some(found) = found else {
-            let Some(path) = patch.path(compare, at) else { break };
-            let (index, parent) =
-                path.split_last().map_or((0, &[][..]), |(last, rest)| (*last, rest));
-            let target = json!({ "type": "span", "parentPath": parent, "index": index });
-            added.push(json!({ "target": target, "span": compare.snapshot(at, &path) }));
-            continue;
-        };
+        let Some(found) = found else { continue };
         let mut changes = field_changes(base, *found, compare, at);
         fields += changes.len();
         let others = attribute_changes(&base.view(*found)?, &compare.view(at)?)?;
@@ -143,41 +144,57 @@ pub(crate) fn diff_json(base: &DiffSide, compare: &DiffSide) -> Result<Value, Wi
         changes.extend(others);
         if !changes.is_empty() {
             let Some(path) = patch.path(compare, at) else { break };
-            modified.push(json!({ "span": compare.reference(at, &path), "changes": changes }));
+            let entry = json!({ "span": compare.reference(at, &path), "changes": changes });
+            write_element(modified, &entry, out)?;
+            modified += 1;
         }
     }
-    for at in (0..matches.base_to_compare.len()).filter(|at| matches.base_to_compare[*at].is_none())
-    {
+    out.write_all(br#"],"added":["#)?;
+    for (position, at) in unmatched(&matches.compare_to_base).enumerate() {
+        let Some(path) = patch.path(compare, at) else { break };
+        let (index, parent) = path.split_last().map_or((0, &[][..]), |(last, rest)| (*last, rest));
+        let target = json!({ "type": "span", "parentPath": parent, "index": index });
+        let entry = json!({ "target": target, "span": compare.snapshot(at, &path) });
+        write_element(position, &entry, out)?;
+    }
+    out.write_all(br#"],"removed":["#)?;
+    for (position, at) in unmatched(&matches.base_to_compare).enumerate() {
         let Some(path) = patch.path(base, at) else { break };
         let target = json!({ "type": "span", "path": path });
-        removed.push(json!({ "target": target, "span": base.snapshot(at, &path) }));
+        let entry = json!({ "target": target, "span": base.snapshot(at, &path) });
+        write_element(position, &entry, out)?;
     }
-    let meta = |side: &DiffSide| json!({ "traceId": side.trace.id.to_string(), "spanCount": side.trace.spans.len() });
     let matched = matches.base_to_compare.iter().flatten().count();
-    Ok(json!({
-        "version": "trace-patch-v0",
-        "base": meta(base),
-        "compare": meta(compare),
-        "stats": {
-            "spanCountA": matches.base_to_compare.len(),
-            "spanCountB": matches.compare_to_base.len(),
-            "matchedSpans": matched,
-            "modifiedSpans": modified.len(),
-            "addedSpans": matches.compare_to_base.len() - matched,
-            "removedSpans": matches.base_to_compare.len() - matched,
-            "fieldChanges": fields,
-            "attributeChanges": attributes,
-            "eventChanges": 0,
-            "truncated": patch.is_cut,
-        },
-        "modified": modified,
-        "added": added,
-        "removed": removed,
-        "warnings": [],
-    }))
+    let stats = json!({
+        "spanCountA": matches.base_to_compare.len(),
+        "spanCountB": matches.compare_to_base.len(),
+        "matchedSpans": matched,
+        "modifiedSpans": modified,
+        "addedSpans": matches.compare_to_base.len() - matched,
+        "removedSpans": matches.base_to_compare.len() - matched,
+        "fieldChanges": fields,
+        "attributeChanges": attributes,
+        "eventChanges": 0,
+        "truncated": patch.is_cut,
+    });
+    write!(out, r#"],"stats":{stats},"warnings":[]}}"#)
 }
 
-fn field_changes(base: &DiffSide, at: usize, compare: &DiffSide, other: usize) -> Vec<Value> {
+fn unmatched(partners: &[Option<usize>]) -> impl Iterator<Item = usize> {
+    (0..partners.len()).filter(|at| partners[*at].is_none())
+}
+
+fn write_element(position: usize, element: &Value, out: &mut impl Write) -> io::Result<()> {
+    out.write_all(if position == 0 { b"" } else { b"," })?;
+    Ok(serde_json::to_writer(out, element)?)
+}
+
+fn field_changes(
+    base: &DiffSide<'_>,
+    at: usize,
+    compare: &DiffSide<'_>,
+    other: usize,
+) -> Vec<Value> {
     let change = |name: &str, before: Value, after: Value| {
         let target = json!({ "type": "field", "name": name });
         json!({ "op": "modify", "target": target, "before": before, "after": after })

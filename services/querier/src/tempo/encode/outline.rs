@@ -66,8 +66,9 @@ pub(crate) fn outline_json(
     outline: &TraceOutline,
     weight: u64,
     missing: Option<&str>,
-) -> serde_json::Result<Vec<u8>> {
-    serde_json::to_vec(&OutlineJson {
+    out: impl std::io::Write,
+) -> serde_json::Result<()> {
+    let json = OutlineJson {
         trace_id: Int64Json(id),
         start_time_unix_nano: Int64Json(outline.start),
         duration_nanos: outline.duration,
@@ -96,5 +97,6 @@ pub(crate) fn outline_json(
         weight: (weight > 1).then_some(weight),
         status: missing.map(|_| PARTIAL),
         message: missing,
-    })
+    };
+    serde_json::to_writer(out, &json)
 }

@@ -1,16 +1,24 @@
-//! A trace as JSON, for both versions of the endpoint.
+//! A trace, for both versions of the endpoint.
 
-use clew_model::otlp::to_json::write_resource_spans_json;
-use clew_model::{ModelError, Trace};
+use std::io::{self, Write};
+
+use clew_model::Trace;
+use clew_model::otlp::{IdStyle, encode_for_clients, stream_resource_spans_json};
+use clew_model::wire::put_len_header;
+use clew_proto::tempopb::TraceByIdResponse;
+use prost::Message as _;
 
 use super::PARTIAL;
+use crate::http::reserved_body::ResponseBuffer;
+
+/// The number of the field `trace` in a [`TraceByIdResponse`].
+const TRACE_FIELD: u32 = 1;
 
 /// Version 1: `{"batches":[…]}`.
-pub(crate) fn trace_v1_json(trace: &Trace) -> Result<String, ModelError> {
-    let mut out = String::from("{\"batches\":");
-    write_resource_spans_json(trace, &mut out)?;
-    out.push('}');
-    Ok(out)
+pub(crate) fn trace_v1_json(trace: &Trace, out: &mut impl Write) -> io::Result<()> {
+    out.write_all(b"{\"batches\":[")?;
+    stream_resource_spans_json(trace, IdStyle::Base64, out)?;
+    out.write_all(b"]}")
 }
 
 /// Version 2: the trace, its weight, the cost of reading it, and what is missing. If it was not
@@ -20,28 +28,40 @@ pub(crate) fn trace_v2_json(
     weight: u64,
     inspected_bytes: u64,
     missing: Option<&str>,
-) -> Result<String, ModelError> {
-    let mut out = String::from("{\"trace\":{\"resourceSpans\":");
-    match trace {
-        Some(trace) => write_resource_spans_json(trace, &mut out)?,
-        None => out.push_str("[]"),
+    out: &mut impl Write,
+) -> io::Result<()> {
+    out.write_all(b"{\"trace\":{\"resourceSpans\":[")?;
+    if let Some(trace) = trace {
+        stream_resource_spans_json(trace, IdStyle::Base64, out)?;
     }
-    out.push_str("},\"metrics\":{");
+    out.write_all(b"]},\"metrics\":{")?;
     if inspected_bytes != 0 {
-        out.push_str("\"inspectedBytes\":\"");
-        out.push_str(&inspected_bytes.to_string());
-        out.push('"');
+        write!(out, "\"inspectedBytes\":\"{inspected_bytes}\"")?;
     }
-    out.push('}');
+    out.write_all(b"}")?;
     if weight > 1 {
-        out.push_str(&format!(",\"weight\":{weight}"));
+        write!(out, ",\"weight\":{weight}")?;
     }
     if let Some(message) = missing {
         let message = serde_json::Value::from(message);
-        out.push_str(&format!(",\"status\":\"{PARTIAL}\",\"message\":{message}"));
+        write!(out, ",\"status\":\"{PARTIAL}\",\"message\":{message}")?;
     }
-    out.push('}');
-    Ok(out)
+    out.write_all(b"}")
+}
+
+/// Version 2 in protobuf. `rest` has the fields other than the trace.
+pub(crate) fn trace_v2_protobuf(
+    trace: Option<&Trace>,
+    rest: &TraceByIdResponse,
+    out: &mut ResponseBuffer,
+) -> io::Result<()> {
+    if let Some(trace) = trace {
+        encode_for_clients(trace, out)?;
+    }
+    let mut header = Vec::new();
+    put_len_header(&mut header, TRACE_FIELD, out.length());
+    out.prepend(&header)?;
+    out.write_all(&rest.encode_to_vec())
 }
 
 #[cfg(test)]
@@ -50,12 +70,14 @@ mod tests {
 
     #[test]
     fn a_trace_that_was_not_found_is_empty_in_version_2() {
+        let encode = |weight, inspected_bytes, missing| {
+            let mut out = Vec::new();
+            trace_v2_json(None, weight, inspected_bytes, missing, &mut out).unwrap();
+            String::from_utf8(out).unwrap()
+        };
+        assert_eq!(encode(1, 0, None), r#"{"trace":{"resourceSpans":[]},"metrics":{}}"#);
         assert_eq!(
-            trace_v2_json(None, 1, 0, None).unwrap(),
-            r#"{"trace":{"resourceSpans":[]},"metrics":{}}"#
-        );
-        assert_eq!(
-            trace_v2_json(None, 10, 9, Some("a \"b\"")).unwrap(),
+            encode(10, 9, Some("a \"b\"")),
             concat!(
                 r#"{"trace":{"resourceSpans":[]},"metrics":{"inspectedBytes":"9"},"weight":10,"#,
                 r#""status":"PARTIAL","message":"a \"b\""}"#
