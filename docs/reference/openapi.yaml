@@ -326,6 +326,18 @@ paths:
           in: query
           description: Export all spans of the matching traces.
           schema: {type: boolean, default: false}
+        - name: timestamp_unit
+          in: query
+          description: The precision of the column `start`. Spark needs `us`.
+          schema: {type: string, enum: [ns, us, ms], default: ns}
+        - name: bom
+          in: query
+          description: Begin CSV with a byte order mark, for Excel.
+          schema: {type: boolean, default: false}
+        - name: column_type
+          in: query
+          description: "`TYPE` for all selected fields, or `FIELD=TYPE` for one: `string`, `int`, `double`, `bool` or `json`."
+          schema: {type: array, items: {type: string}}
       responses:
         "200":
           description: Every span once, in no particular order. If the export fails later, the response is aborted.

@@ -27,7 +27,7 @@ pub(crate) fn write_row(cells: &[ExportValue<'_>], out: &mut Vec<u8>) -> Result<
         let field = match cell {
             ExportValue::Null => "".into(),
             ExportValue::Text(text) => escape_formula(text),
-            ExportValue::Timestamp(nanos) => format_timestamp(*nanos).into(),
+            ExportValue::Timestamp(nanos, unit) => format_timestamp(*nanos, *unit).into(),
             ExportValue::Double(number) if !number.is_finite() => {
                 escape_formula(&number.to_string()).into_owned().into()
             }

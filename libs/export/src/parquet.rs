@@ -17,14 +17,12 @@ use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::{SerializedColumnWriter, SerializedFileWriter};
 use parquet::schema::types::{SchemaDescriptor, Type, TypePtr};
 
-use crate::table::{ColumnType, ExportColumn, ExportValue};
+use crate::options::TimestampUnit;
+use crate::table::{ColumnType, EXACT_INTEGER_MAX, ExportColumn, ExportValue};
 
 /// The types that a selected field may get, narrowest first. JSON holds every value.
 const CANDIDATE_TYPES: [ColumnType; 5] =
     [ColumnType::Text, ColumnType::Bool, ColumnType::Int, ColumnType::Double, ColumnType::Json];
-
-/// A double holds all integers up to this magnitude exactly.
-const EXACT_INTEGER_MAX: u64 = 1 << 53;
 
 /// The memory that a text takes apart from its bytes.
 const TEXT_OVERHEAD: usize = size_of::<ByteArray>() + 16;
@@ -77,18 +75,21 @@ impl ParquetWriter {
         self.buffered_bytes
     }
 
+    /// Returns the size of the row before compression.
     pub(crate) fn write_row(
         &mut self,
         cells: &[ExportValue<'_>],
         out: &mut Vec<u8>,
-    ) -> Result<(), ParquetError> {
+    ) -> Result<usize, ParquetError> {
+        let mut bytes = 0;
         for (buffers, cell) in self.columns.iter_mut().zip(cells) {
-            self.buffered_bytes += buffers.iter_mut().map(|b| b.push(cell)).sum::<usize>();
+            bytes += buffers.iter_mut().map(|b| b.push(cell)).sum::<usize>();
         }
+        self.buffered_bytes += bytes;
         if self.buffered_bytes >= self.row_group_bytes {
             self.flush_row_group(out)?;
         }
-        Ok(())
+        Ok(bytes)
     }
 
     fn flush_row_group(&mut self, out: &mut Vec<u8>) -> Result<(), ParquetError> {
@@ -156,9 +157,14 @@ impl ColumnBuffer {
             ColumnType::Int => (PhysicalType::INT64, None),
             ColumnType::Double => (PhysicalType::DOUBLE, None),
             ColumnType::Bool => (PhysicalType::BOOLEAN, None),
-            // Times are in UTC. If they were marked so, DuckDB would round them to microseconds.
-            ColumnType::Timestamp => {
-                (PhysicalType::INT64, Some(LogicalType::timestamp(false, TimeUnit::NANOS)))
+            ColumnType::Timestamp(unit) => {
+                let logical = match unit {
+                    TimestampUnit::Millis => LogicalType::timestamp(true, TimeUnit::MILLIS),
+                    TimestampUnit::Micros => LogicalType::timestamp(true, TimeUnit::MICROS),
+                    // If these were marked as UTC, DuckDB would round them to microseconds.
+                    TimestampUnit::Nanos => LogicalType::timestamp(false, TimeUnit::NANOS),
+                };
+                (PhysicalType::INT64, Some(logical))
             }
         };
         let repetition =
@@ -191,8 +197,10 @@ impl ColumnBuffer {
             (_, ExportValue::Null) => {}
             (ColumnType::Text, ExportValue::Text(text)) => push_text(text),
             (ColumnType::Json, _) => push_text(&cell.to_json()),
-            (ColumnType::Int, ExportValue::Int(number))
-            | (ColumnType::Timestamp, ExportValue::Timestamp(number)) => self.ints.push(*number),
+            (ColumnType::Int, ExportValue::Int(number)) => self.ints.push(*number),
+            (ColumnType::Timestamp(unit), ExportValue::Timestamp(nanos, _)) => {
+                self.ints.push(unit.truncate(*nanos))
+            }
             (ColumnType::Double, ExportValue::Double(number)) => self.doubles.push(*number),
             (ColumnType::Double, ExportValue::Int(number))
                 if number.unsigned_abs() <= EXACT_INTEGER_MAX =>
@@ -220,7 +228,7 @@ impl ColumnBuffer {
             ColumnType::Text | ColumnType::Json => {
                 write::<ByteArrayType>(writer, &mut self.texts, levels)
             }
-            ColumnType::Int | ColumnType::Timestamp => {
+            ColumnType::Int | ColumnType::Timestamp(_) => {
                 write::<Int64Type>(writer, &mut self.ints, levels)
             }
             ColumnType::Double => write::<DoubleType>(writer, &mut self.doubles, levels),

@@ -1,81 +1,33 @@
-//! Attributes, events and links as plain JSON, without the type wrappers of OTLP.
+//! Events and links as plain JSON, without the type wrappers of OTLP.
 
-use base64::Engine as _;
-use base64::engine::general_purpose::STANDARD as BASE64;
 use clew_model::id::to_hex;
-use clew_model::otlp::view::{AnyValueView, KeyValueView, SpanView, array_elements, list_entries};
+use clew_model::otlp::plain_json::format_attributes;
+use clew_model::otlp::view::SpanView;
 use clew_model::wire::WireError;
-use serde_json::{Map, Value, json};
+use serde_json::Value;
 
-/// Maximum nesting of values. Ingest accepts less.
-const DEPTH_MAX: u32 = 64;
-
-pub(crate) fn events(span: &SpanView<'_>) -> Result<Value, WireError> {
-    let events = span.events().map(|event| {
+pub(crate) fn events(span: &SpanView<'_>) -> Result<String, WireError> {
+    format_array(span.events().map(|event| {
         let event = event?;
-        let attributes = attributes(event.attributes())?;
-        Ok(json!({
-            "time_unix_nano": event.time_unix_nanos,
-            "name": event.name,
-            "attributes": attributes,
-        }))
-    });
-    events.collect::<Result<Vec<_>, _>>().map(Value::Array)
+        let (time, name) = (event.time_unix_nanos, Value::from(event.name));
+        let attributes = format_attributes(event.attributes())?;
+        Ok(format!(r#"{{"time_unix_nano":{time},"name":{name},"attributes":{attributes}}}"#))
+    }))
 }
 
-pub(crate) fn links(span: &SpanView<'_>) -> Result<Value, WireError> {
-    let links = span.links().map(|link| {
+pub(crate) fn links(span: &SpanView<'_>) -> Result<String, WireError> {
+    format_array(span.links().map(|link| {
         let link = link?;
-        let attributes = attributes(link.attributes())?;
-        Ok(json!({
-            "trace_id": to_hex(link.trace_id),
-            "span_id": to_hex(link.span_id),
-            "attributes": attributes,
-        }))
-    });
-    links.collect::<Result<Vec<_>, _>>().map(Value::Array)
+        let (trace, span) = (to_hex(link.trace_id), to_hex(link.span_id));
+        let attributes = format_attributes(link.attributes())?;
+        Ok(format!(r#"{{"trace_id":"{trace}","span_id":"{span}","attributes":{attributes}}}"#))
+    }))
 }
 
-/// Attributes as an object. If a name occurs several times, the last value counts.
-pub(crate) fn attributes<'a>(
-    pairs: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>,
-) -> Result<Value, WireError> {
-    let mut object = Map::new();
-    for pair in pairs {
-        let KeyValueView { key, value, .. } = pair?;
-        object.insert(key.to_owned(), plain_json(value, DEPTH_MAX)?);
-    }
-    Ok(Value::Object(object))
-}
-
-/// The value as plain JSON, with bytes in base64 and infinities and NaN as strings.
-pub(crate) fn value(value: AnyValueView<'_>) -> Result<Value, WireError> {
-    plain_json(value, DEPTH_MAX)
-}
-
-fn plain_json(value: AnyValueView<'_>, depth_left: u32) -> Result<Value, WireError> {
-    let depth_left = depth_left.checked_sub(1).ok_or(WireError::TooDeep)?;
-    Ok(match value {
-        AnyValueView::Empty => Value::Null,
-        AnyValueView::String(text) => json!(text),
-        AnyValueView::Bool(truth) => json!(truth),
-        AnyValueView::Int(number) => json!(number),
-        AnyValueView::Double(number) if number.is_finite() => json!(number),
-        AnyValueView::Double(number) => json!(number.to_string()),
-        AnyValueView::Bytes(bytes) => json!(BASE64.encode(bytes)),
-        AnyValueView::Array(raw) => {
-            let elements = array_elements(raw).map(|element| plain_json(element?, depth_left));
-            Value::Array(elements.collect::<Result<_, _>>()?)
-        }
-        AnyValueView::KeyValueList(raw) => {
-            let mut object = Map::new();
-            for entry in list_entries(raw) {
-                let KeyValueView { key, value, .. } = entry?;
-                object.insert(key.to_owned(), plain_json(value, depth_left)?);
-            }
-            Value::Object(object)
-        }
-    })
+fn format_array(
+    elements: impl Iterator<Item = Result<String, WireError>>,
+) -> Result<String, WireError> {
+    Ok(format!("[{}]", elements.collect::<Result<Vec<_>, _>>()?.join(",")))
 }
 
 #[cfg(test)]
@@ -83,6 +35,7 @@ pub(crate) mod tests {
     use clew_model::Trace;
     use clew_model::otlp::{ScanLimits, json_to_protobuf};
     use clew_model::trace::SpanRecord;
+    use serde_json::json;
 
     use super::*;
 
@@ -112,14 +65,14 @@ pub(crate) mod tests {
             "i": i64::MAX, "d": 1.5, "n": "NaN", "f": false, "e": null, "b": "AP8=",
             "l": {"x": "y"}, "a": [1, "two"],
         });
-        assert_eq!(attributes(view.attributes()).unwrap(), expected);
+        assert_eq!(format_attributes(view.attributes()).unwrap(), expected.to_string());
         let event = json!([{"time_unix_nano": 6, "name": "ev", "attributes": {"k": 1}}]);
-        assert_eq!(events(&view).unwrap(), event);
+        assert_eq!(events(&view).unwrap(), event.to_string());
         let link = json!([{
             "trace_id": "0102030405060708090a0b0c0d0e0f10",
             "span_id": "00000000000000fe",
             "attributes": {},
         }]);
-        assert_eq!(links(&view).unwrap(), link);
+        assert_eq!(links(&view).unwrap(), link.to_string());
     }
 }

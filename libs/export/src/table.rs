@@ -5,13 +5,18 @@ use std::borrow::Cow;
 use chrono::{DateTime, Datelike, Timelike};
 use clew_model::TenantId;
 use clew_model::id::to_hex;
+use clew_model::otlp::plain_json::{format_attributes, format_value};
 use clew_model::otlp::view::{
     AnyValueView, ScopeView, SpanView, kind, resource_attributes, status,
 };
 use clew_model::trace::SpanRecord;
 use clew_model::wire::WireError;
 
+use crate::options::{TableOptions, TimestampUnit};
 use crate::plain_json;
+
+/// A double holds all integers up to this magnitude exactly.
+pub(crate) const EXACT_INTEGER_MAX: u64 = 1 << 53;
 
 /// A span, with its values for the [`ExtraColumns`].
 #[derive(Debug, Clone)]
@@ -42,8 +47,7 @@ pub(crate) enum ColumnType {
     Int,
     Double,
     Bool,
-    /// Nanoseconds since the Unix epoch.
-    Timestamp,
+    Timestamp(TimestampUnit),
 }
 
 #[derive(Debug, Clone)]
@@ -63,7 +67,8 @@ pub(crate) enum ExportValue<'a> {
     Int(i64),
     Double(f64),
     Bool(bool),
-    Timestamp(i64),
+    /// Nanoseconds since the Unix epoch, and the unit in which they are written.
+    Timestamp(i64, TimestampUnit),
 }
 
 /// Name, type, and whether it is nullable. Documented in docs/guides/export.md.
@@ -77,7 +82,7 @@ const SPAN_COLUMNS: [(&str, ColumnType, bool); 17] = [
     ("kind", ColumnType::Text, false),
     ("status", ColumnType::Text, false),
     ("status_message", ColumnType::Text, true),
-    ("start", ColumnType::Timestamp, false),
+    ("start", ColumnType::Timestamp(TimestampUnit::Nanos), false),
     ("duration_nanos", ColumnType::Int, false),
     ("trace_state", ColumnType::Text, true),
     ("scope", ColumnType::Text, true),
@@ -88,18 +93,21 @@ const SPAN_COLUMNS: [(&str, ColumnType, bool); 17] = [
 ];
 
 /// All columns of a table.
-pub(crate) fn columns(extra: &ExtraColumns) -> Vec<ExportColumn> {
+pub(crate) fn columns(extra: &ExtraColumns, options: &TableOptions) -> Vec<ExportColumn> {
     let weight = extra.weight.then_some(("weight", ColumnType::Double, false));
     let matched = extra.matched.then_some(("matched", ColumnType::Bool, false));
     let fixed = SPAN_COLUMNS.into_iter().chain(weight).chain(matched);
     let fixed = fixed.map(|(name, column_type, is_nullable)| ExportColumn {
         name: name.to_owned(),
-        column_type: Some(column_type),
+        column_type: Some(match column_type {
+            ColumnType::Timestamp(_) => ColumnType::Timestamp(options.timestamp_unit),
+            other => other,
+        }),
         is_nullable,
     });
     let selected = extra.selected.iter().map(|name| ExportColumn {
         name: name.clone(),
-        column_type: None,
+        column_type: options.column_type(name),
         is_nullable: true,
     });
     fixed.chain(selected).collect()
@@ -113,7 +121,7 @@ pub(crate) fn cells<'a>(
 ) -> Result<Vec<ExportValue<'a>>, WireError> {
     let record = &row.span;
     let span = SpanView::parse(&record.bytes)?;
-    let resource = plain_json::attributes(resource_attributes(&record.resource.bytes))?;
+    let resource = format_attributes(resource_attributes(&record.resource.bytes))?;
     let mut cells = vec![
         ExportValue::Text(tenant.as_str().into()),
         ExportValue::Text(to_hex(span.trace_id).into()),
@@ -125,14 +133,14 @@ pub(crate) fn cells<'a>(
         ExportValue::Text(kind_name(span.kind).into()),
         ExportValue::Text(status_name(span.status_code).into()),
         non_empty_cell(span.status_message),
-        ExportValue::Timestamp(clamp(span.start_unix_nanos)),
+        ExportValue::Timestamp(clamp(span.start_unix_nanos), TimestampUnit::Nanos),
         ExportValue::Int(clamp(span.duration_nanos())),
         non_empty_cell(span.trace_state),
         non_empty_cell(ScopeView::parse(&record.scope.bytes)?.name),
-        ExportValue::Json(plain_json::attributes(span.attributes())?.to_string()),
-        ExportValue::Json(resource.to_string()),
-        ExportValue::Json(plain_json::events(&span)?.to_string()),
-        ExportValue::Json(plain_json::links(&span)?.to_string()),
+        ExportValue::Json(format_attributes(span.attributes())?),
+        ExportValue::Json(resource),
+        ExportValue::Json(plain_json::events(&span)?),
+        ExportValue::Json(plain_json::links(&span)?),
     ];
     cells.extend(extra.weight.then_some(ExportValue::Double(row.weight)));
     cells.extend(extra.matched.then_some(ExportValue::Bool(row.matched)));
@@ -144,13 +152,41 @@ pub(crate) fn cells<'a>(
             AnyValueView::Bool(truth) => ExportValue::Bool(truth),
             AnyValueView::Int(number) => ExportValue::Int(number),
             AnyValueView::Double(number) => ExportValue::Double(number),
-            other => ExportValue::Json(plain_json::value(other)?.to_string()),
+            other => ExportValue::Json(format_value(other)?),
         });
     }
     Ok(cells)
 }
 
 impl ExportValue<'_> {
+    /// Gives the value the type of its column. `None` if that would change its meaning.
+    pub(crate) fn cast(&mut self, column_type: ColumnType) -> Option<()> {
+        use ExportValue::{Bool, Double, Int, Json, Null, Text, Timestamp};
+        *self = match (column_type, &*self) {
+            (_, Null)
+            | (ColumnType::Text, Text(_))
+            | (ColumnType::Json, Json(_))
+            | (ColumnType::Int, Int(_))
+            | (ColumnType::Double, Double(_))
+            | (ColumnType::Bool, Bool(_)) => return Some(()),
+            (ColumnType::Timestamp(unit), Timestamp(nanos, _)) => Timestamp(*nanos, unit),
+            (ColumnType::Json, value) => Json(value.to_json().into_owned()),
+            // Bytes, infinities and NaN are strings in JSON, which have no escapes.
+            (ColumnType::Text, value) => Text(value.to_json().trim_matches('"').to_owned().into()),
+            (ColumnType::Int, Text(text)) => Int(text.parse().ok()?),
+            (ColumnType::Int, Double(number)) if number.abs() <= EXACT_INTEGER_MAX as f64 => {
+                Int(number.to_string().parse().ok()?)
+            }
+            (ColumnType::Double, Text(text)) => Double(text.parse().ok()?),
+            (ColumnType::Double, Int(number)) if number.unsigned_abs() <= EXACT_INTEGER_MAX => {
+                Double(*number as f64)
+            }
+            (ColumnType::Bool, Text(text)) => Bool(text.to_ascii_lowercase().parse().ok()?),
+            _ => return None,
+        };
+        Some(())
+    }
+
     /// The value in JSON. Infinities and NaN become strings.
     pub(crate) fn to_json(&self) -> Cow<'_, str> {
         let quote = |text: &str| serde_json::Value::from(text).to_string().into();
@@ -164,17 +200,20 @@ impl ExportValue<'_> {
             }
             ExportValue::Double(number) => quote(&number.to_string()),
             ExportValue::Bool(truth) => truth.to_string().into(),
-            ExportValue::Timestamp(nanos) => quote(&format_timestamp(*nanos)),
+            ExportValue::Timestamp(nanos, unit) => quote(&format_timestamp(*nanos, *unit)),
         }
     }
 }
 
-/// RFC 3339 with all nine decimals, so that times sort as text.
-pub(crate) fn format_timestamp(nanos: i64) -> String {
+/// RFC 3339 with all decimals of the unit, so that times sort as text.
+pub(crate) fn format_timestamp(nanos: i64, unit: TimestampUnit) -> String {
     let at = DateTime::from_timestamp_nanos(nanos);
     let (year, month, day) = (at.year(), at.month(), at.day());
     let (hour, minute, second, nanos) = (at.hour(), at.minute(), at.second(), at.nanosecond());
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{nanos:09}Z")
+    let (fraction, decimals) = (unit.truncate(nanos.into()), unit.decimals() as usize);
+    format!(
+        "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{fraction:0decimals$}Z"
+    )
 }
 
 fn non_empty_cell(text: &str) -> ExportValue<'_> {

@@ -12,6 +12,7 @@ use clew_traceql::ast::{Pipeline, PipelineStage, QueryBody, SpansetExpr};
 use clew_traceql::eval::{EventLinkCursor, SpanValues};
 use clew_traceql::plan::Intrinsic;
 use clew_traceql::value::Static;
+use prost::Message as _;
 
 use crate::QueryError;
 use crate::eval::pipeline::DecodedTraceSpans;
@@ -41,8 +42,8 @@ pub struct ExportedSpan {
     pub weight: f64,
     /// Whether it matches the query and starts in the time range.
     pub matched: bool,
-    /// The values of [`ExportPlan::selected`].
-    pub selected: Vec<Option<AnyValue>>,
+    /// The values of [`ExportPlan::selected`], each an encoded `AnyValue`, or empty.
+    pub selected: Vec<Vec<u8>>,
 }
 
 impl ExportPlan {
@@ -93,9 +94,17 @@ impl ExportPlan {
 
     /// The spans to export from a whole, merged trace, which has the downsampling weight `weight`.
     ///
+    /// Every span has its own copy of a selected value, even if that belongs to its resource. Their
+    /// bytes are taken from `room`, and the result is `None` if that is not enough.
+    ///
     /// # Errors
     /// [`QueryError`] if the query cannot be evaluated on the data or the trace is damaged.
-    pub fn evaluate(&self, trace: &Trace, weight: u64) -> Result<Vec<ExportedSpan>, QueryError> {
+    pub fn evaluate(
+        &self,
+        trace: &Trace,
+        weight: u64,
+        room: &mut u64,
+    ) -> Result<Option<Vec<ExportedSpan>>, QueryError> {
         let damaged = |error: clew_model::wire::WireError| QueryError::Damaged {
             source_name: format!("trace {}", trace.id).into(),
             reason: error.to_string(),
@@ -107,12 +116,17 @@ impl ExportPlan {
         let exported = spans.filter(|(_, matched)| whole || *matched);
         let exported = exported.map(|((values, span), matched)| {
             let cursor = self.search.matched_cursor(&values);
-            ExportedSpan {
+            let selected = self.selected.iter().map(|field| {
+                let value = field_value(&values, field, cursor).unwrap_or_default().encode_to_vec();
+                *room = room.checked_sub(value.len() as u64)?;
+                Some(value)
+            });
+            Some(ExportedSpan {
                 span: span.clone(),
                 weight: self.search.weight_source().span_weight(&values) * weight as f64,
                 matched,
-                selected: self.selected.iter().map(|f| field_value(&values, f, cursor)).collect(),
-            }
+                selected: selected.collect::<Option<_>>()?,
+            })
         });
         let exported = exported.collect();
         view.check().map_err(damaged)?;

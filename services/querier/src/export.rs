@@ -4,6 +4,8 @@
 //! query of its own. So an export of any length stays within the limits of its tenant, takes turns
 //! with other queries, and holds no permit while it waits for the client.
 
+mod pending_rows;
+
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,20 +14,19 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use clew_coordinator::queries::export::{ExportBatch, ExportCursor, ExportStep};
+use clew_coordinator::queries::export::{ExportCursor, ExportStep};
 use clew_coordinator::request::SearchRequest;
 use clew_export::{
-    ExportError, ExportFormat, ExtraColumns, INCOMPLETE_MARKER, ROW_GROUP_BYTES, SpanRow,
-    SpanWriter,
+    ExportError, ExportFormat, ExtraColumns, INCOMPLETE_MARKER, InvalidExportOption,
+    ROW_GROUP_BYTES, SpanWriter, TableOptions,
 };
 use clew_model::{TenantId, UnixNanos};
-use clew_query::ExportedSpan;
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::stream::{self, Stream, StreamExt};
 use http::{HeaderMap, StatusCode, Uri, Version};
-use prost::Message;
 
+use self::pending_rows::PendingRows;
 use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
@@ -35,8 +36,20 @@ use crate::state::QuerierState;
 use crate::tempo::params::{parse_bool, parse_search};
 
 /// Other parameters are refused, because ignoring a filter or a limit would export too much.
-const PARAMETERS: [&str; 9] =
-    ["q", "query", "start", "end", "since", "minDuration", "maxDuration", "format", "whole_traces"];
+const PARAMETERS: [&str; 12] = [
+    "q",
+    "query",
+    "start",
+    "end",
+    "since",
+    "minDuration",
+    "maxDuration",
+    "format",
+    "whole_traces",
+    "timestamp_unit",
+    "bom",
+    "column_type",
+];
 
 /// A row group takes at most the memory for reads divided by this.
 const ROW_GROUP_MEMORY_DIVISOR: u64 = 16;
@@ -55,6 +68,8 @@ struct ExportStream {
     cursor: ExportCursor,
     /// `None` once the file is complete.
     writer: Option<SpanWriter>,
+    /// What is left of the latest batch.
+    pending: Option<PendingRows>,
     /// The memory for the cursor, the writer and the latest chunk.
     reservations: Vec<MemoryReservation>,
 }
@@ -119,6 +134,18 @@ fn parse_request(
     api.limits.check_search(tenants, search)
 }
 
+fn parse_table_options(parameters: &QueryParams) -> Result<TableOptions, ApiError> {
+    let invalid = |error: InvalidExportOption| ApiError::bad_request(error.to_string());
+    let unit = parameters.get("timestamp_unit").map(str::parse).transpose().map_err(invalid)?;
+    let rules = parameters.iter().filter(|(name, _)| *name == "column_type");
+    let rules = rules.map(|(_, rule)| rule.parse().map_err(invalid));
+    Ok(TableOptions {
+        timestamp_unit: unit.unwrap_or_default(),
+        has_byte_order_mark: parse_bool(parameters, "bom")?,
+        column_types: rules.collect::<Result<_, _>>()?,
+    })
+}
+
 impl ExportStream {
     fn new(
         api: &Arc<QuerierState>,
@@ -143,9 +170,20 @@ impl ExportStream {
             ExtraColumns { weight: true, matched: whole_traces, selected: cursor.selected_names() };
         let share = usize::try_from(api.deps.reads.limit() / ROW_GROUP_MEMORY_DIVISOR);
         let row_group_bytes = share.unwrap_or(usize::MAX).min(ROW_GROUP_BYTES);
-        let writer = Some(SpanWriter::new(format, extra, row_group_bytes).map_err(encoding_error)?);
+        let options = parse_table_options(&parameters)?;
+        let writer = Some(
+            SpanWriter::new(format, extra, &options, row_group_bytes).map_err(encoding_error)?,
+        );
         let api = Arc::clone(api);
-        Ok(ExportStream { api, tenants, format, cursor, writer, reservations: Vec::new() })
+        Ok(ExportStream {
+            api,
+            tenants,
+            format,
+            cursor,
+            writer,
+            pending: None,
+            reservations: Vec::new(),
+        })
     }
 
     /// The rest of the file. A failure ends it with the reason, and then aborts the response.
@@ -213,37 +251,38 @@ impl ExportStream {
         kept.grow(self.cursor.memory_bytes() + buffered).await.map_err(ServiceError::from)?;
         self.reservations.push(kept);
         let coordinator = &self.api.coordinator;
-        let batch = match coordinator.advance_export(&mut self.cursor).await? {
-            ExportStep::Listed => return Ok(None),
-            ExportStep::Batch(batch) => Some(batch),
-            ExportStep::Finished => None,
-        };
+        if self.pending.is_none() {
+            self.pending = match coordinator.advance_export(&mut self.cursor).await? {
+                ExportStep::Listed => return Ok(None),
+                ExportStep::Batch(batch) => Some(PendingRows::new(batch)),
+                ExportStep::Finished => None,
+            };
+        }
         let Some(mut writer) = self.writer.take() else { return Ok(Some(Bytes::new())) };
-        let Some(batch) = batch else {
+        let Some(mut rows) = self.pending.take() else {
             let last = coordinator.compute(move || writer.finish()).await?;
             return Ok(Some(last.map_err(encoding_error)?.into()));
         };
-        let ExportBatch { tenant, traces, mut reservation } = batch;
-        let encode = move || {
-            for (id, spans) in traces {
-                writer.write_trace(&tenant, id, &Vec::from_iter(spans.into_iter().map(to_row)))?;
-            }
-            Ok((writer.take_output(), writer))
-        };
-        let (chunk, writer) = coordinator.compute(encode).await?.map_err(encoding_error)?;
-        let grown = (writer.buffered_bytes() as u64).saturating_sub(buffered);
-        reservation.shrink(chunk.capacity() as u64 + grown);
-        self.reservations.push(reservation);
+        let encode = move || rows.write_chunk(&mut writer).map(|chunk| (chunk, rows, writer));
+        let (chunk, mut rows, writer) =
+            coordinator.compute(encode).await?.map_err(encoding_error)?;
+        if rows.is_empty() {
+            let grown = (writer.buffered_bytes() as u64).saturating_sub(buffered);
+            rows.reservation.shrink(chunk.capacity() as u64 + grown);
+            self.reservations.push(rows.reservation);
+        } else {
+            self.pending = Some(rows);
+        }
         self.writer = Some(writer);
         Ok(Some(chunk.into()))
     }
 }
 
-fn to_row(ExportedSpan { span, weight, matched, selected }: ExportedSpan) -> SpanRow {
-    let encoded = selected.into_iter().map(|value| value.unwrap_or_default().encode_to_vec());
-    SpanRow { span, weight, matched, selected: encoded.collect() }
-}
-
 fn encoding_error(error: ExportError) -> ApiError {
-    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string())
+    let status = match error {
+        ExportError::InvalidOption(_) => StatusCode::BAD_REQUEST,
+        ExportError::TypeMismatch { .. } => StatusCode::UNPROCESSABLE_ENTITY,
+        _ => StatusCode::INTERNAL_SERVER_ERROR,
+    };
+    ApiError::new(status, error.to_string())
 }

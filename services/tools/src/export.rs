@@ -107,6 +107,9 @@ fn export_url(args: &ExportArgs, format: ExportFormat) -> Result<Url, String> {
         parameters.extend(value.as_deref().map(|value| (name, value)));
     }
     parameters.extend(args.whole_traces.then_some(("whole_traces", "true")));
+    parameters.extend(args.timestamp_unit.as_deref().map(|unit| ("timestamp_unit", unit)));
+    parameters.extend(args.bom.then_some(("bom", "true")));
+    parameters.extend(args.column_type.iter().map(|rule| ("column_type", rule.as_str())));
     Ok(join_path(&url("--url", &args.api.url)?, "/api/export", &parameters))
 }
 

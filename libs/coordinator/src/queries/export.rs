@@ -15,7 +15,7 @@ use std::sync::Arc;
 
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_proto::query::v1 as query;
-use clew_query::{ExportPlan, ExportedSpan, QueryError, merge_traces, traces_bytes};
+use clew_query::{ExportPlan, ExportedSpan, envelope_bytes, merge_traces, traces_bytes};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
@@ -39,7 +39,8 @@ const LISTED_BYTES: u64 = 16 << 20;
 /// A batch and the listed IDs each take at most the memory for reads divided by this.
 const MEMORY_DIVISOR: u64 = 32;
 
-/// Spans take up to this many times their size while they are encoded.
+/// A batch reserves this many times its size: once for itself, once for selected values, and twice
+/// for the rows that are encoded at a time.
 const ENCODING_GROWTH: u64 = 4;
 
 /// The memory of a selected value, apart from its text.
@@ -76,7 +77,7 @@ pub struct ExportBatch {
     pub tenant: TenantId,
     /// May be empty, if none of the candidates matched.
     pub traces: Vec<(TraceId, Vec<ExportedSpan>)>,
-    /// The memory for the spans, and for encoding them.
+    /// The memory for the spans. Half of it is free for encoding them.
     pub reservation: MemoryReservation,
 }
 
@@ -200,23 +201,33 @@ impl QueryCoordinator {
             self.fetch_listed(listing, count).await?;
         let plan = listing.plan.clone();
         let values = traces.iter().map(|t| t.spans.len()).sum::<usize>() * plan.selected().len();
-        // A resource is stored once, but every row repeats it.
-        let spans = traces.iter().flat_map(|trace| &trace.spans);
-        let resources = spans.map(|span| span.resource.bytes.len() as u64).sum::<u64>();
-        let bytes = traces_bytes(&traces) + resources + values as u64 * SELECTED_VALUE_BYTES;
+        let mut bytes =
+            traces_bytes(&traces) + envelope_bytes(&traces) + values as u64 * SELECTED_VALUE_BYTES;
         drop(reservations);
         let mut reservation = memory_budget::new_reservation();
         reservation.grow(bytes * ENCODING_GROWTH).await?;
-        let evaluate = move || {
-            let mut exported = Vec::new();
-            for trace in merge_traces(traces) {
-                let spans = plan.evaluate(&trace, weights.get(&trace.id).copied().unwrap_or(1))?;
-                exported.extend((!spans.is_empty()).then_some((trace.id, spans)));
+        let traces = self.compute(move || merge_traces(traces)).await?;
+        let evaluate = Arc::new(move |mut room: u64| {
+            let evaluated = traces.iter().filter_map(|trace| {
+                let weight = weights.get(&trace.id).copied().unwrap_or(1);
+                match plan.evaluate(trace, weight, &mut room) {
+                    Ok(Some(spans)) if spans.is_empty() => None,
+                    result => Some(result.map(|spans| Some((trace.id, spans?)))),
+                }
+            });
+            evaluated.collect::<Result<Option<Vec<_>>, _>>()
+        });
+        // The size of the selected values only shows during the evaluation.
+        loop {
+            let evaluate = Arc::clone(&evaluate);
+            let evaluated = self.compute(move || evaluate(bytes)).await?;
+            if let Some(traces) = evaluated.map_err(to_service_error)? {
+                let tenant = listing.snapshot.tenant.clone();
+                return Ok((ExportBatch { tenant, traces, reservation }, bytes));
             }
-            Ok::<_, QueryError>(exported)
-        };
-        let traces = self.compute(evaluate).await?.map_err(to_service_error)?;
-        Ok((ExportBatch { tenant: listing.snapshot.tenant.clone(), traces, reservation }, bytes))
+            bytes *= 2;
+            reservation.set(bytes * ENCODING_GROWTH).await?;
+        }
     }
 }
 

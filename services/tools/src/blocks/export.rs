@@ -2,7 +2,7 @@
 
 use clew_block::Block;
 use clew_catalog::{ObjectKey, TenantBlock};
-use clew_export::{ExportError, ExtraColumns, ROW_GROUP_BYTES, SpanRow, SpanWriter};
+use clew_export::{ExportError, ExtraColumns, ROW_GROUP_BYTES, SpanRow, SpanWriter, TableOptions};
 use clew_model::Trace;
 use clew_model::otlp::{IdStyle, write_resource_spans_json_as};
 use clew_storage::Bucket;
@@ -24,8 +24,13 @@ pub(super) async fn run(
         ExportFormat::Parquet => {
             let format = clew_export::ExportFormat::Parquet;
             Some(
-                SpanWriter::new(format, ExtraColumns::default(), ROW_GROUP_BYTES)
-                    .map_err(describe)?,
+                SpanWriter::new(
+                    format,
+                    ExtraColumns::default(),
+                    &TableOptions::default(),
+                    ROW_GROUP_BYTES,
+                )
+                .map_err(describe)?,
             )
         }
     };
@@ -45,7 +50,12 @@ pub(super) async fn run(
                             selected: Vec::new(),
                         };
                         let rows: Vec<_> = trace.spans.into_iter().map(row).collect();
-                        table.write_trace(&block_meta.tenant, trace.id, &rows).map_err(describe)?;
+                        let mut rest = rows.as_slice();
+                        while !rest.is_empty() {
+                            table
+                                .write_next(&block_meta.tenant, trace.id, &mut rest)
+                                .map_err(describe)?;
+                        }
                     }
                     sink(&table.take_output());
                 }

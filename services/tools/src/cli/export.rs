@@ -30,6 +30,15 @@ pub struct ExportArgs {
     /// Export all spans of the matching traces, and not only the matching spans
     #[arg(long)]
     pub(crate) whole_traces: bool,
+    /// The precision of the column start: ns (default), us or ms. Spark needs us
+    #[arg(long, value_name = "UNIT")]
+    pub(crate) timestamp_unit: Option<String>,
+    /// Begin CSV with a byte order mark, so that Excel reads it as UTF-8
+    #[arg(long)]
+    pub(crate) bom: bool,
+    /// Fix the type of one selected field, or of all: string, int, double, bool or json; repeatable
+    #[arg(long, value_name = "[FIELD=]TYPE")]
+    pub(crate) column_type: Vec<String>,
     /// Print JSON: a summary with --output, and otherwise the spans
     #[arg(long)]
     pub(crate) json: bool,
