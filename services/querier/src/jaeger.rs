@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use axum::extract::{Request, State};
+use axum::middleware::from_fn_with_state;
 use axum::response::{IntoResponse, Response};
 use axum::routing::{get, post};
 use clew_coordinator::PartialResult;
@@ -28,6 +29,7 @@ use self::params::JaegerParams;
 use self::redirect::UiRedirect;
 pub use self::ui::{JaegerUi, JaegerUiError};
 use crate::http::admission::try_run_limited;
+use crate::http::body::receive_body;
 use crate::http::error::ApiError;
 use crate::state::QuerierState;
 use crate::trace_reader::{FetchedTrace, TRACE_TOO_LARGE, TraceReader};
@@ -102,6 +104,7 @@ pub(crate) fn router(api: &Arc<QuerierState>, ui: Option<JaegerUi>, http_port: u
         }
     };
     router
+        .route_layer(from_fn_with_state(Arc::clone(api), receive_body))
         .route("/api/archive/{id}", post(archive))
         .route("/", get(page.clone()))
         .route("/{*page}", get(page))

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::Router;
+use axum::middleware::from_fn_with_state;
 use axum::routing::any;
 use clew_coordinator::{DamageReporter, LeafService, QueryCoordinator, ReadRouter, RollupMerger};
 use clew_net::rpc::Channel;
@@ -19,6 +20,7 @@ use parking_lot::Mutex;
 use tower_http::compression::CompressionLayer;
 
 use crate::config::{DiskCacheConfig, QuerierBuildError, QuerierConfig};
+use crate::http::body::receive_body;
 use crate::http::limiter::QueryLimiter;
 use crate::jaeger::JaegerUi;
 use crate::limits::TenantQueryLimits;
@@ -121,7 +123,8 @@ impl Querier {
             .route("/api/errors", any(errors::errors))
             .route("/api/export", any(export::export))
             .with_state(Arc::clone(&self.api));
-        let routes = crate::mcp::add_route(routes, &self.api);
+        let routes = crate::mcp::add_route(routes, &self.api)
+            .route_layer(from_fn_with_state(Arc::clone(&self.api), receive_body));
         let routes = if prefix.is_empty() { routes } else { Router::new().nest(prefix, routes) };
         routes
             .merge(ui::router(prefix))

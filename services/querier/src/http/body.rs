@@ -1,16 +1,64 @@
-//! Documents in the bodies of requests.
+//! Receives the bodies of requests, and parses the documents in them.
 
+use std::io;
+use std::sync::Arc;
+
+use axum::body::{Body, HttpBody as _};
+use axum::extract::{Request, State};
+use axum::middleware::Next;
+use axum::response::{IntoResponse, Response};
 use clew_config::yaml;
+use futures::stream::{self, StreamExt as _};
 use http::StatusCode;
 use serde_json::Value;
 
 use super::error::ApiError;
+use crate::state::QuerierState;
 
-/// Maximum size of a body. The stored form is smaller, without comments and whitespace.
+/// No route takes more. Each has its own limit, and refuses a larger body in its own format.
+const RECEIVED_BYTES_MAX: usize = 2 << 20;
+
+/// Maximum size of a document. The stored form is smaller, without comments and whitespace.
 const BODY_BYTES_MAX: usize = 64 << 10;
 
 /// Maximum memory of its parsed values. Only YAML aliases can make a body of that size need more.
 const VALUE_BYTES_MAX: usize = 64 * BODY_BYTES_MAX;
+
+/// A middleware that receives the body before its request is admitted, so that a slow client never
+/// holds the permit of a query.
+pub(crate) async fn receive_body(
+    State(api): State<Arc<QuerierState>>,
+    request: Request,
+    next: Next,
+) -> Response {
+    if request.body().is_end_stream() {
+        return next.run(request).await;
+    }
+    let ((head, body), timeout) = (request.into_parts(), api.config.query_timeout);
+    match api.deps.clock.timeout(timeout.0, buffer_body(body)).await {
+        Some(body) => next.run(Request::from_parts(head, body)).await,
+        None => {
+            let message = format!("the body of the request did not arrive within {timeout}");
+            ApiError::new(StatusCode::REQUEST_TIMEOUT, message).into_response()
+        }
+    }
+}
+
+/// The same body in memory. If it is incomplete, it ends with an error.
+async fn buffer_body(body: Body) -> Body {
+    let (mut chunks, mut received) = (body.into_data_stream(), Vec::new());
+    let error = loop {
+        match chunks.next().await {
+            None => return received.into(),
+            Some(Ok(chunk)) => received.extend_from_slice(&chunk),
+            Some(Err(error)) => break io::Error::other(error),
+        }
+        if received.len() > RECEIVED_BYTES_MAX {
+            break io::Error::other("the body is too large");
+        }
+    };
+    Body::from_stream(stream::iter([Ok(received), Err(error)]))
+}
 
 /// Parses the body as YAML or JSON with a single document. `what` begins the error for one that is
 /// too large, such as `the SLO is`.
