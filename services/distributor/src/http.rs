@@ -110,7 +110,7 @@ pub(crate) fn parse_content_type(headers: &HeaderMap) -> Result<BodyFormat, Push
     let is = |known: &str| media_type.eq_ignore_ascii_case(known);
     if is("application/x-protobuf") || is("application/protobuf") {
         Ok(BodyFormat::Protobuf)
-    } else if is("application/json") {
+    } else if is("application/json") || is("application/x-ndjson") || is("application/jsonl") {
         Ok(BodyFormat::Json)
     } else {
         Err(PushError::UnknownType(shorten(text.to_owned(), TYPE_BYTES_MAX)))

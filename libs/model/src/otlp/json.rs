@@ -16,7 +16,7 @@ mod presence;
 mod request;
 mod text;
 
-use serde::de::Deserializer as _;
+use serde::de::{Deserializer as _, IgnoredAny};
 
 use self::message::TranscodeOutput;
 use self::request::{JsonEnvelope, RequestSeed};
@@ -49,15 +49,30 @@ pub fn transcode_json(
     // Protobuf is shorter than the JSON of the same data.
     let mut out =
         TranscodeOutput { bytes: Vec::with_capacity(body.len() / 2), ..TranscodeOutput::default() };
-    let mut parser = serde_json::Deserializer::from_slice(&body);
-    let format = parser
-        .deserialize_any(RequestSeed { out: &mut out })
-        .and_then(|format| parser.end().map(|()| format))
-        .map_err(|error| json_error(&error))?;
-    match format {
+    match transcode_requests(&body, &mut out).map_err(|error| json_error(&error))? {
         JsonEnvelope::Other(advice) => Err(ModelError::OtherFormat(advice.to_owned())),
         JsonEnvelope::Otlp | JsonEnvelope::Unknown => Ok((out.bytes, out.ignored)),
     }
+}
+
+/// A file of the collector has a request per line, and in protobuf they add up to one.
+fn transcode_requests(body: &[u8], out: &mut TranscodeOutput) -> serde_json::Result<JsonEnvelope> {
+    let mut parser = serde_json::Deserializer::from_slice(body);
+    let mut format = parser.deserialize_any(RequestSeed { out })?;
+    if parser.end().is_ok() {
+        return Ok(format);
+    }
+    // A second parser finds the end, because each failure of `end` counts all lines before it.
+    let mut documents = serde_json::Deserializer::from_slice(body).into_iter::<IgnoredAny>();
+    documents.next().transpose()?;
+    for document in documents {
+        document?;
+        match (format, parser.deserialize_any(RequestSeed { out })?) {
+            (JsonEnvelope::Otlp, _) | (_, JsonEnvelope::Unknown) => {}
+            (_, next) => format = next,
+        }
+    }
+    Ok(format)
 }
 
 /// Like [`transcode_json`], without the ignored fields.

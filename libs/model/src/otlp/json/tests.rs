@@ -156,7 +156,7 @@ fn errors_name_the_field_and_the_line() {
 
 #[test]
 fn bodies_that_are_not_requests_are_refused() {
-    for body in ["", "null", "[]", "1", "{", "{} x", "{\"resourceSpans\":1}"] {
+    for body in ["", "null", "[]", "1", "{", "{} x", "{}\n{", "{}\n[]", "{\"resourceSpans\":1}"] {
         assert!(matches!(convert(body), Err(ModelError::Json { .. })), "{body}");
     }
     for body in
