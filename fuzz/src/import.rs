@@ -13,7 +13,7 @@ pub(crate) fn check(mut data: &[u8]) {
     let limits = ImportLimits { record_bytes_max: 1 << 12, decompressed_bytes_max: 1 << 20 };
     let scan_limits = ScanLimits { depth_max: VALUE_DEPTH_MAX, ..ScanLimits::default() };
     let mut spans = 0;
-    let report = read_trace_file(&mut data, limits, TimeShift(-1_000), &mut |batch| {
+    let report = read_trace_file(&mut data, limits, TimeShift(-1_000), &|| false, &mut |batch| {
         spans += batch.span_count();
         for half in batch.split() {
             let scanned = scan(&half.encode().into(), &scan_limits).unwrap();

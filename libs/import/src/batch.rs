@@ -22,20 +22,37 @@ pub(crate) struct BatchedSpan {
     pub(crate) bytes: Vec<u8>,
 }
 
-#[derive(Debug, Clone)]
-struct ScopeGroup {
-    resource: EnvelopeFields,
-    scope: EnvelopeFields,
-    spans: Vec<BatchedSpan>,
+/// The children of envelopes, in the order of their first use.
+#[derive(Debug, Clone, Default)]
+struct EnvelopeGroups<T> {
+    groups: Vec<(EnvelopeFields, T)>,
+    positions: HashMap<EnvelopeFields, usize>,
+    /// Successive spans mostly share an envelope, which may be too large to hash for each.
+    latest: Option<(EnvelopeFields, usize)>,
+}
+
+impl<T: Default> EnvelopeGroups<T> {
+    /// The children of `envelope`. If it is new, its size is added to `bytes`.
+    fn children(&mut self, envelope: &EnvelopeFields, bytes: &mut usize) -> &mut T {
+        let at = match &self.latest {
+            Some((latest, at)) if Arc::ptr_eq(latest, envelope) => *at,
+            _ => *self.positions.entry(envelope.clone()).or_insert_with(|| {
+                *bytes += envelope.len();
+                self.groups.push((envelope.clone(), T::default()));
+                self.groups.len() - 1
+            }),
+        };
+        self.latest = Some((envelope.clone(), at));
+        &mut self.groups[at].1
+    }
 }
 
 /// Valid spans, grouped by resource and scope.
 #[derive(Debug, Clone, Default)]
 pub struct SpanBatch {
-    groups: Vec<ScopeGroup>,
-    group_positions: HashMap<(EnvelopeFields, EnvelopeFields), usize>,
-    /// The group of the latest span.
-    latest: usize,
+    resources: EnvelopeGroups<EnvelopeGroups<Vec<BatchedSpan>>>,
+    /// The size of the resource and the scope of the first span.
+    first_envelope_bytes: usize,
     span_count: usize,
     bytes: usize,
 }
@@ -58,15 +75,17 @@ impl SpanBatch {
     /// The spans as an `ExportTraceServiceRequest`.
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(self.bytes + self.bytes / 8);
-        for group in &self.groups {
+        for (resource, scopes) in &self.resources.groups {
             let resource_spans = begin_message(&mut out, 1);
-            out.extend_from_slice(&group.resource);
-            let scope_spans = begin_message(&mut out, CHILDREN);
-            out.extend_from_slice(&group.scope);
-            for span in &group.spans {
-                put_bytes_field(&mut out, CHILDREN, &span.bytes);
+            out.extend_from_slice(resource);
+            for (scope, spans) in &scopes.groups {
+                let scope_spans = begin_message(&mut out, CHILDREN);
+                out.extend_from_slice(scope);
+                for span in spans {
+                    put_bytes_field(&mut out, CHILDREN, &span.bytes);
+                }
+                end_message(&mut out, scope_spans);
             }
-            end_message(&mut out, scope_spans);
             end_message(&mut out, resource_spans);
         }
         out
@@ -75,22 +94,28 @@ impl SpanBatch {
     /// Two batches with half of the spans each.
     pub fn split(self) -> [SpanBatch; 2] {
         let mut halves = [SpanBatch::default(), SpanBatch::default()];
-        for ScopeGroup { resource, scope, spans } in self.groups {
-            for span in spans {
-                let half = usize::from(halves[0].span_count >= self.span_count / 2);
-                halves[half].push(&resource, &scope, span);
+        for (resource, scopes) in self.resources.groups {
+            for (scope, spans) in scopes.groups {
+                for span in spans {
+                    let half = usize::from(halves[0].span_count >= self.span_count / 2);
+                    halves[half].push(&resource, &scope, span);
+                }
             }
         }
         halves
     }
 
     pub(crate) fn spans(&self) -> impl Iterator<Item = &BatchedSpan> {
-        self.groups.iter().flat_map(|group| &group.spans)
+        self.resources
+            .groups
+            .iter()
+            .flat_map(|(_, scopes)| &scopes.groups)
+            .flat_map(|(_, spans)| spans)
     }
 
     pub(crate) fn is_full(&self) -> bool {
         // A huge resource does not count, or it would be sent again with every span.
-        let first = self.groups.first().map_or(0, |group| group.resource.len() + group.scope.len());
+        let first = self.first_envelope_bytes;
         self.bytes >= BATCH_BYTES + if first > BATCH_BYTES / 2 { first } else { 0 }
     }
 
@@ -100,21 +125,14 @@ impl SpanBatch {
         scope: &EnvelopeFields,
         span: BatchedSpan,
     ) {
-        let is_same = |group: &ScopeGroup| {
-            let same = |one, other| Arc::ptr_eq(one, other) || one == other;
-            same(&group.resource, resource) && same(&group.scope, scope)
-        };
-        if !self.groups.get(self.latest).is_some_and(is_same) {
-            let key = (resource.clone(), scope.clone());
-            self.latest = *self.group_positions.entry(key).or_insert_with(|| {
-                self.bytes += resource.len() + scope.len();
-                let (resource, scope) = (resource.clone(), scope.clone());
-                self.groups.push(ScopeGroup { resource, scope, spans: Vec::new() });
-                self.groups.len() - 1
-            });
+        if self.span_count == 0 {
+            self.first_envelope_bytes = resource.len() + scope.len();
         }
         self.span_count += 1;
         self.bytes += span.bytes.len();
-        self.groups[self.latest].spans.push(span);
+        self.resources
+            .children(resource, &mut self.bytes)
+            .children(scope, &mut self.bytes)
+            .push(span);
     }
 }

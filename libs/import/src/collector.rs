@@ -45,6 +45,7 @@ impl Display for FilePosition {
 pub(crate) struct SpanCollector<'a> {
     pub(crate) limits: ImportLimits,
     pub(crate) position: FilePosition,
+    pub(crate) is_cancelled: &'a dyn Fn() -> bool,
     shift: TimeShift,
     send: &'a mut dyn FnMut(SpanBatch) -> ControlFlow<()>,
     batch: SpanBatch,
@@ -55,10 +56,16 @@ impl<'a> SpanCollector<'a> {
     pub(crate) fn new(
         limits: ImportLimits,
         shift: TimeShift,
+        is_cancelled: &'a dyn Fn() -> bool,
         send: &'a mut dyn FnMut(SpanBatch) -> ControlFlow<()>,
     ) -> SpanCollector<'a> {
         let (position, batch, report) = Default::default();
-        SpanCollector { limits, position, shift, send, batch, report }
+        SpanCollector { limits, position, is_cancelled, shift, send, batch, report }
+    }
+
+    /// For loops over a record in memory. Reads from the file check this by themselves.
+    pub(crate) fn check_cancelled(&self) -> Result<(), ReadError> {
+        if (self.is_cancelled)() { Err(ReadError::Stopped) } else { Ok(()) }
     }
 
     /// Adds the spans of an `ExportTraceServiceRequest` that was converted from `format`.
@@ -130,7 +137,7 @@ impl<'a> SpanCollector<'a> {
 
     /// Sends the last spans.
     pub(crate) fn finish(mut self, result: Result<(), ReadError>) -> FileReport {
-        match result {
+        match self.check_cancelled().and(result) {
             Err(ReadError::Stopped) => return self.report,
             Err(error) => self.skip(error.reason(), 0, error),
             Ok(()) => {}

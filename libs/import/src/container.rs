@@ -53,6 +53,7 @@ fn read_layer(
     if depth > LAYERS_MAX {
         return Err(ReadError::UnknownFormat("it is compressed or framed too many times"));
     }
+    let input = &mut CancellableReader { input, is_cancelled: collector.is_cancelled };
     let mut head = Vec::new();
     (&mut *input).take(HEAD_BYTES).read_to_end(&mut head)?;
     if head.is_empty() {
@@ -158,6 +159,22 @@ pub(crate) fn read_first_byte(input: &mut dyn Read, byte: &mut u8) -> io::Result
             Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
             read => return read.map(|count| count > 0),
         }
+    }
+}
+
+/// Fails once the import is cancelled. Every layer has one, because a few compressed bytes can be
+/// the work of seconds.
+struct CancellableReader<'a> {
+    input: &'a mut dyn Read,
+    is_cancelled: &'a dyn Fn() -> bool,
+}
+
+impl Read for CancellableReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        if (self.is_cancelled)() {
+            return Err(io::Error::other(ReadError::Stopped));
+        }
+        self.input.read(buffer)
     }
 }
 

@@ -34,6 +34,7 @@ pub(crate) fn read_frame(
         return Ok(());
     }
     loop {
+        collector.check_cancelled()?;
         let cells = columns.iter_mut().filter_map(|(name, values)| Some((*name, values.next()?)));
         let cells: Vec<_> = cells.collect();
         if cells.is_empty() {

@@ -1,6 +1,7 @@
 //! JSON documents, one after another. Arrays, and the objects in which APIs wrap their results, are
 //! streamed. Any other object is a record, which is recognised by its keys.
 
+mod jaeger;
 pub(crate) mod otlp;
 pub(crate) mod raw;
 mod record;

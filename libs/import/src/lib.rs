@@ -46,14 +46,16 @@ pub struct FileReport {
     pub warnings: ImportProblems,
 }
 
-/// Reads a file, and passes its spans to `send` until that breaks.
+/// Reads a file, and passes its spans to `send` until that breaks. A file may go on for long
+/// without a span, so reading also ends once `is_cancelled`.
 pub fn read_trace_file(
     input: &mut dyn Read,
     limits: ImportLimits,
     shift: TimeShift,
+    is_cancelled: &dyn Fn() -> bool,
     send: &mut dyn FnMut(SpanBatch) -> ControlFlow<()>,
 ) -> FileReport {
-    let mut collector = SpanCollector::new(limits, shift, send);
+    let mut collector = SpanCollector::new(limits, shift, is_cancelled, send);
     let result = container::read_file(input, &mut collector);
     collector.finish(result)
 }

@@ -26,7 +26,7 @@ fn request(names: &[&str]) -> String {
 /// The names of the spans, and the reasons of what was skipped.
 fn read(input: &mut dyn Read) -> (Vec<String>, Vec<String>) {
     let mut names = Vec::new();
-    let report = read_trace_file(input, LIMITS, TimeShift::default(), &mut |batch| {
+    let report = read_trace_file(input, LIMITS, TimeShift::default(), &|| false, &mut |batch| {
         let scanned = scan(&batch.encode().into(), &ScanLimits::default()).unwrap();
         let views = scanned.spans.iter().map(|s| SpanView::parse(scanned.span_bytes(s)).unwrap());
         names.extend(views.map(|view| view.name.to_owned()));
@@ -57,10 +57,11 @@ fn spans_are_delivered_before_their_document_ends() {
     let mut spans = EndlessReader((span(&"x".repeat(2_000)) + ",").into_bytes(), 0);
     let mut input = START.as_bytes().chain(&mut spans);
     let mut sizes = Vec::new();
-    let report = read_trace_file(&mut input, LIMITS, TimeShift::default(), &mut |batch| {
-        sizes.push(batch.encode().len());
-        ControlFlow::Break(())
-    });
+    let report =
+        read_trace_file(&mut input, LIMITS, TimeShift::default(), &|| false, &mut |batch| {
+            sizes.push(batch.encode().len());
+            ControlFlow::Break(())
+        });
     assert!(matches!(sizes[..], [800_000..1_048_576]), "{sizes:?}");
     assert!(report.skipped.is_empty() && spans.1 < 1 << 20);
 }
@@ -134,4 +135,31 @@ fn decompression_and_nesting_are_limited() {
     let nested = (0..9).fold(request(&["a"]).into_bytes(), |bytes, _| gzip(&bytes));
     assert_reads(&nested, &[], &["unknown_format"]);
     assert_reads("[".repeat(100_000).as_bytes(), &[], &["malformed"]);
+}
+
+#[test]
+fn a_cancelled_import_stops_although_it_finds_no_spans() {
+    let (mut input, checks) = (EndlessReader(b"{}\n".to_vec(), 0), std::cell::Cell::new(0));
+    let is_cancelled = || checks.replace(checks.get() + 1) >= 10_000;
+    let (shift, mut send) = (TimeShift::default(), |_| ControlFlow::Continue(()));
+    read_trace_file(&mut (&mut input).take(1 << 20), LIMITS, shift, &is_cancelled, &mut send);
+    assert_eq!(input.1, 10_000);
+}
+
+#[test]
+fn large_processes_are_not_sent_with_every_span_or_scope() {
+    let spans = (1..=1_000).map(|id| {
+        let tags = format!(r#"[{{"key":"otel.scope.name","value":"{id}"}}]"#);
+        format!(r#"{{"spanID":"{id}","processID":"p{}","tags":{tags}}}"#, id % 2)
+    });
+    let spans = Vec::from_iter(spans).join(",");
+    let [a, b] = ["a", "b"].map(|name| format!(r#"{{"serviceName":"{}"}}"#, name.repeat(1 << 20)));
+    let text = format!(r#"{{"traceID":"1","spans":[{spans}],"processes":{{"p0":{a},"p1":{b}}}}}"#);
+    let (limits, mut spans, mut bytes) =
+        (ImportLimits { record_bytes_max: 8 << 20, ..LIMITS }, 0, 0);
+    read_trace_file(&mut text.as_bytes(), limits, TimeShift::default(), &|| false, &mut |batch| {
+        (spans, bytes) = (spans + batch.span_count(), bytes + batch.encode().len());
+        ControlFlow::Continue(())
+    });
+    assert!(spans == 1_000 && bytes < 2 * text.len(), "{spans} spans in {bytes} bytes");
 }

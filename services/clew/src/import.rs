@@ -16,6 +16,7 @@ use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use clew_import::{ImportLimits, TimeShift};
+use clew_runtime::fair_semaphore::{FairPermit, FairSemaphore};
 use clew_runtime::{Clock, TaskSpawner};
 use clew_tools::http_client::causes;
 use clew_tools::import::{
@@ -25,7 +26,7 @@ use clew_tools::import::{
 use clew_wiring::Config;
 use futures::StreamExt as _;
 use reqwest::redirect::Policy;
-use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
+use tokio::sync::OnceCell;
 use tower::ServiceExt as _;
 
 /// A file is kept in memory, because shifting its timestamps reads it twice.
@@ -34,8 +35,12 @@ const BODY_BYTES_MAX: usize = 64 << 20;
 const LIMITS: ImportLimits =
     ImportLimits { record_bytes_max: 32 << 20, decompressed_bytes_max: 1 << 30 };
 
-/// Imports that run at the same time, and how long another one waits for its turn.
-const IMPORTS_MAX: usize = 2;
+/// Imports that run at the same time. One tenant cannot take all slots.
+const IMPORTS_MAX: usize = 3;
+const TENANT_IMPORTS_MAX: usize = 2;
+
+/// How many others may wait for their turn, and for how long.
+const QUEUED_MAX: usize = 1_000;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long an upload may stall, and how long it may take together with its import.
@@ -48,15 +53,17 @@ const RETRY_LIMITS: RetryLimits =
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+const TENANT_HEADER: &str = "x-scope-orgid";
+
 /// What the distributor needs to know about the caller.
-static FORWARDED_HEADERS: [HeaderName; 2] =
-    [AUTHORIZATION, HeaderName::from_static("x-scope-orgid")];
+static FORWARDED_HEADERS: [HeaderName; 2] = [AUTHORIZATION, HeaderName::from_static(TENANT_HEADER)];
 
 /// Handles the imports of a process.
 pub(crate) struct ImportService {
     is_enabled: bool,
     distributor: Option<DistributorRoute>,
-    slots: Arc<Semaphore>,
+    is_multitenant: bool,
+    slots: FairSemaphore,
     /// Threads of its own, because a reader waits for the distributor.
     tasks: TaskSpawner,
     clock: Clock,
@@ -78,7 +85,8 @@ impl ImportService {
         ImportService {
             is_enabled: config.querier.import_enabled,
             distributor: otlp.map(DistributorRoute::Local).or(remote),
-            slots: Arc::new(Semaphore::new(IMPORTS_MAX)),
+            is_multitenant: config.multitenancy_enabled,
+            slots: FairSemaphore::new(IMPORTS_MAX, QUEUED_MAX, clock),
             tasks: TaskSpawner::new(IMPORTS_MAX),
             clock: clock.clone(),
         }
@@ -138,7 +146,7 @@ impl ImportService {
     async fn admit(
         &self,
         head: &Parts,
-    ) -> Result<(&DistributorRoute, bool, OwnedSemaphorePermit), PushFailure> {
+    ) -> Result<(&DistributorRoute, bool, FairPermit), PushFailure> {
         if !self.is_enabled {
             let message = "imports are turned off on this port (querier.import_enabled): use \
                            `clew import --otlp-url`";
@@ -157,8 +165,7 @@ impl ImportService {
                            querier.import_otlp_url, or use `clew import --otlp-url`";
             refusal(StatusCode::CONFLICT, message)
         })?;
-        let slot = self.clock.timeout(QUEUE_TIMEOUT, self.slots.clone().acquire_owned()).await;
-        let slot = slot.and_then(Result::ok).ok_or_else(|| PushFailure {
+        let slot = self.acquire_slot(&head.headers).await.ok_or_else(|| PushFailure {
             retry_after: Some(RETRY_DELAY),
             ..refusal(
                 StatusCode::TOO_MANY_REQUESTS,
@@ -166,6 +173,15 @@ impl ImportService {
             )
         })?;
         Ok((distributor, shift_to_now, slot))
+    }
+
+    async fn acquire_slot(&self, headers: &HeaderMap) -> Option<FairPermit> {
+        // The distributor refuses an invalid tenant.
+        let tenant = headers.get(TENANT_HEADER).filter(|_| self.is_multitenant);
+        let tenant = tenant.and_then(|tenant| tenant.to_str().ok()).unwrap_or_default();
+        let slot = self.slots.enqueue_with_limit(tenant, TENANT_IMPORTS_MAX)?;
+        self.clock.timeout(QUEUE_TIMEOUT, slot.granted()).await?;
+        Some(slot)
     }
 
     async fn receive(&self, body: &mut BodyDataStream) -> Result<Bytes, PushFailure> {
@@ -233,7 +249,7 @@ fn failure_response(failure: &PushFailure) -> Response {
 #[derive(Clone)]
 struct UploadedFile {
     bytes: Bytes,
-    _slot: Arc<OwnedSemaphorePermit>,
+    _slot: Arc<FairPermit>,
 }
 
 impl Read for UploadedFile {

@@ -72,7 +72,9 @@ fn read_batches(
 ) -> (impl Future<Output = FileReport>, mpsc::Receiver<SpanBatch>) {
     let (queue, batches) = mpsc::channel(QUEUED_BATCHES);
     let read = move || {
-        read_trace_file(&mut input, limits, shift, &mut |batch| match queue.blocking_send(batch) {
+        read_trace_file(&mut input, limits, shift, &|| queue.is_closed(), &mut |batch| match queue
+            .blocking_send(batch)
+        {
             Ok(()) => ControlFlow::Continue(()),
             Err(_) => ControlFlow::Break(()),
         })

@@ -4,16 +4,14 @@ use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::raw::{RawJson, VALUE_BYTES_MAX, without_position};
+use super::jaeger;
+use super::raw::{RawJson, without_position};
 use crate::collector::SpanCollector;
 use crate::error::ReadError;
 use crate::grafana;
 
 /// The memory that a member takes besides its text.
 const MEMBER_OVERHEAD_BYTES: usize = 128;
-
-/// Limits the memory for the processes of a trace.
-const PROCESSES_MAX: usize = 100_000;
 
 /// The members of an object that were not streamed.
 #[derive(Default)]
@@ -67,7 +65,7 @@ impl JsonRecord {
             return convert_zipkin_span(&members, collector);
         }
         if let Some(spans) = get("spans").filter(|_| has("traceID") || has("processes")) {
-            return convert_jaeger_trace(get("traceID"), spans, get("processes"), collector);
+            return jaeger::convert_trace(get("traceID"), spans, get("processes"), collector);
         }
         if let Some(fields) = get("schema").and_then(|schema| schema.get("fields")) {
             let columns = get("data").and_then(|data| data.get("values"));
@@ -124,41 +122,4 @@ fn convert_zipkin_span(
             Ok(())
         }
     }
-}
-
-/// Converts span by span, so that an invalid one is skipped alone.
-fn convert_jaeger_trace(
-    trace_id: Option<RawJson<'_>>,
-    spans: RawJson<'_>,
-    processes: Option<RawJson<'_>>,
-    collector: &mut SpanCollector<'_>,
-) -> Result<(), ReadError> {
-    let trace_id = trace_id.map(RawJson::text).filter(|id| id.len() < 64).unwrap_or("null");
-    let processes = processes.into_iter().flat_map(RawJson::members);
-    let processes: BTreeMap<_, _> = processes.take(PROCESSES_MAX).collect();
-    for span in spans.elements() {
-        let id = span.get("processID").and_then(RawJson::as_name);
-        if id.is_some() && processes.len() == PROCESSES_MAX {
-            collector.skip("too_large", 1, "a trace has too many processes");
-            continue;
-        }
-        let process = id.and_then(|id| processes.get_key_value(id));
-        let process = process.map(|(id, process)| format!("\"{id}\":{}", process.text()));
-        let (span, process) = (span.text(), process.unwrap_or_default());
-        if span.len() + process.len() > VALUE_BYTES_MAX {
-            let message = format_args!("a span has more than {VALUE_BYTES_MAX} bytes");
-            collector.skip("too_large", 1, message);
-            continue;
-        }
-        let json =
-            format!(r#"{{"traceID":{trace_id},"spans":[{span}],"processes":{{{process}}}}}"#);
-        match clew_jaeger::json_to_otlp(json.as_bytes(), collector.limits.record_bytes_max) {
-            Ok(request) => {
-                collector.skip_rejected(&request.rejected);
-                collector.add_request("Jaeger JSON", request.bytes.into())?;
-            }
-            Err(error) => collector.skip("malformed_span", 1, without_position(&error.to_string())),
-        }
-    }
-    Ok(())
 }
