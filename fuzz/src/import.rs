@@ -32,6 +32,10 @@ pub(crate) fn seeds() -> Vec<Vec<u8>> {
         r#"{"results":{"A":{"frames":[{"schema":{"fields":[{"name":"traceID"},{"name":"spanID"},
             {"name":"operationName"},{"name":"startTime"},{"name":"duration"},{"name":"logs"}]},
             "data":{"values":[["a1"],["b2"],["get"],[1.5],[2],[[{"timestamp":2,"fields":[]}]]]}}]}}}"#,
+        r#"[main] INFO - {"resource":{},"scopeSpans":[{"spans":[{"traceId":"a1","spanId":"b2"}]}]} text"#,
+        r#"{"name":"get","context":{"trace_id":"0xa1","span_id":"0xb2","trace_state":"['{key=a, value=1}']"},
+            "kind":"SpanKind.SERVER","start_time":"2026-01-01T00:00:00.5Z","status":{"status_code":"OK"},
+            "attributes":{"a":[NaN]},"events":[{"name":"e"}],"links":[],"resource":{"attributes":{}}}"#,
         "sep=;\r\ntraceID;spanID;operationName;startTime;duration;tags\r\na1;b2;get;1.5;2;\"[{\"\"key\"\":1}]\"",
     ];
     let mut seeds: Vec<Vec<u8>> = texts.map(Vec::from).into();

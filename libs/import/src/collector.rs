@@ -114,6 +114,19 @@ impl<'a> SpanCollector<'a> {
         Ok(())
     }
 
+    /// Adds a request with a single span, or reports why that could not be converted.
+    pub(crate) fn add_span(
+        &mut self,
+        format: &'static str,
+        request: Result<Bytes, String>,
+    ) -> Result<(), ReadError> {
+        match request {
+            Ok(request) => self.add_request(format, request)?,
+            Err(message) => self.skip("malformed_span", 1, message),
+        }
+        Ok(())
+    }
+
     /// Reports a loss. `spans` is 0 if they cannot be counted.
     pub(crate) fn skip(&mut self, reason: &str, spans: u64, message: impl Display) {
         self.report.skipped.add(reason, spans, format_args!("{}{message}", self.position));

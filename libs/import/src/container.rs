@@ -23,8 +23,11 @@ const ZSTD_WINDOW_LOGS: (u32, u32) = (23, 27);
 
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
-const UNKNOWN_FORMAT: &str = "the format is unknown: use OTLP in JSON or protobuf, or a download \
-                              from Tempo, Grafana, Jaeger or Zipkin";
+pub(crate) const UNKNOWN_FORMAT: &str = "the format is unknown: use OTLP in JSON or protobuf, the \
+    output of Python's console exporter, or a download from Tempo, Grafana, Jaeger or Zipkin";
+
+/// Begins the colours in a log.
+const ESCAPE: u8 = 0x1b;
 
 enum FileLayer {
     Gzip,
@@ -88,7 +91,8 @@ fn read_layer(
 
 fn detect_layer(head: &[u8]) -> Result<FileLayer, &'static str> {
     // Protobuf also starts with a line feed, but soon has a tag that is a control character.
-    let is_text = head.iter().all(|byte| *byte >= b' ' || byte.is_ascii_whitespace());
+    let is_text =
+        head.iter().all(|byte| matches!(*byte, ESCAPE | b' '..) || byte.is_ascii_whitespace());
     let text = head.strip_prefix(UTF8_BOM).unwrap_or(head).trim_ascii_start();
     if let Some(encoding) = WideEncoding::detect(head) {
         return Ok(FileLayer::WideText(encoding));
@@ -113,8 +117,8 @@ fn detect_layer(head: &[u8]) -> Result<FileLayer, &'static str> {
         _ if json::is_json(text) => Ok(FileLayer::Json),
         _ if grafana::is_csv(text) => Ok(FileLayer::GrafanaCsv),
         _ if text.starts_with(b"<") => Err("it is a web page or XML, such as a login page"),
-        // A file that was rotated or cut in the middle of a line.
-        _ if is_text && json::has_otlp_line(text) => Ok(FileLayer::Json),
+        // A log, or a file that was cut in the middle of a line.
+        _ if is_text => Ok(FileLayer::Json),
         _ => Err(UNKNOWN_FORMAT),
     }
 }

@@ -60,11 +60,6 @@ fn add_row(
     row: Result<FrameRow, String>,
     collector: &mut SpanCollector<'_>,
 ) -> Result<(), ReadError> {
-    match row.and_then(|row| row.to_otlp()) {
-        Ok(request) => collector.add_request(format, request),
-        Err(message) => {
-            collector.skip("malformed_span", 1, message);
-            Ok(())
-        }
-    }
+    let request = row.and_then(|row| row.to_otlp(collector));
+    collector.add_span(format, request)
 }

@@ -1,8 +1,11 @@
 //! JSON documents, one after another. Arrays, and the objects in which APIs wrap their results, are
-//! streamed. Any other object is a record, which is recognised by its keys.
+//! streamed. Any other object is a record, which is recognised by its keys. The documents may be
+//! part of the output of a program, between the other lines of its log.
 
 mod jaeger;
 pub(crate) mod otlp;
+pub(crate) mod plain;
+mod python;
 pub(crate) mod raw;
 mod record;
 mod scanner;
@@ -11,8 +14,9 @@ use std::borrow::Cow;
 use std::io::Read;
 
 use self::record::JsonRecord;
-use self::scanner::{JsonScanner, OTLP_LINE, is_comment};
+use self::scanner::{JsonScanner, is_comment};
 use crate::collector::SpanCollector;
+use crate::container::UNKNOWN_FORMAT;
 use crate::encoding::{NOT_UTF8, decode_text};
 use crate::error::ReadError;
 
@@ -26,36 +30,63 @@ pub(crate) fn is_json(text: &[u8]) -> bool {
     matches!(first, None | Some([b'{' | b'[', ..]))
 }
 
-/// Whether a line of `text` is one of the collector's file exporter.
-pub(crate) fn has_otlp_line(text: &[u8]) -> bool {
-    text.split(|byte| *byte == b'\n').any(|line| line.starts_with(OTLP_LINE))
-}
-
 pub(crate) fn read_documents(
     input: &mut dyn Read,
     collector: &mut SpanCollector<'_>,
 ) -> Result<(), ReadError> {
-    let mut reader = JsonReader { scanner: JsonScanner::new(input), collector };
-    while let Some(first) = reader.scanner.peek_document()? {
-        let result = match first {
-            b'{' | b'[' => reader.read_value(0),
-            _ => Err(reader.scanner.unexpected("an object or an array")),
-        };
-        let Err(error) = result else { continue };
-        reader.collector.position.line = reader.scanner.error_line();
-        let ReadError::Malformed(message) = error else { return Err(error) };
-        reader.collector.skip("malformed", 0, message);
-        reader.scanner.skip_to_next_document()?;
-    }
-    Ok(())
+    JsonReader { scanner: JsonScanner::new(input), collector, is_log: false }.read_all()
 }
 
 struct JsonReader<'i, 'c, 's> {
     scanner: JsonScanner<'i>,
     collector: &'c mut SpanCollector<'s>,
+    /// Whether spans were printed by an SDK, so that other text is to be expected.
+    is_log: bool,
 }
 
 impl JsonReader<'_, '_, '_> {
+    fn read_all(mut self) -> Result<(), ReadError> {
+        let (mut has_document, mut other_line) = (false, None);
+        while self.scanner.peek_document()?.is_some() {
+            if self.scanner.is_at_document()? {
+                has_document = true;
+                self.read_document()?;
+                continue;
+            }
+            let text = self.scanner.skip_text()?;
+            match text.damaged_line {
+                Some(line) => {
+                    self.collector.position.line = line;
+                    let message = "invalid JSON: a span is not part of a whole document";
+                    self.collector.skip("malformed", 0, message);
+                }
+                None => other_line = other_line.or(text.other_line),
+            }
+        }
+        let Some(line) = other_line else { return Ok(()) };
+        if !has_document {
+            return Err(ReadError::UnknownFormat(UNKNOWN_FORMAT));
+        }
+        self.collector.position.line = line;
+        match self.is_log {
+            true => self.collector.warn("other_text", "lines without spans are left out"),
+            false => {
+                self.collector.skip("malformed", 0, "invalid JSON: expected an object or an array")
+            }
+        }
+        Ok(())
+    }
+
+    fn read_document(&mut self) -> Result<(), ReadError> {
+        let result = self.read_value(0);
+        self.is_log |= std::mem::take(&mut self.scanner.is_in_log_line);
+        let Err(error) = result else { return Ok(()) };
+        self.collector.position.line = self.scanner.error_line();
+        let ReadError::Malformed(message) = error else { return Err(error) };
+        self.collector.skip("malformed", 0, message);
+        Ok(self.scanner.skip_damaged_document()?)
+    }
+
     fn read_value(&mut self, depth: u32) -> Result<(), ReadError> {
         if depth > DEPTH_MAX {
             return Err(ReadError::Malformed("the JSON is nested too deeply".to_owned()));
@@ -81,6 +112,12 @@ impl JsonReader<'_, '_, '_> {
         while let Some(key) = self.scanner.next_key()? {
             match (&*normalize_key(&key), self.scanner.peek()?) {
                 ("resourcespans" | "batches", b'[') => self.read_resources()?,
+                ("scopespans" | "instrumentationlibraryspans", b'[') => {
+                    self.is_log = true;
+                    self.read_bare_resource(record)?;
+                    self.scanner.next_request = None;
+                    return Ok(());
+                }
                 // Tempo, Jaeger's API v3, and Grafana's query inspector.
                 ("trace" | "result" | "response", b'{')
                 // Jaeger, Tempo's search, and Grafana's responses and panel data.
@@ -104,7 +141,8 @@ impl JsonReader<'_, '_, '_> {
             }
             record.is_wrapper = true;
         }
-        self.scanner.is_in_request = false;
+        self.scanner.next_request = None;
+        self.is_log |= python::is_span(&record.members);
         self.collector.position.line = line;
         record.convert(self.collector)
     }

@@ -163,3 +163,19 @@ fn large_processes_are_not_sent_with_every_span_or_scope() {
     });
     assert!(spans == 1_000 && bytes < 2 * text.len(), "{spans} spans in {bytes} bytes");
 }
+
+#[test]
+fn a_log_line_that_is_cut_off_anywhere_does_not_affect_the_next() {
+    let [first, second] = ["a", "next"]
+        .map(|name| format!(r#"{{"resource":{{}},"scopeSpans":[{{"spans":[{}]}}]}}"#, span(name)));
+    for prefix in ["", "INFO: ", "[main] INFO {user=1} - "] {
+        for cut in r#"{"resource":"#.len()..first.len() {
+            let text = format!("{prefix}{}\n{prefix}{second}\nbye\n", &first[..cut]);
+            let (names, reasons) = read(&mut text.as_bytes());
+            assert_eq!(names.last().map(String::as_str), Some("next"), "{text}");
+            assert_eq!(reasons, ["malformed"], "{text}");
+        }
+        let rotated = format!("{}\n{prefix}{second}", &first[40..]);
+        assert_reads(rotated.as_bytes(), &["next"], &["malformed"]);
+    }
+}

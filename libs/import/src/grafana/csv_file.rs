@@ -60,6 +60,12 @@ pub(crate) fn read_csv(
         if record.iter().all(|cell| cell.trim_ascii().is_empty()) {
             continue;
         }
+        let has_extra_cell = record.iter().skip(columns.len()).any(|cell| !cell.is_empty());
+        if has_extra_cell || columns.iter().skip(record.len()).any(Option::is_some) {
+            let (cells, names) = (record.len(), columns.len());
+            let message = format_args!("the row has {cells} cells, but the header has {names}");
+            collector.warn("cell_count", message);
+        }
         let cells = columns.iter().zip(&record).filter_map(|(name, cell)| {
             let text = decode_text(cell.trim_ascii());
             if let Cow::Owned(_) = text {

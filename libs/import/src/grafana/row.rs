@@ -6,7 +6,9 @@ use bytes::Bytes;
 use clew_model::translated::jaeger;
 use serde_json::{Value, json};
 
+use crate::collector::SpanCollector;
 use crate::json::otlp::{pad_id, transcode_request};
+use crate::json::plain::{as_list, parse_span_kind, parse_status_code, to_key_value, to_text};
 use crate::json::raw::parse_value;
 
 /// The columns of Grafana's `TraceSpanRow`.
@@ -30,8 +32,6 @@ pub(super) const COLUMNS: [&str; 17] = [
     "tags",
 ];
 
-const KINDS: [&str; 5] = ["internal", "server", "client", "producer", "consumer"];
-
 /// In milliseconds, this is the year 5138. Frames from Zipkin have their logs in microseconds.
 const MICROSECONDS_MIN: f64 = 1e14;
 
@@ -40,16 +40,23 @@ pub(super) struct FrameRow(pub(super) BTreeMap<&'static str, Value>);
 
 impl FrameRow {
     /// A request with the span of this row.
-    pub(super) fn to_otlp(&self) -> Result<Bytes, String> {
+    pub(super) fn to_otlp(&self, collector: &mut SpanCollector<'_>) -> Result<Bytes, String> {
         let start = to_timestamp(self.parse_number("startTime")?);
+        if let Some(time) = self.cell("startTime").as_str().filter(|time| is_rounded(time)) {
+            let message = format_args!("startTime {time} is rounded: use the original download");
+            collector.warn("rounded_time", message);
+        }
         let end = start.saturating_add(round(self.parse_number("duration")? * 1e6));
         let parent = pad_id(self.text("parentSpanID").trim(), 16);
         let trace_id = pad_id(self.text("traceID").trim(), 32);
         let mut tags = self.parse_list("tags")?;
-        let (kind, status) = (self.take_kind(&mut tags), self.take_status(&mut tags));
+        let kind = self.take_kind(&mut tags, collector);
+        let status = self.take_status(&mut tags, collector);
         let links = self.parse_list("references")?;
-        let links = links.iter().map(to_link);
-        let links = links.filter(|link| link["spanId"] != parent || link["traceId"] != trace_id);
+        let mut links = links.iter().map(to_link).collect::<Result<Vec<_>, _>>()?;
+        links.retain(|link| link["spanId"] != parent || link["traceId"] != trace_id);
+        let events =
+            self.parse_list("logs")?.iter().map(to_event).collect::<Result<Vec<_>, _>>()?;
         let span = json!({
             "traceId": trace_id,
             "spanId": pad_id(self.text("spanID").trim(), 16),
@@ -60,8 +67,8 @@ impl FrameRow {
             "startTimeUnixNano": start,
             "endTimeUnixNano": end,
             "attributes": to_attributes(&tags),
-            "events": self.parse_list("logs")?.iter().map(to_event).collect::<Vec<_>>(),
-            "links": links.collect::<Vec<_>>(),
+            "events": events,
+            "links": links,
             "status": status,
         });
         let mut service_tags = self.parse_list("serviceTags")?;
@@ -82,15 +89,30 @@ impl FrameRow {
         transcode_request(&request.to_string())
     }
 
-    fn text(&self, column: &str) -> &str {
-        self.0.get(column).and_then(Value::as_str).unwrap_or_default()
+    fn cell(&self, column: &str) -> &Value {
+        self.0.get(column).unwrap_or(&Value::Null)
+    }
+
+    fn text(&self, column: &str) -> String {
+        to_text(self.cell(column))
     }
 
     fn parse_number(&self, column: &str) -> Result<f64, String> {
-        let cell = self.0.get(column).unwrap_or(&Value::Null);
-        let number = cell.as_f64().or_else(|| cell.as_str()?.trim().parse().ok());
-        number.filter(|number| number.is_finite() && *number >= 0.0).ok_or_else(|| {
-            format!("{column} is {cell}, not milliseconds: download the data without formatting")
+        parse_millis(self.cell(column), column)
+    }
+
+    /// An unknown value is reported and left unset, because the span is worth more than the cell.
+    fn parse_enum(
+        &self,
+        column: &str,
+        parse: fn(&Value) -> Option<u8>,
+        collector: &mut SpanCollector<'_>,
+    ) -> u8 {
+        let cell = self.cell(column);
+        parse(cell).unwrap_or_else(|| {
+            let message = format_args!("{column} {cell} is unknown, so the span has none");
+            collector.warn(&format!("unknown_{}", column.to_ascii_lowercase()), message);
+            0
         })
     }
 
@@ -104,35 +126,31 @@ impl FrameRow {
             cell => cell.cloned().unwrap_or_default(),
         };
         match value {
-            Value::Array(elements) => Ok(elements),
+            Value::Array(elements) if elements.iter().all(Value::is_object) => Ok(elements),
             Value::Null => Ok(Vec::new()),
-            _ => Err(format!("{column} is not a list")),
+            _ => Err(format!("{column} is not a list of objects")),
         }
     }
 
     /// Frames from Jaeger and Zipkin have the kind as a tag.
-    fn take_kind(&self, tags: &mut Vec<Value>) -> usize {
-        let parse =
-            |name: &str| KINDS.iter().position(|kind| kind.eq_ignore_ascii_case(name.trim()));
-        let from_tag = |tag: &Value| parse(tag.as_str()?);
-        let kind = match self.0.get("kind") {
-            Some(cell) => from_tag(cell),
-            None => take_tag(tags, &["span.kind", "kind"], from_tag),
-        };
-        kind.map_or(0, |position| position + 1)
+    fn take_kind(&self, tags: &mut Vec<Value>, collector: &mut SpanCollector<'_>) -> u8 {
+        if self.0.contains_key("kind") {
+            return self.parse_enum("kind", parse_span_kind, collector);
+        }
+        // A tag `kind` with a number belongs to the application.
+        let is_name = |tag: &Value| to_text(tag).contains(char::is_alphabetic);
+        let parse = |tag: &Value| parse_span_kind(tag).filter(|_| is_name(tag));
+        take_tag(tags, &["span.kind", "kind"], parse).unwrap_or(0)
     }
 
     /// Frames from Jaeger and Zipkin have the status as tags.
-    fn take_status(&self, tags: &mut Vec<Value>) -> Value {
-        let parse_code = |code: &Value| match to_text(code).trim().to_ascii_lowercase().as_str() {
-            "1" | "ok" => Some(1),
-            "2" | "error" => Some(2),
-            _ => None,
-        };
-        if let Some(code) = self.0.get("statusCode") {
-            return json!({ "code": parse_code(code), "message": self.text("statusMessage") });
+    fn take_status(&self, tags: &mut Vec<Value>, collector: &mut SpanCollector<'_>) -> Value {
+        if self.0.contains_key("statusCode") {
+            let code = self.parse_enum("statusCode", parse_status_code, collector);
+            return json!({ "code": code, "message": self.text("statusMessage") });
         }
-        let code = take_tag(tags, &["otel.status_code"], parse_code);
+        let parse = |tag: &Value| parse_status_code(tag).filter(|code| *code != 0);
+        let code = take_tag(tags, &["otel.status_code"], parse);
         let error = take_tag(tags, &["error"], |value| (to_text(value) == "true").then_some(2));
         let message = take_tag(tags, &["otel.status_description"], |value| Some(to_text(value)));
         json!({ "code": code.or(error), "message": message })
@@ -152,12 +170,16 @@ fn take_tag<T>(
     Some(value)
 }
 
-fn to_text(value: &Value) -> String {
-    value.as_str().map_or_else(|| value.to_string(), str::to_owned)
+fn parse_millis(value: &Value, name: &str) -> Result<f64, String> {
+    let number = value.as_f64().or_else(|| value.as_str()?.trim().parse().ok());
+    number.filter(|number| number.is_finite() && *number >= 0.0).ok_or_else(|| {
+        format!("{name} is {value}, not milliseconds: download the data without formatting")
+    })
 }
 
-fn as_list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
+/// Whether a time looks like `1.70001E+12`, as a spreadsheet saves it.
+fn is_rounded(time: &str) -> bool {
+    time.split_once(['e', 'E']).is_some_and(|(digits, _)| digits.len() < "1.700000000".len())
 }
 
 #[allow(clippy::cast_possible_truncation, reason = "the cast saturates")]
@@ -170,42 +192,25 @@ fn to_timestamp(time: f64) -> u64 {
     round(if time < MICROSECONDS_MIN { time * 1e3 } else { time }).saturating_mul(1_000)
 }
 
-fn to_event(log: &Value) -> Value {
-    let mut fields = as_list(&log["fields"]).to_vec();
+fn to_event(log: &Value) -> Result<Value, String> {
+    let mut fields = as_list(&log["fields"], "`fields` of a log")?.to_vec();
     let as_name = |value: &Value| value.as_str().map(str::to_owned);
     let name =
         as_name(&log["name"]).or_else(|| take_tag(&mut fields, &["event", "annotation"], as_name));
-    let time = log["timestamp"].as_f64().map(to_timestamp);
-    json!({ "timeUnixNano": time, "name": name, "attributes": to_attributes(&fields) })
+    let time = match &log["timestamp"] {
+        Value::Null => 0,
+        time => to_timestamp(parse_millis(time, "the timestamp of a log")?),
+    };
+    Ok(json!({ "timeUnixNano": time, "name": name, "attributes": to_attributes(&fields) }))
 }
 
-fn to_link(reference: &Value) -> Value {
-    let id = |key: &str, digits| pad_id(reference[key].as_str().unwrap_or_default(), digits);
-    let attributes = to_attributes(as_list(&reference["tags"]));
-    json!({ "traceId": id("traceID", 32), "spanId": id("spanID", 16), "attributes": attributes })
+fn to_link(reference: &Value) -> Result<Value, String> {
+    let id = |key: &str, digits| pad_id(&to_text(&reference[key]), digits);
+    let (trace_id, span_id) = (id("traceID", 32), id("spanID", 16));
+    let attributes = to_attributes(as_list(&reference["tags"], "`tags` of a reference")?);
+    Ok(json!({ "traceId": trace_id, "spanId": span_id, "attributes": attributes }))
 }
 
 fn to_attributes(tags: &[Value]) -> Vec<Value> {
     tags.iter().map(|tag| to_key_value(&to_text(&tag["key"]), &tag["value"])).collect()
-}
-
-fn to_key_value(key: &str, value: &Value) -> Value {
-    json!({ "key": key, "value": to_any_value(value) })
-}
-
-fn to_any_value(value: &Value) -> Value {
-    match value {
-        Value::Null => json!({}),
-        Value::Bool(_) => json!({ "boolValue": value }),
-        Value::Number(number) if number.is_i64() => json!({ "intValue": value }),
-        Value::Number(_) => json!({ "doubleValue": value }),
-        Value::String(_) => json!({ "stringValue": value }),
-        Value::Array(values) => {
-            json!({ "arrayValue": { "values": values.iter().map(to_any_value).collect::<Vec<_>>() } })
-        }
-        Value::Object(members) => {
-            let values = members.iter().map(|(key, value)| to_key_value(key, value));
-            json!({ "kvlistValue": { "values": values.collect::<Vec<_>>() } })
-        }
-    }
 }

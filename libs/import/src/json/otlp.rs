@@ -8,6 +8,8 @@ use clew_model::wire::{ProtobufReader, begin_message, end_message, put_bytes_fie
 use serde_json::{Map, Value};
 
 use super::raw::parse_value;
+use super::record::JsonRecord;
+use super::scanner::{OTLP_LINE, RESOURCE_LINE};
 use super::{JsonReader, normalize_key};
 use crate::batch::CHILDREN;
 use crate::collector::{NO_SCAN_LIMITS, SpanCollector};
@@ -90,17 +92,44 @@ enum OtlpLevel {
 impl JsonReader<'_, '_, '_> {
     /// Reads the array `resourceSpans`.
     pub(super) fn read_resources(&mut self) -> Result<(), ReadError> {
-        self.scanner.is_in_request = true;
-        self.read_objects(|reader| {
-            let mut pending = PendingResource::default();
-            let result = reader.read_resource(&mut pending);
-            // The spans before an error are kept, unless their resource would have followed.
-            let is_complete = result.is_ok() || !pending.resource.fields.is_empty();
-            if is_complete && !matches!(result, Err(ReadError::Stopped)) {
-                pending.flush(reader.collector)?;
+        self.scanner.next_request = Some(OTLP_LINE);
+        self.read_objects(|reader| reader.deliver_resource(Self::read_resource))
+    }
+
+    /// Reads the rest of a `ResourceSpans` outside of a request, as Java logs it, from its array
+    /// `scopeSpans` on. `record` has the members before that.
+    pub(super) fn read_bare_resource(&mut self, record: JsonRecord) -> Result<(), ReadError> {
+        self.scanner.next_request = Some(RESOURCE_LINE);
+        self.deliver_resource(|reader, pending| {
+            pending.resource.defect =
+                record.is_too_large.then(|| "its resource is too large".to_owned());
+            for (key, value) in record.members {
+                if let name @ ("resource" | "schemaurl") = &*normalize_key(&key) {
+                    reader.add_field(
+                        OtlpLevel::ResourceSpans,
+                        name,
+                        Some(value),
+                        &mut pending.resource,
+                    );
+                }
             }
-            result
+            reader.read_objects(|reader| reader.read_scope(pending))?;
+            reader.read_resource(pending)
         })
+    }
+
+    fn deliver_resource(
+        &mut self,
+        read: impl FnOnce(&mut Self, &mut PendingResource) -> Result<(), ReadError>,
+    ) -> Result<(), ReadError> {
+        let mut pending = PendingResource::default();
+        let result = read(self, &mut pending);
+        // The spans before an error are kept, unless their resource would have followed.
+        let is_complete = result.is_ok() || !pending.resource.fields.is_empty();
+        if is_complete && !matches!(result, Err(ReadError::Stopped)) {
+            pending.flush(self.collector)?;
+        }
+        result
     }
 
     fn read_resource(&mut self, pending: &mut PendingResource) -> Result<(), ReadError> {
@@ -181,7 +210,18 @@ impl JsonReader<'_, '_, '_> {
         envelope: &mut PendingEnvelope,
     ) -> Result<(), ReadError> {
         let room = self.collector.limits.record_bytes_max.saturating_sub(envelope.fields.len());
-        let transcoded = match self.read_text(room)? {
+        self.read_text(room).map(|value| self.add_field(level, name, value, envelope))
+    }
+
+    /// `value` is `None` if it was too large.
+    fn add_field(
+        &mut self,
+        level: OtlpLevel,
+        name: &str,
+        value: Option<String>,
+        envelope: &mut PendingEnvelope,
+    ) {
+        let transcoded = match value {
             None => Err(format!("its {name} is too large")),
             Some(value) => transcode_field(level, name, &value)
                 .or_else(|message| transcode_field(level, name, &repair(&value).ok_or(message)?)),
@@ -190,7 +230,7 @@ impl JsonReader<'_, '_, '_> {
             Ok(request) => request,
             Err(message) => {
                 envelope.defect = Some(message);
-                return Ok(());
+                return;
             }
         };
         let field = match level {
@@ -205,7 +245,6 @@ impl JsonReader<'_, '_, '_> {
                 _ => self.collector.skip("late_field", 0, format!("a resource or scope {message}")),
             }
         }
-        Ok(())
     }
 
     /// OTLP ignores unknown fields, but a list next to `scopeSpans` or `spans` may have spans.

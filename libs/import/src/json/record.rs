@@ -1,11 +1,12 @@
-//! An object that is recognised by its keys: a span of Zipkin, a trace of Jaeger, or a data frame.
+//! An object that is recognised by its keys: a span of Zipkin or Python, a trace of Jaeger, or a
+//! data frame.
 
 use std::collections::BTreeMap;
 
 use serde_json::Value;
 
-use super::jaeger;
 use super::raw::{RawJson, without_position};
+use super::{jaeger, python};
 use crate::collector::SpanCollector;
 use crate::error::ReadError;
 use crate::grafana;
@@ -17,9 +18,9 @@ const MEMBER_OVERHEAD_BYTES: usize = 128;
 #[derive(Default)]
 pub(super) struct JsonRecord {
     /// The text of each value, which may be invalid.
-    members: BTreeMap<String, String>,
+    pub(super) members: BTreeMap<String, String>,
     bytes: usize,
-    is_too_large: bool,
+    pub(super) is_too_large: bool,
     /// Whether it also had a member that was streamed.
     pub(super) is_wrapper: bool,
 }
@@ -28,7 +29,8 @@ impl JsonRecord {
     /// Whether a normalised key is that of logs, metrics or profiles, which the collector may write
     /// into the same file as spans.
     pub(super) fn is_other_signal(name: &str) -> bool {
-        matches!(name, "resourcelogs" | "resourcemetrics" | "resourceprofiles")
+        let signal = name.strip_prefix("resource").or_else(|| name.strip_prefix("scope"));
+        matches!(signal, Some("logs" | "metrics" | "profiles"))
     }
 
     pub(super) const fn bytes(&self) -> usize {
@@ -50,6 +52,9 @@ impl JsonRecord {
         if self.is_too_large {
             collector.skip_too_large(0, "a trace or a data frame");
             return Ok(());
+        }
+        if python::is_span(&self.members) {
+            return collector.add_span(python::FORMAT, python::to_otlp(&self.members));
         }
         let members = self.members.iter().map(|(key, text)| Ok((&**key, RawJson::new(text)?)));
         let members: BTreeMap<&str, RawJson<'_>> = match members.collect::<Result<_, String>>() {
@@ -82,13 +87,16 @@ impl JsonRecord {
     fn report(&self, members: &BTreeMap<&str, RawJson<'_>>, collector: &mut SpanCollector<'_>) {
         let text = |key: &str| members.get(key).map(|value| value.text());
         let has = |key: &str| members.contains_key(key);
+        let is_python_log = has("body") && has("severity_number");
         let mut errors = ["errors", "error"].into_iter().filter_map(text);
         if let Some(error) = errors.find(|error| !matches!(*error, "null" | "[]" | "{}" | "\"\"")) {
             collector.skip("error_response", 0, format_args!("the download has an error: {error}"));
         } else if text("status") == Some("\"PARTIAL\"") {
             let message = text("message").unwrap_or("the server says so");
             collector.warn("partial", format_args!("the downloaded trace is partial: {message}"));
-        } else if members.keys().any(|key| Self::is_other_signal(&super::normalize_key(key))) {
+        } else if is_python_log
+            || members.keys().any(|key| Self::is_other_signal(&super::normalize_key(key)))
+        {
             collector.warn("other_signal", "logs, metrics and profiles are left out");
         } else if has("traceID") && (has("rootServiceName") || has("startTimeUnixNano")) {
             let message = "this is the result of a search: download the traces themselves";

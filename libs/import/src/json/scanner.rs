@@ -15,10 +15,29 @@ const KEY_BYTES_MAX: usize = 256;
 /// How the lines of the collector's file exporter start.
 pub(super) const OTLP_LINE: &[u8] = b"{\"resourceSpans\"";
 
+/// How the messages of Java's logging exporter start.
+pub(super) const RESOURCE_LINE: &[u8] = b"{\"resource\":";
+
+/// Text with one of these is a damaged document, and not just a line of a log.
+const SPAN_FRAGMENTS: [&[u8]; 5] =
+    [b"\"spanId\"", b"\"spanId\\\"", b"\"span_id\"", b"\"end_time\"", b"}]}]"];
+
+/// How far to look for the first element of an array.
+const ARRAY_LOOKAHEAD: usize = 64;
+
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
 
 pub(super) fn is_comment(line: &[u8]) -> bool {
     matches!(line, [b'#', b' ', ..] | [b'/', b'/', b' ', ..] | [b'`', b'`', b'`', ..])
+}
+
+/// What was between two documents.
+#[derive(Default)]
+pub(super) struct SkippedText {
+    /// The first line without a document.
+    pub(super) other_line: Option<u64>,
+    /// The first line with a part of a span.
+    pub(super) damaged_line: Option<u64>,
 }
 
 pub(super) struct JsonScanner<'a> {
@@ -27,9 +46,11 @@ pub(super) struct JsonScanner<'a> {
     at: usize,
     /// Counted from 1.
     pub(super) line: u64,
-    /// Whether this is inside an OTLP request, where a line that starts another one shows that the
-    /// previous line was cut off.
-    pub(super) is_in_request: bool,
+    /// Inside an OTLP request, how the next one would start. Such a line shows that the previous
+    /// one was cut off.
+    pub(super) next_request: Option<&'static [u8]>,
+    /// Whether the document follows the prefix of a logger, so that it must end in its line.
+    pub(super) is_in_log_line: bool,
     /// Whether the last error left the position at the start of a line.
     is_at_line_start: bool,
 }
@@ -37,12 +58,20 @@ pub(super) struct JsonScanner<'a> {
 impl<'a> JsonScanner<'a> {
     pub(super) fn new(input: &'a mut dyn Read) -> JsonScanner<'a> {
         let buffer = Vec::new();
-        JsonScanner { input, buffer, at: 0, line: 1, is_in_request: false, is_at_line_start: false }
+        JsonScanner {
+            input,
+            buffer,
+            at: 0,
+            line: 1,
+            next_request: None,
+            is_in_log_line: false,
+            is_at_line_start: false,
+        }
     }
 
     /// The first byte of the next document, if there is one.
     pub(super) fn peek_document(&mut self) -> Result<Option<u8>, ReadError> {
-        self.is_in_request = false;
+        self.next_request = None;
         loop {
             match self.skip_whitespace()? {
                 // Files that were concatenated each bring their own mark.
@@ -55,7 +84,10 @@ impl<'a> JsonScanner<'a> {
                         self.at += 1;
                     }
                 }
-                next => return Ok(next),
+                next => {
+                    self.next_request = self.starts_with(RESOURCE_LINE)?.then_some(RESOURCE_LINE);
+                    return Ok(next);
+                }
             }
         }
     }
@@ -123,19 +155,56 @@ impl<'a> JsonScanner<'a> {
         }
     }
 
-    /// After an error, moves to the next line that starts an object or an array.
-    pub(super) fn skip_to_next_document(&mut self) -> Result<(), ReadError> {
-        let mut is_line_start = std::mem::take(&mut self.is_at_line_start);
+    /// Whether an object or an array starts here, and not a line such as `[main] INFO`.
+    pub(super) fn is_at_document(&mut self) -> io::Result<bool> {
+        if !self.starts_with(b"[")? {
+            return self.starts_with(b"{");
+        }
+        self.fill(ARRAY_LOOKAHEAD)?;
+        let element = self.buffer[self.at + 1..].trim_ascii_start();
+        Ok(matches!(element, [] | [b'{' | b'[' | b']' | b'"', ..]) || element.starts_with(b"null"))
+    }
+
+    /// After an error, moves to the next document in a later line.
+    pub(super) fn skip_damaged_document(&mut self) -> io::Result<()> {
+        if !std::mem::take(&mut self.is_at_line_start) {
+            while self.fill(1)? && self.buffer[self.at] != b'\n' {
+                self.at += 1;
+            }
+        } else if self.is_at_document()? {
+            return Ok(());
+        }
+        self.skip_text().map(drop)
+    }
+
+    /// Moves to the next document at the start of a line, or to OTLP after the prefix of a logger.
+    pub(super) fn skip_text(&mut self) -> io::Result<SkippedText> {
+        let (mut text, mut previous) = (SkippedText::default(), b'\n');
         while self.fill(1)? {
             let byte = self.buffer[self.at];
-            if is_line_start && matches!(byte, b'{' | b'[') {
-                break;
+            // An element of an array is part of a document whose start is missing.
+            if byte == b'{'
+                && !matches!(previous, b',' | b'[')
+                && self.starts_with_any(&[OTLP_LINE, RESOURCE_LINE])?
+            {
+                self.is_in_log_line = true;
+                return Ok(text);
             }
-            is_line_start = byte == b'\n';
-            self.line += u64::from(is_line_start);
+            if matches!(byte, b'"' | b'}') && self.starts_with_any(&SPAN_FRAGMENTS)? {
+                text.damaged_line.get_or_insert(self.line);
+            }
             self.at += 1;
+            previous = if byte == b' ' { previous } else { byte };
+            if byte == b'\n' {
+                text.other_line.get_or_insert(self.line);
+                self.line += 1;
+                if self.is_at_document()? {
+                    break;
+                }
+            }
         }
-        Ok(())
+        text.other_line.get_or_insert(self.line);
+        Ok(text)
     }
 
     /// The line in which the last error is.
@@ -162,7 +231,9 @@ impl<'a> JsonScanner<'a> {
     fn pass_line_feed(&mut self, is_in_string: bool) -> Result<(), ReadError> {
         self.at += 1;
         self.line += 1;
-        if is_in_string || self.is_in_request && self.starts_with(OTLP_LINE)? {
+        let starts_request =
+            self.next_request.map_or(Ok(false), |start| self.starts_with(start))?;
+        if is_in_string || self.is_in_log_line || starts_request {
             self.is_at_line_start = true;
             return Err(ReadError::Malformed("invalid JSON: the line is cut off".to_owned()));
         }
@@ -176,6 +247,10 @@ impl<'a> JsonScanner<'a> {
 
     fn starts_with(&mut self, prefix: &[u8]) -> io::Result<bool> {
         Ok(self.fill(prefix.len())? && self.buffer[self.at..].starts_with(prefix))
+    }
+
+    fn starts_with_any(&mut self, prefixes: &[&[u8]]) -> io::Result<bool> {
+        prefixes.iter().try_fold(false, |found, prefix| Ok(found || self.starts_with(prefix)?))
     }
 
     /// Returns whether `count` more bytes are in the buffer.
