@@ -707,7 +707,7 @@ paths:
       summary: List and call tools for assistants
       tags: [Search]
       x-permission: read
-      description: The Model Context Protocol over streamable HTTP, without sessions. `tools/list` describes the tools.
+      description: The Model Context Protocol over streamable HTTP, without sessions. `tools/list` describes the tools. With an identity provider, a 401 points to the metadata of RFC 9728.
       parameters:
         - $ref: "#/components/parameters/Tenant"
         - $ref: "#/components/parameters/AllowPartial"
@@ -724,7 +724,7 @@ paths:
             application/json: {schema: {type: object}}
         "202": {description: A notification was accepted.}
         "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden", description: "A permission is missing, or `Origin` is another site."}
+        "403": {$ref: "#/components/responses/Forbidden", description: "A permission is missing, or `Origin` is not allowed."}
         default:
           description: The request is not valid in the protocol.
           content:

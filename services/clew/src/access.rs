@@ -6,6 +6,7 @@ mod file;
 mod keys;
 mod port;
 mod refusal;
+mod resource_metadata;
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -33,6 +34,7 @@ use self::audit::peer_address;
 use self::file::AccessFile;
 use self::keys::JwksSource;
 pub(crate) use self::port::PortKind;
+use self::resource_metadata::ResourceMetadata;
 use crate::http_client::FileFetcher;
 use crate::protocol_ports::enabled_ports;
 
@@ -47,6 +49,7 @@ struct AccessGuard {
     file: Option<AccessFile>,
     /// The identity provider, and the source of its keys.
     issuer: Option<(JwtIssuer, JwksSource)>,
+    metadata: Option<ResourceMetadata>,
     routes: RouteTable,
     clock: Clock,
     refused: IntCounterVec,
@@ -101,6 +104,7 @@ impl AccessControl {
         Ok(AccessControl(Some(Arc::new(AccessGuard {
             file,
             issuer: issuer.transpose()?,
+            metadata: ResourceMetadata::new(config),
             routes: RouteTable::new(
                 &config.querier.http_api_prefix,
                 config.access.anonymous_status,
@@ -155,12 +159,17 @@ async fn authorize_request(
     next: Next,
 ) -> Response {
     let (mut head, body) = request.into_parts();
+    let metadata = guard.metadata.as_ref().filter(|_| port == PortKind::Api);
+    if let Some(response) = metadata.and_then(|metadata| metadata.respond(&head)) {
+        return response;
+    }
     match guard.admit(port, &mut head).await {
         Ok(true) => next.run(Request::from_parts(head, body)).await,
         Ok(false) => (StatusCode::NOT_FOUND, "no such path\n").into_response(),
         Err(denial) => {
             guard.record_denial(&denial, &head);
-            refusal::denial_response(port, &denial, (head, body), &guard.clock).await
+            let challenge = metadata.and_then(|metadata| metadata.challenge(&head));
+            refusal::denial_response(port, &denial, challenge, (head, body), &guard.clock).await
         }
     }
 }

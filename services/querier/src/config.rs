@@ -40,6 +40,9 @@ pub struct QuerierConfig {
     /// Address of the distributors' OTLP/HTTP port, such as `http://distributor:4318`, to which a
     /// process without the distributor role sends [imported files](../guides/import.md).
     pub import_otlp_url: String,
+    /// Values of the header `Origin` that `/api/mcp` accepts, such as `https://clew.example`, in
+    /// addition to that of `slo.ui_url`.
+    pub mcp_allowed_origins: Vec<String>,
     /// Limits of one request.
     pub query: QueryConfig,
     /// Maximum number of queries that run at the same time.
@@ -116,6 +119,7 @@ impl Default for QuerierConfig {
             http_api_prefix: String::new(),
             logs_url: String::new(),
             import_enabled: true,
+            mcp_allowed_origins: Vec::new(),
             import_otlp_url: String::new(),
             query: QueryConfig::default(),
             concurrent_queries_max: 64,
@@ -222,7 +226,15 @@ impl QuerierConfig {
         let receiver = &self.remote_write;
         let is_address = |url: &str| url.starts_with("http://") || url.starts_with("https://");
         let is_off = receiver.url.is_empty();
-        let checks: [(&'static str, bool, String, &'static str); 18] = [
+        let checks: [(&'static str, bool, String, &'static str); 19] = [
+            (
+                "mcp_allowed_origins",
+                self.mcp_allowed_origins
+                    .iter()
+                    .all(|origin| crate::mcp::origin::parse_origin(origin).is_some()),
+                self.mcp_allowed_origins.join(", "),
+                "http:// or https:// URLs without wildcards",
+            ),
             (
                 "import_otlp_url",
                 self.import_otlp_url.is_empty() || is_address(&self.import_otlp_url),

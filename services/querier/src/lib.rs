@@ -37,6 +37,7 @@ pub use clew_ruler::http_client::{HttpClient, HttpResponse};
 pub use clew_ruler::{RemoteWriteConfig, SloConfig};
 pub use config::{DiskCacheConfig, QuerierBuildError, QuerierConfig};
 pub use jaeger::{JaegerUi, JaegerUiError};
+pub use mcp::origin::api_base_url;
 pub use querier::{Querier, QuerierDeps};
 pub use state::VersionInfo;
 pub use tempo::grpc::StreamingService;

@@ -9,7 +9,7 @@ mod attributes;
 mod call;
 mod incidents;
 mod metrics;
-mod origin;
+pub(crate) mod origin;
 mod outline;
 mod report;
 mod search;
@@ -62,7 +62,7 @@ const INSTRUCTIONS: &str = "Clew stores distributed traces. If something is slow
 /// Adds the MCP endpoint to the routes of the query APIs, which its tools call.
 pub(crate) fn add_route(routes: Router, api: &Arc<QuerierState>) -> Router {
     let server = McpServer { api: Arc::clone(api), routes: routes.clone() };
-    // An ingress can give Clew any name. `respond` compares the origin with that name.
+    // An ingress can give Clew any name. `respond` checks the origin instead.
     let config = StreamableHttpServerConfig::default()
         .disable_allowed_hosts()
         .with_legacy_session_mode(false)
@@ -81,9 +81,9 @@ async fn respond(
     request: Request,
 ) -> Response {
     let (mut head, body) = request.into_parts();
-    if !origin::is_allowed(&head, &api.config.slo.ui_url) {
+    if !origin::is_allowed(&head, &api.config) {
         let message = "web pages of other sites may not call /api/mcp: send no Origin header, or \
-            one with the host of this request";
+            add the origin to querier.mcp_allowed_origins";
         return ApiError::new(StatusCode::FORBIDDEN, message).into_response();
     }
     // Responses are never streams, so a client need not accept them.

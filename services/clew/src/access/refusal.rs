@@ -25,10 +25,12 @@ const CHALLENGES: [&str; 2] = ["Basic realm=\"Clew\", charset=\"UTF-8\"", "Beare
 const DRAINED_MAX: usize = 32 << 20;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Refuses the request.
+/// Refuses the request. `challenge` replaces the usual ones, because some clients only read the
+/// first.
 pub(super) async fn denial_response(
     port: PortKind,
     denial: &AccessDenial,
+    challenge: Option<HeaderValue>,
     (head, body): (Parts, Body),
     clock: &Clock,
 ) -> Response {
@@ -67,8 +69,9 @@ pub(super) async fn denial_response(
         response.headers_mut().insert(RETRY_AFTER, HeaderValue::from(seconds));
     }
     if status == StatusCode::UNAUTHORIZED {
-        for challenge in CHALLENGES {
-            response.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
+        let usual = || CHALLENGES.map(HeaderValue::from_static).to_vec();
+        for challenge in challenge.map_or_else(usual, |only| vec![only]) {
+            response.headers_mut().append(WWW_AUTHENTICATE, challenge);
         }
     }
     response

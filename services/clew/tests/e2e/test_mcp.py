@@ -328,9 +328,9 @@ def test_tools_have_the_permissions_and_the_tenant_of_the_caller(server, tokens,
 
 @pytest.mark.parametrize(("headers", "ui"), [
     ({"Host": "clew.example"}, "http://clew.example/tempo/#/"),
-    ({"Host": "clew.example:443", "Origin": "https://Clew.example", "X-Forwarded-Proto": "https"},
+    ({"Host": "clew.example:443", "X-Forwarded-Proto": "https"},
      "https://clew.example:443/tempo/#/"),
-    ({"X-Forwarded-Host": "o11y.example, inner", "X-Forwarded-Prefix": "/clew/", "Origin": "http://o11y.example"},
+    ({"X-Forwarded-Host": "o11y.example, inner", "X-Forwarded-Prefix": "/clew/"},
      "http://o11y.example/clew/tempo/#/"),
     ({"Host": "clew.example", "Origin": "http://other.example"}, None),
     ({"Host": "clew.example", "Origin": "http://clew.example:8080"}, None),

@@ -1,37 +1,66 @@
 //! The address under which a client reaches Clew, possibly through proxies.
 
+use std::net::IpAddr;
+
 use http::request::Parts;
 use http::uri::{Authority, Scheme};
 use http::{Uri, header};
 
+use crate::config::QuerierConfig;
+
 /// Longer hosts and prefixes are ignored, because they would become part of every response.
 const HEADER_BYTES_MAX: usize = 260;
 
-/// Whether a request comes from no web page, or from one of Clew's own site. Another site cannot
-/// set `X-Forwarded-Host`, because its preflight request is refused here.
-pub(super) fn is_allowed(head: &Parts, ui_url: &str) -> bool {
-    let configured = ui_url.parse::<Uri>().ok().and_then(|url| url.authority().cloned());
-    let own = [forwarded_host(head), host(head), configured];
+/// Whether a request comes from no web page, or from one that the settings name.
+///
+/// The host of the request only counts if no DNS server controls it. Otherwise, a foreign page
+/// could point its own name at Clew (DNS rebinding), and would then match `Host`.
+pub(super) fn is_allowed(head: &Parts, config: &QuerierConfig) -> bool {
+    let configured = config.mcp_allowed_origins.iter().chain([&config.slo.ui_url]);
+    let own = [forwarded_host(head), host(head)].into_iter().flatten().filter(is_fixed_address);
+    let own = own.flat_map(|host| [format!("http://{host}"), format!("https://{host}")]);
+    let allowed =
+        Vec::from_iter(configured.cloned().chain(own).filter_map(|url| parse_origin(&url)));
     head.headers.get_all(header::ORIGIN).iter().all(|origin| {
-        let Ok(origin) = Uri::try_from(origin.as_bytes()) else { return false };
-        let default_port = match origin.scheme_str() {
-            Some("http") => 80,
-            Some("https") => 443,
-            _ => return false,
-        };
-        own.iter().flatten().any(|own| {
-            origin.host().is_some_and(|host| host.eq_ignore_ascii_case(own.host()))
-                && origin.port_u16().unwrap_or(default_port)
-                    == own.port_u16().unwrap_or(default_port)
-        })
+        origin.to_str().ok().and_then(parse_origin).is_some_and(|origin| allowed.contains(&origin))
     })
+}
+
+/// The scheme, host and port of a URL.
+pub(crate) fn parse_origin(url: &str) -> Option<(Scheme, String, u16)> {
+    let url: Uri = url.parse().ok()?;
+    let default_port = match url.scheme_str()? {
+        "http" => 80,
+        "https" => 443,
+        _ => return None,
+    };
+    let host = url.host().filter(|host| !host.contains('*'))?.to_ascii_lowercase();
+    Some((url.scheme()?.clone(), host, url.port_u16().unwrap_or(default_port)))
+}
+
+fn is_fixed_address(authority: &Authority) -> bool {
+    let host = authority.host();
+    host.eq_ignore_ascii_case("localhost")
+        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
 }
 
 /// The URL of the web UI, without a slash at the end.
 pub(super) fn ui_base_url(head: &Parts, ui_url: &str, api_prefix: &str) -> String {
-    if !ui_url.is_empty() {
-        return ui_url.trim_end_matches('/').to_owned();
+    match ui_url {
+        "" => requested_base_url(head, api_prefix),
+        _ => ui_url.trim_end_matches('/').to_owned(),
     }
+}
+
+/// The URL under which this client reaches the API, without a slash at the end. If it uses the host
+/// of `ui_url`, that also tells the scheme and the path which a proxy may have hidden.
+pub fn api_base_url(head: &Parts, ui_url: &str, api_prefix: &str) -> String {
+    let requested = forwarded_host(head).or_else(|| host(head));
+    let is_same_host = ui_url.parse::<Uri>().is_ok_and(|url| url.authority() == requested.as_ref());
+    ui_base_url(head, if is_same_host { ui_url } else { "" }, api_prefix)
+}
+
+fn requested_base_url(head: &Parts, api_prefix: &str) -> String {
     // The binary marks the requests of a port with TLS.
     let own = head.extensions.get::<Scheme>().or(head.uri.scheme()).map(Scheme::as_str);
     let is_https = first_value(head, "x-forwarded-proto").or(own) == Some("https");
