@@ -47,8 +47,9 @@ pub use metrics::{
 };
 pub use plan::SearchPlan;
 pub use rollup::{
-    DELETED_NAME, DeletedNames, IndexRollup, LinkedMessage, PartialRollup, RollupPlan, RollupSum,
-    SourceSpanTrees, count_span_trees, count_trace, encode_rollup_options, linked_messages,
+    DELETED_NAME, DeletedNames, IndexRollup, LinkedMessage, PartialRollup, RecountedCalls,
+    RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_trace, encode_rollup_options,
+    linked_messages, recount_calls,
 };
 pub use search::merge::{merge_search, merge_traces};
 pub use search::order::{SearchAfter, SearchPage, SortField, SortOrder};

@@ -8,6 +8,7 @@
 mod deleted_names;
 mod linked_messages;
 mod plan;
+mod remote_endpoints;
 mod rows;
 mod source_trees;
 mod spans;
@@ -27,6 +28,7 @@ pub use self::deleted_names::{DELETED_NAME, DeletedNames};
 pub use self::linked_messages::{LinkedMessage, linked_messages};
 pub(crate) use self::plan::decode_rollup_options;
 pub use self::plan::{RollupPlan, encode_rollup_options};
+pub use self::remote_endpoints::{RecountedCalls, recount_calls};
 pub use self::rows::IndexRollup;
 pub(crate) use self::rows::roll_up;
 pub(crate) use self::source_trees::find_span_trees;

@@ -12,7 +12,7 @@ use axum::http::header::{ACCEPT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
 use axum::http::request::Parts;
 use axum::http::{Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
-use axum::routing::get;
+use axum::routing::{any, get};
 use clew_querier::ReadRouter as _;
 use clew_runtime::Clock;
 use clew_wiring::{ClusterRouter, Config, PublicServices, ZIPKIN_PREFIX, is_grpc};
@@ -45,7 +45,12 @@ pub(crate) fn router(config: &Config, services: &PublicServices, clock: &Clock) 
         clock: clock.clone(),
     };
     let health = async || ([(CONTENT_TYPE, "application/json")], r#"{"status":"UP"}"#);
-    Router::new().route("/health", get(health)).fallback(dispatch).with_state(Arc::new(port))
+    let api = any(dispatch).with_state(Arc::new(port));
+    // Zipkin also has its API below the path of its UI, and many clients are set up with that.
+    Router::new()
+        .route("/health", get(health))
+        .nest_service("/zipkin", api.clone())
+        .fallback_service(api)
 }
 
 /// Goes by the method, as access control does.

@@ -1,9 +1,9 @@
 //! Zipkin's query API, version 2. Errors are plain text, as in Zipkin.
 
+mod dependencies;
 mod search;
 
 use std::io::Write as _;
-use std::num::NonZeroU64;
 use std::sync::Arc;
 
 use axum::Router;
@@ -17,7 +17,6 @@ use clew_query::traces_bytes;
 use clew_traceql::{AttributeScope, FieldExpr, FieldRef};
 use clew_zipkin::{keys, write_trace_json};
 use http::{HeaderMap, StatusCode, Uri};
-use serde::Serialize;
 use tower_http::compression::CompressionLayer;
 
 use self::search::{ZipkinSearch, parse_range};
@@ -109,7 +108,10 @@ async fn respond(
             let found = reader.fetch_traces(&parse_ids(required("traceIds")?)?, None).await?;
             traces_response(reader, found).await
         }
-        ZipkinRoute::Dependencies => list_dependencies(reader, params).await,
+        ZipkinRoute::Dependencies => {
+            let found = dependencies::list_links(reader, parse_range(reader, params)?).await?;
+            Ok(finish(reader, serialize_json(&found.value)?, &found.missing))
+        }
         ZipkinRoute::AutocompleteKeys => {
             let request =
                 TagNamesQuery { scope: TagScope::All, query: String::new(), range: None, limit: 0 };
@@ -161,34 +163,6 @@ async fn search_traces(
     let mut found = reader.search_traces(&request).await?;
     found.missing.merge(missing);
     traces_response(reader, found).await
-}
-
-#[derive(Serialize)]
-#[serde(rename_all = "camelCase")]
-struct DependencyLink<'a> {
-    parent: &'a str,
-    child: &'a str,
-    call_count: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    error_count: Option<NonZeroU64>,
-}
-
-async fn list_dependencies(
-    reader: &TraceReader<'_>,
-    params: &QueryParams,
-) -> Result<Response, ApiError> {
-    let found = reader.list_dependencies(parse_range(reader, params)?).await?;
-    // Zipkin has one link per pair, whatever the kind of connection.
-    let same_pair = found.value.chunk_by(|a, b| (&a.parent, &a.child) == (&b.parent, &b.child));
-    let links = same_pair.map(|edges| DependencyLink {
-        parent: &edges[0].parent,
-        child: &edges[0].child,
-        call_count: edges.iter().map(|edge| edge.calls).fold(0, u64::saturating_add),
-        error_count: NonZeroU64::new(
-            edges.iter().map(|edge| edge.errors).fold(0, u64::saturating_add),
-        ),
-    });
-    Ok(finish(reader, serialize_json(&links.collect::<Vec<_>>())?, &found.missing))
 }
 
 /// The names of services that are `name` in any case. Zipkin stores names in lower case, so its

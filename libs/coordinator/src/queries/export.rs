@@ -88,12 +88,12 @@ impl ExportCursor {
     }
 
     /// The number of traces that each trace of the last batch stands for, if this is a sample.
-    pub(crate) fn one_in(&self) -> u64 {
+    pub fn one_in(&self) -> u64 {
         self.listing.as_ref().map_or(1, |listing| listing.one_in)
     }
 
     /// The sources that a sample did without.
-    pub(crate) fn take_missing(&self) -> MissingSources {
+    pub fn take_missing(&self) -> MissingSources {
         self.policy.take_missing()
     }
 
@@ -130,7 +130,10 @@ impl QueryCoordinator {
 
     /// Prepares an export of a uniform sample of at most `traces_max` whole traces per tenant. It
     /// skips what cannot be read.
-    pub(crate) fn start_sample(
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the query is invalid.
+    pub fn start_sample(
         &self,
         tenants: &[TenantId],
         search: &SearchRequest,

@@ -27,6 +27,12 @@ impl RollupBuilder {
         self.add_trace_by_rules(spans, self.options.is_legacy());
     }
 
+    /// Counts `span` as a call between two services, whatever its place in its trace.
+    pub fn add_call(&mut self, client: &str, server: &str, span: &RollupSpan) {
+        let between = (self.service(client, ""), self.service(server, ""));
+        self.count_call(between, ConnectionType::Direct, span, span);
+    }
+
     /// With `is_legacy`, only the calls count that rollups of version 3 have.
     pub(crate) fn add_trace_by_rules(&mut self, spans: &[RollupSpan], is_legacy: bool) {
         self.trace += 1;

@@ -200,7 +200,7 @@ impl TraceReader<'_> {
 }
 
 /// Selects one count per series, over all time.
-fn totals(families: &[SeriesFamily]) -> RollupSelection {
+pub(crate) fn totals(families: &[SeriesFamily]) -> RollupSelection {
     RollupSelection {
         step: RollupSelection::WHOLE_RANGE,
         families: FamilySet::from_slice(families),
