@@ -32,16 +32,21 @@ pub(crate) fn write_protobuf(message: &Trace, out: &mut Vec<u8>) -> Result<(), E
 
 /// Takes the spans of the next message from the front of `rows`.
 pub(crate) fn take_message(id: TraceId, rows: &mut &[SpanRow]) -> Trace {
-    let (mut spans, mut envelopes, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
+    let (mut spans, mut bytes) = (Vec::new(), 0);
+    let (mut resources, mut scopes) = (BTreeSet::new(), BTreeSet::new());
     while bytes < MESSAGE_BYTES
         && let Some(SpanRow { span, .. }) = rows.split_off_first()
     {
         let SpanRecord { resource, scope, .. } = span;
-        // The first does not count, or a huge one would be written again with every span.
-        if envelopes.insert((Arc::as_ptr(resource), Arc::as_ptr(scope))) && !spans.is_empty() {
-            bytes += resource.bytes.len() + resource.schema_url.len();
-            bytes += scope.bytes.len() + scope.schema_url.len();
+        let mut envelope_bytes = 0;
+        if resources.insert(Arc::as_ptr(resource)) {
+            envelope_bytes += resource.bytes.len() + resource.schema_url.len();
         }
+        if scopes.insert((Arc::as_ptr(resource), Arc::as_ptr(scope))) {
+            envelope_bytes += scope.bytes.len() + scope.schema_url.len();
+        }
+        // The first does not count, or a huge one would be written again with every span.
+        bytes += if spans.is_empty() { 0 } else { envelope_bytes };
         bytes += span.bytes.len();
         spans.push(span.clone());
     }

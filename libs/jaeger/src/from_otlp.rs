@@ -298,3 +298,18 @@ fn serialize_logs<S: Serializer>(span: &SpanView<'_>, serializer: S) -> Result<S
     }
     logs.end()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arrays_and_maps_are_strings_of_plain_json() {
+        let array = AnyValueView::Array(b"\x0a\x03\x0a\x01a\x0a\x02\x18\x07");
+        let map = AnyValueView::KeyValueList(b"\x0a\x07\x0a\x01k\x12\x02\x10\x01");
+        for (value, text) in [(array, r#"["a",7]"#), (map, r#"{"k":true}"#)] {
+            let tag = build_tag("key", value).unwrap();
+            assert_eq!((tag.value_type, tag.value), ("string", text.into()));
+        }
+    }
+}
