@@ -69,7 +69,7 @@ fn read_span<'a>(span: &'a Value, trace_id: &Value) -> Result<DecodedSpan<'a>, S
             .map(|reference| read_reference(reference, trace_id))
             .collect::<Option<_>>()
             .ok_or((RejectReason::InvalidLink, "an ID of a reference is malformed"))?,
-        flags: span["flags"].as_u64().unwrap_or(0),
+        flags: read_flags(&span["flags"]),
         start_nanos: read_micros_as_nanos(&span["startTime"])?,
         duration_nanos: read_micros_as_nanos(&span["duration"])?,
         tags: read_tags(&span["tags"]),
@@ -122,6 +122,12 @@ fn read_untyped_value(value: &Value) -> TagValue<'_> {
     }
 }
 
+/// A file that has passed through a table may have `1.0` or `"1"`.
+fn read_flags(flags: &Value) -> u64 {
+    let spelled = || flags.to_string().trim_matches('"').trim_end_matches(".0").parse().ok();
+    flags.as_u64().or_else(spelled).unwrap_or(0)
+}
+
 /// Hex digits, perhaps without leading zeros. A missing ID is zero.
 fn read_id<T: TryFrom<u128>>(id: &Value) -> Option<T> {
     let text = if id.is_null() { "" } else { id.as_str()? };
@@ -155,4 +161,17 @@ fn read_list(list: &Value) -> &[Value] {
 
 fn read_text(text: &Value) -> &[u8] {
     text.as_str().unwrap_or_default().as_bytes()
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn flags_may_be_decimals_or_text() {
+        let flags = [json!(1), json!(10.0), json!("3"), json!(null)];
+        assert_eq!(flags.each_ref().map(read_flags), [1, 10, 3, 0]);
+    }
 }

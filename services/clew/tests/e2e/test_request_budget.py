@@ -104,7 +104,7 @@ def test_an_export_streams_a_trace_whose_rows_do_not_fit(server, trace_id, tmp_p
     assert server.metric(steps) - before > 40
     file = tmp_path / "spans.parquet"
     file.write_bytes(get(server, "tempo", path + "&format=parquet").body)
-    assert duckdb.read_parquet(str(file)).count("*").fetchone() == (400,)
+    assert duckdb.read_parquet(str(file)).count("*").fetchall() == [(400,)]
     otlp = get(server, "tempo", path + "&format=otlp-json").body
     assert otlp.count(b'"spanId"') == 400 and len(otlp) < MIB
 
