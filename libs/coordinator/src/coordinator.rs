@@ -18,6 +18,7 @@ use crate::merged_rollups::store::MergedRollupStore;
 use crate::metrics::CoordinatorMetrics;
 use crate::partial::quarantine::{DamageReporter, DamageReports};
 use crate::snapshot::catalog_view::CatalogViewCache;
+use crate::snapshot::open_cuts::OpenCuts;
 use crate::snapshot::rings::GenerationRings;
 use crate::trace_index::TraceIndexReader;
 
@@ -34,6 +35,7 @@ pub struct QueryCoordinator {
     pub(crate) views: CatalogViewCache,
     pub(crate) router: Arc<dyn ReadRouter>,
     pub(crate) shards: ShardClients,
+    pub(crate) open_cuts: OpenCuts,
     pub(crate) blocks: BlockExecutor,
     pub(crate) merged_rollups: MergedRollupStore,
     pub(crate) trace_indexes: TraceIndexReader,
@@ -75,6 +77,7 @@ impl QueryCoordinator {
                 deps.clock.clone(),
                 config.leader_wait.0,
             ),
+            open_cuts: OpenCuts::new(deps.rng.next_u64(), config.query_timeout.0),
             router,
             merged_rollups: MergedRollupStore::new(
                 bucket.clone(),

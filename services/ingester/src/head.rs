@@ -6,6 +6,8 @@
 //! bucket. In each segment, every tenant has one indexed table, and knows which rows belong to the
 //! log up to an index.
 
+mod leases;
+mod memory;
 mod segment;
 
 use std::cell::RefCell;
@@ -17,14 +19,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clew_block::SpanTable;
-use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos};
-use clew_proto::shard::v1::{Batch, LogEntry};
+use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos, inject_bug};
+use clew_proto::shard::v1::{Batch, CutLease, LogEntry};
 use clew_raft::{CommittedEntry, LogId};
 use parking_lot::{Mutex, RwLock};
 use prost::Message as _;
 use tokio::sync::watch;
 use zstd::bulk::Decompressor;
 
+use self::leases::LeasedSegments;
+pub(crate) use self::memory::HeadMemory;
 pub(crate) use self::segment::{HeadSegment, TenantTable};
 use crate::IngesterError;
 use crate::late::LateSpanDetector;
@@ -34,51 +38,6 @@ use crate::split::RecentFlushes;
 /// The largest batch after decompression; the distributor sends far smaller ones.
 const BATCH_BYTES_MAX: u64 = 256 << 20;
 
-/// The memory budget of all heads of a process.
-#[derive(Debug)]
-pub(crate) struct HeadMemory {
-    used: AtomicUsize,
-    max: usize,
-    active: Mutex<ActiveSegments>,
-}
-
-/// The active segments of all heads, as far as they have spans.
-#[derive(Debug, Default)]
-struct ActiveSegments {
-    count: usize,
-    bytes: usize,
-}
-
-impl HeadMemory {
-    pub(crate) fn new(max: usize) -> HeadMemory {
-        HeadMemory { used: AtomicUsize::new(0), max, active: Mutex::default() }
-    }
-
-    /// Records that a head's active segment has changed its size.
-    fn resize_active(&self, recorded: &AtomicUsize, bytes: usize) {
-        let mut active = self.active.lock();
-        let before = recorded.swap(bytes, Ordering::Relaxed);
-        active.bytes = active.bytes + bytes - before;
-        active.count = active.count + usize::from(bytes > 0) - usize::from(before > 0);
-    }
-
-    /// Bytes in use and the bound, if the bound is reached.
-    pub(crate) fn exceeded(&self) -> Option<(usize, usize)> {
-        let used = self.used.load(Ordering::Relaxed);
-        (used >= self.max).then_some((used, self.max))
-    }
-
-    /// Whether the reserve above the limit is used up as well. It is for entries that were on their
-    /// way into the log when the limit was reached. Reads wait for them, so they have to be added.
-    pub(crate) fn exhausted(&self) -> bool {
-        self.used.load(Ordering::Relaxed) >= self.max.saturating_add(self.max / 4)
-    }
-
-    pub(crate) fn used(&self) -> usize {
-        self.used.load(Ordering::Relaxed)
-    }
-}
-
 /// The unflushed spans of a shard, in segments.
 #[derive(Debug)]
 pub(crate) struct Head {
@@ -86,6 +45,8 @@ pub(crate) struct Head {
     /// Held while an entry is applied, so that a segment ends between two entries. Locked before
     /// `segments`.
     current_epoch: Mutex<HeadEpoch>,
+    /// Locked after `segments`.
+    leased: Mutex<LeasedSegments>,
     consumed: watch::Sender<u64>,
     flushed: watch::Sender<u64>,
     budget: Arc<HeadMemory>,
@@ -149,6 +110,7 @@ impl Head {
             consumed: watch::Sender::new(0),
             flushed: watch::Sender::new(0),
             current_epoch: Mutex::default(),
+            leased: Mutex::default(),
             budget,
             charged: AtomicUsize::new(0),
             charged_active: AtomicUsize::new(0),
@@ -163,6 +125,7 @@ impl Head {
         let mut segments = self.segments.write();
         segments.from = watermark;
         segments.sealed.clear();
+        *self.leased.lock() = LeasedSegments::default();
         segments.active = Arc::new(HeadSegment::new(watermark));
         self.charge(&segments);
         // Published under the lock: a reader that finds the new segments must not find the old
@@ -252,8 +215,7 @@ impl Head {
     pub(crate) fn should_make_room(&self) -> bool {
         let active = self.budget.active.lock();
         let own = self.charged_active.load(Ordering::Relaxed);
-        active.bytes >= self.budget.max - self.budget.max / 4
-            && own.saturating_mul(active.count) >= active.bytes
+        active.bytes >= self.budget.soft_limit() && own.saturating_mul(active.count) >= active.bytes
     }
 
     /// The oldest sealed segment: the next to be flushed.
@@ -282,6 +244,7 @@ impl Head {
         while let Some(oldest) = segments.sealed.front() {
             match oldest.last_entry() {
                 Some(last) if last.index <= through => {
+                    self.leased.lock().keep_if_leased(Arc::clone(oldest), &self.budget);
                     segments.from = last.index;
                     segments.sealed.pop_front();
                 }
@@ -294,17 +257,28 @@ impl Head {
         self.flushed.send_replace(from);
     }
 
+    /// Keeps the entries up to `upto` readable for a querier, also after their flush.
+    pub(crate) fn renew_lease(&self, lease: &CutLease, upto: u64, now: Duration) {
+        self.leased.lock().renew(lease, upto, now);
+    }
+
+    /// Frees the flushed segments that are no longer leased, or whose memory is needed.
+    pub(crate) fn evict_flushed(&self, now: Duration) {
+        self.leased.lock().evict(now);
+    }
+
     /// What the head holds of a tenant in (watermark, upto].
     pub(crate) fn slice(&self, tenant: &TenantId, watermark: u64, upto: u64) -> HeadSlice {
         let segments = self.segments.read();
         if *self.consumed.borrow() < upto {
             return HeadSlice::Behind;
         }
-        if watermark < segments.from {
+        let Some(flushed) = self.leased.lock().covering(watermark, upto.min(segments.from)) else {
             return HeadSlice::FlushedThrough(segments.from);
-        }
+        };
+        inject_bug!("bug::cut_without_flushed", let flushed = Vec::new());
         let mut tables = Vec::new();
-        for segment in segments.sealed.iter().chain([&segments.active]) {
+        for segment in flushed.iter().chain(&segments.sealed).chain([&segments.active]) {
             if segment.last_entry().is_none_or(|last| last.index <= watermark) {
                 continue;
             }

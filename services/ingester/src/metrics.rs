@@ -19,6 +19,7 @@ pub(crate) struct IngesterMetrics {
     pub(crate) leading: IntGaugeVec,
     pub(crate) unflushed_age: IntGaugeVec,
     pub(crate) head_bytes: IntGauge,
+    pub(crate) leased_bytes: IntGauge,
     pub(crate) replicas_stopped: IntCounterVec,
 }
 
@@ -81,6 +82,10 @@ impl IngesterMetrics {
                 "How long the oldest spans of a shard have waited to be written to the bucket. \
                  Reported by its leader.",
                 &["shard"],
+            ),
+            leased_bytes: metrics.gauge(
+                "clew_ingester_leased_bytes",
+                "Memory used by flushed spans that running queries may still read.",
             ),
             head_bytes: metrics.gauge(
                 "clew_ingester_head_bytes",

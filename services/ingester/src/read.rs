@@ -6,7 +6,7 @@ use bytes::Bytes;
 use clew_catalog::Incarnation;
 use clew_model::{TenantId, inject_bug};
 use clew_proto::query::v1::Cut;
-use clew_proto::shard::v1::{Behind, TooOld};
+use clew_proto::shard::v1::{Behind, CutLease, TooOld};
 use clew_query::{SpanSource, TableSource};
 
 use crate::IngesterError;
@@ -32,6 +32,23 @@ impl Shard {
         let upto = self.group.read_index().await?;
         self.consumed(upto).await?;
         Ok(upto)
+    }
+
+    /// As [`Shard::head_sources`], for a cut that was just taken. What is flushed by now is read from
+    /// its objects, so that only running queries keep segments in memory.
+    pub(crate) async fn open_cut(
+        &self,
+        tenant: &TenantId,
+        cut: &Cut,
+        lease: Option<CutLease>,
+    ) -> Result<HeadSources, IngesterError> {
+        if let Some(lease) = lease {
+            self.head.renew_lease(&lease, cut.upto, self.deps.clock.monotonic());
+        }
+        match self.head.oldest() {
+            (from, _) if cut.watermark < from => Ok(self.behind(cut.watermark, from)),
+            _ => self.head_sources(tenant, cut).await,
+        }
     }
 
     /// The tenant's part of the head in (W, U].

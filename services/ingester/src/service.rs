@@ -222,7 +222,7 @@ impl ShardService for ShardServer {
                 upto,
                 stretch: shard.head_epoch(),
             };
-            let answer = match shard.head_sources(&tenant, &cut).await? {
+            let answer = match shard.open_cut(&tenant, &cut, message.lease).await? {
                 HeadSources::Tables(tables) => {
                     let sources = shard.sources(&tables);
                     let mut split_ids = require_complete(self.0.engine.split_ids(&sources).await)?;

@@ -292,6 +292,7 @@ impl Shard {
                 self.head.reset(self.group.watermark().map_or(0, |id| id.index));
                 *self.waiting.lock() = UnflushedSince::default();
                 self.gauges.unflushed_age.set(0);
+                self.release_segments();
             }
             match ended {
                 Some(Ok(LeadershipEnd::Restart)) => {}
@@ -430,6 +431,7 @@ impl Shard {
         let mut flushed = self.head.flushed();
         while self.head.sealed_count() > 0 && self.budget.exhausted() {
             self.update_unflushed_age();
+            self.release_segments();
             // The sender lives as long as the head.
             if let Some(Err(_)) =
                 self.deps.clock.timeout(AGE_CHECK_INTERVAL, flushed.changed()).await
@@ -448,8 +450,15 @@ impl Shard {
         self.gauges.unflushed_age.set(as_gauge(age));
     }
 
+    fn release_segments(&self) {
+        let now = self.deps.clock.monotonic();
+        self.head.evict_flushed(now);
+        self.metrics.leased_bytes.set(as_gauge(self.budget.leased() as u64));
+    }
+
     fn seal_if_due(&self) {
         self.update_unflushed_age();
+        self.release_segments();
         let active = self.head.active();
         let Some(first_at) = active.first_at() else { return };
         let age = self.deps.clock.monotonic().saturating_sub(first_at);

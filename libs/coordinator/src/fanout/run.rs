@@ -1,5 +1,5 @@
-//! What all queries have in common: they run once per tenant, start again if a shard was flushed in
-//! the meantime, and report what could not be read.
+//! What all queries have in common: they run once per tenant, start again if a head no longer has
+//! their cut, and report what could not be read.
 
 use async_trait::async_trait;
 use clew_model::{ErrorKind, TenantId, TraceId};
@@ -11,7 +11,7 @@ use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::snapshot::tenant::TenantSnapshot;
 
-/// How many times a query starts again because a shard was flushed.
+/// How many times a query starts again because a head no longer has its cut.
 const RESTARTS_MAX: usize = 4;
 
 /// Number of tenants that a query reads concurrently.
@@ -53,7 +53,7 @@ impl QueryCoordinator {
         join_tenants(tenants, runs)
     }
 
-    /// Reads new snapshots until no shard is flushed in the meantime.
+    /// Reads new snapshots until one stays readable to the end.
     async fn retry_until_stable<R: SnapshotRead>(
         &self,
         tenant: &TenantId,
@@ -91,7 +91,8 @@ fn nothing_readable_error(missing: &MissingSources) -> ServiceError {
 /// The result of one step of a query.
 pub(crate) enum ReadStep<T> {
     Done(T),
-    /// A shard was flushed in the meantime. The query has to start again with a new snapshot.
+    /// A head was rebuilt, or had no memory to keep a flushed segment. The query has to start again
+    /// with a new snapshot.
     Moved,
 }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clew_catalog::{Incarnation, ObjectMeta, ShardId, ShardView};
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_proto::query::v1::Cut;
-use clew_proto::shard::v1::{Behind, CutRequest, cut_response};
+use clew_proto::shard::v1::{Behind, CutLease, CutRequest, cut_response};
 use clew_query::decode_ids;
 use clew_runtime::ServiceError;
 
@@ -41,6 +41,7 @@ impl ShardClients {
         &self,
         tenant: &TenantId,
         view: &ShardView,
+        lease: CutLease,
     ) -> Result<ShardSnapshot, ShardSnapshotError> {
         let mut objects = Vec::new();
         let mut request = CutRequest {
@@ -48,6 +49,7 @@ impl ShardClients {
             shard: view.shard.0,
             incarnation: view.incarnation.0,
             watermark: view.watermark.index,
+            lease: Some(lease),
         };
         for _ in 0..BEHIND_MAX {
             let call = |client: ShardClient| {

@@ -15,6 +15,7 @@ use futures::future::join_all;
 
 use super::block_ref::BlockRef;
 use super::coverage::SpanCoverage;
+use super::open_cuts::CutGuard;
 use super::shard::ShardSnapshotError;
 use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::{MissingSources, shard_name};
@@ -38,6 +39,8 @@ pub(crate) struct TenantSnapshot {
     newer: Vec<Arc<ObjectMeta>>,
     /// The entries to read from the heads.
     pub(crate) cuts: Vec<Cut>,
+    /// Keep the cuts readable if their shards are flushed.
+    pub(crate) cut_guards: Vec<CutGuard>,
     /// Split traces in the heads.
     pub(crate) head_split_ids: Vec<TraceId>,
     /// The tenant's damaged blocks, which are not read.
@@ -67,7 +70,13 @@ impl QueryCoordinator {
             let is_candidate =
                 |shard: ShardId| candidates.as_ref().is_none_or(|h| h.contains(&shard));
             let shards: Vec<_> = view.shards.values().filter(|s| is_candidate(s.shard)).collect();
-            let cuts = join_all(shards.iter().map(|shard| self.shards.cut(tenant, shard))).await;
+            let (mut cuts, mut cut_guards) = (Vec::new(), Vec::new());
+            for shard in &shards {
+                let guard = self.open_cuts.open(shard.shard, shard.watermark.index);
+                cuts.push(self.shards.cut(tenant, shard, guard.lease));
+                cut_guards.push(guard);
+            }
+            let cuts = join_all(cuts).await;
             views_taken += 1;
             if views_taken < VIEWS_MAX
                 && cuts.iter().any(|cut| matches!(cut, Err(ShardSnapshotError::TooOld)))
@@ -80,6 +89,7 @@ impl QueryCoordinator {
                 shards: candidates.clone(),
                 newer: Vec::new(),
                 cuts: Vec::new(),
+                cut_guards,
                 head_split_ids: Vec::new(),
                 quarantined: view
                     .quarantined(tenant)
@@ -120,6 +130,7 @@ impl TenantSnapshot {
             shards: None,
             newer: Vec::new(),
             cuts: Vec::new(),
+            cut_guards: Vec::new(),
             head_split_ids: Vec::new(),
             quarantined: Vec::new(),
             gaps: Vec::new(),

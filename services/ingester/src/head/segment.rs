@@ -80,6 +80,11 @@ impl HeadSegment {
         self.progress.read().last_entry
     }
 
+    /// The index of its last entry, or `from` if it has none.
+    pub(crate) fn through(&self) -> u64 {
+        self.last_entry().map_or(self.from, |last| last.index)
+    }
+
     /// When the first entry was applied.
     pub(crate) fn first_at(&self) -> Option<Duration> {
         self.progress.read().first_at

@@ -225,6 +225,30 @@ fn dropping_gives_the_memory_back() {
     assert_eq!(*fixture.head.flushed().borrow(), 3);
 }
 
+#[test]
+fn a_flushed_segment_stays_while_it_is_leased_and_fits() {
+    fn lease(querier: u64, sequence: u64, watermark: u64) -> CutLease {
+        CutLease { querier, sequence, watermark, timeout_millis: 60_000 }
+    }
+    let stays_after = |event: fn(&Head)| {
+        let fixture = Fixture::new();
+        fixture.consume(vec![entry(3, "a", &[(1, 1)]), entry(4, "a", &[(1, 2)])]);
+        fixture.head.renew_lease(&lease(1, 5, 0), 3, Duration::ZERO);
+        fixture.head.seal();
+        fixture.head.drop_through(4);
+        event(&fixture.head);
+        fixture.head.evict_flushed(Duration::from_secs(59));
+        let stays = fixture.head.budget.leased() > 0;
+        assert_eq!(fixture.rows("a", 0, 3), stays.then_some(1));
+        stays
+    };
+    assert!(stays_after(|head| head.renew_lease(&lease(2, 9, 4), 4, Duration::ZERO)));
+    assert!(stays_after(|head| head.renew_lease(&lease(1, 4, 4), 4, Duration::ZERO)));
+    assert!(!stays_after(|head| head.renew_lease(&lease(1, 6, 4), 4, Duration::ZERO)));
+    assert!(!stays_after(|head| head.evict_flushed(Duration::from_secs(60))));
+    assert!(!stays_after(|head| head.budget.used.store(1 << 30, Ordering::Relaxed)));
+}
+
 proptest! {
     /// For any interleaving of entries, seals and drops, a reader that holds a watermark W the head
     /// has announced sees every entry in (W, U] once, or is told that the head has moved on.

@@ -24,8 +24,9 @@ use clew_proto::metastore::v1::{ApplyRequest, ApplyResponse, ViewRequest, ViewRe
 use clew_proto::query::v1::{Cut, FetchRequest, SearchRequest};
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_proto::shard::v1::{
-    AppendFailure, AppendRequest, Batch, CutRequest, FlushRequest, ShardBatch, ShardFetchRequest,
-    ShardSearchRequest, append_outcome, cut_response, shard_fetch_response, shard_search_response,
+    AppendFailure, AppendRequest, Batch, CutLease, CutRequest, FlushRequest, ShardBatch,
+    ShardFetchRequest, ShardSearchRequest, append_outcome, cut_response, shard_fetch_response,
+    shard_search_response,
 };
 use clew_raft::{LogOptions, LogStore, NoPeers, RaftHost};
 use clew_runtime::units::HumanDuration;
@@ -170,7 +171,10 @@ impl RunningIngester {
 
     async fn cut(&mut self, tenant: &str, watermark: u64) -> cut_response::Answer {
         let incarnation = self.watermark().0;
-        let request = CutRequest { tenant: tenant.to_owned(), shard: 0, incarnation, watermark };
+        let lease =
+            Some(CutLease { querier: 1, sequence: watermark, watermark, timeout_millis: u64::MAX });
+        let request =
+            CutRequest { tenant: tenant.to_owned(), shard: 0, incarnation, watermark, lease };
         self.client.cut(request).await.unwrap().into_inner().answer.unwrap()
     }
 
@@ -188,12 +192,19 @@ impl RunningIngester {
 
     /// Every (trace, span) the head has of the tenant beyond `watermark`.
     async fn head(&mut self, tenant: &str, watermark: u64, traces: &[u8]) -> Vec<(u8, u8)> {
+        let cut = self.take_cut(tenant, watermark).await;
+        self.fetch(tenant, cut, traces).await
+    }
+
+    async fn take_cut(&mut self, tenant: &str, watermark: u64) -> Cut {
         let cut_response::Answer::Taken(taken) = self.cut(tenant, watermark).await else {
             panic!("behind")
         };
         let incarnation = self.watermark().0;
-        let cut =
-            Cut { shard: 0, incarnation, watermark, upto: taken.upto, stretch: taken.stretch };
+        Cut { shard: 0, incarnation, watermark, upto: taken.upto, stretch: taken.stretch }
+    }
+
+    async fn fetch(&mut self, tenant: &str, cut: Cut, traces: &[u8]) -> Vec<(u8, u8)> {
         let ids: Vec<u8> = traces.iter().flat_map(|trace| [*trace; 16]).collect();
         let request = FetchRequest {
             tenant: tenant.to_owned(),
@@ -290,6 +301,23 @@ async fn acknowledged_spans_are_in_the_head_or_in_blocks_once() {
     assert_eq!(running.head("a", watermark, &[1, 2]).await, [(1, 2)]);
     assert_eq!(running.blocks("a").await, [(1, 1), (2, 1)]);
     assert_eq!(running.blocks("b").await, [(1, 9)]);
+    running.end().await;
+}
+
+#[tokio::test]
+async fn a_cut_reads_the_same_after_flushes() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
+    let empty = running.take_cut("a", 0).await;
+    running.append("a", &[(1, 1)]).await;
+    let cut = running.take_cut("a", 0).await;
+    for span in 2..5 {
+        running.append("a", &[(1, span)]).await;
+        running.flush().await;
+        assert_eq!(running.fetch("a", cut, &[1]).await, [(1, 1)]);
+        assert_eq!(running.fetch("a", empty, &[1]).await, []);
+    }
+    assert!(matches!(running.cut("a", 0).await, cut_response::Answer::Behind(_)));
     running.end().await;
 }
 
@@ -576,7 +604,8 @@ async fn another_incarnation_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let mut running = start(dir.path(), new_catalog(), IngesterConfig::default()).await;
     let incarnation = running.watermark().0 + 1;
-    let request = CutRequest { tenant: "a".to_owned(), shard: 0, incarnation, watermark: 0 };
+    let request =
+        CutRequest { tenant: "a".to_owned(), shard: 0, incarnation, ..CutRequest::default() };
     let refused = ServiceError::from(running.client.cut(request).await.unwrap_err());
     assert_eq!(refused.kind, clew_model::ErrorKind::Conflict);
     let refused = running.try_append(5, batch("a", &[(1, 1)])).await.unwrap_err();

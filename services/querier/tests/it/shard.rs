@@ -319,7 +319,7 @@ impl ShardService for FakeShard {
     async fn cut(&self, request: Request<CutRequest>) -> Result<Response<CutResponse>, Status> {
         self.check_available()?;
         self.maybe_flush(&self.flushes_before_cut).await;
-        let CutRequest { tenant, shard, incarnation, watermark } = request.into_inner();
+        let CutRequest { tenant, shard, incarnation, watermark, .. } = request.into_inner();
         let upto = self.state.lock().last();
         let cut = Cut { shard, incarnation, watermark, upto, stretch: 0 };
         let answer = match self.look_up_head(&tenant, &cut)? {

@@ -180,6 +180,8 @@ impl QueryCoordinator {
                 self.metrics.restarts.inc();
                 continue;
             };
+            // The rest can take hours, and reads no head of this snapshot.
+            snapshot.cut_guards.clear();
             let blocks = snapshot.blocks_in(cursor.range, self.horizon(), !split.is_empty());
             let mut listing = TraceListing {
                 plan: cursor.plan.with_split(&split),
