@@ -98,7 +98,7 @@ impl Workload {
                 traces: zstd::bulk::compress(request, 1).unwrap().into(),
                 ..Batch::default()
             };
-            Bytes::from(LogEntry { batches: vec![batch] }.encode_to_vec())
+            Bytes::from(LogEntry { batches: vec![batch], flushed: Vec::new() }.encode_to_vec())
         };
         self.requests.iter().map(entry).collect()
     }

@@ -59,7 +59,9 @@ pub use index::{BlockSearcher, IndexPart, OpenIndexPart, PartCache};
 pub use lookup::any_field::AnyFieldLookup;
 pub use lookup::row_values::{BorrowedValue, ValueRowsVisitor, ValueVisitor};
 pub use lookup::tags::{IndexedTagValue, TagName, TagValueSink, TagValuesEnd};
-pub use memtable::{ROWS_MAX, RowSummary, SpanTable, TRACES_PER_START_BOUND, TablePushStats};
+pub use memtable::{
+    ROWS_MAX, RowSummary, SpanBatch, SpanTable, TRACES_PER_START_BOUND, TablePushStats,
+};
 pub use merge::{BlockMerger, MergeInputError, MergeStep, MergedTrace, PageRequest};
 pub use page::{
     BlockRecords, PageAttributeReader, PageDirectory, PageEntry, PageScanner, SpanPage,

@@ -9,6 +9,7 @@
 
 mod batch_layout;
 mod read;
+mod span_batch;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -20,9 +21,10 @@ use clew_model::trace::{ResourceRecord, ScopeRecord, may_be_parts};
 use clew_model::{TimeInterval, TraceId};
 use hashbrown::HashTable;
 
-use self::batch_layout::{ResourceScopeRef, read_batch_layout};
+use self::batch_layout::ResourceScopeRef;
 pub use self::read::RowSummary;
 pub(crate) use self::read::TableView;
+pub use self::span_batch::SpanBatch;
 use crate::columns::quantized_duration::QuantizedDuration;
 use crate::columns::start_seconds::to_second;
 use crate::encoding::codec::to_u32;
@@ -189,17 +191,24 @@ impl SpanTable {
     /// when the table is full; the table is then unchanged. A span whose own bytes are damaged is
     /// left out and counted.
     pub fn push(&mut self, traces_data: &Bytes) -> Result<TablePushStats, BlockError> {
-        let frames = read_batch_layout(traces_data)?;
-        self.check_capacity(traces_data.len(), frames.spans.len())?;
+        self.push_batch(&SpanBatch::parse(traces_data)?)
+    }
+
+    /// Appends the spans of a batch in their order.
+    ///
+    /// # Errors
+    /// As [`SpanTable::push`].
+    pub fn push_batch(&mut self, batch: &SpanBatch<'_>) -> Result<TablePushStats, BlockError> {
+        self.check_capacity(batch.bytes, batch.spans.len())?;
         let (first_row, first_trace) = (self.row_count(), self.trace_count());
         let mut rejected = 0;
         let mut at = usize::MAX;
         let (mut resource, mut scope) = (0, 0);
         let mut scratch = SpanScratch::default();
-        let mut chunk = Vec::with_capacity(traces_data.len() / 4);
-        for span in &frames.spans {
+        let mut chunk = Vec::with_capacity(batch.bytes / 4);
+        for span in &batch.spans {
             let row = to_u32(self.rows.len());
-            let raw = &traces_data[span.bytes.clone()];
+            let raw = &batch.body[span.bytes.clone()];
             let offset = to_u32(chunk.len());
             let view = self.interner.add(raw, row, &mut self.terms, &mut scratch, &mut chunk);
             let ids = view.and_then(|view| Some((view, view.trace()?, view.span()?)));
@@ -209,7 +218,7 @@ impl SpanTable {
             };
             if span.frame != at {
                 at = span.frame;
-                let frame: &ResourceScopeRef<'_> = &frames.frames[at];
+                let frame: &ResourceScopeRef<'_> = &batch.frames[at];
                 resource = self.resources.intern(&frame.resource, frame.resource_schema_url);
                 scope = self.scopes.intern(&frame.scope, frame.scope_schema_url);
             }
@@ -243,7 +252,7 @@ impl SpanTable {
             rejected,
         };
         if !pushed.rows.is_empty() {
-            self.batch_bytes += traces_data.len().max(chunk.len());
+            self.batch_bytes += batch.bytes.max(chunk.len());
             self.chunks.push(chunk.as_slice().into());
         }
         Ok(pushed)

@@ -14,13 +14,17 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 31] = [
+pub const INJECTED_BUGS: [(&str, &str); 32] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
     ("bug::no_compare_and_set", "a flush is registered wherever it begins"),
     ("bug::seal_too_far", "a flush is registered for more than it holds"),
     ("bug::cut_without_flushed", "a query misses the segments that were flushed since its cut"),
+    (
+        "bug::replay_skips_later_spans",
+        "a replay skips all spans of the traces that a flush drained",
+    ),
     ("bug::purge_first", "the log is purged before the flush is registered"),
     ("bug::members_of_now", "a shard's snapshot contains its current members"),
     ("bug::disk_keeps_id", "an emptied disk keeps its replica id"),

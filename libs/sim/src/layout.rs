@@ -83,6 +83,9 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
     let mut ingester = clew_ingester::IngesterConfig::default();
     ingester.flush.spans_max = 400;
     ingester.flush.age_max = HumanDuration::seconds(12);
+    // Segments with some traffic drain for their last four seconds.
+    ingester.flush.age_target = HumanDuration::seconds(8);
+    ingester.flush.spans_min = 8;
     ingester.flush.zstd_level = 1;
     ingester.raft_heartbeat = heartbeat;
     let querier = clew_querier::QuerierConfig {

@@ -189,7 +189,7 @@ impl AppendQueue {
                 None => {
                     let entry = {
                         let _cpu = deps.cpu.measure(CpuPhase::Log);
-                        Bytes::from(LogEntry { batches }.encode_to_vec())
+                        Bytes::from(LogEntry { batches, flushed: Vec::new() }.encode_to_vec())
                     };
                     let bytes = entry.len();
                     metrics.entry_bytes.inc_by(bytes as u64);

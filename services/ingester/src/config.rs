@@ -57,6 +57,9 @@ pub struct FlushConfig {
     /// Flush a shard when its oldest span has been in memory for this long, however few spans there
     /// are.
     pub age_max: HumanDuration,
+    /// How long a flush that is due may wait for the rest of its traces, so that it does not split
+    /// them. It grows to at most twice `spans_max` and `bytes_max`, and never waits beyond `age_max`.
+    pub drain_max: HumanDuration,
     /// zstd compression level of spans in flushed blocks. Compaction soon rewrites them.
     pub zstd_level: i32,
 }
@@ -87,6 +90,7 @@ impl Default for FlushConfig {
             age_target: HumanDuration::seconds(90),
             spans_min: 50_000,
             age_max: HumanDuration::seconds(600),
+            drain_max: HumanDuration::seconds(15),
             zstd_level: 1,
         }
     }

@@ -139,6 +139,7 @@ impl Shard {
         self.recent.push(RecentFlush { object, filters: built.filters, seen });
         self.advance_log_watermark(through).await?;
         crash_point("flush::log_told");
+        self.log_flushed_traces(segment).await?;
         self.head.drop_through(through.index);
         self.update_watermark(through.index);
         self.segment_size.grow();

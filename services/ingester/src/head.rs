@@ -2,41 +2,36 @@
 //! them up to any index.
 //!
 //! The head consumes the committed log, starting after the watermark. It consists of segments: at
-//! most one is active and gets new entries; the older ones are sealed and being written to the
-//! bucket. In each segment, every tenant has one indexed table, and knows which rows belong to the
-//! log up to an index.
+//! most one is active and gets new traces; the older ones are sealed, and either [drain] or are
+//! being written to the bucket. In each segment, every tenant has one indexed table, and knows which
+//! rows belong to the log up to an index.
 
+mod drain;
+mod intake;
 mod leases;
 mod memory;
 mod segment;
 
-use std::cell::RefCell;
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use clew_block::SpanTable;
-use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos, inject_bug};
-use clew_proto::shard::v1::{Batch, CutLease, LogEntry};
+use clew_model::{TenantId, UnixNanos, inject_bug};
+use clew_proto::shard::v1::CutLease;
 use clew_raft::{CommittedEntry, LogId};
 use parking_lot::{Mutex, RwLock};
-use prost::Message as _;
 use tokio::sync::watch;
-use zstd::bulk::Decompressor;
 
+pub(crate) use self::drain::DrainLimits;
+use self::intake::EntryDestination;
 use self::leases::LeasedSegments;
 pub(crate) use self::memory::HeadMemory;
 pub(crate) use self::segment::{HeadSegment, TenantTable};
-use crate::IngesterError;
-use crate::late::LateSpanDetector;
 use crate::metrics::ShardMetrics;
+use crate::replay::ReplayFilter;
 use crate::split::RecentFlushes;
-
-/// The largest batch after decompression; the distributor sends far smaller ones.
-const BATCH_BYTES_MAX: u64 = 256 << 20;
 
 /// The unflushed spans of a shard, in segments.
 #[derive(Debug)]
@@ -82,6 +77,7 @@ pub(crate) struct IntakeContext {
     pub(crate) now_unix: UnixNanos,
     /// Until when spans may have gone to other shards than they do now.
     pub(crate) resharded_until: Option<UnixNanos>,
+    pub(crate) replay_filter: Arc<ReplayFilter>,
     pub(crate) metrics: ShardMetrics,
 }
 
@@ -95,6 +91,9 @@ pub(crate) enum HeadSlice {
     /// W is in the middle of a segment, because the catalog continued without this head, which has
     /// to be rebuilt.
     Misaligned,
+    /// W covers a segment that has spans beyond its last entry, and whose flush has not ended. If the
+    /// registered object is another leader's, it may lack these spans.
+    Unconfirmed,
     /// The head has not consumed the log up to U yet, or was rebuilt and has not caught up.
     Behind,
 }
@@ -145,8 +144,8 @@ impl Head {
         self.flushed.subscribe()
     }
 
-    /// Applies committed entries in order, until the active segment `is_full` or the head has left
-    /// `epoch`. Entries without data only advance the index.
+    /// Applies committed entries in order, until the active segment `is_full`, a drain is due to
+    /// end, or the head has left `epoch`. Entries without data only advance the index.
     pub(crate) fn consume(
         &self,
         epoch: HeadEpoch,
@@ -161,7 +160,7 @@ impl Head {
             }
             let active = self.apply_entry(entry, intake);
             drop(current_epoch);
-            if is_full(&active) {
+            if is_full(&active) || self.is_drain_due(intake.now) {
                 break;
             }
         }
@@ -169,44 +168,76 @@ impl Head {
     }
 
     fn apply_entry(&self, entry: CommittedEntry, intake: &IntakeContext) -> Arc<HeadSegment> {
-        let (active, older) = {
+        let (active, sealed) = {
             let segments = self.segments.read();
             (segments.active.clone(), segments.sealed.iter().cloned().collect::<Vec<_>>())
         };
-        let log_id = entry.log_id;
+        let (log_id, hash_seed) = (entry.log_id, self.hash_seed);
         if let Some(data) = entry.data {
-            match LogEntry::decode(data) {
-                Ok(decoded) => {
-                    for batch in decoded.batches {
-                        let destination = BatchDestination {
-                            hash_seed: self.hash_seed,
-                            active: &active,
-                            older: &older,
-                            intake,
-                        };
-                        let taken = apply_batch(&destination, &batch);
-                        record_outcome(taken, log_id, &intake.metrics);
-                    }
-                }
-                Err(error) => record_damaged_batch(log_id, &error.to_string(), &intake.metrics),
+            let spans_before = active.spans();
+            EntryDestination { log_id, hash_seed, active: &active, sealed: &sealed, intake }
+                .apply(data);
+            let spans = active.spans();
+            for segment in &sealed {
+                segment.close_later_entry(log_id.index, spans - spans_before);
             }
-            active.close_entry(log_id, intake.now);
+            if spans > 0 {
+                active.close_entry(log_id, intake.now);
+            } else if let Some(newest) = sealed.last().filter(|segment| segment.is_draining()) {
+                // There is no object without spans, so only that segment can free this entry.
+                let mut segments = self.segments.write();
+                newest.close_entry(log_id, intake.now);
+                segments.active = Arc::new(HeadSegment::new(log_id.index));
+            }
         }
         self.consumed.send_replace(log_id.index);
         active
     }
 
-    /// Seals the active segment at its last entry and starts a new one; `None` if it is empty. May
-    /// block while an entry is applied.
+    /// Makes everything ready to be flushed. Returns the last entry of the active segment, or `None`
+    /// if that is empty. May block while an entry is applied.
     pub(crate) fn seal(&self) -> Option<LogId> {
+        self.seal_and_drain(None)
+    }
+
+    /// Seals the active segment at its last entry and starts a new one. Within `limits`, it goes on
+    /// taking the spans of its traces.
+    pub(crate) fn seal_and_drain(&self, limits: Option<DrainLimits>) -> Option<LogId> {
         let _epoch = self.current_epoch.lock();
         let mut segments = self.segments.write();
+        if limits.is_none() {
+            segments.sealed.iter().for_each(|segment| segment.end_drain());
+        }
         let through = segments.active.last_entry()?;
         let sealed =
             std::mem::replace(&mut segments.active, Arc::new(HeadSegment::new(through.index)));
+        if let Some(limits) = limits {
+            sealed.start_drain(limits);
+        }
         segments.sealed.push_back(sealed);
         self.budget.resize_active(&self.charged_active, 0);
         Some(through)
+    }
+
+    fn is_drain_due(&self, now: Duration) -> bool {
+        self.segments.read().sealed.iter().any(|segment| segment.is_drain_due(now))
+    }
+
+    /// Ends the drains that are due, and all older ones, because segments are flushed in order.
+    /// Returns whether there were any. May block while an entry is applied.
+    pub(crate) fn end_due_drains(&self, now: Duration) -> bool {
+        let _epoch = self.current_epoch.lock();
+        let segments = self.segments.read();
+        let is_memory_short = self.budget.used() >= self.budget.soft_limit();
+        let draining = segments.sealed.iter().rev().filter(|segment| segment.is_draining());
+        let mut is_due = false;
+        for (newer, segment) in draining.enumerate() {
+            is_due |= is_memory_short || newer >= drain::SEGMENTS_MAX || segment.is_drain_due(now);
+            if is_due {
+                segment.end_drain();
+            }
+        }
+        is_due
     }
 
     /// Whether the active segment should be flushed early, because the active segments of all heads
@@ -218,9 +249,9 @@ impl Head {
         active.bytes >= self.budget.soft_limit() && own.saturating_mul(active.count) >= active.bytes
     }
 
-    /// The oldest sealed segment: the next to be flushed.
+    /// The next segment to be flushed, unless it still drains.
     pub(crate) fn oldest_sealed(&self) -> Option<Arc<HeadSegment>> {
-        self.segments.read().sealed.front().cloned()
+        self.segments.read().sealed.front().filter(|oldest| !oldest.is_draining()).cloned()
     }
 
     /// The log index before the oldest segment, and the time of its first entry.
@@ -280,6 +311,12 @@ impl Head {
         let mut tables = Vec::new();
         for segment in flushed.iter().chain(&segments.sealed).chain([&segments.active]) {
             if segment.last_entry().is_none_or(|last| last.index <= watermark) {
+                if segment.is_draining() {
+                    return HeadSlice::Misaligned;
+                }
+                if segment.has_later_spans() {
+                    return HeadSlice::Unconfirmed;
+                }
                 continue;
             }
             if segment.from < watermark {
@@ -327,128 +364,16 @@ pub fn read_entry(data: &Bytes) -> (u64, u64) {
     let log_id = LogId { term: 1, replica: clew_raft::ReplicaId(1), index: 1 };
     let entry = CommittedEntry { log_id, data: Some(data.clone()) };
     let (now, now_unix) = (Duration::ZERO, UnixNanos(0));
-    let intake =
-        IntakeContext { recent, now, now_unix, resharded_until: None, metrics: metrics.clone() };
+    let intake = IntakeContext {
+        recent,
+        now,
+        now_unix,
+        resharded_until: None,
+        replay_filter: Arc::default(),
+        metrics: metrics.clone(),
+    };
     head.consume(head.reset(0), vec![entry], &intake, |_| false);
     (metrics.consumed_spans.get(), metrics.damaged_batches.get())
-}
-
-thread_local! {
-    /// Creating a zstd context costs as much as decompressing a small batch. One per head would
-    /// take memory for every shard.
-    static DECOMPRESSOR: RefCell<Option<Decompressor<'static>>> = const { RefCell::new(None) };
-}
-
-fn decompress(frame: &[u8], capacity: usize) -> std::io::Result<Vec<u8>> {
-    DECOMPRESSOR.with_borrow_mut(|decompressor| match decompressor {
-        Some(decompressor) => decompressor.decompress(frame, capacity),
-        None => decompressor.insert(Decompressor::new()?).decompress(frame, capacity),
-    })
-}
-
-/// The segment that receives a batch, and the older data that may hold its traces.
-struct BatchDestination<'a> {
-    hash_seed: u64,
-    active: &'a HeadSegment,
-    older: &'a [Arc<HeadSegment>],
-    intake: &'a IntakeContext,
-}
-
-/// The counts of one applied batch.
-struct BatchOutcome {
-    spans: u64,
-    split: u64,
-    late: u64,
-    rejected: u32,
-}
-
-fn apply_batch(
-    destination: &BatchDestination<'_>,
-    batch: &Batch,
-) -> Result<BatchOutcome, IngesterError> {
-    let decode = |reason: String| IngesterError::Decode { what: "a batch of the log", reason };
-    let tenant = TenantId::parse(&batch.tenant).map_err(|error| decode(error.to_string()))?;
-    if batch.raw_bytes > BATCH_BYTES_MAX {
-        return Err(decode(format!("{} bytes decompressed", batch.raw_bytes)));
-    }
-    let capacity = usize::try_from(batch.raw_bytes).unwrap_or(usize::MAX);
-    let raw = decompress(&batch.traces, capacity).map_err(|error| decode(error.to_string()))?;
-    let table = destination.active.tenant_or_new(&tenant, destination.hash_seed);
-    let mut spans = table.table.write();
-    let pushed = spans.push(&Bytes::from(raw))?;
-    let IntakeContext { recent, now_unix, resharded_until, .. } = destination.intake;
-    let mut split = 0;
-    for trace in pushed.new_traces {
-        let Some(id) = spans.trace_id(trace) else { continue };
-        if batch.fallback || may_be_split(&tenant, &id, destination.older, recent) {
-            spans.mark_split(trace);
-            split += 1;
-        }
-    }
-    // After the filters, so that a flush that stops being recent in between is seen at least once.
-    let detector = LateSpanDetector::new(recent, &tenant, *now_unix, *resharded_until);
-    let late = detector.map_or(0, |detector| {
-        let late = late_traces(&spans, pushed.rows.clone(), &detector);
-        late.map(|id| u64::from(table.add_late_trace(id))).sum()
-    });
-    Ok(BatchOutcome {
-        spans: u64::from(pushed.rows.end - pushed.rows.start),
-        split,
-        late,
-        rejected: pushed.rejected,
-    })
-}
-
-/// The traces of the late spans among `rows`, unless they are marked as split.
-fn late_traces(
-    spans: &SpanTable,
-    rows: Range<u32>,
-    detector: &LateSpanDetector,
-) -> impl Iterator<Item = TraceId> {
-    let is_late = |row: &u32| {
-        spans
-            .row_start_end(*row)
-            .is_some_and(|(start, end)| detector.is_late(TimeInterval { start, end }))
-    };
-    let traces = rows.filter(is_late).filter_map(|row| spans.trace_of_row(row));
-    traces.filter(|trace| !spans.is_split(*trace)).filter_map(|trace| spans.trace_id(trace))
-}
-
-/// Whether the trace may have spans in a sealed segment or an earlier flush.
-///
-/// Sealed segments are looked at first: a flush adds its filter before its segment is dropped, so a
-/// trace that moves from one to the other in between is seen in at least one of them.
-fn may_be_split(
-    tenant: &TenantId,
-    id: &TraceId,
-    older: &[Arc<HeadSegment>],
-    recent: &RecentFlushes,
-) -> bool {
-    older.iter().any(|segment| segment.holds(tenant, id)) || recent.may_hold(tenant, id)
-}
-
-fn record_outcome(
-    taken: Result<BatchOutcome, IngesterError>,
-    log_id: LogId,
-    metrics: &ShardMetrics,
-) {
-    match taken {
-        Ok(taken) => {
-            metrics.consumed_spans.inc_by(taken.spans);
-            metrics.split_traces.inc_by(taken.split);
-            metrics.late_traces.inc_by(taken.late);
-            if taken.rejected > 0 {
-                record_damaged_batch(log_id, &format!("{} damaged spans", taken.rejected), metrics);
-            }
-        }
-        Err(error) => record_damaged_batch(log_id, &error.to_string(), metrics),
-    }
-}
-
-/// Committed entries were checked before they were proposed, so this is a bug or a bad disk.
-fn record_damaged_batch(log_id: LogId, reason: &str, metrics: &ShardMetrics) {
-    metrics.damaged_batches.inc();
-    tracing::error!(index = log_id.index, reason, "cannot read a committed batch");
 }
 
 #[cfg(test)]

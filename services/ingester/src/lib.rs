@@ -12,7 +12,8 @@
 //!
 //! Invariants:
 //! - An entry is in exactly one source for a reader that knows the watermark W and the consumed
-//!   index U: in blocks if its index is at or below W, in the head if it lies in (W, U].
+//!   index U: in blocks if its index is at or below W, in the head if it lies in (W, U]. Only the spans
+//!   that a draining segment took are in blocks although they lie above W; see [`replay`].
 //! - The log is purged only up to a watermark the catalog has confirmed.
 //! - Segments of the head cover the log without gap or overlap and are dropped oldest first.
 
@@ -33,6 +34,7 @@ mod overflow;
 mod read;
 mod reconcile;
 mod registration;
+mod replay;
 mod sections;
 mod segment_size;
 mod service;

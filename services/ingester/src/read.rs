@@ -59,12 +59,20 @@ impl Shard {
     ) -> Result<HeadSources, IngesterError> {
         self.check_incarnation(cut.incarnation)?;
         self.ready().await?;
+        // This also works on a later leader, which first catches up to the same index.
+        self.consumed(cut.upto).await?;
+        let mut slice = self.head.slice(tenant, cut.watermark, cut.upto);
+        if let HeadSlice::Unconfirmed = slice {
+            let mut flushed = self.head.flushed();
+            let ended = flushed.wait_for(|through| *through >= cut.watermark);
+            self.deps.clock.timeout(self.config.read_timeout.0, ended).await;
+            slice = self.head.slice(tenant, cut.watermark, cut.upto);
+        }
         if cut.stretch != 0 && cut.stretch != self.head_epoch() {
             return Ok(HeadSources::TooOld(TooOld { watermark: cut.watermark }));
         }
-        // This also works on a later leader, which first catches up to the same index.
-        self.consumed(cut.upto).await?;
-        match self.head.slice(tenant, cut.watermark, cut.upto) {
+        match slice {
+            HeadSlice::Unconfirmed => Err(IngesterError::TimedOut("a flush to end")),
             // It was rebuilt in between.
             HeadSlice::Behind => Err(IngesterError::TimedOut("the head to catch up")),
             HeadSlice::Tables(tables) => Ok(HeadSources::Tables(tables)),

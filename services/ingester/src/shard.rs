@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use clew_catalog::{Incarnation, LogPosition, SharedTopology};
+use clew_catalog::{FeatureLevel, Incarnation, LogPosition, SharedTopology};
 use clew_metastore_client::MetastoreClient;
 use clew_proto::shard::v1::Batch;
 use clew_raft::{LogId, ReplicaId, ShardGroup};
@@ -17,14 +17,15 @@ use prometheus::IntGauge;
 use tokio::sync::{Notify, watch};
 
 use crate::append::{AppendQueue, ApplyLag, crash_point};
-use crate::head::{Head, HeadEpoch, HeadMemory, HeadSegment, IntakeContext};
+use crate::head::{DrainLimits, Head, HeadEpoch, HeadMemory, HeadSegment, IntakeContext};
 use crate::metrics::IngesterMetrics;
+use crate::replay::ReplayFilter;
 use crate::segment_size::SegmentSizeBackoff;
 use crate::split::RecentFlushes;
 use crate::{FlushConfig, IngesterConfig, IngesterError};
 
 /// Log bytes read at once on the way into the head.
-const CONSUME_BYTES_MAX: usize = 8 << 20;
+pub(crate) const CONSUME_BYTES_MAX: usize = 8 << 20;
 
 /// How often an idle head checks its age.
 const AGE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -362,9 +363,10 @@ impl Shard {
         epoch: HeadEpoch,
         end: u64,
     ) -> Result<LeadershipEnd, IngesterError> {
+        let replay_filter = Arc::new(self.read_replay_filter(self.head.active().from, end).await?);
         let mut committed = self.group.committed();
         loop {
-            if let Some(ended) = self.feed(epoch).await? {
+            if let Some(ended) = self.feed(epoch, &replay_filter).await? {
                 return Ok(ended);
             }
             if *self.head.consumed().borrow() >= end && !self.is_leading() {
@@ -381,7 +383,11 @@ impl Shard {
     }
 
     /// Applies the committed entries that the head does not have yet.
-    async fn feed(&self, epoch: HeadEpoch) -> Result<Option<LeadershipEnd>, IngesterError> {
+    async fn feed(
+        &self,
+        epoch: HeadEpoch,
+        replay_filter: &Arc<ReplayFilter>,
+    ) -> Result<Option<LeadershipEnd>, IngesterError> {
         loop {
             let from = *self.head.consumed().borrow();
             if *self.group.committed().borrow() <= from {
@@ -408,6 +414,7 @@ impl Shard {
                 now: self.deps.clock.monotonic(),
                 now_unix: self.deps.clock.now_unix(),
                 resharded_until: self.resharded_until(),
+                replay_filter: Arc::clone(replay_filter),
                 metrics: self.metrics.shard.clone(),
             };
             let is_full = move |active: &HeadSegment| is_full(active, &limits);
@@ -450,8 +457,12 @@ impl Shard {
         self.gauges.unflushed_age.set(as_gauge(age));
     }
 
+    /// Hands drained segments to the flush, and frees flushed ones.
     fn release_segments(&self) {
         let now = self.deps.clock.monotonic();
+        if self.head.end_due_drains(now) {
+            self.sealed.notify_one();
+        }
         self.head.evict_flushed(now);
         self.metrics.leased_bytes.set(as_gauge(self.budget.leased() as u64));
     }
@@ -469,9 +480,22 @@ impl Shard {
         // Other shards may use most of the memory, so each frees what it can.
         let is_memory_full =
             sealed == 0 && (self.budget.exceeded().is_some() || self.head.should_make_room());
-        if (aged || is_memory_full || is_full(&active, flush)) && self.head.seal().is_some() {
+        if aged || is_memory_full || is_full(&active, flush) {
+            self.head.seal_and_drain(self.drain_limits(age, flush));
+            self.release_segments();
             self.sealed.notify_one();
         }
+    }
+
+    /// How long a segment that is sealed at `age` may wait for the rest of its traces.
+    fn drain_limits(&self, age: Duration, flush: &FlushConfig) -> Option<DrainLimits> {
+        let wait = flush.drain_max.0.min(flush.age_max.0.saturating_sub(age));
+        let is_supported = self.topology.borrow().feature_level >= FeatureLevel::DRAINING_SEGMENTS;
+        is_supported.then(|| DrainLimits {
+            deadline: self.deps.clock.monotonic().saturating_add(wait),
+            spans_max: 2 * u64::from(flush.spans_max),
+            bytes_max: flush.bytes_max.as_usize().saturating_mul(2),
+        })
     }
 
     /// Reports that the shard registers no more flushes until an operator steps in.

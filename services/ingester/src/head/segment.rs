@@ -9,6 +9,8 @@ use clew_model::{TenantId, TraceId};
 use clew_raft::LogId;
 use parking_lot::RwLock;
 
+use super::drain::{DrainLimits, SegmentDrain};
+
 /// The log entries after `from`, up to the last one applied.
 #[derive(Debug)]
 pub(crate) struct HeadSegment {
@@ -23,6 +25,9 @@ struct SegmentProgress {
     last_entry: Option<LogId>,
     /// When the first entry was applied, on the monotonic clock.
     first_at: Option<Duration>,
+    drain: Option<SegmentDrain>,
+    /// The last entry from which it got spans while it drained.
+    drained_through: u64,
 }
 
 /// One tenant's spans of a segment.
@@ -73,6 +78,46 @@ impl HeadSegment {
         let mut progress = self.progress.write();
         progress.last_entry = Some(log_id);
         progress.first_at.get_or_insert(now);
+    }
+
+    pub(super) fn start_drain(&self, limits: DrainLimits) {
+        let drain = SegmentDrain::new(limits, self.spans());
+        self.progress.write().drain = Some(drain);
+    }
+
+    pub(super) fn end_drain(&self) {
+        self.progress.write().drain = None;
+    }
+
+    pub(super) fn is_draining(&self) -> bool {
+        self.progress.read().drain.is_some()
+    }
+
+    pub(super) fn is_drain_due(&self, now: Duration) -> bool {
+        let drain = self.progress.read().drain;
+        drain.is_some_and(|drain| drain.is_due(now, self.memory_bytes()))
+    }
+
+    /// Marks the end of an entry of the active segment, which got `spans_elsewhere` from it.
+    pub(super) fn close_later_entry(&self, index: u64, spans_elsewhere: u64) {
+        if !self.is_draining() {
+            return;
+        }
+        self.tenants.read().values().for_each(|table| table.close_entry(index));
+        let spans = self.spans();
+        let mut progress = self.progress.write();
+        if progress.drain.as_mut().is_some_and(|drain| drain.record_entry(spans, spans_elsewhere)) {
+            progress.drained_through = index;
+        }
+    }
+
+    pub(crate) fn drained_through(&self) -> u64 {
+        self.progress.read().drained_through
+    }
+
+    /// Whether it has spans of entries after its last one.
+    pub(super) fn has_later_spans(&self) -> bool {
+        self.drained_through() > self.through()
     }
 
     /// The last entry with data; `None` for an empty segment.
@@ -135,6 +180,15 @@ impl TenantTable {
         if boundaries.last().is_none_or(|(_, before)| *before < rows) {
             boundaries.push((index, rows));
         }
+    }
+
+    /// The traces with spans in the log after `index`.
+    pub(crate) fn traces_after(&self, index: u64) -> Vec<TraceId> {
+        let first = self.rows_through(index);
+        let table = self.table.read();
+        let traces: BTreeSet<u32> =
+            (first..table.row_count()).filter_map(|row| table.trace_of_row(row)).collect();
+        traces.into_iter().filter_map(|trace| table.trace_id(trace)).collect()
     }
 
     /// How many rows belong to the log up to and including `index`.

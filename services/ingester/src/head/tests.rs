@@ -1,12 +1,16 @@
 //! The head holds every entry once, whatever is sealed, flushed or read meanwhile.
 
+use clew_model::TraceId;
 use clew_model::wire::{put_bytes_field, put_fixed64_field};
+use clew_proto::shard::v1::{Batch, LogEntry};
 use clew_raft::ReplicaId;
 use clew_runtime::MetricsRegistry;
 use proptest::prelude::*;
+use prost::Message as _;
 
 use super::*;
 use crate::metrics::IngesterMetrics;
+use crate::replay::flushed_trace_entries;
 
 fn span(trace: u8, span: u8) -> Vec<u8> {
     let mut out = Vec::new();
@@ -36,7 +40,9 @@ fn entry(index: u64, tenant: &str, spans: &[(u8, u8)]) -> CommittedEntry {
     };
     CommittedEntry {
         log_id: log_id(index),
-        data: Some(Bytes::from(LogEntry { batches: vec![batch] }.encode_to_vec())),
+        data: Some(Bytes::from(
+            LogEntry { batches: vec![batch], flushed: Vec::new() }.encode_to_vec(),
+        )),
     }
 }
 
@@ -62,6 +68,7 @@ impl Fixture {
             now: Duration::ZERO,
             now_unix: UnixNanos(0),
             resharded_until: None,
+            replay_filter: Arc::default(),
             metrics,
         };
         Fixture { head, epoch, intake }
@@ -76,6 +83,7 @@ impl Fixture {
             HeadSlice::Tables(tables) => Some(tables.iter().map(|(_, rows)| rows).sum()),
             HeadSlice::FlushedThrough(_) => None,
             HeadSlice::Behind => panic!("{upto} is not consumed"),
+            HeadSlice::Unconfirmed => panic!("the flush up to {watermark} has not ended"),
             HeadSlice::Misaligned => panic!("watermark {watermark} is no border"),
         }
     }
@@ -249,7 +257,96 @@ fn a_flushed_segment_stays_while_it_is_leased_and_fits() {
     assert!(!stays_after(|head| head.budget.used.store(1 << 30, Ordering::Relaxed)));
 }
 
+const DRAIN: DrainLimits =
+    DrainLimits { deadline: Duration::from_secs(15), spans_max: 16, bytes_max: usize::MAX };
+
+/// A head whose only segment drains, with one span each of the traces 1 to 8 in entry 1.
+fn draining() -> Fixture {
+    let fixture = Fixture::new();
+    fixture.consume(vec![entry(1, "a", &Vec::from_iter((1..=8).map(|trace| (trace, 1))))]);
+    fixture.head.seal_and_drain(Some(DRAIN));
+    fixture
+}
+
+#[test]
+fn a_draining_segment_takes_the_rest_of_its_traces() {
+    let fixture = draining();
+    fixture.consume(vec![
+        entry(2, "a", &[(1, 2)]),
+        entry(3, "a", &[(2, 2), (9, 1)]),
+        entry(4, "b", &[(1, 1)]),
+    ]);
+    assert_eq!([1, 2, 3].map(|upto| fixture.rows("a", 0, upto).unwrap()), [8, 9, 11]);
+    assert_eq!(fixture.intake.metrics.split_traces.get(), 0);
+    assert!(fixture.head.oldest_sealed().is_none());
+    // Another leader's flush may end at the same entry, without the later span of trace 2.
+    let after_a_flush = || fixture.head.slice(&TenantId::parse("a").unwrap(), 2, 4);
+    assert!(matches!(after_a_flush(), HeadSlice::Misaligned));
+    fixture.head.seal();
+    assert!(matches!(after_a_flush(), HeadSlice::Unconfirmed));
+    let drained = fixture.head.oldest_sealed().unwrap();
+    assert_eq!((drained.spans(), drained.through(), drained.drained_through()), (10, 2, 3));
+}
+
+#[test]
+fn a_drain_is_bounded() {
+    let ends_after = |spans: &[(u8, u8)], seconds| {
+        let fixture = draining();
+        fixture.consume(vec![entry(2, "a", spans)]);
+        fixture.head.end_due_drains(Duration::from_secs(seconds))
+    };
+    assert!(!ends_after(&[(1, 2), (9, 1), (9, 2), (9, 3)], 14));
+    assert!(ends_after(&[(1, 2)], 15), "time");
+    assert!(ends_after(&[(9, 1), (9, 2), (9, 3)], 0), "idle");
+    assert!(ends_after(&[(1, 2); 8], 0), "size");
+    let fixture = draining();
+    fixture.head.budget.used.fetch_add(3 << 28, Ordering::Relaxed);
+    assert!(fixture.head.end_due_drains(Duration::ZERO), "memory");
+}
+
 proptest! {
+    /// With any order of entries, drains, flushes and replays, each span is flushed or in the head.
+    #[test]
+    fn a_replay_neither_loses_nor_repeats_drained_spans(
+        steps in prop::collection::vec((0u8..9, 1u8..7, 1u8..7), 1..80),
+    ) {
+        let mut fixture = Fixture::new();
+        let mut log: Vec<Bytes> = Vec::new();
+        let (mut sent, mut flushed, mut watermark) = (0, 0, 0);
+        for (step, one, other) in steps {
+            match step {
+                0..=3 => {
+                    log.extend(entry(0, "a", &[(one, sent + 1), (other, sent + 2)]).data);
+                    sent += 2;
+                }
+                4 | 5 => drop(fixture.head.seal_and_drain((one > 1).then_some(DRAIN))),
+                6 | 7 => {
+                    fixture.head.end_due_drains(Duration::from_secs(4) * one.into());
+                    if let Some(segment) = fixture.head.oldest_sealed() {
+                        (flushed, watermark) = (flushed + segment.spans(), segment.through());
+                        log.extend(flushed_trace_entries(&segment, 1 << 16));
+                        fixture.head.drop_through(watermark);
+                    }
+                }
+                _ => {
+                    let mut filter = ReplayFilter::default();
+                    for data in &log[usize::try_from(watermark).unwrap()..] {
+                        filter.add_entry(data.clone());
+                    }
+                    fixture.intake.replay_filter = Arc::new(filter);
+                    fixture.epoch = fixture.head.reset(watermark);
+                }
+            }
+            let consumed = *fixture.head.consumed().borrow();
+            for (index, data) in (1..).zip(&log).filter(|(index, _)| *index > consumed) {
+                let data = Some(data.clone());
+                fixture.consume(vec![CommittedEntry { log_id: log_id(index), data }]);
+            }
+            let in_head = fixture.rows("a", watermark, log.len() as u64).unwrap();
+            prop_assert_eq!(flushed + u64::from(in_head), u64::from(sent));
+        }
+    }
+
     /// For any interleaving of entries, seals and drops, a reader that holds a watermark W the head
     /// has announced sees every entry in (W, U] once, or is told that the head has moved on.
     #[test]

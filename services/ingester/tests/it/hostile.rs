@@ -24,7 +24,7 @@ fn good_entry() -> Vec<u8> {
         traces: Bytes::from(zstd::bulk::compress(&traces, 1).unwrap()),
         ..Batch::default()
     };
-    LogEntry { batches: vec![batch.clone(), batch] }.encode_to_vec()
+    LogEntry { batches: vec![batch.clone(), batch], flushed: Vec::new() }.encode_to_vec()
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn a_batch_that_claims_to_be_huge_is_refused_before_it_is_decompressed() {
             traces: Bytes::from(bomb.clone()),
             ..Batch::default()
         };
-        let entry = LogEntry { batches: vec![batch] }.encode_to_vec();
+        let entry = LogEntry { batches: vec![batch], flushed: Vec::new() }.encode_to_vec();
         assert_eq!(read_entry(&Bytes::from(entry)), (0, 1));
     }
 }

@@ -1,0 +1,54 @@
+//! A batch of spans on its way into span tables, which can be divided among them by trace.
+
+use std::rc::Rc;
+
+use clew_model::TraceId;
+use clew_model::otlp::view::messages;
+
+use super::batch_layout::{BatchLayout, ResourceScopeRef, SpanLocation, read_batch_layout};
+use crate::error::BlockError;
+
+/// Field number of the trace ID in a span.
+const TRACE_ID: u32 = 1;
+
+/// Some or all spans of an encoded `TracesData`, in their order.
+#[derive(Debug)]
+pub struct SpanBatch<'a> {
+    pub(super) body: &'a [u8],
+    pub(super) frames: Rc<Vec<ResourceScopeRef<'a>>>,
+    pub(super) spans: Vec<SpanLocation>,
+    /// The size of these spans, with their share of resources and scopes.
+    pub(super) bytes: usize,
+}
+
+impl<'a> SpanBatch<'a> {
+    /// # Errors
+    /// [`BlockError::NotOtlp`] when the bytes cannot be split into spans.
+    pub fn parse(body: &'a [u8]) -> Result<SpanBatch<'a>, BlockError> {
+        let BatchLayout { frames, spans } = read_batch_layout(body)?;
+        Ok(SpanBatch { body, frames: Rc::new(frames), spans, bytes: body.len() })
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.spans.is_empty()
+    }
+
+    /// Moves the spans of some traces into a batch of their own, without copying them.
+    pub fn extract_traces(&mut self, mut is_wanted: impl FnMut(TraceId) -> bool) -> SpanBatch<'a> {
+        let size =
+            |spans: &[SpanLocation]| spans.iter().map(|span| span.bytes.len()).sum::<usize>();
+        let (body, total) = (self.body, size(&self.spans));
+        let is_moved = |span: &mut SpanLocation| {
+            trace_id(&body[span.bytes.clone()]).is_some_and(&mut is_wanted)
+        };
+        let spans: Vec<_> = self.spans.extract_if(.., is_moved).collect();
+        let bytes = self.bytes.saturating_mul(size(&spans)) / total.max(1);
+        self.bytes -= bytes;
+        SpanBatch { body, frames: Rc::clone(&self.frames), spans, bytes }
+    }
+}
+
+/// If the field is repeated, the last one counts, as protobuf requires.
+fn trace_id(span: &[u8]) -> Option<TraceId> {
+    messages(span, TRACE_ID).map_while(Result::ok).last().and_then(TraceId::from_wire)
+}

@@ -1,0 +1,82 @@
+"""Flushes while traces arrive and queries run: they split no trace, and restart no query."""
+
+import concurrent.futures
+import time
+
+import pytest
+
+from cluster import wait_until
+from ledger import Ledger, request, span
+
+SETTINGS = ["ingester.flush.spans_max=100", "ingester.flush.drain_max=5m", "compactor.poll_interval=1h"]
+
+
+def spans_of(traces, number):
+    return [span(trace.to_bytes(16, "big"), bytes([number]) * 8, b"\1" * 8 if number > 1 else b"",
+                 start=time.time_ns() - 120 * 10**9) for trace in traces]
+
+
+def counts(server):
+    (traceql,) = server.get("/api/metrics/query", q="{} | count_over_time()").json()["series"]
+    calls = "sum(increase(traces_spanmetrics_calls_total[1h]))"
+    (promql,) = server.get("/prometheus/api/v1/query", query=calls).json()["data"]["result"]
+    return {traceql["value"], float(promql["value"][1])}
+
+
+def start(clew, *settings, env=None):
+    server = clew(*SETTINGS, *settings, env=env)
+    return server, Ledger(server)
+
+
+@pytest.mark.parametrize("setting, is_split", [
+    ("metastore.shards=1", False), ("ingester.flush.drain_max=0s", True), ("metastore.feature_level_max=5", True)])
+def test_a_flush_waits_for_the_rest_of_its_traces(clew, setting, is_split):
+    server, ledger = start(clew, setting)
+    # Until its first flush, a leader may not have loaded its filters, and then marks every trace.
+    assert ledger.send(request(spans_of([999], 1)))
+    server.flush()
+    marked = server.metric("clew_ingester_split_traces_total")
+    # Each trace is spread over three requests.
+    for step in range(22):
+        assert ledger.send(request([each for age in range(3) if 0 <= step - age < 20
+                                    for each in spans_of(range(step - age + 1, 201, 20), age + 1)]))
+    assert counts(server) == {601}
+    server.flush()
+    assert counts(server) == {601} and server.metric("clew_ingester_flushes_total") >= 4
+    assert server.metric("clew_ingester_flushed_spans_total") == 601
+    assert (server.metric("clew_ingester_split_traces_total") > marked) == is_split
+
+
+@pytest.mark.parametrize("step, replayed", [("uploaded", 200), ("registered", 100), ("dropped", 80)])
+def test_drained_spans_count_once_after_a_crash(clew, step, replayed):
+    server, ledger = start(clew, env={"FAILPOINTS": f"flush::{step}=return"})
+    assert ledger.send(request(spans_of(range(1, 101), 1)))
+    assert ledger.send(request(spans_of(range(1, 21), 2) + spans_of(range(101, 111), 1)))
+    # This ends the drain, so the crash may come before the acknowledgement.
+    ledger.send(request(spans_of(range(111, 181), 1)))
+    server.wait_dead()
+    server.env.clear()
+    server.start()
+    assert counts(server) == {200}
+    assert server.metric("clew_ingester_spans_total") == replayed
+    server.flush()
+    assert counts(server) == {200}
+    assert len(server.found_ids("{} | count() = 2", limit=100)) == 20
+
+
+def test_constant_flushes_restart_no_query(clew):
+    server, ledger = start(clew, "metastore.shards=4", "ingester.flush.spans_max=5")
+    wait_until(lambda: ledger.send(request(spans_of(range(1, 41), 1))), "leaders")
+
+    def write():
+        for number in range(2, 30):
+            assert ledger.send(request(spans_of(range(1, 41), number)))
+            server.flush()
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(write)
+        while not writing.done():
+            answer = server.get("/api/search", q="{} | count() > 0", limit=100)
+            assert answer.headers["X-Clew-Partial"] is None and len(answer.json()["traces"]) == 40
+        writing.result()
+    assert server.metric("clew_querier_restarts_total") == 0

@@ -1,0 +1,48 @@
+//! When a sealed segment stops taking the spans of its traces (docs/design/flushes.md).
+
+use std::time::Duration;
+
+/// The most segments of a head that drain at once. Each costs a look-up for every span.
+pub(super) const SEGMENTS_MAX: usize = 2;
+
+/// A segment is idle once its number of spans, divided by this, has gone elsewhere since it last got
+/// one. Counting spans rather than seconds also works for replays and backlogs.
+const IDLE_DIVISOR: u64 = 4;
+
+/// A drain ends at the first of these.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct DrainLimits {
+    /// On the monotonic clock.
+    pub(crate) deadline: Duration,
+    pub(crate) spans_max: u64,
+    pub(crate) bytes_max: usize,
+}
+
+/// The progress of a draining segment.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct SegmentDrain {
+    limits: DrainLimits,
+    spans: u64,
+    /// Spans that the active segment got since this one last got any.
+    idle_spans: u64,
+}
+
+impl SegmentDrain {
+    pub(super) fn new(limits: DrainLimits, spans: u64) -> SegmentDrain {
+        SegmentDrain { limits, spans, idle_spans: 0 }
+    }
+
+    /// Records an entry, after which the segment has `spans`. Returns whether it has grown.
+    pub(super) fn record_entry(&mut self, spans: u64, spans_elsewhere: u64) -> bool {
+        let has_grown = std::mem::replace(&mut self.spans, spans) < spans;
+        self.idle_spans = if has_grown { 0 } else { self.idle_spans + spans_elsewhere };
+        has_grown
+    }
+
+    pub(super) fn is_due(&self, now: Duration, bytes: usize) -> bool {
+        now >= self.limits.deadline
+            || self.spans >= self.limits.spans_max
+            || bytes >= self.limits.bytes_max
+            || self.idle_spans > self.spans / IDLE_DIVISOR
+    }
+}

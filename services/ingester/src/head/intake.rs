@@ -1,0 +1,155 @@
+//! Adds the spans of a log entry to the segments of a head, and marks the traces that may be split.
+
+use std::cell::RefCell;
+use std::ops::Range;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use clew_block::{SpanBatch, SpanTable};
+use clew_model::{TenantId, TimeInterval, TraceId};
+use clew_proto::shard::v1::{Batch, LogEntry};
+use clew_raft::LogId;
+use prost::Message as _;
+use zstd::bulk::Decompressor;
+
+use super::{HeadSegment, IntakeContext, TenantTable};
+use crate::IngesterError;
+use crate::late::LateSpanDetector;
+use crate::metrics::ShardMetrics;
+use crate::split::RecentFlushes;
+
+/// The largest batch after decompression; the distributor sends far smaller ones.
+const BATCH_BYTES_MAX: u64 = 256 << 20;
+
+thread_local! {
+    /// Creating a zstd context costs as much as decompressing a small batch. One per head would
+    /// take memory for every shard.
+    static DECOMPRESSOR: RefCell<Option<Decompressor<'static>>> = const { RefCell::new(None) };
+}
+
+fn decompress(frame: &[u8], capacity: usize) -> std::io::Result<Vec<u8>> {
+    DECOMPRESSOR.with_borrow_mut(|decompressor| match decompressor {
+        Some(decompressor) => decompressor.decompress(frame, capacity),
+        None => decompressor.insert(Decompressor::new()?).decompress(frame, capacity),
+    })
+}
+
+/// The segments that receive the spans of one entry.
+pub(super) struct EntryDestination<'a> {
+    pub(super) log_id: LogId,
+    pub(super) hash_seed: u64,
+    pub(super) active: &'a HeadSegment,
+    /// Oldest first.
+    pub(super) sealed: &'a [Arc<HeadSegment>],
+    pub(super) intake: &'a IntakeContext,
+}
+
+impl EntryDestination<'_> {
+    pub(super) fn apply(&self, data: Bytes) {
+        let damaged =
+            |reason: String| record_damaged_batch(self.log_id, &reason, &self.intake.metrics);
+        match LogEntry::decode(data) {
+            Ok(entry) => {
+                for batch in &entry.batches {
+                    self.apply_batch(batch).unwrap_or_else(|error| damaged(error.to_string()));
+                }
+            }
+            Err(error) => damaged(error.to_string()),
+        }
+    }
+
+    fn apply_batch(&self, batch: &Batch) -> Result<(), IngesterError> {
+        let decode = |reason: String| IngesterError::Decode { what: "a batch of the log", reason };
+        let tenant = TenantId::parse(&batch.tenant).map_err(|error| decode(error.to_string()))?;
+        if batch.raw_bytes > BATCH_BYTES_MAX {
+            return Err(decode(format!("{} bytes decompressed", batch.raw_bytes)));
+        }
+        let capacity = usize::try_from(batch.raw_bytes).unwrap_or(usize::MAX);
+        let raw = decompress(&batch.traces, capacity).map_err(|error| decode(error.to_string()))?;
+        let mut spans = SpanBatch::parse(&raw)?;
+        self.intake.replay_filter.remove_flushed(&batch.tenant, self.log_id.index, &mut spans);
+        for segment in self.sealed.iter().filter(|segment| segment.is_draining()) {
+            let Some(table) = segment.tenant(&tenant) else { continue };
+            let own = {
+                let known = table.table.read();
+                spans.extract_traces(|id| known.find(&id).is_some())
+            };
+            if !own.is_empty() {
+                self.push(&tenant, &table, &own, batch.fallback)?;
+            }
+        }
+        if !spans.is_empty() {
+            let table = self.active.tenant_or_new(&tenant, self.hash_seed);
+            self.push(&tenant, &table, &spans, batch.fallback)?;
+        }
+        Ok(())
+    }
+
+    fn push(
+        &self,
+        tenant: &TenantId,
+        table: &TenantTable,
+        batch: &SpanBatch<'_>,
+        is_fallback: bool,
+    ) -> Result<(), IngesterError> {
+        let IntakeContext { recent, now_unix, resharded_until, metrics, .. } = self.intake;
+        let mut spans = table.table.write();
+        let pushed = spans.push_batch(batch)?;
+        metrics.consumed_spans.inc_by(pushed.rows.len() as u64);
+        // Only the active segment gets new traces, so this never locks a table twice.
+        for trace in pushed.new_traces {
+            let Some(id) = spans.trace_id(trace) else { continue };
+            if is_fallback || may_be_split(tenant, &id, self.sealed, recent) {
+                spans.mark_split(trace);
+                metrics.split_traces.inc();
+            }
+        }
+        // After the filters, so that a flush that stops being recent in between is seen at least once.
+        if let Some(detector) = LateSpanDetector::new(recent, tenant, *now_unix, *resharded_until) {
+            let late = late_traces(&spans, pushed.rows, &detector);
+            metrics.late_traces.inc_by(late.map(|id| u64::from(table.add_late_trace(id))).sum());
+        }
+        if pushed.rejected > 0 {
+            record_damaged_batch(
+                self.log_id,
+                &format!("{} damaged spans", pushed.rejected),
+                metrics,
+            );
+        }
+        Ok(())
+    }
+}
+
+/// The traces of the late spans among `rows`, unless they are marked as split.
+fn late_traces(
+    spans: &SpanTable,
+    rows: Range<u32>,
+    detector: &LateSpanDetector,
+) -> impl Iterator<Item = TraceId> {
+    let is_late = |row: &u32| {
+        spans
+            .row_start_end(*row)
+            .is_some_and(|(start, end)| detector.is_late(TimeInterval { start, end }))
+    };
+    let traces = rows.filter(is_late).filter_map(|row| spans.trace_of_row(row));
+    traces.filter(|trace| !spans.is_split(*trace)).filter_map(|trace| spans.trace_id(trace))
+}
+
+/// Whether the trace may have spans in a sealed segment or an earlier flush.
+///
+/// Sealed segments are looked at first: a flush adds its filter before its segment is dropped, so a
+/// trace that moves from one to the other in between is seen in at least one of them.
+fn may_be_split(
+    tenant: &TenantId,
+    id: &TraceId,
+    older: &[Arc<HeadSegment>],
+    recent: &RecentFlushes,
+) -> bool {
+    older.iter().any(|segment| segment.holds(tenant, id)) || recent.may_hold(tenant, id)
+}
+
+/// Committed entries were checked before they were proposed, so this is a bug or a bad disk.
+fn record_damaged_batch(log_id: LogId, reason: &str, metrics: &ShardMetrics) {
+    metrics.damaged_batches.inc();
+    tracing::error!(index = log_id.index, reason, "cannot read a committed batch");
+}
