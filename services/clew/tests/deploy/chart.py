@@ -2,6 +2,7 @@
 
 import functools
 import json
+import os
 import pathlib
 import subprocess
 import sys
@@ -11,6 +12,8 @@ import yaml
 ROOT = pathlib.Path(__file__).resolve().parents[4]
 CHART = ROOT / "helm" / "clew"
 HELM = pathlib.Path(sys.executable).parent / "helm"
+# Helm would spend a third of its time on garbage collection.
+HELM_ENV = {**os.environ, "GOGC": "800"}
 
 BUCKET = {"mode": "distributed", "bucket": {"url": "s3://traces/prod", "region": "eu-central-1"}}
 
@@ -30,7 +33,7 @@ def merged(*maps):
 def helm(*arguments, values=None):
     """One run of helm; its exit code, output and error output."""
     return subprocess.run([HELM, *arguments, "--values", "-"], input=json.dumps(values or {}),
-                          capture_output=True, text=True, timeout=120, check=False)
+                          capture_output=True, text=True, timeout=120, check=False, env=HELM_ENV)
 
 
 @functools.cache

@@ -138,6 +138,7 @@ def watched():
         nodes.close()
 
 
+@pytest.mark.long
 def test_a_bucket_that_fails_is_told_of(watched):
     bucket = watched.nodes.dir / "claims" / "shared"
     aside = bucket.with_name("aside")
@@ -159,6 +160,7 @@ def test_a_metastore_member_that_is_away_is_told_of(watched):
     watched.wait_quiet()
 
 
+@pytest.mark.long
 def test_a_quorum_at_risk_and_one_that_is_lost_are_told_of(watched):
     first, second, _ = watched.nodes.of("ingester")
     first.kill()

@@ -6,6 +6,7 @@ import yaml
 import cases
 from chart import BUCKET, ROOT
 from helm_release import documented, helms
+from matrix import with_sample
 from test_docs import PAGES, blocks, commands
 
 EXAMPLES = {
@@ -14,16 +15,18 @@ EXAMPLES = {
 VALUES = {name: yaml.safe_load(block) for name, block in EXAMPLES.items() if block.startswith("# values.yaml")}
 
 
-@pytest.mark.parametrize("name", cases.PRESETS)
+@pytest.mark.parametrize("name", with_sample(cases.PRESETS, "distributed-small"))
 def test_the_pods_of_a_preset_are_admitted(name, new_release):
     new_release("helm4", all_objects=True).install(cases.PRESETS[name]).wait_for_pods()
 
 
 @pytest.mark.parametrize("name", VALUES)
+@pytest.mark.long
 def test_the_values_of_the_docs_install(name, new_release):
     new_release(all_objects=True).install(VALUES[name])
 
 
+@pytest.mark.long
 def test_the_install_commands_of_the_docs_work(new_release):
     lines = {line for page in PAGES for line in commands(page) if line.startswith("helm install")}
     assert len(lines) >= 3

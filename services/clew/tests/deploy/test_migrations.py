@@ -58,6 +58,7 @@ def test_only_ingesters_that_were_drained_lose_their_volumes(new_release):
     assert release.volumes() == volumes
 
 
+@pytest.mark.long
 def test_one_process_becomes_a_cluster_and_one_process_again(new_release):
     release = new_release("helm4").install(ONE)
     (disk,) = release.volumes().items()
@@ -85,6 +86,7 @@ def test_one_process_becomes_a_cluster_and_one_process_again(new_release):
     assert release.volumes() == {"data-clew-0": volumes["data-clew-0"]}
 
 
+@pytest.mark.long
 def test_zones_are_added_beside_the_running_pods_and_restarted_in_turn(new_release):
     release = new_release("helm4").install(CLUSTER)
     volumes, before = release.volumes(), pods(release)
@@ -100,6 +102,7 @@ def test_zones_are_added_beside_the_running_pods_and_restarted_in_turn(new_relea
     assert held_back == ["clew-ingester-eu-central-1a", "clew-ingester-eu-central-1b"]
 
 
+@pytest.mark.long
 def test_disks_grow_around_the_running_pods(new_release):
     release = new_release().install(CLUSTER)
     volumes, before = release.volumes(), pods(release)
@@ -112,7 +115,11 @@ def test_disks_grow_around_the_running_pods(new_release):
     assert "helm.sh/resource-policy" not in ingesters["metadata"]["annotations"], "uninstall would leave it"
 
 
-@pytest.mark.parametrize("commit,helm", [("017750c", "helm3"), ("a03f1ba", "helm4"), ("d964a46", "helm4")])
+@pytest.mark.parametrize("commit,helm", [
+    pytest.param("017750c", "helm3", marks=pytest.mark.long),
+    pytest.param("a03f1ba", "helm4", marks=pytest.mark.long),
+    ("d964a46", "helm4"),
+])
 def test_a_released_chart_is_upgraded_and_rolled_back(commit, helm, new_release):
     release = new_release(helm, all_objects=True).install(CLUSTER, chart=released_chart(commit))
     volumes, sets = release.volumes(), release.replicas("StatefulSet")

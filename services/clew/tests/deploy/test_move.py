@@ -66,6 +66,7 @@ def nodes():
         made.close()
 
 
+@pytest.mark.long
 def test_one_process_becomes_a_cluster_and_one_process_again(nodes):
     sender = Sender()
     (one,) = nodes.pods

@@ -4,6 +4,8 @@ import os
 import shutil
 import subprocess
 
+import pytest
+
 from chart import ROOT
 
 # Stands in for the C++ compiler and the archiver: it creates their output, and nothing else.
@@ -29,6 +31,7 @@ def copy_rocksdb_crate(checkout):
     subprocess.run(["cargo", "update", "--workspace", "--quiet"], cwd=checkout, check=True)
 
 
+@pytest.mark.long
 def test_rocksdb_builds_from_vendored_sources(tmp_path):
     checkout, target, stub = tmp_path / "checkout", tmp_path / "target", tmp_path / "stub"
     copy_rocksdb_crate(checkout)

@@ -20,6 +20,7 @@ import pytest
 
 from cluster import wait_until
 from harness import clean_env, free_ports, http
+from matrix import with_sample
 
 PROMETHEUS, PROMTOOL = shutil.which("prometheus"), shutil.which("promtool")
 pytestmark = pytest.mark.skipif(
@@ -274,7 +275,7 @@ def differences(apis, path, query, is_sorted=False, **times):
     return [f"{query} ({path}): series, found, expected: {wrong[0]}"] if wrong else []
 
 
-@pytest.mark.parametrize("topic", QUERIES)
+@pytest.mark.parametrize("topic", with_sample(QUERIES, "selectors", "change", "histograms"))
 def test_results_are_those_of_prometheus(apis, topic):
     found = []
     for query in QUERIES[topic]:
@@ -306,6 +307,7 @@ def test_queries_are_formatted_as_by_prometheus(apis):
     assert [request(api, "format_query", "sum(").status for api in apis] == [400, 400]
 
 
+@pytest.mark.long
 def test_remote_write_sends_the_names_of_the_connector_by_setting(apis, start):
     _, prometheus = apis
     for service, is_on in [("without", "false"), ("with", "true")]:

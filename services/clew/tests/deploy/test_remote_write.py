@@ -83,6 +83,7 @@ def send(server, first, count):
     assert answer.status == 200, answer
 
 
+@pytest.mark.long
 def test_a_receiver_gets_every_span_once(start, receiver, tmp_path):
     slos = tmp_path / "slos.yaml"
     slos.write_text("slos: [{name: orders, service: shop, target: 99},"

@@ -43,6 +43,7 @@ def test_a_rollback_to_one_process_fails_before_it_changes_anything(helm, new_re
     release.upgrade(CLUSTER)
 
 
+@pytest.mark.long
 def test_a_rollback_across_any_migration_fails(new_release):
     release = new_release().install(CLUSTER)
     release.upgrade(CLUSTER, STOPPED)
@@ -90,6 +91,7 @@ def test_a_cluster_outlasts_a_rollback_to_a_revision_without_hooks(helm, migrate
 
 
 @pytest.mark.parametrize("helm", helms("helm4"))
+@pytest.mark.long
 def test_zones_outlast_a_rollback_without_hooks(helm, new_release):
     release = new_release(helm).install(CLUSTER)
     release.run("kubectl delete statefulset clew-ingester --namespace clew --cascade=orphan")
@@ -140,6 +142,7 @@ def test_upgrades_and_rollbacks_leave_the_number_of_pods_to_the_autoscaler(helm,
 
 
 @pytest.mark.parametrize("helm", ["helm3", "helm4"])
+@pytest.mark.long
 def test_autoscaling_begins_with_the_pods_that_are_there(helm, new_release):
     release = new_release(helm).install(BUCKET, {"distributor": {"replicas": 5}, "querier": {"replicas": 5}})
     for values in ({}, NEXT):

@@ -11,8 +11,12 @@ import yaml
 
 import rules_cases
 from chart import CHART, ROOT
+from matrix import with_sample
 
 PROMTOOL = shutil.which("promtool")
+# An objective, a cause, and the alerts that have special cases.
+SAMPLE = ["ClewIngestErrorsBurnFast", "ClewShardLost", *rules_cases.MORE]
+
 needs_promtool = pytest.mark.skipif(
     PROMTOOL is None, reason="promtool is not installed (Debian: apt-get install prometheus)")
 
@@ -72,7 +76,7 @@ def promtool(tmp_path, rules, tests):
 
 
 @needs_promtool
-@pytest.mark.parametrize("name", rules_cases.CASES)
+@pytest.mark.parametrize("name", with_sample(rules_cases.CASES, *SAMPLE))
 def test_an_alert_fires_when_it_should_and_only_then(name, tmp_path):
     alert = ALERTS[name]
     promtool(tmp_path, [*needed([alert["expr"]]), alert], unit_tests(name))

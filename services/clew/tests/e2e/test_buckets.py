@@ -9,10 +9,11 @@ import test_compaction as life
 from faulty_store import FaultyStore
 from harness import run_clew
 from ledger import Ledger
+from matrix import with_sample
 from stores import STORES, moto
 
 
-@pytest.fixture(params=sorted(STORES))
+@pytest.fixture(params=with_sample(sorted(STORES), "moto"))
 def store(request):
     running = STORES[request.param]()
     yield running

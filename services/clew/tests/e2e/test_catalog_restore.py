@@ -140,6 +140,7 @@ def apart(clew):
     return Apart(clew)
 
 
+@pytest.mark.long
 def test_all_disks_of_the_metastore_are_lost_and_a_backup_is_restored(apart):
     ledger = ClusterLedger(apart)
     send(ledger)

@@ -113,6 +113,7 @@ def test_a_node_that_stands_still_is_passed_over_and_believes_nothing_old(cluste
     cluster.verify(ledger)
 
 
+@pytest.mark.long
 def test_all_nodes_may_die_at_once(cluster):
     ledger = ClusterLedger(cluster)
     with Load(cluster, ledger) as load:
@@ -129,6 +130,7 @@ def test_all_nodes_may_die_at_once(cluster):
     cluster.verify(ledger)
 
 
+@pytest.mark.long
 def test_a_rolling_restart_is_not_noticed(cluster):
     ledger = ClusterLedger(cluster)
     with Load(cluster, ledger) as load:
@@ -142,6 +144,7 @@ def test_a_rolling_restart_is_not_noticed(cluster):
     cluster.verify(ledger)
 
 
+@pytest.mark.long
 def test_nodes_come_and_go_under_load(cluster):
     ledger = ClusterLedger(cluster)
     with Load(cluster, ledger) as load:

@@ -101,6 +101,7 @@ FAULTS = [
 
 
 @pytest.mark.parametrize(("fault", "kind", "attribute"), FAULTS)
+@pytest.mark.long
 def test_a_fault_is_found_with_its_kind_and_attribute(shop, fault, kind, attribute):
     found = shop.diagnose(shop.with_fault(fault, shop.culprit))
     assert found["causes"], found
@@ -119,6 +120,7 @@ def test_failures_are_found_where_they_begin(shop):
     assert cause["to_rate"] > cause["from_rate"]
 
 
+@pytest.mark.long
 def test_a_shifted_mix_is_no_fault_of_a_service(shop):
     found = shop.diagnose(shop.with_fault("mix", ENTRIES[0]))
     assert found["causes"], found

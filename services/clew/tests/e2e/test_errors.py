@@ -243,6 +243,7 @@ def test_the_command_prints_groups_and_links(tenants, shops):
     assert run("--tenant", "nobody").startswith("No failures")
 
 
+@pytest.mark.long
 def test_a_flood_is_sampled_and_hides_no_other_service(tenants):
     shop = Shop(tenants, "flood")
 

@@ -23,6 +23,7 @@ def fleet(tmp_path, *arguments, exit_code=0):
     return json.loads(report.read_text())
 
 
+@pytest.mark.long
 def test_totals_map_and_slos_equal_the_ledger_at_every_stage(tmp_path):
     # Each round has all operations and edges within one minute.
     report = fleet(tmp_path, "run", "--server", BINARY, "--services", 300, "--operations", 40, "--edges", 10_500,
@@ -50,6 +51,7 @@ def cold_bytes(tmp_path, services, rounds, *queries):
     return read
 
 
+@pytest.mark.long
 def test_cost_depends_on_the_result_and_not_on_other_services_or_traffic(tmp_path):
     baseline = cold_bytes(tmp_path, 20, 2, "one-service", "service-map")
     more_services = cold_bytes(tmp_path, 200, 2, "one-service")

@@ -122,6 +122,7 @@ def run_demo(url):
 
 
 @pytest.mark.own_server
+@pytest.mark.long
 def test_the_demo_loads_into_a_server_with_default_settings(server):
     done = run_demo(otlp_url(server))
     assert done.returncode == 0 and "clew diagnose" in done.stdout, done.stderr

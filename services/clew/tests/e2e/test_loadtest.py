@@ -46,6 +46,7 @@ def test_the_benchmark_measures_and_checks_everything(tmp_path):
     assert report["wrong"] == []
 
 
+@pytest.mark.long
 def test_many_shards_and_nodes_are_compared_with_a_baseline(tmp_path):
     report = loadtest(tmp_path, "bench", "--baseline", BINARY, "--traces", "200", "--repeat", "1", "--sample", "10",
                       timeout=900)
@@ -62,6 +63,7 @@ def test_many_shards_and_nodes_are_compared_with_a_baseline(tmp_path):
     assert stored["measured"] == pytest.approx(stored["baseline"], rel=0.2)
 
 
+@pytest.mark.long
 def test_long_statements_and_prompts_are_stored_and_found(tmp_path):
     report = loadtest(tmp_path, "bench", "--long-texts", "--traces", "64", "--repeat", "1", "--class-time", "1ms")
     assert report["data_set"]["long_texts"]
@@ -78,6 +80,7 @@ def test_a_crash_in_the_middle_of_a_soak_loses_and_doubles_nothing(tmp_path):
     assert verified["findings"]["counts"] == {}
 
 
+@pytest.mark.long
 def test_nodes_of_a_cluster_are_killed_under_load_and_nothing_is_lost(tmp_path):
     report = loadtest(tmp_path, "soak", "--nodes", "3", "--duration", "12s", "--rate", "500",
                       "--reads", "10")
@@ -88,6 +91,7 @@ def test_nodes_of_a_cluster_are_killed_under_load_and_nothing_is_lost(tmp_path):
     assert verified["findings"]["counts"] == {}
 
 
+@pytest.mark.long
 def test_overload_is_refused_with_a_hint_and_acks_stay_true(tmp_path):
     # A limit of the tenant's rate is reached on any machine, and with few spans.
     report = loadtest(tmp_path, "overload", "--duration", "3s", "--sample", "100",

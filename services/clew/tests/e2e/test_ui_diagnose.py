@@ -17,6 +17,7 @@ def demo(clew_of_module):
     return server
 
 
+@pytest.mark.long
 def test_each_incident_of_the_demo_leads_to_the_guilty_span(demo, use):
     guilty = {
         "catalog": 'resource.service.version = "2.3.0" && duration > 100ms',

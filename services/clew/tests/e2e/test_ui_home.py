@@ -49,6 +49,7 @@ def test_percentiles_are_those_of_the_whole_range(server, use):
         assert shown["cron"][name] == pytest.approx(700, rel=0.015)
 
 
+@pytest.mark.long
 def test_two_thousand_services(server, use):
     ledger = Ledger(server)
     send(ledger, [
