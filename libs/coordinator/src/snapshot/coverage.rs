@@ -37,7 +37,7 @@ impl SpanCoverage {
     }
 
     /// Marks a response that needs all spans.
-    pub(crate) fn report(&self, missing: &mut MissingSources) {
+    pub fn report(&self, missing: &mut MissingSources) {
         self.report_as(THINNED, "sampling has thinned them", missing);
     }
 
@@ -65,8 +65,11 @@ fn clip(period: TimeInterval, range: RequestRange) -> TimeInterval {
 }
 
 impl QueryCoordinator {
-    /// Completes [`TenantSnapshot::coverage`] from the footers of blocks.
-    pub(crate) async fn span_coverage(
+    /// Where in `range` spans are gone, according to the catalog and the footers of blocks.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the catalog cannot be read.
+    pub async fn span_coverage(
         &self,
         tenants: &[TenantId],
         range: RequestRange,

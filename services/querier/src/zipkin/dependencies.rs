@@ -129,6 +129,7 @@ async fn correct_links(
         missing.add("cut", SOURCE.to_owned(), why);
     }
     missing.merge(cursor.take_missing());
+    coordinator.span_coverage(&reader.tenants, range, &mut missing).await?.report(&mut missing);
     Ok(missing)
 }
 
