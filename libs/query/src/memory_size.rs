@@ -116,7 +116,7 @@ fn spanset_bytes(set: &SpanSet) -> usize {
         + attributes_bytes(&set.attributes)
 }
 
-fn attributes_bytes(pairs: &[KeyValue]) -> usize {
+pub(crate) fn attributes_bytes(pairs: &[KeyValue]) -> usize {
     let value = |value: &AnyValue| match &value.value {
         Some(Value::StringValue(value)) => string_bytes(value),
         Some(Value::ArrayValue(_) | Value::KvlistValue(_) | Value::BytesValue(_)) => {

@@ -18,6 +18,7 @@ use crate::eval::index_filter::is_exact_prefilter;
 use crate::eval::pipeline::{CompiledPipeline, fragment_prefilter};
 use crate::eval::sample_weights::SampleWeightSource;
 use crate::search::order::SearchPage;
+use crate::search::value_budget::ValueBudget;
 use crate::select::candidates::{TimeRange, TraceSelection};
 use crate::select::is_unscoped;
 use crate::split::split_set::{SplitSet, decode_ids};
@@ -43,6 +44,7 @@ pub(crate) struct ProjectedField {
 #[derive(Clone)]
 pub struct SearchPlan(Arc<SearchPlanInner>);
 
+#[derive(Clone)]
 struct SearchPlanInner {
     matcher: Arc<TraceMatcher>,
     shown: Arc<[ProjectedField]>,
@@ -52,6 +54,7 @@ struct SearchPlanInner {
     limit: usize,
     spans_per_spanset: usize,
     weight_source: SampleWeightSource,
+    value_budget: Arc<ValueBudget>,
     empty: bool,
 }
 
@@ -115,6 +118,7 @@ impl SearchPlan {
             limit,
             spans_per_spanset: usize::try_from(request.spans_per_spanset).unwrap_or(usize::MAX),
             weight_source: SampleWeightSource::with_attribute(&request.weight_attribute),
+            value_budget: Arc::new(ValueBudget::new(u64::MAX)),
         })))
     }
 
@@ -128,16 +132,20 @@ impl SearchPlan {
 
     fn with_selection(&self, selection: TraceSelection) -> SearchPlan {
         SearchPlan(Arc::new(SearchPlanInner {
-            matcher: Arc::clone(&self.0.matcher),
-            shown: Arc::clone(&self.0.shown),
-            highlighter: Arc::clone(&self.0.highlighter),
             selection: Arc::new(selection),
-            max_duration: self.0.max_duration,
-            limit: self.0.limit,
-            spans_per_spanset: self.0.spans_per_spanset,
-            weight_source: self.0.weight_source.clone(),
-            empty: self.0.empty,
+            ..(*self.0).clone()
         }))
+    }
+
+    pub(crate) fn with_value_budget(&self, budget: ValueBudget) -> SearchPlan {
+        SearchPlan(Arc::new(SearchPlanInner {
+            value_budget: Arc::new(budget),
+            ..(*self.0).clone()
+        }))
+    }
+
+    pub(crate) fn value_budget(&self) -> &ValueBudget {
+        &self.0.value_budget
     }
 
     /// The same search, but sources return all matching traces and not only the first.

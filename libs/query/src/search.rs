@@ -15,6 +15,7 @@ mod leaf_search;
 pub(crate) mod merge;
 pub(crate) mod order;
 pub(crate) mod trace_match;
+pub(crate) mod value_budget;
 mod waves;
 
 use std::collections::BTreeMap;
@@ -26,6 +27,7 @@ use clew_proto::query::v1::{FoundTrace, SearchResponse};
 use self::leaf_search::LeafSearch;
 use self::order::TraceRank;
 use self::trace_match::{TraceEvalError, evaluate_trace};
+use self::value_budget::within_value_budget;
 use self::waves::open_ahead;
 use crate::QueryError;
 use crate::engine::{LeafOutcome, QueryEngine};
@@ -50,8 +52,16 @@ impl QueryEngine {
         if plan.is_empty() {
             return Ok(LeafOutcome { response: SearchResponse::default(), failed: Vec::new() });
         }
-        let mut leaf = LeafSearch::new(self, sources, plan);
-        futures::join!(open_ahead(sources, plan, &self.limits), leaf.run()).1?;
+        within_value_budget(plan, |plan| self.search_sources(sources, plan)).await
+    }
+
+    async fn search_sources(
+        &self,
+        sources: &[Arc<dyn SpanSource>],
+        plan: SearchPlan,
+    ) -> Result<LeafOutcome<SearchResponse>, QueryError> {
+        let mut leaf = LeafSearch::new(self, sources, &plan);
+        futures::join!(open_ahead(sources, &plan, &self.limits), leaf.run()).1?;
         if !leaf.needs_unlimited_pass {
             return Ok(leaf.finish());
         }
@@ -72,8 +82,12 @@ impl QueryEngine {
         traces: Vec<Trace>,
         plan: &SearchPlan,
     ) -> Result<SearchResponse, QueryError> {
-        let plan = plan.clone();
-        self.tasks.compute(move || search_traces(&traces, &plan)).await?
+        let traces = Arc::new(traces);
+        let search = |plan: SearchPlan| {
+            let traces = Arc::clone(&traces);
+            async move { self.tasks.compute(move || search_traces(&traces, &plan)).await? }
+        };
+        within_value_budget(plan, search).await
     }
 }
 

@@ -218,12 +218,16 @@ fn metadata(summary: TraceSummary, span_sets: Vec<SpanSet>) -> TraceSearchMetada
 
 /// The message for a span.
 pub(crate) fn shown_span(values: &SpanRef<'_, '_>, plan: &SearchPlan) -> Span {
+    if plan.value_budget().is_exceeded() {
+        return Span::default();
+    }
     let (span, fields) = (values.span(), plan.shown());
     let cursor = plan.matched_cursor(values);
     let named = fields.iter().any(|field| as_intrinsic(&field.field) == Some(Intrinsic::Name));
-    let mut attributes =
+    let mut attributes: Vec<KeyValue> =
         fields.iter().filter_map(|field| shown_attribute(values, field, cursor)).collect();
     add_highlights(&mut attributes, plan.highlighter().find_matches(values, cursor));
+    plan.value_budget().spend(&attributes);
     Span {
         span_id: span.span().map_or_else(|| id::to_hex(span.span_id), |id: SpanId| id.to_string()),
         name: if named { span.name.to_owned() } else { String::new() },

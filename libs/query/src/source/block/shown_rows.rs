@@ -80,6 +80,9 @@ impl ShownRows {
         if !self.unknown.is_empty() && self.unknown.contains(self.rows[at]) {
             return None;
         }
+        if plan.value_budget().is_exceeded() {
+            return Some(Span::default());
+        }
         let is_attribute =
             |field: &&ShownFieldValues| matches!(field, ShownFieldValues::Attributes(_));
         let mut span = Span {
@@ -92,6 +95,7 @@ impl ShownRows {
         for (field, values) in plan.shown().iter().zip(&self.values) {
             values.copy_into(&mut span, field, at);
         }
+        plan.value_budget().spend(&span.attributes);
         Some(span)
     }
 }
