@@ -21,10 +21,7 @@ pub const INJECTED_BUGS: [(&str, &str); 32] = [
     ("bug::no_compare_and_set", "a flush is registered wherever it begins"),
     ("bug::seal_too_far", "a flush is registered for more than it holds"),
     ("bug::cut_without_flushed", "a query misses the segments that were flushed since its cut"),
-    (
-        "bug::replay_skips_later_spans",
-        "a replay skips all spans of the traces that a flush drained",
-    ),
+    ("bug::list_drained_first", "drained traces are listed before their flush is registered"),
     ("bug::purge_first", "the log is purged before the flush is registered"),
     ("bug::members_of_now", "a shard's snapshot contains its current members"),
     ("bug::disk_keeps_id", "an emptied disk keeps its replica id"),
@@ -59,7 +56,7 @@ pub const INJECTED_BUGS: [(&str, &str); 32] = [
 pub(crate) fn triggering_fault(name: &str) -> Option<TargetedFault> {
     match name {
         "bug::vote_not_saved" => Some(TargetedFault::OldLeader),
-        "bug::no_compare_and_set" => Some(TargetedFault::AtUpload),
+        "bug::no_compare_and_set" | "bug::list_drained_first" => Some(TargetedFault::AtUpload),
         "bug::commit_without_lease" => Some(TargetedFault::InCompaction),
         "bug::no_grace" => Some(TargetedFault::LeaderCutOff),
         _ => None,

@@ -88,6 +88,7 @@ impl Shard {
         crash_point("flush::built");
         inject_bug!("bug::seal_too_far", through.index = self.group.status().applied_index);
         inject_bug!("bug::purge_first", self.advance_log_watermark(through).await?);
+        inject_bug!("bug::list_drained_first", self.log_flushed_traces(segment).await?);
         let from = segment.from;
         inject_bug!("flush::late", let from = 0);
         let random = self.deps.rng.next_u64();
