@@ -183,30 +183,9 @@ async fn unacknowledged_spans_are_not_checked() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_injected_bug_is_detected() {
-    let sent = TestScenario { tenants: 2, ..TestScenario::new(Protocol::Http) }.send().await;
-    sent.assert_clean().await;
-    let has = |found: &[String], subject: &str| found.iter().any(|s| s == subject);
-    for bug in [MockBug::LosesSpan, MockBug::DoublesSpan, MockBug::ChangesSpan] {
-        let found = sent.mismatch_subjects(bug).await;
-        assert!(has(&found, "by id"), "{bug:?}: {found:?}");
-    }
-    let found = sent.mismatch_subjects(MockBug::LosesTrace).await;
-    assert!(has(&found, "by id") && has(&found, "everything"), "{found:?}");
-    for bug in
-        [MockBug::SwapsResults, MockBug::RepeatsResult, MockBug::DropsResult, MockBug::Partial]
-    {
-        let found = sent.mismatch_subjects(bug).await;
-        assert!(has(&found, "method POST, all"), "{bug:?}: {found:?}");
-        assert!(!has(&found, "by id"), "{bug:?}: {found:?}");
-    }
-    let found = sent.mismatch_subjects(MockBug::MixesTenants).await;
-    assert!(has(&found, "by id, other tenant") && has(&found, "everything"), "{found:?}");
-    let found = sent.mismatch_subjects(MockBug::InventsTraces).await;
-    assert!(has(&found, "by id, never sent"), "{found:?}");
-    let found = sent.mismatch_subjects(MockBug::ForgetsTag).await;
-    assert_eq!(found, ["attribute names", "attribute values"]);
-    sent.assert_clean().await;
+async fn a_lost_span_is_detected() {
+    let sent = TestScenario::new(Protocol::Http).send().await;
+    assert!(sent.mismatch_subjects(MockBug::LosesSpan).await.contains(&"by id".to_owned()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -239,4 +218,35 @@ async fn measured_queries_are_checked() {
     let (costs, findings) = run_queries().await;
     assert!(findings.total() > 0);
     assert!(costs.iter().any(|cost| cost.class == "method POST, all" && cost.wrong == 2));
+}
+
+mod long {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn every_injected_bug_is_detected() {
+        let sent = TestScenario { tenants: 2, ..TestScenario::new(Protocol::Http) }.send().await;
+        sent.assert_clean().await;
+        let has = |found: &[String], subject: &str| found.iter().any(|s| s == subject);
+        for bug in [MockBug::LosesSpan, MockBug::DoublesSpan, MockBug::ChangesSpan] {
+            let found = sent.mismatch_subjects(bug).await;
+            assert!(has(&found, "by id"), "{bug:?}: {found:?}");
+        }
+        let found = sent.mismatch_subjects(MockBug::LosesTrace).await;
+        assert!(has(&found, "by id") && has(&found, "everything"), "{found:?}");
+        for bug in
+            [MockBug::SwapsResults, MockBug::RepeatsResult, MockBug::DropsResult, MockBug::Partial]
+        {
+            let found = sent.mismatch_subjects(bug).await;
+            assert!(has(&found, "method POST, all"), "{bug:?}: {found:?}");
+            assert!(!has(&found, "by id"), "{bug:?}: {found:?}");
+        }
+        let found = sent.mismatch_subjects(MockBug::MixesTenants).await;
+        assert!(has(&found, "by id, other tenant") && has(&found, "everything"), "{found:?}");
+        let found = sent.mismatch_subjects(MockBug::InventsTraces).await;
+        assert!(has(&found, "by id, never sent"), "{found:?}");
+        let found = sent.mismatch_subjects(MockBug::ForgetsTag).await;
+        assert_eq!(found, ["attribute names", "attribute values"]);
+        sent.assert_clean().await;
+    }
 }

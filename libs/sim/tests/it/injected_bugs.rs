@@ -12,16 +12,17 @@ fn cheapest_options(name: &str) -> &'static str {
         | "purge_first" | "seal_too_far" | "trust_own_clock" | "uploads_in_queue" => {
             "--layout single"
         }
-        "unknown_is_new" => "--layout single --from 2",
-        "horizon_from_now" | "late_is_new" => "--layout single --seconds 5",
+        "cut_without_flushed" => "--layout single --from 3",
+        "list_drained_first" | "unknown_is_new" => "--layout single --from 2",
+        "horizon_from_now" | "late_is_new" | "span_parts_replace" => "--layout single --seconds 5",
         "members_of_now" | "no_compare_and_set" => "--layout separate --from 2",
         // These need no faults, and are checked at the end.
-        "rollup_of_deleted" | "merged_rollup_of_deleted" | "merged_rollup_without_heads" => {
+        "merged_rollup_of_deleted" | "merged_rollup_without_heads" => {
             "--layout single --seconds 20"
         }
-        "skeletons_overlap" => "--layout single --seconds 20 --from 2",
+        "rollup_of_deleted" | "skeletons_overlap" => "--layout single --seconds 20 --from 2",
         "slo_forgets" => "--layout single --seconds 20 --from 5",
-        "sample_parts" | "parts_within_horizon" => "--layout single",
+        "thinned_is_whole" | "sample_parts" | "parts_within_horizon" => "--layout single",
         "restore_without_pause" | "turns_in_order" => "--layout separate --seconds 5",
         _ => "--layout separate",
     }

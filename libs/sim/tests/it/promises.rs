@@ -16,11 +16,6 @@ fn promises_hold_on_a_single_node() {
     promises_hold(101, ClusterLayout::Single);
 }
 
-#[test]
-fn promises_hold_with_combined_roles() {
-    promises_hold(103, ClusterLayout::Combined);
-}
-
 /// This seed has an SLO and a restore, too.
 #[test]
 fn promises_hold_with_separate_roles() {
@@ -55,4 +50,13 @@ fn a_seed_is_deterministic() {
     let first = run(&options).unwrap();
     assert!(first.events > 1_000, "{first:?}");
     assert_eq!(first, run(&options).unwrap());
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn promises_hold_with_combined_roles() {
+        promises_hold(103, ClusterLayout::Combined);
+    }
 }
