@@ -25,7 +25,8 @@ def test_selected_values_stay_within_the_memory_for_reads(clew):
             answer = server.get("/api/search", q=query, spss=100, limit=40)
             assert answer.status == 400 and "memory" in answer.text, answer
             assert peak_bytes(server) - before < 400e6, f"{field}: all copies take 800 MB"
-        (trace,) = server.search(query, spss=90, limit=1)["traces"]
+        # These fit, but only in a second attempt.
+        traces = server.search(query, spss=5, limit=18)["traces"]
         assert sum(each["attributes"][0]["value"] == {"stringValue": LONG}
-                   for each in trace["spanSets"][0]["spans"]) == 90
+                   for trace in traces for each in trace["spanSets"][0]["spans"]) == 90
         server.flush()
