@@ -194,12 +194,10 @@ impl SearchPlan {
                 }
                 Prefilter::And(parts) => parts.iter().find_map(|part| find_test(part, field)),
                 // An index only decides an unscoped attribute if no resource matches.
-                Prefilter::Or(parts)
-                    if let [span, resource] = &**parts
-                        && is_unscoped(span, resource) =>
-                {
-                    find_test(span, field)
-                }
+                Prefilter::Or(parts) => match &**parts {
+                    [span, resource] if is_unscoped(span, resource) => find_test(span, field),
+                    _ => None,
+                },
                 _ => None,
             }
         }
