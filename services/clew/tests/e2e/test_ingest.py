@@ -283,7 +283,7 @@ MALFORMED = {
     "a list": (b"[]", JSON),
     "null": (b"null", JSON),
     "an empty body": (b"", JSON),
-    "trailing text": (b"{} {}", JSON),
+    "trailing text": (b"{} text", JSON),
     "a wrong type": (b'{"resourceSpans":5}', JSON),
     "deep json": (deep_json(2_000), JSON),
     "200,000 levels of json": (b"[" * 200_000, JSON),

@@ -23,7 +23,7 @@ def send(server, spans):
                for number, (name, start, has_failed) in enumerate(spans, 1)]
     resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]}
     body = json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": written}]}]})
-    answer = http("POST", server.otlp_http, body.encode(), {"content-type": "application/json"})
+    answer = http("POST", server.otlp_http, body.encode(), {"content-type": "application/json", **server.headers})
     assert answer.status == 200, answer
 
 

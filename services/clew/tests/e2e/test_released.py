@@ -114,7 +114,7 @@ def test_its_settings_are_taken(release, tmp_path):
     settings = dict(leaves(yaml.safe_load(path.read_text())))
     assert len(settings) > 100
     texts = {key: json.dumps(value) if isinstance(value, (list, bool)) else str(value)
-             for key, value in settings.items()}
+             for key, value in settings.items() if value is not None}
     sets = [word for key, text in texts.items() for word in ("--set", f"{key}={text}")]
     variables = {"CLEW_" + key.replace(".", "_").upper(): text for key, text in texts.items()}
     assert run_clew("config", *sets).stdout == done.stdout
