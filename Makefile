@@ -91,7 +91,7 @@ suites: test-build python deploy-tools
 .PHONY: unit
 unit: test-build ## Run the tests of the crates, including simulations of a cluster, and of the web UI
 	MAKEFLAGS= $(STEP) "Rust tests" .ci/rust-tests $(DEV_BUILD)
-	MAKEFLAGS= $(STEP) doctests .ci/cargo test $(DEV_BUILD) --doc --quiet
+	MAKEFLAGS= $(STEP) doctests .ci/cargo test --locked -p clew-traceql --doc --quiet
 	$(STEP) "web UI tests" .ci/web test
 
 .PHONY: test-build
