@@ -187,10 +187,17 @@ impl PageDirectory {
 /// What pages refer to, by ordinal: distinct resources and scopes, and the shapes of spans.
 #[derive(Debug, Clone, Default)]
 pub struct BlockRecords {
-    /// The resources.
+    /// The resources; empty in a block that was [opened without](crate::Block::open_without_resources).
     pub resources: Vec<Arc<ResourceRecord>>,
+    pub(crate) has_resources: bool,
     /// The instrumentation scopes.
     pub scopes: Vec<Arc<ScopeRecord>>,
-    pub(crate) shapes: SpanShapes,
+    pub(crate) shapes: Arc<SpanShapes>,
     pub(crate) services: OnceLock<Option<ServiceDictionary>>,
+}
+
+impl BlockRecords {
+    pub(crate) fn require_resources(&self) -> Result<(), BlockError> {
+        self.has_resources.then_some(()).ok_or(BlockError::NotLoaded { section: "resources" })
+    }
 }

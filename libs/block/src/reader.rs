@@ -5,6 +5,7 @@
 
 mod index_directory;
 mod parts;
+mod resources;
 mod rollup;
 mod text;
 
@@ -13,7 +14,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use clew_model::TraceId;
-use clew_model::trace::{ResourceRecord, ScopeRecord, Trace};
+use clew_model::trace::{ScopeRecord, Trace};
 
 use self::index_directory::IndexDirectory;
 use crate::columns::open_chunks;
@@ -82,6 +83,16 @@ impl Block {
     /// [`BlockError::TailTooShort`] with the number of bytes needed, [`BlockError::Corrupt`], or
     /// [`BlockError::UnsupportedVersion`].
     pub fn open(tail: &Bytes) -> Result<Block, BlockError> {
+        let (block, section) = Block::open_without_resources(tail)?;
+        Ok(block.with_records(block.records_with(block.read_resources(&section)?)))
+    }
+
+    /// As [`Block::open`], but returns the resources as they are stored. Decoded, they can be many
+    /// times as large as the rest. Only searching the block and assembling its spans need them.
+    ///
+    /// # Errors
+    /// As [`Block::open`].
+    pub fn open_without_resources(tail: &Bytes) -> Result<(Block, Bytes), BlockError> {
         let footer = BlockFooter::parse(tail)?;
         let length = usize::try_from(footer.block_length()).unwrap_or(usize::MAX);
         // The tail may begin with bytes of the previous block in the object.
@@ -90,12 +101,16 @@ impl Block {
             return Err(BlockError::TailTooShort { needed: u64::from(footer.tail_length) });
         }
         let mut zstd = Decompressor::default();
-        let mut read = |kind| -> Result<Bytes, BlockError> {
-            let section = footer.section(kind)?;
-            let range = range_in_tail(&footer, section, tail.len())
+        let stored = |kind| -> Result<Bytes, BlockError> {
+            let range = range_in_tail(&footer, footer.section(kind)?, tail.len())
                 .ok_or(BlockError::NotLoaded { section: kind.as_str() })?;
-            unpack_section(kind, section, tail.slice(range), &mut zstd)
+            // A slice would keep the whole tail in memory.
+            Ok(Bytes::copy_from_slice(&tail[range]))
         };
+        let mut read = |kind| unpack_section(kind, footer.section(kind)?, stored(kind)?, &mut zstd);
+        let resources = stored(SectionKind::Resources)?;
+        let checksum = footer.section(SectionKind::Resources)?.crc32c;
+        verify_checksum(SectionKind::Resources.as_str(), &resources, checksum)?;
         let pages = footer.section_range(SectionKind::Pages)?;
         let columns = footer.section_range(SectionKind::Columns)?;
         let page_directory = read(SectionKind::PageDirectory)?;
@@ -114,27 +129,26 @@ impl Block {
         let second = SectionKind::SecondFilter;
         let second = footer.has_section(second).then(|| read(second)).transpose()?;
         let filter = TraceFilter::from_bytes(&read(SectionKind::Filter)?, second.as_deref())?;
-        Ok(Block {
+        let block = Block {
             directory,
             text,
             pages: Arc::new(PageDirectory::parse(&page_directory, pages, columns)?),
             records: Arc::new(BlockRecords {
-                resources: read_records::<ResourceRecord>(
-                    SectionKind::Resources,
-                    &read(SectionKind::Resources)?,
-                )?,
+                resources: Vec::new(),
+                has_resources: false,
                 scopes: read_records::<ScopeRecord>(
                     SectionKind::Scopes,
                     &read(SectionKind::Scopes)?,
                 )?,
-                shapes: SpanShapes::parse(&read(SectionKind::Shapes)?)?,
+                shapes: Arc::new(SpanShapes::parse(&read(SectionKind::Shapes)?)?),
                 services: OnceLock::new(),
             }),
             filter: Arc::new(filter),
             split: Arc::new(SplitIds::parse(&read(SectionKind::SplitIds)?)?),
             keys: Arc::new(BlockKeys::parse(&read(SectionKind::Keys)?)?),
             footer: Arc::new(footer),
-        })
+        };
+        Ok((block, resources))
     }
 
     pub fn footer(&self) -> &BlockFooter {
@@ -295,6 +309,7 @@ impl Block {
         postings: Postings,
         parts: LoadedIndexParts,
     ) -> Result<BlockSearcher, BlockError> {
+        self.records.require_resources()?;
         Ok(BlockSearcher::new(SearcherInputs {
             keys: Arc::clone(&self.keys),
             postings,

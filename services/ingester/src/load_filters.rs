@@ -60,7 +60,8 @@ impl Shard {
     ) -> Result<TraceFilter, IngesterError> {
         let end = block.offset + block.length;
         let tail = end - u64::from(block.tail_length)..end;
-        let opened = Block::open(&self.bucket.get_range(&key.to_string(), tail).await?)?;
+        let (opened, _) =
+            Block::open_without_resources(&self.bucket.get_range(&key.to_string(), tail).await?)?;
         Ok(TraceFilter::clone(opened.filter()))
     }
 }

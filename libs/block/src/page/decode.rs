@@ -312,6 +312,7 @@ impl SpanPage {
         cursors: Vec<usize>,
         records: &BlockRecords,
     ) -> Result<(Vec<SpanRecord>, Vec<usize>), BlockError> {
+        records.require_resources()?;
         let shapes = &records.shapes;
         let mut assembler = SpanAssembler::new(&self.columns, cursors, &self.chunk, part);
         let mut ends = Vec::with_capacity(part.rows.len());

@@ -13,6 +13,7 @@ mod pages;
 mod read_ahead;
 mod reader;
 mod reads;
+mod resources;
 mod rollup;
 mod rows;
 mod scan;
@@ -287,7 +288,7 @@ impl BlockSource {
         rows: &RowSet,
         values: &mut Vec<Static>,
     ) -> Result<(), QueryError> {
-        let block = self.open_block().await?;
+        let block = self.open_with_resources().await?.block;
         let mut wanted = BTreeSet::new();
         let mut next = rows.first_at_or_after(0);
         while let Some(row) = next {

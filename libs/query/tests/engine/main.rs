@@ -12,6 +12,7 @@ mod large;
 mod metrics;
 mod partial_matches;
 mod pipelines;
+mod resources;
 mod responses;
 mod rollups;
 mod scans;

@@ -1,6 +1,7 @@
 //! Caches decoded parts of blocks in memory: footers, trace tables, indexes and pages. All queries
 //! share it, and its size is limited.
 
+mod resource_pool;
 mod store;
 
 use std::collections::HashMap;
@@ -9,12 +10,17 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
-use clew_block::{Block, BlockSearcher, IndexPart, OpenIndexPart, SpanPage, TraceTable};
+use clew_block::{
+    Block, BlockRecords, BlockSearcher, IndexPart, OpenIndexPart, SpanPage, TraceTable,
+};
 use clew_model::TraceId;
+use clew_model::trace::ResourceRecord;
 use clew_rollup::{RollupDirectory, SpanTrees};
 use futures::lock::Mutex as WaitingMutex;
 use parking_lot::{Mutex, RwLock};
 
+use self::resource_pool::ResourcePool;
+pub(super) use self::resource_pool::resource_bytes;
 use self::store::{CachePriority, CacheStore};
 use super::verified_rows::VerifiedRows;
 use crate::metrics::CountedSpanIds;
@@ -27,10 +33,16 @@ const ENTRY_BYTES: usize = 256;
 /// One step of a query may replace at most 1/n of a full cache.
 const SCAN_SHARE: u64 = 16;
 
+/// Shared resources may take 1/n of the cache.
+const RESOURCE_SHARE: u64 = 4;
+
 /// Which part of a block an entry contains.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(super) enum CachedPartKind {
     Block,
+    Resources,
+    /// The stored resources, which were read with the tail, until they are decoded.
+    PackedResources,
     Traces,
     Search,
     Index(IndexPart),
@@ -59,6 +71,7 @@ impl CachedPartKind {
     const fn priority(self) -> CachePriority {
         let factor = match self {
             CachedPartKind::Index(IndexPart::Columns(_) | IndexPart::Numbers)
+            | CachedPartKind::PackedResources
             | CachedPartKind::PackedPage(_) => 1,
             CachedPartKind::Page(_)
             | CachedPartKind::SpanTrees(_)
@@ -72,6 +85,7 @@ impl CachedPartKind {
                 | IndexPart::QuantizedDurations,
             ) => 8,
             CachedPartKind::Search
+            | CachedPartKind::Resources
             | CachedPartKind::Traces
             | CachedPartKind::RollupDirectory
             | CachedPartKind::CountedSpans(_)
@@ -86,6 +100,7 @@ impl CachedPartKind {
                 self,
                 CachedPartKind::Page(_)
                     | CachedPartKind::PackedPage(_)
+                    | CachedPartKind::PackedResources
                     | CachedPartKind::SpanTrees(_)
                     | CachedPartKind::OpenSpanTrees
             ),
@@ -105,6 +120,8 @@ pub(super) struct BlockCacheKey {
 #[derive(Debug, Clone)]
 pub(super) enum CachedPart {
     Block(Arc<Block>),
+    /// With the size of the entry.
+    Resources(Arc<BlockRecords>, usize),
     Traces(Arc<TraceTable>),
     Search(Arc<BlockSearcher>),
     Index(OpenIndexPart),
@@ -133,6 +150,8 @@ type SingleFlightResult = Arc<WaitingMutex<Option<Result<BlockCacheEntry, QueryE
 #[derive(Clone)]
 pub struct BlockCache {
     store: Arc<RwLock<CacheStore<BlockCacheKey, CachedPart>>>,
+    /// Locked before `store`.
+    resources: Arc<Mutex<ResourcePool>>,
     /// Parts that are being loaded.
     in_flight: Arc<Mutex<HashMap<BlockCacheKey, SingleFlightResult>>>,
 }
@@ -169,7 +188,9 @@ impl Drop for SingleFlightGuard<'_> {
 impl BlockCache {
     /// A cache for approximately `bytes_max` bytes.
     pub fn new(bytes_max: u64) -> BlockCache {
+        let pool_bytes = usize::try_from(bytes_max / RESOURCE_SHARE).unwrap_or(usize::MAX);
         BlockCache {
+            resources: Arc::new(Mutex::new(ResourcePool::new(pool_bytes))),
             store: Arc::new(RwLock::new(CacheStore::new(bytes_max))),
             in_flight: Arc::default(),
         }
@@ -202,10 +223,23 @@ impl BlockCache {
         drop(evicted);
     }
 
+    pub(super) fn remove(&self, key: &BlockCacheKey) -> Option<CachedPart> {
+        self.store.write().remove(key)
+    }
+
+    /// Replaces resources by equal ones that all blocks share. Returns the size of those for which
+    /// there is no room, which the caller has to account for.
+    pub(super) fn share_resources(&self, resources: &mut [Arc<ResourceRecord>]) -> usize {
+        let mut pool = self.resources.lock();
+        let unshared = resources.iter_mut().map(|resource| pool.share(resource)).sum();
+        let evicted = self.store.write().reserve(pool.bytes() as u64);
+        drop((pool, evicted));
+        unshared
+    }
+
     /// Like [`BlockCache::insert`], but first removes any entry with this key.
     pub(super) fn replace(&self, key: BlockCacheKey, entry: BlockCacheEntry) {
-        let replaced = self.store.write().remove(&key);
-        drop(replaced);
+        self.remove(&key);
         self.insert(key, entry);
     }
 

@@ -16,7 +16,7 @@ use crate::QueryError;
 impl BlockSource {
     /// The traces with these ordinals.
     pub(super) async fn fetch_traces(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
-        let block = self.open_block().await?;
+        let block = self.open_with_resources().await?.block;
         let first = |ordinal: &u32| Some((*ordinal, first_trace_page(block.pages(), *ordinal)?));
         let firsts: Vec<(u32, usize)> = ordinals.iter().filter_map(first).collect();
         let mut traces = Vec::with_capacity(ordinals.len());

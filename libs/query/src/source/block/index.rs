@@ -15,6 +15,7 @@ use futures::future::try_join_all;
 use super::cache::{BlockCache, BlockCacheEntry, BlockCacheKey, CachedPart, CachedPartKind};
 use super::reader::BlockSource;
 use super::reads::{ReadPath, UnverifiedBytes};
+use super::resources::BlockWithResources;
 use crate::QueryError;
 
 /// An index for one operation. The parts that it loaded are released with it.
@@ -46,7 +47,7 @@ impl PartCache for CachedParts {
 
 impl BlockSource {
     pub(super) async fn borrow_index(&self) -> Result<BorrowedIndex, QueryError> {
-        let block = self.open_block().await?;
+        let BlockWithResources { block, resource_bytes } = self.open_with_resources().await?;
         let part_cache = || CachedParts {
             cache: self.reader.cache.clone(),
             object: Arc::clone(&self.block.object),
@@ -55,7 +56,7 @@ impl BlockSource {
         let is_large = index_length(&block) > self.reader.whole_max;
         let search = match is_large.then(|| block.search_lazily(Arc::new(part_cache()))).flatten() {
             Some(search) => Arc::new(search),
-            None => self.whole_index(&block).await?,
+            None => self.whole_index(&block, resource_bytes).await?,
         };
         Ok(BorrowedIndex { search, block })
     }
@@ -196,10 +197,15 @@ impl BlockSource {
         Ok(BlockCacheEntry { cached: CachedPart::Traces(Arc::new(table)), bytes })
     }
 
-    /// Reads the whole index at once.
-    async fn whole_index(&self, block: &Arc<Block>) -> Result<Arc<BlockSearcher>, QueryError> {
+    /// Reads the whole index at once. It keeps the resources in memory, so they count for it, too.
+    async fn whole_index(
+        &self,
+        block: &Arc<Block>,
+        resource_bytes: usize,
+    ) -> Result<Arc<BlockSearcher>, QueryError> {
         let traces = self.traces(block).await?;
-        let make = self.retry_if_corrupt(|via| self.read_index(block, &traces, via));
+        let make =
+            self.retry_if_corrupt(|via| self.read_index(block, &traces, resource_bytes, via));
         match Box::pin(self.get_or_load_part(CachedPartKind::Search, make)).await? {
             CachedPart::Search(search) => Ok(search),
             _ => Err(self.wrong_part_error()),
@@ -210,6 +216,7 @@ impl BlockSource {
         &self,
         block: &Arc<Block>,
         traces: &Arc<TraceTable>,
+        resource_bytes: usize,
         via: ReadPath,
     ) -> Result<BlockCacheEntry, QueryError> {
         let ranges = block.search_ranges().map_err(QueryError::block(&self.info.name))?;
@@ -248,7 +255,9 @@ impl BlockSource {
         };
         let (search, text_bytes) = self.compute(open).await?;
         self.write_disk_cache([text, dictionary, postings, locator, numbers, columns, links]);
-        let bytes = bytes.saturating_add(search.postings_bytes()).saturating_add(text_bytes);
+        let bytes = bytes
+            .saturating_add(search.postings_bytes())
+            .saturating_add(text_bytes + resource_bytes);
         Ok(BlockCacheEntry { cached: CachedPart::Search(Arc::new(search)), bytes })
     }
 }

@@ -53,7 +53,8 @@ impl BlockSource {
         matches: &Arc<RowSet>,
         ordinals: &[u32],
     ) -> Result<Vec<FoundTrace>, QueryError> {
-        let (block, index) = (self.open_block().await?, self.borrow_index().await?);
+        let index = self.borrow_index().await?;
+        let block = Arc::clone(&index.block);
         let texts = self.verify_texts(&index, plan.selection()).await?.texts;
         let work = {
             let (block, plan) = (Arc::clone(&block), plan.clone());
@@ -97,13 +98,13 @@ impl BlockSource {
         plan: &SearchPlan,
         ids: &[TraceId],
     ) -> Result<PartialMatches, QueryError> {
-        let block = self.open_block().await?;
-        let ids: Vec<TraceId> =
-            ids.iter().filter(|id| block.filter().contains(id)).copied().collect();
+        let filter = Arc::clone(self.open_block().await?.filter());
+        let ids: Vec<TraceId> = ids.iter().filter(|id| filter.contains(id)).copied().collect();
         if ids.is_empty() {
             return Ok(PartialMatches::default());
         }
         let index = self.borrow_index().await?;
+        let block = Arc::clone(&index.block);
         let verified = self.verify_texts(&index, plan.selection()).await?;
         let (deleted, plan) = (Arc::clone(&self.block.deleted), plan.clone());
         let work = move |index: &BlockSearcher| {

@@ -32,7 +32,9 @@ pub(super) struct CachePriority {
 
 pub(super) struct CacheStore<K, V> {
     bytes_max: u64,
+    /// Includes `reserved_bytes`.
     bytes: u64,
+    reserved_bytes: u64,
     expendable_bytes: u64,
     slots: Vec<CacheSlot<K, V>>,
     positions: HashMap<K, usize>,
@@ -57,6 +59,7 @@ impl<K: Clone + Eq + Hash, V> CacheStore<K, V> {
         CacheStore {
             bytes_max,
             bytes: 0,
+            reserved_bytes: 0,
             expendable_bytes: 0,
             slots,
             positions,
@@ -109,6 +112,20 @@ impl<K: Clone + Eq + Hash, V> CacheStore<K, V> {
         self.bytes += bytes;
         self.expendable_bytes += bytes * u64::from(priority.is_expendable);
         self.now += bytes;
+        evicted
+    }
+
+    /// Sets how much of the capacity is used outside of the entries, at most half. Returns the
+    /// evicted values.
+    pub(super) fn reserve(&mut self, bytes: u64) -> Vec<V> {
+        self.bytes -= self.reserved_bytes;
+        self.reserved_bytes = bytes.min(self.bytes_max / 2);
+        self.bytes += self.reserved_bytes;
+        let mut evicted = Vec::new();
+        while self.bytes > self.bytes_max {
+            let at = self.pick_victim();
+            evicted.push(self.evict(at));
+        }
         evicted
     }
 
