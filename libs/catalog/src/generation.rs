@@ -18,6 +18,12 @@ pub struct Generation {
 impl Generation {
     /// How long writers may keep using a generation after the next one was created.
     pub const SWITCH_MAX: Duration = Duration::from_secs(600);
+
+    /// The time by which all writers have switched to it, plus `margin`.
+    pub fn switched_by(&self, margin: Duration) -> UnixNanos {
+        let delay = Generation::SWITCH_MAX.saturating_add(margin).as_nanos();
+        UnixNanos(self.created_at.0.saturating_add(u64::try_from(delay).unwrap_or(u64::MAX)))
+    }
 }
 
 /// The shard map of these generations; empty for an impossible list, which decoding refuses.

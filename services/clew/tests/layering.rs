@@ -37,7 +37,7 @@ const LAYERS: [&[&str]; 12] = [
         "clew-slo",
         "clew-storage",
     ],
-    &["clew-metastore-client", "clew-raft"],
+    &["clew-metastore-client", "clew-raft", "clew-shard-client"],
     &["clew-query"],
     &["clew-coordinator"],
     &["clew-ruler"],

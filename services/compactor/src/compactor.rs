@@ -8,6 +8,7 @@ use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::LeaseRequest;
 use clew_ring::NodeId;
 use clew_runtime::{Deps, ServiceError, StopToken};
+use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
 use futures::future::join_all;
 use tokio::sync::watch;
@@ -15,7 +16,7 @@ use tokio::sync::watch;
 use crate::metastore::CompactionClient;
 use crate::metrics::CompactorMetrics;
 use crate::sampling::ConfiguredRules;
-use crate::split_flags::ShardRings;
+use crate::shard_rings::ShardRings;
 use crate::split_id_cache::SplitIdCache;
 use crate::throttle::CpuThrottle;
 use crate::{CompactorConfig, CompactorError};
@@ -43,7 +44,7 @@ pub(crate) struct CompactionWorker {
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
     pub(crate) metastore: CompactionClient,
-    pub(crate) pool: ChannelPool,
+    pub(crate) shards: ShardClient,
     pub(crate) topology: watch::Receiver<SharedTopology>,
     pub(crate) throttle: CpuThrottle,
     pub(crate) metrics: CompactorMetrics,
@@ -70,9 +71,9 @@ impl CompactorConfig {
             metastore: CompactionClient::new(metastore, deps.clock.clone()),
             throttle: CpuThrottle::new(deps.clock.clone(), self.cpu_share),
             metrics: CompactorMetrics::new(&deps.metrics),
+            shards: ShardClient::new(pool, topology.clone(), deps.clock.clone()),
             config: self,
             deps,
-            pool,
             bucket,
             topology,
             rings: ShardRings::default(),

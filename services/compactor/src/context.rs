@@ -1,15 +1,16 @@
 //! The settings, services and caches that the steps of a job share.
 
 use clew_block::CompactionMeta;
-use clew_catalog::FeatureLevel;
+use clew_catalog::{FeatureLevel, Generation};
 use clew_rollup::{Rollup, RollupOptions, RollupSelection};
 use clew_runtime::Deps;
+use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
 
 use crate::metrics::CompactorMetrics;
 use crate::pages::InputBlock;
 use crate::sampling::ConfiguredRules;
-use crate::split_flags::ShardRings;
+use crate::shard_rings::ShardRings;
 use crate::split_id_cache::SplitIdCache;
 use crate::throttle::CpuThrottle;
 use crate::{CompactorConfig, CompactorError};
@@ -22,6 +23,9 @@ pub(crate) struct MergeContext<'a> {
     pub(crate) throttle: &'a CpuThrottle,
     pub(crate) metrics: &'a CompactorMetrics,
     pub(crate) rings: &'a ShardRings,
+    pub(crate) shards: &'a ShardClient,
+    /// All generations under which the inputs may have been marked, or none if they are unknown.
+    pub(crate) generations: &'a [Generation],
     pub(crate) rules: &'a ConfiguredRules,
     pub(crate) splits: &'a SplitIdCache,
     /// The metadata for all blocks that the job writes.

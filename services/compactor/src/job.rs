@@ -160,6 +160,7 @@ impl CompactionWorker {
         let inputs: Vec<&Arc<ObjectMeta>> =
             spec.inputs.iter().filter(|input| !kept.contains(&input.key)).collect();
         let compaction_meta = compaction_meta(&self.bucket, spec, &inputs).await?;
+        let generations = self.confirmed_generations(spec).await;
         let context = MergeContext {
             config: &self.config,
             deps: &self.deps,
@@ -168,6 +169,8 @@ impl CompactionWorker {
             metrics: &self.metrics,
             rings: &self.rings,
             rules: &self.rules,
+            shards: &self.shards,
+            generations: &generations,
             splits: &self.splits,
             compaction_meta: &compaction_meta,
             feature_level: topology.feature_level,
@@ -305,9 +308,7 @@ async fn merge_tenant(
     if opened.is_empty() {
         return Ok(());
     }
-    let split_detector =
-        SplitTraceDetector::load(context.bucket, context.rings, spec, topology, tenant);
-    let split_detector = split_detector.await;
+    let split_detector = SplitTraceDetector::load(context, spec, tenant, &opened).await?;
     let sampling =
         Box::pin(TenantSampler::prepare(context, spec, topology, tenant_spec, &opened)).await?;
     let mut merge = TenantMerge::new(context, spec, tenant_spec, opened, split_detector, sampling)?;

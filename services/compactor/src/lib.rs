@@ -26,6 +26,7 @@ mod pages;
 mod rollup_accumulator;
 mod rollups;
 mod sampling;
+mod shard_rings;
 mod split_flags;
 mod split_id_cache;
 mod sweep;

@@ -26,7 +26,7 @@ pub trait WriteRouter: Send + Sync + 'static {
     fn leader(&self, shard: ShardId) -> Option<LeaderNode>;
 
     /// Whether `generation` is so new that a trace may have older spans in the shard that an
-    /// earlier generation chose.
+    /// earlier generation chose, in a cluster whose ingesters cannot find that out themselves.
     fn is_settling(&self, generation: u64) -> bool {
         let _ = generation;
         false

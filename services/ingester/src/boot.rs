@@ -8,7 +8,7 @@ use clew_catalog::{
 };
 use clew_metastore_client::MetastoreClient;
 use clew_model::id::{from_hex, to_hex};
-use clew_net::rpc::Channel;
+use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::ReplicaReport;
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_query::{QueryEngine, QueryLimits};
@@ -16,6 +16,7 @@ use clew_raft::{GroupId, RaftHost};
 use clew_ring::NodeId;
 use clew_runtime::disk::write_synced;
 use clew_runtime::{Deps, StopToken};
+use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
 use futures::future::join_all;
 use tokio::sync::watch;
@@ -38,6 +39,8 @@ pub struct IngesterDeps {
     /// Where flushed objects go.
     pub bucket: Bucket,
     pub metastore: Channel,
+    /// Connections to the leaders of other shards.
+    pub pool: ChannelPool,
     pub node: NodeId,
     /// Where this node's internal RPC listens, as `host:port`.
     pub addr: String,
@@ -88,6 +91,8 @@ impl IngesterConfig {
             replica: registration.replica()?,
             registration,
             host: parts.host,
+            peers: ShardClient::new(parts.pool, parts.topology.clone(), deps.clock.clone()),
+            map_history: Arc::default(),
             budget: Arc::new(HeadMemory::new(config.head_bytes_max.as_usize())),
             config,
             deps,

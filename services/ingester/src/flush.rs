@@ -81,6 +81,7 @@ impl Shard {
         let Some(mut through) = segment.last_entry() else { return Ok(None) };
         crash_point("flush::sealed");
         self.mark_late_traces(segment).await;
+        self.mark_moved_traces(segment).await?;
         let built = match self.timed("build", self.build(segment.clone())).await {
             Ok(built) => built,
             Err(error) => return self.handle_build_failure(segment, error).await,

@@ -30,6 +30,7 @@ use self::leases::LeasedSegments;
 pub(crate) use self::memory::HeadMemory;
 pub(crate) use self::segment::{HeadSegment, TenantTable};
 use crate::metrics::ShardMetrics;
+use crate::moved::MovedTraceDetector;
 use crate::replay::ReplayFilter;
 use crate::split::RecentFlushes;
 
@@ -75,8 +76,8 @@ pub(crate) struct IntakeContext {
     pub(crate) now: Duration,
     /// The time on the wall clock, which the timestamps of spans are compared with.
     pub(crate) now_unix: UnixNanos,
-    /// Until when spans may have gone to other shards than they do now.
-    pub(crate) resharded_until: Option<UnixNanos>,
+    /// `None` unless shards were added.
+    pub(crate) moved: Option<MovedTraceDetector>,
     pub(crate) replay_filter: Arc<ReplayFilter>,
     pub(crate) metrics: ShardMetrics,
 }
@@ -261,6 +262,12 @@ impl Head {
         (oldest.from, oldest.first_at())
     }
 
+    /// The sealed segments and the active one.
+    pub(crate) fn unflushed(&self) -> Vec<Arc<HeadSegment>> {
+        let segments = self.segments.read();
+        segments.sealed.iter().chain([&segments.active]).cloned().collect()
+    }
+
     pub(crate) fn sealed_count(&self) -> usize {
         self.segments.read().sealed.len()
     }
@@ -368,7 +375,7 @@ pub fn read_entry(data: &Bytes) -> (u64, u64) {
         recent,
         now,
         now_unix,
-        resharded_until: None,
+        moved: None,
         replay_filter: Arc::default(),
         metrics: metrics.clone(),
     };

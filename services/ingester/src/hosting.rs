@@ -25,12 +25,14 @@ use clew_raft::{
 };
 use clew_ring::ShardId;
 use clew_runtime::{Backoff, Deps, StopToken};
+use clew_shard_client::ShardClient;
 use clew_storage::Bucket;
 use parking_lot::RwLock;
 use tokio::sync::{Notify, oneshot, watch};
 
 use crate::head::HeadMemory;
 use crate::metrics::IngesterMetrics;
+use crate::moved::MapHistoryCache;
 use crate::registration::NodeRegistration;
 use crate::shard::{Shard, ShardParts};
 use crate::{IngesterConfig, IngesterError};
@@ -96,6 +98,8 @@ pub(crate) struct ShardHost {
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
     pub(crate) metastore: MetastoreClient,
+    pub(crate) peers: ShardClient,
+    pub(crate) map_history: Arc<MapHistoryCache>,
     pub(crate) budget: Arc<HeadMemory>,
     pub(crate) metrics: IngesterMetrics,
     pub(crate) topology: watch::Receiver<SharedTopology>,
@@ -314,6 +318,8 @@ impl ShardHost {
             deps: self.deps.clone(),
             bucket: self.bucket.clone(),
             metastore: self.metastore.clone(),
+            peers: self.peers.clone(),
+            map_history: self.map_history.clone(),
             budget: self.budget.clone(),
             metrics: self.metrics.clone(),
             topology: self.topology.clone(),

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use clew_model::{TenantId, TimeInterval, UnixNanos, inject_bug};
 
-use crate::split::{RecentFlushes, covering};
+use crate::split::RecentFlushes;
 
 /// Recognises the late spans of one tenant by their timestamps.
 #[derive(Debug)]
@@ -24,25 +24,32 @@ pub(crate) struct LateSpanDetector {
 }
 
 impl LateSpanDetector {
-    /// `None` if no span of the tenant can be late. Spans up to `resharded_until` may be in other
-    /// shards.
+    /// `None` if no span of the tenant can be late.
     pub(crate) fn new(
         recent: &RecentFlushes,
         tenant: &TenantId,
         now: UnixNanos,
-        resharded_until: Option<UnixNanos>,
     ) -> Option<LateSpanDetector> {
         inject_bug!("bug::late_is_new", return None);
-        let resharded = resharded_until.map(|until| TimeInterval { start: 0, end: until.0 });
-        let older = recent.older_spans(tenant).into_iter().chain(resharded).reduce(covering)?;
-        let current = widen(TimeInterval { start: now.0, end: now.0 }, recent.tolerance());
-        let older = widen(older, recent.horizon());
-        Some(LateSpanDetector { current: current.start..=current.end, older })
+        let older = widen(recent.older_spans(tenant)?, recent.horizon());
+        Some(LateSpanDetector { current: current_starts(recent, now), older })
     }
 
     pub(crate) fn is_late(&self, span: TimeInterval) -> bool {
         !self.current.contains(&span.start) && overlaps(span, self.older)
     }
+
+    /// Whether any span within the period may be late.
+    pub(crate) fn may_have_late_spans(&self, period: TimeInterval) -> bool {
+        let is_current = self.current.contains(&period.start) && self.current.contains(&period.end);
+        !is_current && overlaps(period, self.older)
+    }
+}
+
+/// The start times of the spans whose whole horizon the recent filters cover.
+pub(crate) fn current_starts(recent: &RecentFlushes, now: UnixNanos) -> RangeInclusive<u64> {
+    let current = widen(TimeInterval { start: now.0, end: now.0 }, recent.tolerance());
+    current.start..=current.end
 }
 
 pub(crate) fn overlaps(one: TimeInterval, other: TimeInterval) -> bool {
@@ -54,7 +61,7 @@ pub(crate) fn widen(period: TimeInterval, by: Duration) -> TimeInterval {
     TimeInterval { start: period.start.saturating_sub(by), end: period.end.saturating_add(by) }
 }
 
-pub(crate) fn nanos(duration: Duration) -> u64 {
+fn nanos(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
@@ -68,20 +75,20 @@ mod tests {
     const HOUR: Duration = Duration::from_secs(3600);
 
     /// Whether a span is late at minute 1,000, when the only older block has spans of `older`.
-    fn is_late(older: TimeInterval, resharded_until: Option<u64>, span: TimeInterval) -> bool {
+    fn is_late(older: TimeInterval, span: TimeInterval) -> bool {
         let recent = RecentFlushes::new(HOUR);
         let mut object = ObjectMeta::clone(&flush(0, 1, 0, &[]).object);
         object.tenants[0].min_time = UnixNanos(older.start);
         object.tenants[0].max_time = UnixNanos(older.end);
         recent.load(Vec::new(), &[object], None);
         let at = |minute| UnixNanos(minutes(minute, minute).start);
-        LateSpanDetector::new(&recent, &TenantId::single(), at(1_000), resharded_until.map(at))
+        LateSpanDetector::new(&recent, &TenantId::single(), at(1_000))
             .is_some_and(|detector| detector.is_late(span))
     }
 
     #[test]
     fn a_span_is_late_within_the_horizon_of_older_blocks() {
-        let late = |start, end| is_late(minutes(500, 600), None, minutes(start, end));
+        let late = |start, end| is_late(minutes(500, 600), minutes(start, end));
         assert!(late(550, 550) && late(660, 661) && late(439, 440));
         assert!(late(590, 1_000), "a root that has only just ended");
         assert!(!late(661, 662) && !late(438, 439) && !late(999, 1_000));
@@ -89,14 +96,8 @@ mod tests {
 
     #[test]
     fn a_span_from_the_future_does_not_make_current_ones_late() {
-        let late = |minute| is_late(minutes(500, 9_000), None, minutes(minute, minute));
+        let late = |minute| is_late(minutes(500, 9_000), minutes(minute, minute));
         assert!(!late(990) && !late(1_000) && !late(1_010));
         assert!(late(989) && late(9_000));
-    }
-
-    #[test]
-    fn spans_from_before_shards_were_added_are_late() {
-        let late = |minute| is_late(minutes(100, 100), Some(700), minutes(minute, minute));
-        assert!(late(400) && late(760) && !late(761));
     }
 }

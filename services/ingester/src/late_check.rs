@@ -4,13 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_catalog::{Generation, ObjectKey, ObjectMeta, TenantBlock};
+use clew_catalog::{ObjectKey, ObjectMeta, TenantBlock};
 use clew_model::{TenantId, TimeInterval, TraceId, UnixNanos};
 use futures::stream::{self, StreamExt as _};
 
 use crate::IngesterError;
 use crate::head::{HeadSegment, TenantTable};
-use crate::late::{nanos, overlaps, widen};
+use crate::late::{overlaps, widen};
 use crate::shard::Shard;
 use crate::split::unlisted_until;
 
@@ -26,10 +26,10 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A late trace that is not marked yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct LateTrace {
-    id: TraceId,
+pub(crate) struct LateTrace {
+    pub(crate) id: TraceId,
     /// Covers its spans in the segment, and the horizon around them.
-    reach: TimeInterval,
+    pub(crate) reach: TimeInterval,
 }
 
 impl LateTrace {
@@ -72,13 +72,6 @@ impl CheckPlan {
 }
 
 impl Shard {
-    /// Until when spans may have gone to other shards than they do now, if shards were added.
-    pub(crate) fn resharded_until(&self) -> Option<UnixNanos> {
-        let topology = self.topology.borrow();
-        let [_, .., latest] = topology.generations.as_slice() else { return None };
-        Some(UnixNanos(latest.created_at.0.saturating_add(nanos(Generation::SWITCH_MAX))))
-    }
-
     /// Marks the late traces of a sealed segment that may have spans in older blocks.
     pub(crate) async fn mark_late_traces(&self, segment: &HeadSegment) {
         let mut tables = segment.tables();
@@ -100,27 +93,35 @@ impl Shard {
         &self,
         tables: &[(TenantId, Arc<TenantTable>)],
     ) -> Result<(), IngesterError> {
-        let mut objects = self.list_objects().await?;
-        let unknown_until = unlisted_until(&objects).max(self.resharded_until());
-        // The head has checked these already.
-        objects.retain(|object| !self.recent.contains(object.key));
+        let objects = self.list_objects().await?;
         for (tenant, table) in tables {
-            let (blocks, horizon) = (tenant_blocks(&objects, tenant), self.recent.horizon());
-            let shared_table = table.clone();
-            let plan = move || {
-                CheckPlan::new(unmarked_late_traces(&shared_table, horizon), blocks, unknown_until)
-            };
-            let plan = self.deps.tasks.compute(plan).await?;
-            self.mark_split(table, &plan.unchecked);
-            let CheckPlan { traces, blocks, .. } = plan;
-            let reads =
-                blocks.into_iter().map(|(key, block)| self.find(traces.clone(), key, block));
-            let mut reads = stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE);
-            while let Some(found) = reads.next().await {
-                self.mark_split(table, &found?);
-            }
+            let (shared_table, horizon) = (table.clone(), self.recent.horizon());
+            let traces = move || unmarked_late_traces(&shared_table, horizon);
+            let traces = self.deps.tasks.compute(traces).await?;
+            self.mark_split(table, &self.find_in_older_blocks(&objects, tenant, traces).await?);
         }
         Ok(())
+    }
+
+    /// The traces that may have spans in those of the shard's objects whose filters are not in
+    /// memory.
+    pub(crate) async fn find_in_older_blocks(
+        &self,
+        objects: &[ObjectMeta],
+        tenant: &TenantId,
+        traces: Vec<LateTrace>,
+    ) -> Result<Vec<TraceId>, IngesterError> {
+        let (mut blocks, unknown_until) = (tenant_blocks(objects, tenant), unlisted_until(objects));
+        blocks.retain(|(key, _)| !self.recent.contains(*key));
+        let plan = move || CheckPlan::new(traces, blocks, unknown_until);
+        let CheckPlan { unchecked: mut found, traces, blocks } =
+            self.deps.tasks.compute(plan).await?;
+        let reads = blocks.into_iter().map(|(key, block)| self.find(traces.clone(), key, block));
+        let mut reads = stream::iter(reads.collect::<Vec<_>>()).buffered(READS_AT_ONCE);
+        while let Some(in_block) = reads.next().await {
+            found.extend(in_block?);
+        }
+        Ok(found)
     }
 
     /// The traces that may have spans in the block, according to its filter.
@@ -140,7 +141,7 @@ impl Shard {
         Ok(self.deps.tasks.compute(find).await?)
     }
 
-    fn mark_split(&self, table: &TenantTable, ids: &[TraceId]) {
+    pub(crate) fn mark_split(&self, table: &TenantTable, ids: &[TraceId]) {
         if ids.is_empty() {
             return;
         }

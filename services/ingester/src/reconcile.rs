@@ -73,6 +73,7 @@ impl Shard {
             // A restored catalog will learn of this log when the host claims it.
             Some(_) | None => return Ok(ReconcileOutcome::CatalogBehind),
         };
+        self.confirm_shard_map(&view).await?;
         let mut upto = log_id(known.watermark);
         if upto.index < own {
             return Ok(ReconcileOutcome::CatalogBehind);

@@ -11,11 +11,11 @@ use clew_proto::query::v1::{Cut, LeafRequest, LeafResponse};
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_proto::shard::v1::{
     AppendFailure, AppendOutcome, AppendRequest, AppendResponse, CutRequest, CutResponse,
-    FlushRequest, FlushResponse, ShardBatch, ShardFetchRequest, ShardFetchResponse,
-    ShardSearchRequest, ShardSearchResponse, ShardTagNamesRequest, ShardTagNamesResponse,
-    ShardTagValuesRequest, ShardTagValuesResponse, TooOld, append_outcome, cut_response,
-    flush_response, shard_fetch_response, shard_search_response, shard_tag_names_response,
-    shard_tag_values_response,
+    FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch, ShardFetchRequest,
+    ShardFetchResponse, ShardSearchRequest, ShardSearchResponse, ShardTagNamesRequest,
+    ShardTagNamesResponse, ShardTagValuesRequest, ShardTagValuesResponse, TooOld, append_outcome,
+    cut_response, flush_response, shard_fetch_response, shard_search_response,
+    shard_tag_names_response, shard_tag_values_response,
 };
 use clew_query::{LeafOutcome, QueryEngine, encode_ids};
 use clew_ring::ShardId;
@@ -226,8 +226,7 @@ impl ShardService for ShardServer {
                 HeadSources::Tables(tables) => {
                     let sources = shard.sources(&tables);
                     let mut split_ids = require_complete(self.0.engine.split_ids(&sources).await)?;
-                    // Until their flush has checked them, late traces count as split.
-                    split_ids.extend(tables.iter().flat_map(|(table, _)| table.late_traces()));
+                    split_ids.extend(tables.iter().flat_map(|(table, _)| table.undecided_traces()));
                     split_ids.sort();
                     split_ids.dedup();
                     let split_ids = Bytes::from(encode_ids(&split_ids));
@@ -286,6 +285,17 @@ impl ShardService for ShardServer {
         let message = request.into_inner();
         let answer = legacy_response!(self, message, TagValues, shard_tag_values_response)?;
         Ok(Response::new(ShardTagValuesResponse { answer: Some(answer) }))
+    }
+
+    async fn probe(
+        &self,
+        request: Request<ProbeRequest>,
+    ) -> Result<Response<ProbeResponse>, Status> {
+        let message = request.into_inner();
+        self.handle_call("probe", async {
+            Ok(ProbeResponse { may_hold: self.shard(message.shard)?.probe(message).await? })
+        })
+        .await
     }
 
     async fn flush(

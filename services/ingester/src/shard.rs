@@ -1,28 +1,33 @@
 //! One shard, as long as this node has a replica of it: follows the leadership, feeds the head from
 //! the committed log, and decides when to flush.
 
+mod sealing;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use clew_catalog::{FeatureLevel, Incarnation, LogPosition, SharedTopology};
+use clew_catalog::{Incarnation, LogPosition, SharedTopology};
 use clew_metastore_client::MetastoreClient;
 use clew_proto::shard::v1::Batch;
 use clew_raft::{LogId, ReplicaId, ShardGroup};
 use clew_ring::ShardId;
 use clew_runtime::{CpuPhase, Deps, RateLimitedLog, StopToken};
+use clew_shard_client::ShardClient;
 use clew_storage::{Bucket, BucketError};
 use parking_lot::Mutex;
 use prometheus::IntGauge;
 use tokio::sync::{Notify, watch};
 
+use self::sealing::{UnflushedSince, is_full};
 use crate::append::{AppendQueue, ApplyLag, crash_point};
-use crate::head::{DrainLimits, Head, HeadEpoch, HeadMemory, HeadSegment, IntakeContext};
+use crate::head::{Head, HeadEpoch, HeadMemory, HeadSegment, IntakeContext};
 use crate::metrics::IngesterMetrics;
+use crate::moved::MapHistoryCache;
 use crate::replay::ReplayFilter;
 use crate::segment_size::SegmentSizeBackoff;
 use crate::split::RecentFlushes;
-use crate::{FlushConfig, IngesterConfig, IngesterError};
+use crate::{IngesterConfig, IngesterError};
 
 /// Log bytes read at once on the way into the head.
 pub(crate) const CONSUME_BYTES_MAX: usize = 8 << 20;
@@ -36,17 +41,6 @@ const LEAD_PAUSE: Duration = Duration::from_millis(100);
 /// How long a flush request waits. The flush continues anyway.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Maximum number of sealed segments that wait for the bucket before age no longer ends a segment.
-/// While the bucket is down, segments grow rather than pile up.
-const SEALED_MAX: usize = 4;
-
-/// A segment counts as small only below `flush.bytes_max` divided by this.
-const SMALL_PART: usize = 5;
-
-/// A segment is sealed at this number of tenants, so that an object's list of blocks stays well
-/// below the size limit of a catalog command.
-const TENANTS_MAX: usize = 8_192;
-
 /// What a shard is built from.
 pub(crate) struct ShardParts {
     pub(crate) shard: ShardId,
@@ -56,6 +50,8 @@ pub(crate) struct ShardParts {
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
     pub(crate) metastore: MetastoreClient,
+    pub(crate) peers: ShardClient,
+    pub(crate) map_history: Arc<MapHistoryCache>,
     pub(crate) budget: Arc<HeadMemory>,
     pub(crate) metrics: IngesterMetrics,
     pub(crate) topology: watch::Receiver<SharedTopology>,
@@ -70,6 +66,8 @@ pub(crate) struct Shard {
     pub(crate) deps: Deps,
     pub(crate) bucket: Bucket,
     pub(crate) metastore: MetastoreClient,
+    pub(crate) peers: ShardClient,
+    pub(crate) map_history: Arc<MapHistoryCache>,
     pub(crate) head: Arc<Head>,
     pub(crate) recent: Arc<RecentFlushes>,
     pub(crate) metrics: IngesterMetrics,
@@ -135,6 +133,8 @@ impl Shard {
             bucket,
             metastore,
             metrics,
+            peers: parts.peers,
+            map_history: parts.map_history,
             topology: parts.topology,
             budget,
             queue,
@@ -354,6 +354,7 @@ impl Shard {
             () = self.rebuild.notified() => Ok(LeadershipEnd::Restart),
             ended = self.run_feed_loop(epoch, end) => ended,
             ended = self.run_flush_loop(watermark) => ended,
+            never = self.run_probe_loop() => match never {},
         }
     }
 
@@ -413,7 +414,7 @@ impl Shard {
                 recent: self.recent.clone(),
                 now: self.deps.clock.monotonic(),
                 now_unix: self.deps.clock.now_unix(),
-                resharded_until: self.resharded_until(),
+                moved: self.moved_trace_detector(),
                 replay_filter: Arc::clone(replay_filter),
                 metrics: self.metrics.shard.clone(),
             };
@@ -448,56 +449,6 @@ impl Shard {
         }
     }
 
-    /// Updates the gauge of how long the oldest spans have waited for a flush.
-    fn update_unflushed_age(&self) {
-        let (from, first_at) = self.head.oldest();
-        let now = self.deps.clock.monotonic();
-        let since = self.waiting.lock().since(from, first_at);
-        let age = since.map_or(0, |since| now.saturating_sub(since).as_secs());
-        self.gauges.unflushed_age.set(as_gauge(age));
-    }
-
-    /// Hands drained segments to the flush, and frees flushed ones.
-    fn release_segments(&self) {
-        let now = self.deps.clock.monotonic();
-        if self.head.end_due_drains(now) {
-            self.sealed.notify_one();
-        }
-        self.head.evict_flushed(now);
-        self.metrics.leased_bytes.set(as_gauge(self.budget.leased() as u64));
-    }
-
-    fn seal_if_due(&self) {
-        self.update_unflushed_age();
-        self.release_segments();
-        let active = self.head.active();
-        let Some(first_at) = active.first_at() else { return };
-        let age = self.deps.clock.monotonic().saturating_sub(first_at);
-        let flush = &self.segment_size.limits(&self.config.flush);
-        let sealed = self.head.sealed_count();
-        let size = || (active.spans(), active.memory_bytes());
-        let aged = is_due_by_age(age, size, flush) && sealed < SEALED_MAX;
-        // Other shards may use most of the memory, so each frees what it can.
-        let is_memory_full =
-            sealed == 0 && (self.budget.exceeded().is_some() || self.head.should_make_room());
-        if aged || is_memory_full || is_full(&active, flush) {
-            self.head.seal_and_drain(self.drain_limits(age, flush));
-            self.release_segments();
-            self.sealed.notify_one();
-        }
-    }
-
-    /// How long a segment that is sealed at `age` may wait for the rest of its traces.
-    fn drain_limits(&self, age: Duration, flush: &FlushConfig) -> Option<DrainLimits> {
-        let wait = flush.drain_max.0.min(flush.age_max.0.saturating_sub(age));
-        let is_supported = self.topology.borrow().feature_level >= FeatureLevel::DRAINING_SEGMENTS;
-        is_supported.then(|| DrainLimits {
-            deadline: self.deps.clock.monotonic().saturating_add(wait),
-            spans_max: 2 * u64::from(flush.spans_max),
-            bytes_max: flush.bytes_max.as_usize().saturating_mul(2),
-        })
-    }
-
     /// Reports that the shard registers no more flushes until an operator steps in.
     pub(crate) fn report_stopped(&self, reason: &str) {
         self.metrics.shard.registering_stopped.inc();
@@ -515,38 +466,6 @@ impl Shard {
     }
 }
 
-/// Whether a segment has reached the size of a flush.
-fn is_full(segment: &HeadSegment, flush: &FlushConfig) -> bool {
-    segment.spans() >= u64::from(flush.spans_max)
-        || segment.memory_bytes() >= flush.bytes_max.as_usize()
-        || segment.tenant_count() >= TENANTS_MAX
-}
-
-/// Whether a segment of this age should be flushed; `size` gives its spans and bytes. A small one
-/// waits for more spans, because a small flush would be merged twice, and until then be one more
-/// block for every search.
-fn is_due_by_age(age: Duration, size: impl FnOnce() -> (u64, usize), flush: &FlushConfig) -> bool {
-    let is_large = |(spans, bytes): (u64, usize)| {
-        spans >= u64::from(flush.spans_min) || bytes >= flush.bytes_max.as_usize() / SMALL_PART
-    };
-    age >= flush.age_max.0 || (age >= flush.age_target.0 && is_large(size()))
-}
-
-/// Since when the oldest spans have waited for a flush. It survives rebuilds of the head, such as
-/// after a failed build.
-#[derive(Debug, Default)]
-struct UnflushedSince(Option<(u64, Duration)>);
-
-impl UnflushedSince {
-    /// The oldest segment starts after log index `from`, and got its first spans at `first_at`.
-    fn since(&mut self, from: u64, first_at: Option<Duration>) -> Option<Duration> {
-        if self.0.is_none_or(|(known, _)| known != from) {
-            self.0 = first_at.map(|at| (from, at));
-        }
-        self.0.map(|(_, since)| since)
-    }
-}
-
 fn as_gauge(index: u64) -> i64 {
     i64::try_from(index).unwrap_or(i64::MAX)
 }
@@ -559,38 +478,4 @@ pub(crate) fn log_id(point: LogPosition) -> LogId {
 /// Converts raft's log position to the catalog's.
 pub(crate) fn log_position(id: LogId) -> LogPosition {
     LogPosition { term: id.term, leader: id.replica.0, index: id.index }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_small_segment_waits_longer() {
-        let mut flush = FlushConfig::default();
-        let (target, max) = (flush.age_target.0, flush.age_max.0);
-        let (spans, bytes) = (u64::from(flush.spans_min), flush.bytes_max.as_usize() / SMALL_PART);
-        let second = Duration::from_secs(1);
-        assert!(!is_due_by_age(target - second, || (spans, bytes), &flush), "large and young");
-        assert!(is_due_by_age(target, || (spans, 0), &flush), "many spans");
-        assert!(is_due_by_age(target, || (1, bytes), &flush), "large spans");
-        assert!(!is_due_by_age(max - second, || (spans - 1, bytes - 1), &flush), "small");
-        assert!(is_due_by_age(max, || (1, 1), &flush), "small and old");
-        flush.age_max = flush.age_target;
-        assert!(is_due_by_age(target, || (1, 1), &flush), "the limit holds for all");
-    }
-
-    #[test]
-    fn spans_wait_from_the_first_entry_until_their_flush() {
-        let at = |seconds| Some(Duration::from_secs(seconds));
-        let mut waiting = UnflushedSince::default();
-        assert_eq!(waiting.since(5, None), None, "a quiet log, whatever elections write to it");
-        assert_eq!(waiting.since(5, at(10)), at(10));
-        // The head was rebuilt from the same watermark.
-        assert_eq!(waiting.since(5, None), at(10));
-        assert_eq!(waiting.since(5, at(70)), at(10));
-        // The oldest segment is flushed; the next took its first entry later.
-        assert_eq!(waiting.since(9, at(60)), at(60));
-        assert_eq!(waiting.since(12, None), None);
-    }
 }

@@ -189,7 +189,7 @@ pub(crate) fn unlisted_until(objects: &[ObjectMeta]) -> Option<UnixNanos> {
 
 /// The shortest period that contains both. Unlike in [`TimeInterval::covering`], a start of zero
 /// counts.
-pub(crate) fn covering(one: TimeInterval, other: TimeInterval) -> TimeInterval {
+fn covering(one: TimeInterval, other: TimeInterval) -> TimeInterval {
     TimeInterval { start: one.start.min(other.start), end: one.end.max(other.end) }
 }
 

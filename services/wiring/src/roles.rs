@@ -221,6 +221,7 @@ impl Server {
             host: host.clone(),
             bucket: platform.bucket.clone(),
             metastore,
+            pool: platform.pool.clone(),
             node: registration.node,
             addr: registration.addr,
             zone: registration.zone,

@@ -120,6 +120,9 @@ impl clew_distributor::WriteRouter for ClusterRouter {
     }
 
     fn is_settling(&self, generation: u64) -> bool {
+        if self.topology.borrow().feature_level >= FeatureLevel::TRACE_PROBES {
+            return false;
+        }
         let is_first = |known: &Generation| known.map.generation() == generation;
         if self.topology.borrow().generations.first().is_none_or(is_first) {
             return false;

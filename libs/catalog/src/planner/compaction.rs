@@ -16,6 +16,7 @@ use super::options::{CompactionOptions, nanos, saturating_after, saturating_befo
 use crate::command::DropBlocks;
 use crate::compaction::{CompactionJob, JOB_INPUTS_MAX, JobSpec, TenantJobSpec};
 use crate::deletion::Deletion;
+use crate::feature::FeatureLevel;
 use crate::ids::JobId;
 use crate::key::ObjectKey;
 use crate::object::{LEVEL_MAX, ObjectMeta, TenantBlock};
@@ -282,7 +283,8 @@ impl CatalogState {
         options: &CompactionOptions,
     ) -> Option<Vec<Arc<ObjectMeta>>> {
         // Under an earlier generation, a trace may have had another home shard.
-        if self.generations.len() != 1 {
+        let can_probe = self.feature_level() >= FeatureLevel::TRACE_PROBES && !self.map_guessed;
+        if self.generations.len() != 1 && !can_probe {
             return None;
         }
         let mut reach: BTreeMap<&TenantId, (UnixNanos, UnixNanos)> = BTreeMap::new();

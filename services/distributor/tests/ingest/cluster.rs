@@ -18,9 +18,9 @@ use clew_proto::query::v1::{LeafRequest, LeafResponse};
 use clew_proto::shard::v1::shard_service_server::{ShardService, ShardServiceServer};
 use clew_proto::shard::v1::{
     AppendFailure, AppendOutcome, AppendRequest, AppendResponse, CutRequest, CutResponse,
-    FlushRequest, FlushResponse, ShardBatch, ShardFetchRequest, ShardFetchResponse,
-    ShardSearchRequest, ShardSearchResponse, ShardTagNamesRequest, ShardTagNamesResponse,
-    ShardTagValuesRequest, ShardTagValuesResponse, append_outcome,
+    FlushRequest, FlushResponse, ProbeRequest, ProbeResponse, ShardBatch, ShardFetchRequest,
+    ShardFetchResponse, ShardSearchRequest, ShardSearchResponse, ShardTagNamesRequest,
+    ShardTagNamesResponse, ShardTagValuesRequest, ShardTagValuesResponse, append_outcome,
 };
 use clew_ring::{MapGeneration, ShardId, ShardMap};
 use clew_runtime::clock::ManualTime;
@@ -237,6 +237,10 @@ impl ShardService for FakeShardService {
         &self,
         _: tonic::Request<ShardTagValuesRequest>,
     ) -> RpcResult<ShardTagValuesResponse> {
+        Err(Status::unimplemented("append only"))
+    }
+
+    async fn probe(&self, _: tonic::Request<ProbeRequest>) -> RpcResult<ProbeResponse> {
         Err(Status::unimplemented("append only"))
     }
 

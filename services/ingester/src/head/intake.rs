@@ -92,7 +92,7 @@ impl EntryDestination<'_> {
         batch: &SpanBatch<'_>,
         is_fallback: bool,
     ) -> Result<(), IngesterError> {
-        let IntakeContext { recent, now_unix, resharded_until, metrics, .. } = self.intake;
+        let IntakeContext { recent, now_unix, moved, metrics, .. } = self.intake;
         let mut spans = table.table.write();
         let pushed = spans.push_batch(batch)?;
         metrics.consumed_spans.inc_by(pushed.rows.len() as u64);
@@ -104,8 +104,13 @@ impl EntryDestination<'_> {
                 metrics.split_traces.inc();
             }
         }
+        if let Some(detector) = moved {
+            let rows = pushed.rows.clone();
+            let marked = detector.inspect_rows(tenant, &mut spans, rows, &mut table.moved.write());
+            metrics.split_traces.inc_by(marked);
+        }
         // After the filters, so that a flush that stops being recent in between is seen at least once.
-        if let Some(detector) = LateSpanDetector::new(recent, tenant, *now_unix, *resharded_until) {
+        if let Some(detector) = LateSpanDetector::new(recent, tenant, *now_unix) {
             let late = late_traces(&spans, pushed.rows, &detector);
             metrics.late_traces.inc_by(late.map(|id| u64::from(table.add_late_trace(id))).sum());
         }

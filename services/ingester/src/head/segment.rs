@@ -10,6 +10,7 @@ use clew_raft::LogId;
 use parking_lot::RwLock;
 
 use super::drain::{DrainLimits, SegmentDrain};
+use crate::moved::MovedTraces;
 
 /// The log entries after `from`, up to the last one applied.
 #[derive(Debug)]
@@ -38,6 +39,8 @@ pub(crate) struct TenantTable {
     boundaries: RwLock<Vec<(u64, u32)>>,
     /// Its [late traces](crate::late). Never locked before `table`.
     late: RwLock<BTreeSet<TraceId>>,
+    /// Never locked before `table`.
+    pub(crate) moved: RwLock<MovedTraces>,
 }
 
 impl HeadSegment {
@@ -65,6 +68,7 @@ impl HeadSegment {
                 table: Arc::new(RwLock::new(SpanTable::new(hash_seed))),
                 boundaries: RwLock::default(),
                 late: RwLock::default(),
+                moved: RwLock::default(),
             })
         });
         table.clone()
@@ -158,7 +162,8 @@ impl TenantTable {
     fn memory_bytes(&self) -> usize {
         // The nodes of a B-tree are at least half full.
         let late = self.late.read().len() * 2 * size_of::<TraceId>();
-        self.table.read().memory_bytes() + late
+        let moved = self.moved.read().memory_bytes();
+        self.table.read().memory_bytes() + late + moved
     }
 
     /// Returns whether the trace was not late before.
@@ -172,6 +177,13 @@ impl TenantTable {
 
     pub(crate) fn late_traces(&self) -> Vec<TraceId> {
         self.late.read().iter().copied().collect()
+    }
+
+    /// The late and moved traces that may yet be marked. Until then, they count as split.
+    pub(crate) fn undecided_traces(&self) -> Vec<TraceId> {
+        let mut ids = self.late_traces();
+        ids.extend(self.moved.read().undecided());
+        ids
     }
 
     fn close_entry(&self, index: u64) {

@@ -67,7 +67,7 @@ impl Fixture {
             recent: Arc::new(recent),
             now: Duration::ZERO,
             now_unix: UnixNanos(0),
-            resharded_until: None,
+            moved: None,
             replay_filter: Arc::default(),
             metrics,
         };

@@ -16,7 +16,7 @@ use clew_catalog::{
 use clew_ingester::{Ingester, IngesterConfig, IngesterDeps};
 use clew_model::wire::{put_bytes_field, put_fixed64_field};
 use clew_model::{TenantId, Trace, UnixNanos};
-use clew_net::rpc::Channel;
+use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::metastore_service_server::{
     MetastoreService, MetastoreServiceServer,
 };
@@ -113,6 +113,7 @@ async fn start(dir: &Path, metastore: FakeMetastore, config: IngesterConfig) -> 
         host: host.clone(),
         bucket: bucket.clone(),
         metastore: Channel::local(MetastoreServiceServer::new(metastore.clone())),
+        pool: ChannelPool::with_connector(Arc::new(|addr| panic!("there is no node at {addr}"))),
         node: NodeId::parse("node-0").unwrap(),
         addr: "localhost:9095".to_owned(),
         zone: String::new(),

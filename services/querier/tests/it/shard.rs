@@ -373,6 +373,10 @@ impl ShardService for FakeShard {
         Ok(Response::new(ShardTagValuesResponse { answer: Some(answer) }))
     }
 
+    async fn probe(&self, _: Request<ProbeRequest>) -> Result<Response<ProbeResponse>, Status> {
+        Err(Status::unimplemented("a querier does not probe"))
+    }
+
     async fn flush(&self, _: Request<FlushRequest>) -> Result<Response<FlushResponse>, Status> {
         Err(Status::unimplemented("a querier does not flush"))
     }

@@ -221,4 +221,5 @@ shard_service! {
     tag_names(ShardTagNamesRequest) -> ShardTagNamesResponse;
     tag_values(ShardTagValuesRequest) -> ShardTagValuesResponse;
     flush(FlushRequest) -> FlushResponse;
+    probe(clew_proto::shard::v1::ProbeRequest) -> clew_proto::shard::v1::ProbeResponse;
 }
