@@ -13,7 +13,7 @@ use crate::network::{HostName, SimNetwork};
 const TENANT_HEADER: &str = "x-scope-orgid";
 
 /// The tenant ID for a tenant's number.
-fn tenant_name(tenant: usize) -> String {
+pub(crate) fn tenant_name(tenant: usize) -> String {
     format!("tenant-{tenant}")
 }
 

@@ -14,7 +14,7 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 32] = [
+pub const INJECTED_BUGS: [(&str, &str); 39] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -22,6 +22,13 @@ pub const INJECTED_BUGS: [(&str, &str); 32] = [
     ("bug::seal_too_far", "a flush is registered for more than it holds"),
     ("bug::cut_without_flushed", "a query misses the segments that were flushed since its cut"),
     ("bug::list_drained_first", "drained traces are listed before their flush is registered"),
+    ("bug::no_drain", "a flush does not wait for the rest of its traces"),
+    ("bug::no_lease", "a flushed segment is dropped although a query reads it"),
+    ("bug::replay_skips_traces", "a replay also skips what drained traces got after their flush"),
+    ("bug::moved_is_split", "every trace whose home has moved is marked"),
+    ("bug::probe_without_head", "a probe misses the traces in the head of the former home"),
+    ("bug::former_home_unmarked", "a former home does not mark what a stale distributor sends"),
+    ("bug::merge_without_probe", "a merge clears marks without probing the other homes"),
     ("bug::purge_first", "the log is purged before the flush is registered"),
     ("bug::members_of_now", "a shard's snapshot contains its current members"),
     ("bug::disk_keeps_id", "an emptied disk keeps its replica id"),

@@ -12,6 +12,8 @@
 #![cfg(feature = "simulation")]
 
 mod actors;
+mod added_shards;
+mod busy_flushes;
 mod chaos;
 mod cluster;
 mod counts;
@@ -22,6 +24,7 @@ mod invariants;
 mod journal;
 mod layout;
 mod ledger;
+mod marks;
 mod network;
 mod node;
 mod noisy_tenant;

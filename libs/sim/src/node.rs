@@ -177,6 +177,10 @@ impl RunningProcess {
         self.count("clew_distributor_combined_requests_total")
     }
 
+    pub(crate) fn restarted_queries(&self) -> u64 {
+        self.count("clew_querier_restarts_total")
+    }
+
     /// How many objects and blocks retention has dropped in this process.
     pub(crate) fn expired_blocks(&self) -> u64 {
         self.count("clew_compactor_expired_blocks_total")

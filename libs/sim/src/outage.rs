@@ -35,7 +35,7 @@ impl FaultInjector {
 }
 
 impl SimCluster {
-    async fn power_cycle(&self, down_for: Duration) {
+    pub(crate) async fn power_cycle(&self, down_for: Duration) {
         let nodes: Vec<SimNode> = self.present_nodes().cloned().collect();
         for node in &nodes {
             self.crash(node).await;
@@ -71,7 +71,7 @@ impl ClientActors {
     }
 
     /// Checks the searches and counts of a group, as soon as their responses are complete.
-    async fn check_group(&self, group: GroupIndex, cluster: &SimCluster) {
+    pub(crate) async fn check_group(&self, group: GroupIndex, cluster: &SimCluster) {
         for _ in 0..ATTEMPTS {
             cluster.supervise(true).await;
             let querier = self.pick(&self.queriers);
@@ -85,6 +85,6 @@ impl ClientActors {
             }
             cluster.clock.sleep(PAUSE).await;
         }
-        self.journal.violation("heal", format_args!("no complete response after a long outage"));
+        self.journal.violation("heal", format_args!("no complete response for group {group}"));
     }
 }

@@ -42,6 +42,7 @@ impl Shard {
         cut: &Cut,
         lease: Option<CutLease>,
     ) -> Result<HeadSources, IngesterError> {
+        inject_bug!("bug::no_lease", let lease = None);
         if let Some(lease) = lease {
             self.head.renew_lease(&lease, cut.upto, self.deps.clock.monotonic());
         }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use clew_block::SpanBatch;
-use clew_model::TraceId;
+use clew_model::{TraceId, inject_bug};
 use clew_proto::shard::v1::{FlushedTraces, LogEntry};
 use clew_query::{decode_ids, encode_ids};
 use prost::Message as _;
@@ -38,6 +38,7 @@ impl ReplayFilter {
 
     /// Removes what is flushed from a batch of the entry at `index`.
     pub(crate) fn remove_flushed(&self, tenant: &str, index: u64, batch: &mut SpanBatch<'_>) {
+        inject_bug!("bug::replay_skips_traces", let index = 0);
         for (_, traces) in
             self.traces.get(tenant).into_iter().flat_map(|lists| lists.range(index..))
         {

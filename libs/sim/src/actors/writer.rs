@@ -131,8 +131,16 @@ impl ClientActors {
         spans: Range<usize>,
     ) {
         let of_trace = |trace: &TraceIndex| std::iter::repeat(*trace).zip(spans.clone());
-        let span_refs: Vec<_> = traces.iter().flat_map(of_trace).collect();
+        self.send_span_refs(tenant, traces.iter().flat_map(of_trace).collect()).await;
+    }
+
+    /// Sends spans, each given by its trace and its position there, in one request.
+    pub(crate) async fn send_span_refs(&self, tenant: usize, span_refs: Vec<(TraceIndex, usize)>) {
         self.send(&SpanBatch { number: 0, tenant, body: self.encode(&span_refs), span_refs }).await;
+    }
+
+    pub(crate) fn new_traces(&self, tenant: usize, count: usize) -> Vec<TraceIndex> {
+        (0..count).map(|_| self.new_trace(tenant)).collect()
     }
 
     pub(crate) fn new_trace(&self, tenant: usize) -> TraceIndex {

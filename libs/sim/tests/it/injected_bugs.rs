@@ -15,6 +15,12 @@ fn cheapest_options(name: &str) -> &'static str {
         "cut_without_flushed" => "--layout single --from 3",
         "list_drained_first" | "unknown_is_new" => "--layout single --from 2",
         "horizon_from_now" | "late_is_new" | "span_parts_replace" => "--layout single --seconds 5",
+        "no_drain"
+        | "replay_skips_traces"
+        | "moved_is_split"
+        | "probe_without_head"
+        | "merge_without_probe" => "--layout single --seconds 5 --from 2",
+        "no_lease" | "former_home_unmarked" => "--layout separate --seconds 5 --from 2",
         "members_of_now" | "no_compare_and_set" => "--layout separate --from 2",
         // These need no faults, and are checked at the end.
         "merged_rollup_of_deleted" | "merged_rollup_without_heads" => {
