@@ -187,6 +187,23 @@ MINUTES ?= 10
 soak: bench-build ## Load a server, kill it in between, and check everything (MINUTES=10)
 	$(BENCH_PROGRAMS)/clew-loadtest soak --duration $(MINUTES)m $(ARGS)
 
+# The programs of the next two targets. Naming both skips the build.
+SERVER ?= $(BENCH_PROGRAMS)/clew
+LOADTEST ?= $(BENCH_PROGRAMS)/clew-loadtest
+PRODUCTION_BUILD = $(if $(filter file,$(origin SERVER) $(origin LOADTEST)),bench-build)
+
+.PHONY: soak-production
+soak-production: MINUTES = 20
+soak-production: RATE = 2000
+soak-production: $(PRODUCTION_BUILD) ## Send production traffic to three nodes, kill two, add shards, and check all counts (MINUTES=20 RATE=2000)
+	$(LOADTEST) soak --profile production --server $(SERVER) --nodes 3 --add-shards 2 --duration $(MINUTES)m --rate $(RATE) $(ARGS)
+
+.PHONY: bench-production
+bench-production: RATE = 10000
+bench-production: BASELINE_RATE = 2500
+bench-production: $(PRODUCTION_BUILD) ## Compare the cost of dashboards and SLOs at two rates (MINUTES=10 RATE=10000 BASELINE_RATE=2500)
+	$(LOADTEST) scaling --server $(SERVER) --minutes $(MINUTES) --rate $(RATE) --baseline-rate $(BASELINE_RATE) $(ARGS)
+
 .PHONY: overload
 overload: bench-build ## Send a server twice as much as it can handle, and check what it acknowledged
 	loadtest/pinned $(BENCH_PROGRAMS) overload $(ARGS)

@@ -69,6 +69,7 @@ impl Workload {
             tenants: 1,
             faults: Vec::new(),
             long_texts: false,
+            production: None,
         };
         let topology = data_set.topology();
         let (mut requests, mut spans) = (Vec::new(), 0);

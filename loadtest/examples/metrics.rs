@@ -55,6 +55,7 @@ async fn measure(traces: u64) -> Result<(), Box<dyn std::error::Error>> {
         tenants: 1,
         faults: Vec::new(),
         long_texts: false,
+        production: None,
     };
     let deps = Deps::system(1);
     let (heads, blocks) = sources(&data_set, &deps).await?;

@@ -23,6 +23,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         tenants: 1,
         faults: Vec::new(),
         long_texts: false,
+        production: None,
     };
     let topology = data_set.topology();
     let (mut stream, mut spans, mut requests) = (Vec::new(), 0, 0);

@@ -3,13 +3,72 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use clew_loadtest::LoadtestError;
 use clew_loadtest::check::SearchOrder;
 use clew_loadtest::local_server::ServerSetup;
+use clew_loadtest::production::{self, SystemSize};
 use clew_loadtest::target::RequestOptions;
 use clew_loadtest::verify::VerifyOptions;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum WorkloadProfile {
+    /// A small system whose traces arrive within a few requests
+    Default,
+    /// 1,000 services whose 10,000 pods export every five seconds, with late spans and retries.
+    /// Dashboards, searches and 100 SLOs run during ingest, and everything is verified
+    Production,
+}
+
+/// The simulated system.
+#[derive(Debug, Args)]
+pub(crate) struct ProfileArgs {
+    /// The kind of workload, which also sets the defaults of other options
+    #[arg(long, value_enum, default_value_t = WorkloadProfile::Default)]
+    profile: WorkloadProfile,
+    #[command(flatten)]
+    size: SystemSizeArgs,
+}
+
+impl ProfileArgs {
+    pub(crate) fn is_production(&self) -> bool {
+        self.profile == WorkloadProfile::Production
+    }
+
+    pub(crate) fn services(&self) -> usize {
+        self.size.services.unwrap_or(if self.is_production() {
+            production::SERVICES_DEFAULT
+        } else {
+            20
+        })
+    }
+
+    pub(crate) fn production(&self) -> Result<Option<SystemSize>, LoadtestError> {
+        if self.size.pods.is_some() && !self.is_production() {
+            return Err(LoadtestError::Usage("--pods needs --profile production".to_owned()));
+        }
+        Ok(self.is_production().then(|| self.size.production()))
+    }
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct SystemSizeArgs {
+    /// Number of services, 10 to 2000 (default: 20; in the profile production: 1000)
+    #[arg(long)]
+    services: Option<usize>,
+    /// Number of pods in the profile production (default: ten times the services)
+    #[arg(long)]
+    pods: Option<usize>,
+}
+
+impl SystemSizeArgs {
+    pub(crate) fn production(&self) -> SystemSize {
+        let services = self.services.unwrap_or(production::SERVICES_DEFAULT);
+        let pods = self.pods.unwrap_or(services.saturating_mul(production::PODS_PER_SERVICE));
+        SystemSize { services, pods }
+    }
+}
 
 /// The server that a command starts for itself.
 #[derive(Debug, Args)]

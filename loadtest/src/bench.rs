@@ -111,6 +111,7 @@ fn build_data_set(options: &BenchOptions) -> DataSet {
         tenants: 1,
         faults: Vec::new(),
         long_texts: options.long_texts,
+        production: None,
     }
 }
 

@@ -5,14 +5,18 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use clew_model::UnixNanos;
-use clew_workload::{DataSet, GENERATOR_VERSION, InjectedFault, TRACE_SPANS_MEAN};
+use clew_workload::{
+    DataSet, GENERATOR_VERSION, InjectedFault, ProductionTraffic, QUEUE_WAIT_NANOS_MAX,
+    TRACE_SPANS_MEAN,
+};
 
-use crate::args::{CheckArgs, ReportArgs, TargetArgs, duration, positive};
+use crate::args::{CheckArgs, ProfileArgs, ReportArgs, TargetArgs, duration, positive};
 use crate::bench_command::{BenchArgs, CompareArgs};
 use crate::fleet_command::FleetArgs;
-use crate::trial_commands::{OverloadArgs, SoakArgs};
+use crate::trial_commands::{OverloadArgs, ScalingArgs, SoakArgs};
 use clew_loadtest::LoadtestError;
 use clew_loadtest::ledger::Ledger;
+use clew_loadtest::production;
 use clew_loadtest::send::{SendLimit, SendRate};
 use clew_loadtest::target::{Compression, Protocol};
 
@@ -20,6 +24,9 @@ use clew_loadtest::target::{Compression, Protocol};
 const TRACES_DEFAULT: u64 = 5000;
 /// The time between traces if neither their number nor a rate determines it.
 const INTERVAL_DEFAULT: Duration = Duration::from_micros(400);
+const SPREAD_DEFAULT: Duration = Duration::from_secs(600);
+/// How long the profile `production` sends if no option sets the amount.
+const DURATION_DEFAULT: Duration = Duration::from_secs(600);
 
 /// Load test for trace stores that accept OTLP and have the Tempo API.
 #[derive(Debug, Parser)]
@@ -45,6 +52,8 @@ pub(crate) enum LoadtestCommand {
     Overload(OverloadArgs),
     /// Check span metrics, the service map and SLOs with thousands of services
     Fleet(FleetArgs),
+    /// Start two servers, send the profile production at two rates, and compare what queries cost
+    Scaling(ScalingArgs),
     /// Show two results of `bench` side by side
     Compare(CompareArgs),
 }
@@ -70,6 +79,25 @@ pub(crate) struct RunArgs {
     /// Write what was sent and acknowledged to this file, for `verify` and `queries`
     #[arg(long)]
     pub(crate) ledger: Option<PathBuf>,
+}
+
+impl RunArgs {
+    pub(crate) fn pace(&self) -> Result<SendRate, LoadtestError> {
+        let SendArgs { rate, ramp, .. } = self.send;
+        match rate.filter(|_| !self.workload.is_sized_by_rate()) {
+            Some(spans_per_second) => Ok(SendRate::Rate { spans_per_second, ramp }),
+            None if ramp.is_zero() => Ok(SendRate::Unlimited),
+            None => {
+                let message = "in the profile production, --ramp needs --traces or --spans";
+                Err(LoadtestError::Usage(message.to_owned()))
+            }
+        }
+    }
+
+    pub(crate) fn reads(&self) -> f64 {
+        let default = self.workload.profile.is_production().then_some(production::READS_DEFAULT);
+        self.send.reads.or(default).unwrap_or(0.0).max(0.0)
+    }
 }
 
 #[derive(Debug, Args)]
@@ -135,16 +163,16 @@ pub(crate) struct WorkloadArgs {
     /// Selects one of many workloads of the same size
     #[arg(long, default_value_t = 42)]
     seed: u64,
-    /// Number of services, 10 to 2000
-    #[arg(long, default_value_t = 20)]
-    services: usize,
+    #[command(flatten)]
+    pub(crate) profile: ProfileArgs,
     /// Number of traces to send (default: 5000)
     #[arg(long, conflicts_with_all = ["spans", "duration"])]
     traces: Option<u64>,
     /// Number of spans to send, rounded up to a whole wave of traces
     #[arg(long, conflicts_with = "duration")]
     spans: Option<u64>,
-    /// How long to send
+    /// How long to send (default in the profile production: 10m, unless it is back-dated by
+    /// --base, --spread, --traces or --spans)
     #[arg(long, value_parser = duration)]
     duration: Option<Duration>,
     /// Number of traces whose spans are mixed with each other
@@ -154,9 +182,9 @@ pub(crate) struct WorkloadArgs {
     /// now)
     #[arg(long)]
     base: Option<u64>,
-    /// Time over which the starts of the traces are spread
-    #[arg(long, default_value = "10m", value_parser = duration)]
-    spread: Duration,
+    /// Time over which the starts of the traces are spread (default: 10m)
+    #[arg(long, value_parser = duration)]
+    spread: Option<Duration>,
     /// Number of tenants that take turns, in the header X-Scope-OrgID; 0 sends no such header
     #[arg(long, default_value_t = 0)]
     pub(crate) tenants: u64,
@@ -178,8 +206,9 @@ impl WorkloadArgs {
         rate: Option<f64>,
     ) -> Result<DataSet, LoadtestError> {
         let nanos = |duration: Duration| u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
-        let spread = nanos(self.spread);
-        let interval_nanos = match (self.duration, self.spans, rate) {
+        let (duration, length) = (self.duration(), self.spread.unwrap_or(SPREAD_DEFAULT));
+        let spread = nanos(length);
+        let interval_nanos = match (duration, self.spans, rate) {
             (Some(_), _, Some(rate)) if rate > 0.0 => {
                 let seconds = TRACE_SPANS_MEAN as f64 / rate;
                 nanos(Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX))
@@ -189,32 +218,60 @@ impl WorkloadArgs {
             (None, None, _) => spread / self.traces.unwrap_or(TRACES_DEFAULT).max(1),
         };
         let interval_nanos = interval_nanos.max(1);
-        let open = self.duration.is_some() || self.spans.is_some();
+        let open = duration.is_some() || self.spans.is_some();
         let traces = match open {
             // The run ends by time or span count, so this only has to be more than can be sent.
             true => ((1 << 61) / interval_nanos).clamp(1, 1 << 36),
             false => self.traces.unwrap_or(TRACES_DEFAULT),
         };
-        let before = if self.duration.is_some() { 0 } else { self.spread.as_secs() };
+        let before = match duration {
+            Some(_) => 0,
+            // The last traces must also have continued and ended by now.
+            None if self.profile.is_production() => {
+                length.as_secs().saturating_add(UnixNanos(QUEUE_WAIT_NANOS_MAX).as_seconds() + 10)
+            }
+            None => length.as_secs(),
+        };
         let base = self.base.unwrap_or_else(|| now.as_seconds().saturating_sub(before));
-        let data_set = DataSet {
+        let mut data_set = DataSet {
             generator: GENERATOR_VERSION,
             seed: self.seed,
             base_unix_nanos: UnixNanos::from_seconds(base).0,
             interval_nanos,
-            services: self.services,
+            services: self.profile.services(),
             concurrent_traces: self.concurrent_traces,
             traces,
             tenants: self.tenants.max(1),
             faults: self.faults.clone(),
             long_texts: self.long_texts,
+            production: None,
         };
+        if let Some(size) = self.profile.production()? {
+            let (base, rate) =
+                (UnixNanos::from_seconds(base), rate.unwrap_or(production::RATE_DEFAULT));
+            if self.is_sized_by_rate() {
+                let sized = size.data_set(base, duration.unwrap_or(length), rate);
+                (data_set.traces, data_set.interval_nanos) = (sized.traces, sized.interval_nanos);
+            }
+            let end_unix_nanos = duration.map(|duration| base.0.saturating_add(nanos(duration)));
+            data_set.production = Some(ProductionTraffic { pods: size.pods, end_unix_nanos });
+        }
         data_set.validate()?;
         Ok(data_set)
     }
 
+    /// Whether `--rate` is the traffic of the simulated system, and not the pace of the sender.
+    fn is_sized_by_rate(&self) -> bool {
+        self.profile.is_production() && self.traces.is_none() && self.spans.is_none()
+    }
+
+    fn duration(&self) -> Option<Duration> {
+        let is_live = self.is_sized_by_rate() && self.base.is_none() && self.spread.is_none();
+        self.duration.or(is_live.then_some(DURATION_DEFAULT))
+    }
+
     pub(crate) fn send_limit(&self) -> SendLimit {
-        match (self.duration, self.spans) {
+        match (self.duration(), self.spans) {
             (Some(time), _) => SendLimit::Time(time),
             (None, Some(spans)) => SendLimit::Spans(spans),
             (None, None) => SendLimit::Traces,
@@ -239,7 +296,8 @@ pub(crate) struct SendArgs {
     /// Number of requests in flight per connection
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub(crate) in_flight: u16,
-    /// Spans per second (default: as many as the server accepts)
+    /// Spans per second (default: as many as the server accepts). In the profile production without
+    /// --traces or --spans, it is the traffic of the services (default: 10000)
     #[arg(long, value_parser = positive)]
     pub(crate) rate: Option<f64>,
     /// Increase the rate from zero over this time
@@ -252,9 +310,10 @@ pub(crate) struct SendArgs {
     /// How long to retry a request before its result counts as unknown
     #[arg(long, default_value = "2m", value_parser = duration)]
     pub(crate) retry_for: Duration,
-    /// Reads per second while sending: half of them search, and half look for new spans
-    #[arg(long, default_value_t = 0.0)]
-    pub(crate) reads: f64,
+    /// Reads per second while sending: half of them search, and half look for new spans (default:
+    /// 0; in the profile production: 2, and 0 also turns off the dashboard)
+    #[arg(long)]
+    reads: Option<f64>,
     /// Count a span as late if it is not found within this time after its acknowledgement
     #[arg(long, default_value = "1s", value_parser = duration)]
     pub(crate) found_within: Duration,
@@ -264,13 +323,6 @@ impl SendArgs {
     pub(crate) fn otlp_url(&self) -> String {
         let port = if self.protocol == Protocol::Grpc { 4317 } else { 4318 };
         self.otlp_url.clone().unwrap_or_else(|| format!("http://127.0.0.1:{port}"))
-    }
-
-    pub(crate) fn pace(&self) -> SendRate {
-        match self.rate {
-            Some(spans_per_second) => SendRate::Rate { spans_per_second, ramp: self.ramp },
-            None => SendRate::Unlimited,
-        }
     }
 }
 
@@ -304,6 +356,26 @@ mod tests {
         // Even the slowest rate leaves a data set that is in range.
         assert!(timed.data_set(now, Some(0.01)).is_ok());
         assert!(timed.data_set(now, None).is_ok());
+    }
+
+    #[test]
+    fn options_override_the_production_profile() {
+        let now = UnixNanos::from_seconds(10_000);
+        let resolve = |arguments: &[&str], rate| {
+            let args = workload(&[&["--profile", "production"], arguments].concat());
+            let DataSet { services, production, traces, base_unix_nanos, .. } =
+                args.data_set(now, rate).unwrap();
+            let age = 10_000 - UnixNanos(base_unix_nanos).as_seconds();
+            (services, production.unwrap().pods, traces, age, args.send_limit())
+        };
+        let live = |seconds| SendLimit::Time(Duration::from_secs(seconds));
+        assert_eq!(resolve(&[], None), (1000, 10_000, 300_000, 0, live(600)));
+        let small = resolve(&["--services", "30", "--duration", "1m"], Some(200.0));
+        assert_eq!(small, (30, 300, 600, 0, live(60)));
+        let past = resolve(&["--pods", "1234", "--spread", "2m"], Some(200.0));
+        assert_eq!(past, (1000, 1234, 1200, 730, SendLimit::Traces));
+        assert!(workload(&["--pods", "50"]).data_set(now, None).is_err());
+        assert!(workload(&["--profile=production", "--pods=50"]).data_set(now, None).is_err());
     }
 
     #[test]

@@ -29,6 +29,7 @@ pub(crate) async fn run(cli: LoadtestCli) -> Result<bool, LoadtestError> {
         LoadtestCommand::Compare(args) => bench_command::compare(&args),
         LoadtestCommand::Fleet(args) => fleet_command::run(&args, &deps).await,
         LoadtestCommand::Soak(args) => trial_commands::soak(&args, &deps).await,
+        LoadtestCommand::Scaling(args) => trial_commands::scaling(&args, &deps).await,
         LoadtestCommand::Overload(args) => trial_commands::overload(&args, &deps).await,
     }
 }
@@ -53,13 +54,13 @@ async fn run_send(args: &RunArgs, deps: &Deps) -> Result<bool, LoadtestError> {
     let plan = SendPlan {
         data_set,
         send_limit,
-        pace: args.send.pace(),
+        pace: args.pace()?,
         connections: usize::from(args.send.connections),
         in_flight: usize::from(args.send.in_flight),
         make_ahead: args.send.make_ahead,
         generators: 2,
         retry_for: args.send.retry_for,
-        reads_per_second: args.send.reads.max(0.0),
+        reads_per_second: args.reads(),
         found_within: args.send.found_within,
         tenant_header,
     };
@@ -83,7 +84,7 @@ async fn run_send(args: &RunArgs, deps: &Deps) -> Result<bool, LoadtestError> {
     }
     let report = LoadtestReport::new(&args.target.query_url, &outcome.ledger.data_set);
     let mut report = report.with_sending(&outcome, &stats);
-    if args.verify {
+    if args.verify || args.workload.profile.is_production() {
         deps.clock.sleep(args.settle).await;
         let truth = GroundTruth::new(outcome.ledger, &deps.tasks).await?;
         let verify_options = args.check.verify_options();

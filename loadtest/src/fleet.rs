@@ -8,12 +8,12 @@
 mod cost;
 mod encode;
 mod ledger;
-mod promql;
+pub(crate) mod promql;
 mod send;
-mod slo;
+pub(crate) mod slo;
 mod spec;
 mod stages;
-mod status;
+pub(crate) mod status;
 mod topology;
 mod traces;
 mod verify;

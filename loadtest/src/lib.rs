@@ -11,6 +11,7 @@
 //!   compared. [`soak`] and [`overload`] test the promises of such a server, with a crash in the
 //!   middle, and with more load than it can handle.
 //! - [`fleet`] checks span metrics, the service map and SLOs with thousands of services.
+//! - [`production`] checks dashboards and SLOs while spans arrive as they do in production.
 
 pub mod bench;
 pub mod check;
@@ -22,6 +23,7 @@ mod local_cluster;
 pub mod local_server;
 pub mod measure;
 pub mod overload;
+pub mod production;
 pub mod queries;
 pub mod report;
 pub mod send;

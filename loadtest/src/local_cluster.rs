@@ -6,6 +6,7 @@ use clew_runtime::Clock;
 use http::{Method, StatusCode};
 
 use crate::error::LoadtestError;
+use crate::fleet::status::{require_success, wait_until};
 use crate::local_server::{LocalServer, ServerAddresses, ServerSetup};
 use crate::target::{RequestOptions, TempoClient};
 
@@ -65,9 +66,7 @@ impl LocalCluster {
     /// Waits until every shard has a leader and a replica on as many nodes as it should.
     pub(crate) async fn wait_until_healthy(&self) -> Result<(), LoadtestError> {
         let until = self.clock.monotonic() + HEALTHY_TIMEOUT;
-        let request_options =
-            RequestOptions { headers: Vec::new(), timeout: HEALTHY_TIMEOUT, tenant_header: false };
-        let tempo = TempoClient::new(&self.first.query_url(), request_options, self.clock.clone())?;
+        let tempo = self.client()?;
         let replicas = (1 + self.others.len()).min(REPLICAS);
         while self.clock.monotonic() < until {
             let response = tempo.admin(Method::GET, "/status/cluster").await?;
@@ -77,6 +76,29 @@ impl LocalCluster {
             self.clock.sleep(HEALTHY_POLL).await;
         }
         Err(LoadtestError::Server("not all shards got their replicas in time".to_owned()))
+    }
+
+    /// Adds shards, and waits until they are healthy. Returns their number before and after.
+    pub(crate) async fn add_shards(&self, added: usize) -> Result<(usize, usize), LoadtestError> {
+        let client = self.client()?;
+        let count = async || {
+            let response = require_success(client.admin(Method::GET, "/status/cluster").await?)?;
+            let status: serde_json::Value =
+                serde_json::from_slice(&response.body).unwrap_or_default();
+            Ok::<_, LoadtestError>(status["shards"].as_array().map_or(0, Vec::len))
+        };
+        let before = count().await?;
+        self.first.set_shards(before + added).await?;
+        let are_listed = async || Ok(count().await? >= before + added);
+        wait_until(&self.clock, "the new shards", HEALTHY_TIMEOUT, are_listed).await?;
+        self.wait_until_healthy().await?;
+        Ok((before, count().await?))
+    }
+
+    fn client(&self) -> Result<TempoClient, LoadtestError> {
+        let request_options =
+            RequestOptions { headers: Vec::new(), timeout: HEALTHY_TIMEOUT, tenant_header: false };
+        TempoClient::new(&self.first.query_url(), request_options, self.clock.clone())
     }
 
     /// CPU time of all nodes so far.

@@ -197,6 +197,18 @@ impl LocalServer {
         }
     }
 
+    /// Increases the number of shards of the cluster, as an operator does.
+    pub(crate) async fn set_shards(&self, count: usize) -> Result<(), LoadtestError> {
+        let mut command = Command::new(&self.setup.program);
+        command.args(["cluster", "shards", &count.to_string(), "--addr", &self.addresses.rpc]);
+        let reason = match command.kill_on_drop(true).output().await {
+            Ok(output) if output.status.success() => return Ok(()),
+            Ok(output) => String::from_utf8_lossy(&output.stderr).into_owned(),
+            Err(error) => error.to_string(),
+        };
+        Err(self.error_with_log(&format!("cannot add shards: {}", reason.trim())))
+    }
+
     /// The text of `/metrics`.
     pub(crate) async fn metrics(&self) -> Result<String, LoadtestError> {
         let response = self.admin.admin(Method::GET, "/metrics").await?;

@@ -168,6 +168,7 @@ fn data_set(deps: &Deps) -> DataSet {
         tenants: 1,
         faults: Vec::new(),
         long_texts: false,
+        production: None,
     }
 }
 

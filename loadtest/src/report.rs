@@ -18,6 +18,7 @@ pub use self::trials::{CrashReport, OverloadReport};
 use crate::check::Mismatches;
 use crate::error::LoadtestError;
 use crate::measure::{IntervalStats, LatencySummary, ReadKind, RunStats, RunTotals};
+use crate::production::DashboardReport;
 use crate::queries::QueryClassCost;
 use crate::send::SendOutcome;
 use crate::verify::VerifyReport;
@@ -34,10 +35,14 @@ pub struct LoadtestReport {
     pub sending: Option<SendReport>,
     /// The crashes that were injected during the run.
     pub crashes: Vec<CrashReport>,
+    /// The number of shards before and after some were added during the run.
+    pub shards: Option<(usize, usize)>,
     /// Only present for the overload test.
     pub overload: Option<OverloadReport>,
     /// Reads while sending, by kind.
     pub reads: BTreeMap<ReadKind, LatencySummary>,
+    /// Only present in the profile `production`.
+    pub dashboard: Option<DashboardReport>,
     pub verified: Option<VerifyReport>,
     pub queries: Vec<QueryClassCost>,
     /// Wrong responses to measured queries.
@@ -116,8 +121,10 @@ impl LoadtestReport {
             data_set: data_set.clone(),
             sending: None,
             crashes: Vec::new(),
+            shards: None,
             overload: None,
             reads: BTreeMap::new(),
+            dashboard: None,
             verified: None,
             queries: Vec::new(),
             findings: Mismatches::default(),
@@ -132,6 +139,7 @@ impl LoadtestReport {
             sending: Some(SendReport::new(outcome, stats)),
             reads: stats.read_summaries(),
             points: stats.points(),
+            dashboard: outcome.dashboard.clone(),
             ..self
         }
     }
@@ -146,7 +154,12 @@ impl LoadtestReport {
         });
         let sent = sent && self.overload.as_ref().is_none_or(OverloadReport::is_clean);
         let verified = self.verified.as_ref().is_none_or(|v| v.findings.total() == 0);
-        sent && verified && self.findings.total() == 0
+        let dashboard = self.dashboard.as_ref().is_none_or(|dashboard| {
+            // While a node is down, a response may be incomplete if it says so.
+            let is_available = dashboard.incomplete.total() == 0 || !self.crashes.is_empty();
+            is_available && dashboard.findings.total() == 0
+        });
+        sent && verified && dashboard && self.findings.total() == 0
     }
 
     /// Writes the report as JSON.

@@ -16,6 +16,7 @@ use crate::error::LoadtestError;
 use crate::local_cluster::LocalCluster;
 use crate::local_server::ServerSetup;
 use crate::measure::{IntervalStats, RunStats};
+use crate::production::SystemSize;
 use crate::report::{CrashReport, LoadtestReport};
 use crate::send::{RunContext, SendLimit, SendPlan, SendRate, run as send};
 use crate::target::{RequestOptions, SecondsRange, TempoClient, TempoResponse};
@@ -23,8 +24,12 @@ use crate::verify::{GroundTruth, VerifyOptions, verify, verify_rollups};
 
 /// Connections to the server.
 const CONNECTIONS: usize = 4;
+/// Some searches of the verification return every trace of a long run.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(300);
 /// The interval between the searches that measure availability.
 const WATCH_POLL: Duration = Duration::from_millis(50);
+/// The same in the profile `production`, where they would otherwise outweigh its own readers.
+const PRODUCTION_WATCH_POLL: Duration = Duration::from_millis(500);
 /// The time range of these searches.
 const WATCHED_NANOS: u64 = 60_000_000_000;
 
@@ -43,6 +48,11 @@ pub struct SoakOptions {
     pub rate: f64,
     /// Reads per second.
     pub reads: f64,
+    pub services: usize,
+    /// Present in the profile `production`.
+    pub production: Option<SystemSize>,
+    /// How many shards are added after the first crash.
+    pub added_shards: usize,
     pub verify_options: VerifyOptions,
 }
 
@@ -91,7 +101,7 @@ pub async fn run(
     let stats = Arc::new(RunStats::default());
     let process = cluster.first.process().clone();
     let context = RunContext {
-        otlp: cluster.first.otlp(CONNECTIONS, request_options, deps.clock.clone())?,
+        otlp: cluster.first.otlp(CONNECTIONS, request_options.clone(), deps.clock.clone())?,
         tempo: tempo.clone(),
         process: Some(&process),
         stats: Arc::clone(&stats),
@@ -100,6 +110,7 @@ pub async fn run(
     let on_progress =
         |point: &IntervalStats, in_flight| progress(TrialProgress::Sent(point, in_flight, &stats));
     let report = LoadtestReport::new(&cluster.first.query_url(), &plan.data_set);
+    let poll = if options.production.is_some() { PRODUCTION_WATCH_POLL } else { WATCH_POLL };
     let outage = Outage::default();
     let sending = AtomicBool::new(true);
     let sent = async {
@@ -109,17 +120,19 @@ pub async fn run(
     };
     let (sent, crashes, ()) = futures::join!(
         sent,
-        crash_nodes(&mut cluster, options.time, &outage, deps),
-        measure_outages(&tempo, &outage, &sending, deps)
+        disrupt(&mut cluster, options, &outage, deps),
+        measure_outages(&tempo, poll, &outage, &sending, deps)
     );
-    let (mut crashes, outcome) = (crashes?, sent?);
+    let ((mut crashes, shards), outcome) = (crashes?, sent?);
     if let Some(last) = crashes.last_mut() {
         last.unanswered_seconds = last.unanswered_seconds.max(outage.take());
     }
     cluster.check_alive()?;
-    let report = LoadtestReport { crashes, ..report.with_sending(&outcome, &stats) };
+    let report = LoadtestReport { crashes, shards, ..report.with_sending(&outcome, &stats) };
     progress(TrialProgress::Checking("computing the expected responses"));
     let truth = GroundTruth::new(outcome.ledger, &deps.tasks).await?;
+    let request_options = RequestOptions { timeout: VERIFY_TIMEOUT, ..request_options };
+    let tempo = TempoClient::new(&cluster.first.query_url(), request_options, deps.clock.clone())?;
     let step = |what: &str| progress(TrialProgress::Checking(what));
     let mut verified = verify(&truth, &tempo, options.verify_options, step).await?;
     verify_rollups(&truth, &tempo, &mut verified.findings).await?;
@@ -127,17 +140,18 @@ pub async fn run(
     Ok(LoadtestReport { verified: Some(verified), ..report })
 }
 
-/// Kills and restarts nodes one by one, waiting for the cluster to be healthy in between.
-async fn crash_nodes(
+/// Kills and restarts nodes one by one, waiting for the cluster to be healthy in between. If
+/// shards are added, also returns their number before and after.
+async fn disrupt(
     cluster: &mut LocalCluster,
-    time: Duration,
+    options: &SoakOptions,
     outage: &Outage,
     deps: &Deps,
-) -> Result<Vec<CrashReport>, LoadtestError> {
+) -> Result<(Vec<CrashReport>, Option<(usize, usize)>), LoadtestError> {
     let start = deps.clock.monotonic();
     let count = u32::try_from(cluster.others.len().max(1)).unwrap_or(u32::MAX);
-    let step = time / (count + 1);
-    let mut crashes = Vec::new();
+    let step = options.time / (count + 1);
+    let (mut crashes, mut shards) = (Vec::new(), None);
     for number in 0..count {
         let due = start.saturating_add(step * (number + 1));
         deps.clock.sleep(due.saturating_sub(deps.clock.monotonic())).await;
@@ -154,8 +168,12 @@ async fn crash_nodes(
             away_seconds: ready.saturating_sub(killed).as_secs_f64(),
             unanswered_seconds: outage.take(),
         });
+        if number == 0 && options.added_shards > 0 {
+            deps.clock.sleep((due + step / 2).saturating_sub(deps.clock.monotonic())).await;
+            shards = Some(cluster.add_shards(options.added_shards).await?);
+        }
     }
-    Ok(crashes)
+    Ok((crashes, shards))
 }
 
 /// The longest time without an response, in milliseconds.
@@ -175,10 +193,16 @@ impl Outage {
 }
 
 /// Measures outages by searching continuously while spans are sent.
-async fn measure_outages(tempo: &TempoClient, outage: &Outage, sending: &AtomicBool, deps: &Deps) {
+async fn measure_outages(
+    tempo: &TempoClient,
+    poll: Duration,
+    outage: &Outage,
+    sending: &AtomicBool,
+    deps: &Deps,
+) {
     let mut answered = deps.clock.monotonic();
     while sending.load(Ordering::Relaxed) {
-        deps.clock.sleep(WATCH_POLL).await;
+        deps.clock.sleep(poll).await;
         let now = deps.clock.now_unix().0;
         let range = SecondsRange::around(&(now.saturating_sub(WATCHED_NANOS)..now));
         let response = tempo.search(0, "{}", 1, range).await;
@@ -195,8 +219,14 @@ fn is_complete(response: &TempoResponse) -> bool {
     response.status == StatusCode::OK && body["status"] != "PARTIAL"
 }
 
-/// A data set that is too large to be exhausted during the test.
+/// A data set that lasts at least as long as the test.
 fn data_set(options: &SoakOptions, now: UnixNanos) -> DataSet {
+    if let Some(size) = options.production {
+        return DataSet {
+            tenants: options.tenants,
+            ..size.data_set(now, options.time, options.rate)
+        };
+    }
     let interval = Duration::try_from_secs_f64(TRACE_SPANS_MEAN as f64 / options.rate.max(1e-3));
     let interval = interval.unwrap_or(Duration::MAX).as_nanos();
     let interval_nanos = u64::try_from(interval).unwrap_or(u64::MAX).max(1);
@@ -205,11 +235,12 @@ fn data_set(options: &SoakOptions, now: UnixNanos) -> DataSet {
         seed: 42,
         base_unix_nanos: now.0,
         interval_nanos,
-        services: 20,
+        services: options.services,
         concurrent_traces: 64,
         traces: ((1 << 61) / interval_nanos).clamp(1, 1 << 36),
         tenants: options.tenants,
         faults: Vec::new(),
         long_texts: false,
+        production: None,
     }
 }

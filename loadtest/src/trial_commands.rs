@@ -1,17 +1,23 @@
-//! The subcommands `soak` and `overload`.
+//! The subcommands `soak`, `overload` and `scaling`.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
 use clew_runtime::Deps;
 
-use crate::args::{CheckArgs, LocalServerArgs, ReportArgs, duration, positive};
-use crate::output::{ProgressLine, emit_report};
+use crate::args::{
+    CheckArgs, LocalServerArgs, ProfileArgs, ReportArgs, SystemSizeArgs, duration, positive,
+};
+use crate::output::{ProgressLine, emit_report, print, write_json};
+use clew_loadtest::production::{self, ScalingOptions};
 use clew_loadtest::soak::{self, TrialProgress};
 use clew_loadtest::{LoadtestError, overload};
 
 #[derive(Debug, Args)]
 pub(crate) struct SoakArgs {
+    #[command(flatten)]
+    profile: ProfileArgs,
     #[command(flatten)]
     server: LocalServerArgs,
     #[command(flatten)]
@@ -24,15 +30,47 @@ pub(crate) struct SoakArgs {
     /// How long to send; a single server is killed after half of this time
     #[arg(long, default_value = "10m", value_parser = duration)]
     duration: Duration,
-    /// Number of tenants that take turns
-    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..))]
-    tenants: u64,
+    /// Number of tenants that take turns (default: 3; in the profile production: 1)
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    tenants: Option<u64>,
     /// Spans per second
     #[arg(long, default_value = "5000", value_parser = positive)]
     rate: f64,
-    /// Reads per second
-    #[arg(long, default_value_t = 20.0)]
-    reads: f64,
+    /// Reads per second (default: 20; in the profile production: 2)
+    #[arg(long)]
+    reads: Option<f64>,
+    /// Number of shards to add after the first crash
+    #[arg(long, default_value_t = 0)]
+    add_shards: u8,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ScalingArgs {
+    #[command(flatten)]
+    server: LocalServerArgs,
+    #[command(flatten)]
+    size: SystemSizeArgs,
+    /// Spans per second
+    #[arg(long, default_value_t = production::RATE_DEFAULT, value_parser = positive)]
+    rate: f64,
+    /// Spans per second to compare with
+    #[arg(long, default_value = "2500", value_parser = positive)]
+    baseline_rate: f64,
+    /// Minutes of traffic
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1440))]
+    minutes: u32,
+    /// Send in real time (default: back-dated, as fast as the servers accept)
+    #[arg(long)]
+    live: bool,
+    /// How often to repeat each query after its first execution
+    #[arg(long, default_value_t = 9, value_parser = clap::value_parser!(u32).range(1..))]
+    repeat: u32,
+    /// Write the result as JSON to this file
+    #[arg(long)]
+    json: Option<PathBuf>,
+    /// Show no progress
+    #[arg(long)]
+    quiet: bool,
 }
 
 #[derive(Debug, Args)]
@@ -53,13 +91,18 @@ pub(crate) struct OverloadArgs {
 
 /// Returns true if nothing was lost.
 pub(crate) async fn soak(args: &SoakArgs, deps: &Deps) -> Result<bool, LoadtestError> {
+    let (tenants, reads) =
+        if args.profile.is_production() { (1, production::READS_DEFAULT) } else { (3, 20.0) };
     let options = soak::SoakOptions {
         setup: args.server.setup()?,
         nodes: args.nodes.into(),
         time: args.duration,
-        tenants: args.tenants,
+        tenants: args.tenants.unwrap_or(tenants),
         rate: args.rate,
-        reads: args.reads.max(0.0),
+        reads: args.reads.unwrap_or(reads).max(0.0),
+        services: args.profile.services(),
+        production: args.profile.production()?,
+        added_shards: args.add_shards.into(),
         verify_options: args.check.verify_options(),
     };
     let mut progress = ProgressLine::new(args.report.quiet);
@@ -81,6 +124,24 @@ pub(crate) async fn overload(args: &OverloadArgs, deps: &Deps) -> Result<bool, L
         overload::run(&options, deps, |update| show_progress(&mut progress, update)).await?;
     progress.end();
     emit_report(&report, &args.report)
+}
+
+/// Returns true if every response was right.
+pub(crate) async fn scaling(args: &ScalingArgs, deps: &Deps) -> Result<bool, LoadtestError> {
+    let options = ScalingOptions {
+        setup: args.server.setup()?,
+        size: args.size.production(),
+        rates: [args.baseline_rate, args.rate],
+        minutes: args.minutes,
+        live: args.live,
+        repeats: args.repeat,
+    };
+    let progress = ProgressLine::new(args.quiet);
+    let report = production::measure_scaling(&options, deps, |step| progress.show(step)).await?;
+    progress.end();
+    print(&report.to_string())?;
+    write_json(args.json.as_deref(), &report)?;
+    Ok(report.findings.total() == 0)
 }
 
 fn show_progress(progress: &mut ProgressLine, update: TrialProgress<'_>) {

@@ -20,6 +20,7 @@ use crate::expect::{
     classes, expected_series,
 };
 use crate::ledger::Ledger;
+use crate::production::verify_counts;
 use crate::target::{SecondsRange, TempoClient};
 
 /// The number of concurrent requests.
@@ -56,6 +57,9 @@ pub struct VerifyReport {
     pub searches: BTreeMap<&'static str, u64>,
     /// Lists of attribute names and values compared.
     pub tags: u64,
+    /// The series of metrics and SLOs that were compared with an exact count, by query.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub exact_counts: BTreeMap<&'static str, usize>,
     pub findings: Mismatches,
 }
 
@@ -196,6 +200,7 @@ pub async fn verify(
         by_id: 0,
         searches: BTreeMap::new(),
         tags: 0,
+        exact_counts: BTreeMap::new(),
         findings: Mismatches::default(),
     };
     progress("by id");
@@ -216,6 +221,10 @@ pub async fn verify(
     }
     progress("attribute names and values");
     verify_tags(truth, tempo, &mut verified).await?;
+    if truth.ledger.data_set.production.is_some() {
+        progress("metrics and SLOs");
+        verify_counts(truth, tempo, &mut verified).await?;
+    }
     Ok(verified)
 }
 

@@ -5,6 +5,7 @@ mod attributes;
 mod encode;
 mod fault;
 mod long_texts;
+mod production;
 mod rng;
 mod shape;
 mod span;
@@ -19,6 +20,9 @@ use serde::{Deserialize, Serialize};
 pub use self::attributes::user_name;
 pub use self::encode::{put_attribute, put_span};
 pub use self::fault::{BAD_VERSION, FaultKind, InjectedFault, SLOW_TENANT};
+pub use self::production::{
+    CollectorRequest, PodExport, ProductionTraffic, QUEUE_WAIT_NANOS_MAX, SimulatedCollector,
+};
 pub use self::rng::WorkloadRng;
 pub use self::shape::TRACE_SPANS_MAX;
 pub use self::span::{
@@ -34,6 +38,7 @@ pub const GENERATOR_VERSION: u32 = 2;
 pub const TRACE_SPANS_MEAN: u64 = 20;
 pub const SERVICES_MIN: usize = 10;
 pub const SERVICES_MAX: usize = 2000;
+pub const PODS_MAX: u64 = 100_000;
 pub const CONCURRENT_TRACES_MAX: u64 = 4096;
 pub const TENANTS_MAX: u64 = 1000;
 
@@ -80,6 +85,9 @@ pub struct DataSet {
     /// Whether some spans have long SQL statements or LLM prompts.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub long_texts: bool,
+    /// Present in the profile `production`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub production: Option<ProductionTraffic>,
 }
 
 impl DataSet {
@@ -96,6 +104,7 @@ impl DataSet {
             tenants: 1,
             faults: Vec::new(),
             long_texts: false,
+            production: None,
         }
     }
 
@@ -117,6 +126,9 @@ impl DataSet {
         };
         let services = SERVICES_MIN as u64..SERVICES_MAX as u64 + 1;
         in_range("services", self.services as u64, services)?;
+        if let Some(traffic) = self.production {
+            in_range("pods", traffic.pods as u64, self.services as u64..PODS_MAX + 1)?;
+        }
         in_range("concurrent traces", self.concurrent_traces, 1..CONCURRENT_TRACES_MAX + 1)?;
         in_range("tenants", self.tenants, 1..TENANTS_MAX + 1)?;
         in_range("traces", self.traces, 1..(1 << 40))?;
@@ -136,6 +148,9 @@ impl DataSet {
     /// The simulated system that produces the traces.
     pub fn topology(&self) -> ServiceTopology {
         let mut topology = ServiceTopology::new(self.seed, self.services);
+        if let Some(traffic) = self.production {
+            topology.scale_out(self.seed, traffic.pods);
+        }
         let bad = self.faults.iter().filter(|fault| fault.kind == FaultKind::BadVersion);
         bad.for_each(|fault| topology.deploy(&fault.service, fault::bad_version()));
         topology

@@ -71,18 +71,23 @@ pub(crate) fn draw_size(rng: &mut WorkloadRng) -> usize {
     (size.round().clamp(1.0, TRACE_SPANS_MAX as f64)) as usize
 }
 
-/// A trace of `size` spans whose root starts at `start`, parents before children.
+/// A trace of `size` spans whose root starts at `start`, parents before children. With
+/// `queue_wait`, it has a few more spans, which follow after so many nanoseconds.
 pub(crate) fn draw(
     topology: &ServiceTopology,
     rng: &mut WorkloadRng,
     size: usize,
     start: u64,
+    queue_wait: Option<u64>,
 ) -> Vec<PlannedSpan> {
     let mut shape =
         TraceShapeBuilder { topology, rng, nodes: Vec::with_capacity(size), hosts: Vec::new() };
     shape.add_root(start, size);
     while shape.nodes.len() < size {
         shape.grow(size - shape.nodes.len());
+    }
+    if let Some(wait) = queue_wait {
+        shape.add_continuation(wait);
     }
     shape.add_failures();
     shape.nodes
@@ -182,6 +187,18 @@ impl TraceShapeBuilder<'_> {
         });
     }
 
+    /// Adds a message from the root that waits in its queue, and the work of its consumer.
+    fn add_continuation(&mut self, wait: u64) {
+        self.hosts.clear();
+        self.add_message(0);
+        let Some(&consumer) = self.hosts.first() else { return };
+        self.nodes[consumer].start += wait;
+        self.nodes[consumer].end += wait;
+        for _ in 0..self.rng.between(1, 3) {
+            self.grow(2);
+        }
+    }
+
     /// Adds a database query. In large traces it is often repeated, as in an N+1 pattern.
     fn add_query(&mut self, host: usize, spans_left: usize) {
         let service = &self.topology.services[self.nodes[host].service];
@@ -249,7 +266,7 @@ mod tests {
         let topology = ServiceTopology::new(3, 20);
         let mut rng = WorkloadRng::new(3, 0);
         for size in [1, 2, 3, 8, 50, 2000] {
-            let nodes = draw(&topology, &mut rng, size, 1_000_000_000);
+            let nodes = draw(&topology, &mut rng, size, 1_000_000_000, None);
             assert_eq!(nodes.len(), size);
             for (index, node) in nodes.iter().enumerate() {
                 assert!(node.end >= node.start);

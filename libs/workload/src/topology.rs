@@ -10,6 +10,7 @@ use super::vocabulary::{LANGUAGES, NAMESPACES, NOUNS, REGIONS, ROLES, ZONES};
 
 /// The RNG stream of the topology. Waves use the streams from zero upwards.
 const TOPOLOGY_STREAM: u64 = u64::MAX;
+const PODS_STREAM: u64 = u64::MAX - 3;
 
 /// A system of services.
 #[derive(Debug)]
@@ -107,6 +108,13 @@ pub struct Topic {
     pub consumer: usize,
 }
 
+impl Topic {
+    fn new(name: String, consumer: usize) -> Topic {
+        let (publish_name, process_name) = (format!("publish {name}"), format!("process {name}"));
+        Topic { name, publish_name, process_name, consumer }
+    }
+}
+
 /// The resource of one instance of a service.
 #[derive(Debug)]
 pub struct InstanceResource {
@@ -136,6 +144,25 @@ impl ServiceTopology {
         }
         topology.entries = (0..(services / 10).max(2)).collect();
         topology
+    }
+
+    /// Lets traces begin at every service and continue through a queue, and replaces the instances
+    /// with `pods` pods. Services have more of them the more traces begin there.
+    pub(super) fn scale_out(&mut self, seed: u64, pods: usize) {
+        let (mut rng, count) = (WorkloadRng::new(seed, PODS_STREAM), self.services.len());
+        let mut instances = vec![1; count];
+        (count..pods).for_each(|_| instances[rng.skewed(count)] += 1);
+        self.entries = (0..count).collect();
+        self.resources.clear();
+        for (index, service) in self.services.iter_mut().enumerate() {
+            service.first_resource = self.resources.len();
+            service.instances = instances[index];
+            let jobs = || Topic::new(format!("{}.jobs", service.name), (index + 1) % count);
+            service.topic.get_or_insert_with(jobs);
+            for instance in 0..service.instances {
+                self.resources.push(make_resource(&mut rng, service, index, instance));
+            }
+        }
     }
 
     /// Adds an instance of a service that differs from the first one by an attribute of its
@@ -194,12 +221,7 @@ fn make_service(
     let consumer = index + 1 + rng.index((count - index).saturating_sub(1).max(1));
     let topic = (index + 1 < count && rng.chance(350)).then(|| {
         let topic = format!("{noun}.{}", rng.pick(&["created", "changed", "requested"]));
-        Topic {
-            publish_name: format!("publish {topic}"),
-            process_name: format!("process {topic}"),
-            name: topic,
-            consumer,
-        }
+        Topic::new(topic, consumer)
     });
     SimulatedService {
         host: format!("{name}.{namespace}.svc"),
@@ -309,10 +331,12 @@ fn make_resource(
     let region = *rng.pick(&REGIONS);
     let suffix = rng.below(1 << 20);
     let node = rng.below(64);
+    // However many pods a service has, they run at most two versions.
+    let patch = instance / 2 % 2;
     let mut attributes: Vec<GeneratedAttribute<'static>> = vec![
         ("service.name", service.name.clone().into()),
         ("service.namespace", NAMESPACES[index % NAMESPACES.len()].into()),
-        ("service.version", format!("{}.{}.{}", index % 4 + 1, index % 17, instance / 2).into()),
+        ("service.version", format!("{}.{}.{}", index % 4 + 1, index % 17, patch).into()),
         ("service.instance.id", uuid(rng).into()),
         ("deployment.environment.name", "production".into()),
         ("k8s.pod.name", format!("{}-{suffix:05x}-{instance}", service.name).into()),

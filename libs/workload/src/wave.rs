@@ -10,8 +10,9 @@ use clew_model::{TraceId, wire};
 use super::attributes::AttributeGenerator;
 use super::encode::put_span;
 use super::long_texts::add_long_texts;
+use super::production::group_by_export;
 use super::rng::WorkloadRng;
-use super::span::GeneratedTrace;
+use super::span::{GeneratedSpan, GeneratedTrace};
 use super::topology::{ServiceTopology, scope_bytes};
 use super::{DataSet, shape};
 
@@ -30,7 +31,8 @@ const TIE_EVERY: u64 = 101;
 pub struct TraceWave<'w> {
     pub number: u64,
     pub traces: Vec<GeneratedTrace<'w>>,
-    /// For each request, the spans it carries: (trace, span) positions.
+    /// For each request, the spans it carries: (trace, span) positions. In the profile
+    /// `production`, these are the exports of pods, which a collector combines.
     pub requests: Vec<Vec<(usize, usize)>>,
 }
 
@@ -50,7 +52,9 @@ impl<'w> TraceWave<'w> {
             }
             last_start = start;
             let size = shape::draw_size(&mut rng);
-            let nodes = shape::draw(topology, &mut rng, size, start);
+            let wait =
+                data_set.production.and_then(|traffic| traffic.draw_queue_wait(&mut rng, start));
+            let nodes = shape::draw(topology, &mut rng, size, start, wait);
             let spans = AttributeGenerator::new(topology, &mut rng, id)
                 .generate_spans(&nodes, &mut last_producer);
             let mut generated = GeneratedTrace { id, spans };
@@ -62,7 +66,10 @@ impl<'w> TraceWave<'w> {
             }
             traces.push(generated);
         }
-        let requests = distribute_spans(&mut rng, &traces);
+        let requests = match data_set.production {
+            Some(_) => group_by_export(topology, &traces),
+            None => distribute_spans(&mut rng, &traces),
+        };
         TraceWave { number, traces, requests }
     }
 
@@ -77,33 +84,43 @@ impl<'w> TraceWave<'w> {
 
     /// An OTLP `TracesData` of the spans at `positions`.
     pub fn encode(&self, topology: &ServiceTopology, positions: &[(usize, usize)]) -> Vec<u8> {
-        let mut groups: BTreeMap<(usize, usize), Vec<(usize, usize)>> = BTreeMap::new();
-        for &(trace, span) in positions {
-            let record = &self.traces[trace].spans[span];
-            groups.entry((record.resource, record.scope)).or_default().push((trace, span));
-        }
         let mut out = Vec::with_capacity(positions.len() * 640);
-        let (mut resource_spans, mut scope_spans, mut span_bytes) = Default::default();
-        let mut groups = groups.into_iter().peekable();
-        while let Some(((resource, scope), positions)) = groups.next() {
-            if Vec::is_empty(&resource_spans) {
-                wire::put_bytes_field(&mut resource_spans, 1, &topology.resources[resource].bytes);
-            }
-            Vec::clear(&mut scope_spans);
+        let mut resource_spans = Vec::new();
+        for (resource, positions) in self.group_by(positions, |span| span.resource) {
+            resource_spans.clear();
+            wire::put_bytes_field(&mut resource_spans, 1, &topology.resources[resource].bytes);
+            self.put_scope_spans(&mut resource_spans, &positions);
+            wire::put_bytes_field(&mut out, 1, &resource_spans);
+        }
+        out
+    }
+
+    /// Appends the spans at `positions` to a `ResourceSpans`.
+    pub(crate) fn put_scope_spans(&self, out: &mut Vec<u8>, positions: &[(usize, usize)]) {
+        let (mut scope_spans, mut span_bytes) = (Vec::new(), Vec::new());
+        for (scope, positions) in self.group_by(positions, |span| span.scope) {
+            scope_spans.clear();
             wire::put_bytes_field(&mut scope_spans, 1, &scope_bytes(scope));
             for (trace, span) in positions {
                 let trace = &self.traces[trace];
-                Vec::clear(&mut span_bytes);
+                span_bytes.clear();
                 put_span(&mut span_bytes, trace.id, &trace.spans[span]);
                 wire::put_bytes_field(&mut scope_spans, 2, &span_bytes);
             }
-            wire::put_bytes_field(&mut resource_spans, 2, &scope_spans);
-            if groups.peek().is_none_or(|((next, _), _)| *next != resource) {
-                wire::put_bytes_field(&mut out, 1, &resource_spans);
-                resource_spans.clear();
-            }
+            wire::put_bytes_field(out, 2, &scope_spans);
         }
-        out
+    }
+
+    fn group_by(
+        &self,
+        positions: &[(usize, usize)],
+        key: impl Fn(&GeneratedSpan<'_>) -> usize,
+    ) -> BTreeMap<usize, Vec<(usize, usize)>> {
+        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for &(trace, span) in positions {
+            groups.entry(key(&self.traces[trace].spans[span])).or_default().push((trace, span));
+        }
+        groups
     }
 }
 

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use super::{ResponseDifferences, parse_json};
 use crate::expect::{ExpectedDurations, SeriesClass, SeriesFunction};
+use crate::target::SecondsRange;
 
 /// The relative error that quantiles may have.
 const QUANTILE_ERROR: f64 = 0.01;
@@ -16,6 +17,7 @@ const QUANTILE_ERROR: f64 = 0.01;
 struct QueryRangeBody {
     series: Vec<SeriesBody>,
     status: Option<String>,
+    message: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -46,6 +48,31 @@ impl SeriesBody {
             other => other.to_string(),
         })
     }
+}
+
+/// The sums of the steps within `range` by the value of `label`, or why the response is not a
+/// complete result.
+pub(crate) fn sum_samples(
+    label: &str,
+    range: SecondsRange,
+    status: StatusCode,
+    body: &[u8],
+) -> Result<BTreeMap<String, f64>, String> {
+    let response: QueryRangeBody = parse_json(status, body)?;
+    if response.status.is_some() {
+        return Err(format!("partial: {}", response.message.unwrap_or_default()));
+    }
+    let step_ends = range.start * 1000 + 1..=range.end * 1000;
+    let mut sums = BTreeMap::new();
+    for series in &response.series {
+        let sum = sums.entry(series.label(label).unwrap_or_default()).or_default();
+        for SampleBody { timestamp_ms, value } in &series.samples {
+            if timestamp_ms.parse().is_ok_and(|end| step_ends.contains(&end)) {
+                *sum += value;
+            }
+        }
+    }
+    Ok(sums)
 }
 
 /// The differences between a metrics response and the expected series. `step` is in seconds.

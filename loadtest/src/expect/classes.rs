@@ -7,6 +7,8 @@ use super::filter::{OracleComparison, OracleField, OracleFilter, OraclePattern, 
 
 /// The largest `limit` in a query, which is Tempo's default maximum.
 pub const LIMIT_MAX: usize = 262_144;
+/// The same in the profile `production`, whose runs are long, and whose metrics count every span.
+const PRODUCTION_LIMIT_MAX: usize = 50_000;
 /// The `limit` of queries for the newest traces.
 const NEWEST: usize = 20;
 /// How many different values are looked up per class and tenant.
@@ -39,6 +41,7 @@ pub fn classes(topology: &ServiceTopology, data_set: &DataSet) -> Vec<QueryClass
     let tenants = data_set.tenants.min(QUERIED_TENANTS).min(data_set.waves());
     let mut classes = lookups(topology, data_set, tenants);
     for (name, timed, limit, criterion) in fixed_queries(topology) {
+        let limit = data_set.production.map_or(limit, |_| limit.min(PRODUCTION_LIMIT_MAX));
         let queries = (0..tenants)
             .map(|tenant| TenantQuery { tenant, criterion: criterion.clone(), limit })
             .collect();

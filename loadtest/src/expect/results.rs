@@ -13,6 +13,7 @@ use clew_workload::{
 use super::classes::QueryClass;
 use super::criterion::TraceCriterion;
 use super::filter::{OracleComparison, OracleField, OracleFilter, SpanInContext};
+use crate::production::CountBounds;
 
 /// The summary of a trace that a search must return.
 #[derive(Debug, Clone, PartialEq)]
@@ -73,6 +74,8 @@ pub struct ExpectedResults {
     pub tags: BTreeMap<u64, ExpectedTags>,
     /// Whether every span was acknowledged.
     pub closed: bool,
+    /// The metrics of the first tenant, in the profile `production`.
+    pub counts: CountBounds,
 }
 
 impl ExpectedResults {
@@ -88,6 +91,12 @@ impl ExpectedResults {
         let mut collector = ExpectationCollector::new(topology, data_set, classes);
         for number in waves {
             let wave = TraceWave::new(topology, data_set, number);
+            if data_set.production.is_some() && data_set.wave_tenant(number) == 0 {
+                collector.results.counts.add_wave(topology, &wave, |request| {
+                    !unknown_requests
+                        .contains(&(number, u32::try_from(request).unwrap_or(u32::MAX)))
+                });
+            }
             let mut uncertain_traces = BTreeSet::new();
             for (_, request) in unknown_requests.range((number, 0)..(number + 1, 0)) {
                 let request = usize::try_from(*request).unwrap_or(usize::MAX);
@@ -109,6 +118,7 @@ impl ExpectedResults {
     pub fn append(&mut self, other: ExpectedResults) {
         let offset = self.traces.len();
         self.traces.extend(other.traces);
+        self.counts.append(other.counts);
         self.hits.resize_with(other.hits.len().max(self.hits.len()), Vec::new);
         for (class, others) in self.hits.iter_mut().zip(other.hits) {
             class.resize_with(others.len().max(class.len()), Vec::new);

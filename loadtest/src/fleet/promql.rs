@@ -7,12 +7,13 @@ use serde::Deserialize;
 
 use crate::check::{ResponseDifferences, parse_json};
 
-pub(super) const SPAN_CALLS: &str = "traces_spanmetrics_calls_total";
-pub(super) const GRAPH_REQUESTS: &str = "traces_service_graph_request_total";
-pub(super) const EDGE_LABELS: &[&str] = &["client", "server", "connection_type"];
+pub(crate) const SPAN_CALLS: &str = "traces_spanmetrics_calls_total";
+pub(crate) const GRAPH_REQUESTS: &str = "traces_service_graph_request_total";
+pub(crate) const GRAPH_FAILURES: &str = "traces_service_graph_request_failed_total";
+pub(crate) const EDGE_LABELS: &[&str] = &["client", "server", "connection_type"];
 
 /// Values by the values of their labels. A missing label is an empty string.
-pub(super) type TotalsByLabels = BTreeMap<Vec<String>, f64>;
+pub(crate) type TotalsByLabels = BTreeMap<Vec<String>, f64>;
 
 /// A query that sums the increase of a counter, with its expected result.
 pub(super) struct PromqlCheck {
@@ -45,13 +46,32 @@ struct InstantSampleBody {
     value: (f64, String),
 }
 
-/// The number of series in a response, or why it is not a complete result.
-pub(super) fn count_series(status: StatusCode, body: &[u8]) -> Result<usize, String> {
+/// The samples of a response, or why it is not a complete result.
+fn parse_complete(status: StatusCode, body: &[u8]) -> Result<Vec<InstantSampleBody>, String> {
     let response: InstantQueryBody = parse_json(status, body)?;
     match response.warnings.first() {
         Some(warning) => Err(format!("unexpected warning: {warning}")),
-        None => Ok(response.data.result.len()),
+        None => Ok(response.data.result),
     }
+}
+
+/// The number of series in a complete response.
+pub(super) fn count_series(status: StatusCode, body: &[u8]) -> Result<usize, String> {
+    Ok(parse_complete(status, body)?.len())
+}
+
+/// The values in a complete response, added up by `labels`.
+pub(crate) fn parse_totals(
+    labels: &[&str],
+    status: StatusCode,
+    body: &[u8],
+) -> Result<TotalsByLabels, String> {
+    let mut totals = TotalsByLabels::new();
+    for InstantSampleBody { mut metric, value: (_, text) } in parse_complete(status, body)? {
+        let key = labels.iter().map(|name| metric.remove(*name).unwrap_or_default()).collect();
+        *totals.entry(key).or_default() += text.parse().unwrap_or(f64::NAN);
+    }
+    Ok(totals)
 }
 
 impl PromqlCheck {

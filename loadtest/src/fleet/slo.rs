@@ -14,9 +14,9 @@ use crate::check::{Mismatches, parse_json};
 use crate::error::LoadtestError;
 use crate::target::TempoClient;
 
-const SLOS_PATH: &str = "/api/slos";
+pub(crate) const SLOS_PATH: &str = "/api/slos";
 /// How long an SLO that was set by API may take to be listed.
-const LISTED_TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const LISTED_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// An SLO, with the requests that it must count.
 #[derive(Default)]
@@ -153,7 +153,7 @@ pub(super) async fn verify_slos(
 }
 
 /// Everything by which a listing says that it is incomplete.
-fn listing_warnings(listing: &Value) -> Vec<String> {
+pub(crate) fn listing_warnings(listing: &Value) -> Vec<String> {
     let mut warnings = Vec::new();
     if listing["status"] == "PARTIAL" {
         warnings.push(format!("partial: {}", listing["message"]));

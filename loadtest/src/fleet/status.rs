@@ -24,7 +24,7 @@ pub struct StoredTotals {
 }
 
 /// Polls until `condition` holds, and fails if that takes longer than `timeout`.
-pub(super) async fn wait_until(
+pub(crate) async fn wait_until(
     clock: &Clock,
     what: &str,
     timeout: Duration,
@@ -43,7 +43,7 @@ pub(super) async fn wait_until(
 }
 
 /// Turns an HTTP error status into an error.
-pub(super) fn require_success(response: TempoResponse) -> Result<TempoResponse, LoadtestError> {
+pub(crate) fn require_success(response: TempoResponse) -> Result<TempoResponse, LoadtestError> {
     if response.status.is_success() {
         return Ok(response);
     }
@@ -83,7 +83,7 @@ pub(super) async fn flush(client: &TempoClient, clock: &Clock) -> Result<(), Loa
 
 /// Waits until the compactor has asked for work several times in a row without getting any, and
 /// has finished at least `jobs_min` jobs since it started.
-pub(super) async fn wait_for_compaction(
+pub(crate) async fn wait_for_compaction(
     client: &TempoClient,
     jobs_min: u32,
     clock: &Clock,
@@ -105,17 +105,40 @@ pub(super) async fn wait_for_compaction(
     .await
 }
 
-/// Waits for two rounds of the rollup merger during which nothing is left to merge. The first may
-/// have started with an outdated view of the catalog.
+/// Waits until the rollups of all hours and days are merged.
 pub(super) async fn wait_for_merged_rollups(
     client: &TempoClient,
     clock: &Clock,
 ) -> Result<(), LoadtestError> {
+    const ROUNDS: &str = "clew_querier_rollup_merge_rounds_total";
+    wait_for_empty_backlog(client, "clew_querier_unmerged_rollup_periods", ROUNDS, clock).await
+}
+
+/// Waits until all flushed blocks are summed, unless the server is of a release without such sums.
+pub(crate) async fn wait_for_summed_blocks(
+    client: &TempoClient,
+    clock: &Clock,
+) -> Result<(), LoadtestError> {
+    const ROUNDS: &str = "clew_querier_rollup_checkpoint_rounds_total";
+    if !scrape(client).await?.contains(ROUNDS) {
+        return Ok(());
+    }
+    wait_for_empty_backlog(client, "clew_querier_unsummed_blocks", ROUNDS, clock).await
+}
+
+/// Waits for two rounds of a background task during which it has nothing left to do. The first may
+/// have started with an outdated view of the catalog.
+async fn wait_for_empty_backlog(
+    client: &TempoClient,
+    backlog_gauge: &str,
+    rounds_counter: &str,
+    clock: &Clock,
+) -> Result<(), LoadtestError> {
     let mut first_round: Option<f64> = None;
-    wait_until(clock, "merged rollups", BACKGROUND_TIMEOUT, async || {
+    wait_until(clock, &format!("{backlog_gauge} to be 0"), BACKGROUND_TIMEOUT, async || {
         let metrics = scrape(client).await?;
-        let rounds = metric_total(&metrics, "clew_querier_rollup_merge_rounds_total");
-        let has_caught_up = metric_total(&metrics, "clew_querier_unmerged_rollup_periods") == 0.0;
+        let rounds = metric_total(&metrics, rounds_counter);
+        let has_caught_up = metric_total(&metrics, backlog_gauge) == 0.0;
         first_round = has_caught_up.then(|| first_round.unwrap_or(rounds));
         Ok(first_round.is_some_and(|first| rounds >= first + 2.0))
     })

@@ -6,7 +6,9 @@ use clew_runtime::Clock;
 use serde::Serialize;
 
 use super::ledger::FleetLedger;
-use super::promql::{EDGE_LABELS, GRAPH_REQUESTS, PromqlCheck, SPAN_CALLS, TotalsByLabels};
+use super::promql::{
+    EDGE_LABELS, GRAPH_FAILURES, GRAPH_REQUESTS, PromqlCheck, SPAN_CALLS, TotalsByLabels,
+};
 use super::slo::verify_slos;
 use super::topology::{ID_SERVICES, SAMPLE_SERVICE, service_name};
 use crate::check::Mismatches;
@@ -134,7 +136,6 @@ fn name_checks(ledger: &FleetLedger) -> Vec<PromqlCheck> {
 }
 
 fn map_checks(ledger: &FleetLedger) -> Vec<PromqlCheck> {
-    const FAILED: &str = "traces_service_graph_request_failed_total";
     // One edge only, because the waiting times of linked consumers are estimates.
     let (client, server) = (service_name(SAMPLE_SERVICE), service_name(SAMPLE_SERVICE + 1));
     let wait_check = |suffix, totals| {
@@ -147,7 +148,7 @@ fn map_checks(ledger: &FleetLedger) -> Vec<PromqlCheck> {
         exact_check("service map", GRAPH_REQUESTS, EDGE_LABELS, ledger.calls.clone()),
         exact_check(
             "failures in the service map",
-            FAILED,
+            GRAPH_FAILURES,
             EDGE_LABELS,
             ledger.failed_calls.clone(),
         ),

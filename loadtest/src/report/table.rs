@@ -21,6 +21,9 @@ pub fn to_text(report: &LoadtestReport) -> String {
         for (kind, summary) in &report.reads {
             line(&mut out, &latency_row(read_name(*kind), summary));
         }
+        for (name, summary) in report.dashboard.iter().flat_map(|dashboard| &dashboard.latencies) {
+            line(&mut out, &latency_row(name, summary));
+        }
         line(&mut out, "");
         for (message, count) in &sending.messages {
             line(&mut out, &format!("{count:>8} x {message}"));
@@ -35,8 +38,17 @@ pub fn to_text(report: &LoadtestReport) -> String {
             ),
         );
     }
+    if let Some((before, after)) = report.shards {
+        line(&mut out, &format!("shards were increased from {before} to {after}"));
+    }
     if !report.crashes.is_empty() {
         line(&mut out, "");
+    }
+    if let Some(dashboard) = &report.dashboard {
+        let incomplete = dashboard.incomplete.total();
+        line(&mut out, &format!("dashboard during ingest: {incomplete} incomplete responses"));
+        put_mismatches(&mut out, "INCOMPLETE", &dashboard.incomplete);
+        put_findings(&mut out, &dashboard.findings);
     }
     if let Some(overload) = &report.overload {
         put_overload(&mut out, overload);
@@ -138,6 +150,9 @@ fn put_verified(out: &mut String, verified: &VerifyReport) {
             if verified.closed { "" } else { "; the result of some requests is unknown" },
         ),
     );
+    for (query, series) in &verified.exact_counts {
+        line(out, &format!("{series:>8} exact counts compared: {query}"));
+    }
     put_findings(out, &verified.findings);
 }
 
@@ -145,8 +160,13 @@ pub(crate) fn put_findings(out: &mut String, findings: &Mismatches) {
     if findings.total() == 0 {
         line(out, "every response was right");
     }
+    put_mismatches(out, "WRONG", findings);
+    line(out, "");
+}
+
+fn put_mismatches(out: &mut String, verdict: &str, findings: &Mismatches) {
     for (subject, count) in &findings.counts {
-        line(out, &format!("WRONG: {count} responses to {subject}"));
+        line(out, &format!("{verdict}: {count} responses to {subject}"));
         for finding in findings.kept.iter().filter(|finding| finding.subject == *subject) {
             line(out, &format!("  {}", finding.asked));
             for detail in &finding.details {
@@ -154,7 +174,6 @@ pub(crate) fn put_findings(out: &mut String, findings: &Mismatches) {
             }
         }
     }
-    line(out, "");
 }
 
 fn put_queries(out: &mut String, queries: &[QueryClassCost]) {

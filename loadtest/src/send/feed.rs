@@ -7,7 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_model::{SpanId, TraceId};
 use clew_runtime::{Clock, TaskSpawner};
-use clew_workload::{DataSet, GeneratedValue, ServiceTopology, TraceWave};
+use clew_workload::{
+    CollectorRequest, DataSet, GeneratedValue, PodExport, ServiceTopology, SimulatedCollector,
+    TraceWave,
+};
 use futures::StreamExt;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
@@ -15,6 +18,7 @@ use tokio::sync::mpsc;
 use super::pace::SendRate;
 use crate::error::LoadtestError;
 use crate::ledger::LedgerWriter;
+use crate::production::{CountIncrement, LiveCounts, increments_by_request};
 use crate::target::OtlpExporter;
 
 /// When sending ends, apart from the end of the data set. Waves are always sent whole.
@@ -24,16 +28,19 @@ pub enum SendLimit {
     Traces,
     /// After the wave that reaches this many spans.
     Spans(u64),
-    /// After this time, even if sending is behind schedule.
+    /// After this time, even if sending is behind schedule. The profile `production` is then sent
+    /// in real time, on the timers of its pods.
     Time(Duration),
 }
 
 /// A request ready to be sent.
 #[derive(Debug, Clone)]
 pub struct ExportBatch {
-    pub wave: u64,
-    /// Its position in the wave.
-    pub request: u32,
+    /// Wave and position of the requests in the ledger that it carries. Empty if it repeats an
+    /// earlier batch.
+    pub requests: Vec<(u64, u32)>,
+    /// Its number in the live counts, if a dashboard checks them.
+    pub count_number: Option<usize>,
     pub tenant: u64,
     pub spans: u64,
     /// Its size before compression.
@@ -57,7 +64,18 @@ pub struct ProbeSpan {
 /// The requests of one wave.
 pub(super) struct EncodedWave {
     number: u64,
+    spans: u64,
+    /// Requests that are sent as they are.
     batches: Vec<ExportBatch>,
+    /// Requests that go through the collector.
+    exports: Vec<PodExport<ExportMetadata>>,
+}
+
+/// What the checks need to know about the export of a pod.
+struct ExportMetadata {
+    request: (u64, u32),
+    sample: Option<ProbeSpan>,
+    increments: Vec<CountIncrement>,
 }
 
 /// Generates and encodes waves, and feeds them to the senders.
@@ -66,6 +84,7 @@ pub(super) struct WaveGenerator {
     pub(super) data_set: Arc<DataSet>,
     pub(super) otlp: Arc<OtlpExporter>,
     pub(super) ledger_writer: Arc<Mutex<LedgerWriter>>,
+    pub(super) counts: Option<Arc<Mutex<LiveCounts>>>,
     pub(super) tasks: TaskSpawner,
     pub(super) clock: Clock,
     pub(super) pace: SendRate,
@@ -82,7 +101,7 @@ impl WaveGenerator {
         let mut generated = std::pin::pin!(self.generate());
         while let Some(wave) = generated.next().await {
             let wave = wave?;
-            spans += wave.batches.iter().map(|batch| batch.spans).sum::<u64>();
+            spans += wave.spans;
             waves.push(wave);
             if matches!(self.send_limit, SendLimit::Spans(limit) if spans >= limit) {
                 break;
@@ -99,9 +118,11 @@ impl WaveGenerator {
                 let (topology, data_set) = (Arc::clone(&self.topology), Arc::clone(&self.data_set));
                 let otlp = Arc::clone(&self.otlp);
                 let tasks = self.tasks.clone();
+                let is_counted = self.counts.is_some() && data_set.wave_tenant(number) == 0;
                 async move {
-                    let generated =
-                        tasks.compute(move || encode_wave(&topology, &data_set, &otlp, number));
+                    let generated = tasks.compute(move || {
+                        encode_wave(&topology, &data_set, &otlp, number, is_counted)
+                    });
                     Ok(generated.await?)
                 }
             })
@@ -118,25 +139,59 @@ impl WaveGenerator {
         stopped: impl Fn() -> bool,
     ) -> Result<(), LoadtestError> {
         let mut spans = 0;
+        let mut collector = SimulatedCollector::new(&self.topology, &self.data_set);
         let waves = match generated {
             Some(waves) => futures::stream::iter(waves.into_iter().map(Ok)).left_stream(),
             None => self.generate().right_stream(),
         };
         let mut waves = std::pin::pin!(waves);
+        let mut queued_spans = 0;
+        let mut enqueue = async |mut batch: ExportBatch| {
+            let due = batch.due.or_else(|| self.pace.due(queued_spans));
+            // An interrupted run does not wait minutes for traces to continue.
+            batch.due = due.filter(|_| !stopped());
+            queued_spans += batch.spans;
+            out.send(batch).await.is_ok()
+        };
         while !stopped() && !self.is_limit_reached(spans, start) {
             let Some(wave) = waves.next().await else { break };
             let wave = wave?;
-            let count = u32::try_from(wave.batches.len()).unwrap_or(u32::MAX);
+            let count = u32::try_from(wave.batches.len() + wave.exports.len()).unwrap_or(u32::MAX);
             self.ledger_writer.lock().begin(wave.number, count);
-            for mut batch in wave.batches {
-                batch.due = self.pace.due(spans);
-                spans += batch.spans;
-                if out.send(batch).await.is_err() {
+            spans += wave.spans;
+            let collected = collector.add_wave(wave.number, wave.exports).into_iter();
+            for batch in wave.batches.into_iter().chain(collected.map(|next| self.prepare(next))) {
+                if !enqueue(batch).await {
                     return Ok(());
                 }
             }
         }
+        for request in collector.finish() {
+            if !enqueue(self.prepare(request)).await {
+                break;
+            }
+        }
         Ok(())
+    }
+
+    fn prepare(&self, request: CollectorRequest<ExportMetadata>) -> ExportBatch {
+        let CollectorRequest { arrival_unix_nanos, tenant, body, spans, mut exports } = request;
+        let arrival = arrival_unix_nanos.saturating_sub(self.data_set.base_unix_nanos);
+        let is_real_time = matches!(self.send_limit, SendLimit::Time(_));
+        let increments = exports.iter_mut().flat_map(|export| export.increments.drain(..));
+        ExportBatch {
+            count_number: self
+                .counts
+                .as_ref()
+                .map(|counts| counts.lock().enqueue(increments.collect())),
+            requests: exports.iter().map(|export| export.request).collect(),
+            tenant,
+            spans: spans as u64,
+            bytes: if exports.is_empty() { 0 } else { body.len() as u64 },
+            body: self.otlp.prepare(body),
+            sample: exports.into_iter().find_map(|export| export.sample),
+            due: is_real_time.then(|| Duration::from_nanos(arrival)),
+        }
     }
 
     fn is_limit_reached(&self, spans: u64, start: Duration) -> bool {
@@ -144,7 +199,9 @@ impl WaveGenerator {
             SendLimit::Traces => false,
             SendLimit::Spans(limit) => spans >= limit,
             SendLimit::Time(limit) => {
-                let is_due_later = self.pace.due(spans).is_some_and(|due| due >= limit);
+                // The data set of a run in real time ends by itself.
+                let is_due_later = self.data_set.production.is_none()
+                    && self.pace.due(spans).is_some_and(|due| due >= limit);
                 is_due_later || self.clock.monotonic().saturating_sub(start) >= limit
             }
         }
@@ -156,14 +213,28 @@ fn encode_wave(
     data_set: &DataSet,
     otlp: &OtlpExporter,
     number: u64,
+    is_counted: bool,
 ) -> EncodedWave {
     let wave = TraceWave::new(topology, data_set, number);
+    let spans = wave.span_count() as u64;
+    let request = |index| (number, u32::try_from(index).unwrap_or(u32::MAX));
+    if data_set.production.is_some() {
+        let increments = match is_counted {
+            true => increments_by_request(topology, &wave),
+            false => vec![Vec::new(); wave.requests.len()],
+        };
+        let exports = increments.into_iter().enumerate().map(|(index, increments)| {
+            let (request, sample) = (request(index), probe_span(&wave, index));
+            PodExport::new(topology, &wave, index, ExportMetadata { request, sample, increments })
+        });
+        return EncodedWave { number, spans, batches: Vec::new(), exports: exports.collect() };
+    }
     let batches = (0..wave.requests.len())
         .map(|index| {
             let body = wave.encode_request(topology, index);
             ExportBatch {
-                wave: number,
-                request: u32::try_from(index).unwrap_or(u32::MAX),
+                requests: vec![request(index)],
+                count_number: None,
                 tenant: data_set.wave_tenant(number),
                 spans: wave.requests[index].len() as u64,
                 bytes: body.len() as u64,
@@ -173,7 +244,7 @@ fn encode_wave(
             }
         })
         .collect();
-    EncodedWave { number, batches }
+    EncodedWave { number, spans, batches, exports: Vec::new() }
 }
 
 /// The first span of a request that has a `request.id` to search for.

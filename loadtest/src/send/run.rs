@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use clew_runtime::Deps;
 use clew_workload::DataSet;
+use futures::future::OptionFuture;
 use parking_lot::Mutex;
 use tokio::sync::{Mutex as AsyncMutex, mpsc};
 
@@ -17,6 +18,7 @@ use super::worker::SenderContext;
 use crate::error::LoadtestError;
 use crate::ledger::{Ledger, LedgerWriter};
 use crate::measure::{IntervalStats, ProcessMonitor, ResourceUsage, RunStats};
+use crate::production::{Dashboard, DashboardReport};
 use crate::target::{OtlpExporter, SecondsRange, TempoClient};
 
 /// How often resource usage is sampled and progress is shown.
@@ -40,7 +42,8 @@ pub struct SendPlan {
     pub generators: usize,
     /// How long a request is retried before its result counts as unknown.
     pub retry_for: Duration,
-    /// Reads per second during the load; may be zero.
+    /// Reads per second during the load; may be zero. With reads, the profile `production` also
+    /// runs its dashboard.
     pub reads_per_second: f64,
     /// A span found later than this after its ack is late.
     pub found_within: Duration,
@@ -55,6 +58,7 @@ pub struct SendOutcome {
     pub elapsed: Duration,
     /// The server's resource usage before and after, if it was monitored.
     pub usage: Option<(ResourceUsage, ResourceUsage)>,
+    pub dashboard: Option<DashboardReport>,
 }
 
 /// The clients and shared state of a run.
@@ -71,7 +75,8 @@ pub struct RunContext<'a> {
 /// Sends the data set according to `plan`, calling `progress` once a second.
 ///
 /// # Errors
-/// [`LoadtestError`] if waves cannot be generated. Failed requests are only counted.
+/// [`LoadtestError`] if waves cannot be generated, or SLOs cannot be set. Failed requests are only
+/// counted.
 pub async fn run(
     plan: &SendPlan,
     context: RunContext<'_>,
@@ -86,7 +91,11 @@ pub async fn run(
         true => Some(feed.generate_all().await?),
         false => None,
     };
-    let probes = Arc::new(make_probes(plan, tempo, &stats, deps));
+    let mut dashboard = match &feed.counts {
+        Some(counts) => Some(Dashboard::open(&feed.topology, &tempo, counts).await?),
+        None => None,
+    };
+    let probes = Arc::new(make_probes(plan, tempo.clone(), &stats, deps));
     let sender_count = (plan.connections * plan.in_flight).max(1);
     let (out, batches) = mpsc::channel(sender_count.min(QUEUED_REQUESTS_MAX));
     let before = process.map(ProcessMonitor::usage).transpose()?;
@@ -95,6 +104,7 @@ pub async fn run(
     let senders = Arc::new(SenderContext {
         otlp,
         ledger_writer: Arc::clone(&ledger_writer),
+        counts: feed.counts.clone(),
         stats: Arc::clone(&stats),
         probes: Arc::clone(&probes),
         batches: AsyncMutex::new(batches),
@@ -120,17 +130,29 @@ pub async fn run(
         worked.into_iter().collect::<Result<Vec<()>, _>>()?;
         fed
     };
-    let sent =
-        run_with_ticks(sending, start, process, &stats, &ledger_writer, deps, &mut progress).await;
+    let sending = Box::pin(run_with_ticks(
+        sending,
+        start,
+        process,
+        &stats,
+        &ledger_writer,
+        deps,
+        &mut progress,
+    ));
+    let sent = match &mut dashboard {
+        Some(dashboard) => dashboard.refresh_during(sending).await,
+        None => sending.await,
+    };
     let elapsed = deps.clock.monotonic().saturating_sub(start);
     done.store(true, Ordering::Relaxed);
     probes.finish().await;
+    let dashboard = OptionFuture::from(dashboard.map(Dashboard::close)).await;
     sent?;
     // If the server is gone, it was killed on purpose, or verification will report it.
     let after = process.and_then(|process| process.usage().ok());
     let ledger_writer = std::mem::take(&mut *ledger_writer.lock());
     let ledger = ledger_writer.close(&plan.data_set, plan.tenant_header);
-    Ok(SendOutcome { ledger, elapsed, usage: before.zip(after) })
+    Ok(SendOutcome { ledger, elapsed, usage: before.zip(after), dashboard })
 }
 
 fn make_feed(
@@ -139,11 +161,13 @@ fn make_feed(
     ledger_writer: &Arc<Mutex<LedgerWriter>>,
     deps: &Deps,
 ) -> WaveGenerator {
+    let has_dashboard = plan.data_set.production.is_some() && plan.reads_per_second > 0.0;
     WaveGenerator {
         topology: Arc::new(plan.data_set.topology()),
         data_set: Arc::new(plan.data_set.clone()),
         otlp: Arc::clone(otlp),
         ledger_writer: Arc::clone(ledger_writer),
+        counts: has_dashboard.then(Arc::default),
         tasks: deps.tasks.clone(),
         clock: deps.clock.clone(),
         pace: plan.pace,

@@ -11,6 +11,7 @@ use super::feed::ExportBatch;
 use super::probe::ReadProbes;
 use crate::ledger::LedgerWriter;
 use crate::measure::RunStats;
+use crate::production::LiveCounts;
 use crate::target::{ExportOutcome, OtlpExporter};
 
 /// The first backoff before a retry. It doubles each time.
@@ -22,6 +23,7 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 pub(super) struct SenderContext {
     pub(super) otlp: Arc<OtlpExporter>,
     pub(super) ledger_writer: Arc<Mutex<LedgerWriter>>,
+    pub(super) counts: Option<Arc<Mutex<LiveCounts>>>,
     pub(super) stats: Arc<RunStats>,
     pub(super) probes: Arc<ReadProbes>,
     pub(super) batches: AsyncMutex<mpsc::Receiver<ExportBatch>>,
@@ -47,8 +49,21 @@ impl SenderContext {
                     None => lag = now - due,
                 }
             }
+            let counted = self.counts.as_ref().zip(batch.count_number);
+            if let Some((counts, number)) = counted {
+                counts.lock().begin(number);
+            }
+            if batch.requests.is_empty() {
+                self.stats.record_retried();
+            }
             let acked = self.deliver(connection, &batch, lag).await;
-            self.ledger_writer.lock().end(batch.wave, batch.request, acked);
+            if let Some((counts, number)) = counted {
+                counts.lock().end(number, acked, self.clock.now_unix().0);
+            }
+            let mut ledger_writer = self.ledger_writer.lock();
+            for &(wave, request) in &batch.requests {
+                ledger_writer.end(wave, request, acked);
+            }
         }
     }
 

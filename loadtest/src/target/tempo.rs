@@ -68,6 +68,10 @@ impl TempoClient {
         Ok(TempoClient { client: TargetHttpClient::new(address)?, request_options, clock })
     }
 
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
     /// A trace by its ID, as protobuf.
     ///
     /// # Errors

@@ -59,6 +59,7 @@ impl TestScenario {
             tenants: self.tenants,
             faults: Vec::new(),
             long_texts: false,
+            production: None,
         }
     }
 

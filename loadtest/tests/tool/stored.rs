@@ -24,6 +24,7 @@ fn rollups_take_less_than_two_bytes_per_span() {
         tenants: 1,
         faults: Vec::new(),
         long_texts: false,
+        production: None,
     };
     let topology = data_set.topology();
     let mut table = SpanTable::new(7);

@@ -1,0 +1,135 @@
+//! The SLOs of the profile: one for availability and one for latency of each of the first services,
+//! where most requests begin.
+
+use std::ops::RangeInclusive;
+
+use clew_workload::ServiceTopology;
+use http::Method;
+use serde_json::{Value, json};
+
+use super::counts::{CountedMetric, RequestClass, minute_of};
+use crate::check::parse_json;
+use crate::error::LoadtestError;
+use crate::fleet::promql::TotalsByLabels;
+use crate::fleet::slo::{LISTED_TIMEOUT, SLOS_PATH, listing_warnings};
+use crate::fleet::status::{require_success, wait_until};
+use crate::target::{TempoClient, TempoResponse};
+
+pub(super) const SLO_SERVICES: usize = 50;
+pub(super) const THRESHOLD_MILLIS: u64 = 100;
+/// Each round of SLOs reads this many minutes again. Spans that arrive later count within an hour.
+pub(super) const LATE_MINUTES_MAX: u64 = 15;
+const WINDOW_DAYS: u64 = 30;
+const INDICATORS: [(&str, RequestClass); 2] =
+    [("availability", RequestClass::Successful), ("latency", RequestClass::Fast)];
+
+/// Two sets of SLOs that count the same requests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SloSet {
+    /// Evaluated while spans arrive.
+    Running,
+    /// Set afterwards. Its filters differ, so the server counts anew, however late the spans were.
+    Final,
+}
+
+impl SloSet {
+    fn prefix(self) -> &'static str {
+        match self {
+            SloSet::Running => "loadtest-running-",
+            SloSet::Final => "loadtest-final-",
+        }
+    }
+
+    /// The name, service and good requests of each SLO.
+    fn slos(
+        self,
+        topology: &ServiceTopology,
+    ) -> impl Iterator<Item = (String, &str, RequestClass)> {
+        topology.services.iter().take(SLO_SERVICES).flat_map(move |service| {
+            let (prefix, service) = (self.prefix(), service.name.as_str());
+            INDICATORS.map(|(name, good)| (format!("{prefix}{service}-{name}"), service, good))
+        })
+    }
+
+    /// Sets the SLOs, and waits until the server lists them.
+    pub(super) async fn create(
+        self,
+        topology: &ServiceTopology,
+        client: &TempoClient,
+    ) -> Result<(), LoadtestError> {
+        for (name, service, good) in self.slos(topology) {
+            let window = format!("{WINDOW_DAYS}d");
+            let mut document = json!({ "service": service, "target": 99.5, "window": window });
+            if good == RequestClass::Fast {
+                document["faster_than"] = json!(format!("{THRESHOLD_MILLIS}ms"));
+            }
+            if self == SloSet::Final {
+                document["environment"] = json!("production");
+            }
+            require_success(client.put_json(&format!("{SLOS_PATH}/{name}"), &document).await?)?;
+        }
+        wait_until(client.clock(), "the SLOs to be listed", LISTED_TIMEOUT, async || {
+            let counts = self.parse_counts(&client.admin(Method::GET, SLOS_PATH).await?);
+            // The next query reports an error response.
+            Ok(counts.ok().is_none_or(|counts| counts.len() >= 2 * self.slos(topology).count()))
+        })
+        .await
+    }
+
+    pub(super) async fn delete(
+        self,
+        topology: &ServiceTopology,
+        client: &TempoClient,
+    ) -> Result<(), LoadtestError> {
+        for (name, ..) in self.slos(topology) {
+            require_success(client.admin(Method::DELETE, &format!("{SLOS_PATH}/{name}")).await?)?;
+        }
+        Ok(())
+    }
+
+    /// The counts `good` and `total` of each SLO, or why the listing is incomplete.
+    pub(super) fn parse_counts(self, response: &TempoResponse) -> Result<TotalsByLabels, String> {
+        let listing: Value = parse_json(response.status, &response.body)?;
+        if let Some(warning) = listing_warnings(&listing).into_iter().next() {
+            return Err(warning);
+        }
+        let mut counts = TotalsByLabels::new();
+        for slo in listing["slos"].as_array().into_iter().flatten() {
+            let name = slo["name"].as_str().filter(|name| name.starts_with(self.prefix()));
+            let Some(name) = name else { continue };
+            if slo["incomplete"] == true {
+                return Err(format!("{name} is incomplete: {}", slo["note"]));
+            }
+            for key in ["good", "total"] {
+                counts.insert(vec![name.into(), key.into()], slo[key].as_f64().unwrap_or(f64::NAN));
+            }
+        }
+        Ok(counts)
+    }
+
+    /// The same counts, from the totals of each metric by service.
+    pub(super) fn expected_counts(
+        self,
+        topology: &ServiceTopology,
+        totals: impl Fn(CountedMetric) -> TotalsByLabels,
+    ) -> TotalsByLabels {
+        let [all, successful, fast] =
+            [RequestClass::All, RequestClass::Successful, RequestClass::Fast]
+                .map(|class| totals(CountedMetric::Requests(class)));
+        let mut counts = TotalsByLabels::new();
+        for (name, service, good) in self.slos(topology) {
+            let good = if good == RequestClass::Fast { &fast } else { &successful };
+            for (key, requests) in [("good", good), ("total", &all)] {
+                let count = requests.get([service.to_owned()].as_slice()).copied();
+                counts.insert(vec![name.clone(), key.into()], count.unwrap_or(0.0));
+            }
+        }
+        counts
+    }
+}
+
+/// The minutes that are certainly in the window of an SLO, which begins at a full day.
+pub(super) fn window_minutes(now_unix_nanos: u64) -> RangeInclusive<u64> {
+    let now = minute_of(now_unix_nanos);
+    now.saturating_sub((WINDOW_DAYS - 1) * 24 * 60)..=now
+}

@@ -1,0 +1,66 @@
+"""Answers equal the ledger when spans arrive as they do in production."""
+
+import json
+import os
+import subprocess
+
+import pytest
+
+from harness import BINARY, clean_env
+
+LOADTEST = os.environ.get("CLEW_LOADTEST", "")
+
+pytestmark = pytest.mark.skipif(not LOADTEST, reason="CLEW_LOADTEST names the load test")
+
+
+def loadtest(tmp_path, command, *arguments, exit_code=0):
+    """Runs `clew-loadtest`, and returns its report."""
+    report = tmp_path / "report.json"
+    report.unlink(missing_ok=True)
+    line = [LOADTEST, *command.split(), *arguments, "--json", report, "--quiet"]
+    done = subprocess.run(line, env=clean_env(), timeout=1200, capture_output=True, text=True, check=False)
+    assert done.returncode == exit_code, done.stdout + done.stderr
+    return json.loads(report.read_text())
+
+
+def assert_exact(report, slos):
+    sent, verified = report["sending"]["totals"], report["verified"]
+    assert verified["closed"] and verified["spans"] == sent["spans_acked"] > 0
+    assert sent["attempts_retried"] > 0
+    counts = verified["exact_counts"]
+    assert len(counts) == 8 and all(counts.values()), counts
+    assert counts["round of SLOs"] == 2 * slos
+    assert set(counts) < set(report["dashboard"]["latencies"])
+
+
+def test_back_dated_traffic_is_counted_exactly_and_a_wrong_ledger_is_noticed(server, tmp_path):
+    ledger = tmp_path / "ledger.json"
+    tenant = f"X-Scope-OrgID={server.headers['x-scope-orgid']}"
+    target = ["--ledger", ledger, "--query-url", server.url, "--header", tenant, "--sample", "10"]
+    command = "run --profile production --services 10 --rate 200 --spread 6s --concurrent-traces 8"
+    report = loadtest(tmp_path, command, *target, "--otlp-url", f"http://{server.otlp_grpc}")
+    assert_exact(report, slos=20)
+
+    sent = json.loads(ledger.read_text())
+    sent["data_set"]["traces"] *= 2
+    ledger.write_text(json.dumps(sent))
+    wrong = loadtest(tmp_path, "verify", *target, exit_code=1)["verified"]["findings"]["counts"]
+    assert set(report["verified"]["exact_counts"]) < set(wrong)
+
+
+@pytest.mark.long
+def test_three_nodes_count_exactly_despite_crashes_and_added_shards(tmp_path):
+    command = "soak --profile production --nodes 3 --add-shards 2 --services 50 --rate 100 --duration 90s --sample 50"
+    report = loadtest(tmp_path, command, "--server", BINARY, "--set", "metastore.shards=2")
+    assert len(report["crashes"]) == 2 and report["shards"] == [2, 4]
+    assert_exact(report, slos=100)
+
+
+@pytest.mark.long
+def test_costs_are_measured_at_two_rates(tmp_path):
+    command = "scaling --services 20 --minutes 2 --baseline-rate 10 --rate 40 --repeat 1"
+    report = loadtest(tmp_path, command, "--server", BINARY)
+    costs = {cost["query"]: cost for cost in report["costs"]}
+    assert len(costs) == 5 and all(min(cost["median_cpu_ms"]) > 0 for cost in costs.values())
+    few, many = costs["service map"]["series"]
+    assert 0 < few < many
