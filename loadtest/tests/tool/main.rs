@@ -23,8 +23,9 @@ use clew_workload::{DataSet, GENERATOR_VERSION};
 
 use crate::server::{ExportBehavior, MockBug, MockServer};
 
-/// Two waves. The server compares each query with every span.
-const TRACES: u64 = 128;
+/// The server compares each query with every span, so there are few. Each wave is one request.
+const TRACES: u64 = 18;
+const WAVE_TRACES: u64 = 2;
 
 struct TestScenario {
     protocol: Protocol,
@@ -33,6 +34,7 @@ struct TestScenario {
     behavior: ExportBehavior,
     send_limit: SendLimit,
     traces: u64,
+    wave_traces: u64,
 }
 
 impl TestScenario {
@@ -44,7 +46,13 @@ impl TestScenario {
             behavior: ExportBehavior::Always,
             send_limit: SendLimit::Traces,
             traces: TRACES,
+            wave_traces: WAVE_TRACES,
         }
+    }
+
+    /// Waves that are large enough for their traces to arrive in several requests.
+    fn with_large_waves(self, waves: u64) -> TestScenario {
+        TestScenario { traces: 64 * waves, wave_traces: 64, ..self }
     }
 
     fn data_set(&self) -> DataSet {
@@ -54,7 +62,7 @@ impl TestScenario {
             base_unix_nanos: 1_750_000_000_000_000_000,
             interval_nanos: 5_000_000,
             services: 20,
-            concurrent_traces: TRACES / 2,
+            concurrent_traces: self.wave_traces,
             traces: self.traces,
             tenants: self.tenants,
             faults: Vec::new(),
@@ -143,6 +151,8 @@ async fn a_correct_server_passes_over_http() {
     let sent = TestScenario {
         compression: Compression::Zstd,
         tenants: 3,
+        traces: 48,
+        wave_traces: 16,
         ..TestScenario::new(Protocol::Http)
     };
     let sent = sent.send().await;
@@ -151,9 +161,10 @@ async fn a_correct_server_passes_over_http() {
     let verified = sent.verify(SearchOrder::Newest).await;
     assert_eq!(verified.findings.kept, Vec::new());
     assert!(verified.closed);
-    assert_eq!(verified.traces, usize::try_from(TRACES).unwrap());
+    assert_eq!(verified.traces, 48);
     assert_eq!(verified.spans, sent.totals.spans_acked);
     assert!(verified.searches.values().sum::<u64>() > 100);
+    assert_eq!(verified.searches.len(), sent.truth.classes.len());
     assert_eq!(sent.verify(SearchOrder::Any).await.findings.kept, Vec::new());
 }
 
@@ -184,6 +195,14 @@ async fn unacknowledged_spans_are_not_checked() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_trace_may_lack_the_spans_of_one_unacknowledged_request() {
+    let scenario = TestScenario::new(Protocol::Grpc).with_large_waves(1);
+    let sent = TestScenario { behavior: ExportBehavior::RejectsThird, ..scenario }.send().await;
+    assert!(sent.totals.requests_unknown > 0, "{:?}", sent.totals);
+    sent.assert_clean().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_span_is_detected() {
     let sent = TestScenario::new(Protocol::Http).send().await;
     assert!(sent.mismatch_subjects(MockBug::LosesSpan).await.contains(&"by id".to_owned()));
@@ -192,19 +211,22 @@ async fn a_lost_span_is_detected() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_run_ends_with_a_whole_wave() {
     let sent =
-        TestScenario { send_limit: SendLimit::Spans(1000), ..TestScenario::new(Protocol::Grpc) }
+        TestScenario { send_limit: SendLimit::Spans(100), ..TestScenario::new(Protocol::Grpc) }
             .send()
             .await;
     let data_set = &sent.truth.ledger.data_set;
     assert_eq!(data_set.traces % data_set.concurrent_traces, 0);
     assert!(data_set.traces < TRACES);
-    assert!(sent.totals.spans_acked >= 1000);
+    assert!(sent.totals.spans_acked >= 100);
     sent.assert_clean().await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn measured_queries_are_checked() {
-    let sent = TestScenario::new(Protocol::Http).send().await;
+    // The first wave must have a link to search for.
+    let sent = TestScenario { traces: 16, wave_traces: 16, ..TestScenario::new(Protocol::Http) }
+        .send()
+        .await;
     let run_queries = async || {
         let repeats = RepeatCounts { queries: 2, time: Duration::ZERO };
         let verify_options = VerifyOptions { traces: 10, order: SearchOrder::Newest };
@@ -226,7 +248,10 @@ mod long {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
     async fn every_injected_bug_is_detected() {
-        let sent = TestScenario { tenants: 2, ..TestScenario::new(Protocol::Http) }.send().await;
+        let sent = TestScenario { tenants: 2, ..TestScenario::new(Protocol::Http) }
+            .with_large_waves(2)
+            .send()
+            .await;
         sent.assert_clean().await;
         let has = |found: &[String], subject: &str| found.iter().any(|s| s == subject);
         for bug in [MockBug::LosesSpan, MockBug::DoublesSpan, MockBug::ChangesSpan] {
