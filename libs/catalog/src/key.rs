@@ -63,6 +63,9 @@ impl ObjectKey {
     /// The prefix of the merged rollups that queriers cache. These are not in the catalog.
     pub const MERGED_ROLLUPS_PREFIX: &'static str = "merged-rollups/";
 
+    /// Checkpoints are below it, because the credentials of queriers may be limited to it.
+    pub const ROLLUP_CHECKPOINTS_PREFIX: &'static str = "merged-rollups/checkpoints/";
+
     pub(crate) const LOWEST: ObjectKey = ObjectKey::Flush(FlushKey {
         shard: ShardId(0),
         incarnation: Incarnation(0),
@@ -96,6 +99,14 @@ impl ObjectKey {
         match self {
             ObjectKey::Flush(flush) => flush.shard,
             ObjectKey::Compacted(compacted) => compacted.shard,
+        }
+    }
+
+    /// The part of the key that is drawn at random, so that the rest need not be hashed.
+    pub fn random(&self) -> u64 {
+        match self {
+            ObjectKey::Flush(flush) => flush.random,
+            ObjectKey::Compacted(compacted) => compacted.random,
         }
     }
 

@@ -25,3 +25,9 @@ pub struct Lease {
     /// The progress of the task, in a unit that the task defines.
     pub progress: u64,
 }
+
+impl Lease {
+    /// The lease of the querier that writes checkpoints of rollups. Its progress is the revision up
+    /// to which flushes are summed, and may therefore be merged.
+    pub const ROLLUP_CHECKPOINTS: &str = "rollup-checkpoints";
+}

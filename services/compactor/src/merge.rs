@@ -93,12 +93,14 @@ impl TenantMerge {
             span_sizes: context.feature_level >= FeatureLevel::SPAN_SIZES,
             ..BlockOptions::default()
         };
+        let deletions = spec.deletions.iter().filter(|deletion| deletion.tenant == tenant);
         let meta = BlockMeta {
             tenant: tenant.clone(),
             origin: BlockOrigin { shard: u64::from(spec.shard.0), ..BlockOrigin::default() },
             lineage: inputs.iter().map(|input| input.object.to_string()).collect(),
             compaction_meta: CompactionMeta {
                 is_downsampled: is_sampled,
+                last_deletion: deletions.map(|deletion| deletion.id.0).max().unwrap_or(0),
                 ..context.compaction_meta.clone()
             },
         };

@@ -19,6 +19,7 @@ use crate::deletion::Deletion;
 use crate::feature::FeatureLevel;
 use crate::ids::JobId;
 use crate::key::ObjectKey;
+use crate::lease::Lease;
 use crate::object::{LEVEL_MAX, ObjectMeta, TenantBlock};
 use crate::object_map::ChunkBounds;
 use crate::state::CatalogState;
@@ -29,6 +30,9 @@ const DROPS_MAX: usize = 4_096;
 
 /// Maximum number of neighbours that a job checks in order to clear split marks.
 const NEIGHBOURS_MAX: usize = 512;
+
+/// The longest time that a flush waits for a checkpoint of rollups before it is merged.
+const CHECKPOINT_WAIT_MAX: Duration = Duration::from_secs(300);
 
 /// A job that could begin.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -72,7 +76,19 @@ impl CatalogState {
         };
         self.plan_rollups(options, now).or_else(|| self.plan_rewrite(options, now)).or_else(|| {
             let open = self.objects.scan(has_open).filter(|o| is_open(o.level, o.size));
+            let open = open.filter(|object| !self.awaits_checkpoint(object, now));
             plan_merge(&self.group_available(open, options, now), options, now)
+        })
+    }
+
+    /// Whether the rollups of a flush are about to be summed. After a merge with flushes that are
+    /// summed already, they could not be told apart, and all sums would have to be computed again.
+    fn awaits_checkpoint(&self, object: &ObjectMeta, now: impl AgeSource) -> bool {
+        self.leases.get(Lease::ROLLUP_CHECKPOINTS).is_some_and(|lease| {
+            object.level == 0
+                && object.revision > lease.progress
+                && now.age(lease.until).is_zero()
+                && now.age(object.data_at) < CHECKPOINT_WAIT_MAX
         })
     }
 

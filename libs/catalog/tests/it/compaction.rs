@@ -382,6 +382,30 @@ fn a_day_ends_up_in_few_objects() {
 }
 
 #[test]
+fn merges_wait_for_a_checkpoint_but_not_for_ever() {
+    let model = model_with_flushes(9);
+    let plans_after = |lease_seconds: u64, progress: u64, seconds: u64| {
+        let (catalog, now) =
+            (MemoryCatalog::with_state(model.state.clone()), UnixNanos(model.time));
+        catalog.propose(RaiseFeatureLevel { to: FeatureLevel::ROLLUP_CHECKPOINTS }, now).unwrap();
+        let (name, node) =
+            (Lease::ROLLUP_CHECKPOINTS.to_owned(), NodeId::parse("querier").unwrap());
+        catalog
+            .propose(
+                AcquireLease { name, node, time: Duration::from_secs(lease_seconds), progress },
+                now,
+            )
+            .unwrap();
+        catalog
+            .read(|state| state.plan_job(&options(), UnixNanos(now.0 + seconds * SECOND)))
+            .is_some()
+    };
+    assert!(!plans_after(30, 0, 29) && plans_after(30, 0, 31));
+    assert!(plans_after(30, model.state.revision(), 0));
+    assert!(!plans_after(3_600, 0, 280) && plans_after(3_600, 0, 300));
+}
+
+#[test]
 fn large_merged_objects_are_not_merged_again() {
     let mut model = model_with_flushes(9);
     for request in 0..3 {
