@@ -193,6 +193,10 @@ impl Block {
             || attribute.is_some_and(|name| has(KeyScope::Span, name))
     }
 
+    pub fn has_zipkin_spans(&self) -> bool {
+        self.records.scopes.iter().any(|scope| scope.is_zipkin())
+    }
+
     /// The index size of each attribute according to the key table: its own posting lists and
     /// columns, without its share of the dictionary.
     pub fn key_costs(&self) -> Vec<KeyCost> {

@@ -226,6 +226,15 @@ impl Rollup {
         });
     }
 
+    /// Whether a family for diagnoses has as many series as the default limits allow. A rollup of
+    /// fewer services would keep more detail.
+    pub fn is_at_series_limit(&self) -> bool {
+        [Requests, OwnTimes, Gaps].into_iter().any(|family| {
+            let series = self.keys.all().iter().filter(|key| key.shape.family() == family);
+            series.count() >= CardinalityLimits::DEFAULT.diagnosis_series
+        })
+    }
+
     /// The services that have lost span names to the limits, by name. This is only meaningful if
     /// names were [selected](crate::RollupSelection::names).
     pub fn overflowing_services(&self) -> BTreeMap<Arc<str>, ServiceOverflow> {

@@ -164,6 +164,11 @@ impl RollupSelection {
         self.minutes.contains(&minute).then(first)
     }
 
+    /// Whether a span counts the same whatever else its trace contains.
+    pub fn is_span_local(&self) -> bool {
+        self.families == FamilySet::from_slice(&[crate::SeriesFamily::Operations])
+    }
+
     /// Whether stats in steps of this many minutes are precise enough.
     pub fn fits_step(&self, step: u64) -> bool {
         let divides = |number: u32| u64::from(number).is_multiple_of(step.max(1));

@@ -6,6 +6,25 @@ use crate::cardinality::coarser_keys;
 use crate::rollup::Rollup;
 
 impl Rollup {
+    /// Removes the cells that are the same in both rollups, which leaves their difference as it is.
+    pub fn cancel_equal_cells(&mut self, other: &mut Rollup) {
+        let keys = self.keys.translate(&other.keys);
+        let same: Vec<Option<u32>> = keys.iter().map(|key| self.keys.find(key)).collect();
+        for (minute, cells) in &mut other.minutes {
+            let Some(own) = self.minutes.get_mut(minute) else { continue };
+            for (series, stats) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
+                let known = same[series as usize].and_then(|same| own.get_mut(same));
+                if let Some(known) = known.filter(|known| **known == *stats) {
+                    (known.count, stats.count) = (0, 0);
+                }
+            }
+            own.remove_empty();
+            cells.remove_empty();
+        }
+        self.forget_unused();
+        other.forget_unused();
+    }
+
     /// Subtracts a rollup that is part of this one, and was counted with the same options. Where this
     /// one has [lost detail](Rollup::limit_cardinality), the coarser series is reduced instead.
     pub fn subtract(&mut self, mut part: Rollup) {

@@ -97,6 +97,22 @@ impl StepGrid {
         StepGrid::new(self.after + self.step * u64::from(steps.start), self.step, count)
     }
 
+    /// Grids that together have the times of this one from `first` to `last`: its whole steps among
+    /// them, and a shorter step at each end that is within a step.
+    pub fn clip(&self, first: u64, last: u64) -> Vec<StepGrid> {
+        let (mut after, until) = (first.saturating_sub(1).max(self.after), last.min(self.until()));
+        let mut grids = Vec::new();
+        while after < until {
+            let step = self.step_end(self.step_at(after + 1)).min(until) - after;
+            let count = if step == self.step { (until - after) / step } else { 1 };
+            grids.extend(
+                u32::try_from(count).ok().and_then(|count| StepGrid::new(after, step, count)),
+            );
+            after += step * count;
+        }
+        grids
+    }
+
     /// The step of a time, and the latest time with the same result.
     pub(crate) fn step_until(&self, time: u64) -> (u32, u64) {
         match self.step_at(time) {
@@ -129,6 +145,17 @@ mod tests {
     }
 
     proptest! {
+        #[test]
+        fn clipped_grids_have_each_time_once(step in 1..9u64, first in 0..60u64, last in 0..60u64) {
+            let grid = StepGrid::new(7, step, 5).unwrap();
+            for time in 0..60 {
+                let parts = grid.clip(first, last).into_iter().filter(|part| part.step_at(time) != NO_STEP);
+                let steps = parts.map(|part| grid.step_at(part.after() + 1) + part.step_at(time));
+                let is_inside = (first..=last).contains(&time) && grid.step_at(time) != NO_STEP;
+                prop_assert!(steps.eq(is_inside.then(|| grid.step_at(time))));
+            }
+        }
+
         #[test]
         fn small_times_have_the_same_steps(
             after in prop_oneof![0u32..3, any::<u32>(), u32::MAX - 50..],

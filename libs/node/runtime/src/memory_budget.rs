@@ -6,7 +6,8 @@
 //! - Small queries do not wait. A larger one needs one of a few permits. It keeps that until it is
 //!   done, so queries cannot deadlock.
 //! - Leaf queries have separate permits, because the root queries that wait for them may hold all
-//!   the others. Leaves make no further calls.
+//!   the others. Leaves make no further calls. Groups of shards, which a root waits for and which
+//!   wait for leaves, have their own as well.
 //! - The queries of a tenant can be limited to a share of the budget.
 //! - What does not fit is refused, with advice.
 
@@ -128,8 +129,9 @@ pub struct MemoryBudget(Arc<MemoryBudgetInner>);
 struct MemoryBudgetInner {
     limit: u64,
     reserved: AtomicU64,
-    /// Permits for large root queries and large leaf queries.
+    /// Permits for large queries, by their place between the root and the leaves.
     roots: FairSemaphore,
+    shard_groups: FairSemaphore,
     leaves: FairSemaphore,
     /// What the tenants with a share hold, while they have queries.
     tenants: Mutex<BTreeMap<String, Weak<AtomicU64>>>,
@@ -167,6 +169,7 @@ impl MemoryBudget {
             limit,
             reserved: AtomicU64::new(0),
             roots: FairSemaphore::new(large, WAITING_MAX, clock),
+            shard_groups: FairSemaphore::new(large, WAITING_MAX, clock),
             leaves: FairSemaphore::new(large, WAITING_MAX, clock),
             tenants: Mutex::default(),
             clock: clock.clone(),
@@ -215,6 +218,11 @@ impl MemoryBudget {
             limit: (self.0.limit.saturating_mul(percent.into()) / 100).max(SMALL_MAX),
             reserved,
         }
+    }
+
+    /// Runs the part of another node's query that concerns a group of shards.
+    pub async fn run_shard_group<F: Future>(&self, tenant: &str, part: F) -> F::Output {
+        self.run_with_account(tenant, &self.0.shard_groups, None, part).await
     }
 
     /// Runs a leaf query. It shares the account of its root if that runs in the same task.

@@ -86,8 +86,8 @@ impl RollupWriter {
         })
     }
 
-    /// Writes all steps, the totals of services, and calls without histograms. This is for a rollup
-    /// that exists only to make queries cheap.
+    /// Writes all steps, the totals of services, and these and calls without histograms. This is for a
+    /// rollup that exists only to make queries cheap.
     #[must_use]
     pub fn with_all_tables(self) -> RollupWriter {
         RollupWriter { is_exhaustive: true, ..self }
@@ -115,16 +115,23 @@ impl RollupWriter {
                     let mut totals = rollup.downsample(family, 1);
                     totals.project(&RollupSelection { names: false, ..RollupSelection::STORED });
                     self.add_steps(&totals, table, Some(plain_bytes))?;
+                    if self.is_exhaustive {
+                        self.add_counts(totals, table)?;
+                    }
                 }
             } else if family == SeriesFamily::Calls && self.is_exhaustive {
-                let mut counts = rollup.downsample(family, 1);
-                for stats in counts.minutes.values_mut().flat_map(|cells| cells.all_stats_mut()) {
-                    stats.durations = DurationHistogram::count_only(stats.count);
-                }
-                self.add_steps(&counts, RollupTable { has_histograms: false, ..plain }, None)?;
+                self.add_counts(rollup.downsample(family, 1), plain)?;
             }
         }
         Ok(())
+    }
+
+    /// Adds a table without its histograms, whose size grows with the traffic.
+    fn add_counts(&mut self, mut rollup: Rollup, table: RollupTable) -> io::Result<()> {
+        for stats in rollup.minutes.values_mut().flat_map(|cells| cells.all_stats_mut()) {
+            stats.durations = DurationHistogram::count_only(stats.count);
+        }
+        self.add_steps(&rollup, RollupTable { has_histograms: false, ..table }, None).map(drop)
     }
 
     /// Adds the next partition of a second copy of the calls, in which those to one server are
