@@ -102,7 +102,7 @@ def test_a_partial_search_can_fail_with_the_reason(clew, by_setting):
     allowing = {"x-clew-allow-partial": "true"} if by_setting else {}
 
     answer = server.get("/api/search", headers={**GRAFANA, **failing}, q="{}")
-    assert answer.status in (422, 503) and "the search is incomplete" in answer.text and block in answer.text, answer
+    assert answer.status == 503 and "the search is incomplete" in answer.text and block in answer.text, answer
     assert server.metric("clew_querier_partial_total") > 0
     assert server.search("{}", headers=allowing)["status"] == "PARTIAL"
 

@@ -441,11 +441,11 @@ def test_without_the_store_answers_say_so_and_come_back(clew):
         if answer.status == 200:
             assert answer.headers["X-Clew-Partial"] and answer.json()["status"] == "PARTIAL"
         else:
-            assert answer.status in (503, 504), answer
+            assert answer.status == 503, answer
     message = cluster.ledger.batch()
     with pytest.raises(grpc.RpcError) as error:
         cluster.ledger.stub.Export(message, timeout=60)
-    assert error.value.code() in (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.RESOURCE_EXHAUSTED)
+    assert error.value.code() == grpc.StatusCode.UNAVAILABLE
     cluster.store.start()
     until = time.monotonic() + 30
     while not cluster.ledger.send(cluster.ledger.batch()):

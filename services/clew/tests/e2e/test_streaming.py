@@ -134,8 +134,7 @@ def test_the_tenant_comes_from_the_metadata(clew):
         client = Client(address, metadata)
         with pytest.raises(grpc.RpcError) as raised:
             client("Search", Query="{}")
-        assert raised.value.code() in (
-            grpc.StatusCode.UNAUTHENTICATED, grpc.StatusCode.INVALID_ARGUMENT)
+        assert raised.value.code().name == ("INVALID_ARGUMENT" if metadata else "UNAUTHENTICATED")
         client.close()
 
 

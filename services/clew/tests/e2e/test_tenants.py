@@ -165,8 +165,8 @@ def test_ingest_needs_one_tenant(tenants):
         ledger = Ledger(tenants, metadata=metadata)
         with pytest.raises(grpc.RpcError) as error:
             ledger.stub.Export(body, metadata=metadata)
-        assert error.value.code() in (
-            grpc.StatusCode.INVALID_ARGUMENT, grpc.StatusCode.UNAUTHENTICATED), metadata
+        is_named = any(tenant for _, tenant in metadata)
+        assert error.value.code().name == ("INVALID_ARGUMENT" if is_named else "UNAUTHENTICATED"), metadata
         assert error.value.details()
     plain = {"Content-Type": "application/json"}
     for headers in [plain, {**plain, **as_tenant("a|b")}, {**plain, **as_tenant("")}]:
