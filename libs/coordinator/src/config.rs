@@ -22,6 +22,7 @@ pub struct CoordinatorConfig {
     pub filter_cache_bytes: ByteSize,
     pub trace_horizon: HumanDuration,
     pub merge_rollups_above: ByteSize,
+    pub split_set_max: u64,
     pub rollups: RollupOptions,
     /// The bounds of the Prometheus histograms of spans and of calls. Empty for the defaults.
     pub span_buckets: Vec<Duration>,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use clew_catalog::FeatureLevel;
+use clew_catalog::{CatalogView, FeatureLevel};
 use clew_metastore_client::MetastoreClient;
 use clew_net::rpc::Channel;
 use clew_query::DiskCache;
@@ -10,6 +10,7 @@ use clew_rollup::RollupOptions;
 use clew_runtime::{Clock, Deps, MemoryBudget, Rng, ServiceError};
 use clew_storage::Bucket;
 
+use crate::checkpoints::store::CheckpointStore;
 use crate::config::{CoordinatorConfig, QueryConfig};
 use crate::fanout::block_placer::BlockPlacer;
 use crate::fanout::local_blocks::BlockExecutor;
@@ -25,6 +26,9 @@ use crate::trace_index::TraceIndexReader;
 /// The caches for merged rollups get the process's memory divided by this.
 const MERGED_ROLLUPS_CACHE_SHARE: u64 = 64;
 
+/// The same for the manifests of checkpoints.
+const CHECKPOINTS_CACHE_SHARE: u64 = 128;
+
 /// A read waits for a store that throttles for the query timeout divided by this. A query may try a
 /// block twice, and still needs time to respond.
 const THROTTLED_TIME_DIVISOR: u32 = 3;
@@ -38,6 +42,9 @@ pub struct QueryCoordinator {
     pub(crate) open_cuts: OpenCuts,
     pub(crate) blocks: BlockExecutor,
     pub(crate) merged_rollups: MergedRollupStore,
+    pub(crate) checkpoints: CheckpointStore,
+    /// The catalog of all tenants, if this querier sums their rollups.
+    pub(crate) cluster_view: tokio::sync::Mutex<Option<Arc<CatalogView>>>,
     pub(crate) trace_indexes: TraceIndexReader,
     pub(crate) placer: BlockPlacer,
     pub(crate) rings: GenerationRings,
@@ -84,6 +91,12 @@ impl QueryCoordinator {
                 deps.clock.clone(),
                 deps.memory / MERGED_ROLLUPS_CACHE_SHARE,
             ),
+            checkpoints: CheckpointStore::new(
+                bucket.clone(),
+                deps.clock.clone(),
+                deps.memory / CHECKPOINTS_CACHE_SHARE,
+            ),
+            cluster_view: Default::default(),
             trace_indexes: TraceIndexReader::new(bucket.clone(), deps),
             blocks: BlockExecutor::new(bucket, disk, deps, &config),
             placer: BlockPlacer::new(deps.clock.clone(), config.hedge_after.0),

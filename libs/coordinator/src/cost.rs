@@ -51,3 +51,17 @@ impl QueryCoordinator {
         (output, u64::try_from(took.as_nanos()).unwrap_or(u64::MAX))
     }
 }
+
+/// Collects the costs of steps, in the order in which they end.
+#[derive(Debug, Default)]
+pub(crate) struct StepCosts(parking_lot::Mutex<Vec<StepCost>>);
+
+impl StepCosts {
+    pub(crate) fn push(&self, cost: StepCost) {
+        self.0.lock().push(cost);
+    }
+
+    pub(crate) fn into_steps(self) -> Vec<StepCost> {
+        self.0.into_inner()
+    }
+}

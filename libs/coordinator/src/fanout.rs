@@ -2,8 +2,8 @@
 //! queriers that have the blocks in their caches.
 
 pub(crate) mod block_placer;
-mod block_set;
-mod blocks;
+pub(crate) mod block_set;
+pub(crate) mod blocks;
 mod filter_cache;
 pub(crate) mod heads;
 mod leaf;
@@ -12,4 +12,5 @@ pub(crate) mod leaf_service;
 mod legacy_rpc;
 pub(crate) mod local_blocks;
 pub(crate) mod run;
+pub(crate) mod scope;
 pub(crate) mod shard_clients;

@@ -8,6 +8,8 @@
 //! - `fanout`: sends a leaf query to the leaders of shards, and to the queriers that cache the
 //!   blocks.
 //! - `split`: evaluates traces that have spans in several sources.
+//! - `shard_groups`: divides a query with many such traces by shard and by time.
+//! - `checkpoints`: keeps running sums of the rollups of the last hours.
 //! - `merged_rollups`: keeps the sums of the rollups of all blocks, by hour and by day.
 //! - [`queries`]: one module per kind of query, which puts these steps together.
 //! - `partial`: records what could not be read, in [`MissingSources`]. So a response is either
@@ -15,6 +17,7 @@
 
 mod admin;
 pub mod changes;
+mod checkpoints;
 mod config;
 mod coordinator;
 mod cost;
@@ -28,6 +31,7 @@ mod partial;
 mod progress;
 pub mod queries;
 pub mod request;
+mod shard_groups;
 mod snapshot;
 mod split;
 mod timeout;
@@ -36,6 +40,7 @@ mod trace_index;
 pub use admin::deletion::DeletionResult;
 pub use admin::series_deletion::SeriesDeletionRequest;
 pub use admin::slos::{RecountBounds, StoredRecords};
+pub use checkpoints::checkpointer::RollupCheckpointer;
 pub use config::{CoordinatorConfig, QueryConfig};
 pub use coordinator::QueryCoordinator;
 pub use cost::StepCost;

@@ -14,3 +14,4 @@ pub(crate) mod merger;
 pub(crate) mod period;
 pub(crate) mod reader;
 pub(crate) mod store;
+pub(crate) mod writer;

@@ -13,6 +13,11 @@ pub(crate) struct CoordinatorMetrics {
     pub(crate) merged_rollup_reads: IntCounter,
     pub(crate) merge_rounds: IntCounter,
     pub(crate) unmerged_periods: IntGauge,
+    pub(crate) checkpoint_reads: IntCounter,
+    pub(crate) checkpoint_rounds: IntCounter,
+    pub(crate) checkpoint_restarts: IntCounter,
+    pub(crate) unsummed_blocks: IntGauge,
+    pub(crate) shard_groups: IntCounter,
 }
 
 impl CoordinatorMetrics {
@@ -48,6 +53,26 @@ impl CoordinatorMetrics {
                 "clew_querier_unmerged_rollup_periods",
                 "Hours and days without a current merged rollup, including those that still receive \
                  spans. 0 on all but the querier that merges.",
+            ),
+            checkpoint_reads: metrics.counter(
+                "clew_querier_rollup_checkpoint_reads_total",
+                "Reads of rollups that used the sums of a checkpoint instead of its blocks.",
+            ),
+            checkpoint_rounds: metrics.counter(
+                "clew_querier_rollup_checkpoint_rounds_total",
+                "Times that this querier has checked for flushes to sum.",
+            ),
+            checkpoint_restarts: metrics.counter(
+                "clew_querier_rollup_checkpoint_restarts_total",
+                "Times that the sums of a tenant were out of date, as after a deletion, and began again.",
+            ),
+            unsummed_blocks: metrics.gauge(
+                "clew_querier_unsummed_blocks",
+                "Recent blocks that wait for a checkpoint. 0 on all but the querier that sums.",
+            ),
+            shard_groups: metrics.counter(
+                "clew_querier_shard_groups_total",
+                "Groups of shards that this querier has evaluated, for its own queries or for others.",
             ),
             damaged_blocks: metrics
                 .counter("clew_querier_damaged_blocks_total", "Blocks that failed verification."),

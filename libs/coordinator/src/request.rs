@@ -34,6 +34,17 @@ impl RequestRange {
         min <= self.end && self.start <= max
     }
 
+    pub(crate) fn from_message(period: query::Period) -> RequestRange {
+        RequestRange {
+            start: UnixNanos(period.start_unix_nanos),
+            end: UnixNanos(period.end_unix_nanos),
+        }
+    }
+
+    pub(crate) fn to_message(self) -> query::Period {
+        query::Period { start_unix_nanos: self.start.0, end_unix_nanos: self.end.0 }
+    }
+
     /// Extends the range by `margin` nanoseconds at both ends.
     pub(crate) fn widened(&self, margin: u64) -> RequestRange {
         RequestRange {

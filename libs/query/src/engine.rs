@@ -19,8 +19,10 @@ pub struct QueryLimits {
     pub inspected_spans_max: u64,
     /// Maximum number of bytes of spans that a look-up by ID may return.
     pub fetched_bytes_max: u64,
-    /// Number of sources that are read concurrently.
+    /// Number of sources that are read concurrently, whatever their size.
     pub sources_at_once: usize,
+    /// The memory within which more sources are read at once.
+    pub concurrent_bytes_max: u64,
     /// Maximum number of traces decoded in one step.
     pub batch_traces_max: usize,
     /// Maximum number of spans decoded in one step. A larger trace is still decoded as a whole.
@@ -40,6 +42,7 @@ impl Default for QueryLimits {
             inspected_spans_max: 50_000_000,
             fetched_bytes_max: 256 << 20,
             sources_at_once: 8,
+            concurrent_bytes_max: 0,
             batch_traces_max: 512,
             batch_spans_max: 50_000,
             tags_max: 100_000,
@@ -52,10 +55,37 @@ impl Default for QueryLimits {
 /// Probing an index takes a few small reads, so this many probes count as reading one source.
 const PROBES_PER_SOURCE: usize = 8;
 
+/// However small they are, at most this many times more sources are read at once.
+const CONCURRENCY_FACTOR_MAX: usize = 32;
+
+/// The memory for reading a source, apart from what grows with its spans.
+const SOURCE_OVERHEAD_BYTES: u64 = 256 << 10;
+
+/// The memory for each span of a source whose tail is read, or whose index is probed.
+pub(crate) const PROBE_BYTES_PER_SPAN: u64 = 8;
+
+/// The same if columns are read.
+pub(crate) const COLUMN_BYTES_PER_SPAN: u64 = 48;
+
 impl QueryLimits {
+    /// How many of these sources to read concurrently. A cold query mostly waits for the bucket, so
+    /// it is as many as fit into memory.
+    pub(crate) fn concurrency(
+        &self,
+        sources: &[Arc<dyn SpanSource>],
+        bytes_per_span: u64,
+    ) -> usize {
+        let least = self.sources_at_once.max(1);
+        let spans = sources.iter().map(|source| source.info().spans).max().unwrap_or(0);
+        let bytes = spans.saturating_mul(bytes_per_span).saturating_add(SOURCE_OVERHEAD_BYTES);
+        let fitting = usize::try_from(self.concurrent_bytes_max / bytes).unwrap_or(usize::MAX);
+        fitting.clamp(least, least.saturating_mul(CONCURRENCY_FACTOR_MAX))
+    }
+
     /// Number of sources that are opened, or whose indexes a search probes, concurrently.
-    pub(crate) fn probes_at_once(&self) -> usize {
-        self.sources_at_once.max(1).saturating_mul(PROBES_PER_SOURCE)
+    pub(crate) fn probes_at_once(&self, sources: &[Arc<dyn SpanSource>]) -> usize {
+        let least = self.sources_at_once.max(1).saturating_mul(PROBES_PER_SOURCE);
+        self.concurrency(sources, PROBE_BYTES_PER_SPAN).max(least)
     }
 
     /// Maximum number of names or values in a response, given the request's `limit` (0 for none).

@@ -70,6 +70,9 @@ pub enum QueryError {
 /// The [reason](QueryError::reason) of a query that has too many series.
 pub const TOO_MANY_SERIES: &str = "too_many_series";
 
+/// The reason of an error if a query would decode or fetch more than it may.
+pub const SCAN_LIMIT: &str = "scan_limit";
+
 impl QueryError {
     /// How the caller should react.
     pub fn kind(&self) -> ErrorKind {
@@ -93,6 +96,7 @@ impl QueryError {
     pub const fn reason(&self) -> &'static str {
         match self {
             QueryError::TooManySeries { .. } => TOO_MANY_SERIES,
+            QueryError::LimitExceeded { .. } => SCAN_LIMIT,
             _ => "query",
         }
     }

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use clew_model::TraceId;
-use clew_proto::query::v1::SplitIdsResponse;
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::{CopyPeriodResponse, Period, SplitIdsResponse};
 use futures::stream::{self, StreamExt};
 
 use crate::QueryError;
@@ -54,6 +54,7 @@ impl QueryEngine {
             Question::SplitIds(_) => self.split_ids(sources).await.map(|ids| {
                 Answer::SplitIds(SplitIdsResponse { split_ids: encode_ids(&ids).into() })
             }),
+            Question::CopyPeriod(_) => self.copy_period(sources).await.map(Answer::CopyPeriod),
             Question::Metrics(request) => {
                 let plan = MetricsPlan::from_request(&request, self.limits.samples_max)?;
                 let LeafOutcome { response, failed } = self.metrics(sources, &plan).await?;
@@ -74,11 +75,35 @@ impl QueryEngine {
         })
     }
 
+    /// The period in which other sources may have copies or parts of the spans in these.
+    pub async fn copy_period(
+        &self,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> LeafOutcome<CopyPeriodResponse> {
+        let period = |at: usize| async move {
+            let info = sources[at].info();
+            // The step that reads the source reports an error.
+            match sources[at].has_span_parts().await {
+                Ok(false) => (info.min_time.0, info.max_time.0),
+                Ok(true) | Err(_) => (0, u64::MAX),
+            }
+        };
+        let with_spans =
+            Vec::from_iter((0..sources.len()).filter(|at| sources[*at].info().spans > 0));
+        let periods = stream::iter(with_spans).map(period);
+        let periods: Vec<_> =
+            periods.buffer_unordered(self.limits.probes_at_once(sources)).collect().await;
+        let period = periods.into_iter().reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));
+        let period = period
+            .map(|(start_unix_nanos, end_unix_nanos)| Period { start_unix_nanos, end_unix_nanos });
+        LeafOutcome { response: CopyPeriodResponse { period }, failed: Vec::new() }
+    }
+
     /// The traces that may also have spans elsewhere, in ascending order.
     pub async fn split_ids(&self, sources: &[Arc<dyn SpanSource>]) -> LeafOutcome<Vec<TraceId>> {
         let mut lists = stream::iter(0..sources.len())
             .map(|at| async move { (at, sources[at].split_ids().await) })
-            .buffer_unordered(self.limits.probes_at_once());
+            .buffer_unordered(self.limits.probes_at_once(sources));
         let mut outcome = LeafOutcome { response: Vec::new(), failed: Vec::new() };
         while let Some((at, list)) = lists.next().await {
             match list {

@@ -37,7 +37,7 @@ mod tags;
 mod trace;
 
 pub use engine::{LeafOutcome, QueryEngine, QueryLimits, SourceFailure};
-pub use error::{QueryError, TOO_MANY_SERIES};
+pub use error::{QueryError, SCAN_LIMIT, TOO_MANY_SERIES};
 pub use eval::sample_weights::SampleWeightSource;
 pub use eval::trace_view::{SpanRef, TraceView, span_values};
 pub use export::{ExportPlan, ExportedSpan};
@@ -58,6 +58,7 @@ pub use search::trace_match::{multiply_weights, to_any_value};
 pub use select::candidates::{CandidateTrace, SelectedTraces, TimeRange, TraceSelection};
 pub use source::block::{
     BlockCache, BlockLocation, BlockReader, BlockSource, DiskCache, DiskCacheOptions,
+    MetricsCacheSlot,
 };
 pub use source::head::TableSource;
 pub use source::{CandidateSpans, PartialMatches, SourceInfo, SourceKind, SpanSource};

@@ -38,12 +38,13 @@ use clew_proto::query::v1::Inspected;
 use clew_runtime::memory_budget;
 use futures::stream::{self, StreamExt};
 use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 
 pub(crate) use self::counted_spans::CountedSpanIds;
 use self::counts::SpanAggregates;
 use self::error::MetricsEvalError;
 pub use self::evaluator::{MetricsEvaluator, SeriesOptions};
-pub(crate) use self::from_rollup::aggregate_rollup;
+pub(crate) use self::from_rollup::aggregate_block_rollup;
 pub use self::partition::GroupPartition;
 pub use self::plan::MetricsPlan;
 pub use self::rows::SourceMetrics;
@@ -51,7 +52,9 @@ pub(crate) use self::rows::aggregate_source;
 use self::spans::aggregate_trace;
 pub(crate) use self::stored_values::{MissingValues, StoredColumn};
 use crate::QueryError;
-use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures};
+use crate::engine::{
+    COLUMN_BYTES_PER_SPAN, LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures,
+};
 use crate::memory_size::traces_bytes;
 use crate::search::trace_match::TraceEvalError;
 use crate::source::SpanSource;
@@ -59,6 +62,12 @@ use crate::split::split_set::trace_ids;
 
 /// One more source is read at a time for this much memory of a partition.
 const PARTITION_BYTES_PER_SOURCE: usize = 8 << 20;
+
+/// The memory for each span of a source if values come from posting lists or pages.
+const VALUE_BYTES_PER_SPAN: u64 = 1_024;
+
+/// A sample takes this many adjacent traces at a time, because they share a page.
+const SAMPLED_RUN_TRACES: usize = 16;
 
 /// A partial result of a metrics query.
 #[derive(Debug, Clone)]
@@ -87,14 +96,59 @@ impl PartialMetrics {
 
     /// The traces with a span that was counted twice. The query has to be repeated
     /// [without](MetricsPlan::with_split) them.
-    pub fn double_counted_traces(&self) -> Vec<TraceId> {
-        self.counted_spans.double_counted_traces()
+    pub fn take_double_counted_traces(&mut self) -> Vec<TraceId> {
+        std::mem::take(&mut self.counted_spans).double_counted_traces()
     }
 
     /// Approximate size in memory.
     pub fn bytes(&self) -> u64 {
         let split = size_of_val::<[TraceId]>(&self.split);
         (self.counts.bytes() + self.counted_spans.bytes() + split) as u64
+    }
+
+    /// Merges the result of the same query for a [part](clew_block::StepGrid::clip) of the steps.
+    ///
+    /// # Errors
+    /// As [`PartialMetrics::merge`].
+    pub fn merge_clipped(&mut self, mut part: PartialMetrics) -> Result<(), QueryError> {
+        if part.plan.grid() != self.plan.grid() {
+            part.counts.add_pending(&part.plan)?;
+            part.counts.shift(&self.plan, self.plan.grid().step_at(part.plan.grid().after() + 1));
+        }
+        self.merge(part)
+    }
+
+    /// Takes the exemplars of another result, but not its counts.
+    pub fn merge_exemplars(&mut self, other: PartialMetrics) {
+        add_inspected(&mut self.inspected, &Inspected { spans: 0, ..other.inspected });
+        self.counts.exemplars.merge(other.counts.exemplars);
+    }
+
+    pub fn has_exemplars(&self) -> bool {
+        self.counts.exemplars.bytes() > 0
+    }
+
+    /// Counts the spans that are exemplars, so that each of them has a series.
+    ///
+    /// # Errors
+    /// As [`PartialMetrics::merge`].
+    pub fn count_exemplars(&mut self) -> Result<(), QueryError> {
+        self.counts.exemplars.clone().into_exemplars().try_for_each(|span| {
+            self.counts.accumulator.add(
+                &span.group,
+                self.plan.grid().step_at(span.start),
+                span.value,
+                1,
+            )
+        })
+    }
+
+    /// Lets every span count `factor` times, because they are a sample.
+    ///
+    /// # Errors
+    /// As [`PartialMetrics::merge`].
+    pub fn scale(&mut self, factor: u32) -> Result<(), QueryError> {
+        self.counts.scale(&self.plan, factor)
     }
 
     /// Merges another partial result into this one.
@@ -134,14 +188,17 @@ impl QueryEngine {
         let mut needed: Vec<usize> = (0..sources.len()).filter(is_needed).collect();
         // Oldest first, because appending to a series is cheaper than prepending.
         needed.sort_by_key(|at| sources[*at].info().min_time);
-        let meter = &meter;
+        let (meter, decoding) = (&meter, &Semaphore::new(self.limits.sources_at_once.max(1)));
+        let bytes_per_span =
+            if plan.needs_only_columns() { COLUMN_BYTES_PER_SPAN } else { VALUE_BYTES_PER_SPAN };
         let mut responses = stream::iter(needed)
             .map(|at| async move {
-                (at, self.metrics_from_source(sources[at].as_ref(), plan, meter).await)
+                (at, self.metrics_from_source(sources[at].as_ref(), plan, meter, decoding).await)
             })
-            .buffer_unordered(
-                plan.concurrency(PARTITION_BYTES_PER_SOURCE, self.limits.sources_at_once),
-            );
+            .buffer_unordered(plan.concurrency(
+                PARTITION_BYTES_PER_SOURCE,
+                self.limits.concurrency(sources, bytes_per_span),
+            ));
         while let Some((at, result)) = responses.next().await {
             match result {
                 Ok((SourceMetrics { counts, split, counted_spans, .. }, thinned)) => {
@@ -165,18 +222,44 @@ impl QueryEngine {
         Ok(LeafOutcome { response: partial, failed: failures(sources, failed) })
     }
 
-    /// Runs the query on one source. Traces that its index cannot evaluate are decoded. Also returns
-    /// the period in which the counts lack what sampling has removed.
+    /// Runs the query on one source, unless it has cached the result. Also returns the period in which
+    /// the counts lack what sampling has removed.
     async fn metrics_from_source(
         &self,
         source: &dyn SpanSource,
         plan: &MetricsPlan,
         meter: &Mutex<QueryMeter<'_>>,
+        decoding: &Semaphore,
     ) -> Result<(SourceMetrics, Option<TimeInterval>), QueryError> {
+        let partial = match source.metrics_cache_slot(plan).await? {
+            None => self.count_source(source, plan, meter, decoding).await?,
+            Some(slot) => match slot.get(plan).await? {
+                Some(cached) => cached,
+                None => self
+                    .count_source(source, plan, meter, decoding)
+                    .await
+                    .inspect(|counted| slot.put(plan, counted))?,
+            },
+        };
+        let thinned = if partial.is_from_rollup { None } else { source.thinned_period().await? };
+        Ok((partial, thinned))
+    }
+
+    /// Counts by the index of a source, and decodes the traces that it cannot evaluate.
+    async fn count_source(
+        &self,
+        source: &dyn SpanSource,
+        plan: &MetricsPlan,
+        meter: &Mutex<QueryMeter<'_>>,
+        decoding: &Semaphore,
+    ) -> Result<SourceMetrics, QueryError> {
         let mut partial = source.aggregate_metrics(plan).await?;
         meter.lock().record_counted(partial.rows);
-        let mut reservation = memory_budget::new_reservation();
-        for ordinals in partial.undecided.chunks(self.limits.batch_traces_max.max(1)) {
+        let decoded = traces_to_decode(&partial.undecided, plan, &source.info().name);
+        for ordinals in decoded.chunks(self.limits.batch_traces_max.max(1)) {
+            // Decoded traces are large, so fewer sources decode than read their indexes.
+            let _permit = decoding.acquire().await;
+            let mut reservation = memory_budget::new_reservation();
             let traces = source.fetch(ordinals).await?;
             reservation.set(traces_bytes(&traces)).await?;
             meter.lock().record_decoded(&traces)?;
@@ -184,11 +267,12 @@ impl QueryEngine {
                 true => Vec::new(),
                 false => source.weights(&trace_ids(&traces)).await?,
             };
-            let part = self.aggregate_traces(traces, weights, plan, &source.info().name).await?;
+            let mut part =
+                self.aggregate_traces(traces, weights, plan, &source.info().name).await?;
+            part.scale(plan, plan.decoded_one_in())?;
             partial.counts.merge(plan, part)?;
         }
-        let thinned = if partial.is_from_rollup { None } else { source.thinned_period().await? };
-        Ok((partial, thinned))
+        Ok(partial)
     }
 
     /// Counts whole, merged traces: the last step, for the split traces that the root has fetched.
@@ -243,4 +327,13 @@ impl QueryEngine {
         };
         self.tasks.compute(count).await?
     }
+}
+
+/// All of the `undecided` traces of a source, or the sample that the plan asks for.
+fn traces_to_decode(undecided: &[u32], plan: &MetricsPlan, source: &str) -> Vec<u32> {
+    let one_in = plan.decoded_one_in() as usize;
+    // Starting with the first run in every source would overrate those with few traces.
+    let first = crc32c::crc32c(source.as_bytes()) as usize % one_in;
+    let runs = undecided.chunks(SAMPLED_RUN_TRACES).skip(first).step_by(one_in);
+    runs.take(if plan.is_exemplars_only() { 1 } else { usize::MAX }).flatten().copied().collect()
 }

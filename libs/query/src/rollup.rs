@@ -31,12 +31,14 @@ pub use self::plan::{RollupPlan, encode_rollup_options};
 pub use self::remote_endpoints::{RecountedCalls, recount_calls};
 pub use self::rows::IndexRollup;
 pub(crate) use self::rows::roll_up;
-pub(crate) use self::source_trees::find_span_trees;
 pub use self::source_trees::{SourceSpanTrees, count_span_trees};
+pub(crate) use self::source_trees::{decoded_span_tree, find_span_trees};
 pub use self::spans::count_trace;
 pub use self::sum::RollupSum;
 use crate::QueryError;
-use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures};
+use crate::engine::{
+    COLUMN_BYTES_PER_SPAN, LeafOutcome, QueryEngine, QueryMeter, add_inspected, failures,
+};
 use crate::memory_size::traces_bytes;
 use crate::source::SpanSource;
 use crate::split::fetch::FetchedTraces;
@@ -46,6 +48,9 @@ use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct PartialRollup {
     pub rollup: Rollup,
+    /// What has to be subtracted from the sums of a checkpoint, because `rollup` has these traces as a
+    /// whole.
+    pub retracted: Rollup,
     /// Split traces that may count.
     pub split: Vec<TraceId>,
     pub inspected: Inspected,
@@ -54,12 +59,14 @@ pub struct PartialRollup {
 impl PartialRollup {
     /// Approximate size in memory.
     pub fn bytes(&self) -> u64 {
-        (self.rollup.bytes() + size_of_val::<[TraceId]>(&self.split)) as u64
+        (self.rollup.bytes() + self.retracted.bytes() + size_of_val::<[TraceId]>(&self.split))
+            as u64
     }
 
     /// The caller [limits](Rollup::limit_cardinality) the sum once it is complete.
     pub fn merge(&mut self, other: PartialRollup) {
         self.rollup.merge(other.rollup);
+        self.retracted.merge(other.retracted);
         self.split.extend(other.split);
         add_inspected(&mut self.inspected, &other.inspected);
     }
@@ -69,8 +76,10 @@ impl PartialRollup {
             RollupFormat::Legacy => self.rollup.encode_legacy(&[1]),
             RollupFormat::Current => self.rollup.encode(),
         };
+        let retracted = (!self.retracted.is_empty()).then(|| self.retracted.encode());
         RollupResponse {
             rollup: rollup.into(),
+            retracted: retracted.unwrap_or_default().into(),
             split_candidates: encode_ids(&self.split).into(),
             inspected: Some(self.inspected),
         }
@@ -81,10 +90,14 @@ impl PartialRollup {
     /// # Errors
     /// [`QueryError`] if the response is malformed.
     pub fn decode(response: &RollupResponse) -> Result<PartialRollup, QueryError> {
-        let rollup = Rollup::decode(&response.rollup, &RollupSelection::STORED);
+        let decode = |bytes| {
+            Rollup::decode(bytes, &RollupSelection::STORED)
+                .map_err(|e| QueryError::bad_request("the response of a leaf", e.to_string()))
+        };
+        let retracted = (!response.retracted.is_empty()).then(|| decode(&response.retracted));
         Ok(PartialRollup {
-            rollup: rollup
-                .map_err(|e| QueryError::bad_request("the response of a leaf", e.to_string()))?,
+            rollup: decode(&response.rollup)?,
+            retracted: retracted.transpose()?.unwrap_or_default(),
             split: decode_ids(&response.split_candidates)?,
             inspected: response.inspected.unwrap_or_default(),
         })
@@ -113,7 +126,7 @@ impl QueryEngine {
         let shared = &sum;
         let mut answers = stream::iter(asked)
             .map(|at| async move { (at, sources[at].roll_up(plan, shared).await) })
-            .buffer_unordered(self.limits.sources_at_once.max(1));
+            .buffer_unordered(self.limits.concurrency(sources, plan.bytes_per_span()));
         while let Some((at, answer)) = answers.next().await {
             let rest =
                 async { self.complete(sources[at].as_ref(), plan, answer?, &mut meter).await };
@@ -154,7 +167,7 @@ impl QueryEngine {
         let (mut reservation, mut bytes) = (memory_budget::new_reservation(), 0);
         let mut answers = stream::iter(0..sources.len())
             .map(|at| async move { (at, sources[at].span_trees(ids, options).await) })
-            .buffer_unordered(self.limits.sources_at_once.max(1));
+            .buffer_unordered(self.limits.concurrency(sources, COLUMN_BYTES_PER_SPAN));
         while let Some((at, answer)) = answers.next().await {
             match answer {
                 Ok(found) => {
@@ -210,7 +223,7 @@ impl QueryEngine {
         let mut meter = QueryMeter::new(&self.limits, &[]);
         meter.record_decoded(&traces)?;
         let rollup = self.count_decoded(traces, plan, &Arc::from("gathered traces")).await?;
-        Ok(PartialRollup { rollup, split: Vec::new(), inspected: meter.finish() })
+        Ok(PartialRollup { rollup, inspected: meter.finish(), ..PartialRollup::default() })
     }
 
     async fn count_decoded(

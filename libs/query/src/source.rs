@@ -17,6 +17,7 @@ use clew_rollup::RollupOptions;
 use clew_traceql::plan::AttributeScope;
 use clew_traceql::value::Static;
 
+use self::block::MetricsCacheSlot;
 use crate::metrics::{MetricsPlan, SourceMetrics};
 use crate::plan::SearchPlan;
 use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees};
@@ -142,6 +143,19 @@ pub trait SpanSource: Send + Sync {
 
     /// The period from which sampling may have removed traces, if the source was sampled.
     async fn thinned_period(&self) -> Result<Option<TimeInterval>, QueryError> {
+        Ok(None)
+    }
+
+    /// Whether it has spans from Zipkin, whose other parts may have any time or none.
+    async fn has_span_parts(&self) -> Result<bool, QueryError> {
+        Ok(false)
+    }
+
+    /// Where the source keeps its result of a metrics query. `None` if it does not.
+    async fn metrics_cache_slot(
+        &self,
+        _plan: &MetricsPlan,
+    ) -> Result<Option<MetricsCacheSlot<'_>>, QueryError> {
         Ok(None)
     }
 

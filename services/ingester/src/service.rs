@@ -176,6 +176,7 @@ fn query_label(question: &Question) -> &'static str {
         Question::SplitIds(_) => "split_ids",
         Question::Metrics(_) => "metrics",
         Question::Rollup(_) => "rollup",
+        Question::CopyPeriod(_) => "copy_period",
     }
 }
 

@@ -54,8 +54,8 @@ pub struct QuerierConfig {
     pub tenant_queries_percent: u32,
     /// Maximum number of queued queries. Further ones are refused with status 429.
     pub queued_queries_max: usize,
-    /// Maximum number of blocks whose spans or columns a query reads at the same time. Eight times
-    /// as many may be opened, or probed by a search.
+    /// Number of blocks whose spans or columns a query reads at the same time. Eight times as many may
+    /// be opened, or probed by a search, and up to 32 times as many as far as its memory allows.
     pub concurrent_reads_max: usize,
     /// How long a query may take, including its time in the queue.
     pub query_timeout: HumanDuration,
@@ -76,8 +76,12 @@ pub struct QuerierConfig {
     /// bucket.
     pub filter_cache_bytes: ByteSize,
     /// The rollups of an hour or a day are merged across blocks and shards if its blocks have at
-    /// least this size. The results are cached in the bucket. 0: never.
+    /// least this size, and recent minutes are summed from eight times as much. The results are
+    /// cached in the bucket. 0: never.
     pub merge_rollups_above: ByteSize,
+    /// A query that meets more split traces than this is evaluated shard by shard, by all queriers.
+    /// With eight times as many in one shard, it also reads a few hours at a time.
+    pub split_set_max: u64,
     /// Deprecated name of `trace_horizon`. It applies if neither that nor `ingester.trace_horizon`
     /// is set.
     pub trace_horizon: HumanDuration,
@@ -135,6 +139,7 @@ impl Default for QuerierConfig {
             disk_cache: DiskCacheConfig::default(),
             filter_cache_bytes: ByteSize::mebi(128),
             merge_rollups_above: ByteSize::mebi(1),
+            split_set_max: 16_384,
             trace_horizon: HumanDuration::seconds(3_600),
             remote_write: RemoteWriteConfig::default(),
             slo: SloConfig::default(),
@@ -195,6 +200,7 @@ impl QuerierConfig {
             cache_bytes: self.cache_bytes,
             filter_cache_bytes: self.filter_cache_bytes,
             merge_rollups_above: self.merge_rollups_above,
+            split_set_max: self.split_set_max,
             trace_horizon: self.trace_horizon,
             rollups: self.rollups.clone(),
             span_buckets: self.span_buckets.clone(),

@@ -5,7 +5,9 @@ use std::sync::Arc;
 use axum::Router;
 use axum::middleware::from_fn_with_state;
 use axum::routing::any;
-use clew_coordinator::{DamageReporter, LeafService, QueryCoordinator, ReadRouter, RollupMerger};
+use clew_coordinator::{
+    DamageReporter, LeafService, QueryCoordinator, ReadRouter, RollupCheckpointer, RollupMerger,
+};
 use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_server::BlockServiceServer;
 use clew_proto::tempopb::streaming_querier_server::{
@@ -179,8 +181,14 @@ impl Querier {
             reporter.run(stop.clone()),
             upkeep,
             merger,
+            self.sum_rollups(stop.clone()),
             self.api.ruler.run(http_client, &stop)
         );
+    }
+
+    /// The part of [`Querier::run`] that writes checkpoints of rollups.
+    pub async fn sum_rollups(&self, stop: StopToken) {
+        Box::pin(RollupCheckpointer::new(&self.api.coordinator).run(stop)).await;
     }
 }
 

@@ -23,7 +23,7 @@ use crate::error::invalid_request;
 use crate::partial::missing::MissingSources;
 use crate::progress::SeriesProgress;
 use crate::queries::metrics::MetricsOutput;
-use crate::request::metrics::MetricsRequest;
+use crate::request::metrics::{MetricsRequest, MetricsSampling};
 
 const SERVICE: &str = "resource.service.name";
 
@@ -300,6 +300,7 @@ impl<'a> SpanVersionReader<'a> {
             series_max: SERIES_MAX,
             as_stored: mode == CountingMode::Stored,
             without_rollups: mode != CountingMode::Rollups,
+            sampling: MetricsSampling::Never,
         };
         let progress = SeriesProgress::default();
         let result = Box::pin(self.coordinator.metrics(self.tenants, &request, &progress)).await?;

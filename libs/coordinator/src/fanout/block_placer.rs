@@ -14,7 +14,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use clew_catalog::{NodeId, ObjectKey};
+use clew_catalog::NodeId;
 use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_client::BlockServiceClient;
 use clew_ring::hash::hash;
@@ -70,21 +70,26 @@ impl BlockPlacer {
         peers: &[PeerQuerier],
         blocks: &[BlockRef],
     ) -> Option<Vec<(Option<PeerQuerier>, Vec<BlockRef>)>> {
+        self.assign(peers, blocks, BlockRef::hash)
+    }
+
+    /// The same for anything with a `key`. The list without a querier is for this process.
+    pub(crate) fn assign<T: Clone>(
+        &self,
+        peers: &[PeerQuerier],
+        items: &[T],
+        key: impl Fn(&T) -> u64,
+    ) -> Option<Vec<(Option<PeerQuerier>, Vec<T>)>> {
         let peers = self.available_peers(peers);
         if peers.iter().all(|(_, peer)| peer.channel.is_none()) {
             return None;
         }
-        let mut lists: Vec<Vec<BlockRef>> = vec![Vec::new(); peers.len()];
-        for block in blocks {
-            // This is random for every object, so there is no need to hash the whole key.
-            let random = match block.object {
-                ObjectKey::Flush(key) => key.random,
-                ObjectKey::Compacted(key) => key.random,
-            };
-            let key = hash(block.block.offset, &random.to_le_bytes());
+        let mut lists: Vec<Vec<T>> = vec![Vec::new(); peers.len()];
+        for item in items {
+            let key = key(item);
             let owner = (0..peers.len()).max_by_key(|at| hash(key, &peers[*at].0.to_le_bytes()));
             if let Some(list) = owner.and_then(|owner| lists.get_mut(owner)) {
-                list.push(block.clone());
+                list.push(item.clone());
             }
         }
         let groups = peers.into_iter().map(|(_, peer)| peer.channel.is_some().then_some(peer));

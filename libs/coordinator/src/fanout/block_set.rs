@@ -17,7 +17,7 @@ pub(crate) fn encode(blocks: &[BlockRef]) -> BlockSet {
     let mut lists: Vec<&Arc<[TraceId]>> = Vec::new();
     let mut names: Vec<&DeletedNames> = Vec::new();
     let mut set = BlockSet::default();
-    for BlockRef { object, block, deleted, deleted_names } in blocks {
+    for BlockRef { object, block, deleted, deleted_names, is_rollup_only, is_summed } in blocks {
         // Most blocks share their list of deleted traces with others, or have none.
         let known = lists.iter().rposition(|list| Arc::ptr_eq(list, deleted));
         let deleted = match known {
@@ -48,6 +48,13 @@ pub(crate) fn encode(blocks: &[BlockRef]) -> BlockSet {
             splits: block.splits,
             deleted: u32::try_from(deleted).unwrap_or(u32::MAX),
             deleted_names: u32::try_from(deleted_names).unwrap_or(u32::MAX),
+            is_rollup_only: *is_rollup_only,
+            is_summed: *is_summed,
+            id_range: block
+                .ids
+                .map(|(low, high)| encode_ids([&low, &high]))
+                .unwrap_or_default()
+                .into(),
         });
     }
     set.deleted = lists.into_iter().map(|list| encode_ids(list.iter()).into()).collect();
@@ -81,6 +88,7 @@ pub(crate) fn decode(
             && u64::from(block.tail_length) <= block.length;
         let list = usize::try_from(block.deleted).ok().and_then(|list| lists.get(list));
         let names = usize::try_from(block.deleted_names).ok().and_then(|list| names.get(list));
+        let id_range = decode_ids(&block.id_range).map_err(to_service_error)?;
         match list.zip(names) {
             Some((list, names)) if fits => Ok(BlockRef {
                 object,
@@ -94,11 +102,12 @@ pub(crate) fn decode(
                     spans: block.spans,
                     traces: block.traces,
                     splits: block.splits,
-                    // The caller has already checked the IDs.
-                    ids: None,
+                    ids: id_range.first().copied().zip(id_range.get(1).copied()),
                 },
                 deleted: Arc::clone(list),
                 deleted_names: names.clone(),
+                is_rollup_only: block.is_rollup_only,
+                is_summed: block.is_summed,
             }),
             _ => Err(invalid(format!("block {object} is out of bounds"))),
         }
@@ -136,6 +145,8 @@ mod tests {
 
     fn block(through: u64, deleted: &Arc<[TraceId]>) -> BlockRef {
         BlockRef {
+            is_rollup_only: false,
+            is_summed: true,
             object: ObjectKey::flush(ShardId(3), Incarnation(2), through, 77),
             block: TenantBlock {
                 tenant: TenantId::single(),

@@ -45,7 +45,10 @@ impl QueryCoordinator {
         let remote = groups.into_iter().map(|(peer, list)| async move {
             let response = match &peer {
                 None => self.blocks.execute(&list, query).await,
-                Some(peer) => self.query_peer(peer, &list, query).await,
+                Some(peer) => {
+                    let remote = |client| self.ask_peer(client, &list, query);
+                    self.call_hedged(peer, remote, self.blocks.execute(&list, query)).await
+                }
             };
             (list, response)
         });
@@ -69,16 +72,16 @@ impl QueryCoordinator {
         self.metrics.cache_bytes.set(i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 
-    /// Runs a leaf query on a peer. If the peer fails or is slow, this process reads the blocks.
-    async fn query_peer<Q: LeafQuery>(
+    /// Has a peer do some work. If the peer fails or is slow, `local` does it in this process.
+    pub(crate) async fn call_hedged<T, F: Future<Output = Result<T, Status>>>(
         &self,
         peer: &PeerQuerier,
-        blocks: &[BlockRef],
-        query: &Q,
-    ) -> Result<BlockResults<Q::Response>, ServiceError> {
+        remote: impl FnOnce(BlockClient) -> F,
+        local: impl Future<Output = Result<T, ServiceError>>,
+    ) -> Result<T, ServiceError> {
         self.placer.hedges.earn();
         let calls = &self.metrics.block_calls;
-        let mut remote = pin!(self.call_peer(peer, blocks, query));
+        let (mut remote, mut local) = (pin!(self.call_peer(peer, remote)), pin!(local));
         let response = loop {
             let hedge_timer = pin!(self.clock.sleep(self.placer.hedge_after));
             match select(remote.as_mut(), hedge_timer).await {
@@ -86,8 +89,7 @@ impl QueryCoordinator {
                 Either::Right(_) if self.placer.may_hedge(&peer.node) => {}
                 Either::Right(_) => continue,
             }
-            let local = pin!(self.blocks.execute(blocks, query));
-            match select(remote, local).await {
+            match select(remote, local.as_mut()).await {
                 Either::Left((Ok(Some(response)), _)) => break Ok(Some(response)),
                 Either::Left((_, local)) => {
                     calls.with_label_values(&["failed"]).inc();
@@ -107,7 +109,7 @@ impl QueryCoordinator {
             }
             None => {
                 calls.with_label_values(&["failed"]).inc();
-                self.blocks.execute(blocks, query).await
+                local.await
             }
         }
     }
@@ -116,34 +118,16 @@ impl QueryCoordinator {
     ///
     /// # Errors
     /// [`ServiceError`] if the request is invalid, because it would fail elsewhere as well.
-    async fn call_peer<Q: LeafQuery>(
+    async fn call_peer<T, F: Future<Output = Result<T, Status>>>(
         &self,
         peer: &PeerQuerier,
-        blocks: &[BlockRef],
-        query: &Q,
-    ) -> Result<Option<BlockResults<Q::Response>>, ServiceError> {
+        call: impl FnOnce(BlockClient) -> F,
+    ) -> Result<Option<T>, ServiceError> {
         let Some(channel) = peer.channel.clone() else { return Ok(None) };
-        let mut client = BlockClient::new(channel)
+        let client = BlockClient::new(channel)
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        let tenant = blocks.first().map(|block| block.block.tenant.to_string());
-        let request = LeafRequest {
-            tenant: tenant.unwrap_or_default(),
-            place: Some(Place::Blocks(block_set::encode(blocks))),
-            question: Some(query.message()),
-        };
-        let response = match self.supports_leaf_requests() {
-            true => client.ask(request).await,
-            false => legacy_rpc::query_peer(client, request).await,
-        };
-        let read = response.and_then(|response| {
-            let response = response.into_inner();
-            let failed = block_set::decode_failures(response.failed);
-            let value =
-                decode_leaf_response(query, response.answer).map_err(invalid_response_error)?;
-            Ok(BlockResults { value, failed })
-        });
-        match read {
+        match call(client).await {
             Ok(response) => {
                 self.placer.record_success(&peer.node);
                 Ok(Some(response))
@@ -156,6 +140,27 @@ impl QueryCoordinator {
                 Ok(None)
             }
         }
+    }
+
+    async fn ask_peer<Q: LeafQuery>(
+        &self,
+        mut client: BlockClient,
+        blocks: &[BlockRef],
+        query: &Q,
+    ) -> Result<BlockResults<Q::Response>, Status> {
+        let tenant = blocks.first().map(|block| block.block.tenant.to_string());
+        let request = LeafRequest {
+            tenant: tenant.unwrap_or_default(),
+            place: Some(Place::Blocks(block_set::encode(blocks))),
+            question: Some(query.message()),
+        };
+        let response = match self.supports_leaf_requests() {
+            true => client.ask(request).await,
+            false => legacy_rpc::query_peer(client, request).await,
+        };
+        let response = response?.into_inner();
+        let value = decode_leaf_response(query, response.answer).map_err(invalid_response_error)?;
+        Ok(BlockResults { value, failed: block_set::decode_failures(response.failed) })
     }
 
     /// Adds the blocks that could not be read to `missing`, and reports damaged ones.
@@ -181,7 +186,7 @@ impl QueryCoordinator {
 }
 
 /// Blames an invalid response on the peer that sent it.
-fn invalid_response_error(error: ServiceError) -> Status {
+pub(crate) fn invalid_response_error(error: ServiceError) -> Status {
     Status::internal(error.message)
 }
 

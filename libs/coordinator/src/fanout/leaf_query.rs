@@ -79,6 +79,9 @@ pub(crate) struct TagValuesLeafQuery<'a>(pub(crate) &'a query::TagValuesRequest)
 /// Lists traces that may have spans elsewhere.
 pub(crate) struct SplitIdsLeafQuery;
 
+/// Finds the period in which other sources may have copies or parts of spans.
+pub(crate) struct CopyPeriodLeafQuery;
+
 /// A metrics query, with its plan.
 pub(crate) struct MetricsLeafQuery<'a> {
     pub(crate) request: &'a query::MetricsRequest,
@@ -262,6 +265,31 @@ impl LeafQuery for RollupLeafQuery<'_> {
         sources: &[Arc<dyn SpanSource>],
     ) -> Result<LeafOutcome<Self::Response>, QueryError> {
         engine.roll_up(sources, self.0).await
+    }
+
+    fn has_legacy_rpc(&self) -> bool {
+        false
+    }
+}
+
+#[async_trait]
+impl LeafQuery for CopyPeriodLeafQuery {
+    type Response = query::CopyPeriodResponse;
+
+    fn message(&self) -> Message {
+        Message::CopyPeriod(query::CopyPeriodRequest {})
+    }
+
+    fn decode_response(&self, answer: Answer) -> Result<Option<Self::Response>, QueryError> {
+        Ok(if let Answer::CopyPeriod(answer) = answer { Some(answer) } else { None })
+    }
+
+    async fn execute(
+        &self,
+        engine: &QueryEngine,
+        sources: &[Arc<dyn SpanSource>],
+    ) -> Result<LeafOutcome<Self::Response>, QueryError> {
+        Ok(engine.copy_period(sources).await)
     }
 
     fn has_legacy_rpc(&self) -> bool {

@@ -14,7 +14,7 @@ use clew_proto::query::v1::{
     BlockFailure, BlockFetchRequest, BlockFetchResponse, BlockSearchRequest, BlockSearchResponse,
     BlockSet, BlockSplitIdsRequest, BlockSplitIdsResponse, BlockTagNamesRequest,
     BlockTagNamesResponse, BlockTagValuesRequest, BlockTagValuesResponse, LeafRequest,
-    LeafResponse, SplitIdsRequest, SplitIdsResponse,
+    LeafResponse, ShardGroupRequest, ShardGroupResponse, SplitIdsRequest, SplitIdsResponse,
 };
 use clew_runtime::ServiceError;
 use tokio::sync::Semaphore;
@@ -27,12 +27,14 @@ use crate::coordinator::QueryCoordinator;
 pub struct LeafService {
     coordinator: Arc<QueryCoordinator>,
     running: Arc<Semaphore>,
+    /// Groups of shards wait for leaves, so they must not take the permits of these.
+    running_groups: Arc<Semaphore>,
 }
 
 impl LeafService {
     pub fn new(coordinator: Arc<QueryCoordinator>) -> LeafService {
-        let running = Arc::new(Semaphore::new(coordinator.config.concurrent_queries_max));
-        LeafService { coordinator, running }
+        let permits = || Arc::new(Semaphore::new(coordinator.config.concurrent_queries_max));
+        LeafService { running: permits(), running_groups: permits(), coordinator }
     }
 
     pub fn server(self) -> BlockServiceServer<LeafService> {
@@ -44,10 +46,11 @@ impl LeafService {
     /// Runs a call once it has a permit, within the query timeout.
     async fn run<T>(
         &self,
+        permits: &Semaphore,
         work: impl Future<Output = Result<T, ServiceError>>,
     ) -> Result<Response<T>, Status> {
         let admitted = async {
-            let permit = self.running.acquire().await;
+            let permit = permits.acquire().await;
             let _permit = permit.map_err(|_| Status::unavailable("shutting down"))?;
             Ok(Response::new(work.await?))
         };
@@ -68,7 +71,7 @@ impl LeafService {
     ) -> Result<(Option<Answer>, Vec<BlockFailure>), Status> {
         let request = legacy_leaf_request(tenant, blocks, question);
         let LeafResponse { answer, failed } =
-            self.run(self.coordinator.execute_leaf(request)).await?.into_inner();
+            self.run(&self.running, self.coordinator.execute_leaf(request)).await?.into_inner();
         Ok((answer, failed))
     }
 }
@@ -85,7 +88,18 @@ fn legacy_leaf_request(tenant: &str, blocks: Option<BlockSet>, question: Questio
 #[tonic::async_trait]
 impl BlockService for LeafService {
     async fn ask(&self, request: Request<LeafRequest>) -> Result<Response<LeafResponse>, Status> {
-        self.run(self.coordinator.execute_leaf(request.into_inner())).await
+        self.run(&self.running, self.coordinator.execute_leaf(request.into_inner())).await
+    }
+
+    async fn evaluate_shards(
+        &self,
+        request: Request<ShardGroupRequest>,
+    ) -> Result<Response<ShardGroupResponse>, Status> {
+        self.run(
+            &self.running_groups,
+            Box::pin(self.coordinator.serve_shard_group(request.into_inner())),
+        )
+        .await
     }
 
     async fn search(

@@ -74,7 +74,7 @@ pub(crate) async fn query_shard(
             let place = cut.map(Place::Head);
             client.ask(LeafRequest { tenant, place, question }).await
         }
-        Some(Question::SplitIds(_)) | None => Err(unsupported_error()),
+        Some(Question::SplitIds(_) | Question::CopyPeriod(_)) | None => Err(unsupported_error()),
     }
 }
 
@@ -115,7 +115,9 @@ pub(crate) async fn query_peer(
             let query::BlockSplitIdsResponse { split_ids, failed } = answer.into_inner();
             (Some(Answer::SplitIds(query::SplitIdsResponse { split_ids })), failed)
         }
-        Some(Question::Metrics(_) | Question::Rollup(_)) | None => return Err(unsupported_error()),
+        Some(Question::Metrics(_) | Question::Rollup(_) | Question::CopyPeriod(_)) | None => {
+            return Err(unsupported_error());
+        }
     };
     Ok(Response::new(LeafResponse { answer, failed }))
 }

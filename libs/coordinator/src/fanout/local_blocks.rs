@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use clew_block::BlockFooter;
 use clew_model::{ErrorKind, TraceId};
 use clew_query::{
     BlockCache, BlockReader, DiskCache, LeafOutcome, QueryEngine, QueryError, QueryLimits,
@@ -22,6 +23,9 @@ const CACHE_SHARE: u64 = 8;
 
 /// The minimum default size of the cache.
 const CACHE_BYTES_MIN: u64 = 128 << 20;
+
+/// The blocks that a query reads at once get its memory divided by this.
+const CONCURRENT_READS_SHARE: u64 = 4;
 
 /// Runs leaf queries on blocks in this process, and owns their caches.
 pub(crate) struct BlockExecutor {
@@ -45,6 +49,7 @@ impl BlockExecutor {
             inspected_spans_max: query.inspected_spans_max,
             fetched_bytes_max: query.fetched_bytes_max.0,
             sources_at_once: config.concurrent_reads_max,
+            concurrent_bytes_max: deps.reads.query_limit() / CONCURRENT_READS_SHARE,
             tags_bytes_max: query.tag_values_bytes_max.0,
             samples_max: query.samples_max,
             ..QueryLimits::default()
@@ -92,6 +97,10 @@ impl BlockExecutor {
     pub(crate) fn sources(&self, blocks: &[BlockRef]) -> Vec<Arc<dyn SpanSource>> {
         let sources = self.reader.sources(blocks.iter().map(block_location));
         sources.map(|source| Arc::new(source) as Arc<dyn SpanSource>).collect()
+    }
+
+    pub(crate) async fn footer(&self, block: &BlockRef) -> Result<BlockFooter, ServiceError> {
+        self.reader.source(block_location(block)).footer().await.map_err(to_service_error)
     }
 
     /// The blocks that may contain one of the traces, as far as that is known without reading.

@@ -96,6 +96,19 @@ pub(crate) enum ReadStep<T> {
     Moved,
 }
 
+pub(crate) type StepResult<T> = Result<ReadStep<T>, ServiceError>;
+
+/// The value of a [`ReadStep`] that is done. Otherwise, returns from the function, as `ready!` does.
+macro_rules! done {
+    ($step:expr) => {
+        match $step {
+            ReadStep::Done(value) => value,
+            ReadStep::Moved => return Ok(ReadStep::Moved),
+        }
+    };
+}
+pub(crate) use done;
+
 /// Collects the results of all tenants. Fails only if there are none.
 fn join_tenants<T>(
     tenants: &[TenantId],

@@ -49,7 +49,7 @@ pub(crate) fn period_inputs(
     let Some((start, end)) = starts.min().zip(ends.max()) else { return inputs };
     // One more minute on both sides, because times are rounded to minutes below.
     let range = time_range(&(start.saturating_sub(1)..end.saturating_add(1))).widened(horizon);
-    for block in &snapshot.select_blocks(range, |_, _| true) {
+    for block in &snapshot.select_blocks(range, |_| true) {
         let (place, mut block_digest) = (&block.block, None);
         let near = RequestRange { start: place.min_time, end: place.time_bound() }.widened(horizon);
         for length in [HOUR, DAY] {

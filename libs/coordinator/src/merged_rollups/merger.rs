@@ -9,22 +9,18 @@ use std::time::Duration;
 
 use clew_catalog::CatalogView;
 use clew_metastore_client::ViewScope;
-use clew_model::{ErrorKind, TenantId};
-use clew_query::RollupPlan;
-use clew_rollup::{
-    DEFAULT_DIMENSIONS, FamilySet, Minute, RollupOptions, RollupSelection, RollupWriter,
-    SeriesFamily, ServiceSet, to_minute,
-};
-use clew_runtime::{ServiceError, StopToken, memory_budget};
+use clew_model::TenantId;
+use clew_query::{PartialRollup, RollupPlan};
+use clew_rollup::{FamilySet, Minute, RollupOptions, RollupSelection, to_minute};
+use clew_runtime::{ServiceError, StopToken};
 
 use super::fingerprint::{PeriodInputs, period_inputs};
 use super::period::{DAY, HOUR, RollupPeriod};
 use super::reader::MERGED_FAMILIES;
 use super::store::MergedRollupKey;
+use super::writer::{merge_error, require_complete, select_all};
 use crate::coordinator::QueryCoordinator;
-use crate::fanout::run::ReadStep;
 use crate::partial::missing::MissingSources;
-use crate::queries::rollups::TenantRollups;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::timeout::with_timeout;
 
@@ -49,15 +45,11 @@ const VIEW_TIMEOUT: Duration = Duration::from_secs(30);
 const HOURS_AGE_MAX: u32 = 7 * DAY;
 const DAYS_AGE_MAX: u32 = 100 * DAY;
 
-/// Services are merged in up to this many partitions, if they do not fit into the memory of a query.
-const PARTITIONS_MAX: u32 = 256;
-
 /// The periods that should have a merged rollup, with their tenants.
 type WantedRollups = BTreeMap<MergedRollupKey, TenantId>;
 
 pub struct RollupMerger<'a> {
     coordinator: &'a QueryCoordinator,
-    view: Option<Arc<CatalogView>>,
     /// What the previous round wanted.
     wanted: WantedRollups,
     /// When the bucket was last found to have exactly those.
@@ -69,7 +61,6 @@ impl RollupMerger<'_> {
     pub fn new(coordinator: &QueryCoordinator) -> RollupMerger<'_> {
         RollupMerger {
             coordinator,
-            view: None,
             wanted: WantedRollups::new(),
             complete_at: None,
             failed_at: BTreeMap::new(),
@@ -81,7 +72,7 @@ impl RollupMerger<'_> {
         let mut pause = ROUND_INTERVAL;
         while stop.run_until_stopped(clock.sleep(pause)).await.is_some() {
             let began = clock.monotonic();
-            match stop.run_until_stopped(self.round()).await {
+            match stop.run_until_stopped(Box::pin(self.round())).await {
                 Some(Ok(unmerged)) => {
                     metrics.unmerged_periods.set(i64::try_from(unmerged).unwrap_or(i64::MAX));
                     metrics.merge_rounds.inc();
@@ -96,14 +87,12 @@ impl RollupMerger<'_> {
     /// Returns the number of periods that are still to be merged.
     async fn round(&mut self) -> Result<usize, ServiceError> {
         let coordinator = self.coordinator;
-        let (queriers, options) = (coordinator.router.queriers(), coordinator.rollup_options());
-        let first = queriers.iter().min_by_key(|querier| &querier.node);
-        if options.is_legacy() || first.is_some_and(|querier| querier.channel.is_some()) {
+        let options = coordinator.rollup_options();
+        let Some(view) = coordinator.view_for_sums().await? else {
             *self = RollupMerger::new(coordinator);
             return Ok(0);
-        }
-        self.refresh_view().await?;
-        let (wanted, began) = (self.wanted_rollups(&options), coordinator.clock.monotonic());
+        };
+        let (wanted, began) = (self.wanted_rollups(&view, &options), coordinator.clock.monotonic());
         let before = std::mem::replace(&mut self.wanted, wanted);
         let is_listed = self.complete_at.is_some_and(|at| began < at + LISTING_INTERVAL);
         if is_listed && before == self.wanted {
@@ -139,18 +128,12 @@ impl RollupMerger<'_> {
         Ok(unmerged)
     }
 
-    async fn refresh_view(&mut self) -> Result<(), ServiceError> {
-        let QueryCoordinator { catalog, clock, .. } = self.coordinator;
-        let view = Box::pin(catalog.current_view(ViewScope::default(), self.view.clone()));
-        let view = with_timeout(clock, VIEW_TIMEOUT, view).await;
-        self.view = Some(view.ok_or_else(|| merge_error("the metastore does not respond"))??);
-        Ok(())
-    }
-
-    fn wanted_rollups(&self, options: &RollupOptions) -> WantedRollups {
+    fn wanted_rollups(&self, view: &Arc<CatalogView>, options: &RollupOptions) -> WantedRollups {
         let (coordinator, mut wanted) = (self.coordinator, WantedRollups::new());
         let bytes_min = coordinator.config.merge_rollups_above.0;
-        let Some(view) = self.view.as_ref().filter(|_| bytes_min > 0) else { return wanted };
+        if bytes_min == 0 {
+            return wanted;
+        }
         let periods = recent_periods(to_minute(coordinator.clock.now_unix().0));
         for tenant in view.tenants() {
             if view.blocks(tenant).map(|(_, block)| block.length).sum::<u64>() < bytes_min {
@@ -179,11 +162,23 @@ fn recent_periods(now: Minute) -> BTreeSet<RollupPeriod> {
     periods(HOUR, 0..HOURS_AGE_MAX).chain(periods(DAY, DAY..DAYS_AGE_MAX)).collect()
 }
 
-fn merge_error(cause: impl std::fmt::Display) -> ServiceError {
-    ServiceError::new(ErrorKind::Unavailable, "merged_rollup", cause.to_string())
-}
-
 impl QueryCoordinator {
+    /// The catalog of all tenants, or `None` if it is not up to this querier to sum their rollups.
+    pub(crate) async fn view_for_sums(&self) -> Result<Option<Arc<CatalogView>>, ServiceError> {
+        let (mut known, queriers) = (self.cluster_view.lock().await, self.router.queriers());
+        let first = queriers.iter().min_by_key(|querier| &querier.node);
+        if self.rollup_options().is_legacy()
+            || first.is_some_and(|querier| querier.channel.is_some())
+        {
+            *known = None;
+            return Ok(None);
+        }
+        let view = Box::pin(self.catalog.current_view(ViewScope::default(), known.clone()));
+        let view = with_timeout(&self.clock, VIEW_TIMEOUT, view).await;
+        *known = Some(view.ok_or_else(|| merge_error("the metastore does not respond"))??);
+        Ok(known.clone())
+    }
+
     /// Computes and stores a merged rollup. Returns `false` if it is too early for that.
     async fn merge_period(
         &self,
@@ -192,14 +187,10 @@ impl QueryCoordinator {
         options: &RollupOptions,
     ) -> Result<bool, ServiceError> {
         let (period, mut snapshot) = (key.period, self.snapshot(tenant, None).await?);
-        // Named dimensions are read from the spans of blocks whose rollups lack them.
-        let dimensions = DEFAULT_DIMENSIONS.map(Arc::from).into_iter();
         let selection = RollupSelection {
-            minutes: period.minutes(),
             step: period.steps()[0],
             families: FamilySet::from_slice(&MERGED_FAMILIES),
-            dimensions: Some(dimensions.chain(options.dimensions.iter().cloned()).collect()),
-            ..RollupSelection::STORED
+            ..select_all(period.minutes(), options)
         };
         let plan = RollupPlan::new(selection).with_options(options.clone());
         let inputs = period_inputs(&snapshot, [period], options, self.horizon());
@@ -211,65 +202,18 @@ impl QueryCoordinator {
         }
         snapshot.cuts.clear();
         snapshot.head_split_ids.clear();
-        let mut partitions = 1;
-        loop {
-            let merge = Box::pin(self.merge_partitions(&snapshot, &plan, key, partitions));
-            match self.reads.run_root(tenant.as_str(), merge).await {
-                Err(error)
-                    if memory_budget::is_too_large(&error) && partitions < PARTITIONS_MAX =>
-                {
-                    partitions *= 4;
-                }
-                result => return result.map(|()| true),
-            }
-        }
-    }
-
-    async fn merge_partitions(
-        &self,
-        snapshot: &TenantSnapshot,
-        plan: &RollupPlan,
-        key: MergedRollupKey,
-        partitions: u32,
-    ) -> Result<(), ServiceError> {
-        let writer = RollupWriter::new(plan.options().clone(), &key.period.steps());
-        let mut writer = writer.map_err(merge_error)?.with_all_tables();
-        let mut written = memory_budget::new_reservation();
-        for by_server in [false, true] {
-            for number in 0..partitions {
-                let mut selection = plan.selection().clone();
-                if by_server {
-                    selection.families = FamilySet::from_slice(&[SeriesFamily::Calls]);
-                    selection.servers = ServiceSet::partition(number, partitions);
-                } else {
-                    selection.services = ServiceSet::partition(number, partitions);
-                }
-                let TenantRollups { rollup, mut reservation } =
-                    self.read_completely(snapshot, &plan.with_selection(selection)).await?;
-                // The writer makes copies in longer steps and without names.
-                reservation.grow(reservation.bytes()).await?;
-                let add = move || match by_server {
-                    true => writer.add_calls_by_server(&rollup).map(|()| writer),
-                    false => writer.add(&rollup).map(|()| writer),
-                };
-                writer = self.compute(add).await?.map_err(merge_error)?;
-                written.set(2 * writer.bytes()).await?;
-            }
-        }
-        let body = self.compute(move || writer.finish()).await?;
-        self.merged_rollups.put(key, body.into()).await
-    }
-
-    /// Fails if a block cannot be read. Queries report quarantined and lost blocks themselves.
-    async fn read_completely(
-        &self,
-        snapshot: &TenantSnapshot,
-        plan: &RollupPlan,
-    ) -> Result<TenantRollups, ServiceError> {
-        let mut missing = MissingSources::default();
-        match self.read_rollups(snapshot, plan, true, &mut missing).await? {
-            ReadStep::Done(rollups) if !missing.is_temporary() => Ok(rollups),
-            _ => Err(merge_error(missing.message().unwrap_or_default())),
-        }
+        let snapshot = &snapshot;
+        let read = |plan| async move {
+            let mut missing = MissingSources::default();
+            let step = self.read_rollups(snapshot, &plan, true, &mut missing).await?;
+            Ok(PartialRollup {
+                rollup: require_complete(step, &missing)?.rollup,
+                ..PartialRollup::default()
+            })
+        };
+        let sum = self
+            .encode_sum(tenant, &plan, &period.steps(), &mut 1, &|plan| Box::pin(read(plan)))
+            .await?;
+        self.merged_rollups.put(key, sum.added.into()).await.map(|()| true)
     }
 }

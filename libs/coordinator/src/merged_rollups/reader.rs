@@ -8,10 +8,11 @@ use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupSelection, SeriesFamily
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::stream::{self, StreamExt};
+use tokio::sync::Mutex;
 
 use super::fingerprint::period_inputs;
 use super::period::{PeriodSlice, cover, time_range};
-use super::store::{DAMAGED, MergedRollupKey, damaged};
+use super::store::{DAMAGED, MergedRollupKey, StoredRollup, damaged};
 use crate::coordinator::QueryCoordinator;
 use crate::fanout::leaf_query::RollupLeafQuery;
 use crate::fanout::run::ReadStep;
@@ -46,9 +47,11 @@ impl QueryCoordinator {
         for slice in self.slices_without_head_spans(snapshot, plan, &slices).await {
             let part = RollupSelection { minutes: slice.minutes.clone(), ..selection.clone() };
             // A sum of its own, so that nothing counts twice if the read fails halfway.
-            let (of_slice, mut slice_reservation) =
-                (RollupSum::default(), memory_budget::new_reservation());
-            match self.read_slice(slice, &part, &of_slice, &mut slice_reservation).await? {
+            let (of_slice, slice_reservation) =
+                (RollupSum::default(), Mutex::new(memory_budget::new_reservation()));
+            let stored =
+                StoredRollup { object: slice.key.to_string().into(), bytes: 0..slice.size };
+            match self.read_stored_rollup(&stored, &part, &of_slice, &slice_reservation).await? {
                 Ok(()) => {
                     let total = sum.clone();
                     self.compute(move || total.add(of_slice.take())).await?;
@@ -80,7 +83,7 @@ impl QueryCoordinator {
     ) -> Vec<MergedRollupSlice> {
         let (selection, options) = (plan.selection(), plan.options());
         let range = time_range(&selection.minutes);
-        let blocks = snapshot.select_blocks(range, |_, _| true);
+        let blocks = snapshot.select_blocks(range, |_| true);
         let block_bytes: u64 = blocks.iter().map(|block| block.block.length).sum();
         let bytes_min = self.config.merge_rollups_above.0;
         let has_details = selection.families.iter().all(|family| MERGED_FAMILIES.contains(&family))
@@ -147,19 +150,19 @@ impl QueryCoordinator {
     }
 
     /// The outer error ends the query. After the inner one, it reads the blocks instead.
-    async fn read_slice(
+    pub(crate) async fn read_stored_rollup(
         &self,
-        &MergedRollupSlice { key, size, .. }: &MergedRollupSlice,
+        stored: &StoredRollup,
         selection: &RollupSelection,
         sum: &RollupSum,
-        reservation: &mut MemoryReservation,
+        reservation: &Mutex<MemoryReservation>,
     ) -> Result<Result<(), ServiceError>, ServiceError> {
-        let directory = match self.merged_rollups.directory(key, size).await {
+        let directory = match self.merged_rollups.directory(stored).await {
             Ok(directory) => directory,
             Err(error) => return Ok(Err(error)),
         };
         let mut reads = stream::iter(directory.ranges(selection))
-            .map(|range| self.merged_rollups.chunks(key, size, range))
+            .map(|range| self.merged_rollups.chunks(stored, range))
             .buffered(READS_AT_ONCE);
         while let Some(chunks) = reads.next().await {
             let (total, selection) = (sum.clone(), selection.clone());
@@ -170,7 +173,7 @@ impl QueryCoordinator {
             if let Err(error) = self.compute(add).await? {
                 return Ok(Err(error));
             }
-            reservation.set(sum.bytes()).await?;
+            reservation.lock().await.set(sum.bytes()).await?;
         }
         Ok(Ok(()))
     }

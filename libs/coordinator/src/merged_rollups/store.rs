@@ -34,7 +34,7 @@ pub(crate) struct MergedRollupKey {
     fingerprint: u128,
 }
 
-fn tenant_hash(tenant: &TenantId) -> u64 {
+pub(crate) fn tenant_hash(tenant: &TenantId) -> u64 {
     hash(0, tenant.as_str().as_bytes())
 }
 
@@ -65,6 +65,14 @@ impl std::fmt::Display for MergedRollupKey {
     }
 }
 
+/// Where a rollup is stored. The bytes are part of the keys of caches, because a deleted object may be
+/// written again with another layout.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct StoredRollup {
+    pub(crate) object: Arc<str>,
+    pub(crate) bytes: Range<u64>,
+}
+
 /// Merged rollups with their sizes.
 pub(crate) type MergedRollupListing = BTreeMap<MergedRollupKey, u64>;
 
@@ -73,11 +81,11 @@ pub(crate) struct MergedRollupStore {
     clock: Clock,
     /// By the hash of the tenant, with the time at which they were listed.
     listings: Mutex<BTreeMap<u64, (Duration, Arc<MergedRollupListing>)>>,
-    directories: Cache<String, Arc<RollupDirectory>>,
-    chunks: Cache<(String, Range<u64>), Bytes>,
+    directories: Cache<StoredRollup, Arc<RollupDirectory>>,
+    chunks: Cache<(StoredRollup, Range<u64>), Bytes>,
 }
 
-fn bucket_error(error: BucketError) -> ServiceError {
+pub(crate) fn bucket_error(error: BucketError) -> ServiceError {
     ServiceError::new(error.kind(), "merged_rollup", error.to_string())
 }
 
@@ -150,20 +158,18 @@ impl MergedRollupStore {
         deleted.map_err(bucket_error)
     }
 
-    /// The directory of a merged rollup of `size` bytes.
     pub(crate) async fn directory(
         &self,
-        key: MergedRollupKey,
-        size: u64,
+        stored: &StoredRollup,
     ) -> Result<Arc<RollupDirectory>, ServiceError> {
-        let cache_key = cache_key(key, size);
+        let cache_key = stored.clone();
         if let Some(directory) = self.directories.get(&cache_key) {
             return Ok(directory);
         }
-        let mut start = self.read(key, size, 0..DIRECTORY_READ_BYTES).await?;
+        let mut start = self.read(stored, 0..DIRECTORY_READ_BYTES).await?;
         let length = RollupDirectory::length(&start).map_err(damaged)?;
         if length > DIRECTORY_READ_BYTES {
-            start = self.read(key, size, 0..length).await?;
+            start = self.read(stored, 0..length).await?;
         }
         let directory = Arc::new(RollupDirectory::parse(&start).map_err(damaged)?);
         self.directories.insert(cache_key, Arc::clone(&directory));
@@ -173,15 +179,14 @@ impl MergedRollupStore {
     /// The chunks in one of the ranges of the directory.
     pub(crate) async fn chunks(
         &self,
-        key: MergedRollupKey,
-        size: u64,
+        stored: &StoredRollup,
         range: Range<u64>,
     ) -> Result<Bytes, ServiceError> {
-        let cache_key = (cache_key(key, size), range.clone());
+        let cache_key = (stored.clone(), range.clone());
         if let Some(chunks) = self.chunks.get(&cache_key) {
             return Ok(chunks);
         }
-        let chunks = self.read(key, size, range.clone()).await?;
+        let chunks = self.read(stored, range.clone()).await?;
         if chunks.len() as u64 != range.end - range.start {
             return Err(ServiceError::new(ErrorKind::Internal, DAMAGED, "it ends too early"));
         }
@@ -190,20 +195,13 @@ impl MergedRollupStore {
         Ok(chunks)
     }
 
-    async fn read(
-        &self,
-        key: MergedRollupKey,
-        size: u64,
-        range: Range<u64>,
-    ) -> Result<Bytes, ServiceError> {
-        let range = range.start.min(size)..range.end.min(size);
-        self.bucket.get_range(&key.to_string(), range).await.map_err(bucket_error)
+    async fn read(&self, stored: &StoredRollup, range: Range<u64>) -> Result<Bytes, ServiceError> {
+        let in_object = |at: u64| stored.bytes.start.saturating_add(at).min(stored.bytes.end);
+        self.bucket
+            .get_range(&stored.object, in_object(range.start)..in_object(range.end))
+            .await
+            .map_err(bucket_error)
     }
-}
-
-/// Includes the size, because a deleted rollup may be written again with another layout.
-fn cache_key(key: MergedRollupKey, size: u64) -> String {
-    format!("{key} {size}")
 }
 
 #[cfg(test)]

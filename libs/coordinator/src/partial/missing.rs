@@ -55,6 +55,21 @@ impl MissingSources {
         }
     }
 
+    /// The sources with their causes, and the reasons, for the response of a group of shards.
+    pub(crate) fn encode(self) -> (BTreeMap<String, String>, Vec<String>) {
+        (self.sources, self.reasons.into_iter().map(str::to_owned).collect())
+    }
+
+    pub(crate) fn decode(sources: BTreeMap<String, String>, reasons: &[String]) -> MissingSources {
+        let known = |reason: &String| {
+            ["shard", "trace", "trace_too_large"].into_iter().find(|known| known == reason)
+        };
+        MissingSources {
+            sources,
+            reasons: reasons.iter().map(|reason| known(reason).unwrap_or("block")).collect(),
+        }
+    }
+
     pub fn contains(&self, source: &str) -> bool {
         self.sources.contains_key(source)
     }

@@ -11,7 +11,7 @@ use clew_traceql::series::{Exemplar, StepSeries};
 
 use crate::coordinator::QueryCoordinator;
 use crate::progress::SeriesProgress;
-use crate::request::metrics::MetricsParams;
+use crate::request::metrics::{MetricsParams, MetricsSampling};
 
 /// The fields that distinguish series of spans.
 pub const OPERATION: &str = "resource.service.name, resource.service.namespace, name, kind, status";
@@ -64,7 +64,8 @@ impl QueryCoordinator {
             step: Some(MINUTE_NANOS),
             ..MetricsParams::default()
         };
-        let request = request.check(&self.config.query, self.clock.now_unix())?;
+        let mut request = request.check(&self.config.query, self.clock.now_unix())?;
+        request.sampling = MetricsSampling::Exemplars;
         let response = self.metrics(tenants, &request, &SeriesProgress::default()).await?;
         let series_exemplars = |series: &StepSeries| {
             let labels = to_prometheus_labels(series, false);

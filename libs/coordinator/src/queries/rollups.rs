@@ -1,23 +1,22 @@
-//! Computes rollups. Whole hours and days come from merged rollups, where these are up to date. For
-//! the other minutes, leaves count the traces that are in one source, and the root counts split
-//! traces.
+//! Computes rollups. Whole hours and days come from merged rollups, and recent minutes from a
+//! checkpoint, where these are up to date. The other minutes come from blocks and heads.
 
+mod scan;
 mod split_traces;
 
 use async_trait::async_trait;
 use clew_model::TenantId;
 use clew_promql::halve_selection;
 use clew_proto::query::v1::Inspected;
-use clew_query::{PartialRollup, RollupPlan, RollupSum, SplitSet};
+use clew_query::{RollupPlan, RollupSum, SplitSet};
 use clew_rollup::{Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
-use self::split_traces::SplitTraceCounter;
 use crate::coordinator::QueryCoordinator;
-use crate::fanout::heads::collect_head_responses;
-use crate::fanout::leaf_query::RollupLeafQuery;
-use crate::fanout::run::{ReadStep, SnapshotRead};
+use crate::cost::StepCost;
+use crate::fanout::run::{ReadStep, SnapshotRead, done};
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::request::RequestRange;
 use crate::snapshot::tenant::TenantSnapshot;
@@ -26,6 +25,8 @@ use crate::snapshot::tenant::TenantSnapshot;
 #[derive(Debug)]
 pub struct TenantRollups {
     pub rollup: Rollup,
+    /// What was read from blocks and heads.
+    pub(crate) inspected: Inspected,
     pub reservation: MemoryReservation,
 }
 
@@ -44,9 +45,7 @@ impl SnapshotRead for RollupPlan {
     }
 }
 
-const HOUR_NANOS: u64 = 3_600_000_000_000;
-
-fn request_range(plan: &RollupPlan) -> RequestRange {
+pub(crate) fn request_range(plan: &RollupPlan) -> RequestRange {
     let clew_query::TimeRange { start, end } = plan.range();
     RequestRange { start, end }
 }
@@ -65,6 +64,7 @@ impl QueryCoordinator {
         let (mut of_tenants, missing) = self.run(tenants, &plan).await?;
         let mut value = of_tenants.pop().unwrap_or_else(|| TenantRollups {
             rollup: Rollup::default(),
+            inspected: Inspected::default(),
             reservation: memory_budget::new_reservation(),
         });
         if !of_tenants.is_empty() {
@@ -111,10 +111,21 @@ impl QueryCoordinator {
     ) -> Result<ReadStep<TenantRollups>, ServiceError> {
         snapshot.report_known_missing(request_range(plan), missing);
         let (sum, mut reservation) = (RollupSum::default(), memory_budget::new_reservation());
-        for minutes in self.add_merged_rollups(snapshot, plan, &sum, &mut reservation).await? {
-            let plan = plan.with_selection(RollupSelection { minutes, ..plan.selection().clone() });
-            let step = self.add_sources(snapshot, &plan, last, &sum, missing).await?;
-            let ReadStep::Done(()) = step else { return Ok(ReadStep::Moved) };
+        let mut cost = StepCost::new("read rollups", 0);
+        let mut pending = self.add_merged_rollups(snapshot, plan, &sum, &mut reservation).await?;
+        while let Some(minutes) = pending.pop() {
+            let (start, plan) = (minutes.start, plan.with_minutes(minutes));
+            let scope = QueryScope::new(self, snapshot, request_range(&plan), last);
+            let part = match done!(Box::pin(scope.read_checkpoint(&plan, missing)).await?) {
+                Some((from, part)) => {
+                    pending.extend((start < from).then_some(start..from));
+                    part
+                }
+                None => done!(Box::pin(scope.roll_up(&plan, &SplitSet::default(), missing)).await?),
+            };
+            cost.add(0, Some(&part.inspected));
+            let total = sum.clone();
+            self.compute(move || total.add(part.rollup)).await?;
             reservation.set(sum.bytes()).await?;
         }
         let plan = plan.clone();
@@ -128,52 +139,6 @@ impl QueryCoordinator {
         };
         let rollup = self.compute(finish).await?;
         reservation.set(rollup.bytes() as u64).await?;
-        Ok(ReadStep::Done(TenantRollups { rollup, reservation }))
-    }
-
-    /// Adds the rollups of blocks and heads to `sum`.
-    async fn add_sources(
-        &self,
-        snapshot: &TenantSnapshot,
-        plan: &RollupPlan,
-        last: bool,
-        sum: &RollupSum,
-        missing: &mut MissingSources,
-    ) -> Result<ReadStep<()>, ServiceError> {
-        let range = request_range(plan);
-        let split = self.split_set(snapshot, range, missing).await?;
-        let plan = &plan.with_split(split.ids().iter().copied());
-        // Every span counts at its own start or end, so blocks outside of the range have none.
-        let mut blocks = snapshot.remaining_blocks(range, 0, false, missing);
-        // Without spans, stats count from the start of their hour.
-        blocks.extend(snapshot.select_blocks(range.widened(HOUR_NANOS), |_, kept| {
-            kept.spans == 0 && plan.overlaps(kept.min_time, kept.max_time, 0)
-        }));
-        let query = RollupLeafQuery(plan);
-        let (of_blocks, heads) = futures::join!(
-            self.query_blocks(snapshot, &blocks, &query, missing),
-            self.query_heads(snapshot, &query)
-        );
-        let mut parts = of_blocks?;
-        let ReadStep::Done(heads) = collect_head_responses(heads, last, missing)? else {
-            return Ok(ReadStep::Moved);
-        };
-        parts.extend(heads.into_iter().map(|(_, part)| part));
-        let mut reservation = memory_budget::new_reservation();
-        reservation.set(parts.iter().map(PartialRollup::bytes).sum()).await?;
-        let (mut rollups, mut rest) = (Vec::new(), PartialRollup::default());
-        for mut part in parts {
-            rollups.push(std::mem::take(&mut part.rollup));
-            rest.merge(part);
-        }
-        // There is no limit on spans that were counted by indexes.
-        self.check_cost(&Inspected { spans: 0, ..rest.inspected })?;
-        let counter = SplitTraceCounter { coordinator: self, snapshot, range, last, plan };
-        let counted = counter.count(&SplitSet::from_iter(rest.split), missing).await?;
-        let ReadStep::Done((of_split, _reservation)) = counted else { return Ok(ReadStep::Moved) };
-        rollups.push(of_split.rollup);
-        let sum = sum.clone();
-        self.compute(move || rollups.into_iter().for_each(|rollup| sum.add(rollup))).await?;
-        Ok(ReadStep::Done(()))
+        Ok(ReadStep::Done(TenantRollups { rollup, inspected: cost.inspected, reservation }))
     }
 }

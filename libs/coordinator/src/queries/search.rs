@@ -1,5 +1,6 @@
-//! Runs searches. Leaves evaluate traces that are in a single source, and the coordinator evaluates
-//! split traces. The response has the first matches of both.
+//! Runs searches, newest hours first.
+
+pub(crate) mod scan;
 
 use async_trait::async_trait;
 use clew_catalog::FeatureLevel;
@@ -7,25 +8,23 @@ use clew_model::{ErrorKind, TenantId};
 use clew_proto::query::v1 as query;
 use clew_proto::query::v1::Inspected;
 use clew_proto::tempopb;
-use clew_query::{
-    SearchAfter, SearchPlan, SplitCandidateQueue, SplitSet, decode_ids, encode_ids, merge_search,
-    response_bytes,
-};
+use clew_query::{SearchAfter, SearchPlan, SortOrder, merge_search};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
+use self::scan::{PartialSearch, SearchScan};
 use crate::coordinator::QueryCoordinator;
-use crate::cost::StepCost;
+use crate::cost::{StepCost, StepCosts};
 use crate::error::to_service_error;
-use crate::fanout::heads::collect_head_responses;
-use crate::fanout::leaf_query::{SearchLeafQuery, SplitIdsLeafQuery};
-use crate::fanout::run::{ReadStep, SnapshotRead};
+use crate::fanout::run::{ReadStep, SnapshotRead, done};
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
 use crate::progress::SearchProgress;
-use crate::request::{RequestRange, SearchRequest, to_leaf_request};
+use crate::request::{RequestRange, SearchRequest, leaf_bounds, to_leaf_request};
+use crate::shard_groups::ShardQuery;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
-use crate::split::search::{LargeSplitTrace, SplitSearch};
+use crate::split::search::LargeSplitTrace;
 
 /// The result of a search for one tenant.
 struct TenantSearchResult {
@@ -57,85 +56,52 @@ impl SnapshotRead for SearchRead<'_> {
         let SearchRead { plan, search, progress } = self;
         let range = search.range.unwrap_or(RequestRange::ALL);
         snapshot.report_known_missing(range, missing);
-        let mut costs = Vec::new();
-        let (split, nanos) =
-            coordinator.timed(coordinator.split_set(snapshot, range, missing)).await;
-        let split = split?;
-        let split_count = split.ids().len() as u64;
-        costs.push(StepCost { kept: split_count, nanos, ..StepCost::new("list split traces", 0) });
-        let plan = plan.with_split(split.ids().iter().copied());
-        let wide = !split.is_empty() && !search.exemplars_only;
-        let blocks = snapshot.remaining_blocks(range, coordinator.horizon(), wide, missing);
-        let request = query::SearchRequest {
-            tenant: snapshot.tenant.to_string(),
-            split_ids: encode_ids(split.ids()).into(),
-            ..to_leaf_request(search, &coordinator.config.query)
+        let (costs, mut extent) = (StepCosts::default(), SearchExtent::default());
+        let scope = QueryScope::new(coordinator, snapshot, range, last).with_costs(&costs);
+        let mut scan = SearchScan {
+            request: query::SearchRequest {
+                tenant: snapshot.tenant.to_string(),
+                ..to_leaf_request(search, &coordinator.config.query)
+            },
+            plan: SearchPlan::clone(plan),
+            progress: SearchProgress::clone(progress),
+            exemplars_only: search.exemplars_only,
+            skipped: search.skipped_split_traces.iter().copied().collect(),
         };
-        let leaves = blocks.len() + snapshot.cuts.len();
-        progress.add_steps(leaves);
-        let leaf_query = SearchLeafQuery { request: &request, plan: &plan };
-        let ((block_responses, blocks_nanos), (heads, heads_nanos)) = futures::join!(
-            coordinator.timed(coordinator.query_blocks(snapshot, &blocks, &leaf_query, missing)),
-            coordinator.timed(coordinator.query_heads(snapshot, &leaf_query))
-        );
-        let mut responses = block_responses?;
-        let mut cost = StepCost::new("search blocks", blocks.len());
-        cost.nanos = blocks_nanos;
-        responses.iter().for_each(|part| cost.add(part.traces.len(), part.inspected.as_ref()));
-        coordinator.check_cost(&cost.inspected)?;
-        costs.push(cost);
-        let ReadStep::Done(heads) = collect_head_responses(heads, last, missing)? else {
-            return Ok(ReadStep::Moved);
-        };
-        let heads: Vec<_> = heads.into_iter().map(|(_, response)| response).collect();
-        let mut cost = StepCost::new("search heads", heads.len());
-        cost.nanos = heads_nanos;
-        heads.iter().for_each(|part| cost.add(part.traces.len(), part.inspected.as_ref()));
-        costs.push(cost);
-        responses.extend(heads);
-        let mut reservation = memory_budget::new_reservation();
-        reservation.grow(responses.iter().map(response_bytes).sum()).await?;
-        let mut merged = merge_search(responses, &plan);
-        reservation.shrink(response_bytes(&merged));
-        let candidates = std::mem::take(&mut merged.split_candidates);
-        let mut candidates = decode_ids(&candidates).map_err(to_service_error)?;
-        candidates.retain(|id| !search.skipped_split_traces.contains(id));
-        let extents = std::mem::take(&mut merged.split_extents);
-        let mut candidates = SplitCandidateQueue::new(candidates, extents, &plan);
-        progress.report(leaves, &merged);
-        let plan = &plan;
-        let mut split = SplitSearch {
-            coordinator,
-            snapshot,
-            range,
-            last,
-            plan,
-            progress,
-            merged,
-            reservation,
-            large: Vec::new(),
-        };
-        let mut ids = candidates.next_batch(&split.merged, plan);
-        loop {
-            let rest = split.evaluate_partial_matches(ids, search, missing, &mut costs).await?;
-            let ReadStep::Done(rest) = rest else { return Ok(ReadStep::Moved) };
-            if let ReadStep::Moved = split.evaluate_gathered(&rest, missing, &mut costs).await? {
-                return Ok(ReadStep::Moved);
+        let (mut found, mut reservation) = (None, memory_budget::new_reservation());
+        for slice in scope.time_slices() {
+            if slice != range {
+                (scan.request.start_unix_nanos, scan.request.end_unix_nanos) =
+                    leaf_bounds(Some(slice));
+                scan.plan = SearchPlan::from_request(&scan.request).map_err(to_service_error)?;
             }
-            ids = candidates.next_batch(&split.merged, plan);
-            if ids.is_empty() {
+            extent.add(SearchExtent::from_blocks(&snapshot.blocks_in(slice, 0, false)));
+            let mut part =
+                done!(scope.with_range(slice).evaluate(&scan, &scan.skipped, missing).await?);
+            if let Some(newer) = found.take() {
+                part = scan.merge(scope, [newer, part]).await?;
+            }
+            reservation.set(SearchScan::bytes(&part)).await?;
+            if has_newest(&found.insert(part).response, plan, slice) {
                 break;
             }
         }
-        let SplitSearch { merged: response, reservation, large, .. } = split;
+        let PartialSearch { response, large } = found.unwrap_or_default();
         Ok(ReadStep::Done(TenantSearchResult {
             response,
             reservation,
-            extent: SearchExtent::from_blocks(&blocks),
-            costs,
+            extent,
+            costs: costs.into_steps(),
             large,
         }))
     }
+}
+
+/// Whether no trace that ends before `slice` can get into the response.
+fn has_newest(response: &query::SearchResponse, plan: &SearchPlan, slice: RequestRange) -> bool {
+    let last = response.traces.get(plan.limit().saturating_sub(1));
+    plan.page().order == SortOrder::NEWEST_FIRST
+        && last.is_some_and(|last| last.start_unix_nanos >= slice.start.0)
 }
 
 impl QueryCoordinator {
@@ -208,23 +174,6 @@ impl QueryCoordinator {
              {level}: see `clew cluster status`"
         );
         Err(ServiceError::new(ErrorKind::Conflict, "feature_level", message))
-    }
-
-    /// The split set: the traces that may have spans in several sources, and may overlap `range`.
-    pub(crate) async fn split_set(
-        &self,
-        snapshot: &TenantSnapshot,
-        range: RequestRange,
-        missing: &mut MissingSources,
-    ) -> Result<SplitSet, ServiceError> {
-        let blocks: Vec<_> = snapshot
-            .blocks_in(range, self.horizon(), true)
-            .into_iter()
-            .filter(|block| block.block.splits > 0)
-            .collect();
-        let lists = self.query_blocks(snapshot, &blocks, &SplitIdsLeafQuery, missing).await?;
-        let ids = lists.into_iter().flatten().chain(snapshot.head_split_ids.iter().copied());
-        Ok(ids.collect())
     }
 }
 

@@ -1,26 +1,24 @@
 //! Lists names and values of attributes from blocks and heads.
 
+pub(crate) mod scan;
+
 use async_trait::async_trait;
 use clew_model::TenantId;
 use clew_proto::query::v1::{
     Inspected, TagNamesRequest, TagNamesResponse, TagValuesRequest, TagValuesResponse,
 };
 use clew_proto::tempopb;
-use clew_query::{
-    SplitSet, TagField, encode_ids, merge_tag_names, merge_tag_values, tag_query_needs_traces,
-};
+use clew_query::{TagField, merge_tag_names, merge_tag_values, tag_query_needs_traces};
 use clew_runtime::ServiceError;
 
+use self::scan::TagScan;
 use crate::coordinator::QueryCoordinator;
 use crate::error::to_service_error;
-use crate::fanout::heads::collect_head_responses;
-use crate::fanout::leaf_query;
 use crate::fanout::run::{ReadStep, SnapshotRead};
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::{MissingSources, PartialResult};
-use crate::request::{RequestRange, TagNamesQuery, TagValuesQuery, leaf_bounds};
-use crate::snapshot::block_ref::BlockRef;
+use crate::request::{RequestRange, TagNamesQuery, TagValuesQuery};
 use crate::snapshot::tenant::TenantSnapshot;
-use crate::split::batches::PendingSplitTraces;
 
 /// The key in `additional_metrics` that marks a list as truncated.
 const TRUNCATED_METRIC: &str = "truncated";
@@ -55,46 +53,15 @@ impl SnapshotRead for TagNamesRead<'_> {
         let tags_query = self.0;
         let range = tags_query.range.unwrap_or(RequestRange::ALL);
         snapshot.report_known_missing(range, missing);
-        let (split, blocks) =
-            coordinator.split_for_tags(snapshot, &tags_query.query, None, range, missing).await?;
-        let (start_unix_nanos, end_unix_nanos) = leaf_bounds(tags_query.range);
         let request = TagNamesRequest {
             tenant: snapshot.tenant.to_string(),
             scope: tags_query.scope.leaf_scope().unwrap_or_default().to_owned(),
             query: tags_query.query.clone(),
-            start_unix_nanos,
-            end_unix_nanos,
             limit: tags_query.limit,
-            split_ids: encode_ids(split.ids()).into(),
+            ..Default::default()
         };
-        let leaf_query = leaf_query::TagNamesLeafQuery(&request);
-        let (block_responses, heads) = futures::join!(
-            coordinator.query_blocks(snapshot, &blocks, &leaf_query, missing),
-            coordinator.query_heads(snapshot, &leaf_query)
-        );
-        let block_responses = block_responses?;
-        let ReadStep::Done(responses) = collect_head_responses(heads, last, missing)? else {
-            return Ok(ReadStep::Moved);
-        };
-        let mut responses: Vec<_> = responses.into_iter().map(|(_, response)| response).collect();
-        responses.extend(block_responses);
-        let named = responses.iter().map(|response| response.split_candidates.as_ref());
-        let mut pending = PendingSplitTraces::from_id_lists(named)?;
-        loop {
-            match coordinator
-                .next_whole_traces(snapshot, &mut pending, range, last, missing)
-                .await?
-            {
-                ReadStep::Moved => return Ok(ReadStep::Moved),
-                ReadStep::Done(None) => break,
-                ReadStep::Done(Some(whole)) => {
-                    let trace_response =
-                        coordinator.blocks.engine().tag_names_from_traces(whole.traces, &request);
-                    responses.push(trace_response.await.map_err(to_service_error)?);
-                }
-            }
-        }
-        Ok(ReadStep::Done(merge_tag_names(responses, tags_query.limit)))
+        let scope = QueryScope::new(coordinator, snapshot, range, last);
+        TagScan(request).run(scope, tag_query_needs_traces(&tags_query.query, None), missing).await
     }
 }
 
@@ -115,70 +82,23 @@ impl SnapshotRead for TagValuesRead<'_> {
         let field = TagField::parse(&tags_query.tag).map_err(to_service_error)?;
         let range = tags_query.range.unwrap_or(RequestRange::ALL);
         snapshot.report_known_missing(range, missing);
-        let (split, blocks) = coordinator
-            .split_for_tags(snapshot, &tags_query.query, Some(&field), range, missing)
-            .await?;
-        let (start_unix_nanos, end_unix_nanos) = leaf_bounds(tags_query.range);
         let bytes_max = coordinator.config.query.tag_values_bytes_max.0;
         let request = TagValuesRequest {
             tenant: snapshot.tenant.to_string(),
             tag: tags_query.tag.clone(),
             query: tags_query.query.clone(),
-            start_unix_nanos,
-            end_unix_nanos,
             limit: tags_query.limit,
             bytes_max,
-            split_ids: encode_ids(split.ids()).into(),
+            ..Default::default()
         };
-        let leaf_query = leaf_query::TagValuesLeafQuery(&request);
-        let (block_responses, heads) = futures::join!(
-            coordinator.query_blocks(snapshot, &blocks, &leaf_query, missing),
-            coordinator.query_heads(snapshot, &leaf_query)
-        );
-        let block_responses = block_responses?;
-        let ReadStep::Done(responses) = collect_head_responses(heads, last, missing)? else {
-            return Ok(ReadStep::Moved);
-        };
-        let mut responses: Vec<_> = responses.into_iter().map(|(_, response)| response).collect();
-        responses.extend(block_responses);
-        let named = responses.iter().map(|response| response.split_candidates.as_ref());
-        let mut pending = PendingSplitTraces::from_id_lists(named)?;
-        loop {
-            match coordinator
-                .next_whole_traces(snapshot, &mut pending, range, last, missing)
-                .await?
-            {
-                ReadStep::Moved => return Ok(ReadStep::Moved),
-                ReadStep::Done(None) => break,
-                ReadStep::Done(Some(whole)) => {
-                    let trace_response =
-                        coordinator.blocks.engine().tag_values_from_traces(whole.traces, &request);
-                    responses.push(trace_response.await.map_err(to_service_error)?);
-                }
-            }
-        }
-        Ok(ReadStep::Done(merge_tag_values(responses, tags_query.limit, bytes_max)))
+        let scope = QueryScope::new(coordinator, snapshot, range, last);
+        TagScan(request)
+            .run(scope, tag_query_needs_traces(&tags_query.query, Some(&field)), missing)
+            .await
     }
 }
 
 impl QueryCoordinator {
-    /// The blocks to query and, if the filter of a tag request needs whole traces, the split set.
-    async fn split_for_tags(
-        &self,
-        snapshot: &TenantSnapshot,
-        query: &str,
-        field: Option<&TagField>,
-        range: RequestRange,
-        missing: &mut MissingSources,
-    ) -> Result<(SplitSet, Vec<BlockRef>), ServiceError> {
-        if !tag_query_needs_traces(query, field) {
-            return Ok((SplitSet::default(), snapshot.blocks_in(range, 0, false)));
-        }
-        let split = self.split_set(snapshot, range, missing).await?;
-        let blocks = snapshot.remaining_blocks(range, self.horizon(), !split.is_empty(), missing);
-        Ok((split, blocks))
-    }
-
     /// The attribute names on spans of `tenants`.
     ///
     /// # Errors

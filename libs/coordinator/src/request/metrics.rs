@@ -36,6 +36,36 @@ const SHORT_STEP_UNIT: u64 = 50 * MILLI;
 /// Maximum and default number of exemplars in a response.
 const EXEMPLARS_MAX: u32 = 100;
 
+/// The sample of `with(sample=true)` is one in this many.
+const DEFAULT_SAMPLE_ONE_IN: u32 = 10;
+
+/// Which spans a metrics query counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum MetricsSampling {
+    /// All, or the query fails.
+    Never,
+    /// All if that is within its limits, and otherwise about one in this many.
+    IfNeeded(u32),
+    /// Only its exemplars.
+    Exemplars,
+}
+
+impl MetricsSampling {
+    #[allow(clippy::cast_possible_truncation, reason = "it saturates")]
+    fn from_hints(query: &Query) -> MetricsSampling {
+        match ["sample", "span_sample", "trace_sample"]
+            .into_iter()
+            .find_map(|name| query.hint(name))
+        {
+            Some(Static::Bool(true)) => MetricsSampling::IfNeeded(DEFAULT_SAMPLE_ONE_IN),
+            Some(Static::Float(share)) if 0.0 < *share && *share < 1.0 => {
+                MetricsSampling::IfNeeded(share.recip().ceil() as u32)
+            }
+            _ => MetricsSampling::Never,
+        }
+    }
+}
+
 #[derive(Debug, Clone, PartialEq)]
 pub struct MetricsRequest {
     pub expr: MetricsExpr,
@@ -53,6 +83,7 @@ pub struct MetricsRequest {
     pub as_stored: bool,
     /// Whether spans are counted even if rollups have the answer.
     pub without_rollups: bool,
+    pub sampling: MetricsSampling,
 }
 
 impl MetricsRequest {
@@ -127,6 +158,7 @@ impl MetricsParams {
             _ => self.exemplars,
         };
         let as_stored = query.hint("extrapolate") == Some(&Static::Bool(false));
+        let sampling = MetricsSampling::from_hints(&query);
         let QueryBody::Metrics(expr) = query.body else {
             return Err(invalid_request(
                 "invalid q: expected a metrics query, with a function such as rate()",
@@ -141,6 +173,7 @@ impl MetricsParams {
             series_max: limits.traceql_series_max(),
             as_stored,
             without_rollups: false,
+            sampling,
         })
     }
 }

@@ -117,7 +117,11 @@ impl CatalogViewCache {
         })
     }
 
-    async fn refresh(&self, tenant: &TenantId) -> Result<Arc<CatalogView>, ServiceError> {
+    /// Like [`Self::fresh_view`], but fails if the metastore is unavailable.
+    pub(crate) async fn refresh(
+        &self,
+        tenant: &TenantId,
+    ) -> Result<Arc<CatalogView>, ServiceError> {
         let mut loading = None;
         loop {
             let known = self.known_view(tenant);

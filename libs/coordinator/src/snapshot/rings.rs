@@ -7,8 +7,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use clew_catalog::{Generation, ShardId};
-use clew_model::{TenantId, TraceId};
-use clew_ring::Ring;
+use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_ring::{Ring, TenantRing};
 use parking_lot::Mutex;
 
 /// The rings of the last generations. They are cached, because creating one takes up to 0.25 ms per
@@ -30,6 +30,18 @@ impl GenerationRings {
         let rings = self.rings(generations);
         let candidates = rings.iter().map(|ring| ring.candidate_shards(tenant, trace, 0));
         Some(candidates.flat_map(|candidates| candidates.all().to_vec()).collect())
+    }
+
+    /// The rings by which writers may have placed spans of the tenant since that time.
+    pub(crate) fn in_use_since(
+        &self,
+        generations: &[Generation],
+        tenant: &TenantId,
+        since: UnixNanos,
+    ) -> Vec<TenantRing> {
+        let is_over = |next: &&Generation| since.since(next.created_at) > Generation::SWITCH_MAX;
+        let retired = generations.iter().skip(1).take_while(is_over).count();
+        self.rings(generations).iter().skip(retired).map(|ring| ring.tenant(tenant, 0)).collect()
     }
 
     fn rings(&self, generations: &[Generation]) -> Arc<[Ring]> {

@@ -9,7 +9,7 @@ use clew_catalog::{
 };
 use clew_model::{TenantId, TraceId};
 use clew_proto::query::v1::Cut;
-use clew_query::DeletedNames;
+use clew_query::{DeletedNames, SplitSet};
 use clew_runtime::ServiceError;
 use futures::future::join_all;
 
@@ -32,7 +32,9 @@ type Tombstones = (Arc<[TraceId]>, DeletedNames);
 pub(crate) struct TenantSnapshot {
     pub(crate) tenant: TenantId,
     /// Blocks are selected from it on demand, because a query needs few of a million.
-    view: Arc<CatalogView>,
+    pub(crate) view: Arc<CatalogView>,
+    /// If set, these blocks are read instead, ordered by key.
+    listed: Option<Vec<BlockRef>>,
     /// The shards whose blocks are read; `None` for all.
     pub(crate) shards: Option<BTreeSet<ShardId>>,
     /// Objects that were flushed after the view was taken.
@@ -41,8 +43,8 @@ pub(crate) struct TenantSnapshot {
     pub(crate) cuts: Vec<Cut>,
     /// Keep the cuts readable if their shards are flushed.
     pub(crate) cut_guards: Vec<CutGuard>,
-    /// Split traces in the heads.
-    pub(crate) head_split_ids: Vec<TraceId>,
+    /// Split traces in the heads, by shard.
+    pub(crate) head_split_ids: BTreeMap<u32, SplitSet>,
     /// The tenant's damaged blocks, which are not read.
     quarantined: Vec<QuarantinedBlock>,
     /// Data that is known to be lost since the catalog was restored, for all tenants.
@@ -90,7 +92,8 @@ impl QueryCoordinator {
                 newer: Vec::new(),
                 cuts: Vec::new(),
                 cut_guards,
-                head_split_ids: Vec::new(),
+                head_split_ids: BTreeMap::new(),
+                listed: None,
                 quarantined: view
                     .quarantined(tenant)
                     .filter(|damaged| is_candidate(damaged.object.shard()))
@@ -104,7 +107,9 @@ impl QueryCoordinator {
                 match cut {
                     Ok(cut) => {
                         snapshot.cuts.push(cut.cut);
-                        snapshot.head_split_ids.extend(cut.split_ids);
+                        snapshot
+                            .head_split_ids
+                            .insert(cut.cut.shard, cut.split_ids.into_iter().collect());
                         newer.extend(cut.objects);
                     }
                     Err(error) => snapshot.mark_shard_missing(shard.shard.0, error),
@@ -131,7 +136,8 @@ impl TenantSnapshot {
             newer: Vec::new(),
             cuts: Vec::new(),
             cut_guards: Vec::new(),
-            head_split_ids: Vec::new(),
+            head_split_ids: BTreeMap::new(),
+            listed: None,
             quarantined: Vec::new(),
             gaps: Vec::new(),
             missing: MissingSources::default(),
@@ -140,8 +146,42 @@ impl TenantSnapshot {
 
     /// A snapshot of the same tenant with one head, and nothing else.
     pub(crate) fn with_only_head(&self, cut: Cut) -> TenantSnapshot {
-        let empty = TenantSnapshot::without_heads(&self.view, &self.tenant);
-        TenantSnapshot { shards: Some(BTreeSet::new()), cuts: vec![cut], ..empty }
+        self.with_sources(Vec::new(), |shard| shard == cut.shard)
+    }
+
+    /// A snapshot with these blocks, and the heads of some shards. It must not outlive this one, which
+    /// keeps the cuts open.
+    pub(crate) fn with_sources(
+        &self,
+        blocks: Vec<BlockRef>,
+        has_head: impl Fn(u32) -> bool,
+    ) -> TenantSnapshot {
+        let marks = self.head_split_ids.iter().filter(|(shard, _)| has_head(**shard));
+        TenantSnapshot {
+            listed: Some(blocks),
+            cuts: self.cuts.iter().filter(|cut| has_head(cut.shard)).copied().collect(),
+            head_split_ids: marks.map(|(shard, ids)| (*shard, ids.clone())).collect(),
+            ..TenantSnapshot::without_heads(&self.view, &self.tenant)
+        }
+    }
+
+    /// The blocks that a checkpoint has summed, or the other sources.
+    pub(crate) fn with_summed(&self, is_summed: bool) -> TenantSnapshot {
+        let blocks = self.listed.iter().flatten().filter(|block| block.is_summed == is_summed);
+        self.with_sources(blocks.cloned().collect(), |_| !is_summed)
+    }
+
+    pub(crate) fn has_summed_blocks(&self) -> bool {
+        self.listed.iter().flatten().any(|block| block.is_summed)
+    }
+
+    /// The blocks with marks that a query of `range` has to consider, the latest end first.
+    pub(crate) fn marked_blocks(&self, range: RequestRange, horizon: u64) -> Vec<BlockRef> {
+        let mut blocks =
+            self.select_blocks(range.widened(horizon), |block| block.spans > 0 && block.splits > 0);
+        blocks.retain(|block| !block.is_summed);
+        blocks.sort_by_key(|block| std::cmp::Reverse(block.block.max_time));
+        blocks
     }
 
     pub(crate) fn cluster(&self) -> Option<ClusterId> {
@@ -162,13 +202,18 @@ impl TenantSnapshot {
     pub(crate) fn select_blocks(
         &self,
         range: RequestRange,
-        wanted: impl Fn(&ObjectMeta, &TenantBlock) -> bool,
+        wanted: impl Fn(&TenantBlock) -> bool,
     ) -> Vec<BlockRef> {
         let TenantSnapshot { tenant, view, shards, newer, .. } = self;
+        let is_wanted = |block: &TenantBlock| {
+            range.overlaps(block.min_time, block.time_bound()) && wanted(block)
+        };
+        if let Some(listed) = &self.listed {
+            return listed.iter().filter(|block| is_wanted(&block.block)).cloned().collect();
+        }
         let is_selected = |object: &ObjectMeta, block: &TenantBlock| {
-            range.overlaps(block.min_time, block.time_bound())
+            is_wanted(block)
                 && shards.as_ref().is_none_or(|shards| shards.contains(&object.shard()))
-                && wanted(object, block)
         };
         let listed: Box<dyn Iterator<Item = _>> = match shards {
             None => Box::new(view.blocks_between(tenant, range.start, range.end)),
@@ -179,6 +224,8 @@ impl TenantSnapshot {
             block: block.clone(),
             deleted: lists.0,
             deleted_names: lists.1,
+            is_rollup_only: object.is_rollup_only(),
+            is_summed: false,
         };
         // Many blocks can share a list, because a deletion applies to all blocks that are older
         // than it.
@@ -247,20 +294,22 @@ impl TenantSnapshot {
     /// nanoseconds of it, which may have fragments of traces in the range.
     pub(crate) fn blocks_in(&self, range: RequestRange, horizon: u64, wide: bool) -> Vec<BlockRef> {
         let range = if wide { range.widened(horizon) } else { range };
-        let mut blocks = self.select_blocks(range, |_, block| block.spans > 0);
+        let mut blocks = self.select_blocks(range, |block| block.spans > 0);
         blocks.sort_by_key(|block| std::cmp::Reverse(block.block.max_time));
         blocks
     }
 
     /// The blocks that overlap `range`, and whose range of IDs includes `id`.
     pub(crate) fn blocks_for_trace(&self, range: RequestRange, id: TraceId) -> Vec<BlockRef> {
-        self.select_blocks(range, |_, block| block.spans > 0 && block.may_hold(&id))
+        self.select_blocks(range, |block| block.spans > 0 && block.may_hold(&id))
     }
 
     /// The blocks that overlap `range` and have no spans left after sampling. Unlike those of expired
     /// spans, their rollups still have every minute.
     pub(crate) fn sampled_out_in(&self, range: RequestRange) -> Vec<BlockRef> {
-        self.select_blocks(range, |object, block| block.spans == 0 && !object.is_rollup_only())
+        let mut blocks = self.select_blocks(range, |block| block.spans == 0);
+        blocks.retain(|block| !block.is_rollup_only);
+        blocks
     }
 
     /// The result of [`TenantSnapshot::blocks_in`], without blocks that are already reported as

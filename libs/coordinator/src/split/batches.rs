@@ -1,7 +1,7 @@
 //! Fetches split traces from all sources, in batches.
 
 use clew_model::{ErrorKind, Trace, TraceId};
-use clew_query::{QueryError, decode_ids, merge_traces};
+use clew_query::{QueryError, merge_traces};
 use clew_runtime::ServiceError;
 
 use super::fetch::{FetchedFragments, exceeds_fetch_limit};
@@ -23,19 +23,6 @@ impl PendingSplitTraces {
     /// Divides `ids` into batches. The last batch is fetched first.
     pub(crate) fn new(ids: &[TraceId]) -> PendingSplitTraces {
         PendingSplitTraces(ids.chunks(FETCH_BATCH_IDS).map(<[TraceId]>::to_vec).collect())
-    }
-
-    /// The traces in lists of IDs from leaves.
-    pub(crate) fn from_id_lists<'a>(
-        lists: impl IntoIterator<Item = &'a [u8]>,
-    ) -> Result<PendingSplitTraces, ServiceError> {
-        let mut ids: Vec<TraceId> = Vec::new();
-        for list in lists {
-            ids.extend(decode_ids(list).map_err(to_service_error)?);
-        }
-        ids.sort_unstable();
-        ids.dedup();
-        Ok(PendingSplitTraces::new(&ids))
     }
 
     /// Number of batches, unless some have to be halved.

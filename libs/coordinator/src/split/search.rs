@@ -18,12 +18,12 @@ use super::fetch::{FetchedFragments, exceeds_fetch_limit};
 use crate::coordinator::QueryCoordinator;
 use crate::cost::StepCost;
 use crate::error::to_service_error;
-use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery, SearchLeafQuery};
+use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::run::ReadStep;
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::progress::SearchProgress;
-use crate::request::{RequestRange, SearchRequest, to_leaf_request};
-use crate::snapshot::tenant::TenantSnapshot;
+use crate::queries::search::scan::SearchScan;
+use crate::request::RequestRange;
 
 /// Number of traces whose partial matches are requested in one batch. This is large, because each
 /// batch evaluates the filters in every source again.
@@ -55,12 +55,8 @@ impl LargeSplitTrace {
 
 /// The state of a search while it evaluates its split traces.
 pub(crate) struct SplitSearch<'a> {
-    pub(crate) coordinator: &'a QueryCoordinator,
-    pub(crate) snapshot: &'a TenantSnapshot,
-    pub(crate) range: RequestRange,
-    pub(crate) last: bool,
-    pub(crate) plan: &'a SearchPlan,
-    pub(crate) progress: &'a SearchProgress,
+    pub(crate) scope: QueryScope<'a>,
+    pub(crate) scan: &'a SearchScan,
     /// The result so far.
     pub(crate) merged: query::SearchResponse,
     /// The memory reserved for it.
@@ -74,37 +70,21 @@ impl SplitSearch<'_> {
     pub(crate) async fn evaluate_partial_matches(
         &mut self,
         ids: Vec<TraceId>,
-        search: &SearchRequest,
         missing: &mut MissingSources,
-        costs: &mut Vec<StepCost>,
     ) -> Result<ReadStep<Vec<TraceId>>, ServiceError> {
-        if !self.plan.supports_partial_matches() || ids.is_empty() {
+        if !self.scan.plan.supports_partial_matches() || ids.is_empty() {
             return Ok(ReadStep::Done(ids));
         }
-        let tenant = self.snapshot.tenant.to_string();
-        let request = query::SearchRequest {
-            tenant,
-            ..to_leaf_request(search, &self.coordinator.config.query)
-        };
+        let QueryScope { coordinator, snapshot, range, last, .. } = self.scope;
         let mut cost = StepCost::new("judge split traces by index", ids.len());
         let mut rest = Vec::new();
         for ids in ids.chunks(PARTIAL_MATCH_BATCH_IDS) {
-            let fetch = FetchLeafQuery {
-                ids,
-                detail: FetchDetail::PartialMatches(SearchLeafQuery {
-                    request: &request,
-                    plan: self.plan,
-                }),
-            };
+            let fetch =
+                FetchLeafQuery { ids, detail: FetchDetail::PartialMatches(self.scan.leaf_query()) };
             let mut batch_missing = MissingSources::default();
-            let fragments = self.coordinator.gather_fragments(
-                self.snapshot,
-                fetch,
-                self.range,
-                self.last,
-                &mut batch_missing,
-            );
-            let (fragments, nanos) = self.coordinator.timed(fragments).await;
+            let fragments =
+                coordinator.gather_fragments(snapshot, fetch, range, last, &mut batch_missing);
+            let (fragments, nanos) = coordinator.timed(fragments).await;
             cost.nanos = cost.nanos.saturating_add(nanos);
             match fragments {
                 Ok(ReadStep::Done(mut fragments)) => {
@@ -120,7 +100,7 @@ impl SplitSearch<'_> {
                         )
                     }));
                     let (evaluated, unevaluated) =
-                        self.coordinator.evaluate_from_responses(fragments, self.plan).await?;
+                        coordinator.evaluate_from_responses(fragments, &self.scan.plan).await?;
                     cost.add(evaluated.traces.len(), evaluated.inspected.as_ref());
                     rest.extend(unevaluated);
                     self.add(evaluated);
@@ -132,7 +112,7 @@ impl SplitSearch<'_> {
                 Err(error) => return Err(error),
             }
         }
-        costs.push(cost);
+        self.scope.record(cost);
         Ok(ReadStep::Done(rest))
     }
 
@@ -141,20 +121,14 @@ impl SplitSearch<'_> {
         &mut self,
         ids: &[TraceId],
         missing: &mut MissingSources,
-        costs: &mut Vec<StepCost>,
     ) -> Result<ReadStep<()>, ServiceError> {
-        let (coordinator, plan) = (self.coordinator, self.plan);
+        let (QueryScope { coordinator, snapshot, range, last, .. }, plan) =
+            (self.scope, &self.scan.plan);
         let mut pending = PendingSplitTraces::new(ids);
-        self.progress.add_steps(pending.steps());
+        self.scan.progress.add_steps(pending.steps());
         let mut cost = StepCost::new("gather split traces", ids.len());
         loop {
-            let next = coordinator.next_fragments(
-                self.snapshot,
-                &mut pending,
-                self.range,
-                self.last,
-                missing,
-            );
+            let next = coordinator.next_fragments(snapshot, &mut pending, range, last, missing);
             let (next, nanos) = coordinator.timed(next).await;
             cost.nanos = cost.nanos.saturating_add(nanos);
             let fragments = match next? {
@@ -183,14 +157,14 @@ impl SplitSearch<'_> {
             coordinator.check_cost(&cost.inspected)?;
             evaluated.into_iter().for_each(|part| self.add(part));
             self.reservation.set(response_bytes(&self.merged)).await?;
-            self.progress.report(1, &self.merged);
+            self.scan.report(self.scope, 1, &self.merged);
         }
-        costs.push(cost);
+        self.scope.record(cost);
         Ok(ReadStep::Done(()))
     }
 
     fn add(&mut self, more: query::SearchResponse) {
-        self.merged = merge_search([more, std::mem::take(&mut self.merged)], self.plan);
+        self.merged = merge_search([more, std::mem::take(&mut self.merged)], &self.scan.plan);
     }
 }
 

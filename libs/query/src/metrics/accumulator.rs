@@ -421,6 +421,26 @@ impl SeriesAccumulator {
         Ok(())
     }
 
+    /// Moves all values by `offset` steps, which wraps around.
+    pub(super) fn shift(&mut self, offset: u32) {
+        for (.., series) in &mut self.groups {
+            if !series.counts.is_empty() {
+                series.first = series.first.wrapping_add(offset);
+            }
+            series.sketch.shift(offset);
+        }
+    }
+
+    /// Lets every span count `factor` times.
+    pub(super) fn scale(&mut self, factor: u64) {
+        for (.., series) in &mut self.groups {
+            series.counts.iter_mut().for_each(|count| *count = count.saturating_mul(factor));
+            series.values.iter_mut().for_each(|value| *value = self.fold.repeat(*value, factor));
+            series.sketch.scale(factor);
+        }
+        self.cells = self.groups.iter().map(|(.., series)| series.cells()).sum();
+    }
+
     /// Approximate size in memory.
     pub(super) fn bytes(&self) -> usize {
         let groups = self.groups.len() * size_of::<(GroupKey, GroupSeries)>();

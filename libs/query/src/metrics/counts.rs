@@ -51,6 +51,25 @@ impl SpanAggregates {
         Ok(())
     }
 
+    /// Moves the counts by `offset` steps, to those of `plan`. None may be pending.
+    pub(super) fn shift(&mut self, plan: &MetricsPlan, offset: u32) {
+        self.accumulator.shift(offset);
+        for exemplar in
+            std::mem::replace(&mut self.exemplars, ExemplarSampler::empty()).into_exemplars()
+        {
+            self.exemplars.offer(plan, &exemplar);
+        }
+    }
+
+    /// Lets every span count `factor` times.
+    pub(super) fn scale(&mut self, plan: &MetricsPlan, factor: u32) -> Result<(), QueryError> {
+        if factor > 1 {
+            self.add_pending(plan)?;
+            self.accumulator.scale(factor.into());
+        }
+        Ok(())
+    }
+
     fn prune(&mut self, plan: &MetricsPlan) {
         if plan.compare_selection().is_some() {
             self.accumulator =

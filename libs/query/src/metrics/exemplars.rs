@@ -140,6 +140,11 @@ impl ExemplarSampler {
         }
     }
 
+    /// Approximate size in memory.
+    pub(super) fn bytes(&self) -> usize {
+        2 * self.0.0.len() * size_of::<ExemplarCandidate>()
+    }
+
     /// Returns each span once, even if it was chosen for several kinds.
     pub(super) fn into_exemplars(self) -> impl Iterator<Item = ExemplarCandidate> {
         let mut seen = BTreeSet::new();

@@ -10,8 +10,10 @@ use clew_traceql::value::Static;
 use super::accumulator::{GroupKey, GroupSeries};
 use super::counts::SpanAggregates;
 use super::exemplars::{ExemplarCandidate, ExemplarSampler};
+use super::from_rollup::is_span_duration;
 use super::partition::partition_hash;
 use super::plan::{MetricsPlan, is_duration};
+use super::sketch::{representative_duration, representative_value};
 use super::{PartialMetrics, compare};
 use crate::QueryError;
 
@@ -165,7 +167,12 @@ impl SeriesFinalizer {
 
     fn series(&self, group: &[LabelValue], group_series: GroupSeries) -> Vec<StepSeries> {
         let mut labels = self.labels(group);
-        if let MetricsFunction::QuantileOverTime(_, shares) = &self.plan.query().function {
+        if let MetricsFunction::QuantileOverTime(field, shares) = &self.plan.query().function {
+            let representative = if is_span_duration(field) {
+                representative_duration
+            } else {
+                representative_value
+            };
             let mut steps: Vec<_> = group_series.sketch.into_steps().collect();
             let of_share = |share: &f64| {
                 let mut labels = labels.clone();
@@ -173,7 +180,7 @@ impl SeriesFinalizer {
                 let mut values = self.nan_values();
                 for (step, distribution) in &mut steps {
                     if let Some(value) = values.get_mut(*step as usize) {
-                        *value = distribution.quantile(*share) / self.unit;
+                        *value = distribution.quantile(*share, representative) / self.unit;
                     }
                 }
                 StepSeries { labels, values, exemplars: Vec::new() }

@@ -1,27 +1,155 @@
-//! Answers metrics queries from the rollup of a block, if they cover whole minutes and only fields
-//! that rollups have.
+//! Answers metrics queries from rollups, for whole minutes and the fields that rollups have.
 
-use clew_block::NO_STEP;
+use clew_block::{NO_STEP, StepGrid};
 use clew_model::otlp::round_weight;
-use clew_rollup::{MINUTE_NANOS, Rollup, RollupSeries};
+use clew_rollup::{
+    FamilySet, MINUTE_NANOS, Minute, Rollup, RollupFilter, RollupOptions, RollupSelection,
+    RollupSeries, SeriesFamily, SeriesStats,
+};
+use clew_traceql::ast::{MetricsFunction, MetricsQuery};
+use clew_traceql::plan::Intrinsic;
 use clew_traceql::series::LabelValue;
-use clew_traceql::{ScopedField, Static};
+use clew_traceql::{FieldRef, ScopedField, Static};
 
+use super::PartialMetrics;
+use super::accumulator::FoldOp;
 use super::counted_spans::CountedSpanIds;
 use super::counts::SpanAggregates;
 use super::plan::MetricsPlan;
 use super::rows::SourceMetrics;
+use super::sketch::Distribution;
 use crate::error::QueryError;
 
-/// Counts the spans of a rollup with their senders' weights, or returns `None` if the result might not be exact. The inner
-/// error belongs to the query.
-pub(crate) fn aggregate_rollup(
+/// The group of a series, and the weight of its spans. `None` if it does not match the filter.
+type SeriesGroup = Option<(Vec<LabelValue>, f64)>;
+
+impl MetricsPlan {
+    /// What rollups with these options have of the answer, if anything. Only a query with a single
+    /// step has time left at its ends, outside of whole minutes.
+    pub fn select_rollup(&self, options: &RollupOptions) -> Option<RollupSelection> {
+        let has_weights = !options.is_legacy()
+            && options.weight_attribute.as_deref() == self.weight_source().attribute();
+        let selection = select_rollup(self.rollup_filter()?, self.query(), *self.grid(), options)?;
+        (has_weights && !self.is_empty()).then_some(RollupSelection { weights: true, ..selection })
+    }
+}
+
+impl PartialMetrics {
+    /// Counts the [selected](MetricsPlan::select_rollup) part of a rollup. `None` if counting the spans
+    /// might give another result.
+    ///
+    /// # Errors
+    /// [`QueryError`] if there are too many series or values.
+    pub fn from_rollup(
+        rollup: &Rollup,
+        plan: &MetricsPlan,
+    ) -> Result<Option<PartialMetrics>, QueryError> {
+        // Other weights are rounded span by span.
+        let has_whole_weights = |groups: &Vec<SeriesGroup>| {
+            groups.iter().flatten().all(|(_, weight)| weight.fract() == 0.0)
+        };
+        let Some(groups) = group_series(rollup, plan, false).filter(has_whole_weights) else {
+            return Ok(None);
+        };
+        let mut partial = PartialMetrics::empty(plan);
+        (partial.counts, partial.inspected.spans) = aggregate_cells(rollup, &groups, plan)?;
+        Ok(Some(partial))
+    }
+}
+
+/// The part of its rollup from which a block answers on its own. That is only done for counts:
+/// otherwise, its index is as quick.
+pub(super) fn select_block_rollup(
+    filter: &RollupFilter,
+    query: &MetricsQuery,
+    grid: StepGrid,
+) -> Option<RollupSelection> {
+    select_rollup(filter, query, grid, &RollupOptions::DEFAULT)
+        .filter(|_| query.function.field().is_none() && has_whole_minutes(grid))
+}
+
+/// Counts the spans of a block's rollup with their senders' weights, or returns `None` if the result
+/// might not be exact. The inner error belongs to the query.
+pub(crate) fn aggregate_block_rollup(
     rollup: &Rollup,
     plan: &MetricsPlan,
     counted_spans: CountedSpanIds,
     is_downsampled: bool,
 ) -> Option<Result<SourceMetrics, QueryError>> {
+    let groups = group_series(rollup, plan, is_downsampled)?;
+    Some(aggregate_cells(rollup, &groups, plan).map(|(counts, spans)| SourceMetrics {
+        counts,
+        undecided: Vec::new(),
+        missing: Vec::new(),
+        split: Vec::new(),
+        counted_spans,
+        rows: usize::try_from(spans).unwrap_or(usize::MAX),
+        is_from_rollup: true,
+    }))
+}
+
+const fn has_whole_minutes(grid: StepGrid) -> bool {
+    grid.after().is_multiple_of(MINUTE_NANOS) && grid.step().is_multiple_of(MINUTE_NANOS)
+}
+
+pub(super) fn is_span_duration(field: &FieldRef) -> bool {
+    !field.is_parent()
+        && matches!(field, FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
+}
+
+fn select_rollup(
+    filter: &RollupFilter,
+    query: &MetricsQuery,
+    grid: StepGrid,
+    options: &RollupOptions,
+) -> Option<RollupSelection> {
+    use MetricsFunction::{AvgOverTime, CountOverTime, QuantileOverTime, Rate, SumOverTime};
+    let families = FamilySet::from_slice(&[SeriesFamily::Operations]);
+    let histograms = match &query.function {
+        Rate | CountOverTime => FamilySet::NONE,
+        AvgOverTime(field) | SumOverTime(field) if is_span_duration(field) => FamilySet::NONE,
+        QuantileOverTime(field, _) if is_span_duration(field) => families,
+        _ => return None,
+    };
+    // Durations are only known by their buckets.
+    let is_label = |field: &FieldRef| {
+        options.has_field(field) && field.fields().len() == 1 && !is_span_duration(field)
+    };
+    if !filter.is_supported(options) || filter.uses_duration() || !query.by.iter().all(is_label) {
+        return None;
+    }
+    let to_minutes = |nanos: u64| Minute::try_from(nanos / MINUTE_NANOS).ok();
+    let minutes =
+        to_minutes(grid.after().saturating_add(MINUTE_NANOS - 1))?..to_minutes(grid.until())?;
+    let step = match grid.count() {
+        1 => RollupSelection::WHOLE_RANGE,
+        _ if !has_whole_minutes(grid) => return None,
+        _ if grid.after().is_multiple_of(grid.step()) => to_minutes(grid.step())?,
+        _ => 1,
+    };
+    let services = filter.services();
+    let mut selection = RollupSelection {
+        minutes,
+        step,
+        families,
+        histograms,
+        services,
+        names: false,
+        ..RollupSelection::ALL
+    };
+    filter.add_fields_to(&mut selection);
+    query.by.iter().for_each(|field| selection.add_field(field));
+    (!selection.minutes.is_empty()).then_some(selection)
+}
+
+/// The group of each series, or `None` if that is unknown for one of them.
+fn group_series(
+    rollup: &Rollup,
+    plan: &MetricsPlan,
+    is_downsampled: bool,
+) -> Option<Vec<SeriesGroup>> {
     let filter = plan.rollup_filter()?;
+    let fields = Vec::from_iter(plan.by().iter().flat_map(|by| by.field.fields()));
     // Only spans tell an empty service name from an absent one. After sampling, that is not worth
     // turning all counts into estimates.
     let label = |series: &RollupSeries, field: &ScopedField| {
@@ -29,40 +157,54 @@ pub(crate) fn aggregate_rollup(
             .field(field)
             .or_else(|| (is_downsampled && series.is_blank(field)).then_some(Static::Nil))
     };
-    // The outer `None` means that it is unknown, the inner one that the series does not match.
     let group = |series: &RollupSeries| match filter.matches(series)? {
         true => {
-            let values = plan
-                .by()
-                .iter()
-                .map(|by| label(series, by.field.fields().first()?).map(LabelValue));
+            let values = fields.iter().map(|field| label(series, field).map(LabelValue));
             let RollupSeries::Operation { detail, .. } = series else { return None };
             values.collect::<Option<Vec<_>>>().zip(detail.dimensions.weight()).map(Some)
         }
         false => Some(None),
     };
-    let groups = rollup.series().iter().map(group).collect::<Option<Vec<_>>>()?;
-    let (mut counts, mut rows) = (SpanAggregates::empty(plan), 0usize);
+    rollup.series().iter().map(group).collect()
+}
+
+/// Also returns the number of spans, without their weights.
+#[allow(clippy::cast_precision_loss, reason = "series are doubles")]
+fn aggregate_cells(
+    rollup: &Rollup,
+    groups: &[SeriesGroup],
+    plan: &MetricsPlan,
+) -> Result<(SpanAggregates, u64), QueryError> {
+    let (mut counts, mut spans, grid) = (SpanAggregates::empty(plan), 0u64, plan.grid());
+    let accumulator = &mut counts.accumulator;
     for (minute, cells) in rollup.indexed() {
-        let step = plan.grid().step_at(u64::from(minute).saturating_mul(MINUTE_NANOS) + 1);
-        for (series, stats) in cells.filter(|_| step != NO_STEP) {
+        // The cells of a single step are under minute 0.
+        let step =
+            grid.step_at(u64::from(minute).saturating_mul(MINUTE_NANOS).max(grid.after()) + 1);
+        for (series, SeriesStats { count, nanos, durations, .. }) in
+            cells.filter(|_| step != NO_STEP)
+        {
             let Some((group, weight)) = &groups[series] else { continue };
-            #[allow(clippy::cast_precision_loss, reason = "counts are far below 2^53")]
-            let count =
-                round_weight(stats.count as f64 * weight, u64::from(minute) << 32 ^ stats.count);
-            rows = rows.saturating_add(usize::try_from(stats.count).unwrap_or(usize::MAX));
-            if let Err(error) = counts.accumulator.add_counts(group, &[(step, count)]) {
-                return Some(Err(error));
+            let weighted =
+                |count: u64| round_weight(count as f64 * weight, u64::from(minute) << 32 ^ count);
+            spans = spans.saturating_add(*count);
+            match accumulator.fold() {
+                FoldOp::Sketch => {
+                    let mut distribution = Distribution::default();
+                    durations
+                        .buckets()
+                        .for_each(|(low, _, count)| distribution.add(low as f64, weighted(count)));
+                    accumulator.add_distributions(group, [(step, distribution)])?;
+                }
+                FoldOp::Sum => accumulator.add_steps(
+                    group,
+                    step,
+                    &[weighted(*count)],
+                    &[*nanos as f64 * weight],
+                )?,
+                _ => accumulator.add_counts(group, &[(step, weighted(*count))])?,
             }
         }
     }
-    Some(Ok(SourceMetrics {
-        counts,
-        undecided: Vec::new(),
-        missing: Vec::new(),
-        split: Vec::new(),
-        counted_spans,
-        rows,
-        is_from_rollup: true,
-    }))
+    Ok((counts, spans))
 }

@@ -6,9 +6,7 @@ use clew_block::{BlockError, RowColumns, RowSet, StepGrid, StoredAttribute};
 use clew_model::otlp::round_weight;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::MetricsRequest;
-use clew_rollup::{
-    FamilySet, MINUTE_NANOS, Minute, RollupFilter, RollupOptions, RollupSelection, SeriesFamily,
-};
+use clew_rollup::{RollupFilter, RollupSelection};
 use clew_traceql::ast::{MetricsExpr, MetricsFunction, MetricsQuery, QueryBody};
 use clew_traceql::eval::SpanExpression;
 use clew_traceql::plan::{AttributeScope, Intrinsic};
@@ -16,6 +14,7 @@ use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static};
 
 use super::accumulator::{FoldOp, SeriesAccumulator, SeriesLimits};
 use super::compare::CompareSelection;
+use super::from_rollup::select_block_rollup;
 use super::partition::GroupPartition;
 use crate::QueryError;
 use crate::eval::pipeline::CompiledPipeline;
@@ -24,9 +23,6 @@ use crate::eval::trace_view::SpanRef;
 use crate::plan::as_single_filter;
 use crate::select::candidates::{TimeRange, TraceSelection};
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
-
-/// Minutes per hour. Rollups also store hourly totals.
-const HOUR: u32 = 60;
 
 /// A field that spans are grouped by or that is measured.
 #[derive(Debug)]
@@ -79,7 +75,13 @@ struct CompiledMetricsQuery {
     measured: Option<MetricsField>,
     selected: Option<CompareSelection>,
     /// The part of a block's rollup that answers the query, if one does.
-    rollup_selection: Option<(RollupSelection, RollupFilter)>,
+    rollup_selection: Option<RollupSelection>,
+    /// `None` if the query counts in a way that rollups do not.
+    rollup_filter: Option<RollupFilter>,
+    /// The request without its steps, split set and partition.
+    cache_key: String,
+    exemplars_only: bool,
+    decoded_one_in: u32,
     /// Whether the filter is just `status = error`.
     selects_errors: bool,
     grid: StepGrid,
@@ -118,6 +120,17 @@ impl MetricsPlan {
         let mut fields = query.by.iter().chain(query.function.field());
         let filtered_alone =
             single_filter.is_some_and(is_local) && compare_filter(&query.function).all(is_local);
+        let rollup_filter =
+            single_filter.filter(|_| !request.as_stored && !request.by_end).map(RollupFilter::new);
+        let timeless = MetricsRequest {
+            after_unix_nanos: 0,
+            step_nanos: 0,
+            steps: 0,
+            split_ids: Default::default(),
+            counts_split: false,
+            partition: None,
+            ..request.clone()
+        };
         let compiled = Arc::new(CompiledMetricsQuery {
             single_filter: single_filter.is_some(),
             local: filtered_alone && fields.all(is_span_level),
@@ -132,8 +145,14 @@ impl MetricsPlan {
                 cells: samples_max,
             },
             selected,
-            rollup_selection: select_rollup(single_filter, &query.by, &query.function, grid)
-                .filter(|_| request.exemplars == 0 && !request.as_stored && !request.by_end),
+            rollup_selection: rollup_filter
+                .as_ref()
+                .filter(|_| request.exemplars == 0)
+                .and_then(|filter| select_block_rollup(filter, &query, grid)),
+            rollup_filter,
+            cache_key: format!("{timeless:?}"),
+            exemplars_only: request.exemplars_only,
+            decoded_one_in: request.decoded_one_in.max(1),
             selects_errors: single_filter
                 .is_some_and(|filter| filter.to_string() == "status = error"),
             as_stored: request.as_stored,
@@ -237,15 +256,11 @@ impl MetricsPlan {
 
     /// The part of a block's rollup that answers the query, if one does.
     pub(crate) fn rollup_selection(&self) -> Option<&RollupSelection> {
-        self.compiled
-            .rollup_selection
-            .as_ref()
-            .filter(|_| !self.without_rollups)
-            .map(|(selection, _)| selection)
+        self.compiled.rollup_selection.as_ref().filter(|_| !self.without_rollups)
     }
 
     pub(super) fn rollup_filter(&self) -> Option<&RollupFilter> {
-        self.compiled.rollup_selection.as_ref().map(|(_, filter)| filter)
+        self.compiled.rollup_filter.as_ref().filter(|_| !self.without_rollups)
     }
 
     /// Whether blocks answer from their rollups if they can.
@@ -257,6 +272,25 @@ impl MetricsPlan {
     #[must_use]
     pub fn without_rollups(&self) -> MetricsPlan {
         MetricsPlan { without_rollups: true, ..self.clone() }
+    }
+
+    /// What the result of a source depends on, apart from the steps and the split set. `None` for a
+    /// comparison, whose counts cannot be moved to other steps.
+    pub(crate) fn cache_key(&self) -> Option<String> {
+        let MetricsPlan { compiled, partition, without_rollups, .. } = self;
+        compiled
+            .selected
+            .is_none()
+            .then(|| format!("{} {partition:?} {without_rollups}", compiled.cache_key))
+    }
+
+    pub(super) fn is_exemplars_only(&self) -> bool {
+        self.compiled.exemplars_only
+    }
+
+    /// One in this many of the traces that an index cannot evaluate is decoded.
+    pub(super) fn decoded_one_in(&self) -> u32 {
+        self.compiled.decoded_one_in
     }
 
     pub(super) fn selects_errors(&self) -> bool {
@@ -340,7 +374,7 @@ impl MetricsPlan {
         self.compiled.selected.as_ref()
     }
 
-    pub(super) fn grid(&self) -> &StepGrid {
+    pub fn grid(&self) -> &StepGrid {
         &self.compiled.grid
     }
 
@@ -497,44 +531,4 @@ fn selection(pipeline: &Arc<CompiledPipeline>, grid: StepGrid, split: SplitSet) 
         page: crate::SearchPage::default(),
         pipeline: Some(Arc::clone(pipeline)),
     }
-}
-
-/// The part of a rollup that answers the query. `None` unless the query counts spans over whole
-/// minutes, by fields that rollups have.
-fn select_rollup(
-    filter: Option<&FieldExpr>,
-    by: &[FieldRef],
-    function: &MetricsFunction,
-    grid: StepGrid,
-) -> Option<(RollupSelection, RollupFilter)> {
-    let counts = matches!(function, MetricsFunction::Rate | MetricsFunction::CountOverTime);
-    let is_rollup_field =
-        filter?.fields().iter().all(is_rollup_field) && by.iter().all(is_rollup_field);
-    let is_whole = |nanos: u64, minutes: u32| {
-        nanos.is_multiple_of(MINUTE_NANOS.saturating_mul(u64::from(minutes)))
-    };
-    let fits = |minutes| is_whole(grid.after(), minutes) && is_whole(grid.step(), minutes);
-    if !counts || !is_rollup_field || !fits(1) {
-        return None;
-    }
-    let minute = |nanos: u64| Minute::try_from(nanos / MINUTE_NANOS).unwrap_or(Minute::MAX);
-    let filter = RollupFilter::new(filter?);
-    let mut selection = RollupSelection {
-        minutes: minute(grid.after())..minute(grid.until()),
-        step: if fits(HOUR) { HOUR } else { 1 },
-        families: FamilySet::from_slice(&[SeriesFamily::Operations]),
-        histograms: FamilySet::NONE,
-        services: filter.services(),
-        names: false,
-        ..RollupSelection::ALL
-    };
-    filter.add_fields_to(&mut selection);
-    by.iter().for_each(|field| selection.add_field(field));
-    Some((selection, filter))
-}
-
-/// Whether all rollups have this field exactly. Durations are only known by their buckets.
-fn is_rollup_field(field: &FieldRef) -> bool {
-    RollupOptions::DEFAULT.has_field(field)
-        && !matches!(field, FieldRef::Intrinsic { intrinsic: Intrinsic::Duration, .. })
 }

@@ -43,11 +43,35 @@ pub struct SourceMetrics {
     pub(crate) missing: Vec<MissingValues>,
     /// Split traces with spans that may count.
     pub(super) split: Vec<TraceId>,
-    pub(super) counted_spans: CountedSpanIds,
+    pub(crate) counted_spans: CountedSpanIds,
     /// Number of spans that were looked at.
     pub(super) rows: usize,
     /// Whether they include those that sampling has removed.
     pub(super) is_from_rollup: bool,
+}
+
+impl SourceMetrics {
+    /// A copy of a complete result for the steps of `plan`, which are `offset` later. It has no span IDs.
+    pub(crate) fn shifted(&self, plan: &MetricsPlan, offset: u32) -> SourceMetrics {
+        let mut counts = self.counts.clone();
+        counts.shift(plan, offset);
+        SourceMetrics {
+            counts,
+            undecided: Vec::new(),
+            missing: Vec::new(),
+            split: self.split.clone(),
+            counted_spans: CountedSpanIds::default(),
+            ..*self
+        }
+    }
+
+    /// Approximate size of such a copy in memory.
+    pub(crate) fn bytes(&self) -> usize {
+        size_of_val(self)
+            + self.counts.bytes()
+            + self.counts.exemplars.bytes()
+            + size_of_val(&*self.split)
+    }
 }
 
 /// Counts the spans of a source. The inner error belongs to the query, the outer one to the source.
@@ -178,6 +202,9 @@ fn count_rows(
         let value_and_group = |at: usize| metrics_batch.value_and_group(positions[at]);
         counts.exemplars = choose_exemplars(index, plan, sample, &steps, value_and_group);
     }
+    if plan.is_exemplars_only() {
+        return Ok(Some(Ok(())));
+    }
     Ok(Some(metrics_batch.count(&mut counts.accumulator)))
 }
 
@@ -198,6 +225,9 @@ fn count_in_batches(
     let Some(of_sample) = MetricsBatch::new(index, plan, sample)? else { return Ok(None) };
     counts.exemplars =
         choose_exemplars(index, plan, sample, &of_sample.steps, |at| of_sample.value_and_group(at));
+    if plan.is_exemplars_only() {
+        return Ok(Some(Ok(())));
+    }
     if !plan.is_by_end()
         && let Some(scan) = NarrowColumnScan::try_new(plan, rows, &counts.accumulator)
     {

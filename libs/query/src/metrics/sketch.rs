@@ -17,6 +17,9 @@ use super::sample_buffer::{CompactBucket, SampleBuffer};
 /// many buckets, so compacting earlier would cost time and save little memory.
 const BUFFERED_SAMPLES_MAX: usize = 16_384;
 
+/// The largest relative error of a quantile of durations.
+const ERROR_MAX: f64 = 0.0099;
+
 /// Buckets are ordered like their values.
 pub(super) type SketchBucket = u32;
 
@@ -49,9 +52,24 @@ const fn from_compact(compact_bucket: CompactBucket) -> SketchBucket {
 }
 
 /// The value in a bucket that has the fewest digits, which more often than not is what users sent.
-fn representative_value(bucket: SketchBucket) -> f64 {
+pub(super) fn representative_value(bucket: SketchBucket) -> f64 {
     let (low, high, is_negative) = float_bounds(bucket);
-    // The bucket has at most one multiple of this power of ten, and at least one of the next lower.
+    let value = roundest_between(low, high);
+    if is_negative { -value } else { value }
+}
+
+/// The same for the duration of a span. A bucket of rollups covers two of these, and a quantile must
+/// not depend on which of them it came from. So both get one value, within 1 % of all durations in them.
+pub(super) fn representative_duration(bucket: SketchBucket) -> f64 {
+    let ((low, ..), (_, high, _)) = (float_bounds(bucket & !1), float_bounds(bucket | 1));
+    if high - low <= 1.0 {
+        return representative_value(bucket);
+    }
+    roundest_between(low.max(high * (1.0 - ERROR_MAX)), high.min(low * (1.0 + ERROR_MAX)))
+}
+
+fn roundest_between(low: f64, high: f64) -> f64 {
+    // The range has at most one multiple of this power of ten, and at least one of the next lower.
     let width_exponent = ((high - low).to_bits() >> 52) as i32 - 1023;
     #[allow(clippy::cast_possible_truncation, reason = "a double has fewer than 400 digits")]
     let digits = (f64::from(width_exponent) * LOG10_2).ceil() as i32;
@@ -61,8 +79,7 @@ fn representative_value(bucket: SketchBucket) -> f64 {
         inverse => (low * inverse).ceil() / inverse,
     };
     let mut round = [digits, digits - 1].into_iter().map(first_multiple);
-    let value = round.find(|round| (low..high).contains(round)).unwrap_or(low);
-    if is_negative { -value } else { value }
+    round.find(|round| (low..high).contains(round)).unwrap_or(low)
 }
 
 /// The values of one group in one step.
@@ -119,11 +136,11 @@ impl Distribution {
         self.compacted = self.counts.len();
     }
 
-    /// The quantile by the nearest-rank method.
-    pub(super) fn quantile(&mut self, share: f64) -> f64 {
+    /// The quantile by the nearest-rank method, as the `value` of its bucket.
+    pub(super) fn quantile(&mut self, share: f64, value: fn(SketchBucket) -> f64) -> f64 {
         if self.counts.is_empty() && self.samples.len() > 0 {
             let below = usize::try_from(rank(share, self.samples.len() as u64) - 1).unwrap_or(0);
-            return representative_value(from_compact(self.samples.nth(below)));
+            return value(from_compact(self.samples.nth(below)));
         }
         self.compact();
         let total = self.counts.iter().map(|(_, count)| *count).fold(0, u64::saturating_add);
@@ -132,7 +149,7 @@ impl Distribution {
             left = left.saturating_sub(*count);
             left == 0
         });
-        found.map_or(f64::NAN, |(bucket, _)| representative_value(*bucket))
+        found.map_or(f64::NAN, |(bucket, _)| value(*bucket))
     }
 }
 
@@ -188,6 +205,24 @@ impl QuantileSketch {
         self.cells += existing.cells();
     }
 
+    /// Moves all distributions by `offset` steps, which wraps around.
+    pub(super) fn shift(&mut self, offset: u32) {
+        let steps = std::mem::take(&mut self.steps).into_iter();
+        self.steps = steps.map(|(step, values)| (step.wrapping_add(offset), values)).collect();
+    }
+
+    /// Lets every value count `factor` times.
+    pub(super) fn scale(&mut self, factor: u64) {
+        for distribution in self.steps.values_mut() {
+            distribution.compact();
+            distribution
+                .counts
+                .iter_mut()
+                .for_each(|(_, count)| *count = count.saturating_mul(factor));
+        }
+        self.cells = self.steps.values().map(Distribution::cells).sum();
+    }
+
     /// Counts values by bucket wherever that saves memory.
     pub(super) fn shrink(&mut self) {
         for existing in self.steps.values_mut() {
@@ -234,6 +269,16 @@ mod tests {
 
     proptest! {
         #[test]
+        fn a_duration_has_the_same_value_as_its_bucket_in_rollups(bits: u64, shift in 12u32..64) {
+            let mut histogram = clew_rollup::DurationHistogram::default();
+            histogram.count(bits >> shift);
+            let (nanos, low) = ((bits >> shift) as f64, histogram.buckets().next().unwrap().0 as f64);
+            let value = representative_duration(float_bucket(nanos));
+            prop_assert_eq!(value, representative_duration(float_bucket(low)));
+            prop_assert!((value - nanos).abs() <= nanos / 100.0);
+        }
+
+        #[test]
         fn quantile_error_is_below_one_percent_after_any_merge(
             parts in (2u64..4).prop_flat_map(|weights| {
                 let part = proptest::collection::vec((values(), 1..weights), 1..40);
@@ -252,7 +297,7 @@ mod tests {
             let each = |(value, weight): &(f64, u64)| (0..*weight).map(|_| *value).collect::<Vec<_>>();
             let mut all: Vec<f64> = parts.iter().flatten().flat_map(each).collect();
             all.sort_by(f64::total_cmp);
-            let found = whole.into_steps().next().unwrap().1.quantile(share);
+            let found = whole.into_steps().next().unwrap().1.quantile(share, representative_value);
             #[allow(clippy::cast_possible_truncation, reason = "a small number")]
             let right = all[(share * all.len() as f64).ceil().max(1.0) as usize - 1];
             prop_assert!((found - right).abs() <= right.abs() * 0.01, "{} is not {}", found, right);
@@ -270,13 +315,16 @@ mod tests {
         sketch.shrink();
         assert_eq!(sketch.cells, 100);
         let (_, mut all) = sketch.into_steps().next().unwrap();
-        assert_eq!([0.0, 0.5, 1.0].map(|share| all.quantile(share)), [0.0, 49.0, 99.0]);
+        assert_eq!(
+            [0.0, 0.5, 1.0].map(|share| all.quantile(share, representative_value)),
+            [0.0, 49.0, 99.0]
+        );
     }
 
     #[test]
     fn a_bucket_is_represented_by_its_roundest_value() {
         for value in [0.0, 1.0, 7.0, 200.0, 404.0, 0.25, 0.3, 0.007, 1.5, -3.0, 250_000_000.0] {
-            assert_eq!(distribution(&[(value, 1)]).quantile(0.5), value);
+            assert_eq!(distribution(&[(value, 1)]).quantile(0.5, representative_value), value);
         }
     }
 }

@@ -4,9 +4,10 @@ use bytes::Bytes;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::RollupRequest;
 use clew_rollup::{
-    FamilySet, MINUTE_NANOS, RollupBuilder, RollupOptions, RollupSelection, to_minute,
+    FamilySet, MINUTE_NANOS, RollupBuilder, RollupOptions, RollupSelection, SeriesStats, to_minute,
 };
 
+use crate::engine::COLUMN_BYTES_PER_SPAN;
 use crate::error::QueryError;
 use crate::select::candidates::TimeRange;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
@@ -51,6 +52,11 @@ impl RollupPlan {
     #[must_use]
     pub fn with_selection(&self, selection: RollupSelection) -> RollupPlan {
         RollupPlan { selection, ..self.clone() }
+    }
+
+    #[must_use]
+    pub fn with_minutes(&self, minutes: std::ops::Range<u32>) -> RollupPlan {
+        self.with_selection(RollupSelection { minutes, ..self.selection.clone() })
     }
 
     /// The same plan without the traces in a set.
@@ -110,6 +116,13 @@ impl RollupPlan {
 
     pub const fn options(&self) -> &RollupOptions {
         &self.options
+    }
+
+    /// About how much memory reading a source takes, for each of its spans.
+    pub(super) fn bytes_per_span(&self) -> u64 {
+        // With many services, nearly every span of a flush has a cell of its own.
+        let cells = self.selection.families.iter().count() * size_of::<SeriesStats>();
+        if self.selection.names { cells as u64 } else { COLUMN_BYTES_PER_SPAN }
     }
 
     /// The traces that are left out.

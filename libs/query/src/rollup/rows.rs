@@ -1,12 +1,15 @@
 //! Computes rollups from the index of a source, without decoding a span.
 
+use std::sync::Arc;
+
 use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
 use clew_model::TraceId;
+use clew_model::trace::SERVICE_NAME;
 use clew_rollup::{
-    AttributeColumns, FamilySet, Rollup, RollupBuilder, RollupResource, RollupSpan, SeriesFamily,
-    StringId,
+    AttributeColumns, FamilySet, Rollup, RollupBuilder, RollupParent, RollupResource,
+    RollupSelection, RollupSpan, SeriesFamily, ServiceSet, StringId, TEXT_BYTES_MAX,
 };
-use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
 
 use super::plan::RollupPlan;
@@ -16,6 +19,9 @@ use crate::select::{RowIndex, TraceRows};
 
 /// The builder is emptied at this size, so that a service with too many names is limited early.
 const BUILDER_CELLS_MAX: usize = 200_000;
+
+/// With more selected services, reading all rows is quicker than looking up each service.
+const LOOKED_UP_SERVICES_MAX: usize = 16;
 
 /// The result from the index of one source.
 #[derive(Debug, Default)]
@@ -43,13 +49,78 @@ pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<IndexR
     if plan.selection().families == FamilySet::NONE {
         return Ok(IndexRollup { split, spans: traces.len(), ..IndexRollup::default() });
     }
-    Ok(IndexRollup { split, ..count(index, plan, &traces)? })
+    let counted = match plan.selection().is_span_local() {
+        true => count_operations(index, plan, &traces)?,
+        false => count(index, plan, &traces)?,
+    };
+    Ok(IndexRollup { split, ..counted })
 }
 
 /// Whether spans of the trace can count. Each counts at its own start or end, so their fragment must
 /// overlap the time range.
 fn is_near(plan: &RollupPlan, candidate: &CandidateTrace) -> bool {
     plan.range().overlaps(candidate.start, candidate.end)
+}
+
+/// Like [`count`], but span by span, and only in the selected services.
+fn count_operations(
+    index: &impl RowIndex,
+    plan: &RollupPlan,
+    traces: &[u32],
+) -> Result<IndexRollup, BlockError> {
+    let (mut counted, mut undecided) =
+        (RowSet::from_ascending(traces), RowSet::from_iter(index.repeated().iter().copied()));
+    let mut builder = plan.new_builder();
+    let mut rows = service_rows(index, &plan.selection().services)?;
+    if traces.len() <= index.trace_count() as usize / 2 {
+        let mut of_traces = RowSet::new();
+        traces.iter().for_each(|trace| index.add_rows(*trace, &mut of_traces));
+        rows.intersect(&of_traces);
+    }
+    let values = RollupColumns::from_index(index, rows, plan.selection(), &mut builder)?;
+    undecided.union_with(&index.traces_with_rows(&values.unknown));
+    undecided.intersect(&counted);
+    counted.subtract(&undecided);
+    let mut found = IndexRollup { undecided: undecided.to_vec(), ..IndexRollup::default() };
+    for (at, trace) in index.columns().traces(&values.rows).into_iter().enumerate() {
+        if counted.contains(trace)
+            && let Some(span) = values.span_at(&mut builder, at, RollupParent::Missing)
+        {
+            found.spans += 1;
+            builder.add_trace(&[span]);
+            if builder.len() > BUILDER_CELLS_MAX {
+                drain(&mut builder, &mut found.rollup);
+            }
+        }
+    }
+    drain(&mut builder, &mut found.rollup);
+    Ok(found)
+}
+
+/// A superset of the rows of some services.
+fn service_rows(index: &impl RowIndex, services: &ServiceSet) -> Result<RowSet, BlockError> {
+    // Empty and truncated names stand for more than one value.
+    let is_whole = |name: &Arc<str>| (1..TEXT_BYTES_MAX / 2).contains(&name.len());
+    let names = match services {
+        ServiceSet::Named(names)
+            if names.len() <= LOOKED_UP_SERVICES_MAX && names.iter().all(is_whole) =>
+        {
+            names
+        }
+        _ => return Ok(RowSet::from_range(0..index.row_count())),
+    };
+    let mut rows = RowSet::new();
+    for name in names {
+        let field = ScopedField::Attribute(AttributeScope::Resource, SERVICE_NAME.into());
+        let test = ValuePredicate::Equals(Static::String(Arc::clone(name)));
+        rows.union_with(&index.lookup(&FieldCondition { field, test })?.rows);
+    }
+    Ok(rows)
+}
+
+fn drain(builder: &mut RollupBuilder, rollup: &mut Rollup) {
+    rollup.merge(builder.take());
+    rollup.limit_cardinality();
 }
 
 /// Counts traces by their ordinals, which are in ascending order.
@@ -66,7 +137,7 @@ fn count(
         traces.iter().for_each(|trace| index.add_rows(*trace, &mut rows));
     }
     let mut builder = plan.new_builder();
-    let values = RollupColumns::from_index(index, rows, plan.selection().families, &mut builder)?;
+    let values = RollupColumns::from_index(index, rows, plan.selection(), &mut builder)?;
     let unknown = index.traces_with_rows(&values.unknown);
     let (mut spans, mut rollup) = (Vec::new(), Rollup::default());
     for trace in traces.iter().copied() {
@@ -82,12 +153,10 @@ fn count(
         found.spans += spans.len();
         builder.add_trace(&spans);
         if builder.len() > BUILDER_CELLS_MAX {
-            rollup.merge(builder.take());
-            rollup.limit_cardinality();
+            drain(&mut builder, &mut rollup);
         }
     }
-    rollup.merge(builder.take());
-    rollup.limit_cardinality();
+    drain(&mut builder, &mut rollup);
     Ok(IndexRollup { rollup, ..found })
 }
 
@@ -107,7 +176,7 @@ pub(super) struct RollupColumns {
     names: Vec<StringId>,
     attributes: AttributeColumns,
     /// Indexed by resource number.
-    services: Vec<RollupResource>,
+    services: Vec<Option<RollupResource>>,
     /// Rows with a string that is too long for the index.
     pub(super) unknown: RowSet,
 }
@@ -116,28 +185,34 @@ impl RollupColumns {
     pub(super) fn from_index(
         index: &impl RowIndex,
         set: RowSet,
-        families: FamilySet,
+        selection: &RollupSelection,
         builder: &mut RollupBuilder,
     ) -> Result<RollupColumns, BlockError> {
         let columns = index.columns();
         let rows = set.to_vec();
-        let services = (0..columns.resource_count())
-            .map(|resource| builder.resource(columns.resource_message(resource)))
-            .collect();
+        // A few rows need few of perhaps 10,000 resources.
+        let (resources, mut services) =
+            (columns.resources(&rows), vec![None; columns.resource_count() as usize]);
+        for resource in &resources {
+            if let Some(service) = services.get_mut(*resource as usize) {
+                service
+                    .get_or_insert_with(|| builder.resource(columns.resource_message(*resource)));
+            }
+        }
         let mut positions = vec![u32::MAX; rows.last().map_or(0, |last| *last as usize + 1)];
         rows.iter().zip(0..).for_each(|(row, at)| positions[*row as usize] = at);
         let mut values = RollupColumns {
             positions,
             starts: columns.starts(&rows),
             durations: columns.durations(&rows),
-            sizes: if families.contains(SeriesFamily::Operations) {
+            sizes: if selection.families.contains(SeriesFamily::Operations) {
                 columns.sizes(&rows)
             } else {
                 Vec::new()
             },
             kinds: columns.kinds(&rows),
             statuses: columns.statuses(&rows),
-            resources: columns.resources(&rows),
+            resources,
             names: vec![builder.intern_text(""); rows.len()],
             attributes: AttributeColumns::new(rows.len()),
             services,
@@ -145,7 +220,9 @@ impl RollupColumns {
             rows,
         };
         let within = (set.len() < u64::from(index.row_count())).then_some(&set);
-        values.read_names(columns.as_ref(), within, builder)?;
+        if selection.names || !selection.is_span_local() {
+            values.read_names(columns.as_ref(), within, builder)?;
+        }
         values.read_attributes(columns.as_ref(), &set, builder)?;
         Ok(values)
     }
@@ -217,7 +294,18 @@ impl RollupColumns {
         position: u32,
     ) -> Option<RollupSpan> {
         let at = position_in(&self.positions, of_trace.row(position))?;
-        let resource = *self.services.get(*self.resources.get(at)? as usize)?;
+        self.span_at(builder, at, to_rollup_parent(of_trace.parent(position)))
+    }
+
+    /// The span of an entry of the lists.
+    #[inline]
+    fn span_at(
+        &self,
+        builder: &mut RollupBuilder,
+        at: usize,
+        parent: RollupParent,
+    ) -> Option<RollupSpan> {
+        let resource = (*self.services.get(*self.resources.get(at)? as usize)?)?;
         let mut span = RollupSpan {
             service: resource.service,
             name: self.names[at],
@@ -226,7 +314,7 @@ impl RollupColumns {
             start: self.starts[at],
             nanos: *self.durations.get(at)?,
             bytes: self.sizes.get(at).copied().unwrap_or(0),
-            parent: to_rollup_parent(of_trace.parent(position)),
+            parent,
             peer: None,
             dimensions: None,
         };

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use clew_block::{BlockError, RowSet};
-use clew_model::TraceId;
+use clew_model::{Trace, TraceId};
 use clew_rollup::{
-    FamilySet, LinkedSpan, Rollup, RollupBuilder, RollupOptions, RollupParent, RollupSelection,
-    SpanTrees,
+    LinkedSpan, Rollup, RollupBuilder, RollupOptions, RollupParent, RollupSelection, SpanTrees,
 };
 
 use super::plan::RollupPlan;
 use super::rows::RollupColumns;
+use super::spans::rollup_spans;
+use crate::eval::trace_view::{TraceView, span_values};
 use crate::select::{RowIndex, TraceRows};
 
 /// What one source has of some traces.
@@ -23,6 +24,11 @@ pub struct SourceSpanTrees {
 }
 
 impl SourceSpanTrees {
+    pub(crate) fn extend(&mut self, more: SourceSpanTrees) {
+        self.trees.extend(more.trees);
+        self.undecided.extend(more.undecided);
+    }
+
     /// Approximate size in memory.
     pub(crate) fn bytes(&self) -> usize {
         self.trees.iter().map(|trees| trees.bytes()).sum()
@@ -43,7 +49,7 @@ pub(crate) fn find_span_trees(
     }
     let options = RollupOptions { replace_ids: false, ..options.clone() };
     let mut builder = RollupBuilder::new(RollupSelection::STORED).with_options(options);
-    let columns = RollupColumns::from_index(index, rows, FamilySet::ALL, &mut builder)?;
+    let columns = RollupColumns::from_index(index, rows, &RollupSelection::STORED, &mut builder)?;
     let unknown = index.traces_with_rows(&columns.unknown);
     let (mut traces, mut undecided) = (Vec::new(), Vec::new());
     for (id, ordinal) in here {
@@ -72,6 +78,22 @@ fn linked_spans(
         spans.push(LinkedSpan { span, id: u64::from_be_bytes(rows.span_id(at)?), parent_id });
     }
     Some(spans)
+}
+
+/// The span tree of a decoded fragment. `None` if a span is damaged or lacks its ID.
+pub(crate) fn decoded_span_tree(fragment: &Trace, options: &RollupOptions) -> Option<SpanTrees> {
+    let mut builder = RollupBuilder::new(RollupSelection::STORED).with_options(options.clone());
+    let view = TraceView::new(fragment).ok()?;
+    let link = |(at, span)| {
+        let values = span_values(&view, at)?;
+        let id = u64::from_be_bytes(values.span().span()?.0);
+        let parent_id = values.span().parent().map_or(0, |parent| u64::from_be_bytes(parent.0));
+        Some(LinkedSpan { span, id, parent_id })
+    };
+    let spans = rollup_spans(fragment, &view, &mut builder).into_iter().enumerate().map(link);
+    let spans = spans.collect::<Option<_>>()?;
+    view.check().ok()?;
+    Some(SpanTrees::new(builder, vec![(fragment.id, spans)]))
 }
 
 /// Counts the traces that `is_selected`, given their span trees from all sources. Also returns those

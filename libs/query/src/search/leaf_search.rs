@@ -159,7 +159,10 @@ impl<'a> LeafSearch<'a> {
             reservation: memory_budget::new_reservation(),
             failed: BTreeMap::new(),
             batch: plan.limit().max(FIRST_BATCH).min(engine.limits.batch_traces_max.max(1)),
-            waves: SourceWaves::new(if may_skip_sources { plan.limit() } else { usize::MAX }),
+            waves: SourceWaves::new(
+                if may_skip_sources { plan.limit() } else { usize::MAX },
+                engine.limits.probes_at_once(sources),
+            ),
         }
     }
 

@@ -26,6 +26,8 @@ const COLD_GROWTH: u64 = 4;
 const WAVE_BYTES_MAX: u64 = 4 << 30;
 
 pub(super) struct SourceWaves {
+    /// Maximum number of sources in a wave.
+    sources_max: usize,
     /// Number of traces that the search should return.
     limit: u64,
     /// Total number of traces that the next wave should have.
@@ -36,10 +38,10 @@ pub(super) struct SourceWaves {
 }
 
 impl SourceWaves {
-    pub(super) const fn new(limit: usize) -> SourceWaves {
+    pub(super) const fn new(limit: usize, sources_max: usize) -> SourceWaves {
         let limit = limit as u64;
         let next_traces = limit.saturating_mul(FIRST_WAVE_FACTOR);
-        SourceWaves { limit, next_traces, last_traces: 0, all_traces: 0 }
+        SourceWaves { sources_max, limit, next_traces, last_traces: 0, all_traces: 0 }
     }
 
     /// How many of the `unread` sources, in their order, are in the next wave.
@@ -49,7 +51,7 @@ impl SourceWaves {
         limits: &QueryLimits,
     ) -> usize {
         let (mut count, mut traces, mut bytes) = (0, 0u64, 0u64);
-        for source in unread.take(limits.probes_at_once()) {
+        for source in unread.take(self.sources_max) {
             count += 1;
             traces = traces.saturating_add(source.traces);
             bytes = bytes.saturating_add(source.bytes);
@@ -91,9 +93,10 @@ pub(super) async fn open_ahead(
     if !is_selective || newest.is_none_or(|source| source.is_open()) {
         return;
     }
+    let count = limits.probes_at_once(sources);
     let mut sources = Vec::from_iter(sources);
     sources.sort_by_key(|source| Reverse(source.info().max_time));
-    join_all(sources.into_iter().take(limits.probes_at_once()).map(|source| source.open())).await;
+    join_all(sources.into_iter().take(count).map(|source| source.open())).await;
 }
 
 /// Whether a prefilter tests a field that may have a value of its own in every span.

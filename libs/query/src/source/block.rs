@@ -7,6 +7,7 @@ mod counted_spans;
 mod disk_cache;
 mod fetch;
 mod index;
+mod metrics_cache;
 mod open;
 mod page_budget;
 mod pages;
@@ -41,6 +42,7 @@ use clew_traceql::value::Static;
 
 pub use self::cache::BlockCache;
 pub use self::disk_cache::{DiskCache, DiskCacheOptions};
+pub use self::metrics_cache::MetricsCacheSlot;
 pub use self::reader::{BlockLocation, BlockReader, BlockSource};
 use self::verified::{VerifiedIndex, VerifiedRowsCache};
 use crate::metrics::{MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
@@ -137,7 +139,7 @@ impl SpanSource for BlockSource {
         let index = self.borrow_index().await?;
         let verified =
             Arc::new(self.verify_conditions(&index, plan.selection(), usize::MAX).await?);
-        let counted_spans = self.counted_span_ids(&index, plan).await?;
+        let counted_spans = self.counted_span_ids(plan).await?;
         let aggregate = |stored: Option<Vec<StoredColumn>>| {
             let (plan, deleted) = (plan.clone(), Arc::clone(&self.block.deleted));
             let (verified, counted_spans) = (Arc::clone(&verified), counted_spans.clone());
@@ -153,6 +155,17 @@ impl SpanSource for BlockSource {
         let mut reservation = memory_budget::new_reservation();
         let stored = self.read_stored_values(&index.block, plan, metrics.missing, &mut reservation);
         aggregate(Some(stored.await?)).await?
+    }
+
+    async fn metrics_cache_slot(
+        &self,
+        plan: &MetricsPlan,
+    ) -> Result<Option<MetricsCacheSlot<'_>>, QueryError> {
+        MetricsCacheSlot::find(self, plan).await
+    }
+
+    async fn has_span_parts(&self) -> Result<bool, QueryError> {
+        Ok(self.open_block().await?.has_zipkin_spans())
     }
 
     async fn thinned_period(&self) -> Result<Option<TimeInterval>, QueryError> {

@@ -419,6 +419,10 @@ impl SpanSource for TableSource {
         .await
     }
 
+    async fn has_span_parts(&self) -> Result<bool, QueryError> {
+        self.compute(|table, _| Ok(table.has_zipkin_spans())).await
+    }
+
     async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError> {
         // This is part of a cut, for which the root has a short timeout.
         let urgent = TableSource { tasks: self.tasks.urgent(), ..self.clone() };

@@ -156,7 +156,7 @@ impl QueryEngine {
     /// Opens more sources at once than may be read at once. Their filters rule out most of them.
     pub(crate) async fn open_sources(&self, sources: &[Arc<dyn SpanSource>]) {
         if sources.len() > self.limits.sources_at_once {
-            let sources = sources.iter().take(self.limits.probes_at_once());
+            let sources = sources.iter().take(self.limits.probes_at_once(sources));
             futures::future::join_all(sources.map(|source| source.open())).await;
         }
     }

@@ -22,7 +22,7 @@ use self::joined::JoinedTrace;
 use super::fetch::FetchedTraces;
 use super::split_set::SplitSet;
 use crate::QueryError;
-use crate::engine::{LeafOutcome, QueryEngine, QueryMeter, failures};
+use crate::engine::{COLUMN_BYTES_PER_SPAN, LeafOutcome, QueryEngine, QueryMeter, failures};
 use crate::eval::pipeline::Spanset;
 use crate::memory_size::partial_match_bytes;
 use crate::plan::{SearchPlan, TraceMatcher};
@@ -55,7 +55,7 @@ impl QueryEngine {
             let wanted = ids.ids();
             let mut result = stream::iter(0..sources.len())
                 .map(|at| async move { (at, sources[at].partial_matches(plan, wanted).await) })
-                .buffer_unordered(self.limits.sources_at_once.max(1));
+                .buffer_unordered(self.limits.concurrency(sources, COLUMN_BYTES_PER_SPAN));
             while let Some((at, result)) = result.next().await {
                 match result {
                     Ok(PartialMatches { pieces, unjudged }) => {

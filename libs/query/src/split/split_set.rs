@@ -58,6 +58,15 @@ impl SplitSet {
         self.0.is_empty()
     }
 
+    #[must_use]
+    pub fn union(&self, other: &SplitSet) -> SplitSet {
+        if other.is_empty() {
+            self.clone()
+        } else {
+            self.0.iter().chain(other.ids()).copied().collect()
+        }
+    }
+
     /// The IDs in ascending order.
     pub fn ids(&self) -> &[TraceId] {
         &self.0

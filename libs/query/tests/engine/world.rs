@@ -254,8 +254,8 @@ impl World {
     pub async fn metrics(&self, request: &MetricsRequest) -> Result<Vec<StepSeries>, QueryError> {
         let (plan, split) = (MetricsPlan::from_request(request, 1_000_000)?, self.split().await);
         let mut measured = if plan.is_local() {
-            let measured = self.leaf_metrics(&plan.reporting_span_ids(split)).await?;
-            match measured.double_counted_traces() {
+            let mut measured = self.leaf_metrics(&plan.reporting_span_ids(split)).await?;
+            match measured.take_double_counted_traces() {
                 repeated if repeated.is_empty() => measured,
                 repeated => self.leaf_metrics(&plan.with_split(repeated)).await?,
             }

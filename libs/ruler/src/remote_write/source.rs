@@ -86,7 +86,11 @@ impl MetricsSource {
         let spans =
             Box::pin(ruler.coordinator.span_exemplars(std::slice::from_ref(&tenant), minute));
         // Metrics without exemplars are better than none.
-        let spans = ruler.deps.reads.run_root(tenant.as_str(), spans).await.unwrap_or_default();
+        let spans =
+            ruler.deps.reads.run_root(tenant.as_str(), spans).await.unwrap_or_else(|error| {
+                tracing::warn!(%tenant, problem = %error, "sending metrics without exemplars");
+                Vec::new()
+            });
         self.report_overflow(counts.has_overflow);
         let counters = Arc::clone(&self.counters);
         let updates =

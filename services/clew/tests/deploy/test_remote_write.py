@@ -74,7 +74,7 @@ def receiver(tmp_path):
 
 def send(server, first, count):
     start = time.time_ns()
-    spans = [{"traceId": f"{number:032x}", "spanId": f"{number:016x}", "name": "GET /", "kind": 2,
+    spans = [{"traceId": f"{number:032x}", "spanId": f"{number:016x}", "name": f"GET /{number}", "kind": 2,
               "startTimeUnixNano": str(start), "endTimeUnixNano": str(start + 1_000_000)}
              for number in range(first, first + count)]
     resource = {"attributes": [{"key": "service.name", "value": {"stringValue": "shop"}}]}
@@ -88,9 +88,11 @@ def test_a_receiver_gets_every_span_once(start, receiver, tmp_path):
     slos = tmp_path / "slos.yaml"
     slos.write_text("slos: [{name: orders, service: shop, target: 99},"
                     " {name: real, service: shop, filter: '{ span.synthetic = nil }', target: 99}]")
-    server = start(f"querier.remote_write.url={receiver.url}/api/v1/write", f"querier.slo.path={slos}")
-    send(server, 1, 40)
-    wait_until(lambda: receiver.counted() == 40, "the first spans", PATIENCE)
+    # Exemplars must not depend on a query with a series for each operation.
+    server = start(f"querier.remote_write.url={receiver.url}/api/v1/write", f"querier.slo.path={slos}",
+                   "querier.query.series_max=80")
+    send(server, 1, 90)
+    wait_until(lambda: receiver.counted() == 90, "the first spans", PATIENCE)
     found = receiver.ask("query", query="slo:sli_error:ratio_rate5m")["result"]
     assert {each["metric"]["sloth_id"]: each["value"][1] for each in found} == {"shop-orders": "0", "shop-real": "0"}
     exemplars = receiver.ask("query_exemplars", query="traces_spanmetrics_latency_bucket",
@@ -105,5 +107,5 @@ def test_a_receiver_gets_every_span_once(start, receiver, tmp_path):
     server.start()
     send(server, 200, 5)
     receiver.start()
-    wait_until(lambda: receiver.counted() >= 75, "what was sent during the outage", PATIENCE)
-    assert receiver.counted() == 75
+    wait_until(lambda: receiver.counted() >= 125, "what was sent during the outage", PATIENCE)
+    assert receiver.counted() == 125

@@ -10,7 +10,7 @@ READS = "clew_querier_merged_rollup_reads_total"
 
 
 def merged_rollups(server: Clew) -> set[Path]:
-    return set((server.data / "bucket" / "merged-rollups").glob("*/[0-9]*"))
+    return set((server.data / "bucket" / "merged-rollups").glob("*/[0-9]*-*"))
 
 
 def send_call(sender: Sender, callee: str) -> bytes:

@@ -138,7 +138,7 @@ def test_streams_answer_the_same(filled):
 
 def test_clew_explain_shows_what_a_query_read(filled):
     since = f"{int(time.time()) - START}s"
-    query = f"{{ status = error }} | rate() by ({SERVICE})"
+    query = f"{{ status = error }} | max_over_time(duration) by ({SERVICE})"
     shown = run_clew("explain", query, "--url", filled.url, "--since", since)
     assert shown.returncode == 0, shown.stderr
     plan, steps = shown.stdout.split("\nstep ", 1)

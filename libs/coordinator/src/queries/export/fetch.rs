@@ -79,6 +79,8 @@ impl QueryCoordinator {
             deleted: view.deleted(tenant, object.revision).into(),
             // Only rollups have names.
             deleted_names: DeletedNames::default(),
+            is_rollup_only: false,
+            is_summed: false,
         }];
         let fragments = self.fragments_from_blocks(snapshot, &blocks, fetch, &mut missing).await?;
         policy.check_sources(&missing)?;

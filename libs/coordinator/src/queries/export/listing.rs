@@ -22,6 +22,7 @@ use crate::error::to_service_error;
 use crate::fanout::heads::collect_head_responses;
 use crate::fanout::leaf_query::SearchLeafQuery;
 use crate::fanout::run::ReadStep;
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::request::RequestRange;
 use crate::snapshot::block_ref::BlockRef;
@@ -162,11 +163,20 @@ impl QueryCoordinator {
             let mut snapshot = self.snapshot(tenant, None).await?;
             let mut missing = std::mem::take(&mut snapshot.missing);
             snapshot.report_known_missing(cursor.range, &mut missing);
-            let split = self.split_set(&snapshot, cursor.range, &mut missing).await?;
+            let scope = QueryScope::new(self, &snapshot, cursor.range, false);
+            let split = scope.split_set(&mut missing).await?;
+            // Within a shard, the later fragment has the mark. So heads need few of those in blocks.
+            let of_heads = match split.ids().len() as u64 <= self.config.split_set_max {
+                true => split.clone(),
+                false => {
+                    let away = scope.cross_shard_traces(&mut missing).await?;
+                    snapshot.head_split_ids.values().fold(away, |all, ids| all.union(ids))
+                }
+            };
             cursor.policy.check_sources(&missing)?;
             let request = query::SearchRequest {
                 tenant: tenant.to_string(),
-                split_ids: encode_ids(split.ids()).into(),
+                split_ids: encode_ids(of_heads.ids()).into(),
                 limit: HEAD_PAGE_TRACES,
                 spans_per_spanset: 1,
                 ..cursor.request.clone()
@@ -195,7 +205,8 @@ impl QueryCoordinator {
                 policy: Arc::clone(&cursor.policy),
                 one_in: 1,
             };
-            for HeadCandidates { whole, split } in heads {
+            for HeadCandidates { mut whole, mut split } in heads {
+                split.extend(whole.ids.extract_if(.., |id| listing.split.contains(id)));
                 listing.add_group(whole);
                 listing.add_split(split, cursor.range);
             }

@@ -10,7 +10,7 @@ use clew_query::{GroupPartition, MetricsEvaluator, PartialMetrics, SeriesOptions
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation, is_too_large};
 
-use super::{MetricsOutput, MetricsRead, MetricsSubquery, TenantPartials};
+use super::{MetricsOutput, MetricsRead, MetricsScan, TenantPartials};
 use crate::coordinator::QueryCoordinator;
 use crate::cost::StepCost;
 use crate::error::{invalid_request, to_service_error};
@@ -45,7 +45,7 @@ impl PassTotals {
     /// Records a pass, and returns the sum of all tenants for each subquery, with its memory.
     fn add_pass(
         &mut self,
-        parts: &[MetricsSubquery],
+        parts: &[MetricsScan<'_>],
         tenants: Vec<TenantPartials>,
     ) -> Result<(Vec<PartialMetrics>, Vec<MemoryReservation>), ServiceError> {
         let mut sums = Vec::from_iter(parts.iter().map(|part| PartialMetrics::empty(&part.plan)));
@@ -89,10 +89,15 @@ impl QueryCoordinator {
         metrics: &MetricsRequest,
         progress: &SeriesProgress,
     ) -> Result<PartialResult<MetricsOutput>, ServiceError> {
-        let parts =
-            metrics.expr.queries().into_iter().map(|query| self.subquery_for(query, metrics));
-        let mut parts = parts.collect::<Result<Vec<_>, _>>().map_err(to_service_error)?;
         let streamed = (tenants.len() == 1 && metrics.is_monotonic()).then_some(metrics);
+        let mut parts = Vec::new();
+        for query in metrics.expr.queries() {
+            parts.push(MetricsScan {
+                progress: progress.clone(),
+                streamed,
+                ..self.subquery_for(query, metrics)?
+            });
+        }
         let mut evaluator = MetricsEvaluator::new(&metrics.expr, self.series_options(metrics));
         let mut partition = self.first_partition(evaluator.partitionable(), tenants.len());
         let mut reservation = memory_budget::new_reservation();
@@ -111,7 +116,8 @@ impl QueryCoordinator {
             for (part, is_partitionable) in parts.iter_mut().zip(evaluator.partitionable()) {
                 part.plan = part.plan.with_partition(partition.filter(|_| *is_partitionable));
             }
-            let read = MetricsRead { parts: &parts, range: metrics.range(), progress, streamed };
+            let read =
+                MetricsRead { parts: &parts, range: metrics.range(), sampling: metrics.sampling };
             let smaller = partition.map(|partition| partition.divide_memory(RETRY_MEMORY_DIVISOR));
             let (partials, missing) = match self.run(tenants, &read).await {
                 Err(error) if is_too_large(&error) && smaller != partition => {
@@ -158,7 +164,7 @@ impl QueryCoordinator {
     }
 }
 
-fn explain(parts: &[MetricsSubquery], passes: usize) -> QueryExplanation {
+fn explain(parts: &[MetricsScan<'_>], passes: usize) -> QueryExplanation {
     let mut explanation = QueryExplanation::default();
     for part in parts {
         if parts.len() > 1 {

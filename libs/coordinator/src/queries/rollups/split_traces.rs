@@ -10,9 +10,8 @@ use crate::coordinator::QueryCoordinator;
 use crate::cost::StepCost;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::run::ReadStep;
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
-use crate::request::RequestRange;
-use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
 use crate::split::fetch::exceeds_fetch_limit;
 
@@ -22,10 +21,7 @@ const SPAN_TREES_AT_ONCE: usize = 4096;
 
 #[derive(Clone, Copy)]
 pub(super) struct SplitTraceCounter<'a> {
-    pub(super) coordinator: &'a QueryCoordinator,
-    pub(super) snapshot: &'a TenantSnapshot,
-    pub(super) range: RequestRange,
-    pub(super) last: bool,
+    pub(super) scope: QueryScope<'a>,
     pub(super) plan: &'a RollupPlan,
 }
 
@@ -56,7 +52,10 @@ impl SplitTraceCounter<'_> {
         ids: &[TraceId],
         missing: &mut MissingSources,
     ) -> Result<ReadStep<PartialRollup>, ServiceError> {
-        let SplitTraceCounter { coordinator, snapshot, range, last, plan } = self;
+        let SplitTraceCounter {
+            scope: QueryScope { coordinator, snapshot, range, last, .. },
+            plan,
+        } = self;
         let (query, mut not_read) = (
             FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(plan.options()) },
             MissingSources::default(),
@@ -81,7 +80,7 @@ impl SplitTraceCounter<'_> {
             let is_wanted = |id: &TraceId| !rest.contains(id);
             let (rollup, mut split) = count_span_trees(&found.span_trees, &plan, is_wanted);
             split.extend(rest.ids());
-            PartialRollup { rollup, split, inspected: found.inspected }
+            PartialRollup { rollup, split, inspected: found.inspected, ..PartialRollup::default() }
         };
         coordinator.compute(count).await.map(ReadStep::Done)
     }
@@ -93,7 +92,10 @@ impl SplitTraceCounter<'_> {
         reservation: &mut MemoryReservation,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<()>, ServiceError> {
-        let SplitTraceCounter { coordinator, snapshot, range, last, plan } = self;
+        let SplitTraceCounter {
+            scope: QueryScope { coordinator, snapshot, range, last, .. },
+            plan,
+        } = self;
         let mut ids = std::mem::take(&mut sum.split);
         ids.sort_unstable();
         let mut cost = StepCost::new("gather split traces", ids.len());

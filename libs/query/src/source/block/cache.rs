@@ -22,6 +22,7 @@ use parking_lot::{Mutex, RwLock};
 use self::resource_pool::ResourcePool;
 pub(super) use self::resource_pool::resource_bytes;
 use self::store::{CachePriority, CacheStore};
+use super::metrics_cache::CachedMetrics;
 use super::verified_rows::VerifiedRows;
 use crate::metrics::CountedSpanIds;
 use crate::rollup::SourceSpanTrees;
@@ -61,6 +62,8 @@ pub(super) enum CachedPartKind {
     SpanTrees(u64),
     /// Those of the block's stored span trees that queries have requested.
     OpenSpanTrees,
+    /// The result of a metrics query, by a hash of what it depends on.
+    Metrics(u64),
     /// The rows of a rare string, by a hash of it and its attribute.
     Text(u64),
 }
@@ -78,6 +81,7 @@ impl CachedPartKind {
             | CachedPartKind::OpenSpanTrees
             | CachedPartKind::Rollup
             | CachedPartKind::RollupChunks(..)
+            | CachedPartKind::Metrics(_)
             | CachedPartKind::Index(
                 IndexPart::Postings(_)
                 | IndexPart::TextChunk(_)
@@ -103,6 +107,7 @@ impl CachedPartKind {
                     | CachedPartKind::PackedResources
                     | CachedPartKind::SpanTrees(_)
                     | CachedPartKind::OpenSpanTrees
+                    | CachedPartKind::Metrics(_)
             ),
         }
     }
@@ -132,6 +137,7 @@ pub(super) enum CachedPart {
     RollupDirectory(Arc<RollupDirectory>, Bytes),
     CountedSpans(Arc<[TraceId]>, CountedSpanIds),
     Text(VerifiedRows),
+    Metrics(Arc<CachedMetrics>),
     OpenSpanTrees(SplitSet, Arc<SpanTrees>),
     SpanTrees(Arc<[TraceId]>, SourceSpanTrees),
 }

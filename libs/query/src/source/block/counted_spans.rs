@@ -8,21 +8,20 @@ use clew_model::TraceId;
 use rustc_hash::FxBuildHasher;
 
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
-use super::index::BorrowedIndex;
 use super::reader::BlockSource;
 use crate::metrics::{CountedSpanIds, MetricsPlan};
 use crate::{QueryError, SplitSet};
 
 /// Up to this many IDs are tested against the filter directly on the async thread.
-const FILTERED_MAX: u64 = 10_000;
+const FILTERED_MAX: usize = 10_000;
 
 impl BlockSource {
     pub(super) async fn counted_span_ids(
         &self,
-        index: &BorrowedIndex,
+
         plan: &MetricsPlan,
     ) -> Result<CountedSpanIds, QueryError> {
-        let mut ids = self.possibly_present(index, plan.reported_traces()).await?;
+        let mut ids = self.present_traces(plan.reported_traces()).await?;
         ids.retain(|id| !self.is_deleted(id));
         if ids.is_empty() {
             return Ok(CountedSpanIds::default());
@@ -36,7 +35,9 @@ impl BlockSource {
         }
         let wanted = Arc::clone(&ids);
         let counted_spans = self
-            .look_up(index, move |index| Ok(CountedSpanIds::from_source(index, &wanted)))
+            .look_up(&self.borrow_index().await?, move |index| {
+                Ok(CountedSpanIds::from_source(index, &wanted))
+            })
             .await?;
         let bytes = counted_spans.bytes() + size_of_val(&*ids);
         self.cache_part(
@@ -46,17 +47,18 @@ impl BlockSource {
         Ok(counted_spans)
     }
 
-    /// A superset of those traces that are in the block. The work depends on the shorter list.
-    async fn possibly_present(
-        &self,
-        index: &BorrowedIndex,
-        ids: &SplitSet,
-    ) -> Result<Vec<TraceId>, QueryError> {
-        if ids.ids().len() as u64 <= self.info.traces.min(FILTERED_MAX) {
-            let filter = index.block.filter();
-            return Ok(ids.ids().iter().filter(|id| filter.contains(id)).copied().collect());
+    /// Those of the traces that are in the block. The work depends on the shorter list. The result is
+    /// exact, so that keys of the cache do not change with the marks of unrelated traces.
+    pub(super) async fn present_traces(&self, ids: &SplitSet) -> Result<Vec<TraceId>, QueryError> {
+        let mut ids = ids.clone();
+        if (1..=FILTERED_MAX).contains(&ids.ids().len()) {
+            let block = self.open_block().await?;
+            ids = ids.ids().iter().filter(|id| block.filter().contains(id)).copied().collect();
         }
-        let ids = ids.clone();
-        self.look_up(index, move |index| Ok(index.traces().filter_present(ids.ids()))).await
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        let index = self.borrow_index().await?;
+        self.look_up(&index, move |index| Ok(index.traces().filter_present(ids.ids()))).await
     }
 }

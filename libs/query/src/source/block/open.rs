@@ -80,6 +80,12 @@ impl BlockSource {
         }
     }
 
+    /// # Errors
+    /// [`QueryError`] if the block cannot be opened.
+    pub async fn footer(&self) -> Result<clew_block::BlockFooter, QueryError> {
+        Ok(self.open_block().await?.footer().clone())
+    }
+
     /// The trace ID filter, if the block was opened and is still cached.
     pub fn cached_filter(&self) -> Option<Arc<TraceFilter>> {
         match self.cached(CachedPartKind::Block)? {

@@ -20,7 +20,7 @@ use super::reader::BlockSource;
 use super::reads::ReadPath;
 use super::span_trees::BlockSpanTrees;
 use crate::error::QueryError;
-use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, aggregate_rollup};
+use crate::metrics::{MetricsPlan, SourceMetrics, aggregate_block_rollup};
 use crate::rollup::{
     IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_traces,
 };
@@ -75,7 +75,6 @@ impl BlockSource {
         }
         let is_here = |id: &TraceId| block.filter().contains(id);
         let has_deleted = self.block.deleted.iter().any(is_here);
-        inject_bug!("bug::rollup_of_deleted", let has_deleted = false);
         let has_excluded = has_deleted || plan.split().ids().iter().any(is_here);
         // The traces that sampling has removed are only in the rollup.
         if has_excluded && !is_downsampled {
@@ -87,13 +86,10 @@ impl BlockSource {
             true => self.excluded_traces(&block, &rollup_plan).await?,
             false => BlockSpanTrees::default(),
         };
-        let mut counted = CountedSpanIds::default();
-        if plan.reported_traces().ids().iter().any(is_here) {
-            counted = self.counted_span_ids(&self.borrow_index().await?, plan).await?;
-        }
+        let counted = self.counted_span_ids(plan).await?;
         let plan = plan.clone();
         let aggregate =
-            move |rollup: Rollup| aggregate_rollup(&rollup, &plan, counted, is_downsampled);
+            move |rollup: Rollup| aggregate_block_rollup(&rollup, &plan, counted, is_downsampled);
         self.rollup_without(&block, &excluded, &rollup_plan, aggregate).await?.transpose()
     }
 
@@ -260,7 +256,9 @@ impl BlockSource {
         block: &Arc<Block>,
         plan: &RollupPlan,
     ) -> Result<BlockSpanTrees, QueryError> {
-        let ids = plan.split().ids().iter().chain(&*self.block.deleted);
+        let deleted = &*self.block.deleted;
+        inject_bug!("bug::rollup_of_deleted", let deleted = &[][..]);
+        let ids = plan.split().ids().iter().chain(deleted);
         self.find_fragments(block, ids, Some(plan.range())).await
     }
 }

@@ -1,21 +1,28 @@
 //! The span trees that a block has of split traces. A flush stores those of its open traces, and all
-//! others are read from the index. A query needs them twice: to subtract them from the block's
-//! rollup, and to count the whole traces. So they are cached.
+//! others are read from the index or the pages. A query needs them twice: to subtract them from the
+//! block's rollup, and to count the whole traces. So they are cached.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use clew_block::{Block, BlockError, BlockSearcher};
-use clew_model::{TraceId, UnixNanos};
+use clew_model::{Trace, TraceId, UnixNanos};
 use clew_rollup::{RollupOptions, SpanTrees};
 use rustc_hash::FxBuildHasher;
 
 use super::cache::{BlockCacheEntry, CachedPart, CachedPartKind};
 use super::reader::BlockSource;
 use super::reads::ReadPath;
-use crate::rollup::{SourceSpanTrees, find_span_trees};
+use crate::rollup::{SourceSpanTrees, decoded_span_tree, find_span_trees};
 use crate::select::RowIndex;
 use crate::{CandidateTrace, QueryError, SplitSet, TimeRange};
+
+/// Reading a trace from its page costs about as much as reading the names of this many spans from
+/// the index.
+const SPANS_PER_DECODED_TRACE: u64 = 2_048;
+
+/// Number of traces that are decoded at a time.
+const DECODED_TRACES_MAX: usize = 64;
 
 /// Some traces of a block.
 #[derive(Default)]
@@ -72,7 +79,17 @@ impl BlockSource {
         fragments: &BlockSpanTrees,
         options: &RollupOptions,
     ) -> Result<SourceSpanTrees, QueryError> {
-        let mut found = self.span_trees_from_index(&fragments.indexed, options).await?;
+        let (traces, options) =
+            (&fragments.indexed, RollupOptions { replace_ids: false, ..options.clone() });
+        let are_few = traces.len() as u64 * SPANS_PER_DECODED_TRACE < self.info.spans
+            && traces.iter().all(|trace| u64::from(trace.spans) < SPANS_PER_DECODED_TRACE);
+        let mut found = if traces.is_empty() {
+            SourceSpanTrees::default()
+        } else if are_few {
+            self.span_trees_from_pages(traces, options).await?
+        } else {
+            self.span_trees_from_index(traces, options).await?
+        };
         found.trees.extend(fragments.stored.clone());
         Ok(found)
     }
@@ -121,30 +138,78 @@ impl BlockSource {
         Ok(Arc::new(trees))
     }
 
+    /// Each trace is cached on its own. So while long traces keep continuing in a head, a query only
+    /// reads those that the previous one did not need.
+    async fn span_trees_from_pages(
+        &self,
+        traces: &[CandidateTrace],
+        options: RollupOptions,
+    ) -> Result<SourceSpanTrees, QueryError> {
+        let (mut found, mut ordinals) = (SourceSpanTrees::default(), Vec::new());
+        for trace in traces {
+            match self.cached_span_trees(&[trace.id], &options) {
+                Some(cached) => found.extend(cached),
+                None => ordinals.push(trace.ordinal),
+            }
+        }
+        for ordinals in ordinals.chunks(DECODED_TRACES_MAX) {
+            let (fragments, counting) = (self.fetch_traces(ordinals).await?, options.clone());
+            let decode = move || {
+                let tree = |fragment: &Trace| (fragment.id, decoded_span_tree(fragment, &counting));
+                Ok(Vec::from_iter(fragments.iter().map(tree)))
+            };
+            for (id, tree) in self.compute(decode).await? {
+                let undecided = Vec::from_iter(tree.is_none().then_some(id));
+                let one = SourceSpanTrees { trees: Vec::from_iter(tree.map(Arc::new)), undecided };
+                self.cache_span_trees(Arc::new([id]), &options, &one);
+                found.extend(one);
+            }
+        }
+        found.undecided.sort_unstable();
+        Ok(found)
+    }
+
     async fn span_trees_from_index(
         &self,
         traces: &[CandidateTrace],
-        options: &RollupOptions,
+        options: RollupOptions,
     ) -> Result<SourceSpanTrees, QueryError> {
-        if traces.is_empty() {
-            return Ok(SourceSpanTrees::default());
-        }
         let ids: Arc<[TraceId]> = traces.iter().map(|trace| trace.id).collect();
-        let options = RollupOptions { replace_ids: false, ..options.clone() };
-        let part = CachedPartKind::SpanTrees(FxBuildHasher.hash_one((&ids, &options)));
-        if let Some(CachedPart::SpanTrees(of, found)) = self.cached(part)
-            && of == ids
-        {
+        if let Some(found) = self.cached_span_trees(&ids, &options) {
             return Ok(found);
         }
-        let wanted = Arc::clone(&ids);
-        let find = move |index: &BlockSearcher| find_span_trees(index, &wanted, &options);
+        let (wanted, counting) = (Arc::clone(&ids), options.clone());
+        let find = move |index: &BlockSearcher| find_span_trees(index, &wanted, &counting);
         let found = self.look_up(&self.borrow_index().await?, find).await?;
-        let bytes = found.bytes() + size_of_val(&*ids);
+        self.cache_span_trees(ids, &options, &found);
+        Ok(found)
+    }
+
+    fn cached_span_trees(
+        &self,
+        ids: &[TraceId],
+        options: &RollupOptions,
+    ) -> Option<SourceSpanTrees> {
+        match self.cached(span_trees_part(ids, options))? {
+            CachedPart::SpanTrees(of, found) if *of == *ids => Some(found),
+            _ => None,
+        }
+    }
+
+    fn cache_span_trees(
+        &self,
+        ids: Arc<[TraceId]>,
+        options: &RollupOptions,
+        found: &SourceSpanTrees,
+    ) {
+        let (part, bytes) = (span_trees_part(&ids, options), found.bytes() + size_of_val(&*ids));
         self.cache_part(
             part,
             BlockCacheEntry { cached: CachedPart::SpanTrees(ids, found.clone()), bytes },
         );
-        Ok(found)
     }
+}
+
+fn span_trees_part(ids: &[TraceId], options: &RollupOptions) -> CachedPartKind {
+    CachedPartKind::SpanTrees(FxBuildHasher.hash_one((ids, options)))
 }

@@ -1,0 +1,279 @@
+//! Decides when the checkpoint of each tenant is updated, tells compaction how far flushes are summed,
+//! and deletes what no checkpoint needs.
+//!
+//! The querier that merges rollups does this. Nothing goes wrong if two do it for a while: a manifest
+//! is complete in itself, and a run that is deleted by mistake is summed again.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use clew_catalog::{FeatureLevel, Lease};
+use clew_model::TenantId;
+use clew_proto::query::v1::RollupCheckpoint;
+use clew_rollup::Minute;
+use clew_runtime::{ServiceError, StopToken};
+use futures::future::{Either, select};
+
+use super::store::{ManifestId, run_key};
+use super::update::CheckpointUpdate;
+use crate::coordinator::QueryCoordinator;
+use crate::fanout::scope::QueryScope;
+use crate::merged_rollups::period::time_range;
+use crate::merged_rollups::writer::merge_error;
+use crate::request::RequestRange;
+use crate::snapshot::tenant::TenantSnapshot;
+
+/// The pause between two rounds.
+const ROUND_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Flushes are summed when there are this many, when the last update is this old, or when no further
+/// one has come for up to this long. Fewer at a time would repeat the same series in more runs.
+const UNSUMMED_BLOCKS_MAX: usize = 6;
+const UPDATE_INTERVAL: Duration = Duration::from_secs(60);
+const QUIET_MAX: Duration = Duration::from_secs(15);
+
+/// If this querier dies, merges wait for so long.
+const LEASE_TIME: Duration = Duration::from_secs(30);
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// An object is deleted once two sweeps in a row have found it unused, so running queries can read it.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
+
+/// After this many failures in a row, merges no longer wait for a tenant.
+const AWAITED_FAILURES_MAX: u32 = 3;
+
+/// The pause after a failure doubles up to this many times.
+const BACKOFF_DOUBLINGS_MAX: u32 = 7;
+
+pub struct RollupCheckpointer<'a> {
+    coordinator: &'a QueryCoordinator,
+    tenants: BTreeMap<TenantId, TenantCheckpoints>,
+    /// When the lease was last renewed, and with what progress.
+    lease: Option<(Duration, u64)>,
+    /// The watermarks when the progress last included all flushes.
+    reported: Vec<u64>,
+    swept_at: Duration,
+    /// What the last sweep found unused.
+    unused: BTreeSet<String>,
+}
+
+/// The state of the checkpoints of one tenant.
+#[derive(Default)]
+struct TenantCheckpoints {
+    latest: Option<(ManifestId, Arc<RollupCheckpoint>)>,
+    /// That of the latest manifest in the bucket, once it was listed.
+    sequence: Option<u64>,
+    /// The revision of the catalog up to which flushes are summed.
+    revision: u64,
+    /// Number of blocks that wait, and when that last changed.
+    unsummed: (usize, Duration),
+    updated_at: Duration,
+    partitions: u32,
+    failures: u32,
+    retry_at: Duration,
+}
+
+impl RollupCheckpointer<'_> {
+    pub fn new(coordinator: &QueryCoordinator) -> RollupCheckpointer<'_> {
+        RollupCheckpointer {
+            coordinator,
+            tenants: BTreeMap::new(),
+            lease: None,
+            reported: Vec::new(),
+            swept_at: coordinator.clock.monotonic(),
+            unused: BTreeSet::new(),
+        }
+    }
+
+    pub async fn run(mut self, stop: StopToken) {
+        let QueryCoordinator { clock, metrics, .. } = self.coordinator;
+        while stop.run_until_stopped(clock.sleep(ROUND_INTERVAL)).await.is_some() {
+            match stop.run_until_stopped(Box::pin(self.round())).await {
+                Some(Ok(())) => {
+                    let unsummed: usize =
+                        self.tenants.values().map(|tenant| tenant.unsummed.0).sum();
+                    metrics.unsummed_blocks.set(i64::try_from(unsummed).unwrap_or(i64::MAX));
+                    metrics.checkpoint_rounds.inc();
+                }
+                Some(Err(error)) => tracing::debug!(problem = %error, "cannot sum rollups"),
+                None => return,
+            }
+        }
+    }
+
+    async fn round(&mut self) -> Result<(), ServiceError> {
+        let coordinator = self.coordinator;
+        let is_supported = coordinator.router.feature_level() >= FeatureLevel::ROLLUP_CHECKPOINTS;
+        let Some(view) = coordinator.view_for_sums().await?.filter(|_| is_supported) else {
+            *self = RollupCheckpointer::new(coordinator);
+            return Ok(());
+        };
+        let snapshots = view.tenants().map(|tenant| TenantSnapshot::without_heads(&view, tenant));
+        let with_start = |snapshot: TenantSnapshot| {
+            Some((snapshot.tenant.clone(), (coordinator.checkpoint_start(&snapshot)?, snapshot)))
+        };
+        let wanted: BTreeMap<_, _> = snapshots.filter_map(with_start).collect();
+        self.tenants.retain(|tenant, _| wanted.contains_key(tenant));
+        if !wanted.is_empty() {
+            renew_lease(coordinator, &mut self.lease, 0).await?;
+            let updates = async {
+                for (tenant, (start, snapshot)) in &wanted {
+                    let scope = QueryScope::new(
+                        coordinator,
+                        snapshot,
+                        time_range(&(*start..Minute::MAX)),
+                        true,
+                    );
+                    self.tenants.entry(tenant.clone()).or_default().attempt(scope, *start).await;
+                }
+            };
+            let mut updates = Box::pin(updates);
+            // They may take longer than the lease lasts.
+            loop {
+                let renewal = pin!(async {
+                    coordinator.clock.sleep(ROUND_INTERVAL).await;
+                    renew_lease(coordinator, &mut self.lease, 0).await.ok();
+                });
+                if let Either::Left(_) = select(&mut updates, renewal).await {
+                    break;
+                }
+            }
+            drop(updates);
+            let awaited =
+                self.tenants.values().filter(|tenant| tenant.failures < AWAITED_FAILURES_MAX);
+            let summed = awaited.map(|tenant| tenant.revision).min().unwrap_or(view.revision);
+            // A renewal is a revision itself, so progress is only news if it includes a flush.
+            let flushed = Vec::from_iter(view.shards.values().map(|shard| shard.watermark.index));
+            if flushed != self.reported {
+                renew_lease(coordinator, &mut self.lease, summed).await?;
+                if summed == view.revision {
+                    self.reported = flushed;
+                }
+            }
+        }
+        self.sweep().await
+    }
+
+    async fn sweep(&mut self) -> Result<(), ServiceError> {
+        let (store, now) = (&self.coordinator.checkpoints, self.coordinator.clock.monotonic());
+        if now < self.swept_at + SWEEP_INTERVAL {
+            return Ok(());
+        }
+        self.swept_at = now;
+        let mut unused = store.list_all().await?;
+        for (tenant, state) in &mut self.tenants {
+            let Some((id, manifest)) = &state.latest else { continue };
+            let mut keys =
+                manifest.runs.iter().map(|run| run_key(tenant, run)).chain([id.key(tenant)]);
+            if !keys.all(|key| unused.remove(&key)) {
+                self.coordinator.metrics.checkpoint_restarts.inc();
+                (state.latest, state.revision) = (None, 0);
+            }
+        }
+        for key in unused.intersection(&self.unused) {
+            store.delete(key).await?;
+        }
+        self.unused = unused;
+        Ok(())
+    }
+}
+
+/// Renews the lease if that is due, or if there is progress. Fails if another querier has it.
+async fn renew_lease(
+    coordinator: &QueryCoordinator,
+    lease: &mut Option<(Duration, u64)>,
+    progress: u64,
+) -> Result<(), ServiceError> {
+    let now = coordinator.clock.monotonic();
+    if lease.is_some_and(|(at, known)| now < at + RENEWAL_INTERVAL && progress <= known) {
+        return Ok(());
+    }
+    let acquire = coordinator.acquire_lease(Lease::ROLLUP_CHECKPOINTS, LEASE_TIME, progress);
+    let held = coordinator.clock.timeout(RENEWAL_INTERVAL, acquire).await.transpose()?.flatten();
+    *lease = Some((now, held.ok_or_else(|| merge_error("the lease is not available"))?));
+    Ok(())
+}
+
+impl TenantCheckpoints {
+    async fn attempt(&mut self, scope: QueryScope<'_>, start: Minute) {
+        let (clock, tenant) = (&scope.coordinator.clock, &scope.snapshot.tenant);
+        let is_current = self.revision == scope.snapshot.view.revision && self.unsummed.0 == 0;
+        if is_current || clock.monotonic() < self.retry_at {
+            return;
+        }
+        match Box::pin(self.update(scope, start)).await {
+            Ok(()) => self.failures = 0,
+            Err(error) => {
+                tracing::warn!(%tenant, problem = %error, "cannot sum rollups");
+                self.retry_at = clock.monotonic()
+                    + ROUND_INTERVAL * (1 << self.failures.min(BACKOFF_DOUBLINGS_MAX));
+                self.failures += 1;
+            }
+        }
+    }
+
+    /// Continues from the latest manifest in the bucket, and returns its sequence number.
+    async fn load(&mut self, scope: QueryScope<'_>) -> Result<u64, ServiceError> {
+        let (store, tenant) = (&scope.coordinator.checkpoints, &scope.snapshot.tenant);
+        if self.sequence.is_none()
+            && let Some(&id) = store.list(tenant).await?.first()
+        {
+            self.latest = store.manifest(tenant, id).await.ok().map(|manifest| (id, manifest));
+            self.sequence = Some(id.sequence);
+        }
+        Ok(*self.sequence.get_or_insert(0))
+    }
+
+    async fn update(&mut self, scope: QueryScope<'_>, start: Minute) -> Result<(), ServiceError> {
+        let QueryScope { coordinator, snapshot, .. } = scope;
+        let (options, now) = (&coordinator.rollup_options(), coordinator.clock.monotonic());
+        let (sequence, manifest) =
+            (self.load(scope).await?.saturating_add(1), scope.new_manifest(options));
+        let previous = match &self.latest {
+            Some((_, latest)) => scope.match_checkpoint(Arc::clone(latest), options).await?,
+            None => None,
+        };
+        let count = |of: &TenantSnapshot, range| of.select_blocks(range, |_| true).len();
+        let unsummed = previous.as_ref().map_or(manifest.blocks.len(), |of| {
+            count(&of.sources.with_summed(false), RequestRange::ALL)
+        });
+        if unsummed != self.unsummed.0 {
+            self.unsummed = (unsummed, now);
+        }
+        match previous.as_ref().filter(|previous| previous.from <= start) {
+            Some(previous) if previous.manifest.blocks == manifest.blocks => {
+                self.revision = manifest.revision;
+                return Ok(());
+            }
+            Some(_) if !self.is_due(now) => return Ok(()),
+            _ if previous.is_none() && self.latest.take().is_some() => {
+                coordinator.metrics.checkpoint_restarts.inc()
+            }
+            _ => {}
+        }
+        self.partitions = self.partitions.max(1);
+        let update =
+            CheckpointUpdate { scope, start, options, manifest, partitions: &mut self.partitions };
+        let manifest = Box::pin(update.run(previous.as_ref())).await?;
+        self.sequence = Some(sequence);
+        let id =
+            coordinator.checkpoints.put_manifest(&snapshot.tenant, sequence, &manifest).await?;
+        let earlier = start..manifest.from_minute;
+        self.unsummed.0 =
+            if earlier.is_empty() { 0 } else { count(snapshot, time_range(&earlier)) };
+        (self.revision, self.updated_at) = (manifest.revision, now);
+        self.latest = Some((id, Arc::new(manifest)));
+        Ok(())
+    }
+
+    fn is_due(&self, now: Duration) -> bool {
+        let (blocks, changed_at) = self.unsummed;
+        let pace = changed_at
+            .saturating_sub(self.updated_at)
+            .checked_div(u32::try_from(blocks).unwrap_or(u32::MAX));
+        let is_quiet = pace.is_none_or(|pace| now >= changed_at + QUIET_MAX.min(2 * pace));
+        is_quiet || blocks >= UNSUMMED_BLOCKS_MAX || now >= self.updated_at + UPDATE_INTERVAL
+    }
+}

@@ -1,0 +1,226 @@
+//! Reads rollups from the sums of a checkpoint, and adds what has arrived since.
+
+use std::sync::Arc;
+
+use clew_model::UnixNanos;
+use clew_proto::query::v1::rollup_checkpoint::Run;
+use clew_query::{PartialRollup, RollupPlan, RollupSum, SplitSet, decode_ids};
+use clew_rollup::{Minute, RollupSelection};
+use clew_runtime::{ServiceError, memory_budget};
+use futures::stream::{self, StreamExt};
+use tokio::sync::Mutex;
+
+use super::manifest::MatchedCheckpoint;
+use super::store::{ManifestId, run_rollups};
+use crate::error::to_service_error;
+use crate::fanout::leaf_query::{CopyPeriodLeafQuery, FetchDetail, FetchLeafQuery};
+use crate::fanout::run::{ReadStep, StepResult, done, is_request_error};
+use crate::fanout::scope::QueryScope;
+use crate::merged_rollups::store::DAMAGED;
+use crate::merged_rollups::writer::merge_error;
+use crate::partial::missing::MissingSources;
+use crate::queries::rollups::request_range;
+use crate::request::RequestRange;
+
+/// The latest manifest may be newer than the snapshot of a query, so it tries this many.
+const MANIFESTS_TRIED: usize = 2;
+
+/// The chunks of one run that are in flight take up to this much memory.
+const RUN_READ_BYTES: u64 = 4 << 20;
+
+/// Number of stray traces that are looked up in one step.
+const STRAYS_AT_ONCE: usize = 32_768;
+
+impl QueryScope<'_> {
+    /// The rollup of the plan from some minute on, or `None` if there is no checkpoint for it.
+    pub(crate) async fn read_checkpoint(
+        self,
+        plan: &RollupPlan,
+        missing: &mut MissingSources,
+    ) -> StepResult<Option<(Minute, PartialRollup)>> {
+        let Some(matched) = self.find_checkpoint(plan).await else {
+            return Ok(ReadStep::Done(None));
+        };
+        let minutes = &plan.selection().minutes;
+        let plan = &plan.with_minutes(minutes.start.max(matched.from)..minutes.end);
+        let (summed, newer) = futures::join!(
+            self.read_runs(&matched.manifest.runs, plan.selection()),
+            self.read_unsummed(&matched, plan, missing)
+        );
+        let mut sum = match summed {
+            Ok(sum) => sum,
+            Err(error) if is_request_error(&error) => return Err(error),
+            Err(error) => {
+                tracing::debug!(problem = %error, "cannot read a checkpoint");
+                return Ok(ReadStep::Done(None));
+            }
+        };
+        let (newer, mut reservation) = (done!(newer?), memory_budget::new_reservation());
+        reservation.grow(sum.bytes() + newer.bytes()).await?;
+        let add = move || {
+            sum.merge(newer);
+            sum.rollup.subtract(std::mem::take(&mut sum.retracted));
+            sum
+        };
+        self.coordinator.metrics.checkpoint_reads.inc();
+        Ok(ReadStep::Done(Some((matched.from, self.coordinator.compute(add).await?))))
+    }
+
+    async fn find_checkpoint(self, plan: &RollupPlan) -> Option<MatchedCheckpoint> {
+        let (selection, store) = (plan.selection(), &self.coordinator.checkpoints);
+        let has_details =
+            selection.dimensions.iter().flatten().all(|name| plan.options().has_dimension(name));
+        if !has_details
+            || selection.minutes.end <= self.coordinator.checkpoint_start(self.snapshot)?
+        {
+            return None;
+        }
+        if let Some(cached) = store.cached_list(&self.snapshot.tenant) {
+            let matched = self.match_any(&cached, plan).await;
+            if matched.is_some() || cached.is_empty() {
+                return matched;
+            }
+        }
+        // A merge may have joined flushes of which only a later checkpoint has all.
+        self.match_any(&store.list(&self.snapshot.tenant).await.ok()?, plan).await
+    }
+
+    async fn match_any(self, ids: &[ManifestId], plan: &RollupPlan) -> Option<MatchedCheckpoint> {
+        for id in ids.iter().take(MANIFESTS_TRIED) {
+            if let Ok(manifest) =
+                self.coordinator.checkpoints.manifest(&self.snapshot.tenant, *id).await
+                && let Some(matched) = self.match_checkpoint(manifest, plan.options()).await.ok()?
+            {
+                return Some(matched);
+            }
+        }
+        None
+    }
+
+    /// What some runs add and retract. Deletes a run that is damaged, so that it is summed again.
+    pub(super) async fn read_runs(
+        self,
+        runs: &[Run],
+        selection: &RollupSelection,
+    ) -> Result<PartialRollup, ServiceError> {
+        let sums =
+            [(); 2].map(|()| (RollupSum::default(), Mutex::new(memory_budget::new_reservation())));
+        let (coordinator, mut reads) = (self.coordinator, Vec::new());
+        for run in runs {
+            let Some(selection) = select_from_run(run, selection).map(Arc::new) else { continue };
+            for (stored, (sum, reservation)) in
+                run_rollups(&self.snapshot.tenant, run).into_iter().zip(&sums)
+            {
+                let selection = Arc::clone(&selection);
+                reads.extend((!stored.bytes.is_empty()).then_some(async move {
+                    (
+                        coordinator.read_stored_rollup(&stored, &selection, sum, reservation).await,
+                        stored,
+                    )
+                }));
+            }
+        }
+        let at_once = usize::try_from(coordinator.reads.query_limit() / 4 / RUN_READ_BYTES)
+            .unwrap_or(usize::MAX);
+        let mut reads = stream::iter(reads).buffer_unordered(at_once.max(1));
+        while let Some((read, stored)) = reads.next().await {
+            let Err(error) = read? else { continue };
+            if error.reason == DAMAGED {
+                tracing::warn!(key = %stored.object, problem = %error, "deleting a damaged sum of rollups");
+                coordinator.checkpoints.delete(&stored.object).await.ok();
+            }
+            // Whatever the bucket says, the blocks may still have the answer.
+            return Err(merge_error(error));
+        }
+        let [added, retracted] = sums.each_ref().map(|(sum, _)| sum.clone());
+        coordinator
+            .compute(move || PartialRollup {
+                rollup: added.take(),
+                retracted: retracted.take(),
+                ..PartialRollup::default()
+            })
+            .await
+    }
+
+    /// What the sources that are not summed add to the sums, and what they retract.
+    pub(super) async fn read_unsummed(
+        self,
+        matched: &MatchedCheckpoint,
+        plan: &RollupPlan,
+        missing: &mut MissingSources,
+    ) -> StepResult<PartialRollup> {
+        let (scope, unsummed) =
+            (self.with_range(request_range(plan)), matched.sources.with_summed(false));
+        let newer = scope.with_snapshot(&unsummed);
+        // Other spans of a trace do not change how an operation counts, so only copies matter.
+        let period = match plan.selection().is_span_local() {
+            true => done!(newer.copy_period(missing).await?),
+            false => Some(RequestRange::ALL),
+        };
+        let Some(period) = period.filter(|period| scope.range.overlaps(period.start, period.end))
+        else {
+            return Ok(ReadStep::Done(PartialRollup::default()));
+        };
+        let strays = done!(newer.continued_strays(matched, plan, missing).await?);
+        let sources =
+            matched.sources.with_sources(matched.sources.select_blocks(period, |_| true), |_| true);
+        Box::pin(scope.with_snapshot(&sources).roll_up(plan, &strays, missing)).await
+    }
+
+    /// The period in which other sources may have copies or parts of the spans of the scope.
+    async fn copy_period(self, missing: &mut MissingSources) -> StepResult<Option<RequestRange>> {
+        let blocks = self.snapshot.select_blocks(RequestRange::ALL, |_| true);
+        // Leaves only tell the period of spans.
+        if blocks.iter().any(|block| block.block.spans == 0) {
+            return Ok(ReadStep::Done(Some(RequestRange::ALL)));
+        }
+        let responses = done!(self.query_leaves(&blocks, &CopyPeriodLeafQuery, missing).await?);
+        let periods = responses
+            .into_iter()
+            .filter_map(|response| response.period)
+            .map(RequestRange::from_message);
+        Ok(ReadStep::Done(
+            periods
+                .reduce(|a, b| RequestRange { start: a.start.min(b.start), end: a.end.max(b.end) }),
+        ))
+    }
+
+    /// The stray traces of the checkpoint that have spans in the scope.
+    async fn continued_strays(
+        self,
+        matched: &MatchedCheckpoint,
+        plan: &RollupPlan,
+        missing: &mut MissingSources,
+    ) -> StepResult<SplitSet> {
+        let QueryScope { coordinator, snapshot, range, last, .. } = self;
+        let (mut ids, mut found) = (Vec::new(), Vec::new());
+        for strays in &matched.manifest.strays {
+            if UnixNanos(strays.max_unix_nanos) >= range.widened(coordinator.horizon()).start {
+                ids.extend(decode_ids(&strays.ids).map_err(to_service_error)?);
+            }
+        }
+        for ids in SplitSet::from_iter(ids).ids().chunks(STRAYS_AT_ONCE) {
+            let fetch = FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(plan.options()) };
+            let fragments =
+                done!(coordinator.gather_fragments(snapshot, fetch, range, last, missing).await?);
+            found.extend(
+                fragments
+                    .span_trees
+                    .iter()
+                    .flat_map(|trees| trees.ids())
+                    .chain(&fragments.unevaluated),
+            );
+        }
+        Ok(ReadStep::Done(found.into_iter().collect()))
+    }
+}
+
+/// What to read of a run for a selection, if anything.
+fn select_from_run(run: &Run, selection: &RollupSelection) -> Option<RollupSelection> {
+    let (start, end) = (selection.minutes.start.max(run.valid_from_minute), selection.minutes.end);
+    // Without bounds, the run may answer from its hourly totals.
+    let is_inside = start <= run.from_minute && run.until_minute <= end;
+    let minutes = if is_inside { 0..Minute::MAX } else { start..end };
+    (start.max(run.from_minute) < end.min(run.until_minute))
+        .then(|| RollupSelection { minutes, ..selection.clone() })
+}

@@ -1,0 +1,102 @@
+//! The sources and the time range that a part of a query reads.
+
+use clew_query::SplitSet;
+use clew_runtime::ServiceError;
+
+use super::heads::collect_head_responses;
+use super::leaf_query::{LeafQuery, SplitIdsLeafQuery};
+use super::run::{ReadStep, StepResult, done};
+use crate::coordinator::QueryCoordinator;
+use crate::cost::{StepCost, StepCosts};
+use crate::partial::missing::MissingSources;
+use crate::request::RequestRange;
+use crate::snapshot::block_ref::BlockRef;
+use crate::snapshot::tenant::TenantSnapshot;
+
+#[derive(Clone, Copy)]
+pub(crate) struct QueryScope<'a> {
+    pub(crate) coordinator: &'a QueryCoordinator,
+    pub(crate) snapshot: &'a TenantSnapshot,
+    pub(crate) range: RequestRange,
+    /// Whether the query is in its [last attempt](super::run::SnapshotRead::read).
+    pub(crate) last: bool,
+    /// Whether this is all that the query reads, so that its intermediate results may be shown.
+    pub(crate) is_whole: bool,
+    pub(crate) costs: Option<&'a StepCosts>,
+}
+
+impl<'a> QueryScope<'a> {
+    pub(crate) fn new(
+        coordinator: &'a QueryCoordinator,
+        snapshot: &'a TenantSnapshot,
+        range: RequestRange,
+        last: bool,
+    ) -> QueryScope<'a> {
+        QueryScope { coordinator, snapshot, range, last, is_whole: true, costs: None }
+    }
+
+    pub(crate) fn with_costs(self, costs: &'a StepCosts) -> QueryScope<'a> {
+        QueryScope { costs: Some(costs), ..self }
+    }
+
+    pub(crate) fn with_range(self, range: RequestRange) -> QueryScope<'a> {
+        QueryScope { range, is_whole: self.is_whole && range == self.range, ..self }
+    }
+
+    /// Some of the sources. Their steps are too many to be explained one by one.
+    pub(crate) fn with_snapshot(self, snapshot: &'a TenantSnapshot) -> QueryScope<'a> {
+        QueryScope { snapshot, is_whole: false, costs: None, ..self }
+    }
+
+    pub(crate) fn record(self, cost: StepCost) {
+        if let Some(costs) = self.costs {
+            costs.push(cost);
+        }
+    }
+
+    pub(crate) fn marked_blocks(self) -> Vec<BlockRef> {
+        self.snapshot.marked_blocks(self.range, self.coordinator.horizon())
+    }
+
+    /// See [`TenantSnapshot::remaining_blocks`].
+    pub(crate) fn blocks(self, wide: bool, missing: &MissingSources) -> Vec<BlockRef> {
+        self.snapshot.remaining_blocks(self.range, self.coordinator.horizon(), wide, missing)
+    }
+
+    /// The traces that may have spans in several sources, and may overlap the range.
+    pub(crate) async fn split_set(
+        self,
+        missing: &mut MissingSources,
+    ) -> Result<SplitSet, ServiceError> {
+        let (QueryScope { coordinator, snapshot, .. }, blocks) = (self, self.marked_blocks());
+        let (lists, nanos) = coordinator
+            .timed(coordinator.query_blocks(snapshot, &blocks, &SplitIdsLeafQuery, missing))
+            .await;
+        let of_heads = snapshot.head_split_ids.values().flat_map(SplitSet::ids).copied();
+        let split: SplitSet = lists?.into_iter().flatten().chain(of_heads).collect();
+        self.record(StepCost {
+            kept: split.ids().len() as u64,
+            nanos,
+            ..StepCost::new("list split traces", 0)
+        });
+        Ok(split)
+    }
+
+    /// Runs a leaf query on some blocks, and on all heads.
+    pub(crate) async fn query_leaves<Q: LeafQuery>(
+        self,
+        blocks: &[BlockRef],
+        query: &Q,
+        missing: &mut MissingSources,
+    ) -> StepResult<Vec<Q::Response>> {
+        let QueryScope { coordinator, snapshot, last, .. } = self;
+        let (of_blocks, heads) = futures::join!(
+            coordinator.query_blocks(snapshot, blocks, query, missing),
+            coordinator.query_heads(snapshot, query)
+        );
+        let mut responses = of_blocks?;
+        let heads = done!(collect_head_responses(heads, last, missing)?);
+        responses.extend(heads.into_iter().map(|(_, response)| response));
+        Ok(ReadStep::Done(responses))
+    }
+}

@@ -1,0 +1,146 @@
+//! Computes the rollup of the sources of one scope. Leaves count the traces that are in one source,
+//! and this process counts split traces.
+//!
+//! Blocks that a checkpoint has summed are only read for the traces that continue in other sources.
+//! These are counted as a whole, and what the sums have of them is retracted.
+
+use async_trait::async_trait;
+use clew_model::inject_bug;
+use clew_proto::query::v1::Inspected;
+use clew_proto::query::v1::leaf_request::Question;
+use clew_proto::query::v1::leaf_response::Answer;
+use clew_query::{PartialRollup, RollupPlan, SplitSet};
+use clew_rollup::{RollupFormat, to_minute};
+use clew_runtime::{ServiceError, memory_budget};
+
+use super::split_traces::SplitTraceCounter;
+use crate::fanout::leaf_query::{RollupLeafQuery, decode_leaf_response};
+use crate::fanout::run::{ReadStep, StepResult, done};
+use crate::fanout::scope::QueryScope;
+use crate::partial::missing::MissingSources;
+use crate::shard_groups::{HOUR_NANOS, ShardQuery, TraceQuery, take_undeferred};
+
+impl QueryScope<'_> {
+    /// Counts the minutes of the plan, which are those of the scope.
+    pub(crate) async fn roll_up(
+        self,
+        plan: &RollupPlan,
+        at_root: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> StepResult<PartialRollup> {
+        let (mut sum, mut reservation) =
+            (PartialRollup::default(), memory_budget::new_reservation());
+        for slice in self.time_slices() {
+            let plan = match slice == self.range {
+                true => plan.clone(),
+                false => plan.with_minutes(
+                    to_minute(slice.start.0)..to_minute(slice.end.0).saturating_add(1),
+                ),
+            };
+            let part = done!(self.with_range(slice).evaluate(&plan, at_root, missing).await?);
+            sum = self.add_rollups(vec![sum, part]).await?;
+            reservation.set(sum.bytes()).await?;
+        }
+        Ok(ReadStep::Done(sum))
+    }
+
+    async fn add_rollups(self, parts: Vec<PartialRollup>) -> Result<PartialRollup, ServiceError> {
+        let add = move || {
+            let mut sum = PartialRollup::default();
+            parts.into_iter().for_each(|part| sum.merge(part));
+            sum
+        };
+        self.coordinator.compute(add).await
+    }
+}
+
+#[async_trait]
+impl ShardQuery for RollupPlan {
+    type Partial = PartialRollup;
+
+    async fn evaluate(
+        &self,
+        scope: QueryScope<'_>,
+        deferred: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> StepResult<Self::Partial> {
+        let split = scope.split_set(missing).await?.union(deferred);
+        let plan = &self.with_split(split.ids().iter().copied());
+        // Every span counts at its own start or end, so blocks outside of the range have none.
+        let mut blocks = scope.blocks(false, missing);
+        // Without spans, stats count from the start of their hour.
+        blocks.extend(scope.snapshot.select_blocks(scope.range.widened(HOUR_NANOS), |kept| {
+            kept.spans == 0 && plan.overlaps(kept.min_time, kept.max_time, 0)
+        }));
+        blocks.retain(|block| !block.is_summed);
+        let parts = done!(scope.query_leaves(&blocks, &RollupLeafQuery(plan), missing).await?);
+        let mut reservation = memory_budget::new_reservation();
+        reservation.set(parts.iter().map(PartialRollup::bytes).sum()).await?;
+        let mut partial = scope.add_rollups(parts).await?;
+        drop(reservation);
+        // There is no limit on spans that were counted by indexes.
+        scope.coordinator.check_cost(&Inspected { spans: 0, ..partial.inspected })?;
+        if scope.snapshot.has_summed_blocks() {
+            // A new fragment outside of the range can change how the summed ones in it count.
+            partial.split = split.ids().to_vec();
+        }
+        self.join(scope, partial, deferred, missing).await
+    }
+
+    async fn merge(
+        &self,
+        scope: QueryScope<'_>,
+        parts: [Self::Partial; 2],
+    ) -> Result<Self::Partial, ServiceError> {
+        scope.add_rollups(parts.into()).await
+    }
+
+    fn bytes(partial: &PartialRollup) -> u64 {
+        partial.bytes()
+    }
+
+    fn message(&self) -> Question {
+        Question::Rollup(self.request())
+    }
+
+    fn encode(partial: Self::Partial) -> Result<Answer, ServiceError> {
+        Ok(Answer::Rollup(partial.encode(RollupFormat::Current)))
+    }
+
+    fn decode(&self, answer: Option<Answer>) -> Result<Self::Partial, ServiceError> {
+        decode_leaf_response(&RollupLeafQuery(self), answer)
+    }
+}
+
+#[async_trait]
+impl TraceQuery for RollupPlan {
+    async fn join(
+        &self,
+        scope: QueryScope<'_>,
+        mut partial: Self::Partial,
+        deferred: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> StepResult<Self::Partial> {
+        let ids = take_undeferred(&mut partial.split, deferred);
+        if ids.is_empty() {
+            return Ok(ReadStep::Done(partial));
+        }
+        let mut reservation = memory_budget::new_reservation();
+        reservation.set(partial.bytes()).await?;
+        let (mut whole, _reservation) =
+            done!(SplitTraceCounter { scope, plan: self }.count(&ids, missing).await?);
+        let retracts = scope.snapshot.has_summed_blocks();
+        inject_bug!("bug::checkpoint_without_retractions", let retracts = false);
+        if retracts {
+            let summed = scope.snapshot.with_summed(true);
+            let counter = SplitTraceCounter { scope: scope.with_snapshot(&summed), plan: self };
+            whole.retracted = done!(counter.count(&ids, missing).await?).0.rollup;
+        }
+        let add = move || {
+            whole.rollup.cancel_equal_cells(&mut whole.retracted);
+            partial.merge(whole);
+            partial
+        };
+        scope.coordinator.compute(add).await.map(ReadStep::Done)
+    }
+}

@@ -1,0 +1,195 @@
+//! Searches the sources of one scope. Leaves evaluate traces that are in a single source, and this
+//! process evaluates split traces. The result has the first matches of both.
+
+use async_trait::async_trait;
+use clew_model::TraceId;
+use clew_proto::query::v1::leaf_request::Question;
+use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::{SearchRequest, SearchResponse};
+use clew_query::{
+    SearchPlan, SplitCandidateQueue, SplitSet, decode_ids, encode_ids, merge_search, response_bytes,
+};
+use clew_runtime::{ServiceError, memory_budget};
+
+use crate::cost::StepCost;
+use crate::error::to_service_error;
+use crate::fanout::heads::collect_head_responses;
+use crate::fanout::leaf_query::{SearchLeafQuery, decode_leaf_response};
+use crate::fanout::run::{ReadStep, StepResult, done};
+use crate::fanout::scope::QueryScope;
+use crate::partial::missing::MissingSources;
+use crate::progress::SearchProgress;
+use crate::shard_groups::{ShardQuery, TraceQuery};
+use crate::split::search::{LargeSplitTrace, SplitSearch};
+
+pub(crate) struct SearchScan {
+    pub(crate) request: SearchRequest,
+    pub(crate) plan: SearchPlan,
+    pub(crate) progress: SearchProgress,
+    /// See [`crate::request::SearchRequest`] for both.
+    pub(super) exemplars_only: bool,
+    pub(super) skipped: SplitSet,
+}
+
+#[derive(Default)]
+pub(crate) struct PartialSearch {
+    pub(crate) response: SearchResponse,
+    /// Those that this process has evaluated.
+    pub(crate) large: Vec<LargeSplitTrace>,
+}
+
+impl SearchScan {
+    pub(crate) fn new(request: SearchRequest) -> Result<SearchScan, ServiceError> {
+        let plan = SearchPlan::from_request(&request).map_err(to_service_error)?;
+        Ok(SearchScan {
+            request,
+            plan,
+            progress: SearchProgress::default(),
+            exemplars_only: false,
+            skipped: SplitSet::default(),
+        })
+    }
+
+    pub(crate) fn leaf_query(&self) -> SearchLeafQuery<'_> {
+        SearchLeafQuery { request: &self.request, plan: &self.plan }
+    }
+
+    /// Completes steps, and shows the traces so far to streaming clients.
+    pub(crate) fn report(&self, scope: QueryScope<'_>, steps: usize, response: &SearchResponse) {
+        match scope.is_whole {
+            true => self.progress.report(steps, response),
+            false => self.progress.advance(steps),
+        }
+    }
+}
+
+fn leaf_cost(
+    step: &'static str,
+    sources: usize,
+    nanos: u64,
+    responses: &[SearchResponse],
+) -> StepCost {
+    let mut cost = StepCost { nanos, ..StepCost::new(step, sources) };
+    responses.iter().for_each(|part| cost.add(part.traces.len(), part.inspected.as_ref()));
+    cost
+}
+
+#[async_trait]
+impl ShardQuery for SearchScan {
+    type Partial = PartialSearch;
+
+    /// A search reads little of each block, in many round trips.
+    const GROUPS_AT_ONCE: usize = 16;
+
+    async fn evaluate(
+        &self,
+        scope: QueryScope<'_>,
+        deferred: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> StepResult<Self::Partial> {
+        let QueryScope { coordinator, snapshot, last, .. } = scope;
+        let split = scope.split_set(missing).await?.union(deferred);
+        let plan = &self.plan.with_split(split.ids().iter().copied());
+        let request =
+            &SearchRequest { split_ids: encode_ids(split.ids()).into(), ..self.request.clone() };
+        let blocks = scope.blocks(!split.is_empty() && !self.exemplars_only, missing);
+        let (query, leaves) =
+            (SearchLeafQuery { request, plan }, blocks.len() + snapshot.cuts.len());
+        self.progress.add_steps(leaves);
+        let ((responses, blocks_nanos), (heads, heads_nanos)) = futures::join!(
+            coordinator.timed(coordinator.query_blocks(snapshot, &blocks, &query, missing)),
+            coordinator.timed(coordinator.query_heads(snapshot, &query))
+        );
+        let mut responses = responses?;
+        let cost = leaf_cost("search blocks", blocks.len(), blocks_nanos, &responses);
+        coordinator.check_cost(&cost.inspected)?;
+        scope.record(cost);
+        let heads = done!(collect_head_responses(heads, last, missing)?);
+        let heads: Vec<_> = heads.into_iter().map(|(_, response)| response).collect();
+        scope.record(leaf_cost("search heads", heads.len(), heads_nanos, &heads));
+        responses.extend(heads);
+        let mut reservation = memory_budget::new_reservation();
+        reservation.grow(responses.iter().map(response_bytes).sum()).await?;
+        let response = merge_search(responses, plan);
+        drop(reservation);
+        self.report(scope, leaves, &response);
+        self.join(scope, PartialSearch { response, large: Vec::new() }, deferred, missing).await
+    }
+
+    async fn merge(
+        &self,
+        scope: QueryScope<'_>,
+        parts: [Self::Partial; 2],
+    ) -> Result<Self::Partial, ServiceError> {
+        let [one, other] = parts;
+        let response = merge_search([one.response, other.response], &self.plan);
+        scope.coordinator.check_cost(&response.inspected.unwrap_or_default())?;
+        self.report(scope, 0, &response);
+        Ok(PartialSearch { response, large: [one.large, other.large].concat() })
+    }
+
+    fn bytes(partial: &PartialSearch) -> u64 {
+        response_bytes(&partial.response)
+    }
+
+    fn message(&self) -> Question {
+        Question::Search(self.request.clone())
+    }
+
+    fn encode(partial: Self::Partial) -> Result<Answer, ServiceError> {
+        Ok(Answer::Search(partial.response))
+    }
+
+    fn decode(&self, answer: Option<Answer>) -> Result<Self::Partial, ServiceError> {
+        Ok(PartialSearch {
+            response: decode_leaf_response(&self.leaf_query(), answer)?,
+            large: Vec::new(),
+        })
+    }
+}
+
+#[async_trait]
+impl TraceQuery for SearchScan {
+    async fn join(
+        &self,
+        scope: QueryScope<'_>,
+        mut partial: Self::Partial,
+        deferred: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> StepResult<Self::Partial> {
+        let (plan, response) = (&self.plan, &mut partial.response);
+        let mut candidates = decode_ids(&response.split_candidates).map_err(to_service_error)?;
+        candidates.retain(|id| !self.skipped.contains(id));
+        let (kept, candidates): (Vec<_>, _) =
+            candidates.into_iter().partition(|id| deferred.contains(id));
+        response.split_candidates = encode_ids(&kept).into();
+        let is_deferred =
+            |id: &[u8]| TraceId::from_wire(id).is_some_and(|id| deferred.contains(&id));
+        let extents = response
+            .split_extents
+            .extract_if(.., |extent| !is_deferred(&extent.trace_id))
+            .collect();
+        let mut candidates = SplitCandidateQueue::new(candidates, extents, plan);
+        let mut reservation = memory_budget::new_reservation();
+        reservation.grow(response_bytes(response)).await?;
+        let mut split = SplitSearch {
+            scope,
+            scan: self,
+            merged: partial.response,
+            reservation,
+            large: partial.large,
+        };
+        let mut ids = candidates.next_batch(&split.merged, plan);
+        loop {
+            let rest = done!(split.evaluate_partial_matches(ids, missing).await?);
+            done!(split.evaluate_gathered(&rest, missing).await?);
+            ids = candidates.next_batch(&split.merged, plan);
+            if ids.is_empty() {
+                return Ok(ReadStep::Done(PartialSearch {
+                    response: split.merged,
+                    large: split.large,
+                }));
+            }
+        }
+    }
+}

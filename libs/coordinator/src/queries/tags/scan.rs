@@ -1,0 +1,235 @@
+//! Lists names or values of attributes in the sources of one scope.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use clew_model::Trace;
+use clew_proto::query::v1::leaf_request::Question;
+use clew_proto::query::v1::leaf_response::Answer;
+use clew_proto::query::v1::{
+    TagNamesRequest, TagNamesResponse, TagValuesRequest, TagValuesResponse,
+};
+use clew_query::{
+    QueryEngine, QueryError, SplitSet, decode_ids, encode_ids, merge_tag_names, merge_tag_values,
+};
+use clew_runtime::ServiceError;
+use prost::Message;
+
+use crate::error::to_service_error;
+use crate::fanout::leaf_query::{
+    LeafQuery, TagNamesLeafQuery, TagValuesLeafQuery, decode_leaf_response,
+};
+use crate::fanout::run::{ReadStep, StepResult, done};
+use crate::fanout::scope::QueryScope;
+use crate::partial::missing::MissingSources;
+use crate::request::{RequestRange, leaf_bounds};
+use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
+use crate::split::batches::PendingSplitTraces;
+
+/// What differs between a request for names and one for values.
+#[async_trait]
+pub(crate) trait TagRequest: Send + Sync {
+    type Response: Message;
+
+    fn with_scope(&self, range: RequestRange, split: &SplitSet) -> Self;
+    fn leaf_query(&self) -> impl LeafQuery<Response = Self::Response> + Send;
+    async fn list_traces(
+        &self,
+        engine: &QueryEngine,
+        traces: Vec<Trace>,
+    ) -> Result<Self::Response, QueryError>;
+    fn merge(&self, responses: Vec<Self::Response>) -> Self::Response;
+    fn candidates(response: &mut Self::Response) -> &mut Bytes;
+    fn to_answer(response: Self::Response) -> Answer;
+}
+
+pub(crate) struct TagScan<R>(pub(crate) R);
+
+impl<R: TagRequest> TagScan<R> {
+    /// Unless the filter `needs_traces`, every fragment is listed on its own.
+    pub(super) async fn run(
+        &self,
+        scope: QueryScope<'_>,
+        needs_traces: bool,
+        missing: &mut MissingSources,
+    ) -> StepResult<R::Response> {
+        let none = &SplitSet::default();
+        if !needs_traces {
+            return self.query_leaves(scope, none, missing).await;
+        }
+        let mut sum = self.0.merge(Vec::new());
+        for slice in scope.time_slices() {
+            let part = done!(scope.with_range(slice).evaluate(self, none, missing).await?);
+            sum = self.0.merge(vec![sum, part]);
+        }
+        Ok(ReadStep::Done(sum))
+    }
+
+    async fn query_leaves(
+        &self,
+        scope: QueryScope<'_>,
+        split: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> StepResult<R::Response> {
+        let (request, blocks) =
+            (self.0.with_scope(scope.range, split), scope.blocks(!split.is_empty(), missing));
+        let responses = done!(scope.query_leaves(&blocks, &request.leaf_query(), missing).await?);
+        Ok(ReadStep::Done(self.merge_with_candidates(responses)))
+    }
+
+    fn merge_with_candidates(&self, mut responses: Vec<R::Response>) -> R::Response {
+        let lists = responses.iter_mut().map(|response| std::mem::take(R::candidates(response)));
+        let candidates = Vec::from_iter(lists).concat();
+        let mut sum = self.0.merge(responses);
+        *R::candidates(&mut sum) = candidates.into();
+        sum
+    }
+}
+
+#[async_trait]
+impl<R: TagRequest> ShardQuery for TagScan<R> {
+    type Partial = R::Response;
+
+    async fn evaluate(
+        &self,
+        scope: QueryScope<'_>,
+        deferred: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> StepResult<Self::Partial> {
+        let split = scope.split_set(missing).await?.union(deferred);
+        let partial = done!(self.query_leaves(scope, &split, missing).await?);
+        self.join(scope, partial, deferred, missing).await
+    }
+
+    async fn merge(
+        &self,
+        _: QueryScope<'_>,
+        parts: [Self::Partial; 2],
+    ) -> Result<Self::Partial, ServiceError> {
+        Ok(self.merge_with_candidates(parts.into()))
+    }
+
+    fn bytes(partial: &R::Response) -> u64 {
+        partial.encoded_len() as u64
+    }
+
+    fn message(&self) -> Question {
+        self.0.leaf_query().message()
+    }
+
+    fn encode(partial: Self::Partial) -> Result<Answer, ServiceError> {
+        Ok(R::to_answer(partial))
+    }
+
+    fn decode(&self, answer: Option<Answer>) -> Result<Self::Partial, ServiceError> {
+        decode_leaf_response(&self.0.leaf_query(), answer)
+    }
+}
+
+#[async_trait]
+impl<R: TagRequest> TraceQuery for TagScan<R> {
+    async fn join(
+        &self,
+        scope: QueryScope<'_>,
+        mut partial: Self::Partial,
+        deferred: &SplitSet,
+        missing: &mut MissingSources,
+    ) -> StepResult<Self::Partial> {
+        let QueryScope { coordinator, snapshot, range, last, .. } = scope;
+        let mut candidates = decode_ids(R::candidates(&mut partial)).map_err(to_service_error)?;
+        let mut pending = PendingSplitTraces::new(take_undeferred(&mut candidates, deferred).ids());
+        *R::candidates(&mut partial) = encode_ids(&candidates).into();
+        let (request, mut responses) =
+            (self.0.with_scope(range, &SplitSet::default()), vec![partial]);
+        while let Some(whole) = done!(
+            coordinator.next_whole_traces(snapshot, &mut pending, range, last, missing).await?
+        ) {
+            responses.push(
+                request
+                    .list_traces(coordinator.blocks.engine(), whole.traces)
+                    .await
+                    .map_err(to_service_error)?,
+            );
+        }
+        Ok(ReadStep::Done(self.merge_with_candidates(responses)))
+    }
+}
+
+#[async_trait]
+impl TagRequest for TagNamesRequest {
+    type Response = TagNamesResponse;
+
+    fn with_scope(&self, range: RequestRange, split: &SplitSet) -> Self {
+        let (start_unix_nanos, end_unix_nanos) =
+            leaf_bounds(Some(range).filter(|range| *range != RequestRange::ALL));
+        TagNamesRequest {
+            start_unix_nanos,
+            end_unix_nanos,
+            split_ids: encode_ids(split.ids()).into(),
+            ..self.clone()
+        }
+    }
+
+    fn leaf_query(&self) -> impl LeafQuery<Response = Self::Response> + Send {
+        TagNamesLeafQuery(self)
+    }
+
+    async fn list_traces(
+        &self,
+        engine: &QueryEngine,
+        traces: Vec<Trace>,
+    ) -> Result<Self::Response, QueryError> {
+        engine.tag_names_from_traces(traces, self).await
+    }
+
+    fn merge(&self, responses: Vec<Self::Response>) -> Self::Response {
+        merge_tag_names(responses, self.limit)
+    }
+
+    fn candidates(response: &mut Self::Response) -> &mut Bytes {
+        &mut response.split_candidates
+    }
+
+    fn to_answer(response: Self::Response) -> Answer {
+        Answer::TagNames(response)
+    }
+}
+
+#[async_trait]
+impl TagRequest for TagValuesRequest {
+    type Response = TagValuesResponse;
+
+    fn with_scope(&self, range: RequestRange, split: &SplitSet) -> Self {
+        let (start_unix_nanos, end_unix_nanos) =
+            leaf_bounds(Some(range).filter(|range| *range != RequestRange::ALL));
+        TagValuesRequest {
+            start_unix_nanos,
+            end_unix_nanos,
+            split_ids: encode_ids(split.ids()).into(),
+            ..self.clone()
+        }
+    }
+
+    fn leaf_query(&self) -> impl LeafQuery<Response = Self::Response> + Send {
+        TagValuesLeafQuery(self)
+    }
+
+    async fn list_traces(
+        &self,
+        engine: &QueryEngine,
+        traces: Vec<Trace>,
+    ) -> Result<Self::Response, QueryError> {
+        engine.tag_values_from_traces(traces, self).await
+    }
+
+    fn merge(&self, responses: Vec<Self::Response>) -> Self::Response {
+        merge_tag_values(responses, self.limit, self.bytes_max)
+    }
+
+    fn candidates(response: &mut Self::Response) -> &mut Bytes {
+        &mut response.split_candidates
+    }
+
+    fn to_answer(response: Self::Response) -> Answer {
+        Answer::TagValues(response)
+    }
+}
