@@ -16,6 +16,10 @@ use crate::ledger::SPANS_PER_TRACE;
 /// The tenant whose traces continue across the change.
 const TENANT: usize = 20;
 
+/// Its flushes give the new shards enough objects for a merge.
+const FILLER_TENANT: usize = 19;
+const FLUSHES_UNTIL_MERGE: usize = 3;
+
 /// One for each attempt at M1, because a change of leader marks traces, too.
 const LATER_TENANTS: Range<usize> = 21..24;
 
@@ -63,6 +67,11 @@ impl ClientActors {
         self.check_group(group, cluster).await;
         self.flush_all(cluster).await;
         self.check_group(group, cluster).await;
+        for _ in 0..FLUSHES_UNTIL_MERGE {
+            let others = self.new_traces(FILLER_TENANT, 3 * TRACES);
+            current.send_spans(FILLER_TENANT, &others, 0..1).await;
+            self.flush_all(cluster).await;
+        }
         current.check_new_traces(cluster).await;
         cluster.clock.sleep(MERGED).await;
         self.check_group(group, cluster).await;

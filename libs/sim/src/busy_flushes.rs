@@ -76,6 +76,9 @@ impl ClientActors {
         self.flush_all(cluster).await;
         let last = SPANS_PER_TRACE - 1;
         let traces = self.send_staggered(FAILOVER_TENANT, steps, last).await;
+        // The checks expect the spans of a trace in their order.
+        let newest = &traces[traces.len() - (last - 1) * TRACES_PER_STEP..];
+        self.send_spans(FAILOVER_TENANT, newest, 1..last).await;
         self.send_spans(FAILOVER_TENANT, &traces, last..SPANS_PER_TRACE).await;
         cluster.power_cycle(STEP).await;
         for group in traces.iter().map(|at| self.ledger.trace_group(*at)).collect::<BTreeSet<_>>() {

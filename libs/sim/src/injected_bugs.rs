@@ -14,7 +14,7 @@ use crate::fault_kind::TargetedFault;
 pub const DETECTION_SEEDS_MAX: u64 = 12;
 
 /// Name and meaning of every injected bug.
-pub const INJECTED_BUGS: [(&str, &str); 39] = [
+pub const INJECTED_BUGS: [(&str, &str); 42] = [
     ("bug::ack_before_commit", "a batch is acknowledged before it is committed"),
     ("bug::log_not_synced", "an append to the log is not synced"),
     ("bug::vote_not_saved", "a vote is not saved"),
@@ -45,6 +45,9 @@ pub const INJECTED_BUGS: [(&str, &str); 39] = [
     ("bug::rollup_of_deleted", "the rollup of a block counts traces that were deleted since"),
     ("bug::merged_rollup_of_deleted", "a merged rollup is still used after a deletion"),
     ("bug::merged_rollup_without_heads", "a merged rollup is used although heads have spans"),
+    ("bug::checkpoint_without_retractions", "a trace that continues is summed twice"),
+    ("bug::checkpoint_of_deleted", "a checkpoint is still used after a deletion"),
+    ("bug::traces_stay_home", "shards are evaluated as if no trace were in several"),
     ("bug::skeletons_overlap", "rollups count a span in each source that has it"),
     ("bug::slo_forgets", "an SLO only counts the spans that are still stored"),
     ("bug::sample_parts", "a rule evaluates the fragments of a trace one by one"),

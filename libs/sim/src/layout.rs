@@ -96,6 +96,8 @@ pub(crate) fn settings(layout: ClusterLayout, shards: u32, heartbeat: HumanDurat
         // So small that look-ups by ID use trace indexes.
         filter_cache_bytes: ByteSize(8 << 10),
         merge_rollups_above: ByteSize(1),
+        // So that some queries run shard by shard, and others do not.
+        split_set_max: 8,
         ..clew_querier::QuerierConfig::default()
     };
     let compactor = clew_compactor::CompactorConfig {

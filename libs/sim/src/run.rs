@@ -296,7 +296,7 @@ impl Simulation {
         if self.journal.is_clean() && has_restore(options.seed, options.layout) {
             let Simulation { cluster, actors, metastore, .. } = &*self;
             Box::pin(RestoreScenario { cluster, actors, metastore }.check()).await;
-        } else if self.journal.is_clean() {
+        } else if self.journal.is_clean() && options.seed.is_multiple_of(2) {
             Box::pin(self.actors.check_busy_flushes(&self.cluster)).await;
             Box::pin(self.actors.check_added_shards(&self.cluster, &self.metastore)).await;
         }

@@ -16,6 +16,8 @@ fn cheapest_options(name: &str) -> &'static str {
         "list_drained_first" | "unknown_is_new" => "--layout single --from 2",
         "horizon_from_now" | "late_is_new" | "span_parts_replace" => "--layout single --seconds 5",
         "no_drain"
+        | "checkpoint_without_retractions"
+        | "traces_stay_home"
         | "replay_skips_traces"
         | "moved_is_split"
         | "probe_without_head"
@@ -26,7 +28,9 @@ fn cheapest_options(name: &str) -> &'static str {
         "merged_rollup_of_deleted" | "merged_rollup_without_heads" => {
             "--layout single --seconds 20"
         }
-        "rollup_of_deleted" | "skeletons_overlap" => "--layout single --seconds 20 --from 2",
+        "checkpoint_of_deleted" | "rollup_of_deleted" | "skeletons_overlap" => {
+            "--layout single --seconds 20 --from 2"
+        }
         "slo_forgets" => "--layout single --seconds 20 --from 5",
         "thinned_is_whole" | "sample_parts" | "parts_within_horizon" => "--layout single",
         "restore_without_pause" | "turns_in_order" => "--layout separate --seconds 5",

@@ -1,10 +1,11 @@
-//! Weeks of a large cluster, with few traces in each block. Every request to the bucket takes one
-//! virtual second, so the seconds of a query are its sequential round trips.
+//! Weeks of a large cluster, with two traces in each block, one of which is split. Every request to
+//! the bucket takes one virtual second, so the seconds of a query are its sequential round trips.
 
 #![allow(clippy::print_stdout, clippy::disallowed_methods, reason = "it reports real durations")]
 
 mod cluster;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -16,19 +17,24 @@ use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_net::rpc::{Channel, MESSAGE_BYTES_MAX};
 use clew_proto::metastore::v1::metastore_service_server::MetastoreServiceServer;
 use clew_querier::{Querier, QuerierConfig, QuerierDeps, VersionInfo};
-use clew_runtime::units::HumanDuration;
-use clew_runtime::{Deps, Process, Rng};
+use clew_runtime::clock::TimeSource;
+use clew_runtime::units::{AutoBytes, ByteSize, HumanDuration};
+use clew_runtime::{Clock, Deps, Process, Rng, StopToken};
 use clew_storage::Bucket;
 use clew_storage::simulated::StorageFaultRates;
+use futures::future::BoxFuture;
 use tower::ServiceExt;
 
-use self::cluster::{EmptyHeads, SECOND, TestCluster, trace_id};
+use self::cluster::{BlockTraces, EmptyHeads, SECOND, TestCluster, trace_id};
 
 const DAY: u64 = 86_400 * SECOND;
 const HOUR: u64 = 3_600 * SECOND;
 
 /// Late in a day, when that day has the most indexes.
 const NOW: u64 = 20_000 * DAY + 22 * HOUR;
+
+/// In most shards, only the blocks of the last merges are in the bucket: six hours of a large cluster.
+const STORED_MERGES: u64 = 96;
 
 /// The most flushes that wait for a merge.
 const FLUSHES: u64 = 23;
@@ -67,6 +73,23 @@ fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
     result
 }
 
+/// Virtual time, on a wall clock that stands still at [`NOW`].
+struct VirtualTime(tokio::time::Instant);
+
+impl TimeSource for VirtualTime {
+    fn now_unix(&self) -> UnixNanos {
+        UnixNanos(NOW)
+    }
+
+    fn monotonic(&self) -> Duration {
+        self.0.elapsed()
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxFuture<'static, ()> {
+        Box::pin(tokio::time::sleep(duration))
+    }
+}
+
 struct QueryCost {
     body: String,
     reads: u64,
@@ -80,7 +103,9 @@ struct TestQuerier {
 
 impl TestQuerier {
     async fn start(cluster: &TestCluster) -> TestQuerier {
-        let deps = Deps::system(2);
+        let clock = Clock::new(VirtualTime(tokio::time::Instant::now()));
+        // The memory for reads is that of the preset `large`.
+        let deps = Deps { clock, ..Deps::system_with(2, AutoBytes::Bytes(2 << 30)) };
         let parts = QuerierDeps {
             metastore: metastore(cluster),
             shards: Arc::new(EmptyHeads),
@@ -89,16 +114,40 @@ impl TestQuerier {
             http_client: None,
         };
         let query_timeout = HumanDuration::seconds(86_400);
-        let config = QuerierConfig { query_timeout, ..QuerierConfig::default() };
+        let config = QuerierConfig {
+            query_timeout,
+            split_set_max: cluster.split_set_max,
+            merge_rollups_above: ByteSize(1),
+            ..QuerierConfig::default()
+        };
         let (querier, began) = (config.build(deps.clone(), parts).unwrap(), Instant::now());
         querier.preload_catalog().await.unwrap();
         println!("start of a querier: {:?}", began.elapsed());
         TestQuerier { querier, deps }
     }
 
+    /// Runs until a checkpoint has all recent blocks.
+    async fn sum_rollups(&self) {
+        let summed = async {
+            while self.metric("clew_querier_rollup_checkpoint_rounds_total") == 0
+                || self.metric("clew_querier_unsummed_blocks") > 0
+            {
+                tokio::time::sleep(Duration::from_secs(1)).await;
+            }
+        };
+        tokio::select! {
+            () = self.querier.sum_rollups(StopToken::new()) => {}
+            ended = tokio::time::timeout(Duration::from_secs(3_600), summed) => ended.unwrap(),
+        }
+    }
+
     fn reads(&self) -> u64 {
+        self.metric("clew_storage_requests_total")
+    }
+
+    fn metric(&self, name: &str) -> u64 {
         let text = self.deps.metrics.render().unwrap();
-        let lines = text.lines().filter(|line| line.starts_with("clew_storage_requests_total"));
+        let lines = text.lines().filter(|line| line.starts_with(name));
         lines.map(|line| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap()).sum()
     }
 
@@ -142,7 +191,8 @@ fn indexes(cluster: &TestCluster) -> Vec<(String, u64)> {
 }
 
 async fn measure(shards: u32, days: u64, merges_per_day: u64) {
-    let (cluster, deps, wanted) = (TestCluster::new(shards), Deps::system(2), trace_id(1, 0));
+    let (cluster, deps, wanted) =
+        (TestCluster::new(shards, merges_per_day / 10), Deps::system(2), trace_id(1, 0));
     let candidates = cluster.candidate_shards(wanted);
     let home = *candidates.first().unwrap();
     let catalog = MetastoreClient::new(metastore(&cluster), deps.clock.clone());
@@ -150,20 +200,33 @@ async fn measure(shards: u32, days: u64, merges_per_day: u64) {
     let config = CompactorConfig { cpu_share: 1.0, ..CompactorConfig::default() };
     let mut indexer = TraceIndexer::new(&config, &deps, catalog.clone(), bucket);
     let (merges, mut traces, mut recent) = (days * merges_per_day, 0, 0);
-    let mut new_trace = |third| {
-        traces += 1;
-        trace_id(third, traces)
+    let (ring, mut latest) = (cluster.ring(), BTreeMap::new());
+    // A new trace at home in the shard, and the rest of the one before.
+    let mut next_traces = |shard: ShardId, third: u8| {
+        let mut ids = std::iter::repeat_with(|| {
+            traces += 1;
+            trace_id(third, traces)
+        });
+        let id = ids.find(|id| ring.candidate_shards(*id).home == shard).unwrap();
+        BlockTraces { new: vec![id], continued: latest.insert((shard, third), id) }
     };
+    let mut earlier = wanted;
     for merge in 0..merges {
         let at = NOW - (merges - merge) * (DAY / merges_per_day);
         for shard in (0..shards).map(ShardId) {
-            let is_read = candidates.contains(&shard) || at + 2 * HOUR > NOW;
-            let mut ids = [0, 1, 2].map(|third| Vec::from_iter(is_read.then(|| new_trace(third))));
+            let is_read =
+                candidates.contains(&shard) || at + STORED_MERGES * (DAY / merges_per_day) > NOW;
+            let mut ids = [0, 1, 2].map(|third| {
+                if is_read { next_traces(shard, third) } else { BlockTraces::default() }
+            });
             // The trace continues a day later.
             if shard == home && [1, merges_per_day + 1].contains(&merge) {
-                ids[1].push(wanted);
+                ids[1].new.push(wanted);
             }
-            recent += if at - SECOND > NOW - HOUR { 3 } else { 0 };
+            recent += if at - SECOND > NOW - HOUR { 6 } else { 0 };
+            if is_read && at + 2 * HOUR < NOW {
+                earlier = ids[2].new[0];
+            }
             cluster.merge(shard, &ids, at);
         }
         // The indexes of the last day grow as they do in operation.
@@ -172,9 +235,14 @@ async fn measure(shards: u32, days: u64, merges_per_day: u64) {
         }
     }
     for flush in 0..FLUSHES {
+        // The checkpoint is one flush of every shard behind.
+        if flush + 1 == FLUSHES {
+            set_latency(&cluster, Duration::ZERO);
+            TestQuerier::start(&cluster).await.sum_rollups().await;
+        }
         for shard in (0..shards).map(ShardId) {
-            cluster.flush(shard, &[new_trace(0)], NOW - (FLUSHES - flush) * SECOND);
-            recent += 1;
+            cluster.flush(shard, &next_traces(shard, 0), NOW - (FLUSHES - flush) * SECOND);
+            recent += 2;
         }
         index(&cluster, &mut indexer, wanted).await;
     }
@@ -191,11 +259,20 @@ async fn measure(shards: u32, days: u64, merges_per_day: u64) {
     let cold = querier.look_up("trace by ID, cold", wanted, 2).await;
     assert!(cold.reads <= 3 * (days + 20) && cold.round_trips <= 4);
     // No index covers a late span.
-    cluster.flush(home, &[wanted], NOW - SECOND);
+    cluster.flush(home, &BlockTraces { new: vec![wanted], continued: None }, NOW - SECOND + 1_000);
     querier.look_up("trace by ID after a flush", wanted, 3).await;
     let range = format!("start={}&end={}", (NOW - HOUR) / SECOND, NOW / SECOND);
     let path = format!("/api/search?q=%7Bname%3D%22op-{wanted}%22%7D&{range}");
     let search = querier.get("selective search, last hour", &path).await;
+    assert_eq!(search.body.matches("\"traceID\"").count(), 1, "{}", search.body);
+    let range = format!("start={}&end={}", (NOW - 7 * DAY) / SECOND, NOW / SECOND);
+    let newest =
+        querier.get("newest traces of a week", &format!("/api/search?q=%7B%7D&{range}")).await;
+    assert_eq!(newest.body.matches("\"traceID\"").count(), 20);
+    // To show that there is no second match, the search has to read the whole week.
+    let limit = if merges < STORED_MERGES { 2 } else { 1 };
+    let path = format!("/api/search?q=%7Bname%3D%22op-{earlier}%22%7D&limit={limit}&{range}");
+    let search = querier.get("split trace of two hours ago, in a week", &path).await;
     assert_eq!(search.body.matches("\"traceID\"").count(), 1, "{}", search.body);
     measure_rates(&cluster, recent + 1).await;
 
@@ -226,25 +303,32 @@ async fn measure(shards: u32, days: u64, merges_per_day: u64) {
     assert_eq!(*catalog.current_view(Default::default(), known).await.unwrap(), current);
 }
 
-/// Asks for the rate of the last hour, which has this many `spans`, in both query languages.
+/// Asks for the rate by service over the last hour, which has this many `spans`, in both languages.
 async fn measure_rates(cluster: &TestCluster, spans: u32) {
     let cold = async |what: &str, path: String| {
         let cost = TestQuerier::start(cluster).await.get(what, &path).await;
+        assert!(cost.reads <= 1_000 && cost.round_trips <= 20, "{what}");
         serde_json::from_str::<serde_json::Value>(&cost.body).unwrap()
     };
     // The first step ends at `start`.
     let (start, end) = ((NOW - HOUR) / SECOND + 60, NOW / SECOND);
-    let path =
-        format!("/api/metrics/query_range?q=%7B%7D%7Crate()&start={start}&end={end}&step=60s");
+    let query = "%7B%7D%7Crate()by(resource.service.name)";
+    let path = format!("/api/metrics/query_range?q={query}&start={start}&end={end}&step=60s");
     let traceql = cold("rate in TraceQL, last hour", path).await;
-    let samples = traceql["series"][0]["samples"].as_array().unwrap();
-    let sum: f64 = samples.iter().filter_map(|sample| sample["value"].as_f64()).sum();
+    let samples = traceql["series"]
+        .as_array()
+        .unwrap()
+        .iter()
+        .flat_map(|series| series["samples"].as_array().unwrap());
+    let sum: f64 = samples.filter_map(|sample| sample["value"].as_f64()).sum();
     assert!((sum * 60.0 - f64::from(spans)).abs() < 1e-6, "{spans} spans: {traceql}");
 
-    let query = "sum(rate(traces_spanmetrics_calls_total%5B1h%5D))";
+    let query = "sum(rate(traces_spanmetrics_calls_total%5B1h%5D))by(service)";
     let path = format!("/prometheus/api/v1/query?query={query}&time={end}");
     let promql = cold("rate in PromQL, last hour", path).await;
-    let rate: f64 = promql["data"]["result"][0]["value"][1].as_str().unwrap().parse().unwrap();
+    let rates = promql["data"]["result"].as_array().unwrap().iter();
+    let rate: f64 =
+        rates.map(|row| row["value"][1].as_str().unwrap().parse::<f64>().unwrap()).sum();
     assert!((rate * 3_600.0 - f64::from(spans)).abs() < 1e-6, "{spans} spans: {promql}");
 }
 

@@ -17,7 +17,7 @@ use clew_proto::metastore::v1::{ApplyRequest, ApplyResponse, ViewRequest, ViewRe
 use clew_proto::query::v1::{LeafRequest, LeafResponse};
 use clew_proto::shard::v1::shard_service_server::ShardService;
 use clew_proto::shard::v1::*;
-use clew_querier::{LeaderConnection, ReadRouter};
+use clew_querier::{LeaderConnection, PeerQuerier, ReadRouter};
 use clew_query::{QueryEngine, QueryLimits};
 use clew_ring::hash::mix;
 use clew_runtime::TaskSpawner;
@@ -33,6 +33,8 @@ const ABSENT_BYTES: u64 = 1_000;
 pub(crate) struct TestCluster {
     pub(crate) catalog: MemoryCatalog,
     pub(crate) store: SimulatedStore,
+    /// Scaled down like the marks of a block.
+    pub(crate) split_set_max: u64,
 }
 
 /// A trace ID in one third of the range of IDs.
@@ -42,9 +44,37 @@ pub(crate) fn trace_id(third: u8, number: u64) -> TraceId {
     TraceId(id)
 }
 
-fn block_bytes(key: ObjectKey, ids: &[TraceId], span: u64, at: u64) -> (Vec<u8>, Vec<TenantBlock>) {
+/// The traces of a block. Those that continue are marked as split.
+#[derive(Clone, Default)]
+pub(crate) struct BlockTraces {
+    pub(crate) new: Vec<TraceId>,
+    pub(crate) continued: Option<TraceId>,
+}
+
+impl BlockTraces {
+    pub(crate) fn ids(&self) -> impl Iterator<Item = &TraceId> {
+        self.new.iter().chain(&self.continued)
+    }
+}
+
+/// A `Resource` with a service name.
+fn resource_bytes(service: &str) -> Vec<u8> {
+    let (mut value, mut attribute, mut resource) = (Vec::new(), Vec::new(), Vec::new());
+    put_bytes_field(&mut value, 1, service.as_bytes());
+    put_bytes_field(&mut attribute, 1, b"service.name");
+    put_bytes_field(&mut attribute, 2, &value);
+    put_bytes_field(&mut resource, 1, &attribute);
+    resource
+}
+
+fn block_bytes(
+    key: ObjectKey,
+    traces: &BlockTraces,
+    span: u64,
+    at: u64,
+) -> (Vec<u8>, Vec<TenantBlock>) {
     let (mut scope, mut resource, mut data) = (Vec::new(), Vec::new(), Vec::new());
-    for id in ids {
+    for id in traces.ids() {
         let mut fields = Vec::new();
         put_bytes_field(&mut fields, 1, &id.0);
         put_bytes_field(&mut fields, 2, &span.to_be_bytes());
@@ -53,10 +83,14 @@ fn block_bytes(key: ObjectKey, ids: &[TraceId], span: u64, at: u64) -> (Vec<u8>,
         put_fixed64_field(&mut fields, 8, at);
         put_bytes_field(&mut scope, 2, &fields);
     }
+    put_bytes_field(&mut resource, 1, &resource_bytes(&format!("service-{}", span % 10)));
     put_bytes_field(&mut resource, 2, &scope);
     put_bytes_field(&mut data, 1, &resource);
     let mut table = SpanTable::new(1);
     table.push(&Bytes::from(data)).unwrap();
+    if let Some(id) = traces.continued {
+        table.mark_split(table.find(&id).unwrap());
+    }
     let (incarnation, through) = key.flushed().map_or((0, 0), |(i, through)| (i.0, through));
     let (shard, from) = (key.shard().0.into(), through.saturating_sub(1));
     let meta = BlockMeta {
@@ -71,7 +105,7 @@ fn block_bytes(key: ObjectKey, ids: &[TraceId], span: u64, at: u64) -> (Vec<u8>,
 }
 
 impl TestCluster {
-    pub(crate) fn new(shards: u32) -> TestCluster {
+    pub(crate) fn new(shards: u32, split_set_max: u64) -> TestCluster {
         let (catalog, at) = (MemoryCatalog::new(), UnixNanos(1));
         let node = NodeId::parse("node-0").unwrap();
         let create = CreateCluster { cluster: ClusterId([1; 16]), shard_count: shards };
@@ -91,19 +125,22 @@ impl TestCluster {
             let (shard, replicas) = (ShardId(shard), vec![ReplicaId(1)]);
             catalog.propose(OpenShardLog { shard, replicas, replaces: None, request }, at).unwrap();
         }
-        TestCluster { catalog, store: SimulatedStore::default() }
+        TestCluster { catalog, store: SimulatedStore::default(), split_set_max }
     }
 
     /// The shards that a look-up of this trace reads.
     pub(crate) fn candidate_shards(&self, id: TraceId) -> BTreeSet<ShardId> {
+        self.ring().candidate_shards(id).all().iter().copied().collect()
+    }
+
+    pub(crate) fn ring(&self) -> clew_ring::TenantRing {
         let map = self.catalog.read(|state| Arc::clone(&state.generations()[0].map));
-        let ring = clew_ring::Ring::new(map);
-        ring.candidate_shards(&TenantId::single(), id, 0).all().iter().copied().collect()
+        clew_ring::Ring::new(map).tenant(&TenantId::single(), 0)
     }
 
     /// An object with one span of each trace. Without traces, it is only in the catalog, so a query
     /// that reads it is partial.
-    fn object(&self, key: ObjectKey, ids: &[TraceId], at: u64) -> ObjectMeta {
+    fn object(&self, key: ObjectKey, traces: &BlockTraces, at: u64) -> ObjectMeta {
         let mut tenants = vec![TenantBlock {
             tenant: TenantId::single(),
             offset: 0,
@@ -113,13 +150,13 @@ impl TestCluster {
             max_time: UnixNanos(at),
             spans: 1,
             traces: 1,
-            splits: 0,
+            splits: 1,
             ids: None,
         }];
         let mut size = ABSENT_BYTES;
-        if !ids.is_empty() {
+        if !traces.new.is_empty() {
             let span = self.catalog.read(CatalogState::revision);
-            let (bytes, blocks) = block_bytes(key, ids, span, at);
+            let (bytes, blocks) = block_bytes(key, traces, span, at);
             (size, tenants) = (bytes.len() as u64, blocks);
             self.store.insert(&key.to_string(), bytes.into());
         }
@@ -137,11 +174,16 @@ impl TestCluster {
         }
     }
 
-    pub(crate) fn flush(&self, shard: ShardId, ids: &[TraceId], at: u64) -> ObjectKey {
+    pub(crate) fn flush(&self, shard: ShardId, traces: &BlockTraces, at: u64) -> ObjectKey {
         let log = self.catalog.read(|state| state.shard_log(shard).unwrap().clone());
-        let key = ObjectKey::flush(shard, log.incarnation, log.watermark.index + 1, mix(at));
-        let mut object = self.object(key, ids, at);
-        if ids.is_empty() {
+        let key = ObjectKey::flush(
+            shard,
+            log.incarnation,
+            log.watermark.index + 1,
+            mix(at + u64::from(shard.0)),
+        );
+        let mut object = self.object(key, traces, at);
+        if traces.new.is_empty() {
             // Enough for whatever a job makes of it.
             object.tenants[0].spans = 100;
         }
@@ -150,21 +192,21 @@ impl TestCluster {
     }
 
     /// Registers the three blocks that a merge makes of 24 flushes, each with a third of the IDs.
-    pub(crate) fn merge(&self, shard: ShardId, ids: &[Vec<TraceId>; 3], at: u64) {
-        let (inputs, now) = (vec![self.flush(shard, &[], at)], UnixNanos(at));
+    pub(crate) fn merge(&self, shard: ShardId, traces: &[BlockTraces; 3], at: u64) {
+        let (inputs, now) = (vec![self.flush(shard, &BlockTraces::default(), at)], UnixNanos(at));
         let (worker, request) = (String::new(), RequestId([0; 16]));
         let begin = BeginJob { inputs: inputs.clone(), level: 1, worker, request, expires_at: now };
         let outcome = self.catalog.propose(begin, now).unwrap().response;
         let JobOutcome::Begun { job } = outcome else { panic!("{outcome:?}") };
-        let output = |(third, ids): (u8, &Vec<TraceId>)| {
-            let key = ObjectKey::compacted(shard, job, mix(job.0 + u64::from(third)));
-            let (mut object, mut highest) = (self.object(key, ids, at), [0xff; 16]);
+        let output = |(third, traces): (u8, &BlockTraces)| {
+            let key = ObjectKey::compacted(shard, job, mix(3 * job.0 + u64::from(third)));
+            let (mut object, mut highest) = (self.object(key, traces, at), [0xff; 16]);
             let mut lowest = [0; 16];
             (lowest[0], highest[0]) = (third * 85, third * 85 + 84);
             object.tenants[0].ids = Some((TraceId(lowest), TraceId(highest)));
             object
         };
-        let outputs = (0..3).zip(ids).map(output).collect();
+        let outputs = (0..3).zip(traces).map(output).collect();
         let (kept, removed, sampled) = (Vec::new(), Vec::new(), Duration::ZERO);
         self.catalog.propose(CommitJob { job, outputs, kept, removed, sampled }, now).unwrap();
         self.catalog.propose(ConfirmDeleted { objects: inputs }, now).unwrap();
@@ -174,7 +216,12 @@ impl TestCluster {
 #[tonic::async_trait]
 impl MetastoreService for TestCluster {
     async fn apply(&self, _: Request<ApplyRequest>) -> Result<Response<ApplyResponse>, Status> {
-        Err(Status::unimplemented("apply"))
+        // Queriers only ask for leases.
+        let outcome = CommandOutcome::Lease(LeaseOutcome::Held { progress: 0 }).encode().into();
+        Ok(Response::new(ApplyResponse {
+            revision: self.catalog.read(CatalogState::revision),
+            outcome,
+        }))
     }
 
     async fn view(&self, request: Request<ViewRequest>) -> Result<Response<ViewResponse>, Status> {
@@ -187,6 +234,10 @@ impl MetastoreService for TestCluster {
 pub(crate) struct EmptyHeads;
 
 impl ReadRouter for EmptyHeads {
+    fn queriers(&self) -> Arc<[PeerQuerier]> {
+        Arc::new([PeerQuerier { node: NodeId::parse("node-0").unwrap(), channel: None }])
+    }
+
     fn leader(&self, _: ShardId) -> Option<LeaderConnection> {
         Some(LeaderConnection::Here(Arc::new(EmptyHeads)))
     }
