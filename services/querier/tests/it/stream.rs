@@ -56,7 +56,8 @@ async fn series_grow_while_a_metrics_query_is_running() {
     }
     let b = a.another_querier();
     let mut client = StreamingQuerierClient::new(Channel::local(a.querier.server()));
-    let (query, end) = ("{} | count_over_time()".to_owned(), 100_000 * SECOND);
+    // Rollups cannot answer this condition, so the blocks are scanned.
+    let (query, end) = ("{ duration < 1000h } | count_over_time()".to_owned(), 100_000 * SECOND);
 
     let go = Arc::new(Semaphore::new(0));
     a.share_blocks("a", &[("b", pausing_peer(b.blocks(), Arc::clone(&go)))]);
