@@ -1,0 +1,155 @@
+//! Sums of requests, over a range and over the two parts of it that are compared.
+
+use std::ops::Range;
+
+use clew_api::services::TrafficFigures;
+use clew_rollup::{Minute, SeriesStats};
+
+const NANOS_PER_MILLI: f64 = 1e6;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum RangePart {
+    FirstHalf,
+    ThirdQuarter,
+    LastQuarter,
+}
+
+impl RangePart {
+    /// The parts of a range that are not empty.
+    pub(super) fn split(minutes: &Range<Minute>) -> Vec<(RangePart, Range<Minute>)> {
+        let Range { start, end } = *minutes;
+        let length = end.saturating_sub(start);
+        let (middle, late) = (start + length / 2, end - length.div_ceil(4));
+        let parts = [
+            (RangePart::FirstHalf, start..middle),
+            (RangePart::ThirdQuarter, middle..late),
+            (RangePart::LastQuarter, late..end),
+        ];
+        parts.into_iter().filter(|(_, minutes)| !minutes.is_empty()).collect()
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct RequestCounts {
+    /// With the senders' sampling weights, like `failures` and `nanos`.
+    pub(super) requests: f64,
+    pub(super) failures: f64,
+    pub(super) nanos: f64,
+    /// Without weights, since only spans that arrived are evidence.
+    pub(super) spans: f64,
+    pub(super) failed_spans: f64,
+}
+
+impl RequestCounts {
+    pub(super) fn new(stats: &SeriesStats, weight: f64) -> RequestCounts {
+        let (spans, failed_spans) = (stats.count as f64, stats.errors as f64);
+        RequestCounts {
+            requests: spans * weight,
+            failures: failed_spans * weight,
+            nanos: stats.nanos as f64 * weight,
+            spans,
+            failed_spans,
+        }
+    }
+
+    pub(super) fn add(&mut self, other: &RequestCounts) {
+        self.requests += other.requests;
+        self.failures += other.failures;
+        self.nanos += other.nanos;
+        self.spans += other.spans;
+        self.failed_spans += other.failed_spans;
+    }
+
+    pub(super) fn figures(&self) -> TrafficFigures {
+        let mean_ms = (self.requests > 0.0).then(|| self.nanos / self.requests / NANOS_PER_MILLI);
+        TrafficFigures { requests: self.requests, failures: self.failures, mean_ms }
+    }
+}
+
+/// The requests of a period, with their durations.
+#[derive(Debug, Clone, Default)]
+pub(super) struct PeriodTraffic {
+    pub(super) counts: RequestCounts,
+    /// The middle of a histogram's bucket in nanoseconds, and its weighted count. In no order.
+    durations: Vec<(u64, f64)>,
+}
+
+impl PeriodTraffic {
+    pub(super) fn add(&mut self, stats: &SeriesStats, weight: f64) {
+        self.counts.add(&RequestCounts::new(stats, weight));
+        let buckets = stats.durations.buckets();
+        self.durations
+            .extend(buckets.map(|(low, high, count)| (low.midpoint(high), count as f64 * weight)));
+    }
+
+    /// Adds requests of which only a sample has known durations.
+    pub(super) fn add_sample(&mut self, sample: &SeriesStats, all: &RequestCounts) {
+        self.add(sample, all.requests / sample.count as f64);
+        self.counts.spans += all.spans - sample.count as f64;
+    }
+
+    fn merge(&mut self, other: &PeriodTraffic) {
+        self.counts.add(&other.counts);
+        self.durations.extend(&other.durations);
+    }
+
+    pub(super) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
+        let mut durations = self.durations.clone();
+        durations.sort_by_key(|(nanos, _)| *nanos);
+        let rank = quantile * durations.iter().map(|(_, count)| count).sum::<f64>();
+        let mut seen = 0.0;
+        let (nanos, _) = durations.into_iter().find(|(_, count)| {
+            seen += count;
+            seen >= rank
+        })?;
+        Some(nanos as f64 / NANOS_PER_MILLI)
+    }
+}
+
+/// The requests of each part of a range.
+#[derive(Debug, Clone, Default)]
+pub(super) struct RangeTraffic([PeriodTraffic; 3]);
+
+impl RangeTraffic {
+    pub(super) const fn part(&self, part: RangePart) -> &PeriodTraffic {
+        &self.0[part as usize]
+    }
+
+    pub(super) const fn part_mut(&mut self, part: RangePart) -> &mut PeriodTraffic {
+        &mut self.0[part as usize]
+    }
+
+    pub(super) fn merge(&mut self, other: &RangeTraffic) {
+        self.0.iter_mut().zip(&other.0).for_each(|(own, other)| own.merge(other));
+    }
+
+    pub(super) fn counts(&self) -> RequestCounts {
+        let mut sum = RequestCounts::default();
+        self.0.iter().for_each(|part| sum.add(&part.counts));
+        sum
+    }
+
+    pub(super) fn whole(&self) -> PeriodTraffic {
+        let mut sum = PeriodTraffic::default();
+        self.0.iter().for_each(|part| sum.merge(part));
+        sum
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        let buckets: usize = self.0.iter().map(|part| part.durations.capacity()).sum();
+        size_of::<RangeTraffic>() + buckets * size_of::<(u64, f64)>()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_parts_of_a_range_have_every_minute_once() {
+        for end in 100..120 {
+            let minutes = RangePart::split(&(100..end)).into_iter().flat_map(|(_, part)| part);
+            assert!(minutes.eq(100..end), "{end}");
+        }
+    }
+}

@@ -1,0 +1,27 @@
+//! The tables of the semantic conventions that the web UI needs for its facets and its span panel.
+
+use clew_model::semconv::{
+    CountingRules, ENVIRONMENT_ATTRIBUTES, EXCEPTION_EVENTS, ErrorRole, PeerRole, ROUTE_ATTRIBUTES,
+    SERVICE_NAME, SERVICE_VERSION, STATEMENT_ATTRIBUTES,
+};
+use serde_json::json;
+
+pub(super) fn render() -> String {
+    let constants = [
+        ("SERVICE_NAME", json!(SERVICE_NAME)),
+        ("SERVICE_VERSION", json!(SERVICE_VERSION)),
+        ("ENVIRONMENT", json!(ENVIRONMENT_ATTRIBUTES)),
+        ("ROUTE", json!(ROUTE_ATTRIBUTES)),
+        ("STATEMENT", json!(STATEMENT_ATTRIBUTES)),
+        ("DATABASE_SYSTEM", PeerRole::DatabaseSystem.attributes(CountingRules::LATEST).collect()),
+        ("EXCEPTION_EVENTS", json!(EXCEPTION_EVENTS)),
+        ("ERROR_TYPE", ErrorRole::Type.attributes().collect()),
+        ("ERROR_MESSAGE", ErrorRole::Message.attributes().collect()),
+        ("HTTP_CODE", ErrorRole::HttpCode.attributes().collect()),
+    ];
+    let lines = constants.map(|(name, value)| format!("export const {name} = {value};\n"));
+    format!(
+        "// Written by `make generate` from clew_model::semconv. Do not edit.\n\n{}",
+        lines.concat()
+    )
+}
