@@ -1,4 +1,5 @@
 // Requests to the API of the server that this page came from, with the viewer's tenant and credentials.
+import type { MetricsRangeResponse, SearchResponse } from './generated/api.ts';
 import { tenant } from './route.ts';
 import type { Span } from './time.ts';
 
@@ -106,17 +107,8 @@ export function textOf(value: AnyValue | undefined): string {
   return String(stringValue ?? intValue ?? doubleValue ?? boolValue ?? bytesValue ?? '');
 }
 
-/** One line of a metrics answer. */
-export interface Series {
-  labels: KeyValue[];
-  samples: { timestampMs: string; value: number | string }[];
-}
-
 /** What an answer misses, said by the server. */
-export interface Incomplete {
-  status?: 'PARTIAL';
-  message?: string;
-}
+export type Incomplete = Pick<SearchResponse, 'status' | 'message'>;
 
 /** Series of a TraceQL metrics query over a range. */
 export function metrics(
@@ -124,7 +116,7 @@ export function metrics(
   range: Span,
   step: number | undefined,
   signal?: AbortSignal,
-): Promise<{ series: Series[] } & Incomplete> {
+): Promise<MetricsRangeResponse> {
   const parameters = { q: query, ...seconds(range), step, exemplars: 0 };
   return json('api/metrics/query_range', parameters, { signal });
 }

@@ -22,7 +22,7 @@ const incompleteOf = ({ warnings = [] }: { warnings?: string[] }): Incomplete =>
   warnings.length > 0 ? { status: 'PARTIAL', message: warnings.join('; ') } : {};
 
 /** The range, widened to the whole minutes over which counters are exact. */
-export function wholeMinutes({ from, to }: Span): Span {
+function wholeMinutes({ from, to }: Span): Span {
   const start = Math.floor(from / 6e4) * 6e4;
   return { from: start, to: Math.max(start + 6e4, Math.ceil(to / 6e4) * 6e4) };
 }

@@ -1,42 +1,43 @@
 import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { buildGraph, type Edge, idOf, type NodeRef } from '../src/map/graph.ts';
+import type { ServiceEdge, ServiceNode, ServiceNodeId } from '../src/generated/api.ts';
+import { buildGraph, compareEdges, idOf } from '../src/map/graph.ts';
 import { layOut, NODE_HEIGHT, NODE_WIDTH } from '../src/map/layout.ts';
-import { routeThroughQueues } from '../src/map/queues.ts';
 import { EDGES_MAX, NODES_MAX, selectSubgraph } from '../src/map/subgraph.ts';
 
 /** A name that starts with `#` is a queue. */
-const node = (name: string): NodeRef => ({
+const node = (name: string): ServiceNodeId => ({
   kind: name.startsWith('#') ? 'queue' : 'service',
   name: name.replace('#', ''),
 });
 
-function edge(from: string, to: string, more: Partial<Edge> = {}): Edge {
-  return {
-    from: node(from),
-    to: node(to),
-    requests: 100,
-    failures: 0,
-    meanLatency: 0.01,
-    isMessaging: false,
-    ...more,
-  };
+const FIGURES = { requests: 100, failures: 0, mean_ms: 10, health: 'healthy', filter: '' } as const;
+
+function edge(from: string, to: string, more: Partial<ServiceEdge> = {}): ServiceEdge {
+  return { from: node(from), to: node(to), ...FIGURES, messaging: false, ...more };
 }
 
-const graphOf = (edges: Edge[]) =>
-  buildGraph({
-    edges,
-    seconds: 60,
-    services: new Map(),
-    entryRequests: new Map([['s0', 9]]),
-    slowdowns: new Map(),
-  });
+/** A node is as healthy as the worst call to it, and requests enter at `s0`. */
+function graphOf(edges: ServiceEdge[]) {
+  const nodes = new Map<string, ServiceNode>();
+  for (const { from, to, health } of edges.toSorted(compareEdges)) {
+    for (const end of [{ ...to, health }, from].filter(each => !nodes.has(idOf(each)))) {
+      nodes.set(idOf(end), {
+        ...FIGURES,
+        ...end,
+        unit: 'requests',
+        entry_requests: end.name === 's0' ? 9 : 0,
+      });
+    }
+  }
+  return buildGraph({ nodes: [...nodes.values()], edges, seconds: 60 });
+}
 
 /** Each service calls three of its own, and the same two shared ones. */
 const fleet = (size: number) =>
   Array.from({ length: size - 1 }, (_, at) => [
-    edge(`s${Math.floor(at / 3)}`, `s${at + 1}`, { failures: { 1500: 40, 1700: 2 }[at + 1] ?? 0 }),
+    edge(`s${Math.floor(at / 3)}`, `s${at + 1}`, { health: at + 1 === 1500 ? 'failing' : 'healthy' }),
     edge(`s${at}`, 'auth'),
     edge(`s${at}`, 'flags'),
   ]).flat();
@@ -46,7 +47,6 @@ test('a large graph opens on what is unhealthy, and the path to it', () => {
   const names = selectSubgraph(graph, undefined, []).nodes.map(({ name }) => name);
   for (const name of ['s1500', 's499', 's166', 's55', 's18', 's5', 's1', 's0'])
     assert.ok(names.includes(name), name);
-  assert.equal(graph.nodes.get('service:s1700')?.health, 'healthy');
   assert.ok(names.length <= 20);
 });
 
@@ -87,25 +87,4 @@ test('the bounds include edges that pass above or below all nodes', () => {
   const edges = chain.flatMap((from, at) => chain.slice(at + 1).map(to => edge(from, to)));
   const { top, height, edges: placed } = layOut(selectSubgraph(graphOf(edges), undefined, []));
   for (const { label } of placed) assert.ok(label.y >= top && label.y <= top + height);
-});
-
-test('messages go through their queue, even one with the name of a service', () => {
-  const message = (from: string, to: string) => edge(from, to, { isMessaging: true });
-  const routed = routeThroughQueues(
-    [
-      message('shop', 'mail'),
-      message('shop', 'audit'),
-      message('shop', 'orders'),
-      message('a', 'b'),
-      edge('shop', 'orders'),
-    ],
-    [message('shop', '#orders'), message('#orders', 'mail'), message('#orders', 'audit')],
-  );
-  assert.deepEqual(routed.map(({ from, to }) => `${idOf(from)} ${idOf(to)}`).sort(), [
-    'queue:orders service:audit',
-    'queue:orders service:mail',
-    'service:a service:b',
-    'service:shop queue:orders',
-    'service:shop service:orders',
-  ]);
 });

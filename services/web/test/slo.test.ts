@@ -1,19 +1,26 @@
 import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { byConcern, type Slo, stateOf } from '../src/home/slo.ts';
+import type { SloReport } from '../src/generated/api.ts';
+import { byConcern, stateOf } from '../src/home/slo.ts';
 
-const fine: Slo = {
+const fine: SloReport = {
   name: 'fine',
   service: 'shop',
   description: '',
   target: 0.99,
   windowSeconds: 2_592_000,
+  since: null,
+  source: 'rollups',
+  good: 100,
   total: 100,
   sli: 1,
   budgetLeft: 1,
   page: false,
   ticket: false,
+  absent: false,
+  incomplete: false,
+  windows: [],
   query: { total: '', good: '', bad: '' },
 };
 

@@ -2,16 +2,17 @@ import './browser.ts';
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { changesOf, verdict } from '../src/compare/changes.ts';
+import type { OutlineResponse } from '../src/generated/api.ts';
 import { criticalPath } from '../src/trace/critical.ts';
 import { logsLink } from '../src/trace/logs.ts';
-import { type Outline, traceOf } from '../src/trace/outline.ts';
+import { traceOf } from '../src/trace/outline.ts';
 import { ticksOf } from '../src/trace/paint.ts';
 import { foldedFrom, openLevel, revealed, rowOf, rowsOf, withAncestors } from '../src/trace/rows.ts';
 import { groupsOf } from '../src/trace/statistics.tsx';
 
 /** Spans as [parent, start, duration]. */
 function trace(spans: [number, number, number][]) {
-  const outline: Outline = {
+  const outline: OutlineResponse = {
     traceID: '1'.repeat(32),
     startTimeUnixNano: '1000000000',
     durationNanos: Math.max(...spans.map(([, start, length]) => start + length)),
@@ -24,6 +25,8 @@ function trace(spans: [number, number, number][]) {
       hidden: spans.map(() => 0),
       service: spans.map((_, at) => at % 2),
       name: spans.map(() => 0),
+      peer: spans.map(() => -1),
+      host: spans.map(() => -1),
       kind: spans.map(() => 2),
       status: spans.map(() => 0),
       start: spans.map(([, start]) => start),

@@ -3,27 +3,27 @@ import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { json } from '../api.ts';
+import type {
+  ClusterNode,
+  ClusterShard,
+  ClusterStatus,
+  ProcessInfo,
+  TenantStatus,
+} from '../generated/api.ts';
 import { useLoad, useRefresh } from '../load.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { Failure } from '../shell/notices.tsx';
 import { bytes, duration, percent, short } from '../time.ts';
 import { When } from '../when.tsx';
-import { type Cluster, type Node, problemsOf, type Shard, type Tenant, usedOf } from './state.ts';
+import { problemsOf, usedOf } from './state.ts';
 
 const REFRESH_EVERY = 5_000;
 const SHARDS_SHOWN = 200;
 const TENANTS_SHOWN = 50;
 
-interface Status {
-  version: string;
-  node: string;
-  roles: string[];
-  bucket: string;
-}
-
 export function ClusterPage() {
-  const load = useLoad('cluster', abort => json<Cluster>('status/cluster', {}, { signal: abort }));
-  const status = useLoad('status', abort => json<Status>('status', {}, { signal: abort }));
+  const load = useLoad('cluster', abort => json<ClusterStatus>('status/cluster', {}, { signal: abort }));
+  const status = useLoad('status', abort => json<ProcessInfo>('status', {}, { signal: abort }));
   useRefresh(REFRESH_EVERY);
   if (load.error) return <Failure error={load.error} />;
   if (!load.value) return <Skeleton />;
@@ -49,8 +49,8 @@ export function ClusterPage() {
           <dd>
             level {feature.level}
             {feature.next !== feature.level &&
-              feature.held_by &&
-              `, ${feature.next} waits for ${feature.held_by}`}
+              feature.held_by.length > 0 &&
+              `, ${feature.next} waits for ${feature.held_by.join(', ')}`}
           </dd>
           {status.value && (
             <>
@@ -86,10 +86,10 @@ export function ClusterPage() {
 
 /** Who has how much in the bucket. That is read once: it changes slowly, and takes the whole catalog. */
 function Tenants() {
-  const tenants = useSignal<Tenant[]>([]);
+  const tenants = useSignal<TenantStatus[]>([]);
   useEffect(() => {
     const abort = new AbortController();
-    json<Tenant[]>('status/tenants', {}, { signal: abort.signal }).then(
+    json<TenantStatus[]>('status/tenants', {}, { signal: abort.signal }).then(
       all => {
         tenants.value = all.sort((a, b) => b.bytes - a.bytes);
       },
@@ -138,7 +138,7 @@ function Table({ title, heads, children }: { title: string; heads: string[]; chi
   );
 }
 
-function NodeRow({ node, shards }: { node: Node; shards: Shard[] }) {
+function NodeRow({ node, shards }: { node: ClusterNode; shards: ClusterShard[] }) {
   const held = shards.flatMap(({ replicas }) => replicas.filter(replica => replica.node === node.node));
   const led = held.filter(({ role }) => role === 'leader').length;
   const state = node.leaving ? 'leaving' : node.alive ? node.state : 'not answering';
@@ -161,7 +161,7 @@ function NodeRow({ node, shards }: { node: Node; shards: Shard[] }) {
   );
 }
 
-function ShardRow({ shard }: { shard: Shard }) {
+function ShardRow({ shard }: { shard: ClusterShard }) {
   const of = (isLeader: boolean) =>
     shard.replicas
       .filter(({ role }) => (role === 'leader') === isLeader)

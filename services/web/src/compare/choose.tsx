@@ -1,8 +1,8 @@
 // Chooses the trace to compare with: one that is pasted, or a usual one of the same request.
 import { useSignal } from '@preact/signals';
 import { json } from '../api.ts';
+import type { MatchedTrace, SearchResponse } from '../generated/api.ts';
 import { go } from '../route.ts';
-import type { FoundTrace } from '../search/found.ts';
 import { Popover } from '../shell/popover.tsx';
 import { nameOf, serviceOf, type Trace } from '../trace/outline.ts';
 import { traceIdIn } from '../traceql/trace-id.ts';
@@ -14,9 +14,9 @@ const LOOKED_AT = 100;
 async function usual(trace: Trace): Promise<string> {
   const root = `rootServiceName = ${JSON.stringify(serviceOf(trace, 0))} && rootName = ${JSON.stringify(nameOf(trace, 0))}`;
   const query = `{ nestedSetParent < 0 && ${root} }`;
-  const { traces } = await json<{ traces: FoundTrace[] }>('api/search', { q: query, limit: LOOKED_AT });
+  const { traces } = await json<SearchResponse>('api/search', { q: query, limit: LOOKED_AT });
   const others = traces.filter(({ traceID }) => traceID.padStart(32, '0') !== trace.id.padStart(32, '0'));
-  const isFine = ({ serviceStats = {} }: FoundTrace) =>
+  const isFine = ({ serviceStats = {} }: MatchedTrace) =>
     Object.values(serviceStats).every(({ errorCount = 0 }) => errorCount === 0);
   const fine = others.filter(isFine);
   const candidates = fine.length > 0 ? fine : others;

@@ -1,11 +1,12 @@
 // A figure over time, with its baseline, the onset of the change and the release that brought it.
 import { useMemo } from 'preact/hooks';
 import { Chart, type Marker } from '../chart/chart.tsx';
-import { type Cause, type FigureSeries, figureLabel, formatFigure } from './diagnosis.ts';
+import type { CauseReport, FigureSeries } from '../generated/api.ts';
+import { figureLabel, formatFigure } from './diagnosis.ts';
 
 const unixSeconds = (time: string) => Date.parse(time) / 1e3;
 
-export function FigureChart({ series, release }: { series: FigureSeries; release?: Cause['release'] }) {
+export function FigureChart({ series, release }: { series: FigureSeries; release?: CauseReport['release'] }) {
   const { figure, unit, start, step_seconds: step, values, baseline, onset } = series;
   const { times, lines } = useMemo(
     () => ({

@@ -1,14 +1,15 @@
 // What speaks for a cause.
+import type { CauseReport, DistinctiveValue } from '../generated/api.ts';
 import { href, serviceHref } from '../route.ts';
 import { Fact, ServiceName } from '../shell/components.tsx';
 import { duration, percent, short } from '../time.ts';
 import { Since } from '../when.tsx';
-import { type Cause, type CommonValue, formatShare } from './diagnosis.ts';
+import { formatShare } from './diagnosis.ts';
 
 /** The API lists the strongest first; later ones mostly follow from those. */
 const VALUES_MAX = 3;
 
-export function Evidence({ cause }: { cause: Cause }) {
+export function Evidence({ cause }: { cause: CauseReport }) {
   const { service, operation, caller, callee, queue, release, affected, only } = cause;
   const failure = [...new Set([cause.exception, cause.status, cause.message])].filter(Boolean).join(': ');
   const addedMs = cause.exclusive_ms_per_request;
@@ -75,7 +76,7 @@ export function Evidence({ cause }: { cause: Cause }) {
   );
 }
 
-function Value({ common }: { common: CommonValue }) {
+function Value({ common }: { common: DistinctiveValue }) {
   const { attribute, value, lift, on, service, from_share: from, to_share: to } = common;
   const isShift = from !== undefined && to !== undefined;
   return (
@@ -94,7 +95,7 @@ function Value({ common }: { common: CommonValue }) {
 }
 
 /** The API gives values as text, so `500` may be a number or a text. */
-function conditionOf({ attribute, value }: CommonValue): string {
+function conditionOf({ attribute, value }: DistinctiveValue): string {
   const asText = `${attribute} = ${JSON.stringify(value)}`;
   return /^(true|false|-?\d{1,18}(\.\d+)?)$/.test(value) ? `${attribute} = ${value} || ${asText}` : asText;
 }

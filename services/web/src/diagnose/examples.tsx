@@ -1,10 +1,11 @@
 // An affected trace beside a normal one of the same kind of request, on one time scale.
+import type { CauseReport } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { Card } from '../shell/components.tsx';
 import { type TimeScale, TracePreview, useTimeScale } from '../trace/preview.tsx';
-import { type Cause, examplesOf, type SpanReference } from './diagnosis.ts';
+import { type ExampleReference, examplesOf } from './diagnosis.ts';
 
-export function Examples({ cause }: { cause: Cause }) {
+export function Examples({ cause }: { cause: CauseReport }) {
   const { bad, normal } = examplesOf(cause);
   const scale = useTimeScale();
   const isError = cause.kind === 'error';
@@ -20,7 +21,7 @@ export function Examples({ cause }: { cause: Cause }) {
 
 interface ExampleProps {
   title: string;
-  shown: SpanReference;
+  shown: ExampleReference;
   others: string[];
   scale: TimeScale;
 }

@@ -1,4 +1,5 @@
 // Why requests are slow, or fail: the verdict, its causes, and the evidence for the selected one.
+import type { CauseReport, DiagnoseResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, href, place } from '../route.ts';
 import { Badge, Card, PageHeader, ServiceName, Skeleton } from '../shell/components.tsx';
@@ -6,9 +7,7 @@ import { Failure, Lacking } from '../shell/notices.tsx';
 import { short } from '../time.ts';
 import { FigureChart } from './chart.tsx';
 import {
-  type Cause,
   causeKey,
-  type Diagnosis,
   diagnose,
   examplesOf,
   figureLabel,
@@ -75,7 +74,7 @@ function Question({ service, q }: Subject) {
   );
 }
 
-function Findings({ diagnosis, selectedKey }: { diagnosis: Diagnosis; selectedKey: string | null }) {
+function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; selectedKey: string | null }) {
   const { causes, changed, series } = diagnosis;
   const linked = causes.find(cause => causeKey(cause) === selectedKey);
   const selected = linked ?? causes[0];
@@ -113,7 +112,7 @@ function Findings({ diagnosis, selectedKey }: { diagnosis: Diagnosis; selectedKe
   );
 }
 
-function CauseTile({ cause, isSelected }: { cause: Cause; isSelected: boolean }) {
+function CauseTile({ cause, isSelected }: { cause: CauseReport; isSelected: boolean }) {
   const { service, operation, affected } = cause;
   return (
     <button
@@ -134,7 +133,7 @@ function CauseTile({ cause, isSelected }: { cause: Cause; isSelected: boolean })
   );
 }
 
-function CauseDetails({ cause }: { cause: Cause }) {
+function CauseDetails({ cause }: { cause: CauseReport }) {
   const { summary, series, affected, query, release, kind, service } = cause;
   const { bad, normal } = examplesOf(cause);
   return (

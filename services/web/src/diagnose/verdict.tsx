@@ -1,16 +1,23 @@
 // The verdict of a diagnosis, which the home page and the diagnose page both lead with.
 import type { ComponentChildren } from 'preact';
+import type { DiagnoseResponse } from '../generated/api.ts';
 import { Icon } from '../shell/icon.tsx';
-import { type Diagnosis, headline, toneOf } from './diagnosis.ts';
+import { headline, toneOf } from './diagnosis.ts';
 
-function toneOfDiagnosis({ causes, changed, status, silent_since }: Diagnosis) {
+function toneOfDiagnosis({ causes, changed, status, silent_since }: DiagnoseResponse) {
   if (silent_since) return 'bad';
   if (causes.length > 0) return causes.some(cause => toneOf(cause) === 'bad') ? 'bad' : 'warn';
   // Finding no cause is not a clean bill of health, so it is never green.
   return status || changed.requests === 0 ? 'neutral' : 'info';
 }
 
-export function Verdict({ diagnosis, children }: { diagnosis: Diagnosis; children?: ComponentChildren }) {
+export function Verdict({
+  diagnosis,
+  children,
+}: {
+  diagnosis: DiagnoseResponse;
+  children?: ComponentChildren;
+}) {
   return (
     <div class={`verdict tone-${toneOfDiagnosis(diagnosis)}`}>
       <span class="verdict-icon">

@@ -2,6 +2,7 @@
 import { useMemo } from 'preact/hooks';
 import { Chart } from '../chart/chart.tsx';
 import { Spark } from '../chart/spark.tsx';
+import type { ErrorGroupSummary, ErrorsResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, href, place } from '../route.ts';
 import { Badge, Card, Fact, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
@@ -9,14 +10,7 @@ import { Icon } from '../shell/icon.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { duration, short } from '../time.ts';
 import { Since } from '../when.tsx';
-import {
-  type ErrorGroup,
-  type ErrorGroups,
-  isGrowing,
-  loadErrorGroups,
-  TREND_TONES,
-  titleOf,
-} from './groups.ts';
+import { isGrowing, loadErrorGroups, TREND_TONES, titleOf } from './groups.ts';
 
 const GROUPS_MAX = 200;
 
@@ -27,7 +21,7 @@ export function ErrorsPage() {
   const range = useRange();
   const [service, q] = [query.get('service') ?? undefined, query.get('q') ?? undefined];
   const load = useLoad(JSON.stringify([service, q, range]), signal =>
-    loadErrorGroups({ service, q, limit: GROUPS_MAX }, range, signal),
+    loadErrorGroups({ ...(service && { service }), ...(q && { q }), limit: GROUPS_MAX }, range, signal),
   );
   const subtitle = (
     <>
@@ -63,7 +57,7 @@ export function ErrorsPage() {
   );
 }
 
-function Groups({ found }: { found: ErrorGroups }) {
+function Groups({ found }: { found: ErrorsResponse }) {
   const { query } = place.value;
   const { groups, total, groups_total: groupsTotal } = found;
   const filter = query.get('filter') ?? '';
@@ -118,7 +112,7 @@ function Groups({ found }: { found: ErrorGroups }) {
   );
 }
 
-export function GroupSummary({ group, isOpen }: { group: ErrorGroup; isOpen: boolean }) {
+export function GroupSummary({ group, isOpen }: { group: ErrorGroupSummary; isOpen: boolean }) {
   const { id, service, operation, peer, exception_type: type, message, trend, series } = group;
   return (
     <button
@@ -152,7 +146,7 @@ export function GroupSummary({ group, isOpen }: { group: ErrorGroup; isOpen: boo
   );
 }
 
-export function GroupDetails({ group, found }: { group: ErrorGroup; found: ErrorGroups }) {
+export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found: ErrorsResponse }) {
   const { service, peer, series, versions, entry_points: entryPoints, examples } = group;
   const [example, ...others] = examples.map(({ trace_id: id, span_id: span }) => ({
     id,
@@ -228,7 +222,15 @@ export function GroupDetails({ group, found }: { group: ErrorGroup; found: Error
   );
 }
 
-function FailureChart({ found, series, height }: { found: ErrorGroups; series: number[]; height: number }) {
+function FailureChart({
+  found,
+  series,
+  height,
+}: {
+  found: ErrorsResponse;
+  series: number[];
+  height: number;
+}) {
   const { times, lines } = useMemo(
     () => ({
       times: series.map((_, at) => Date.parse(found.start) / 1e3 + at * found.step_seconds),

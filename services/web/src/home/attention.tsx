@@ -1,27 +1,19 @@
 // What is wrong now. Each card loads on its own, so one slow or failing request does not hold back the others.
 import type { ComponentChildren } from 'preact';
 import { Spark } from '../chart/spark.tsx';
-import {
-  type Cause,
-  causeKey,
-  type Diagnosis,
-  figureLabel,
-  formatChange,
-  kindLabel,
-  sentence,
-  toneOf,
-} from '../diagnose/diagnosis.ts';
+import { causeKey, figureLabel, formatChange, kindLabel, sentence, toneOf } from '../diagnose/diagnosis.ts';
 import { Verdict } from '../diagnose/verdict.tsx';
 import { isGrowing, loadErrorGroups, TREND_TONES, titleOf } from '../errors/groups.ts';
+import type { CauseReport, ComparedRelease, DiagnoseResponse, SlosResponse } from '../generated/api.ts';
 import { type Loaded, useLoad } from '../load.ts';
 import { href, serviceHref } from '../route.ts';
-import { badgeOf, loadReleases, type Release } from '../service/releases.ts';
+import { badgeOf, loadReleases } from '../service/releases.ts';
 import { Badge, Card, ServiceName, Skeleton, type Tone } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Failure, isAccessProblem, Lacking } from '../shell/notices.tsx';
 import { percent, type Span, short } from '../time.ts';
 import { Since } from '../when.tsx';
-import { byConcern, type Slos, stateOf } from './slo.ts';
+import { byConcern, stateOf } from './slo.ts';
 
 const CAUSES_MAX = 5;
 const ITEMS_MAX = 3;
@@ -31,7 +23,7 @@ function CardFailure({ error }: { error: Error | undefined }) {
   return error && !isAccessProblem(error) ? <Failure error={error} /> : null;
 }
 
-export function DiagnosisCard({ load }: { load: Loaded<Diagnosis> }) {
+export function DiagnosisCard({ load }: { load: Loaded<DiagnoseResponse> }) {
   const { value: diagnosis, error } = load;
   const causes = diagnosis?.causes ?? [];
   return (
@@ -54,7 +46,7 @@ export function DiagnosisCard({ load }: { load: Loaded<Diagnosis> }) {
   );
 }
 
-function CauseItem({ cause }: { cause: Cause }) {
+function CauseItem({ cause }: { cause: CauseReport }) {
   const { service, summary, since, affected, series } = cause;
   return (
     <li>
@@ -131,7 +123,7 @@ function Item({ link, title, badge: [tone, label], children }: ItemProps) {
   );
 }
 
-export function BurningSlos({ load }: { load: Loaded<Slos> }) {
+export function BurningSlos({ load }: { load: Loaded<SlosResponse> }) {
   const slos = load.value?.slos ?? [];
   if (slos.length === 0 && !load.error) return null;
   const items = byConcern(slos)
@@ -172,7 +164,7 @@ export function NewErrors({ range }: { range: Span }) {
 
 export function RecentReleases({ range }: { range: Span }) {
   const load = useLoad(range, signal => loadReleases({}, range, signal));
-  const isWorse = ({ verdict }: Release) => Number(verdict === 'slower' || verdict === 'more_errors');
+  const isWorse = ({ verdict }: ComparedRelease) => Number(verdict === 'slower' || verdict === 'more_errors');
   const releases = [...(load.value?.releases ?? [])].sort((a, b) => isWorse(b) - isWorse(a));
   const items = releases.map(
     ({ service, environment, version, previous_version: previous, since, verdict }) => (

@@ -2,6 +2,7 @@
 import { useMemo } from 'preact/hooks';
 import { json } from '../api.ts';
 import { diagnose } from '../diagnose/diagnosis.ts';
+import type { SlosResponse } from '../generated/api.ts';
 import { useLoad, useRange, useRefresh } from '../load.ts';
 import { place, written } from '../route.ts';
 import { Welcome } from '../search/welcome.tsx';
@@ -9,8 +10,7 @@ import { Failure, isAccessProblem } from '../shell/notices.tsx';
 import { Editor } from '../traceql/editor.tsx';
 import { BurningSlos, DiagnosisCard, NewErrors, RecentReleases } from './attention.tsx';
 import { ServiceList } from './service-list.tsx';
-import { loadCounts } from './services.ts';
-import type { Slos } from './slo.ts';
+import { loadServices } from './services.ts';
 import { SloTable } from './slos.tsx';
 
 const REFRESH_EVERY = 60_000;
@@ -23,12 +23,12 @@ export function HomePage() {
   const range = useRange();
   const environment = place.value.query.get('env') ?? '';
   const scope = useMemo(() => ({ range, environment }), [range, environment]);
-  const counts = useLoad(scope, signal => loadCounts(scope, signal));
-  const isEmpty = counts.value?.services.length === 0 && !counts.value.status && !environment;
+  const health = useLoad(scope, signal => loadServices(environment ? { environment } : {}, range, signal));
+  const isEmpty = health.value?.services.length === 0 && !health.value.status && !environment;
   const diagnosis = useLoad(isEmpty ? undefined : range, signal => diagnose({}, range, signal));
-  const slos = useLoad('slos', signal => json<Slos>('api/slos', {}, { signal }));
+  const slos = useLoad('slos', signal => json<SlosResponse>('api/slos', {}, { signal }));
   useRefresh(written.value.to === 'now' ? REFRESH_EVERY : undefined);
-  if (counts.error && isAccessProblem(counts.error)) return <Failure error={counts.error} />;
+  if (health.error && isAccessProblem(health.error)) return <Failure error={health.error} />;
   if (isEmpty) return <Welcome />;
   return (
     <div class="page">
@@ -42,7 +42,7 @@ export function HomePage() {
       </div>
       <ServiceList
         scope={scope}
-        counts={counts}
+        load={health}
         causes={diagnosis.value?.causes.map(({ service }) => service) ?? []}
       />
       {slos.value && <SloTable found={slos.value} />}

@@ -2,50 +2,50 @@
 import type { ComponentChildren } from 'preact';
 import { useMemo } from 'preact/hooks';
 import { Spark } from '../chart/spark.tsx';
+import type { ServiceHealth, ServiceHealthResponse } from '../generated/api.ts';
 import { type Loaded, useLoad } from '../load.ts';
+import { formatMillis } from '../map/format.ts';
 import { change, place } from '../route.ts';
+import { exactCount } from '../search/metrics.ts';
 import { Badge, Card, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
-import { duration, percent, type Span, short } from '../time.ts';
-import { compareByConcern, isFailing, isSlower, type ServiceRow } from './ranking.ts';
-import {
-  type loadCounts,
-  loadEnvironments,
-  loadHistories,
-  loadLatencies,
-  type Scope,
-  type ServiceCounts,
-  type ServiceHistory,
-} from './services.ts';
+import { percent, short } from '../time.ts';
+import { loadHistories, type Scope, type ServiceHistory } from './services.ts';
+
+type ServiceRow = ServiceHealth & {
+  /** Its place among the causes of the diagnosis, from 0. */
+  causeRank: number | undefined;
+};
 
 const PAGE_SIZE = 25;
 
-const descending = (figure: (row: ServiceRow) => number | undefined) => (a: ServiceRow, b: ServiceRow) =>
+const descending = (figure: (row: ServiceRow) => number | null) => (a: ServiceRow, b: ServiceRow) =>
   (figure(b) || 0) - (figure(a) || 0);
 
 const ORDERS = new Map([
   ['name', (a: ServiceRow, b: ServiceRow) => a.name.localeCompare(b.name)],
   ['requests', descending(row => row.requests)],
   ['errors', descending(row => row.failures / row.requests)],
-  ['p50', descending(row => row.latency?.p50)],
-  ['p99', descending(row => row.latency?.p99)],
+  ['p50', descending(row => row.p50_ms)],
+  ['p99', descending(row => row.p99_ms)],
 ]);
+
+/** The others stay in the server's order. */
+function causesFirst(a: ServiceRow, b: ServiceRow): number {
+  return (a.causeRank ?? Number.MAX_SAFE_INTEGER) - (b.causeRank ?? Number.MAX_SAFE_INTEGER);
+}
 
 interface Props {
   scope: Scope;
-  counts: Loaded<Awaited<ReturnType<typeof loadCounts>>>;
+  load: Loaded<ServiceHealthResponse>;
   /** The services that the diagnosis blames, in its order. */
   causes: string[];
 }
 
-export function ServiceList({ scope, counts, causes }: Props) {
+export function ServiceList({ scope, load: { value: found, error }, causes }: Props) {
   const { query } = place.value;
   const [filter, sort] = [query.get('name') ?? '', query.get('sort') ?? ''];
-  const services = counts.value?.services;
-  // The other figures follow the counts, which say what services there are.
-  const latencies = useLoad(services, signal => loadLatencies(scope, services ?? [], signal), {
-    refresh: false,
-  });
+  const services = found?.services;
 
   const rows = useMemo(() => {
     const words = filter.toLowerCase().split(/\s+/);
@@ -53,20 +53,22 @@ export function ServiceList({ scope, counts, causes }: Props) {
       .filter(({ name }) => words.every(word => name.toLowerCase().includes(word)))
       .map(service => ({
         ...service,
-        latency: latencies.value?.latencies.get(service.name),
         causeRank: causes.includes(service.name) ? causes.indexOf(service.name) : undefined,
       }));
-    return all.sort(ORDERS.get(sort) ?? compareByConcern);
-  }, [services, latencies.value, causes.join(), filter, sort]);
+    return all.sort(ORDERS.get(sort) ?? causesFirst);
+  }, [services, causes.join(), filter, sort]);
 
   const pages = Math.max(1, Math.ceil(rows.length / PAGE_SIZE));
   const page = Math.min(pages, Math.max(1, Math.floor(Number(query.get('page'))) || 1));
   const shown = rows.slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE);
   const shownNames = JSON.stringify(shown.map(({ name }) => name).sort());
   const charted = useMemo(() => shown, [services, shownNames]);
-  const histories = useLoad(charted, signal => loadHistories(scope, charted, signal), { refresh: false });
-  const formatRate = rateFormatter(scope.range, services ?? []);
-  const error = counts.error ?? latencies.error;
+  const histories = useLoad(
+    charted,
+    async signal => found && loadHistories(charted, found.filters, scope.range, signal),
+    { refresh: false },
+  );
+  const formatRate = rateFormatter(found?.seconds ?? 1, services ?? []);
 
   return (
     <Card
@@ -75,11 +77,11 @@ export function ServiceList({ scope, counts, causes }: Props) {
         services &&
         `${filter ? `${rows.length.toLocaleString('en')} of ` : ''}${services.length.toLocaleString('en')}`
       }
-      actions={<Filters scope={scope} filter={filter} />}
+      actions={<Filters environment={scope.environment} known={found?.environments ?? []} filter={filter} />}
       flush
     >
       {error && <Failure error={error} />}
-      <Lacking of={counts.value?.status ? counts.value : latencies.value} />
+      <Lacking of={found} />
       {!services && !error && <Skeleton lines={6} />}
       {services && rows.length === 0 && <Empty title="No service matches" />}
       {rows.length > 0 && (
@@ -110,9 +112,7 @@ export function ServiceList({ scope, counts, causes }: Props) {
   );
 }
 
-function Filters({ scope, filter }: { scope: Scope; filter: string }) {
-  const { range, environment } = scope;
-  const known = useLoad(range, signal => loadEnvironments(range, signal)).value ?? [];
+function Filters({ environment, known, filter }: { environment: string; known: string[]; filter: string }) {
   const environments = [...new Set([...known, environment])].filter(Boolean);
   return (
     <>
@@ -171,21 +171,17 @@ function Pager({ page, pages }: { page: number; pages: number }) {
   );
 }
 
-const formatSeconds = (value = NaN) => (Number.isNaN(value) ? '–' : duration(value * 1e9));
-
 /** Turns counts into rates. All have the same unit, so that they can be compared at a glance. */
-function rateFormatter({ from, to }: Span, services: ServiceCounts[]): (requests: number) => string {
-  const seconds = (to - from) / 1e3;
+function rateFormatter(seconds: number, services: ServiceHealth[]): (requests: number) => string {
   const isBusy = services.some(({ requests }) => requests / seconds >= 10);
   return requests => (isBusy ? `${short(requests / seconds)}/s` : `${short((requests / seconds) * 60)}/min`);
 }
 
 function Row(props: { row: ServiceRow; history: ServiceHistory | undefined; rate: string }) {
   const { row, history, rate } = props;
-  const { name, requests, failures, latency, causeRank } = row;
-  const [failing, slower] = [isFailing(row), isSlower(row)];
-  const shift = `p90 ${formatSeconds(latency?.shift?.before)} → ${formatSeconds(latency?.shift?.after)}`;
-  const total = `${requests.toLocaleString('en')} ${row.handlesRequests ? 'requests' : 'spans'}`;
+  const { name, requests, failures, slowdown, causeRank } = row;
+  const failing = row.health === 'failing';
+  const total = `${exactCount(requests)} ${row.unit}`;
   return (
     <tr>
       <td>
@@ -193,8 +189,11 @@ function Row(props: { row: ServiceRow; history: ServiceHistory | undefined; rate
           <ServiceName name={name} />
           {causeRank !== undefined && <Badge tone="bad">likely cause</Badge>}
           {failing && <Badge tone="bad">failing</Badge>}
-          {slower && (
-            <Badge tone="warn" title={shift}>
+          {slowdown && (
+            <Badge
+              tone="warn"
+              title={`p90 ${formatMillis(slowdown.before_ms)} → ${formatMillis(slowdown.after_ms)}`}
+            >
               slower
             </Badge>
           )}
@@ -205,13 +204,13 @@ function Row(props: { row: ServiceRow; history: ServiceHistory | undefined; rate
       </Figure>
       <Figure
         value={percent(failures / requests)}
-        title={`${failures.toLocaleString('en')} of ${total} failed`}
+        title={`${exactCount(failures)} of ${total} failed`}
         class={failing ? 'bad' : failures === 0 ? 'faint' : ''}
       >
         {history && <Spark values={history.errorRate} title="Error rate over time" least={0.05} />}
       </Figure>
-      <td class="wide">{formatSeconds(latency?.p50)}</td>
-      <Figure value={formatSeconds(latency?.p99)} title="Of the whole range" class={slower ? 'warn' : ''}>
+      <td class="wide">{formatMillis(row.p50_ms)}</td>
+      <Figure value={formatMillis(row.p99_ms)} title="Of the whole range" class={slowdown ? 'warn' : ''}>
         {history && <Spark values={history.p99} title="p99 over time" />}
       </Figure>
     </tr>

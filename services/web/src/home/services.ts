@@ -1,146 +1,36 @@
-// The figures of all services over a range, and which services need attention. The server computes every
-// percentile from the spans of the period that it is shown for: percentiles cannot be combined afterwards.
-import { type Incomplete, json, type KeyValue, metrics, type Series, seconds, textOf } from '../api.ts';
+// The figures and the health of all services, and their sparklines.
+import { json, metrics, seconds, textOf } from '../api.ts';
+import type {
+  RangeSeries,
+  ServiceHealth,
+  ServiceHealthQuery,
+  ServiceHealthResponse,
+} from '../generated/api.ts';
 import { stepOf } from '../search/heat.ts';
 import type { Span } from '../time.ts';
+import { allOf, anyOf, equals, SERVICE_FIELD } from '../traceql/compose.ts';
 
-const SERVICE = 'resource.service.name';
-const ENVIRONMENTS = ['resource.deployment.environment.name', 'resource.deployment.environment'];
-/** A service is judged by the requests and messages that it handles; one that handles none, by all its spans. */
-const HANDLED = '(kind = server || kind = consumer)';
-/** Up to this many names are listed in a query. */
-const NAMES_PER_QUERY_MAX = 50;
 const SPARKLINE_STEPS = 30;
-
-export interface ServiceCounts {
-  name: string;
-  handlesRequests: boolean;
-  requests: number;
-  failures: number;
-}
-
-/** In seconds. */
-export interface ServiceLatency {
-  p50: number;
-  p99: number;
-  /** The p90 of the last quarter of the range and of its first half, if both have enough requests. */
-  shift?: { before: number; after: number; requests: number };
-}
 
 export interface Scope {
   range: Span;
   environment: string;
 }
 
-interface InstantSeries {
-  labels: KeyValue[];
-  value?: number | string;
+/** Those that need attention come first. */
+export function loadServices(filter: ServiceHealthQuery, range: Span, signal: AbortSignal) {
+  return json<ServiceHealthResponse>('api/service-health', { ...filter, ...seconds(range) }, { signal });
 }
 
-const labelOf = ({ labels }: { labels: KeyValue[] }, key: string) =>
-  textOf(labels.find(label => label.key === key)?.value);
-const equals = (field: string, value: string) => `${field} = ${JSON.stringify(value)}`;
-const anyOf = (conditions: string[]) => `(${conditions.join(' || ')})`;
-
-function queryOf({ environment }: Scope, conditions: string[], aggregate: string): string {
-  const inEnvironment = environment && anyOf(ENVIRONMENTS.map(field => equals(field, environment)));
-  return `{ ${[inEnvironment, ...conditions].filter(Boolean).join(' && ')} } | ${aggregate} by (${SERVICE})`;
-}
-
-/** Runs instant queries by service, and notes whether an answer was incomplete. */
-class InstantQueries {
-  incomplete: Incomplete = {};
-
-  constructor(
-    private readonly scope: Scope,
-    private readonly signal: AbortSignal,
-  ) {}
-
-  async run(conditions: string[], aggregate: string, range = this.scope.range): Promise<InstantSeries[]> {
-    const parameters = { q: queryOf(this.scope, conditions, aggregate), ...seconds(range) };
-    const { series = [], ...rest } = await json<{ series?: InstantSeries[] } & Incomplete>(
-      'api/metrics/query',
-      parameters,
-      { signal: this.signal },
-    );
-    if (rest.status === 'PARTIAL') this.incomplete = rest;
-    return series;
-  }
-
-  async count(conditions: string[], range?: Span): Promise<Map<string, number>> {
-    return byService(await this.run(conditions, 'count_over_time()', range));
-  }
-}
-
-function byService(series: InstantSeries[], quantile?: number): Map<string, number> {
-  const wanted = series.filter(each => quantile === undefined || Number(labelOf(each, 'p')) === quantile);
-  return new Map(wanted.map(each => [labelOf(each, SERVICE), Number(each.value ?? 0)]));
-}
-
-export async function loadCounts(
-  scope: Scope,
-  signal: AbortSignal,
-): Promise<{ services: ServiceCounts[] } & Incomplete> {
-  const queries = new InstantQueries(scope, signal);
-  const [spans, failedSpans, requests, failedRequests] = await Promise.all([
-    queries.count([]),
-    queries.count(['status = error']),
-    queries.count([HANDLED]),
-    queries.count([HANDLED, 'status = error']),
-  ]);
-  const services = [...spans].map(([name, count]) => {
-    const handlesRequests = requests.has(name);
-    const failures = (handlesRequests ? failedRequests : failedSpans).get(name) ?? 0;
-    return { name, handlesRequests, requests: requests.get(name) ?? count, failures };
-  });
-  return { ...queries.incomplete, services };
-}
+const serviceOf = ({ labels }: RangeSeries) => textOf(labels.find(({ key }) => key === SERVICE_FIELD)?.value);
 
 /** The services that are judged by the same spans, with the conditions that select those. */
-function groupsOf(services: ServiceCounts[]): { names: string[]; conditions: string[] }[] {
-  return [true, false].flatMap(handlesRequests => {
-    const names = services.filter(each => each.handlesRequests === handlesRequests).map(({ name }) => name);
-    const conditions = handlesRequests ? [HANDLED] : [];
-    if (names.length <= NAMES_PER_QUERY_MAX) conditions.push(anyOf(names.map(name => equals(SERVICE, name))));
+function groupsOf(services: ServiceHealth[], filters: ServiceHealthResponse['filters']) {
+  return (['requests', 'spans'] as const).flatMap(unit => {
+    const names = services.filter(each => each.unit === unit).map(({ name }) => name);
+    const conditions = [filters[unit], anyOf(...names.map(name => equals(SERVICE_FIELD, name)))];
     return names.length > 0 ? [{ names, conditions }] : [];
   });
-}
-
-/** A p90 of fewer requests is too noisy to compare. */
-export const SHIFT_REQUESTS_MIN = 50;
-
-export async function loadLatencies(
-  scope: Scope,
-  services: ServiceCounts[],
-  signal: AbortSignal,
-): Promise<{ latencies: Map<string, ServiceLatency> } & Incomplete> {
-  const queries = new InstantQueries(scope, signal);
-  const { from, to } = scope.range;
-  const latencies = new Map<string, ServiceLatency>();
-  const loads = groupsOf(services).map(async ({ names, conditions }) => {
-    const loadPart = async (range: Span) => {
-      const p90 = queries.run(conditions, 'quantile_over_time(duration, .9)', range).then(byService);
-      const [values, counts] = await Promise.all([p90, queries.count(conditions, range)]);
-      return (name: string) => ({ p90: values.get(name) ?? NaN, requests: counts.get(name) ?? 0 });
-    };
-    const [whole, early, late] = await Promise.all([
-      queries.run(conditions, 'quantile_over_time(duration, .5, .99)'),
-      loadPart({ from, to: (from + to) / 2 }),
-      loadPart({ from: to - (to - from) / 4, to }),
-    ]);
-    const [p50, p99] = [byService(whole, 0.5), byService(whole, 0.99)];
-    for (const name of names) {
-      const [before, after] = [early(name), late(name)];
-      const isComparable = Math.min(before.requests, after.requests) >= SHIFT_REQUESTS_MIN;
-      latencies.set(name, {
-        p50: p50.get(name) ?? NaN,
-        p99: p99.get(name) ?? NaN,
-        ...(isComparable && { shift: { before: before.p90, after: after.p90, requests: after.requests } }),
-      });
-    }
-  });
-  await Promise.all(loads);
-  return { ...queries.incomplete, latencies };
 }
 
 /** Values per step, NaN where there is none. */
@@ -151,16 +41,21 @@ export interface ServiceHistory {
 }
 
 /** Loads sparklines, which only the rows that are shown need. */
-export async function loadHistories(scope: Scope, services: ServiceCounts[], signal: AbortSignal) {
-  const step = stepOf(scope.range, SPARKLINE_STEPS);
+export async function loadHistories(
+  services: ServiceHealth[],
+  filters: ServiceHealthResponse['filters'],
+  range: Span,
+  signal: AbortSignal,
+) {
+  const step = stepOf(range, SPARKLINE_STEPS);
   // The last step is left out unless it is complete, or every line would end in a drop.
-  const first = Math.floor(scope.range.from / 1e3 / step) + 1;
-  const length = Math.max(1, Math.floor(scope.range.to / 1e3 / step) - first + 1);
+  const first = Math.floor(range.from / 1e3 / step) + 1;
+  const length = Math.max(1, Math.floor(range.to / 1e3 / step) - first + 1);
   const load = async (conditions: string[], aggregate: string, missing: number) => {
-    const query = `${queryOf(scope, conditions, aggregate)} with(exemplars=false)`;
-    const { series } = await metrics(query, scope.range, step, signal);
-    const samples = new Map<string, Series['samples']>(
-      series.map(each => [labelOf(each, SERVICE), each.samples]),
+    const query = `{ ${allOf(...conditions)} } | ${aggregate} by (${SERVICE_FIELD}) with(exemplars=false)`;
+    const { series } = await metrics(query, range, step, signal);
+    const samples = new Map<string, RangeSeries['samples']>(
+      series.map(each => [serviceOf(each), each.samples]),
     );
     return (name: string) => {
       const values = new Array<number>(length).fill(missing);
@@ -172,7 +67,7 @@ export async function loadHistories(scope: Scope, services: ServiceCounts[], sig
     };
   };
   const histories = new Map<string, ServiceHistory>();
-  for (const { names, conditions } of groupsOf(services)) {
+  for (const { names, conditions } of groupsOf(services, filters)) {
     const [requestsOf, failuresOf, p99Of] = await Promise.all([
       load(conditions, 'count_over_time()', 0),
       load([...conditions, 'status = error'], 'count_over_time()', 0),
@@ -185,13 +80,4 @@ export async function loadHistories(scope: Scope, services: ServiceCounts[], sig
     }
   }
   return histories;
-}
-
-export async function loadEnvironments(range: Span, signal: AbortSignal): Promise<string[]> {
-  const load = (field: string) =>
-    json<{ tagValues?: { value: string }[] }>(`api/v2/search/tag/${field}/values`, seconds(range), {
-      signal,
-    });
-  const answers = await Promise.all(ENVIRONMENTS.map(load));
-  return [...new Set(answers.flatMap(({ tagValues = [] }) => tagValues.map(({ value }) => value)))].sort();
 }

@@ -1,11 +1,12 @@
 // SLOs with what is left of their error budgets, the worst first.
+import type { SloReport, SlosResponse } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { Lacking } from '../shell/notices.tsx';
 import { percent, short } from '../time.ts';
-import { byConcern, type Slo, type Slos, stateOf } from './slo.ts';
+import { byConcern, stateOf } from './slo.ts';
 
-export function SloTable({ found }: { found: Slos }) {
+export function SloTable({ found }: { found: SlosResponse }) {
   const { slos, problem } = found;
   if (slos.length === 0 && !problem) return null;
   return (
@@ -33,7 +34,7 @@ export function SloTable({ found }: { found: Slos }) {
   );
 }
 
-function Row({ slo }: { slo: Slo }) {
+function Row({ slo }: { slo: SloReport }) {
   const { name, service, description, target, sli, total, budgetLeft: left, query } = slo;
   const { text, tone } = stateOf(slo);
   const days = Math.round(slo.windowSeconds / 86_400);

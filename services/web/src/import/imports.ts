@@ -1,34 +1,13 @@
 // The files that were imported since the page was loaded: `POST /api/import`.
 import { type Signal, signal } from '@preact/signals';
 import { json } from '../api.ts';
+import type { ImportResponse, TracePreview } from '../generated/api.ts';
 import { go, tenant } from '../route.ts';
 
 /** The server's limit. Browsers show no response that comes before the end of the upload. */
 const FILE_MEBIBYTES_MAX = 64;
 
-export interface ImportProblem {
-  reason: string;
-  count: number;
-  spans: number;
-  message: string;
-}
-
-/** Times are in RFC 3339, and null if the spans have none. */
-export interface ImportedTimes {
-  start: string | null;
-  end: string | null;
-}
-
-export interface ImportReport extends ImportedTimes {
-  spans: number;
-  traces: number;
-  traces_exact: boolean;
-  shift_ms: number;
-  first_traces: ({ trace_id: string; name: string } & ImportedTimes)[];
-  formats: string[];
-  skipped: ImportProblem[];
-  warnings: ImportProblem[];
-}
+export type ImportedTimes = Pick<TracePreview, 'start' | 'end'>;
 
 export interface FileImport {
   id: number;
@@ -36,7 +15,7 @@ export interface FileImport {
   tenant: string;
   shiftsToNow: boolean;
   /** Undefined while the import waits or runs. */
-  outcome: Signal<ImportReport | Error | undefined>;
+  outcome: Signal<ImportResponse | Error | undefined>;
 }
 
 /** The latest first. */
@@ -69,7 +48,7 @@ function enqueue(entry: FileImport): void {
   });
 }
 
-async function upload({ file, tenant, shiftsToNow }: FileImport): Promise<ImportReport> {
+async function upload({ file, tenant, shiftsToNow }: FileImport): Promise<ImportResponse> {
   if (file.size > FILE_MEBIBYTES_MAX * 2 ** 20) {
     throw new Error(`The file has more than ${FILE_MEBIBYTES_MAX} MiB: compress it, or use “clew import”.`);
   }

@@ -1,20 +1,12 @@
 // Imports files of traces, and shows what became of each.
 import { Refusal } from '../api.ts';
+import type { ImportProblem, ImportResponse } from '../generated/api.ts';
 import { href, type Query } from '../route.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { TenantForm } from '../shell/tenant.tsx';
 import { bytes } from '../time.ts';
 import { When } from '../when.tsx';
-import {
-  type FileImport,
-  type ImportedTimes,
-  type ImportProblem,
-  type ImportReport,
-  importFiles,
-  imports,
-  retry,
-  shiftToNow,
-} from './imports.ts';
+import { type FileImport, type ImportedTimes, importFiles, imports, retry, shiftToNow } from './imports.ts';
 
 /** The time range of a link reaches this many seconds beyond its spans. */
 const LINK_MARGIN = 60;
@@ -105,7 +97,7 @@ function rangeOf({ start, end }: ImportedTimes): Query {
   return { from: String(seconds(start) - LINK_MARGIN), to: String(seconds(end) + LINK_MARGIN) };
 }
 
-function ImportResult({ report, tenant }: { report: ImportReport; tenant: string }) {
+function ImportResult({ report, tenant }: { report: ImportResponse; tenant: string }) {
   const traces = `${report.traces_exact ? '' : 'more than '}${count(report.traces, 'trace')}`;
   const shifted = report.shift_ms === 0 ? '' : ', shifted to now';
   return (

@@ -1,19 +1,19 @@
 // Calls with their rate, errors and latency; failing ones first.
+import type { ServiceEdge } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
-import { callFilter } from '../service/filters.ts';
 import { ErrorRate, useRowLimit } from '../service/table.tsx';
-import { formatLatency, formatRate } from './format.ts';
-import { compareEdges, type Edge, edgeIdOf } from './graph.ts';
+import { formatLatency, formatMillis, formatRate } from './format.ts';
+import { compareEdges, edgeIdOf, isFailing } from './graph.ts';
 import { NodeName } from './node-name.tsx';
 
 interface Props {
-  edges: Edge[];
+  edges: ServiceEdge[];
   seconds: number;
   /** The ends that get a column, with its heading. */
   ends: { from?: string; to?: string };
   /** Adds a column. */
-  p99Of?: ((edge: Edge) => number) | undefined;
+  p99Of?: ((edge: ServiceEdge) => number) | undefined;
 }
 
 export function CallTable({ edges, seconds, ends, p99Of }: Props) {
@@ -46,16 +46,16 @@ export function CallTable({ edges, seconds, ends, p99Of }: Props) {
               )}
               <td class="number">
                 <a
-                  href={href('search', { q: `{ ${callFilter(edge.from, edge.to)} }` })}
+                  href={href('search', { q: `{ ${edge.filter} }` })}
                   title={`${exactCount(edge.requests)} calls. Show their traces`}
                 >
                   {formatRate(edge.requests / seconds)}
                 </a>
               </td>
               <td class="number">
-                <ErrorRate of={edge} />
+                <ErrorRate of={edge} isFailing={isFailing(edge)} />
               </td>
-              <td class="number">{formatLatency(edge.meanLatency)}</td>
+              <td class="number">{formatMillis(edge.mean_ms)}</td>
               {p99Of && <td class="number wide">{formatLatency(p99Of(edge))}</td>}
             </tr>
           ))}

@@ -1,18 +1,18 @@
 // Draws a part of the graph. It is loaded on demand, with the libraries for layout and zoom.
 import { useMemo } from 'preact/hooks';
 import { serviceColour } from '../colours.ts';
-import { isFailing } from '../home/ranking.ts';
+import type { ServiceEdge } from '../generated/api.ts';
 import { dark } from '../settings.ts';
 import { Icon } from '../shell/icon.tsx';
 import { percent } from '../time.ts';
-import { describeTraffic, formatLatency, formatRate } from './format.ts';
+import { describeTraffic, formatMillis, formatRate } from './format.ts';
 import {
-  type Edge,
   edgeIdOf,
   errorRateOf,
   type Graph,
   type GraphNode,
   idOf,
+  isFailing,
   KIND_LABELS,
   neighboursOf,
 } from './graph.ts';
@@ -45,7 +45,7 @@ export function MapCanvas({ graph, subgraph, selected, onSelect }: Props) {
   const shown = new Set(subgraph.nodes);
   const near = selected && new Set([selected, ...neighboursOf(graph, selected)]);
   const requestsMax = Math.max(1, ...subgraph.edges.map(({ requests }) => requests));
-  const isDimmed = ({ from, to }: Edge) =>
+  const isDimmed = ({ from, to }: ServiceEdge) =>
     !!selected && idOf(from) !== selected.id && idOf(to) !== selected.id;
   const onKeyDown = (event: KeyboardEvent) => {
     const action = event.key === 'Escape' ? () => onSelect(undefined) : keys[event.key];
@@ -122,7 +122,7 @@ export function MapCanvas({ graph, subgraph, selected, onSelect }: Props) {
   );
 }
 
-const describeEdge = (edge: Edge, seconds: number) =>
+const describeEdge = (edge: ServiceEdge, seconds: number) =>
   `${edge.from.name} → ${edge.to.name}: ${describeTraffic(edge, seconds)}`;
 
 type EdgeLineProps = PlacedEdge & { seconds: number; weight: number; isDimmed: boolean };
@@ -130,7 +130,7 @@ type EdgeLineProps = PlacedEdge & { seconds: number; weight: number; isDimmed: b
 function EdgeLine({ edge, path, seconds, weight, isDimmed }: EdgeLineProps) {
   const health = isFailing(edge) ? 'failing' : 'healthy';
   return (
-    <g class={`map-edge ${health}${edge.isMessaging ? ' messaging' : ''}${isDimmed ? ' dimmed' : ''}`}>
+    <g class={`map-edge ${health}${edge.messaging ? ' messaging' : ''}${isDimmed ? ' dimmed' : ''}`}>
       <title>{describeEdge(edge, seconds)}</title>
       <path d={path} stroke-width={1 + 1.8 * weight} marker-end={`url(#map-arrow-${health})`} />
     </g>
@@ -138,7 +138,7 @@ function EdgeLine({ edge, path, seconds, weight, isDimmed }: EdgeLineProps) {
 }
 
 function EdgeLabel({ edge, label, seconds }: PlacedEdge & { seconds: number }) {
-  const lines = [formatRate(edge.requests / seconds), formatLatency(edge.meanLatency)];
+  const lines = [formatRate(edge.requests / seconds), formatMillis(edge.mean_ms)];
   if (isFailing(edge)) lines.push(`${percent(errorRateOf(edge))} failed`);
   const height = lines.length * LABEL_LINE_HEIGHT;
   return (
@@ -179,12 +179,12 @@ function shorten(name: string): string {
 }
 
 function statusOf(node: GraphNode, seconds: number): string {
-  const entry = node.entryRequests > 0 ? 'entry · ' : '';
+  const entry = node.entry_requests > 0 ? 'entry · ' : '';
   const state = {
     failing: `${percent(errorRateOf(node))} failed`,
     lagging: 'lagging',
     slower: 'slower',
-    healthy: formatLatency(node.meanLatency),
+    healthy: formatMillis(node.mean_ms),
   }[node.health];
   const full = `${entry}${formatRate(node.requests / seconds)} · ${state}`;
   return fits(full, 400, '--text-xs') ? full : entry + state;

@@ -1,12 +1,11 @@
 // The selected node, beside the map.
-import { isFailing } from '../home/ranking.ts';
 import { href } from '../route.ts';
 import { Stat } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { percent } from '../time.ts';
 import { CallTable } from './call-table.tsx';
-import { formatLatency, formatRate } from './format.ts';
-import { errorRateOf, focusQuery, type GraphNode, KIND_LABELS, nodeHref } from './graph.ts';
+import { formatMillis, formatRate } from './format.ts';
+import { errorRateOf, focusQuery, type GraphNode, isFailing, KIND_LABELS, nodeHref } from './graph.ts';
 import { HealthBadge } from './node-name.tsx';
 import { NEIGHBOURS_PER_EXPANSION } from './subgraph.ts';
 
@@ -35,7 +34,7 @@ export function NodeDetails({ node, seconds, hiddenNeighbours, onExpand, onClose
       <div class="stats">
         <Stat label="Rate" value={formatRate(node.requests / seconds)} />
         <Stat label="Errors" value={percent(errorRateOf(node))} tone={isFailing(node) ? 'bad' : 'neutral'} />
-        <Stat label="Mean latency" value={formatLatency(node.meanLatency)} />
+        <Stat label="Mean latency" value={formatMillis(node.mean_ms)} />
       </div>
       <div class="toolbar">
         <a class="button primary" href={nodeHref(node)}>

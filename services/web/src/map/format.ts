@@ -1,6 +1,7 @@
 // The text of rates, errors and latencies.
+import type { ServiceEdge, ServiceNode } from '../generated/api.ts';
 import { duration, percent, short } from '../time.ts';
-import { errorRateOf, type Traffic } from './graph.ts';
+import { errorRateOf } from './graph.ts';
 
 export function formatRate(perSecond: number): string {
   if (perSecond === 0 || perSecond >= 0.1) return `${short(perSecond)}/s`;
@@ -8,8 +9,9 @@ export function formatRate(perSecond: number): string {
 }
 
 export const formatLatency = (seconds: number) => (Number.isNaN(seconds) ? '–' : duration(seconds * 1e9));
+export const formatMillis = (ms: number | null | undefined) => formatLatency((ms ?? NaN) / 1e3);
 
-export function describeTraffic(traffic: Traffic, seconds: number): string {
+export function describeTraffic(traffic: ServiceNode | ServiceEdge, seconds: number): string {
   const [rate, errors] = [formatRate(traffic.requests / seconds), percent(errorRateOf(traffic))];
-  return `${rate}, ${errors} failed, mean latency ${formatLatency(traffic.meanLatency)}`;
+  return `${rate}, ${errors} failed, mean latency ${formatMillis(traffic.mean_ms)}`;
 }

@@ -1,135 +1,93 @@
 // The service graph: services, the databases, queues and hosts that they use, and the calls between them.
-import { isFailing } from '../home/ranking.ts';
+import { type Incomplete, json, seconds } from '../api.ts';
+import type {
+  Health,
+  NodeKind,
+  ServiceEdge,
+  ServiceGraphQuery,
+  ServiceGraphResponse,
+  ServiceNode,
+  ServiceNodeId,
+} from '../generated/api.ts';
 import { href, serviceHref } from '../route.ts';
+import type { Span } from '../time.ts';
 
-export const KIND_LABELS = {
+export const KIND_LABELS: Record<NodeKind, string> = {
   service: 'Service',
   database: 'Database',
   queue: 'Queue',
   host: 'External host',
-} as const;
-export type NodeKind = keyof typeof KIND_LABELS;
+};
+export const KINDS = Object.keys(KIND_LABELS) as NodeKind[];
 
-/** A queue or database may have the name of a service, so the kind is part of what identifies a node. */
-export interface NodeRef {
-  kind: NodeKind;
-  name: string;
-}
-
-export interface Traffic {
-  requests: number;
-  failures: number;
-  /** In seconds; NaN if unknown. */
-  meanLatency: number;
-}
-
-export interface Edge extends Traffic {
-  from: NodeRef;
-  to: NodeRef;
-  isMessaging: boolean;
-}
-
-export type Health = 'failing' | 'lagging' | 'slower' | 'healthy';
-
-export interface GraphNode extends NodeRef, Traffic {
+export type GraphNode = ServiceNode & {
   id: string;
-  health: Health;
-  /** The requests that come from outside the traced system. */
-  entryRequests: number;
-  incoming: Edge[];
-  outgoing: Edge[];
-}
+  /** Its place in the server's list, where those that need attention come first. */
+  rank: number;
+  incoming: ServiceEdge[];
+  outgoing: ServiceEdge[];
+};
 
 export interface Graph {
   nodes: Map<string, GraphNode>;
-  edges: Edge[];
+  edges: ServiceEdge[];
   /** The length of the period that was counted. */
   seconds: number;
 }
 
-export const idOf = ({ kind, name }: NodeRef) => `${kind}:${name}`;
-export const edgeIdOf = ({ from, to }: Edge) => JSON.stringify([idOf(from), idOf(to)]);
+export const idOf = ({ kind, name }: ServiceNodeId) => `${kind}:${name}`;
+export const edgeIdOf = ({ from, to }: ServiceEdge) => JSON.stringify([idOf(from), idOf(to)]);
 
 export function parseKind(text: string | null): NodeKind | undefined {
   return text !== null && Object.hasOwn(KIND_LABELS, text) ? (text as NodeKind) : undefined;
 }
 
-export function nodeHref({ kind, name }: NodeRef): string {
+export function nodeHref({ kind, name }: ServiceNodeId): string {
   return kind === 'service' ? serviceHref(name) : href(`service/${encodeURIComponent(name)}`, { kind });
 }
 
 /** The parameters of the map that shows only a node and its neighbours. */
-export function focusQuery({ kind, name }: NodeRef) {
+export function focusQuery({ kind, name }: ServiceNodeId) {
   return { service: name, kind: kind === 'service' ? undefined : kind };
 }
 
-export const errorRateOf = ({ failures, requests }: Pick<Traffic, 'failures' | 'requests'>) =>
+export const errorRateOf = ({ failures, requests }: Pick<ServiceEdge, 'failures' | 'requests'>) =>
   requests > 0 ? failures / requests : 0;
 
-export function sumTraffic(parts: Traffic[]): Traffic {
-  const sum = (of: Traffic[], value: (part: Traffic) => number) =>
-    of.reduce((total, part) => total + value(part), 0);
-  const timed = parts.filter(({ meanLatency }) => !Number.isNaN(meanLatency));
-  return {
-    requests: sum(parts, part => part.requests),
-    failures: sum(parts, part => part.failures),
-    meanLatency: sum(timed, part => part.meanLatency * part.requests) / sum(timed, part => part.requests),
-  };
-}
-
-const HEALTH_RANKS: Record<Health, number> = { failing: 0, lagging: 1, slower: 2, healthy: 3 };
-
-/** Failing nodes first, then lagging and slower ones, then the busiest. */
-export function compareNodes(a: GraphNode, b: GraphNode): number {
-  return (
-    HEALTH_RANKS[a.health] - HEALTH_RANKS[b.health] ||
-    (a.health === 'failing' ? b.failures - a.failures : 0) ||
-    b.requests - a.requests ||
-    (a.id < b.id ? -1 : 1)
-  );
-}
+export const isFailing = ({ health }: { health: Health }) => health === 'failing';
+export const compareNodes = (a: GraphNode, b: GraphNode) => a.rank - b.rank;
 
 /** Failing calls first, then the most frequent. */
-export function compareEdges(a: Edge, b: Edge): number {
+export function compareEdges(a: ServiceEdge, b: ServiceEdge): number {
   return Number(isFailing(b)) - Number(isFailing(a)) || b.requests - a.requests;
 }
 
-export interface GraphParts {
-  edges: Edge[];
-  seconds: number;
-  /** By name. Other nodes are measured by the calls that they receive. */
-  services: Map<string, Traffic>;
-  /** By the name of the service. */
-  entryRequests: Map<string, number>;
-  /** By the ID of the node. */
-  slowdowns: Map<string, Health>;
+export function buildGraph(found: Pick<ServiceGraphResponse, 'nodes' | 'edges' | 'seconds'>): Graph {
+  const nodes = new Map<string, GraphNode>(
+    found.nodes.map((node, rank) => [
+      idOf(node),
+      { ...node, id: idOf(node), rank, incoming: [], outgoing: [] },
+    ]),
+  );
+  for (const edge of found.edges) {
+    nodes.get(idOf(edge.from))?.outgoing.push(edge);
+    nodes.get(idOf(edge.to))?.incoming.push(edge);
+  }
+  return { nodes, edges: found.edges, seconds: found.seconds };
 }
 
-export function buildGraph({ edges, seconds, services, entryRequests, slowdowns }: GraphParts): Graph {
-  const nodes = new Map<string, GraphNode>();
-  const add = ({ kind, name }: NodeRef): GraphNode => {
-    const id = idOf({ kind, name });
-    const node = nodes.get(id) ?? {
-      ...{ id, kind, name, ...sumTraffic([]) },
-      health: 'healthy',
-      entryRequests: kind === 'service' ? (entryRequests.get(name) ?? 0) : 0,
-      incoming: [],
-      outgoing: [],
-    };
-    nodes.set(id, node);
-    return node;
-  };
-  for (const name of services.keys()) add({ kind: 'service', name });
-  for (const edge of edges) {
-    add(edge.from).outgoing.push(edge);
-    add(edge.to).incoming.push(edge);
-  }
-  for (const node of nodes.values()) {
-    const own = node.kind === 'service' ? services.get(node.name) : undefined;
-    Object.assign(node, own ?? sumTraffic(node.incoming));
-    node.health = isFailing(node) ? 'failing' : (slowdowns.get(node.id) ?? 'healthy');
-  }
-  return { nodes, edges, seconds };
+/** The whole graph or, with a `name` and perhaps a `kind`, those nodes and their edges. */
+export async function loadGraph(
+  focus: ServiceGraphQuery,
+  range: Span,
+  signal: AbortSignal,
+): Promise<Graph & Incomplete> {
+  const found = await json<ServiceGraphResponse>(
+    'api/service-graph',
+    { ...focus, ...seconds(range) },
+    { signal },
+  );
+  return { ...found, ...buildGraph(found) };
 }
 
 /** The callers and dependencies of a node, those that need attention first. */

@@ -1,7 +1,7 @@
 // Places nodes so that calls go from left to right.
 import dagre from '@dagrejs/dagre';
-import { isFailing } from '../home/ranking.ts';
-import { type Edge, edgeIdOf, type GraphNode, idOf } from './graph.ts';
+import type { ServiceEdge } from '../generated/api.ts';
+import { edgeIdOf, type GraphNode, idOf, isFailing } from './graph.ts';
 import type { Subgraph } from './subgraph.ts';
 
 export const NODE_WIDTH = 156;
@@ -19,7 +19,7 @@ export interface Point {
 }
 
 export interface PlacedEdge {
-  edge: Edge;
+  edge: ServiceEdge;
   path: string;
   /** The centre of its label. */
   label: Point;
@@ -73,7 +73,10 @@ export function layOut({ nodes, edges }: Subgraph): Layout {
   graph.setGraph({ rankdir: 'LR', nodesep: 14, edgesep: 16, ranksep: COLUMN_GAP });
   // Numbers, because the library gives some characters in keys a meaning.
   const keys = new Map(nodes.map(({ id }, at) => [id, String(at)]));
-  const endsOf = ({ from, to }: Edge) => ({ v: keys.get(idOf(from)) ?? '', w: keys.get(idOf(to)) ?? '' });
+  const endsOf = ({ from, to }: ServiceEdge) => ({
+    v: keys.get(idOf(from)) ?? '',
+    w: keys.get(idOf(to)) ?? '',
+  });
   for (const key of keys.values()) graph.setNode(key, { width: NODE_WIDTH, height: NODE_HEIGHT });
   // In a fixed order, so that nodes stay in place when only the figures change.
   for (const edge of edges.toSorted((a, b) => (edgeIdOf(a) < edgeIdOf(b) ? -1 : 1))) {

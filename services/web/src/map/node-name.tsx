@@ -1,6 +1,7 @@
 // The shape of each kind of node, and a node's name and health outside of the map.
+import type { NodeKind, ServiceNodeId } from '../generated/api.ts';
 import { Badge, ServiceName } from '../shell/components.tsx';
-import { type GraphNode, KIND_LABELS, type NodeKind, type NodeRef, nodeHref } from './graph.ts';
+import { type GraphNode, KIND_LABELS, nodeHref } from './graph.ts';
 
 /** A box, a cylinder, an arrow and a pill, with the top left corner at the origin. */
 export function outlineOf(kind: NodeKind, width: number, height: number): string {
@@ -45,7 +46,7 @@ export function HealthBadge({ node: { health } }: { node: GraphNode }) {
 }
 
 /** Links to the node's page unless it is `plain`. */
-export function NodeName({ node, plain = false }: { node: NodeRef; plain?: boolean }) {
+export function NodeName({ node, plain = false }: { node: ServiceNodeId; plain?: boolean }) {
   if (node.kind === 'service') return <ServiceName name={node.name} plain={plain} />;
   const title = `${KIND_LABELS[node.kind]} ${node.name}`;
   const content = (

@@ -15,23 +15,22 @@ import {
   type GraphNode,
   idOf,
   KIND_LABELS,
-  type NodeKind,
+  KINDS,
+  loadGraph,
   neighboursOf,
   parseKind,
 } from './graph.ts';
-import { loadGraph } from './load.ts';
 import { KindIcon } from './node-name.tsx';
 import { type Subgraph, selectSubgraph } from './subgraph.ts';
 import { UnhealthyNodes } from './unhealthy.tsx';
 
 const MapCanvas = lazy(async () => (await import('./canvas.tsx')).MapCanvas);
 
-const KINDS = Object.keys(KIND_LABELS) as NodeKind[];
 const EXPANSIONS_MAX = 40;
 
 export function MapPage() {
   const range = useRange();
-  const { value: graph, error } = useLoad(range, signal => loadGraph(range, signal));
+  const { value: graph, error } = useLoad(range, signal => loadGraph({}, range, signal));
   const { query } = place.value;
   return (
     <div class="page">

@@ -1,13 +1,6 @@
 // Which part of the graph the map shows. The limits keep it readable, and bound the time that the layout takes.
-import {
-  compareEdges,
-  compareNodes,
-  type Edge,
-  type Graph,
-  type GraphNode,
-  idOf,
-  neighboursOf,
-} from './graph.ts';
+import type { ServiceEdge } from '../generated/api.ts';
+import { compareEdges, compareNodes, type Graph, type GraphNode, idOf, neighboursOf } from './graph.ts';
 
 /** Up to this size, a graph is shown whole. */
 const WHOLE_NODES_MAX = 40;
@@ -20,7 +13,7 @@ export const EDGES_MAX = 140;
 
 export interface Subgraph {
   nodes: GraphNode[];
-  edges: Edge[];
+  edges: ServiceEdge[];
   /** Calls between the nodes that are left out. */
   hiddenEdges: number;
 }
@@ -28,8 +21,8 @@ export interface Subgraph {
 /** Services that requests enter at, or that call others without being called; the busiest first. */
 function entryPointsOf(graph: Graph): GraphNode[] {
   return [...graph.nodes.values()]
-    .filter(node => node.entryRequests > 0 || (node.incoming.length === 0 && node.outgoing.length > 0))
-    .sort((a, b) => b.entryRequests - a.entryRequests || compareNodes(a, b));
+    .filter(node => node.entry_requests > 0 || (node.incoming.length === 0 && node.outgoing.length > 0))
+    .sort((a, b) => b.entry_requests - a.entry_requests || compareNodes(a, b));
 }
 
 /** For each node that an entry point reaches, its caller on a shortest path. Entry points have none. */
@@ -79,7 +72,8 @@ export function selectSubgraph(graph: Graph, focus: GraphNode | undefined, expan
   const nodes = [...newestFirst].slice(0, NODES_MAX).sort((a, b) => (a.id < b.id ? -1 : 1));
   const ids = new Set(nodes.map(({ id }) => id));
   const openedIds = new Set(opened.map(({ id }) => id));
-  const isOpened = ({ from, to }: Edge) => Number(openedIds.has(idOf(from)) || openedIds.has(idOf(to)));
+  const isOpened = ({ from, to }: ServiceEdge) =>
+    Number(openedIds.has(idOf(from)) || openedIds.has(idOf(to)));
   const between = nodes
     .flatMap(({ outgoing }) => outgoing.filter(({ to }) => ids.has(idOf(to))))
     .sort((a, b) => isOpened(b) - isOpened(a) || compareEdges(a, b));

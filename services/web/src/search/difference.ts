@@ -1,7 +1,8 @@
 // Which values are more frequent in a selection of spans than in the rest, from the series of `compare()`.
 import { textOf } from '../api.ts';
+import type { InstantSeries } from '../generated/api.ts';
 import { type Condition, labelCondition } from '../traceql/conditions.ts';
-import { type InstantSeries, labelOf } from './metrics.ts';
+import { labelOf } from './metrics.ts';
 
 export interface ValueShares {
   text: string;

@@ -2,11 +2,12 @@
 import { textOf } from '../api.ts';
 import type { Exemplar, Line } from '../chart/chart.tsx';
 import { seriesColour, serviceColour } from '../colours.ts';
+import type { SeriesExemplar } from '../generated/api.ts';
 import { href } from '../route.ts';
+import { SERVICE_FIELD } from '../traceql/compose.ts';
 import { fieldUnit, metricsCalls } from '../traceql/metrics.ts';
-import { SERVICE } from './fields.ts';
 import { gridOf, type Heat } from './heat.ts';
-import { FORMATS, labelOf, type SeriesExemplar } from './metrics.ts';
+import { FORMATS, labelOf } from './metrics.ts';
 import { type Group, LINES_MAX, type MetricsResult, rankGroups, timesOf, VALUE } from './series.ts';
 
 export type Drawing = {
@@ -43,7 +44,8 @@ export function drawingOf(
   const colours = new Map<string, string>();
   const exemplars = drawn.flatMap(group => {
     for (const each of columns) {
-      const service = columns.length === 1 && group.labels.length === 1 && labelOf(group.labels, SERVICE);
+      const service =
+        columns.length === 1 && group.labels.length === 1 && labelOf(group.labels, SERVICE_FIELD);
       const colour = service ? serviceColour(textOf(service), isDark) : seriesColour(lines.length, isDark);
       colours.set(group.key, colour);
       lines.push({
@@ -90,7 +92,7 @@ function exemplarOf({ labels, timestampMs }: SeriesExemplar, value: number, colo
     time: Number(timestampMs) / 1e3,
     value,
     colour: hasFailed ? 'var(--bad)' : colour,
-    label: `Open trace: ${text('resource.service.name')}, ${length}${hasFailed ? ', failed' : ''}`,
+    label: `Open trace: ${text(SERVICE_FIELD)}, ${length}${hasFailed ? ', failed' : ''}`,
     href: href(`trace/${text('trace:id').padStart(32, '0')}`, { span: text('span:id') }),
   };
 }

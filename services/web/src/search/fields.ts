@@ -1,22 +1,24 @@
 // The fields that people filter and group by most often.
+import { ENVIRONMENT, ERROR_TYPE, HTTP_CODE, SERVICE_VERSION } from '../generated/attributes.ts';
 import { place } from '../route.ts';
+import { inScope, SERVICE_FIELD } from '../traceql/compose.ts';
 import { nestedTokens } from '../traceql/syntax.ts';
 
-export const SERVICE = 'resource.service.name';
+/** The first field has the current name, and the others have older ones. */
+const titled = (title: string, fields: string[]) =>
+  fields.map((field, at) => [field, at === 0 ? title : `${title} (old name)`] as const);
 
-const TITLES = new Map([
-  [SERVICE, 'Service'],
+const TITLES = new Map<string, string>([
+  [SERVICE_FIELD, 'Service'],
   ['status', 'Status'],
   ['name', 'Operation'],
   ['kind', 'Kind'],
-  ['resource.service.version', 'Version'],
-  ['resource.deployment.environment.name', 'Environment'],
-  ['resource.deployment.environment', 'Environment (old name)'],
+  [`resource.${SERVICE_VERSION}`, 'Version'],
+  ...titled('Environment', inScope('resource', ENVIRONMENT)),
   ['resource.cloud.region', 'Region'],
   ['resource.k8s.pod.name', 'Pod'],
-  ['span.http.response.status_code', 'HTTP status'],
-  ['span.http.status_code', 'HTTP status (old name)'],
-  ['event.exception.type', 'Exception'],
+  ...titled('HTTP status', inScope('span', HTTP_CODE)),
+  [`event.${ERROR_TYPE[0]}`, 'Exception'],
 ]);
 
 export const titleOf = (field: string) => TITLES.get(field) ?? field;
@@ -24,7 +26,7 @@ export const titleOf = (field: string) => TITLES.get(field) ?? field;
 /** The common fields that occur in the tenant's spans. */
 export function commonFields(known: string[] | undefined): string[] {
   return [...TITLES.keys()].filter(
-    field => field === SERVICE || !field.includes('.') || known?.includes(field),
+    field => field === SERVICE_FIELD || !field.includes('.') || known?.includes(field),
   );
 }
 

@@ -1,30 +1,8 @@
 // Traces that a search finds, as they come in.
-import { type Incomplete, type KeyValue, Refusal, request, seconds } from '../api.ts';
+import { Refusal, request, seconds } from '../api.ts';
+import type { MatchedTrace, SearchErrorEvent, SearchResponse } from '../generated/api.ts';
 import type { Span } from '../time.ts';
 import { incompleteOf } from './metrics.ts';
-
-export interface FoundTrace {
-  traceID: string;
-  rootServiceName?: string;
-  rootTraceName?: string;
-  startTimeUnixNano: string;
-  durationMs?: number;
-  spanSets?: { spans: FoundSpan[]; matched: number }[];
-  serviceStats?: Record<string, { spanCount: number; errorCount?: number }>;
-}
-
-export interface FoundSpan {
-  spanID: string;
-  name?: string;
-  startTimeUnixNano: string;
-  durationNanos: string;
-  attributes?: KeyValue[];
-}
-
-export interface SearchResponse extends Incomplete {
-  traces: FoundTrace[];
-  nextCursor?: string;
-}
 
 export const SORTS = ['start', 'duration', 'spans'] as const;
 export type Sort = (typeof SORTS)[number];
@@ -36,11 +14,11 @@ export interface SearchRequest {
   order: 'asc' | 'desc';
 }
 
-export function totalOf(trace: FoundTrace, count: 'spanCount' | 'errorCount'): number {
+export function totalOf(trace: MatchedTrace, count: 'spanCount' | 'errorCount'): number {
   return Object.values(trace.serviceStats ?? {}).reduce((sum, stats) => sum + (stats[count] ?? 0), 0);
 }
 
-const SORT_KEYS: Record<Sort, (trace: FoundTrace) => number> = {
+const SORT_KEYS: Record<Sort, (trace: MatchedTrace) => number> = {
   start: trace => Number(trace.startTimeUnixNano),
   duration: trace => trace.durationMs ?? 0,
   spans: trace => totalOf(trace, 'spanCount'),
@@ -58,7 +36,7 @@ export async function search(
   soFar: (response: SearchResponse) => void,
 ): Promise<SearchResponse> {
   const head: SearchResponse =
-    earlier?.nextCursor && earlier.traces.length < limit ? earlier : { traces: [] };
+    earlier?.nextCursor && earlier.traces.length < limit ? earlier : { traces: [], metrics: {} };
   const missing = limit - head.traces.length;
   const parameters = { q: query || '{}', ...seconds(range), limit: missing, spss: 1 };
   const options = { accept: 'text/event-stream', signal: abort };
@@ -75,7 +53,7 @@ export async function search(
     throw error;
   });
   const known = new Set(head.traces.map(({ traceID }) => traceID));
-  const traces = new Map<string, FoundTrace>();
+  const traces = new Map<string, MatchedTrace>();
   const [key, sign] = [SORT_KEYS[sort], order === 'asc' ? 1 : -1];
   let last: SearchResponse = head;
   for await (const { event, data } of eventsOf(response)) {
@@ -92,8 +70,7 @@ export async function search(
   return last;
 }
 
-type SentEvent =
-  { event: 'error'; data: { status: number; message: string } } | { event: ''; data: SearchResponse };
+type SentEvent = { event: 'error'; data: SearchErrorEvent } | { event: ''; data: SearchResponse };
 
 async function* eventsOf(response: Response): AsyncGenerator<SentEvent> {
   const reader = response.body?.getReader();

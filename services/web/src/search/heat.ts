@@ -1,5 +1,6 @@
 // The heatmap of durations over time: its data, and where a point of it lies.
-import { type Incomplete, type Series, textOf } from '../api.ts';
+import { type Incomplete, textOf } from '../api.ts';
+import type { RangeSeries } from '../generated/api.ts';
 import type { Span, Written } from '../time.ts';
 import { pipe } from '../traceql/syntax.ts';
 import { incompleteOf, labelOf, queryRange } from './metrics.ts';
@@ -43,7 +44,7 @@ export async function heatOf(query: string, range: Span, abort: AbortSignal): Pr
 const ROWS_MAX = 40;
 
 /** The series of a histogram as a grid. The lowest row also has all smaller values, such as zero. */
-export function gridOf(series: Series[], range: Span, step: number): Heat {
+export function gridOf(series: RangeSeries[], range: Span, step: number): Heat {
   const uppers = series.map(({ labels }) => Number(textOf(labelOf(labels, '__bucket'))));
   const positive = uppers.filter(bound => bound > 0);
   const highest = positive.length > 0 ? Math.max(...positive) : 1;

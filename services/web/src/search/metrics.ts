@@ -1,38 +1,20 @@
 // Requests for metrics, and the text of their values.
-import { type Incomplete, json, type KeyValue, type Series, seconds } from '../api.ts';
+import { type Incomplete, json, type KeyValue, seconds } from '../api.ts';
+import type { MetricsInstantResponse, MetricsRangeResponse } from '../generated/api.ts';
 import { bytes, duration, percent, type Span, short } from '../time.ts';
 import type { Unit } from '../traceql/metrics.ts';
 import { pipe, splitHints } from '../traceql/syntax.ts';
-
-export interface InstantSeries {
-  labels: KeyValue[];
-  value?: number | string;
-}
-
-export interface SeriesExemplar {
-  labels: KeyValue[];
-  value?: number | string;
-  timestampMs: string;
-}
-
-export interface RangeSeries extends Series {
-  exemplars?: SeriesExemplar[];
-}
-
-export interface MetricsResponse<T> extends Incomplete {
-  series: T[];
-}
 
 const EXEMPLARS = 40;
 
 /** One value for each series, over the whole range. */
 export function queryInstant(q: string, range: Span, signal: AbortSignal) {
-  return json<MetricsResponse<InstantSeries>>('api/metrics/query', { q, ...seconds(range) }, { signal });
+  return json<MetricsInstantResponse>('api/metrics/query', { q, ...seconds(range) }, { signal });
 }
 
 export function queryRange(q: string, range: Span, step: number, signal: AbortSignal) {
   const parameters = { q, ...seconds(range), step, exemplars: EXEMPLARS };
-  return json<MetricsResponse<RangeSeries>>('api/metrics/query_range', parameters, { signal });
+  return json<MetricsRangeResponse>('api/metrics/query_range', parameters, { signal });
 }
 
 /** A metrics query on the spans that a search can find: each counts once, whatever its sampling weight. */

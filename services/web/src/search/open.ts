@@ -1,9 +1,9 @@
 // Opens what was typed into a search field: a trace if it names one, and a search otherwise.
 import { json, seconds } from '../api.ts';
+import type { SearchResponse } from '../generated/api.ts';
 import { running } from '../load.ts';
 import { change, go, place, refreshed, span } from '../route.ts';
 import { type Found, traceIdIn } from '../traceql/trace-id.ts';
-import type { SearchResponse } from './found.ts';
 
 /** Shorter hexadecimal text is more likely a number or a status code than an ID. */
 const ID_DIGITS_MIN = 14;

@@ -1,7 +1,9 @@
 // Compares like with like: the slow, failed or boxed spans of an operation with its other spans. Across
 // operations, a comparison would only find that a request differs from a call to a cache.
 import { type Incomplete, textOf } from '../api.ts';
+import type { InstantSeries } from '../generated/api.ts';
 import type { Span } from '../time.ts';
+import { SERVICE_FIELD } from '../traceql/compose.ts';
 import {
   type Condition,
   conditionsOf,
@@ -14,7 +16,7 @@ import {
 import { splitHints } from '../traceql/syntax.ts';
 import { byImportance, type Differences, differencesOf } from './difference.ts';
 import { type Box, durationsOf } from './heat.ts';
-import { type InstantSeries, incompleteOf, labelOf, queryInstant, unweighted } from './metrics.ts';
+import { incompleteOf, labelOf, queryInstant, unweighted } from './metrics.ts';
 
 export type Selection =
   | { kind: 'slow' | 'errors' }
@@ -42,7 +44,7 @@ interface Scope {
   range: Span;
 }
 
-const GROUP = ['resource.service.name', 'name', 'kind'];
+const GROUP = [SERVICE_FIELD, 'name', 'kind'];
 const BY = `by (${GROUP.join(', ')})`;
 /** Fields that only repeat that a span failed. */
 const OUTCOME = /status_code$|^statusMessage$|^span\.error$/;

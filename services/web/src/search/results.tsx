@@ -1,20 +1,22 @@
 // The traces that a search found.
 import { textOf } from '../api.ts';
 import { serviceColour } from '../colours.ts';
+import type { MatchedSpan, MatchedTrace } from '../generated/api.ts';
+import { SERVICE_NAME } from '../generated/attributes.ts';
 import { change, href } from '../route.ts';
 import { dark } from '../settings.ts';
 import { Badge, ServiceName } from '../shell/components.tsx';
 import { duration } from '../time.ts';
 import { When } from '../when.tsx';
-import { type FoundSpan, type FoundTrace, type SearchRequest, type Sort, totalOf } from './found.ts';
+import { type SearchRequest, type Sort, totalOf } from './found.ts';
 import { excerptsOf, phrasesOf } from './highlight.ts';
 import { countOf, exactCount, labelOf } from './metrics.ts';
 
 const SERVICES_SHOWN = 8;
 /** Attributes that a row shows in another form. */
-const IMPLIED = /^(service\.name|nestedSet\w+)$/;
+const isImplied = (field: string) => field === SERVICE_NAME || /^nestedSet\w+$/.test(field);
 
-export function Results({ traces, request }: { traces: FoundTrace[]; request: SearchRequest }) {
+export function Results({ traces, request }: { traces: MatchedTrace[]; request: SearchRequest }) {
   const { query, sort, order } = request;
   const longest = Math.max(1, ...traces.map(({ durationMs = 0 }) => durationMs));
   const phrases = phrasesOf(query);
@@ -57,7 +59,7 @@ export function Results({ traces, request }: { traces: FoundTrace[]; request: Se
 }
 
 interface RowProps {
-  trace: FoundTrace;
+  trace: MatchedTrace;
   longest: number;
   phrases: string[];
   showsMatch: boolean;
@@ -105,10 +107,10 @@ function Row({ trace, longest, phrases, showsMatch }: RowProps) {
 }
 
 /** The first span of a trace that matched, and why. */
-function Match(props: { span: FoundSpan; isRoot: boolean; matched: number; phrases: string[] }) {
+function Match(props: { span: MatchedSpan; isRoot: boolean; matched: number; phrases: string[] }) {
   const { span, isRoot, matched, phrases } = props;
   const attributes = span.attributes ?? [];
-  const excerpts = excerptsOf(attributes, phrases).filter(({ field }) => !IMPLIED.test(field));
+  const excerpts = excerptsOf(attributes, phrases).filter(({ field }) => !isImplied(field));
   const marked = excerpts.filter(({ segments }) => segments.some(segment => segment.marked));
   // An attribute that an excerpt shows already has the same name without its scope.
   const isMarked = (field: string) => marked.some(excerpt => excerpt.field.endsWith(field));
@@ -117,7 +119,7 @@ function Match(props: { span: FoundSpan; isRoot: boolean; matched: number; phras
     ...(isRoot
       ? []
       : [
-          `${textOf(labelOf(attributes, 'service.name'))} ${span.name ?? ''}`,
+          `${textOf(labelOf(attributes, SERVICE_NAME))} ${span.name ?? ''}`,
           duration(Number(span.durationNanos ?? 0)),
         ]),
     ...plain.map(({ field, segments }) => `${field}=${segments[0]?.text ?? ''}`),

@@ -1,18 +1,11 @@
 // The result of a metrics query as rows of a table, each with its values over time.
 import { type Incomplete, type KeyValue, Refusal, textOf } from '../api.ts';
+import type { InstantSeries, RangeSeries, SeriesExemplar } from '../generated/api.ts';
 import type { Span } from '../time.ts';
 import { expressionOf, groupConditions } from '../traceql/conditions.ts';
 import { metricsCalls, type Unit, unitOf, withFilter, withTopk } from '../traceql/metrics.ts';
 import { stepOf } from './heat.ts';
-import {
-  type InstantSeries,
-  incompleteOf,
-  labelOf,
-  queryInstant,
-  queryRange,
-  type RangeSeries,
-  type SeriesExemplar,
-} from './metrics.ts';
+import { incompleteOf, labelOf, queryInstant, queryRange } from './metrics.ts';
 
 /** The series that have the same labels, apart from their quantile. */
 export interface Group {

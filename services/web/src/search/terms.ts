@@ -1,4 +1,6 @@
 // The search syntax for those who do not write TraceQL: words, "phrases" and `key=value`.
+import { HTTP_CODE } from '../generated/attributes.ts';
+import { inScope, SERVICE_FIELD } from '../traceql/compose.ts';
 import type { Condition } from '../traceql/conditions.ts';
 import { ALIASES, fieldsOfKey, STRING_INTRINSIC } from '../traceql/keys.ts';
 import { quote, unquote } from '../traceql/syntax.ts';
@@ -10,7 +12,7 @@ export type Term = { source: string; at: number } & (
 );
 type Comparison = Extract<Term, { kind: 'comparison' }>;
 
-const HTTP_STATUS = ['span.http.response.status_code', 'span.http.status_code', '.status'];
+const HTTP_STATUS = [...inScope('span', HTTP_CODE), '.status'];
 const KEYWORDS = new Map([
   ['status', ['error', 'ok', 'unset']],
   ['kind', ['server', 'client', 'producer', 'consumer', 'internal', 'unspecified']],
@@ -162,7 +164,7 @@ function tests(field: string, { operator, value, quoted }: Comparison): string[]
     const pattern = value.replace(/[\\^$.|?+()[\]{}]/g, '\\$&').replaceAll('*', '.*');
     return [`${operator === '=' ? '=~' : '!~'} ${quote(pattern)}`];
   }
-  if (STRING_INTRINSIC.test(field) || field === 'resource.service.name') return [asText];
+  if (STRING_INTRINSIC.test(field) || field === SERVICE_FIELD) return [asText];
   if (!isEquality) return [isNumber(value) ? `${operator} ${value}` : asText];
   if (/^(true|false)$/i.test(value)) return [`${operator} ${value.toLowerCase()}`, asText];
   return isNumber(value) ? [`${operator} ${value}`, asText] : [asText];

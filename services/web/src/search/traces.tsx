@@ -1,17 +1,19 @@
 // The result of a search as traces: the heatmap, what sets some spans apart, and the list.
 import { useRef } from 'preact/hooks';
+import type { SearchResponse } from '../generated/api.ts';
 import { change, href, place, setRange, written as writtenRange } from '../route.ts';
 import { zone } from '../settings.ts';
 import { Card, Skeleton } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
 import { partsOf, type Span } from '../time.ts';
+import { SERVICE_FIELD } from '../traceql/compose.ts';
 import { type Condition, narrow } from '../traceql/conditions.ts';
 import { isComplete, pipe, quote } from '../traceql/syntax.ts';
 import { type Cached, requestKey, useCached } from './cache.ts';
 import { ComparisonCard } from './comparison.tsx';
 import { Export } from './export.tsx';
-import { type SearchRequest, type SearchResponse, SORTS, search } from './found.ts';
+import { type SearchRequest, SORTS, search } from './found.ts';
 import { type Box, durationsOf, heatOf, ROOT_SPANS, timeRangeOf, written } from './heat.ts';
 import { HEATMAP_HEIGHT, Heatmap } from './heatmap.tsx';
 import { isTraceQL } from './input.ts';
@@ -47,7 +49,7 @@ export function useTraceSearch(
   const limit = Math.min(LIMIT_MAX, Math.max(1, Math.floor(Number(parameters.get('limit'))) || PAGE_SIZE));
   // An error in an unfinished query would otherwise be about the added stage.
   const sent = isComplete(request.query)
-    ? pipe(request.query, 'select(resource.service.name, name, statusMessage)')
+    ? pipe(request.query, `select(${SERVICE_FIELD}, name, statusMessage)`)
     : request.query;
   const key = requestKey(['search', request]);
   const last = useRef<{ key: string; response: SearchResponse } | undefined>(undefined);

@@ -1,6 +1,7 @@
 // Before the first span: how to send one. The page fills by itself when it arrives.
 import { useMemo, useRef } from 'preact/hooks';
 import { json } from '../api.ts';
+import type { ProcessInfo, SearchResponse } from '../generated/api.ts';
 import { useLoad, useRefresh } from '../load.ts';
 import { change, tenant, written } from '../route.ts';
 import { Copy } from '../shell/copy.tsx';
@@ -8,20 +9,14 @@ import { Failure } from '../shell/notices.tsx';
 
 const LOOK_EVERY = 2_000;
 
-interface Status {
-  addresses?: { otlp_http?: string };
-}
-
 const portOf = (address: string | undefined) => /:(\d+)$/.exec(address ?? '')?.[1] ?? '4318';
 
 export function Welcome() {
   const key = `any|${tenant.value}`;
-  const any = useLoad(key, abort =>
-    json<{ traces: unknown[] }>('api/search', { limit: 1 }, { signal: abort }),
-  );
+  const any = useLoad(key, abort => json<SearchResponse>('api/search', { limit: 1 }, { signal: abort }));
   // A viewer who may not read the status is shown the default port.
   const status = useLoad('status', abort =>
-    json<Status>('status', {}, { signal: abort }).catch((): Status => ({})),
+    json<ProcessInfo>('status', {}, { signal: abort }).catch(() => undefined),
   );
   // Once it waits for the first span, this stays until the page has something to show.
   const isWaiting = useRef(false);

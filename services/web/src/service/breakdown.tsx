@@ -7,8 +7,8 @@ import { change, href, place } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
 import { Card, ServiceName } from '../shell/components.tsx';
 import type { Span } from '../time.ts';
+import { allOf, SERVICE_FIELD } from '../traceql/compose.ts';
 import { GROUPS_MAX, type Group, loadBreakdown } from './figures.ts';
-import { allOf, SERVICE_FIELD } from './filters.ts';
 import { ErrorRate, LoadState, useRowLimit } from './table.tsx';
 
 const COLUMNS = {
@@ -29,9 +29,12 @@ interface Props {
   rankBy?: 'requests' | 'p99';
   /** Whether names are code, which may take several lines. */
   isCode?: boolean;
+  /** Whether the failures in the row of this name are highlighted. */
+  isFailing: (name: string) => boolean;
 }
 
-export function BreakdownCard({ title, heading, filter, fields, range, rankBy = 'requests', isCode }: Props) {
+export function BreakdownCard(props: Props) {
+  const { title, heading, filter, fields, range, rankBy = 'requests', isCode, isFailing } = props;
   const load = useLoad(
     JSON.stringify([filter, fields, range]),
     signal => loadBreakdown(filter, fields, rankBy, range, signal),
@@ -89,10 +92,10 @@ export function BreakdownCard({ title, heading, filter, fields, range, rankBy = 
                   <td class="number">
                     {group.failures > 0 ? (
                       <a href={search('status = error')}>
-                        <ErrorRate of={group} />
+                        <ErrorRate of={group} isFailing={isFailing(group.name)} />
                       </a>
                     ) : (
-                      <ErrorRate of={group} />
+                      <ErrorRate of={group} isFailing={isFailing(group.name)} />
                     )}
                   </td>
                   <td class="number wide">{formatLatency(group.p50)}</td>

@@ -1,13 +1,13 @@
 // Slow and failed spans, each with a link into its trace.
 import { json, seconds } from '../api.ts';
+import type { SearchResponse } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { href } from '../route.ts';
-import type { SearchResponse } from '../search/found.ts';
 import { Card } from '../shell/components.tsx';
 import { duration, type Span } from '../time.ts';
+import { allOf } from '../traceql/compose.ts';
 import { Since } from '../when.tsx';
 import type { Figures } from './figures.ts';
-import { allOf } from './filters.ts';
 import type { Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
 

@@ -1,11 +1,12 @@
 // Rate, errors and latency of the spans that match a filter. The server computes every percentile from the spans
 // of the period and the group that it is shown for: percentiles cannot be combined afterwards.
-import { type Incomplete, type KeyValue, metrics, type Series, textOf } from '../api.ts';
+import { type Incomplete, type KeyValue, metrics, textOf } from '../api.ts';
+import type { InstantSeries, RangeSeries } from '../generated/api.ts';
 import { stepOf } from '../search/heat.ts';
-import { type InstantSeries, incompleteOf, labelOf, queryInstant } from '../search/metrics.ts';
+import { incompleteOf, labelOf, queryInstant } from '../search/metrics.ts';
 import type { Span } from '../time.ts';
+import { allOf, anyOf, equals, escapeRegex } from '../traceql/compose.ts';
 import { quote } from '../traceql/syntax.ts';
-import { allOf, anyOf, equals, escapeRegex } from './filters.ts';
 
 export interface Figures {
   requests: number;
@@ -166,7 +167,7 @@ export async function loadHistory(filter: string, range: Span, signal: AbortSign
   const first = Math.ceil(range.from / 1e3 / step) + 1;
   const last = Math.ceil(Math.min(range.to / 1e3, now - step / 2) / step);
   const ends = Array.from({ length: Math.max(0, last - first + 1) }, (_, at) => (first + at) * step);
-  const valuesOf = (series: Series | undefined, missing: number) => {
+  const valuesOf = (series: RangeSeries | undefined, missing: number) => {
     const byEnd = new Map(
       series?.samples.map(each => [Number(each.timestampMs) / 1e3, Number(each.value ?? 0)]),
     );

@@ -9,10 +9,9 @@ import { queryMatrix, queryVector } from '../prometheus.ts';
 import { incompleteOf, labelOf, queryInstant } from '../search/metrics.ts';
 import { dark } from '../settings.ts';
 import { Card, Stat } from '../shell/components.tsx';
-import type { Span } from '../time.ts';
+import { CALLER_FIELD, escapeRegex, SERVICE_FIELD } from '../traceql/compose.ts';
 import { quote } from '../traceql/syntax.ts';
 import { chartStepOf } from './figures.ts';
-import { CALLER_FIELD, consumerFilter, escapeRegex, SERVICE_FIELD } from './filters.ts';
 import type { Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
 
@@ -20,9 +19,9 @@ const LAG = 'traces_service_graph_request_messaging_system_seconds';
 const EDGES_MAX = 8;
 
 /** The span metrics count the wait on the edge from the producer if both share a trace, or else from the queue. */
-async function loadLag(queue: string, range: Span, signal: AbortSignal) {
+async function loadLag({ name: queue, consumer_filter: filter, range }: Subject, signal: AbortSignal) {
   const { series, ...status } = await queryInstant(
-    `{ ${consumerFilter(queue)} } | count_over_time() by (${SERVICE_FIELD}, ${CALLER_FIELD}) | topk(${EDGES_MAX})`,
+    `{ ${filter} } | count_over_time() by (${SERVICE_FIELD}, ${CALLER_FIELD}) | topk(${EDGES_MAX})`,
     range,
     signal,
   );
@@ -54,7 +53,7 @@ async function loadLag(queue: string, range: Span, signal: AbortSignal) {
 }
 
 export function LagCard({ subject }: { subject: Subject }) {
-  const load = useLoad(subject, signal => loadLag(subject.name, subject.range, signal), { refresh: false });
+  const load = useLoad(subject, signal => loadLag(subject, signal), { refresh: false });
   const consumers = load.value?.consumers ?? [];
   const lines = useMemo(
     () =>

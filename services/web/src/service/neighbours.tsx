@@ -1,13 +1,13 @@
 // Who calls a service, and what it calls.
 import { textOf } from '../api.ts';
+import type { ServiceEdge } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { CallTable } from '../map/call-table.tsx';
 import { formatRate } from '../map/format.ts';
-import { type Edge, idOf } from '../map/graph.ts';
-import { loadGraph } from '../map/load.ts';
+import { idOf, loadGraph } from '../map/graph.ts';
 import { labelOf, queryInstant } from '../search/metrics.ts';
 import { Card } from '../shell/components.tsx';
-import { CALLER_FIELD } from './filters.ts';
+import { CALLER_FIELD } from '../traceql/compose.ts';
 import type { Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
 
@@ -15,8 +15,8 @@ import { LoadState } from './table.tsx';
 const WHOLE_MINUTES = 'over whole minutes';
 
 export function Neighbours({ subject }: { subject: Subject }) {
-  const { name, filter, range } = subject;
-  const load = useLoad(subject, signal => loadGraph(range, signal, name), { refresh: false });
+  const { kind, name, filter, range } = subject;
+  const load = useLoad(subject, signal => loadGraph({ kind, name }, range, signal), { refresh: false });
   const percentiles = useLoad(
     subject,
     signal =>
@@ -26,8 +26,12 @@ export function Neighbours({ subject }: { subject: Subject }) {
   const p99s = new Map(
     percentiles.value?.series.map(each => [textOf(labelOf(each.labels, CALLER_FIELD)), Number(each.value)]),
   );
-  const p99Of = ({ from }: Edge) => (from.kind === 'service' ? (p99s.get(from.name) ?? NaN) : NaN);
-  const { incoming = [], outgoing = [], entryRequests = 0 } = load.value?.nodes.get(idOf(subject)) ?? {};
+  const p99Of = ({ from }: ServiceEdge) => (from.kind === 'service' ? (p99s.get(from.name) ?? NaN) : NaN);
+  const {
+    incoming = [],
+    outgoing = [],
+    entry_requests: entryRequests = 0,
+  } = load.value?.nodes.get(idOf(subject)) ?? {};
   const seconds = load.value?.seconds ?? 1;
   const entry = entryRequests > 0 && `an entry point for ${formatRate(entryRequests / seconds)}`;
   return (

@@ -2,10 +2,9 @@
 import { useMemo } from 'preact/hooks';
 import type { Incomplete } from '../api.ts';
 import { Chart, type Marker } from '../chart/chart.tsx';
-import { isFailing } from '../home/ranking.ts';
 import { type Loaded, useLoad } from '../load.ts';
 import { formatLatency, formatRate } from '../map/format.ts';
-import { errorRateOf } from '../map/graph.ts';
+import { errorRateOf, isFailing } from '../map/graph.ts';
 import { exactCount, FORMATS, incompleteOf } from '../search/metrics.ts';
 import { Card, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
@@ -25,7 +24,7 @@ export function Overview({ subject, totals, markers = [] }: Props) {
   const { filter, range, unit } = subject;
   const load = useLoad(subject, signal => loadHistory(filter, range, signal), { refresh: false });
   const [figures, history] = [totals.value, load.value];
-  const errorColour = figures && isFailing(figures) ? 'var(--bad)' : 'var(--faint)';
+  const errorColour = isFailing(subject) ? 'var(--bad)' : 'var(--faint)';
   const lines = useMemo(
     () =>
       history && {
@@ -64,7 +63,7 @@ export function Overview({ subject, totals, markers = [] }: Props) {
             label="Errors"
             value={figures ? percent(errorRateOf(figures)) : '…'}
             hint={figures && `${exactCount(figures.failures)} failed`}
-            tone={figures && isFailing(figures) ? 'bad' : 'neutral'}
+            tone={isFailing(subject) ? 'bad' : 'neutral'}
           />
           {chart('errors', percent, 0.05)}
         </Card>

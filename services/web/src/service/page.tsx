@@ -1,14 +1,16 @@
 // The page of a service, or of a database, queue or host as its callers see it.
+import type { NodeKind, ServiceEdge } from '../generated/api.ts';
+import { STATEMENT } from '../generated/attributes.ts';
 import { type Loaded, useLoad, useRange } from '../load.ts';
-import { focusQuery, KIND_LABELS, type NodeKind, parseKind } from '../map/graph.ts';
+import { focusQuery, isFailing, KIND_LABELS, parseKind } from '../map/graph.ts';
 import { href, place, setRange } from '../route.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { allOf, equals, inScope, SERVICE_FIELD } from '../traceql/compose.ts';
 import { BreakdownCard } from './breakdown.tsx';
 import { ErrorGroupsCard } from './error-groups.tsx';
 import { Examples } from './examples.tsx';
 import { type Figures, loadTotals } from './figures.ts';
-import { allOf, consumerFilter, equals, requestFilter, SERVICE_FIELD } from './filters.ts';
 import { LagCard } from './lag.tsx';
 import { Neighbours } from './neighbours.tsx';
 import { Overview } from './overview.tsx';
@@ -16,7 +18,7 @@ import { ReleaseCard } from './release-card.tsx';
 import { loadReleases } from './releases.ts';
 import { findSubject, type Subject } from './subject.ts';
 
-const STATEMENT_FIELDS = ['span.db.query.text', 'span.db.statement', 'name'];
+const STATEMENT_FIELDS = [...inScope('span', STATEMENT), 'name'];
 const DAY_MS = 864e5;
 
 export function ServicePage() {
@@ -27,13 +29,15 @@ export function ServicePage() {
 
 function NamedPage({ name, kind }: { name: string; kind: NodeKind | undefined }) {
   const range = useRange();
-  const { value: subject, error } = useLoad(range, signal => findSubject(name, kind, range, signal));
+  const { value: found, error } = useLoad(range, signal => findSubject(name, kind, range, signal));
+  const subject = found?.subject;
   return (
     <div class="page">
       <PageHeader title={name || 'unknown'} subtitle={subject && describe(subject)}>
         {subject && <Links subject={subject} />}
       </PageHeader>
       {error && <Failure error={error} />}
+      <Lacking of={found} />
       {!error && subject === undefined && (
         <Card>
           <Skeleton height={220} />
@@ -59,7 +63,7 @@ function NamedPage({ name, kind }: { name: string; kind: NodeKind | undefined })
 function describe({ kind, unit }: Subject): string {
   if (kind === 'service')
     return unit === 'spans' ? 'Service that handles no requests, so all of its spans count' : 'Service';
-  const viewers = kind !== 'queue' ? 'callers' : unit === 'messages sent' ? 'producers' : 'consumers';
+  const viewers = kind !== 'queue' ? 'callers' : unit === 'messages_sent' ? 'producers' : 'consumers';
   return `${KIND_LABELS[kind]}, as its ${viewers} see it`;
 }
 
@@ -114,7 +118,7 @@ function Sections({ subject }: { subject: Subject }) {
 }
 
 function ServiceSections({ subject, totals }: SectionProps) {
-  const { name, filter, range } = subject;
+  const { name, filter, range, operations = [] } = subject;
   const changes = useLoad(subject, signal => loadReleases({ service: name }, range, signal), {
     refresh: false,
   });
@@ -134,10 +138,21 @@ function ServiceSections({ subject, totals }: SectionProps) {
       )}
       <Lacking of={changes.value} />
       <ReleaseCard releases={releases} />
-      <BreakdownCard title="Operations" heading="Operation" fields={['name']} {...{ filter, range }} />
+      <BreakdownCard
+        title="Operations"
+        heading="Operation"
+        fields={['name']}
+        isFailing={operation => operations.some(each => each.name === operation && isFailing(each))}
+        {...{ filter, range }}
+      />
       <Neighbours subject={subject} />
     </>
   );
+}
+
+/** Tells whether the edge that has a name at this end is failing. */
+function failsAt(end: 'from' | 'to', edges: ServiceEdge[] = []) {
+  return (name: string) => edges.some(edge => edge[end].name === name && isFailing(edge));
 }
 
 function PeerSections({ subject, totals }: SectionProps) {
@@ -152,12 +167,25 @@ function PeerSections({ subject, totals }: SectionProps) {
           fields={STATEMENT_FIELDS}
           rankBy="p99"
           isCode
+          isFailing={() => isFailing(subject)}
           {...{ filter, range }}
         />
       )}
-      <BreakdownCard title="Callers" heading="Caller" fields={[SERVICE_FIELD]} {...{ filter, range }} />
+      <BreakdownCard
+        title="Callers"
+        heading="Caller"
+        fields={[SERVICE_FIELD]}
+        isFailing={failsAt('from', subject.incoming)}
+        {...{ filter, range }}
+      />
       {kind === 'host' && (
-        <BreakdownCard title="Operations" heading="Operation" fields={['name']} {...{ filter, range }} />
+        <BreakdownCard
+          title="Operations"
+          heading="Operation"
+          fields={['name']}
+          isFailing={() => isFailing(subject)}
+          {...{ filter, range }}
+        />
       )}
     </>
   );
@@ -169,13 +197,24 @@ function QueueSections({ subject, totals }: SectionProps) {
     <>
       <LagCard subject={subject} />
       <div class="card-grid service-pair">
-        <BreakdownCard title="Producers" heading="Producer" filter={requestFilter(subject)} {...shared} />
-        <BreakdownCard
-          title="Consumers"
-          heading="Consumer"
-          filter={consumerFilter(subject.name)}
-          {...shared}
-        />
+        {subject.unit === 'messages_sent' && (
+          <BreakdownCard
+            title="Producers"
+            heading="Producer"
+            filter={subject.filter}
+            isFailing={failsAt('from', subject.incoming)}
+            {...shared}
+          />
+        )}
+        {subject.consumer_filter && (
+          <BreakdownCard
+            title="Consumers"
+            heading="Consumer"
+            filter={subject.consumer_filter}
+            isFailing={failsAt('to', subject.outgoing)}
+            {...shared}
+          />
+        )}
       </div>
       <Overview subject={subject} totals={totals} />
     </>

@@ -1,18 +1,18 @@
 // A release beside its predecessor, per operation.
-import { isFailing, isSlowdown } from '../home/ranking.ts';
-import { formatLatency } from '../map/format.ts';
+import type { ComparedRelease, VersionStats } from '../generated/api.ts';
+import { formatMillis } from '../map/format.ts';
 import { errorRateOf } from '../map/graph.ts';
 import { change, href, place } from '../route.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { percent, short } from '../time.ts';
+import { allOf, equals, SERVICE_FIELD } from '../traceql/compose.ts';
 import { Since } from '../when.tsx';
-import { allOf, equals, SERVICE_FIELD } from './filters.ts';
-import { badgeOf, type Release, type VersionFigures } from './releases.ts';
+import { badgeOf } from './releases.ts';
 import { useRowLimit } from './table.tsx';
 
-const labelOf = ({ version, environment }: Release) =>
+const labelOf = ({ version, environment }: ComparedRelease) =>
   environment ? `${version} in ${environment}` : version;
-const countsOf = ({ requests, errors }: VersionFigures) => ({ requests, failures: errors });
+const countsOf = ({ requests, errors }: VersionStats) => ({ requests, failures: errors });
 
 function Change({ from, to, tone = '' }: { from: string; to: string; tone?: string }) {
   return (
@@ -22,20 +22,13 @@ function Change({ from, to, tone = '' }: { from: string; to: string; tone?: stri
   );
 }
 
-function LatencyChange({ from, to }: { from: number | null; to: number | null }) {
-  const [before, after] = [(from ?? NaN) / 1e3, (to ?? NaN) / 1e3];
-  return (
-    <Change
-      from={formatLatency(before)}
-      to={formatLatency(after)}
-      tone={isSlowdown(before, after) ? 'warn' : ''}
-    />
-  );
+function LatencyChange({ from, to, isWorse }: { from: number | null; to: number | null; isWorse: boolean }) {
+  const hasRisen = (to ?? NaN) > (from ?? NaN);
+  return <Change from={formatMillis(from)} to={formatMillis(to)} tone={isWorse && hasRisen ? 'warn' : ''} />;
 }
 
-function ErrorChange({ from, to }: { from: VersionFigures; to: VersionFigures }) {
+function ErrorChange({ from, to, isWorse }: { from: VersionStats; to: VersionStats; isWorse: boolean }) {
   const [before, after] = [errorRateOf(countsOf(from)), errorRateOf(countsOf(to))];
-  const isWorse = isFailing(countsOf(to)) && after > 2 * before;
   return (
     <Change
       from={from.requests > 0 ? percent(before) : '–'}
@@ -46,12 +39,12 @@ function ErrorChange({ from, to }: { from: VersionFigures; to: VersionFigures })
 }
 
 /** `releases` come newest first. */
-export function ReleaseCard({ releases }: { releases: Release[] }) {
+export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
   const release = releases.find(each => labelOf(each) === place.value.query.get('release')) ?? releases[0];
   const [operations, more] = useRowLimit(release?.operations ?? []);
   if (!release) return null;
   const { service, version, previous_version: previous, attribute, since, share } = release;
-  const [tone, verdict] = badgeOf(release.verdict);
+  const [tone, label] = badgeOf(release.verdict);
   const picker = releases.length > 1 && (
     <select
       aria-label="Release"
@@ -65,7 +58,7 @@ export function ReleaseCard({ releases }: { releases: Release[] }) {
   );
   const hint = (
     <>
-      <Badge tone={tone}>{verdict}</Badge> since <Since time={since} />, now {percent(share)} of the traffic
+      <Badge tone={tone}>{label}</Badge> since <Since time={since} />, now {percent(share)} of the traffic
       {previous && `, compared with ${previous}`}
     </>
   );
@@ -87,7 +80,7 @@ export function ReleaseCard({ releases }: { releases: Release[] }) {
             </tr>
           </thead>
           <tbody>
-            {operations.map(({ operation, old, new: current }) => (
+            {operations.map(({ operation, verdict, old, new: current }) => (
               <tr key={operation}>
                 <td>
                   <a class="service-label" href={search(operation)} title={operation}>
@@ -98,13 +91,13 @@ export function ReleaseCard({ releases }: { releases: Release[] }) {
                   <Change from={short(old.requests)} to={short(current.requests)} />
                 </td>
                 <td class="number">
-                  <ErrorChange from={old} to={current} />
+                  <ErrorChange from={old} to={current} isWorse={verdict === 'more_errors'} />
                 </td>
                 <td class="number">
-                  <LatencyChange from={old.p50_ms} to={current.p50_ms} />
+                  <LatencyChange from={old.p50_ms} to={current.p50_ms} isWorse={verdict === 'slower'} />
                 </td>
                 <td class="number">
-                  <LatencyChange from={old.p99_ms} to={current.p99_ms} />
+                  <LatencyChange from={old.p99_ms} to={current.p99_ms} isWorse={verdict === 'slower'} />
                 </td>
               </tr>
             ))}

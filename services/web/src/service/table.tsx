@@ -2,7 +2,6 @@
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
 import type { Incomplete } from '../api.ts';
-import { isFailing } from '../home/ranking.ts';
 import type { Loaded } from '../load.ts';
 import { errorRateOf } from '../map/graph.ts';
 import { exactCount } from '../search/metrics.ts';
@@ -30,8 +29,14 @@ export function useRowLimit<T>(rows: T[]): [T[], ComponentChildren] {
   return [rows.slice(0, limit.value), button];
 }
 
-export function ErrorRate({ of }: { of: { requests: number; failures: number } }) {
-  const tone = isFailing(of) ? 'bad' : of.failures === 0 ? 'faint' : '';
+export function ErrorRate({
+  of,
+  isFailing,
+}: {
+  of: { requests: number; failures: number };
+  isFailing: boolean;
+}) {
+  const tone = of.failures === 0 ? 'faint' : isFailing ? 'bad' : '';
   return (
     <span class={tone} title={`${exactCount(of.failures)} of ${exactCount(of.requests)} failed`}>
       {percent(errorRateOf(of))}

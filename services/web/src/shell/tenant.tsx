@@ -1,6 +1,7 @@
 // The tenant in the header, its picker, and the notice about a tenant without traces.
 import { useSignal } from '@preact/signals';
 import { json } from '../api.ts';
+import type { SearchResponse } from '../generated/api.ts';
 import { useLoad } from '../load.ts';
 import { tenant } from '../route.ts';
 import { session } from '../session.ts';
@@ -94,11 +95,7 @@ const tenantsWithTraces = new Set<string>();
 /** The first of the tenants in `a|b` that has no traces, with the name that may have been meant. */
 async function findEmptyTenant(names: string, signal: AbortSignal) {
   for (const name of names.split('|').filter(each => each && !tenantsWithTraces.has(each))) {
-    const { traces } = await json<{ traces: unknown[] }>(
-      'api/search',
-      { limit: 1 },
-      { signal, tenant: name },
-    );
+    const { traces } = await json<SearchResponse>('api/search', { limit: 1 }, { signal, tenant: name });
     if (traces.length === 0) return { name, closest: closestName(name, await listTenants()) };
     tenantsWithTraces.add(name);
     rememberTenant(name);

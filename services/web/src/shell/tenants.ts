@@ -1,6 +1,7 @@
 // Which tenants the viewer can choose, and which one a mistyped name may mean.
 import { computed } from '@preact/signals';
 import { json } from '../api.ts';
+import type { TenantStatus } from '../generated/api.ts';
 import { change, tenant } from '../route.ts';
 import { session } from '../session.ts';
 import { ownTenant, recentTenants } from '../settings.ts';
@@ -30,7 +31,7 @@ let stored: { names: Promise<string[]>; loadedAt: number } | undefined;
 /** Tenants with blocks. The list is kept for a while, because the server reads the whole catalog for it. */
 function storedTenants(): Promise<string[]> {
   if (!stored || Date.now() - stored.loadedAt > STORED_AGE_MAX) {
-    const names = json<{ tenant: string }[]>('status/tenants', {}, { tenant: '' }).then(
+    const names = json<TenantStatus[]>('status/tenants', {}, { tenant: '' }).then(
       all => all.map(({ tenant }) => tenant),
       () => [],
     );

@@ -1,8 +1,8 @@
 // Span links in both directions: to other traces, and from other traces to this one.
 import { type Incomplete, json, seconds } from '../api.ts';
+import type { MatchedTrace, SearchResponse } from '../generated/api.ts';
 import { type Loaded, useLoad } from '../load.ts';
 import { href, tenant } from '../route.ts';
-import type { FoundTrace } from '../search/found.ts';
 import { Card, ServiceName, Skeleton } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
 import { duration } from '../time.ts';
@@ -19,7 +19,7 @@ const LINKING_SPANS_MAX = 50;
 
 /** The traces that link to a trace or span. */
 export interface Backlinks extends Incomplete {
-  traces: FoundTrace[];
+  traces: MatchedTrace[];
   query: string;
 }
 
@@ -31,7 +31,7 @@ export function useBacklinks(trace: Trace, spanId?: string, isWanted = true): Lo
     const range = seconds({ from: Math.max(1e3, trace.startedAt - HOUR), to: trace.startedAt + 24 * HOUR });
     // One more than are shown, since the trace may link to itself.
     const parameters = { q: query, ...range, limit: BACKLINKS_MAX + 1, spss: 1 };
-    const found = await json<Omit<Backlinks, 'query'>>('api/search', parameters, { signal });
+    const found = await json<SearchResponse>('api/search', parameters, { signal });
     const others = found.traces.filter(({ traceID }) => traceID.padStart(32, '0') !== trace.id);
     return { ...found, traces: others.slice(0, BACKLINKS_MAX), query };
   });

@@ -1,33 +1,9 @@
 // A trace as columns of numbers. 100,000 spans as objects would take seconds; as columns they take
 // milliseconds.
 import { type Incomplete, json } from '../api.ts';
+import type { OutlineResponse } from '../generated/api.ts';
 import { CLIENT, ERROR, SERVER } from './otlp.ts';
 import { applyOffsets, type ClockSkew, estimateOffsets, listSkews } from './skew.ts';
-
-export interface Outline extends Incomplete {
-  traceID: string;
-  startTimeUnixNano: string;
-  durationNanos: number;
-  spanCount: number;
-  services: string[];
-  names: string[];
-  spans: {
-    id: string[];
-    parent: number[];
-    hidden: number[];
-    service: number[];
-    name: number[];
-    /** A querier of an older release sends neither. */
-    peer?: number[];
-    host?: number[];
-    kind: number[];
-    status: number[];
-    start: number[];
-    duration: number[];
-  };
-  events: { span: number[]; name: number[]; time: number[] };
-  links: number[];
-}
 
 /** How the times of a trace were adjusted for clock skew. */
 export interface SkewAdjustment {
@@ -82,10 +58,10 @@ export async function loadTrace(
   part: { below?: string | undefined; limit?: number } = {},
 ): Promise<Trace> {
   const path = `api/v2/traces/${encodeURIComponent(id)}/outline`;
-  return adjustedTraceOf(await json<Outline>(path, part, { signal: abort }));
+  return adjustedTraceOf(await json<OutlineResponse>(path, part, { signal: abort }));
 }
 
-export function adjustedTraceOf(outline: Outline): Trace {
+export function adjustedTraceOf(outline: OutlineResponse): Trace {
   const recorded = traceOf(outline);
   const estimated = estimateOffsets(outline.spans);
   if (!estimated) return recorded;
@@ -93,7 +69,7 @@ export function adjustedTraceOf(outline: Outline): Trace {
   return { ...traceOf(adjusted), adjustment: { skews: listSkews(outline, estimated), offsets, recorded } };
 }
 
-export function traceOf(outline: Outline): Trace {
+export function traceOf(outline: OutlineResponse): Trace {
   const { spans, events } = outline;
   const count = spans.id.length;
   const parent = Int32Array.from(spans.parent);
@@ -145,7 +121,7 @@ export function traceOf(outline: Outline): Trace {
   };
 }
 
-function findPeers({ spans, services, names }: Outline): Map<number, string> {
+function findPeers({ spans, services, names }: OutlineResponse): Map<number, string> {
   const peers = new Map<number, string>();
   // Children come after their parent, so the service that answered replaces the name in its attributes.
   spans.parent.forEach((parent, at) => {

@@ -1,4 +1,5 @@
 // Paints the rows that are in view, and nothing else.
+import { EXCEPTION_EVENTS } from '../generated/attributes.ts';
 import { duration } from '../time.ts';
 import type { Part } from './critical.ts';
 import { CONSUMER } from './otlp.ts';
@@ -262,7 +263,7 @@ function paintEvents(
   for (let event = first; event < last; event++) {
     const x = place(trace.eventTime[event] ?? 0);
     if (x < split || x > width) continue;
-    const isException = trace.names[trace.eventName[event] ?? 0] === 'exception';
+    const isException = EXCEPTION_EVENTS.includes(trace.names[trace.eventName[event] ?? 0] ?? '');
     pen.fillStyle = isException ? ink.bad : ink.text;
     pen.fillRect(x - 1, top - 3, 2, BAR + 6);
   }

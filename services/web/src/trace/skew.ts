@@ -1,8 +1,8 @@
 // Clock skew adjustment. A call cannot be served before it is made, nor after it has returned. If it seems
 // so, the spans of the callee's host are shifted, assuming that request and response took equally long.
+import type { OutlineResponse } from '../generated/api.ts';
 
 import { CLIENT, CONSUMER, ERROR, PRODUCER, SERVER } from './otlp.ts';
-import type { Outline } from './outline.ts';
 
 /** In nanoseconds. Some SDKs have only milliseconds, and a server ends its span after it has answered. */
 const TOLERANCE = 1e6;
@@ -21,7 +21,7 @@ interface Bounds {
   max: number;
 }
 
-type Spans = Outline['spans'];
+type Spans = OutlineResponse['spans'];
 
 /** Identifies the clock of a span: its host's or, if that is unknown, its service's (a negative number). */
 function clockOf({ host, service }: Spans, at: number): number {
@@ -90,7 +90,7 @@ export function estimateOffsets(spans: Spans): Float64Array | undefined {
 }
 
 /** The skews behind offsets, the largest first. */
-export function listSkews({ spans, services, names }: Outline, offsets: Float64Array): ClockSkew[] {
+export function listSkews({ spans, services, names }: OutlineResponse, offsets: Float64Array): ClockSkew[] {
   const skews = new Map<string, ClockSkew>();
   offsets.forEach((offset, at) => {
     const [service, host] = [spans.service[at] ?? 0, spans.host?.[at] ?? -1];
@@ -121,7 +121,10 @@ function depthFirstOrder(parents: number[], starts: number[]): number[] {
 }
 
 /** The outline that the server would have sent with these offsets applied, and the offsets in its order. */
-export function applyOffsets(outline: Outline, offsets: Float64Array): [Outline, Float64Array] {
+export function applyOffsets(
+  outline: OutlineResponse,
+  offsets: Float64Array,
+): [OutlineResponse, Float64Array] {
   const { spans, events } = outline;
   const starts = spans.start.map((start, at) => start + (offsets[at] ?? 0));
   // Spans that are not in the outline stay where they are.
@@ -141,7 +144,7 @@ export function applyOffsets(outline: Outline, offsets: Float64Array): [Outline,
   const eventSpans = events.span.map(moved);
   const eventTimes = events.time.map((time, at) => time + (offsets[events.span[at] ?? 0] ?? 0) - first);
   const eventOrder = [...eventSpans.keys()].sort((a, b) => (eventSpans[a] ?? 0) - (eventSpans[b] ?? 0));
-  const adjusted: Outline = {
+  const adjusted: OutlineResponse = {
     ...outline,
     startTimeUnixNano: String(BigInt(outline.startTimeUnixNano) + BigInt(Math.round(first))),
     durationNanos: last - first,

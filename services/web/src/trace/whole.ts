@@ -1,5 +1,6 @@
 // Spans as they were sent, with all their attributes.
-import { type Incomplete, json, type KeyValue, textOf } from '../api.ts';
+import { json, type KeyValue, textOf } from '../api.ts';
+import type { TraceResponse } from '../generated/api.ts';
 
 export interface SentEvent {
   name?: string;
@@ -22,7 +23,7 @@ export interface SentSpan {
   status?: { message?: string };
 }
 
-export interface Sent extends Incomplete {
+export interface Sent extends TraceResponse {
   trace: {
     resourceSpans: {
       resource?: { attributes?: KeyValue[] };

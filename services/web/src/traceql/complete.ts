@@ -1,6 +1,9 @@
 // Completions with the names and values that the traces have.
 import { json } from '../api.ts';
+import type { TagNamesV2, TagValuesV2, TypedValue } from '../generated/api.ts';
+import { ROUTE } from '../generated/attributes.ts';
 import { tenant } from '../route.ts';
+import { SERVICE_FIELD } from './compose.ts';
 import { type Context, contextAt } from './context.ts';
 import { fieldName, fieldsOfKey } from './keys.ts';
 
@@ -46,8 +49,8 @@ const STATIC: Record<Exclude<Context['wants'], 'field' | 'value'>, [string, stri
     ['avg(duration) > ', 'average'],
     ['max(duration) > ', 'longest'],
     ['sum(duration) > ', 'sum'],
-    ['by(resource.service.name)', 'groups of spans'],
-    ['select(span.http.route)', 'shows a field'],
+    [`by(${SERVICE_FIELD})`, 'groups of spans'],
+    [`select(span.${ROUTE[0]})`, 'shows a field'],
   ],
 };
 
@@ -95,17 +98,12 @@ export function ranked(options: Completion[], partial: string): Completion[] {
   return found.filter(({ option }) => option.text !== partial).map(({ option }) => option);
 }
 
-interface Scope {
-  name: string;
-  tags?: string[];
-}
-
 let known: { at: number; tenant: string; fields: Promise<Completion[]> } | undefined;
 
 /** Every field there is, asked for at most once in half a minute. */
 export function fields(abort?: AbortSignal): Promise<Completion[]> {
   if (known?.tenant === tenant.value && Date.now() - known.at < 3e4) return known.fields;
-  const asked = json<{ scopes: Scope[] }>('api/v2/search/tags', { limit: 2000 }).then(({ scopes }) =>
+  const asked = json<TagNamesV2>('api/v2/search/tags', { limit: 2000 }).then(({ scopes }) =>
     scopes.flatMap(({ name, tags = [] }) => tags.map(tag => ({ text: fieldName(name, tag), note: name }))),
   );
   known = { at: Date.now(), tenant: tenant.value, fields: asked };
@@ -116,20 +114,15 @@ export function fields(abort?: AbortSignal): Promise<Completion[]> {
   return asked;
 }
 
-export interface Tag {
-  type: string;
-  value: string;
-}
-
 /** A value as TraceQL writes it. */
-export function literal({ type, value }: Tag): string {
+export function literal({ type, value }: TypedValue): string {
   return type === 'string' ? JSON.stringify(value) : value;
 }
 
 /** Values of a field on the spans that `filter` finds. */
-async function valuesOf(field: string, filter: string, abort?: AbortSignal): Promise<Tag[]> {
+async function valuesOf(field: string, filter: string, abort?: AbortSignal): Promise<TypedValue[]> {
   const path = `api/v2/search/tag/${encodeURIComponent(field)}/values`;
-  const answer = await json<{ tagValues: Tag[] }>(path, { q: filter, limit: 500 }, { signal: abort });
+  const answer = await json<TagValuesV2>(path, { q: filter, limit: 500 }, { signal: abort });
   return answer.tagValues ?? [];
 }
 

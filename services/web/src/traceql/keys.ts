@@ -1,4 +1,6 @@
 // The names of fields: as TraceQL writes them, and as people type them in `key=value`.
+import { ENVIRONMENT, SERVICE_NAME, SERVICE_VERSION } from '../generated/attributes.ts';
+import { inScope, SERVICE_FIELD } from './compose.ts';
 
 /** An attribute as TraceQL writes it. */
 export function fieldName(scope: string, tag: string): string {
@@ -9,17 +11,14 @@ export function fieldName(scope: string, tag: string): string {
 
 /** Short keys, and the fields that they stand for. Conditions are written with the first key of a field. */
 export const ALIASES = new Map<string, string[]>([
-  ['service', ['resource.service.name']],
-  ['service.name', ['resource.service.name']],
+  ['service', [SERVICE_FIELD]],
+  [SERVICE_NAME, [SERVICE_FIELD]],
   ['operation', ['name']],
   ['status', ['status']],
   ['kind', ['kind']],
-  ['env', ['resource.deployment.environment.name', 'resource.deployment.environment', '.env']],
-  [
-    'environment',
-    ['resource.deployment.environment.name', 'resource.deployment.environment', '.environment'],
-  ],
-  ['version', ['resource.service.version', '.version']],
+  ['env', [...inScope('resource', ENVIRONMENT), '.env']],
+  ['environment', [...inScope('resource', ENVIRONMENT), '.environment']],
+  ['version', [`resource.${SERVICE_VERSION}`, '.version']],
   ['region', ['resource.cloud.region', '.region']],
   ['pod', ['resource.k8s.pod.name', '.pod']],
   ['host', ['resource.host.name', '.host']],

@@ -1,7 +1,8 @@
 // A list of attributes. Each value can be copied and searched for; JSON, SQL and stack traces are formatted.
 import { useSignal } from '@preact/signals';
 import { useMemo } from 'preact/hooks';
-import { type KeyValue, textOf } from '../../api.ts';
+import type { KeyValue } from '../../api.ts';
+import { DATABASE_SYSTEM } from '../../generated/attributes.ts';
 import { href, span } from '../../route.ts';
 import { Copy } from '../../shell/copy.tsx';
 import { Icon } from '../../shell/icon.tsx';
@@ -9,7 +10,7 @@ import { Limited } from '../limited.tsx';
 import { foldStack } from './stack.ts';
 import { StackTrace } from './stack-trace.tsx';
 import { type Language, LongText, looksLikeJson, useFormatted } from './text.tsx';
-import { attribute, filterFor, rawText, type Scope } from './values.ts';
+import { filterFor, firstText, rawText, type Scope } from './values.ts';
 
 /** Longer values get the whole width of the panel. */
 const INLINE_CHARS_MAX = 60;
@@ -34,7 +35,7 @@ export function Attributes({ scope, pairs, at }: AttributesProps) {
     [pairs],
   );
   if (pairs.length === 0) return null;
-  const system = textOf(attribute(pairs, 'db.system.name') ?? attribute(pairs, 'db.system'));
+  const system = firstText(pairs, DATABASE_SYSTEM);
   return (
     <dl class="span-attributes">
       <Limited items={sorted} limit={150}>

@@ -1,7 +1,7 @@
 // Everything about one span.
 import { useSignal } from '@preact/signals';
 import type { ComponentChildren } from 'preact';
-import { textOf } from '../../api.ts';
+import { ERROR_MESSAGE, ERROR_TYPE, EXCEPTION_EVENTS } from '../../generated/attributes.ts';
 import { useLoad } from '../../load.ts';
 import { logsTemplate } from '../../session.ts';
 import { Badge, Fact, ServiceName, Skeleton } from '../../shell/components.tsx';
@@ -21,7 +21,7 @@ import { type Detail, loadSpans, type SentEvent } from '../whole.ts';
 import { Attributes } from './attributes.tsx';
 import { hasConversation, isMessageAttribute } from './genai.ts';
 import { LongText } from './text.tsx';
-import { attribute } from './values.ts';
+import { firstText } from './values.ts';
 
 const Conversation = lazy(async () => (await import('./conversation.tsx')).Conversation);
 
@@ -96,8 +96,10 @@ function SpanBody({ view, at, hasBacklinks }: SpanProps) {
 }
 
 function errorMessage({ span }: Detail): string {
-  const exception = span.events?.findLast(({ name }) => name === 'exception')?.attributes;
-  const parts = ['exception.type', 'exception.message'].map(key => textOf(attribute(exception, key)));
+  const exception = span.events?.findLast(({ name = '' }) => EXCEPTION_EVENTS.includes(name))?.attributes;
+  const parts = [ERROR_TYPE, ERROR_MESSAGE].map(
+    keys => firstText(exception, keys) || firstText(span.attributes, keys),
+  );
   return span.status?.message || parts.filter(Boolean).join(': ');
 }
 
@@ -204,10 +206,10 @@ function Section({ title, count, children }: { title: string; count?: number; ch
 
 function SpanEvent({ event, startedAt, offset }: { event: SentEvent; startedAt: number; offset: number }) {
   const { name = '', timeUnixNano, attributes = [] } = event;
-  const isException = name === 'exception';
+  const isException = EXCEPTION_EVENTS.includes(name);
   const isOpen = useSignal(isException);
   const since = Number(timeUnixNano ?? 0) + offset - startedAt * 1e6;
-  const type = isException && textOf(attribute(attributes, 'exception.type'));
+  const type = isException && firstText(attributes, ERROR_TYPE);
   return (
     <details
       class="span-event"

@@ -12,6 +12,10 @@ const ELEMENTS_MAX = 8;
 export const attribute = (pairs: KeyValue[] | undefined, key: string) =>
   pairs?.find(pair => pair.key === key)?.value;
 
+/** The text of the first of these attributes that has one. */
+export const firstText = (pairs: KeyValue[] | undefined, keys: string[]) =>
+  keys.map(key => textOf(attribute(pairs, key))).find(Boolean) ?? '';
+
 /** A value as JSON. Integers keep all their digits. */
 export function jsonOf(value: AnyValue | undefined): string {
   if (value?.arrayValue) return `[${(value.arrayValue.values ?? []).map(jsonOf).join(', ')}]`;

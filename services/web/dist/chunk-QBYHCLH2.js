@@ -1,1 +1,0 @@
-import{c as r,d as s}from"./chunk-6ALNO4L2.js";function a(e,n,o){return r("api/changes",{...e,...s(n)},{signal:o})}var t={slower:["warn","slower"],more_errors:["bad","more errors"],faster:["good","faster"],fewer_errors:["good","fewer errors"],same:["neutral","no change"],too_few_requests:["neutral","too few requests"]},l=e=>t[e]??["neutral",e];export{a,l as b};

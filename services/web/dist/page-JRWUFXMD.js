@@ -1,1 +1,0 @@
-import{a,b,c}from"./chunk-Y5KJ6YZY.js";import"./chunk-IRJ6LAHR.js";import"./chunk-O44S263W.js";import"./chunk-53JW5BYA.js";import"./chunk-UXS4BWGV.js";import"./chunk-MXSCLCJI.js";import"./chunk-LFS6ARHI.js";import"./chunk-2YJBRA3B.js";import"./chunk-6ALNO4L2.js";import"./chunk-TH3YPC2O.js";import"./chunk-SQE76S5B.js";export{a as ErrorsPage,c as GroupDetails,b as GroupSummary};

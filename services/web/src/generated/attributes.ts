@@ -1,0 +1,12 @@
+// Written by `make generate` from clew_model::semconv. Do not edit.
+
+export const SERVICE_NAME = "service.name";
+export const SERVICE_VERSION = "service.version";
+export const ENVIRONMENT = ["deployment.environment.name","deployment.environment"];
+export const ROUTE = ["http.route"];
+export const STATEMENT = ["db.query.text","db.statement"];
+export const DATABASE_SYSTEM = ["db.system.name","db.system"];
+export const EXCEPTION_EVENTS = ["exception","error"];
+export const ERROR_TYPE = ["exception.type","error.type","error.kind","error.class"];
+export const ERROR_MESSAGE = ["exception.message","error.message","error.msg"];
+export const HTTP_CODE = ["http.response.status_code","http.status_code"];
