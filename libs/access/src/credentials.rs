@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// The header that names tenants.
-const TENANT_HEADER: HeaderName = HeaderName::from_static("x-scope-orgid");
+const TENANT_HEADER: HeaderName = HeaderName::from_static(clew_model::TENANT_HEADER);
 
 /// Stands for all tenants.
 const ALL: &str = "*";

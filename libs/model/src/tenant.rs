@@ -5,6 +5,9 @@ use std::sync::Arc;
 /// The tenant everything belongs to when multitenancy is off.
 pub const SINGLE_TENANT: &str = "single-tenant";
 
+/// The header that names the tenant of a request, or several as `a|b`.
+pub const TENANT_HEADER: &str = "x-scope-orgid";
+
 /// The longest tenant ID, in bytes.
 pub const TENANT_ID_BYTES_MAX: usize = 150;
 

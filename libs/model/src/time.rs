@@ -4,7 +4,7 @@ mod duration;
 mod timestamp;
 
 pub use self::duration::{DurationError, parse_duration};
-pub use self::timestamp::{TimestampError, format_rfc3339, parse_timestamp};
+pub use self::timestamp::{TimestampError, format_rfc3339, format_rfc3339_with, parse_timestamp};
 
 /// Nanoseconds since the Unix epoch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
@@ -19,6 +19,18 @@ impl UnixNanos {
     /// Whole seconds since the epoch.
     pub const fn as_seconds(self) -> u64 {
         self.0 / 1_000_000_000
+    }
+
+    /// The time `duration` earlier, or the epoch.
+    #[must_use]
+    pub fn saturating_sub(self, duration: std::time::Duration) -> UnixNanos {
+        UnixNanos(self.0.saturating_sub(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)))
+    }
+
+    /// The time `duration` later, or the last that can be represented.
+    #[must_use]
+    pub fn saturating_add(self, duration: std::time::Duration) -> UnixNanos {
+        UnixNanos(self.0.saturating_add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)))
     }
 
     /// The time since `earlier`, or zero if that is later.

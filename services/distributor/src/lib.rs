@@ -52,4 +52,3 @@ pub use distributor::{Distributor, DistributorDeps, DistributorHandle};
 pub use push::PushOutcome;
 pub use rate::TenantRates;
 pub use router::{LeaderNode, StaticRouter, WriteRouter};
-pub use tenant::TENANT_HEADER;

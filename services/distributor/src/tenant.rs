@@ -1,10 +1,7 @@
 //! Which tenant a request writes for.
 
-use clew_model::{TenantError, TenantId};
+use clew_model::{TENANT_HEADER, TenantError, TenantId};
 use http::HeaderMap;
-
-/// The header, and the gRPC metadata key, that names the tenant.
-pub const TENANT_HEADER: &str = "x-scope-orgid";
 
 /// The tenant of a write. Without multitenancy the header is ignored.
 ///

@@ -31,9 +31,8 @@ use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::http::tenant::request_tenants;
-use crate::http::time_params::plausible_time;
 use crate::state::QuerierState;
-use crate::tempo::params::{parse_bool, parse_search};
+use crate::tempo::params::{parse_search, parse_search_range};
 
 /// Other parameters are refused, because ignoring a filter or a limit would export too much.
 const PARAMETERS: [&str; 12] = [
@@ -121,15 +120,16 @@ fn parse_request(
         return Err(ApiError::bad_request(format!("unknown parameter {name:?}; use {known}")));
     }
     let limits = api.limits.for_tenants(tenants);
-    let mut search = parse_search(parameters, &limits, api.deps.clock.now_unix())?;
+    let now = api.deps.clock.now_unix();
+    let mut search = parse_search(parameters, &limits, now)?;
     if search.query.trim().is_empty() {
         return Err(ApiError::bad_request("q is missing: use {} to export all spans"));
     }
     // Unlike in a search, the end is excluded, so that adjacent ranges have no span in common.
-    if let (Some(range), None, Some(end)) =
-        (&mut search.range, parameters.get("since"), plausible_time(parameters, "end")?)
+    if let (Some(range), Some(end)) =
+        (&mut search.range, parse_search_range(parameters)?.bounds(now).end)
     {
-        range.end = UnixNanos(end.saturating_sub(1).max(1));
+        range.end = UnixNanos(end.0.saturating_sub(1).max(1));
     }
     api.limits.check_search(tenants, search)
 }
@@ -141,7 +141,7 @@ fn parse_table_options(parameters: &QueryParams) -> Result<TableOptions, ApiErro
     let rules = rules.map(|(_, rule)| rule.parse().map_err(invalid));
     Ok(TableOptions {
         timestamp_unit: unit.unwrap_or_default(),
-        has_byte_order_mark: parse_bool(parameters, "bom")?,
+        has_byte_order_mark: parameters.flag("bom")?,
         column_types: rules.collect::<Result<_, _>>()?,
     })
 }
@@ -164,7 +164,7 @@ impl ExportStream {
         let format = parameters.get("format").map_or(Ok(ExportFormat::JsonLines), str::parse);
         let format =
             format.map_err(|error| ApiError::bad_request(format!("invalid format: {error}")))?;
-        let whole_traces = parse_bool(&parameters, "whole_traces")?;
+        let whole_traces = parameters.flag("whole_traces")?;
         let cursor = api.coordinator.start_export(&tenants, &search, whole_traces)?;
         let extra =
             ExtraColumns { weight: true, matched: whole_traces, selected: cursor.selected_names() };

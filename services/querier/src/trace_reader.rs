@@ -78,7 +78,7 @@ impl<'a> TraceReader<'a> {
     pub(crate) fn default_range(&self, end: UnixNanos, lookback: Duration) -> RequestRange {
         let longest = self.limits.search_range_max.0;
         let lookback = if longest.is_zero() { lookback } else { lookback.min(longest) };
-        RequestRange { start: UnixNanos(end.0.saturating_sub(saturating_nanos(lookback))), end }
+        RequestRange { start: end.saturating_sub(lookback), end }
     }
 
     /// The values of a field on all stored spans that match `filter`, sorted.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use axum::response::{IntoResponse, Response};
+use clew_api::params::{ParamError, TenantsError};
 use clew_coordinator::{TenantLimit, is_evaluation_error};
 use clew_model::{ErrorKind, TenantError};
 use clew_runtime::ServiceError;
@@ -67,6 +68,21 @@ impl From<TenantError> for ApiError {
             _ => StatusCode::BAD_REQUEST,
         };
         ApiError::new(status, error.to_string())
+    }
+}
+
+impl From<TenantsError> for ApiError {
+    fn from(error: TenantsError) -> ApiError {
+        match error {
+            TenantsError::Tenant(error) => error.into(),
+            other => ApiError::bad_request(other.to_string()),
+        }
+    }
+}
+
+impl From<ParamError> for ApiError {
+    fn from(error: ParamError) -> ApiError {
+        ApiError::bad_request(error.to_string())
     }
 }
 

@@ -1,5 +1,11 @@
 //! The decoded parameters of a URL.
 
+use std::fmt::Display;
+use std::ops::RangeBounds;
+use std::str::FromStr;
+use std::time::Duration;
+
+use clew_api::params::{self, LimitBounds, ParamError, TimeExpr, TimeRangeParams};
 use percent_encoding::percent_decode;
 
 use super::error::ApiError;
@@ -29,7 +35,9 @@ impl QueryParams {
     }
 
     /// Creates parameters that did not come from a URL.
-    pub(crate) fn from_pairs<const N: usize>(pairs: [(&str, String); N]) -> QueryParams {
+    pub(crate) fn from_pairs<'a>(
+        pairs: impl IntoIterator<Item = (&'a str, String)>,
+    ) -> QueryParams {
         QueryParams(pairs.into_iter().map(|(name, value)| (name.to_owned(), value)).collect())
     }
 
@@ -41,6 +49,51 @@ impl QueryParams {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// Passes the name and its value, if it has one, to a parser of [`params`].
+    pub(crate) fn parse_with<T>(
+        &self,
+        name: &str,
+        parse: impl FnOnce(&str, &str) -> Result<T, ParamError>,
+    ) -> Result<Option<T>, ApiError> {
+        Ok(self.get(name).map(|text| parse(name, text)).transpose()?)
+    }
+
+    pub(crate) fn limit(&self, bounds: LimitBounds) -> Result<usize, ApiError> {
+        Ok(bounds.parse(self.get("limit"))?)
+    }
+
+    pub(crate) fn integer<T: FromStr + PartialOrd + Display>(
+        &self,
+        name: &str,
+        allowed: impl RangeBounds<T>,
+    ) -> Result<Option<T>, ApiError> {
+        self.parse_with(name, |name, text| params::parse_integer(name, text, allowed))
+    }
+
+    /// A boolean that is false by default.
+    pub(crate) fn flag(&self, name: &str) -> Result<bool, ApiError> {
+        Ok(self.parse_with(name, params::parse_bool)?.unwrap_or(false))
+    }
+
+    pub(crate) fn time(&self, name: &str) -> Result<Option<TimeExpr>, ApiError> {
+        self.parse_with(name, TimeExpr::parse)
+    }
+
+    pub(crate) fn duration(&self, name: &str) -> Result<Option<Duration>, ApiError> {
+        self.parse_with(name, params::parse_duration)
+    }
+
+    pub(crate) fn step(&self) -> Result<Option<Duration>, ApiError> {
+        self.parse_with("step", params::parse_step)
+    }
+
+    /// `start`, `end` and `since`. As in Tempo, `since` only counts without `start`.
+    pub(crate) fn time_range(&self) -> Result<TimeRangeParams, ApiError> {
+        let (start, end) = (self.time("start")?, self.time("end")?);
+        let since = if start.is_none() { self.duration("since")? } else { None };
+        Ok(TimeRangeParams { start, end, since })
     }
 }
 

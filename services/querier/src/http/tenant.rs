@@ -1,44 +1,29 @@
 //! Determines the tenants whose data a request may read.
 
-use clew_model::TenantId;
-use http::HeaderMap;
+use clew_api::params::{TenantPolicy, parse_tenants};
+use clew_model::{TENANT_HEADER, TenantId};
+use http::{HeaderMap, HeaderValue};
 
 use super::error::ApiError;
 use crate::config::QuerierConfig;
-
-/// The header with the tenant, or several as `a|b`.
-pub(crate) const TENANT_HEADER: &str = "x-scope-orgid";
 
 /// The tenants of a request, sorted and without duplicates. There is always at least one.
 pub(crate) fn request_tenants(
     headers: &HeaderMap,
     config: &QuerierConfig,
 ) -> Result<Vec<TenantId>, ApiError> {
-    if !config.multitenancy_enabled {
-        return Ok(vec![TenantId::single()]);
-    }
-    let given = match headers.get(TENANT_HEADER) {
-        None => "",
-        Some(value) => value
-            .to_str()
-            .map_err(|_| ApiError::bad_request("tenant ID contains unsupported characters"))?,
+    let policy = match (config.multitenancy_enabled, config.multi_tenant_queries_enabled) {
+        (false, _) => TenantPolicy::Disabled,
+        (true, false) => TenantPolicy::One,
+        (true, true) => TenantPolicy::Federated { max: config.tenants_per_query_max },
     };
-    if given.is_empty() || !config.multi_tenant_queries_enabled {
-        return Ok(vec![TenantId::parse(given)?]);
-    }
-    if given.split('|').any(str::is_empty) {
-        return Err(ApiError::bad_request("tenant ID has an empty part between '|'"));
-    }
-    if given.split('|').count() > config.tenants_per_query_max {
-        let max = config.tenants_per_query_max;
-        return Err(ApiError::bad_request(format!("too many tenant IDs: at most {max}")));
-    }
-    Ok(TenantId::parse_federated(given)?)
+    let header = headers.get(TENANT_HEADER).map(HeaderValue::as_bytes);
+    Ok(parse_tenants(header.unwrap_or_default(), policy)?)
 }
 
 #[cfg(test)]
 mod tests {
-    use http::{HeaderValue, StatusCode};
+    use http::StatusCode;
 
     use super::*;
 

@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
+use clew_api::params::{parse_bool, parse_integer};
 use clew_coordinator::QueryConfig;
 use clew_model::time::{parse_duration, parse_timestamp};
 use clew_model::{TraceId, UnixNanos};
@@ -109,19 +110,14 @@ impl JaegerParams {
         let Some(name) = names.iter().find(|name| self.get(name).is_some()) else {
             return Ok(DEFAULT_LIMIT);
         };
-        let limit = self.parse(name, "use a number of traces", |text| text.parse().ok())?;
+        let limit =
+            self.parse(name, "use a number of traces", |text| parse_integer(name, text, 0..).ok())?;
         Ok(limit.filter(|limit| *limit > 0).unwrap_or(DEFAULT_LIMIT))
     }
 
     /// A boolean in any spelling that Go's parser accepts.
     pub(super) fn flag(&self, name: &str) -> Result<bool, ApiError> {
-        let flag = self.parse(name, "use true or false", |text| {
-            match text.to_ascii_lowercase().as_str() {
-                "1" | "t" | "true" => Some(true),
-                "0" | "f" | "false" => Some(false),
-                _ => None,
-            }
-        })?;
+        let flag = self.parse(name, "use true or false", |text| parse_bool(name, text).ok())?;
         Ok(flag.unwrap_or(false))
     }
 

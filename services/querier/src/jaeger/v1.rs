@@ -21,7 +21,7 @@ use super::params::{JaegerParams, parse_trace_id};
 use super::{find_trace, shown_service, stored_service};
 use crate::http::error::ApiError;
 use crate::http::response::{encoding_error, json, with_weight_header};
-use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch, saturating_nanos};
+use crate::trace_reader::{FetchedTrace, TraceReader, TraceSearch};
 
 pub(super) const TRACE_NOT_FOUND: &str = "trace not found";
 
@@ -174,7 +174,7 @@ pub(super) async fn dependencies(
     let longest = Some(reader.limits.metrics_range_max.0).filter(|longest| !longest.is_zero());
     let default = DEPENDENCIES_LOOKBACK.min(longest.unwrap_or(Duration::MAX));
     let lookback = parameters.duration_in_millis("lookback")?.unwrap_or(default);
-    let start = UnixNanos(end.0.saturating_sub(saturating_nanos(lookback)));
+    let start = end.saturating_sub(lookback);
     let PartialResult { mut value, missing } =
         list_links(reader, RequestRange { start, end }).await?;
     if let Some(service) = parameters.get("service") {
@@ -246,7 +246,7 @@ fn parse_range(
     let lookback = parameters.get("lookback").and_then(|text| parse_duration(text).ok());
     let start = match (parameters.time_in_micros("start")?, lookback) {
         (Some(start), _) => start,
-        (None, Some(lookback)) => UnixNanos(end.0.saturating_sub(saturating_nanos(lookback))),
+        (None, Some(lookback)) => end.saturating_sub(lookback),
         (None, None) => reader.default_range(end, SEARCH_LOOKBACK).start,
     };
     if end < start {

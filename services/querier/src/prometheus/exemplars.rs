@@ -9,8 +9,10 @@ use clew_coordinator::queries::exemplars::{
 };
 use clew_coordinator::request::metrics::MetricsParams;
 use clew_coordinator::{MissingSources, SeriesProgress};
+use clew_model::semconv::ENVIRONMENT_ATTRIBUTES;
 use clew_promql::{CONNECTOR_PREFIX, EvalGrid, LabelMatcher, MetricSchema, SeriesSelector};
-use clew_rollup::{ENVIRONMENT_ATTRIBUTES, id_pattern};
+use clew_rollup::id_pattern;
+use clew_traceql::conditions::{NAMESPACE_FIELD, SERVICE_FIELD};
 use clew_traceql::series::{Exemplar, StepSeries};
 use serde_json::{Value, json};
 
@@ -26,14 +28,12 @@ const SERVICE_GRAPH_PREFIX: &str = "traces_service_graph_request_";
 /// Approximate memory of an exemplar or of the labels of a series, as a JSON value and as text.
 const EXEMPLAR_BYTES: usize = 2 << 10;
 
-const SERVICE: &str = "resource.service.name";
-
 /// The exemplars of every series that a query reads.
 pub(super) async fn query_exemplars(
     api: &QuerierState,
     request: &PrometheusRequest,
 ) -> Result<PrometheusResponse, ApiError> {
-    let (start, end) = request.range(api.coordinator.now_millis())?;
+    let (start, end) = request.range(api.deps.clock.now_unix())?;
     let plan =
         api.coordinator.compile_promql(request.query()?.to_owned(), EvalGrid::instant(0)).await?;
     let (mut reservation, mut entries) = (clew_runtime::memory_budget::new_reservation(), 0);
@@ -81,7 +81,7 @@ fn to_traceql<'a>(
         name if name.starts_with(SPAN_METRICS_PREFIX) || is_connector => {
             (SPAN_METRICS_PREFIX, OPERATION)
         }
-        name if name.starts_with(SERVICE_GRAPH_PREFIX) => (SERVICE_GRAPH_PREFIX, SERVICE),
+        name if name.starts_with(SERVICE_GRAPH_PREFIX) => (SERVICE_GRAPH_PREFIX, SERVICE_FIELD),
         _ => return None,
     };
     let mut labels = BTreeMap::from([("__name__", selector.metric()?.to_owned())]);
@@ -91,20 +91,20 @@ fn to_traceql<'a>(
         match (prefix, label) {
             (_, "le" | "__name__") => continue,
             (SPAN_METRICS_PREFIX, _) if label == service_label => {
-                span_conditions.push(string_condition(SERVICE, condition))
+                span_conditions.push(string_condition(SERVICE_FIELD, condition))
             }
             (SERVICE_GRAPH_PREFIX, "server") => {
-                span_conditions.push(string_condition(SERVICE, condition))
+                span_conditions.push(string_condition(SERVICE_FIELD, condition))
             }
             (SPAN_METRICS_PREFIX, "service_namespace")
             | (SERVICE_GRAPH_PREFIX, "server_service_namespace") => {
-                span_conditions.push(string_condition("resource.service.namespace", condition));
+                span_conditions.push(string_condition(NAMESPACE_FIELD, condition));
             }
             (SERVICE_GRAPH_PREFIX, "client") => {
-                caller_conditions.push(string_condition(SERVICE, condition))
+                caller_conditions.push(string_condition(SERVICE_FIELD, condition))
             }
             (SERVICE_GRAPH_PREFIX, "client_service_namespace") => {
-                caller_conditions.push(string_condition("resource.service.namespace", condition));
+                caller_conditions.push(string_condition(NAMESPACE_FIELD, condition));
             }
             (SPAN_METRICS_PREFIX, "span_name") => {
                 span_conditions.push(string_condition("name", condition))
@@ -146,8 +146,8 @@ fn to_traceql<'a>(
 fn string_condition(field: &str, condition: LabelMatcher<'_>) -> String {
     match condition.value() {
         // An empty label means that there is none. Every span has a service.
-        "" if field != SERVICE && condition.operator() == "=" => format!("{field} = nil"),
-        "" if field != SERVICE && condition.operator() == "!=" => format!("{field} != nil"),
+        "" if field != SERVICE_FIELD && condition.operator() == "=" => format!("{field} = nil"),
+        "" if field != SERVICE_FIELD && condition.operator() == "!=" => format!("{field} != nil"),
         value => {
             let (operator, value) = match (condition.operator(), id_pattern(value)) {
                 ("=", Some(pattern)) if field == "name" => ("=~", pattern),

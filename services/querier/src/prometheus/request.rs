@@ -1,8 +1,9 @@
 //! Parses requests, from both the URL and a form in the body.
 
 use axum::extract::Request;
+use clew_api::params::{DEFAULT_LOOKBACK, TimeBounds, TimeRange};
 use clew_coordinator::{QueryConfig, TenantLimit};
-use clew_model::TenantId;
+use clew_model::{TenantId, UnixNanos};
 use clew_promql::EvalGrid;
 use clew_rollup::RollupSelection;
 use clew_runtime::units::HumanDuration;
@@ -12,7 +13,6 @@ use crate::config::QuerierConfig;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::http::tenant::request_tenants;
-use crate::http::time_params::{self, time};
 
 /// Maximum size of a form. Each byte of a query may be encoded as three.
 const FORM_BYTES_MAX: usize = 1 << 20;
@@ -22,9 +22,6 @@ const STEPS_MAX: usize = 11_000;
 
 /// Maximum number of selectors in a request for a list.
 const SELECTORS_MAX: usize = 100;
-
-/// How far back a list goes by default, in milliseconds.
-const LIST_LOOKBACK: i64 = 3_600_000;
 
 const MILLI: u64 = 1_000_000;
 
@@ -81,20 +78,22 @@ impl PrometheusRequest {
     }
 
     /// The time of an instant query.
-    pub(super) fn instant(&self, now: i64) -> Result<EvalGrid, ApiError> {
-        Ok(EvalGrid::instant(self.time("time")?.unwrap_or(now)))
+    pub(super) fn instant(&self, now: UnixNanos) -> Result<EvalGrid, ApiError> {
+        let time = self.parameters.time("time")?.map_or(now, |time| time.resolve(now));
+        Ok(EvalGrid::instant(to_millis(time)))
     }
 
     /// The times of a range query.
-    pub(super) fn steps(&self) -> Result<EvalGrid, ApiError> {
-        let needed = |name: &'static str| {
-            self.time(name)?
+    pub(super) fn steps(&self, now: UnixNanos) -> Result<EvalGrid, ApiError> {
+        let needed = |name: &str, time: Option<UnixNanos>| {
+            time.map(to_millis)
                 .ok_or_else(|| ApiError::bad_request(format!("missing parameter: {name}")))
         };
-        let (start, end) = (needed("start")?, needed("end")?);
-        let step = time_params::step(&self.parameters)?;
+        let TimeBounds { start, end } = self.parameters.time_range()?.bounds(now);
+        let (start, end) = (needed("start", start)?, needed("end", end)?);
+        let step = self.parameters.step()?;
         let step =
-            step.and_then(|nanos| i64::try_from(nanos / MILLI).ok()).filter(|step| *step > 0);
+            step.and_then(|step| i64::try_from(step.as_millis()).ok()).filter(|step| *step > 0);
         let step = step.ok_or_else(|| {
             ApiError::bad_request(
                 "invalid step: use seconds or a duration of at least 1ms, such as 1m",
@@ -113,9 +112,9 @@ impl PrometheusRequest {
     }
 
     /// The time range of a list or of exemplars.
-    pub(super) fn range(&self, now: i64) -> Result<(i64, i64), ApiError> {
-        let end = self.time("end")?.unwrap_or(now);
-        let start = self.time("start")?.unwrap_or(end.saturating_sub(LIST_LOOKBACK));
+    pub(super) fn range(&self, now: UnixNanos) -> Result<(i64, i64), ApiError> {
+        let TimeRange { start, end } = self.parameters.time_range()?.resolve(now, DEFAULT_LOOKBACK);
+        let (start, end) = (to_millis(start), to_millis(end));
         match start <= end {
             true => Ok((start, end)),
             false => Err(ApiError::bad_request("invalid end: must not be before start")),
@@ -160,24 +159,12 @@ impl PrometheusRequest {
 
     /// Maximum length of the list, or `None` for all.
     pub(super) fn limit(&self) -> Result<Option<usize>, ApiError> {
-        let Some(text) = self.parameters.get("limit") else { return Ok(None) };
-        match text.parse() {
-            Ok(0) => Ok(None),
-            Ok(limit) => Ok(Some(limit)),
-            Err(_) => {
-                let text = text.escape_debug();
-                Err(ApiError::bad_request(format!(
-                    "invalid limit: \"{text}\"; use a number that is not negative"
-                )))
-            }
-        }
+        Ok(self.parameters.integer("limit", 0..)?.filter(|limit| *limit > 0))
     }
+}
 
-    /// A time in milliseconds since 1970.
-    fn time(&self, name: &str) -> Result<Option<i64>, ApiError> {
-        let nanos = time(&self.parameters, name)?;
-        Ok(nanos.map(|nanos| i64::try_from(nanos / MILLI).unwrap_or(i64::MAX)))
-    }
+fn to_millis(time: UnixNanos) -> i64 {
+    i64::try_from(time.0 / MILLI).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]
@@ -196,14 +183,15 @@ mod tests {
     async fn form_parameters_override_the_url() {
         let request = parse("query=b&time=5", "query=a%2Bb&match[]=x&match%5B%5D=y").await;
         assert_eq!(request.query().unwrap(), "a+b");
-        assert_eq!(request.instant(0).unwrap(), EvalGrid::instant(5_000));
+        assert_eq!(request.instant(UnixNanos(0)).unwrap(), EvalGrid::instant(5_000));
         assert_eq!(request.selectors().unwrap().len(), 2);
         assert_eq!(request.limit().unwrap(), None);
     }
 
     #[tokio::test]
     async fn steps_are_bounded() {
-        let steps = async |text: &str| parse(text, "").await.steps().map(|grid| grid.count());
+        let steps =
+            async |text: &str| parse(text, "").await.steps(UnixNanos(0)).map(|grid| grid.count());
         assert_eq!(steps("start=0.5&end=60.5&step=15").await.unwrap(), 5);
         assert_eq!(steps("start=0&end=3600&step=1m").await.unwrap(), 61);
         for (query, part) in [

@@ -1,16 +1,15 @@
 //! Parses the parameters of a metrics query.
 
+use clew_api::params::{DEFAULT_LOOKBACK, TimeRange};
 use clew_coordinator::QueryConfig;
-use clew_coordinator::request::metrics::{
-    DEFAULT_RANGE, MetricsParams, MetricsRequest, check_range,
-};
+use clew_coordinator::request::metrics::{MetricsParams, MetricsRequest};
 use clew_model::UnixNanos;
 use clew_proto::tempopb;
 
 use super::params::parse_expression;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
-use crate::http::time_params::{self, time};
+use crate::trace_reader::saturating_nanos;
 
 /// Parses a request for series or, with `instant`, for one value over the whole range.
 pub(crate) fn parse_metrics(
@@ -24,9 +23,9 @@ pub(crate) fn parse_metrics(
         query: parse_expression(parameters, &["q", "query"], limits)?.unwrap_or_default(),
         start: Some(start),
         end: Some(end),
-        step: if instant { None } else { time_params::step(parameters)? },
-        exemplars: if instant { 0 } else { number(parameters, "exemplars")? },
-        series: number(parameters, "maxSeries")?,
+        step: if instant { None } else { parameters.step()?.map(saturating_nanos) },
+        exemplars: if instant { 0 } else { parameters.integer("exemplars", 0..)?.unwrap_or(0) },
+        series: parameters.integer("maxSeries", 0..)?.unwrap_or(0),
         instant,
     };
     Ok(request.check(limits, now)?)
@@ -72,35 +71,9 @@ fn unless_zero(number: u64) -> Option<u64> {
 }
 
 /// The time range of a query. The default is the last hour.
-pub(crate) fn range(
-    parameters: &QueryParams,
-    limits: &QueryConfig,
-    now: UnixNanos,
-) -> Result<(u64, u64), ApiError> {
-    let (start, end) = parse_bounds(parameters, now)?;
-    check_range(start, end, limits)?;
-    Ok((start, end))
-}
-
 fn parse_bounds(parameters: &QueryParams, now: UnixNanos) -> Result<(u64, u64), ApiError> {
-    let end = time(parameters, "end")?.unwrap_or(now.0);
-    let start = match time(parameters, "start")? {
-        Some(start) => start,
-        None => {
-            end.saturating_sub(time_params::duration(parameters, "since")?.unwrap_or(DEFAULT_RANGE))
-        }
-    };
-    Ok((start, end))
-}
-
-fn number(parameters: &QueryParams, name: &str) -> Result<u32, ApiError> {
-    let Some(text) = parameters.get(name) else { return Ok(0) };
-    text.parse().map_err(|_| {
-        ApiError::bad_request(format!(
-            "invalid {name}: \"{}\"; use a number that is not negative",
-            text.escape_debug()
-        ))
-    })
+    let TimeRange { start, end } = parameters.time_range()?.resolve(now, DEFAULT_LOOKBACK);
+    Ok((start.0, end.0))
 }
 
 #[cfg(test)]
@@ -174,13 +147,14 @@ mod tests {
     #[test]
     fn times_come_in_many_forms() {
         for (text, nanos) in [
+            ("now-1m", NOW.0 - 60 * SECOND),
             ("100", 100 * SECOND),
             ("100.5", 100 * SECOND + SECOND / 2),
             ("100000000001", 100_000_000_001),
             ("1970-01-01T00:01:40Z", 100 * SECOND),
         ] {
-            let found = time(&QueryParams::from_pairs([("t", text.to_owned())]), "t").unwrap();
-            assert_eq!(found, Some(nanos), "{text}");
+            let found = parse_bounds(&QueryParams::from_pairs([("start", text.to_owned())]), NOW);
+            assert_eq!(found, Ok((nanos, NOW.0)), "{text}");
         }
         let default = parse("q={}|rate()").unwrap();
         assert_eq!(default.grid.until(), NOW.0.next_multiple_of(15 * SECOND));

@@ -5,6 +5,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use clew_api::params::TimeExpr;
 use clew_coordinator::request::SearchRequest;
 use clew_model::{TraceId, UnixNanos};
 use clew_query::{SearchAfter, SearchPage, SortField, SortOrder};
@@ -52,9 +53,13 @@ impl PageParams {
         })
     }
 
-    /// The time that a relative range ends at: `now`, or that of the first page.
-    pub(super) fn range_end(&self, now: UnixNanos) -> UnixNanos {
-        self.cursor.map_or(now, |cursor| cursor.range_end)
+    /// The time that a range with this `end` counts back from: `now`, or that of the first page.
+    pub(super) fn first_page_time(&self, end: Option<TimeExpr>, now: UnixNanos) -> UnixNanos {
+        match (self.cursor, end) {
+            (None, _) => now,
+            (Some(cursor), Some(TimeExpr::Ago(age))) => cursor.range_end.saturating_add(age),
+            (Some(cursor), _) => cursor.range_end,
+        }
     }
 
     /// The page of `request`, or `None` if it has none of the parameters.

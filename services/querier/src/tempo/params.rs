@@ -2,7 +2,9 @@
 //! 400 that names the parameter.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
+use clew_api::params::{ParamError, TimeBounds, TimeExpr, TimeRangeParams};
 use clew_coordinator::request::metrics::check_length;
 use clew_coordinator::request::{
     RequestRange, SearchRequest, TagNamesQuery, TagScope, TagValuesQuery,
@@ -18,7 +20,7 @@ use super::paging::{PageParams, is_page_parameter};
 use super::tag_path::TagInPath;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
-use crate::http::time_params::{duration, plausible_time};
+use crate::trace_reader::saturating_nanos;
 
 /// Parameters of a search that are never interpreted as tags.
 const RESERVED: [&str; 10] = [
@@ -45,8 +47,17 @@ pub(crate) fn parse_trace_id(segment: &str) -> Result<TraceId, ApiError> {
 /// The time range of a look-up by ID. It is only a hint, so either end may be missing.
 pub(crate) fn parse_trace_range(
     parameters: &QueryParams,
+    now: UnixNanos,
 ) -> Result<Option<RequestRange>, ApiError> {
-    let (start, end) = (plausible_time(parameters, "start")?, plausible_time(parameters, "end")?);
+    resolve_trace_range(parse_ends(parameters)?, now)
+}
+
+pub(crate) fn resolve_trace_range(
+    ends: TimeRangeParams,
+    now: UnixNanos,
+) -> Result<Option<RequestRange>, ApiError> {
+    let TimeBounds { start, end } = ends.bounds(now);
+    let (start, end) = (start.map(|start| start.0), end.map(|end| end.0));
     if let (Some(start), Some(end)) = (start, end)
         && end <= start
     {
@@ -71,7 +82,7 @@ pub(crate) fn parse_prune(
         return Ok(None);
     }
     // Without the hierarchy, the number of ancestors is not even parsed.
-    let up = match parse_bool(parameters, "keep_hierarchy")? {
+    let up = match parameters.flag("keep_hierarchy")? {
         true => parse_depth(parameters, "ancestor_depth", None)?,
         false => Some(0),
     };
@@ -84,21 +95,7 @@ pub(crate) fn parse_prune(
 
 /// Whether the response should explain how the search ran.
 pub(crate) fn parse_explain(parameters: &QueryParams) -> Result<bool, ApiError> {
-    parse_bool(parameters, "explain")
-}
-
-/// A boolean in any spelling that Go's parser accepts.
-pub(crate) fn parse_bool(parameters: &QueryParams, name: &str) -> Result<bool, ApiError> {
-    match parameters.get(name) {
-        None | Some("0" | "f" | "F" | "false" | "FALSE" | "False") => Ok(false),
-        Some("1" | "t" | "T" | "true" | "TRUE" | "True") => Ok(true),
-        Some(text) => {
-            let text = text.escape_debug();
-            Err(ApiError::bad_request(format!(
-                "invalid {name}: \"{text}\" is neither true nor false"
-            )))
-        }
-    }
+    parameters.flag("explain")
 }
 
 /// A number of generations, where -1 means all.
@@ -107,12 +104,9 @@ fn parse_depth(
     name: &str,
     default: Option<u32>,
 ) -> Result<Option<u32>, ApiError> {
-    match parse_integer(parameters, name)? {
+    match parameters.integer(name, -1i64..)? {
         None => Ok(default),
         Some(-1) => Ok(None),
-        Some(hops) if hops < -1 => {
-            Err(ApiError::bad_request(format!("invalid {name}: must be at least -1, found {hops}")))
-        }
         Some(hops) => Ok(Some(u32::try_from(hops).unwrap_or(u32::MAX))),
     }
 }
@@ -126,26 +120,21 @@ pub(crate) fn parse_search(
     let tags = search_tags(parameters, query.is_some())?;
     let is_tag = |name: &str| parameters.get("tags").is_none() && tags.contains_key(name);
     let page = PageParams::parse(parameters, is_tag)?;
-    let now = page.range_end(now);
+    let range = parse_search_range(parameters)?;
     let mut request = SearchRequest {
         tags,
         query: query.unwrap_or_default(),
-        min_duration_nanos: duration(parameters, "minDuration")?.unwrap_or(0),
-        max_duration_nanos: duration(parameters, "maxDuration")?.unwrap_or(0),
-        range: match duration(parameters, "since")? {
-            Some(since) => {
-                Some(RequestRange { start: UnixNanos(now.0.saturating_sub(since)), end: now })
-            }
-            None => time_range(parameters)?,
-        },
-        limit: match parse_integer(parameters, "limit")? {
+        min_duration_nanos: parameters.duration("minDuration")?.map_or(0, saturating_nanos),
+        max_duration_nanos: parameters.duration("maxDuration")?.map_or(0, saturating_nanos),
+        range: resolve_range(range, page.first_page_time(range.end, now))?,
+        limit: match parameters.integer::<i64>("limit", ..)? {
             None => limits.default_limit,
             Some(limit) if limit <= 0 => {
                 return Err(ApiError::bad_request("invalid limit: must be a positive number"));
             }
             Some(limit) => u32::try_from(limit).unwrap_or(u32::MAX),
         },
-        spans_per_spanset: match parse_integer(parameters, "spss")? {
+        spans_per_spanset: match parameters.integer::<i64>("spss", ..)? {
             // Tempo's command line sends zero for "not set".
             None | Some(0) => limits.default_spans_per_spanset,
             Some(spss) => u32::try_from(spss).map_err(|_| {
@@ -294,11 +283,12 @@ fn parse_scope(name: &str) -> Result<TagScope, ApiError> {
 pub(crate) fn parse_tag_names(
     parameters: &QueryParams,
     limits: &QueryConfig,
+    now: UnixNanos,
 ) -> Result<TagNamesQuery, ApiError> {
     Ok(TagNamesQuery {
         scope: parse_scope(parameters.get("scope").unwrap_or_default())?,
         query: parse_expression(parameters, &["q"], limits)?.unwrap_or_default(),
-        range: time_range(parameters)?,
+        range: resolve_range(parse_search_range(parameters)?, now)?,
         limit: parse_lenient_limit(parameters, "limit"),
     })
 }
@@ -307,12 +297,13 @@ pub(crate) fn parse_tag_values(
     parameters: &QueryParams,
     TagInPath { tag, decoded_again }: TagInPath,
     limits: &QueryConfig,
+    now: UnixNanos,
 ) -> Result<TagValuesQuery, ApiError> {
     Ok(TagValuesQuery {
         tag,
         decoded_again,
         query: parse_expression(parameters, &["q"], limits)?.unwrap_or_default(),
-        range: time_range(parameters)?,
+        range: resolve_range(parse_search_range(parameters)?, now)?,
         limit: parse_lenient_limit(parameters, "limit"),
     })
 }
@@ -328,29 +319,63 @@ pub(crate) fn parse_expression(
     Ok(Some(text.to_owned()))
 }
 
-fn time_range(parameters: &QueryParams) -> Result<Option<RequestRange>, ApiError> {
-    let start = plausible_time(parameters, "start")?.unwrap_or(0);
-    range_in_nanos(start, plausible_time(parameters, "end")?.unwrap_or(0))
+/// `start` and `end`. Like Tempo, this refuses times whose seconds do not fit into 32 bits.
+pub(crate) fn parse_ends(parameters: &QueryParams) -> Result<TimeRangeParams, ApiError> {
+    let parse = |name: &str, text: &str| match TimeExpr::parse_plausible(name, text)? {
+        TimeExpr::At(time) if u32::try_from(time.as_seconds()).is_err() => {
+            Err(ParamError::invalid(name, text, TimeExpr::ADVICE))
+        }
+        time => Ok(time),
+    };
+    let (start, end) =
+        (parameters.parse_with("start", parse)?, parameters.parse_with("end", parse)?);
+    Ok(TimeRangeParams { start, end, since: None })
+}
+
+/// The time range of a search. As in Tempo, 0 means "not set".
+pub(crate) fn parse_search_range(parameters: &QueryParams) -> Result<TimeRangeParams, ApiError> {
+    const NOW: TimeExpr = TimeExpr::Ago(Duration::ZERO);
+    let since = parameters.duration("since")?;
+    // Clients rely on `since` to override a range that they also send.
+    let is_overridden = since.is_some() && parameters.get("start").is_some();
+    let given = if is_overridden { TimeRangeParams::default() } else { parse_ends(parameters)? };
+    let [start, end] = [given.start, given.end]
+        .map(|time| time.filter(|time| *time != TimeExpr::At(UnixNanos(0))));
+    // Tempo refuses an absolute start without an end.
+    let ends_now = since.is_some() || start.is_some_and(TimeExpr::is_relative);
+    Ok(TimeRangeParams { start, end: end.or(ends_now.then_some(NOW)), since })
+}
+
+/// `None` stands for all data.
+fn resolve_range(given: TimeRangeParams, now: UnixNanos) -> Result<Option<RequestRange>, ApiError> {
+    let range = closed_range(given.bounds(now))?;
+    Ok(if matches!(given.end, Some(TimeExpr::Ago(_))) {
+        range
+    } else {
+        range.map(with_last_second)
+    })
 }
 
 fn range_in_seconds(start: u32, end: u32) -> Result<Option<RequestRange>, ApiError> {
-    range_in_nanos(u64::from(start) * SECOND, u64::from(end) * SECOND)
+    let [start, end] =
+        [start, end].map(|time| (time != 0).then(|| UnixNanos::from_seconds(time.into())));
+    Ok(closed_range(TimeBounds { start, end })?.map(with_last_second))
 }
 
-/// Either both ends are set or none, where 0 for both means none.
-fn range_in_nanos(start: u64, end: u64) -> Result<Option<RequestRange>, ApiError> {
-    if start == 0 && end == 0 {
-        return Ok(None);
-    }
-    if start == 0 || end == 0 {
-        return Err(ApiError::bad_request(
+/// Either both ends are set or none.
+fn closed_range(bounds: TimeBounds) -> Result<Option<RequestRange>, ApiError> {
+    match (bounds.start, bounds.end) {
+        (None, None) => Ok(None),
+        (Some(start), Some(end)) if end < start => Err(reversed_range(start.0, end.0)),
+        (Some(start), Some(end)) => Ok(Some(RequestRange { start, end })),
+        _ => Err(ApiError::bad_request(
             "please provide non-zero values for http parameters start and end",
-        ));
+        )),
     }
-    if end < start {
-        return Err(reversed_range(start, end));
-    }
-    Ok(Some(RequestRange { start: UnixNanos(start), end: inclusive_end(end) }))
+}
+
+fn with_last_second(range: RequestRange) -> RequestRange {
+    RequestRange { end: inclusive_end(range.end.0), ..range }
 }
 
 fn reversed_range(start: u64, end: u64) -> ApiError {
@@ -365,20 +390,9 @@ fn inclusive_end(end: u64) -> UnixNanos {
     UnixNanos(if end.is_multiple_of(SECOND) { end.saturating_add(SECOND - 1) } else { end })
 }
 
-fn parse_integer(parameters: &QueryParams, name: &str) -> Result<Option<i64>, ApiError> {
-    let Some(text) = parameters.get(name) else { return Ok(None) };
-    let number = text.parse().map_err(|_| {
-        ApiError::bad_request(format!(
-            "invalid {name}: \"{}\" is not an integer",
-            text.escape_debug()
-        ))
-    })?;
-    Ok(Some(number))
-}
-
 /// Numbers in tag requests are parsed leniently: invalid text means no limit.
 fn parse_lenient_limit(parameters: &QueryParams, name: &str) -> u32 {
-    parameters.get(name).and_then(|text| text.parse().ok()).unwrap_or(0)
+    parameters.integer(name, 0..).ok().flatten().unwrap_or(0)
 }
 
 #[cfg(test)]
@@ -413,6 +427,8 @@ mod tests {
         assert_eq!((range.start.0, range.end.0), (1_500 * MILLI, 2_250 * MILLI));
         let since = parse("since=1h").unwrap().range.unwrap();
         assert_eq!((since.start.as_seconds(), since.end), (1_000_000 - 3_600, NOW));
+        assert_eq!(parse("start=now-1h").unwrap().range, Some(since));
+        assert_eq!(parse("since=10s&end=20"), parse("start=10&end=20"));
     }
 
     #[test]
@@ -520,7 +536,8 @@ mod tests {
     #[test]
     fn tag_requests_are_read() {
         let limits = QueryConfig::default();
-        let parse = |query: &str| parse_tag_names(&QueryParams::parse(query).unwrap(), &limits);
+        let parse =
+            |query: &str| parse_tag_names(&QueryParams::parse(query).unwrap(), &limits, NOW);
         let found = parse("scope=span&limit=x&q=%7B&start=1&end=2").unwrap();
         assert_eq!((found.scope, found.limit, found.query.as_str()), (TagScope::Span, 0, "{"));
         assert_eq!(parse("scope=none").unwrap().scope, TagScope::All);
@@ -534,13 +551,13 @@ mod tests {
             assert!(error.message.contains(part), "{query}: {}", error.message);
         }
         let tag = TagInPath { tag: ".a".to_owned(), decoded_again: None };
-        let values = parse_tag_values(&QueryParams::parse("limit=5").unwrap(), tag, &limits);
+        let values = parse_tag_values(&QueryParams::parse("limit=5").unwrap(), tag, &limits, NOW);
         assert_eq!(values.unwrap().limit, 5);
     }
 
     #[test]
     fn a_trace_range_is_a_hint_that_must_not_be_empty() {
-        let parse = |query: &str| parse_trace_range(&QueryParams::parse(query).unwrap());
+        let parse = |query: &str| parse_trace_range(&QueryParams::parse(query).unwrap(), NOW);
         assert_eq!(parse("").unwrap(), None);
         assert_eq!(parse("start=5").unwrap().unwrap().start.as_seconds(), 5);
         assert_eq!(parse("end=5").unwrap().unwrap().start.as_seconds(), 0);

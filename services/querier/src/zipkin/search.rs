@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clew_coordinator::request::RequestRange;
 use clew_model::UnixNanos;
+use clew_traceql::conditions::escape_regex;
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, SpanStatus, Static};
 use clew_zipkin::keys;
 
@@ -44,7 +45,7 @@ impl ZipkinSearch {
             return Err(ApiError::bad_request(message));
         }
         conditions.extend(terms.iter().chain(&parse_durations(params)?).map(ToString::to_string));
-        let limit = parse_positive(params, "limit")?.unwrap_or(LIMIT_DEFAULT);
+        let limit = params.integer("limit", 1u64..)?.unwrap_or(LIMIT_DEFAULT);
         Ok(ZipkinSearch { conditions, limit: u32::try_from(limit).unwrap_or(u32::MAX) })
     }
 
@@ -70,10 +71,10 @@ pub(super) fn parse_range(
 ) -> Result<RequestRange, ApiError> {
     let to_nanos = |millis: u64| millis.saturating_mul(1_000_000);
     let now = reader.api.deps.clock.now_unix();
-    let end = parse_positive(params, "endTs")?.map_or(now, |millis| UnixNanos(to_nanos(millis)));
-    Ok(match parse_positive(params, "lookback")? {
+    let end = params.integer("endTs", 1u64..)?.map_or(now, |millis| UnixNanos(to_nanos(millis)));
+    Ok(match params.integer("lookback", 1u64..)? {
         Some(millis) => {
-            RequestRange { start: UnixNanos(end.0.saturating_sub(to_nanos(millis))), end }
+            RequestRange { start: end.saturating_sub(Duration::from_millis(millis)), end }
         }
         None => reader.default_range(end, LOOKBACK_DEFAULT),
     })
@@ -118,7 +119,7 @@ fn parse_durations(params: &QueryParams) -> Result<Option<FieldExpr>, ApiError> 
         let nanos = i64::try_from(micros.saturating_mul(1_000)).unwrap_or(i64::MAX);
         compare(intrinsic(Intrinsic::Duration), op, Static::Duration(nanos))
     };
-    match (parse_positive(params, "minDuration")?, parse_positive(params, "maxDuration")?) {
+    match (params.integer("minDuration", 1u64..)?, params.integer("maxDuration", 1u64..)?) {
         (None, None) => Ok(None),
         (None, Some(_)) => Err(ApiError::bad_request("maxDuration is only valid with minDuration")),
         (Some(min), Some(max)) if max < min => {
@@ -132,21 +133,8 @@ fn parse_durations(params: &QueryParams) -> Result<Option<FieldExpr>, ApiError> 
     }
 }
 
-fn parse_positive(params: &QueryParams, name: &str) -> Result<Option<u64>, ApiError> {
-    let parse = |text: &str| {
-        text.trim().parse().ok().filter(|number| *number > 0).ok_or_else(|| {
-            ApiError::bad_request(format!("invalid {name}: use a whole number greater than 0"))
-        })
-    };
-    params.get(name).map(parse).transpose()
-}
-
 /// Zipkin stores names in lower case, so its users ask for that.
 fn equals_in_any_case(field: &FieldRef, text: &str) -> String {
-    let mut pattern = "(?i)".to_owned();
-    for character in text.chars() {
-        pattern.extend(r"\.+*?()|[]{}^$".contains(character).then_some('\\'));
-        pattern.push(character);
-    }
+    let pattern = format!("(?i){}", escape_regex(text));
     format!("{field} =~ {}", FieldExpr::Literal(Static::string(&pattern)))
 }
