@@ -1,8 +1,8 @@
 //! What was skipped, counted by reason.
 
-use std::fmt::{self, Display};
+use std::fmt::Display;
 
-use serde::{Deserialize, Serialize};
+pub use clew_api::import::ImportProblem;
 
 /// The longest message, in characters. Messages quote the input.
 const MESSAGE_CHARS_MAX: usize = 500;
@@ -10,35 +10,15 @@ const MESSAGE_CHARS_MAX: usize = 500;
 /// Further reasons are counted with the last one. Only a server could name so many.
 const REASONS_MAX: usize = 32;
 
-/// All occurrences of one kind of problem.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ImportProblem {
-    /// A stable name, such as `invalid_trace_id`.
-    pub reason: String,
-    /// How often it occurred.
-    pub count: u64,
-    /// The spans that are lost. 0 if they cannot be counted.
-    pub spans: u64,
-    /// Describes the first occurrence.
-    pub message: String,
-}
+/// Problems in the order of their first occurrence.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ImportProblems(Vec<ImportProblem>);
 
-impl Display for ImportProblem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let ImportProblem { count, spans, message, .. } = self;
-        match (spans, count) {
-            (0, 0 | 1) => f.write_str(message),
-            (0, _) => write!(f, "{message} (and {} more like it)", count - 1),
-            (1, _) => write!(f, "1 span: {message}"),
-            (_, 1) => write!(f, "{spans} spans: {message}"),
-            _ => write!(f, "{spans} spans, the first: {message}"),
-        }
+impl From<Vec<ImportProblem>> for ImportProblems {
+    fn from(problems: Vec<ImportProblem>) -> ImportProblems {
+        ImportProblems(problems)
     }
 }
-
-/// Problems in the order of their first occurrence.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ImportProblems(Vec<ImportProblem>);
 
 impl ImportProblems {
     /// Counts an occurrence that loses `spans` spans.

@@ -4,9 +4,7 @@
 mod post;
 
 use async_trait::async_trait;
-use clew_tools::http_client;
-use reqwest::redirect::Policy;
-use tokio::sync::OnceCell;
+use clew_client::http::{LazyClient, send};
 
 pub(crate) use self::post::ReqwestClient;
 
@@ -25,15 +23,13 @@ pub(crate) trait FileFetcher: Send + Sync {
 
 /// Fetches files over HTTP and HTTPS. Redirects are errors.
 #[derive(Debug, Default)]
-pub(crate) struct HttpFileFetcher(OnceCell<reqwest::Client>);
+pub(crate) struct HttpFileFetcher(LazyClient);
 
 #[async_trait]
 impl FileFetcher for HttpFileFetcher {
     async fn get(&self, url: &reqwest::Url) -> Result<Vec<u8>, String> {
-        let made = async || reqwest::Client::builder().redirect(Policy::none()).build();
-        let client =
-            self.0.get_or_try_init(made).await.map_err(|error| http_client::causes(&error))?;
-        let response = http_client::send(client.get(url.clone()), FILE_BYTES_MAX).await?;
+        let client = self.0.get().await?;
+        let response = send(client.get(url.clone()), FILE_BYTES_MAX).await?;
         if response.status == 200 {
             Ok(response.body)
         } else {

@@ -15,19 +15,22 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode, Uri};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use clew_api::import::ImportResponse;
+use clew_api::params::parse_bool;
+use clew_client::http::{LazyClient, causes};
+use clew_client::import::{
+    BatchSender, PushFailure, PushResponse, PushTransport, RetryLimits, describe_file,
+    describe_totals, find_interval, import_file,
+};
 use clew_import::{ImportLimits, TimeShift};
+use clew_model::TENANT_HEADER;
 use clew_runtime::fair_semaphore::{FairPermit, FairSemaphore};
 use clew_runtime::{Clock, TaskSpawner};
-use clew_tools::http_client::causes;
-use clew_tools::import::{
-    BatchSender, PushFailure, PushResponse, PushTransport, RetryLimits, find_interval, import_file,
-    report_json, summary_json,
-};
 use clew_wiring::Config;
 use futures::StreamExt as _;
-use reqwest::redirect::Policy;
-use tokio::sync::OnceCell;
 use tower::ServiceExt as _;
+
+use crate::status::json_response;
 
 /// A file is kept in memory, because shifting its timestamps reads it twice.
 const BODY_BYTES_MAX: usize = 64 << 20;
@@ -53,8 +56,6 @@ const RETRY_LIMITS: RetryLimits =
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
-const TENANT_HEADER: &str = "x-scope-orgid";
-
 /// What the distributor needs to know about the caller.
 static FORWARDED_HEADERS: [HeaderName; 2] = [AUTHORIZATION, HeaderName::from_static(TENANT_HEADER)];
 
@@ -71,7 +72,7 @@ pub(crate) struct ImportService {
 
 enum DistributorRoute {
     Local(Router),
-    Remote { url: String, client: OnceCell<reqwest::Client> },
+    Remote { url: String, client: LazyClient },
 }
 
 impl ImportService {
@@ -80,7 +81,7 @@ impl ImportService {
         let remote = config.querier.import_otlp_url.trim_end_matches('/');
         let remote = (!remote.is_empty()).then(|| DistributorRoute::Remote {
             url: format!("{}/v1/traces", remote.trim_end_matches("/v1/traces")),
-            client: OnceCell::new(),
+            client: LazyClient::default(),
         });
         ImportService {
             is_enabled: config.querier.import_enabled,
@@ -136,11 +137,11 @@ impl ImportService {
             }
             failure
         })?;
-        let mut json = summary_json(summary, shift);
-        for (key, value) in report_json(&report).as_object().into_iter().flatten() {
-            json[key] = value.clone();
-        }
-        Ok(([(CONTENT_TYPE, "application/json")], json.to_string()).into_response())
+        let response = ImportResponse {
+            totals: describe_totals(summary, shift),
+            file: describe_file(&report),
+        };
+        Ok(json_response(&response))
     }
 
     async fn admit(
@@ -221,13 +222,9 @@ fn parse_shift(uri: &Uri) -> Result<bool, PushFailure> {
     let Query(parameters) = Query::<Vec<(String, String)>>::try_from_uri(uri)
         .map_err(|error| invalid(error.body_text()))?;
     // A misspelled name must not import the spans at the wrong time.
-    parameters.iter().try_fold(false, |_, (name, value)| match &*value.to_ascii_lowercase() {
-        _ if name != "shift_to_now" => {
-            Err(invalid(format!("unknown parameter {name:?}: there is only shift_to_now")))
-        }
-        "true" | "1" => Ok(true),
-        "false" | "0" => Ok(false),
-        _ => Err(invalid(format!("invalid shift_to_now {value:?}: use true or false"))),
+    parameters.iter().try_fold(false, |_, (name, value)| match name.as_str() {
+        "shift_to_now" => parse_bool(name, value).map_err(|error| invalid(error.to_string())),
+        _ => Err(invalid(format!("unknown parameter {name:?}: there is only shift_to_now"))),
     })
 }
 
@@ -270,8 +267,7 @@ impl PushTransport for DistributorTransport<'_> {
         let failed = |error: &dyn std::error::Error| PushFailure::without_response(causes(error));
         match self.distributor {
             DistributorRoute::Remote { url, client } => {
-                let build = async || reqwest::Client::builder().redirect(Policy::none()).build();
-                let client = client.get_or_try_init(build).await.map_err(|error| failed(&error))?;
+                let client = client.get().await.map_err(PushFailure::without_response)?;
                 PushResponse::fetch(client.post(url).headers(self.headers.clone()), body).await
             }
             DistributorRoute::Local(router) => {

@@ -9,7 +9,7 @@ use clew_catalog::{NodeState, RoleSet, SharedTopology, Topology};
 use clew_net::rpc::Channel;
 use clew_proto::metastore::v1::StatusResponse;
 use clew_runtime::{Clock, MetricsRegistry, StopToken};
-use clew_tools::cluster;
+use clew_status::{cluster, fetch_status};
 use clew_wiring::{Config, Role};
 use prometheus::{IntGauge, IntGaugeVec};
 use tokio::sync::watch;
@@ -131,9 +131,8 @@ impl ClusterGaugeUpdater {
     /// Keeps the gauges up to date until `stop`.
     pub(crate) async fn publish(self, gauges: ClusterGauges, clock: Clock, stop: StopToken) {
         loop {
-            let response = clock
-                .timeout(RESPONSE_TIMEOUT, cluster::fetch_status(self.metastore.clone()))
-                .await;
+            let response =
+                clock.timeout(RESPONSE_TIMEOUT, fetch_status(self.metastore.clone())).await;
             let cluster_status =
                 response.and_then(Result::ok).filter(|a| a.leader == self.own_addr);
             let topology = self.topology.borrow().clone();

@@ -2,7 +2,6 @@
 //! the ports for OTLP and for queries.
 
 use axum::Router;
-use clew_net::http_server::Listener;
 use clew_net::tls::TlsCredentials;
 use clew_querier::JaegerUi;
 use clew_runtime::Deps;
@@ -10,7 +9,7 @@ use clew_wiring::{Config, PublicServices, Role, ShutdownStages};
 
 use crate::access::{AccessControl, PortKind};
 use crate::jaeger_udp::JaegerUdpListener;
-use crate::serve::{ServeError, bind, ingest_limits, serve};
+use crate::serve::{NamedListener, ServeError, bind, ingest_limits, serve};
 use crate::zipkin_port;
 
 /// A port that the settings open in this process.
@@ -38,7 +37,7 @@ pub(crate) fn enabled_ports(config: &Config) -> impl Iterator<Item = ProtocolPor
 
 /// The bound sockets of [`enabled_ports`], and those for Jaeger's datagrams.
 pub(crate) struct ProtocolListeners {
-    listeners: Vec<(PortKind, Listener)>,
+    listeners: Vec<(PortKind, NamedListener)>,
     udp: Vec<JaegerUdpListener>,
     /// Read when the ports are bound, so that a wrong directory fails the start at once.
     jaeger_ui: Option<JaegerUi>,

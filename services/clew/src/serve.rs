@@ -4,7 +4,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use axum::Router;
+use axum::http::HeaderValue;
 use axum::http::uri::Scheme;
+use axum::response::Response;
+use clew_client::port::PORT_HEADER;
 use clew_config::ConfigError;
 use clew_net::http_server::{self, Listener, ListenerLimits};
 use clew_net::rpc::{ChannelPool, Dialer};
@@ -17,6 +20,7 @@ use clew_wiring::telemetry::{self, TelemetryError};
 use clew_wiring::{Config, Platform, PublicServices, Role, ShutdownStage, ShutdownStages};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
+use tower::util::MapResponseLayer;
 
 use crate::access::{AccessControl, PortKind};
 use crate::http_client::{HttpFileFetcher, ReqwestClient};
@@ -100,12 +104,18 @@ impl ProcessCertificates {
     }
 }
 
+/// A port, and the setting that has its address.
+pub(crate) struct NamedListener {
+    key: &'static str,
+    listener: Listener,
+}
+
 /// The ports of a process. They are bound first, so that a conflict is noticed immediately.
 struct ProcessListeners {
-    http: Listener,
-    rpc: Option<Listener>,
-    otlp_grpc: Option<Listener>,
-    otlp_http: Option<Listener>,
+    http: NamedListener,
+    rpc: Option<NamedListener>,
+    otlp_grpc: Option<NamedListener>,
+    otlp_http: Option<NamedListener>,
     protocols: ProtocolListeners,
 }
 
@@ -126,7 +136,7 @@ pub(crate) async fn run(config: Config, warnings: &[String]) -> Result<(), Serve
     certificates.watch(&stages.api);
     stages.api.spawn(|stop| access.clone().watch(stop));
     // While the log is replayed, health checks already report the process as alive but not ready.
-    let status = ProcessStatus::new(&config, deps.metrics.clone());
+    let status = ProcessStatus::new(&config, &deps);
     let router = access.guard(PortKind::Api, status.router());
     // Links in responses need the scheme, which a request in HTTP/1.1 does not have.
     let scheme = if certificates.public.is_some() { Scheme::HTTPS } else { Scheme::HTTP };
@@ -224,14 +234,23 @@ fn cores() -> usize {
 
 /// Serves a port until the stage ends.
 pub(crate) fn serve(
-    listener: Listener,
+    NamedListener { key, listener }: NamedListener,
     router: Router,
     limits: ListenerLimits,
     deps: &Deps,
     stage: &ShutdownStage,
 ) {
+    let router = router.layer(MapResponseLayer::new(move |response| name_port(response, key)));
     let (clock, tasks) = (deps.clock.clone(), stage.tasks.clone());
     stage.spawn(|stop| http_server::serve(listener, router, limits, clock, tasks, stop));
+}
+
+/// Names the port in an error response, so that a command can tell that it needs another one.
+fn name_port(mut response: Response, key: &'static str) -> Response {
+    if !response.status().is_success() || response.headers().contains_key("grpc-status") {
+        response.headers_mut().insert(PORT_HEADER, HeaderValue::from_static(key));
+    }
+    response
 }
 
 /// The limits of a port that takes spans.
@@ -277,7 +296,7 @@ async fn bind_if(
     key: &'static str,
     addr: &str,
     credentials: &Option<TlsCredentials>,
-) -> Result<Option<Listener>, ServeError> {
+) -> Result<Option<NamedListener>, ServeError> {
     Ok(if wanted { Some(bind(key, addr, credentials).await?) } else { None })
 }
 
@@ -285,11 +304,11 @@ pub(crate) async fn bind(
     key: &'static str,
     addr: &str,
     credentials: &Option<TlsCredentials>,
-) -> Result<Listener, ServeError> {
+) -> Result<NamedListener, ServeError> {
     let bound = TcpListener::bind(addr).await;
     let socket =
         bound.map_err(|source| ServeError::Listen { key, addr: addr.to_owned(), source })?;
-    Ok(Listener::new(socket, credentials.clone()))
+    Ok(NamedListener { key, listener: Listener::new(socket, credentials.clone()) })
 }
 
 fn log_startup(config: &Config) {

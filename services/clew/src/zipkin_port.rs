@@ -83,7 +83,7 @@ impl ZipkinPort {
             // The tenant and Clew's options. Credentials have been checked, and stay here.
             for (name, value) in &head.headers {
                 let is_option = name.as_str().starts_with("x-clew-");
-                if is_option || name == "x-scope-orgid" || name == ACCEPT_ENCODING {
+                if is_option || name == clew_model::TENANT_HEADER || name == ACCEPT_ENCODING {
                     request.headers_mut().append(name, value.clone());
                 }
             }

@@ -14,6 +14,7 @@ const LAYERS: [&[&str]; 12] = [
     &["clew-model", "librocksdb-sys"],
     &[
         "clew-access",
+        "clew-api",
         "clew-jaeger",
         "clew-proto",
         "clew-redaction",
@@ -37,10 +38,10 @@ const LAYERS: [&[&str]; 12] = [
         "clew-slo",
         "clew-storage",
     ],
-    &["clew-metastore-client", "clew-raft", "clew-shard-client"],
-    &["clew-query"],
+    &["clew-client", "clew-metastore-client", "clew-raft", "clew-shard-client"],
+    &["clew-query", "clew-status"],
     &["clew-coordinator"],
-    &["clew-ruler"],
+    &["clew-analysis", "clew-ruler"],
     &[
         "clew-compactor",
         "clew-distributor",
@@ -58,8 +59,9 @@ const LAYERS: [&[&str]; 12] = [
 const FEATURES: &str = "clew-test-features";
 
 /// Crates without clock, I/O or async runtime, and what they must not touch.
-const PURE: [&str; 16] = [
+const PURE: [&str; 17] = [
     "clew-access",
+    "clew-api",
     "clew-export",
     "clew-jaeger",
     "clew-model",
@@ -164,9 +166,9 @@ fn engines_have_one_owner() {
 }
 
 #[test]
-fn coordinator_and_ruler_serve_no_http() {
+fn libraries_below_the_querier_serve_no_http() {
     let dependencies = dependencies();
-    for name in ["clew-coordinator", "clew-ruler"] {
+    for name in ["clew-analysis", "clew-coordinator", "clew-ruler"] {
         assert!(!dependencies[name].contains("axum"), "{name} uses axum: routes are the querier's");
     }
 }
@@ -185,6 +187,16 @@ fn sources(directory: &Path, out: &mut Vec<PathBuf>) {
             out.push(path);
         }
     }
+}
+
+/// The binary depends on the commands, so Cargo cannot keep them from the server's part of it.
+#[test]
+fn the_server_does_not_import_the_command_line() {
+    let (source, mut files) = (root().join("services/clew/src"), Vec::new());
+    sources(&source, &mut files);
+    files.retain(|file| std::fs::read_to_string(file).unwrap().contains("clew_tools"));
+    files.sort();
+    assert_eq!(files, ["cli.rs", "main.rs"].map(|name| source.join(name)));
 }
 
 #[test]

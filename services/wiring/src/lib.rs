@@ -4,6 +4,7 @@
 //!
 //! Log lines have targets below `clew::`, because operators filter by them.
 
+pub mod access_file;
 mod config;
 mod data_dir;
 mod disk_check;

@@ -18,7 +18,8 @@ pub(super) fn log_change(who: &Credential, requirement: AccessRequirement, head:
         AccessRequirement::Tenant(Permission::Operate) => "a change",
         _ => return,
     };
-    let tenant = head.headers.get("x-scope-orgid").and_then(|tenant| tenant.to_str().ok());
+    let tenant =
+        head.headers.get(clew_model::TENANT_HEADER).and_then(|tenant| tenant.to_str().ok());
     tracing::info!(
         who = who.name,
         peer = peer_address(head),

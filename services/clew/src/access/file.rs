@@ -4,7 +4,7 @@ use clew_access::Credentials;
 use clew_config::ConfigError;
 use clew_config::watched_file::WatchedFile;
 use clew_runtime::MetricsRegistry;
-use clew_tools::access_file::parse_entries;
+use clew_wiring::access_file::parse_entries;
 
 /// The last valid credentials of the access file.
 pub(super) type AccessFile = WatchedFile<Credentials>;

@@ -5,13 +5,11 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use clew_client::http::{LazyClient, causes};
 use clew_querier::{HttpClient, HttpResponse};
 use clew_runtime::Clock;
-use clew_tools::http_client;
 use http::{HeaderMap, HeaderName, StatusCode, header};
-use reqwest::redirect::Policy;
-use reqwest::{Client, Response, Url};
-use tokio::sync::OnceCell;
+use reqwest::{Response, Url};
 
 /// The longest text of a response that is kept.
 const TEXT_BYTES_MAX: usize = 1_024;
@@ -23,9 +21,9 @@ const SECRET_BYTES_MIN: usize = 4;
 
 const ADVICE: &str = "check the URL and the credentials";
 
-/// Posts over HTTP and HTTPS. The client is built lazily, because most nodes never need it.
+/// Posts over HTTP and HTTPS.
 pub(crate) struct ReqwestClient {
-    client: OnceCell<Client>,
+    client: LazyClient,
     clock: Clock,
 }
 
@@ -49,7 +47,7 @@ impl HttpClient for ReqwestClient {
 
 impl ReqwestClient {
     pub(crate) fn new(clock: &Clock) -> ReqwestClient {
-        ReqwestClient { client: OnceCell::new(), clock: clock.clone() }
+        ReqwestClient { client: LazyClient::default(), clock: clock.clone() }
     }
 
     async fn deliver(
@@ -58,13 +56,11 @@ impl ReqwestClient {
         mut headers: HeaderMap,
         body: Bytes,
     ) -> Result<HttpResponse, String> {
-        let build = async || Client::builder().redirect(Policy::none()).build();
-        let client = self.client.get_or_try_init(build).await;
-        let client = client.map_err(|error| http_client::causes(&error))?;
+        let client = self.client.get().await?;
         for redirects in 0..=REDIRECTS_MAX {
             let request = client.post(url.clone()).headers(headers.clone()).body(body.clone());
             let response = request.send().await.map_err(|error| {
-                format!("{}: {}", without_secrets(&url), http_client::causes(&error.without_url()))
+                format!("{}: {}", without_secrets(&url), causes(&error.without_url()))
             })?;
             if response.status().is_redirection() {
                 let target = redirect_target(&url, &response)?;

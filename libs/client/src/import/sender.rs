@@ -1,0 +1,114 @@
+//! Sends batches of spans: again if the server asks for that, and in halves if they are too large.
+//! Storing a span twice does no harm.
+
+use std::time::Duration;
+
+use clew_import::{ImportProblems, ImportSummary, SpanBatch};
+use clew_runtime::{Backoff, Clock};
+
+use super::response::{PushFailure, PushResponse};
+
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(8));
+
+/// The way to a server that stores spans.
+pub trait PushTransport {
+    /// Sends an `ExportTraceServiceRequest`.
+    fn push(&self, body: Vec<u8>)
+    -> impl Future<Output = Result<PushResponse, PushFailure>> + Send;
+
+    /// Tells the user why nothing happens for a while.
+    fn announce_retry(&self, _failure: &PushFailure, _delay: Duration) {}
+}
+
+/// How long one request may wait for its retries.
+#[derive(Debug, Clone, Copy)]
+pub struct RetryLimits {
+    /// While the server limits the rate.
+    pub throttled: Duration,
+    /// While it fails.
+    pub unavailable: Duration,
+}
+
+/// Sends the batches of an import, and counts what is stored.
+pub struct BatchSender<T> {
+    transport: T,
+    clock: Clock,
+    limits: RetryLimits,
+    /// The size of the smallest batch of several spans that was too large.
+    refused_bytes: usize,
+    /// Until then, a failed connection is more likely a wrong address than a restart.
+    has_responded: bool,
+    rejected: ImportProblems,
+    summary: ImportSummary,
+}
+
+impl<T: PushTransport> BatchSender<T> {
+    pub fn new(transport: T, clock: Clock, limits: RetryLimits) -> BatchSender<T> {
+        let (has_responded, rejected, summary) = Default::default();
+        let refused_bytes = usize::MAX;
+        BatchSender { transport, clock, limits, refused_bytes, has_responded, rejected, summary }
+    }
+
+    pub const fn summary(&self) -> &ImportSummary {
+        &self.summary
+    }
+
+    /// The spans that were rejected since the last call.
+    pub(super) fn take_rejected(&mut self) -> ImportProblems {
+        std::mem::take(&mut self.rejected)
+    }
+
+    pub(super) async fn send(&mut self, batch: SpanBatch) -> Result<(), PushFailure> {
+        let mut pending = vec![batch];
+        while let Some(batch) = pending.pop() {
+            let can_split = batch.span_count() > 1;
+            if !can_split || batch.bytes() < self.refused_bytes {
+                match self.push_with_retries(&batch).await {
+                    Ok(rejected) => {
+                        self.summary.add(&batch, rejected.count_spans());
+                        self.rejected.merge(&rejected);
+                        continue;
+                    }
+                    Err(failure) if !failure.is_too_large() => return Err(failure),
+                    Err(failure) if !can_split => {
+                        let message = format_args!("the server says: {}", failure.message);
+                        self.rejected.add("span_too_large", 1, message);
+                        continue;
+                    }
+                    Err(_) => self.refused_bytes = batch.bytes(),
+                }
+            }
+            pending.extend(batch.split().into_iter().rev());
+        }
+        Ok(())
+    }
+
+    async fn push_with_retries(
+        &mut self,
+        batch: &SpanBatch,
+    ) -> Result<ImportProblems, PushFailure> {
+        let (started, mut failures) = (self.clock.monotonic(), 0);
+        loop {
+            let response = self.transport.push(batch.encode()).await;
+            self.has_responded |= response.is_ok();
+            let failure = match response.and_then(|response| response.parse()) {
+                Ok(rejected) => return Ok(rejected),
+                Err(failure) => failure,
+            };
+            let limit = match failure.status.map(|status| status.as_u16()) {
+                Some(429) => self.limits.throttled,
+                Some(408 | 502..=504) => self.limits.unavailable,
+                None if self.has_responded => self.limits.unavailable,
+                _ => return Err(failure),
+            };
+            let hint = failure.retry_after.filter(|delay| !delay.is_zero());
+            let delay = hint.unwrap_or_else(|| BACKOFF.delay(failures));
+            if self.clock.monotonic().saturating_sub(started).saturating_add(delay) > limit {
+                return Err(failure);
+            }
+            self.transport.announce_retry(&failure, delay);
+            self.clock.sleep(delay).await;
+            failures += 1;
+        }
+    }
+}

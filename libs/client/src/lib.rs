@@ -1,0 +1,5 @@
+//! What the server and the command line both need to call a server.
+
+pub mod http;
+pub mod import;
+pub mod port;

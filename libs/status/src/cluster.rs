@@ -1,0 +1,268 @@
+//! The state of a cluster, for `clew cluster status` and `/status/cluster`.
+
+use std::fmt::Write as _;
+
+use clew_api::cluster::{
+    ClusterNode, ClusterReplica, ClusterShard, ClusterStatus, FeatureLevelStatus, GenerationStatus,
+    MetastoreStatus, NodeDisk, NodeFeatureLevels, RetentionStatus,
+};
+use clew_catalog::{NodeState, ReplicaId, ShardPlacement, Topology};
+use clew_model::UnixNanos;
+use clew_model::time::format_rfc3339;
+use clew_proto::metastore::v1::{NodeStatus, ReplicaReport, StatusResponse};
+
+use crate::clocks;
+use crate::table::format_table;
+
+/// A replica of a shard, its node and its state.
+pub struct ReplicaRow<'a> {
+    replica: ReplicaId,
+    pub node: String,
+    pub role: &'static str,
+    pub report: Option<&'a ReplicaReport>,
+}
+
+pub fn replica_rows<'a>(
+    topology: &Topology,
+    cluster_status: &'a StatusResponse,
+    placement: &ShardPlacement,
+) -> Vec<ReplicaRow<'a>> {
+    let lead = placement.lead.as_ref();
+    let mut replicas: Vec<ReplicaId> = placement.placed.clone();
+    for member in lead.iter().flat_map(|lead| lead.voters.iter().chain(&lead.learners)) {
+        if !replicas.contains(member) {
+            replicas.push(*member);
+        }
+    }
+    let row = |replica: ReplicaId| {
+        let node = topology.node_for_replica(replica);
+        let node = node.map_or_else(|| "unknown".to_owned(), |info| info.node.to_string());
+        let role = match lead {
+            Some(lead) if lead.leader == replica => "leader",
+            Some(lead) if lead.voters.contains(&replica) && placement.placed.contains(&replica) => {
+                "voter"
+            }
+            Some(lead) if lead.voters.contains(&replica) => "leaving",
+            _ => "joining",
+        };
+        let reports = cluster_status.nodes.iter().filter(|status| status.alive);
+        let report = reports.flat_map(|status| &status.replicas).find(|report| {
+            report.shard == placement.shard.0
+                && report.incarnation == placement.incarnation.0
+                && report.replica == replica.0
+        });
+        ReplicaRow { replica, node, role, report }
+    };
+    replicas.into_iter().map(row).collect()
+}
+
+/// The number of entries that the slowest replica lacks.
+fn lag(rows: &[ReplicaRow<'_>]) -> Option<u64> {
+    let known = || rows.iter().filter_map(|row| row.report);
+    let last = known().map(|report| report.last_index).max()?;
+    Some(last.saturating_sub(known().map(|report| report.last_index).min()?))
+}
+
+/// Whether the shard has a leader and all its replicas are members that responded recently.
+fn is_healthy(placement: &ShardPlacement, rows: &[ReplicaRow<'_>]) -> bool {
+    let led = rows.iter().any(|row| row.report.is_some_and(|report| report.leads));
+    led && placement.is_settled() && rows.iter().all(|row| row.report.is_some())
+}
+
+/// The state of the cluster, as the API has it.
+pub fn report(topology: &Topology, cluster_status: &StatusResponse) -> ClusterStatus {
+    let nodes = topology.nodes.iter().map(|info| {
+        let status = cluster_status.nodes.iter().find(|status| status.node == info.node.as_str());
+        ClusterNode {
+            node: info.node.to_string(),
+            addr: info.addr.clone(),
+            zone: info.zone.clone(),
+            capacity: info.capacity,
+            state: state_name(info.state).to_owned(),
+            alive: status.is_some_and(|status| status.alive),
+            leaving: status.is_some_and(|status| status.leaving),
+            silent_ms: status.and_then(|status| status.silent_millis),
+            replica: info.replica.map(|replica| replica.0),
+            clock_ahead_seconds: status
+                .and_then(|status| status.clock_ahead_nanos)
+                .map(clocks::seconds),
+            disk: status.and_then(|status| status.disk).map(|disk| NodeDisk {
+                size_bytes: disk.size_bytes,
+                available_bytes: disk.available_bytes,
+            }),
+            feature_levels: status.and_then(|status| status.features).map(|features| {
+                NodeFeatureLevels { oldest: features.oldest, newest: features.newest }
+            }),
+        }
+    });
+    let shards = topology.shards.values().map(|placement| {
+        let rows = replica_rows(topology, cluster_status, placement);
+        let replicas = rows.iter().map(|row| ClusterReplica {
+            replica: row.replica.0,
+            node: row.node.clone(),
+            role: row.role.to_owned(),
+            last_index: row.report.map(|report| report.last_index),
+            applied_index: row.report.map(|report| report.applied_index),
+        });
+        ClusterShard {
+            shard: placement.shard.0,
+            incarnation: placement.incarnation.0,
+            term: placement.lead.as_ref().map(|lead| lead.term),
+            watermark: watermark(cluster_status, placement),
+            healthy: is_healthy(placement, &rows),
+            settled: placement.is_settled(),
+            lag: lag(&rows),
+            replicas: replicas.collect(),
+        }
+    });
+    ClusterStatus {
+        cluster: topology.cluster.map(|cluster| cluster.to_string()),
+        revision: cluster_status.revision,
+        metastore: MetastoreStatus {
+            leader: cluster_status.leader.clone(),
+            term: cluster_status.term,
+            voters: cluster_status.voters.clone(),
+        },
+        feature_level: FeatureLevelStatus {
+            level: cluster_status.feature_level,
+            next: cluster_status.feature_level_next,
+            held_by: cluster_status.held_by.clone(),
+        },
+        clocks: clocks::report(cluster_status),
+        retention: RetentionStatus {
+            paused: cluster_status.retention_paused_unix_nanos.is_some(),
+            paused_since: paused_since(cluster_status),
+        },
+        generations: topology
+            .generations
+            .iter()
+            .map(|generation| GenerationStatus {
+                generation: generation.map.generation(),
+                shards: generation.map.shards().len(),
+            })
+            .collect(),
+        nodes: nodes.collect(),
+        shards: shards.collect(),
+    }
+}
+
+/// The index up to which the log of a shard is flushed.
+pub fn watermark(cluster_status: &StatusResponse, placement: &ShardPlacement) -> u64 {
+    let known = cluster_status.shards.iter().find(|status| status.shard == placement.shard.0);
+    known.map_or(0, |status| status.watermark)
+}
+
+fn state_name(state: NodeState) -> &'static str {
+    match state {
+        NodeState::Active => "active",
+        NodeState::Draining => "draining",
+    }
+}
+
+/// The state of the cluster as text.
+pub fn text(topology: &Topology, cluster_status: &StatusResponse) -> String {
+    let mut out = String::new();
+    // Writing into a string does not fail.
+    let _ = writeln!(
+        out,
+        "metastore  leader {} (term {}), revision {}, members {}",
+        cluster_status.leader,
+        cluster_status.term,
+        cluster_status.revision,
+        cluster_status.voters.join(" ")
+    );
+    let _ = writeln!(out, "features   {}", feature_line(cluster_status));
+    if let Some(since) = paused_since(cluster_status) {
+        let _ = writeln!(
+            out,
+            "retention  paused with sampling since the catalog was restored at {since}: check the \
+             settings of tenants, and then run `clew catalog resume`"
+        );
+    }
+    let _ = writeln!(out, "clocks     {}\n", clocks::summary_line(cluster_status));
+    out + &node_table(topology, cluster_status) + "\n" + &shard_table(topology, cluster_status)
+}
+
+/// Leaves out stopped nodes without data, such as replaced pods: nothing waits for them.
+fn node_table(topology: &Topology, cluster_status: &StatusResponse) -> String {
+    let mut rows = Vec::new();
+    for info in &topology.nodes {
+        let status = cluster_status.nodes.iter().find(|status| status.node == info.node.as_str());
+        if info.is_stateless() && !status.is_some_and(|status| status.alive) {
+            continue;
+        }
+        let clock = status.and_then(clocks::describe_offset);
+        let clock = clock.map_or(String::new(), |wrong| format!(", its clock is {wrong}"));
+        rows.push([
+            info.node.to_string(),
+            info.addr.clone(),
+            if info.zone.is_empty() { "-".to_owned() } else { info.zone.clone() },
+            state_name(info.state).to_owned(),
+            node_health(status) + &clock,
+        ]);
+    }
+    let table = format_table(["node", "address", "zone", "state", "health"], &rows);
+    match topology.nodes.len() - rows.len() {
+        0 => table,
+        stopped => format!("{table}stopped nodes without data: {stopped} (not listed)\n"),
+    }
+}
+
+fn node_health(status: Option<&NodeStatus>) -> String {
+    match status {
+        Some(NodeStatus { alive: true, leaving: true, .. }) => "leaving".to_owned(),
+        Some(NodeStatus { alive: true, .. }) => "alive".to_owned(),
+        Some(NodeStatus { silent_millis: Some(silent), .. }) => {
+            format!("unreachable for {} s", silent / 1000)
+        }
+        // A new leader does not know when it was last seen.
+        _ => "unreachable".to_owned(),
+    }
+}
+
+fn shard_table(topology: &Topology, cluster_status: &StatusResponse) -> String {
+    let row = |placement: &ShardPlacement| {
+        let rows = replica_rows(topology, cluster_status, placement);
+        let health = match (is_healthy(placement, &rows), placement.is_settled()) {
+            (true, _) => "ok",
+            (false, false) => "moving",
+            (false, true) => "degraded",
+        };
+        let replicas: Vec<String> =
+            rows.iter().map(|row| format!("{}:{}", row.node, row.role)).collect();
+        [
+            placement.shard.0.to_string(),
+            health.to_owned(),
+            watermark(cluster_status, placement).to_string(),
+            lag(&rows).map_or_else(|| "-".to_owned(), |lag| lag.to_string()),
+            replicas.join(" "),
+        ]
+    };
+    let rows: Vec<_> = topology.shards.values().map(row).collect();
+    format_table(["shard", "health", "watermark", "lag", "replicas"], &rows)
+}
+
+fn paused_since(cluster_status: &StatusResponse) -> Option<String> {
+    cluster_status.retention_paused_unix_nanos.map(|nanos| format_rfc3339(UnixNanos(nanos)))
+}
+
+/// The feature level, and the nodes that keep it from rising.
+fn feature_line(cluster_status: &StatusResponse) -> String {
+    let StatusResponse { feature_level, feature_level_next, held_by, .. } = cluster_status;
+    if held_by.is_empty() || feature_level_next <= feature_level {
+        return format!("level {feature_level}");
+    }
+    let nodes = held_by.join(" ");
+    format!("level {feature_level}; {feature_level_next} once these nodes support it: {nodes}")
+}
+
+/// The state of the cluster as an HTML page.
+pub fn page(topology: &Topology, cluster_status: &StatusResponse) -> String {
+    let text = text(topology, cluster_status);
+    let escaped = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    format!(
+        "<!doctype html><html lang=\"en\"><meta charset=\"utf-8\"><title>Clew cluster</title>\
+         <style>body{{font:14px/1.5 ui-monospace,monospace;margin:2rem;color-scheme:light dark}}\
+         </style><h1>Clew cluster</h1><pre>{escaped}</pre></html>\n"
+    )
+}

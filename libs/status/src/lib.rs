@@ -1,0 +1,10 @@
+//! Reports on a cluster and its tenants. The status pages of a server and the command line show the
+//! same ones.
+
+pub mod clocks;
+pub mod cluster;
+mod metastore;
+pub mod table;
+pub mod tenants;
+
+pub use self::metastore::{fetch_status, fetch_topology, report_client};
