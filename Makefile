@@ -148,9 +148,10 @@ screenshots: build python browser ## Take the README's screenshots from the data
 	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/screenshots.py
 
 .PHONY: generate
-generate: test-system build ## Write the generated files: version, schema and README of the chart, alerts, dashboards, configuration page
+generate: test-system build ## Write the generated files: API types and schemas; version, schema and README of the chart, alerts, dashboards, configuration page
 	@.ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt
 	$(DEPLOY_VENV)/bin/python packaging/metadata.py
+	CLEW_GENERATE=1 .ci/cargo test --locked --quiet -p clew-api generate::
 	$(DEPLOY_VENV)/bin/python docs/reference.py $(CLEW)
 	$(DEPLOY_VENV)/bin/python helm/generate.py
 	$(DEPLOY_VENV)/bin/python helm/monitoring/rules.py
@@ -234,6 +235,10 @@ SEED ?= $(shell date +%s)
 .PHONY: chaos
 chaos: test-build python ## Cause faults in a cluster under load, and check its data (SEED=7 MINUTES=10)
 	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/chaos.py --seed $(SEED) --minutes $(MINUTES)
+
+.PHONY: soak-compaction
+soak-compaction: test-build python ## Kill compactors at every step while spans arrive, expire and are deleted (MINUTES=10)
+	CLEW_BINARY=$(CLEW) $(PYTHON) services/clew/tests/e2e/soak_life.py --minutes $(MINUTES)
 
 .PHONY: upgrade-test
 upgrade-test: test-build python ## Upgrade a cluster of another release node by node (RELEASED=path/to/clew)

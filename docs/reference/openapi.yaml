@@ -147,7 +147,7 @@ paths:
             X-Clew-Partial: {$ref: "#/components/headers/Partial"}
             X-Clew-Weight: {$ref: "#/components/headers/Weight"}
           content:
-            application/json: {schema: {$ref: "#/components/schemas/TraceV2"}}
+            application/json: {schema: {$ref: "#/components/schemas/TraceResponse"}}
             application/protobuf: {}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
@@ -182,7 +182,7 @@ paths:
             X-Clew-Partial: {$ref: "#/components/headers/Partial"}
             X-Clew-Weight: {$ref: "#/components/headers/Weight"}
           content:
-            application/json: {schema: {$ref: "#/components/schemas/Outline"}}
+            application/json: {schema: {$ref: "#/components/schemas/OutlineResponse"}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -240,7 +240,7 @@ paths:
           schema: {type: string}
         - name: since
           in: query
-          description: Search this far back from now. Overrides `start` and `end`.
+          description: Search this far back from `end`, or from now. With `start`, it overrides both.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: minDuration
           in: query
@@ -308,7 +308,7 @@ paths:
           schema: {type: string}
         - name: since
           in: query
-          description: Export this far back from now. Overrides `start` and `end`.
+          description: Export this far back from `end`, or from now. With `start`, it overrides both.
           schema: {$ref: "#/components/schemas/Duration"}
         - name: minDuration
           in: query
@@ -376,7 +376,7 @@ paths:
         "200":
           description: What was stored, and what was skipped.
           content:
-            application/json: {schema: {$ref: "#/components/schemas/ImportReport"}}
+            application/json: {schema: {$ref: "#/components/schemas/ImportResponse"}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -530,7 +530,7 @@ paths:
           headers:
             X-Clew-Partial: {$ref: "#/components/headers/Partial"}
           content:
-            application/json: {schema: {$ref: "#/components/schemas/MetricsRange"}}
+            application/json: {schema: {$ref: "#/components/schemas/MetricsRangeResponse"}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -559,147 +559,157 @@ paths:
           headers:
             X-Clew-Partial: {$ref: "#/components/headers/Partial"}
           content:
-            application/json: {schema: {$ref: "#/components/schemas/MetricsInstant"}}
+            application/json: {schema: {$ref: "#/components/schemas/MetricsInstantResponse"}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
         "503": {$ref: "#/components/responses/Unavailable"}
         default: {$ref: "#/components/responses/Error"}
-  /api/errors:
-    get:
-      operationId: listErrors
-      summary: List failures, grouped by where they began
-      tags: [Metrics]
-      x-permission: read
-      description: The time range and the baseline can each be up to two days long.
-      parameters:
-        - $ref: "#/components/parameters/Tenant"
-        - $ref: "#/components/parameters/AllowPartial"
-        - $ref: "#/components/parameters/Start"
-        - $ref: "#/components/parameters/End"
-        - $ref: "#/components/parameters/Since"
-        - name: service
-          in: query
-          description: Only failures that began in this service.
-          schema: {type: string}
-        - name: q
-          in: query
-          description: Only failures in traces that match this TraceQL filter.
-          schema: {type: string}
-        - name: baseline_start
-          in: query
-          description: The start of the time to compare with; by default, as long before the range as that lasts, and at least an hour.
-          schema: {$ref: "#/components/schemas/Time"}
-        - name: baseline_end
-          in: query
-          description: Its end. Required with `baseline_start`.
-          schema: {$ref: "#/components/schemas/Time"}
-        - name: limit
-          in: query
-          description: The maximum number of groups.
-          schema: {type: integer, minimum: 1, maximum: 1000, default: 100}
-      responses:
-        "200":
-          description: New and rising groups first, then the most frequent.
-          headers:
-            X-Clew-Partial: {$ref: "#/components/headers/Partial"}
-          content:
-            application/json: {schema: {$ref: "#/components/schemas/ErrorGroupList"}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "429": {$ref: "#/components/responses/TooManyRequests"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        default: {$ref: "#/components/responses/Error"}
+
+  # Begin of the paths that `make generate` writes from libs/api.
   /api/changes:
     get:
-      operationId: listChanges
-      summary: List releases, and what appeared or vanished
-      tags: [Metrics]
-      x-permission: read
-      description: The time range and the baseline can each be up to two days long.
+      operationId: "listChanges"
+      summary: "List releases, and what appeared or vanished"
+      description: "The time range and the baseline can each be up to two days long."
+      tags: ["Metrics"]
+      x-permission: "read"
       parameters:
-        - $ref: "#/components/parameters/Tenant"
-        - $ref: "#/components/parameters/AllowPartial"
-        - $ref: "#/components/parameters/Start"
-        - $ref: "#/components/parameters/End"
-        - $ref: "#/components/parameters/Since"
-        - name: service
-          in: query
-          description: Only this service, and its dependencies in both directions.
-          schema: {type: string}
-        - name: baseline_start
-          in: query
-          description: The start of the time to compare with; by default, as long as the range, at least an hour, and just before it.
-          schema: {$ref: "#/components/schemas/Time"}
-        - name: baseline_end
-          in: query
-          description: Its end. Required with `baseline_start`.
-          schema: {$ref: "#/components/schemas/Time"}
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"baseline_start","in":"query","required":false,"description":"The start of a normal time to compare with; by default, at least the hour before the range.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"baseline_end","in":"query","required":false,"description":"Its end. Required with `baseline_start`.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"service","in":"query","required":false,"description":"Only this service, and its dependencies in both directions.","schema":{"type":"string"}}
       responses:
-        "200":
-          description: The changes within the time range.
-          headers:
-            X-Clew-Partial: {$ref: "#/components/headers/Partial"}
-          content:
-            application/json: {schema: {$ref: "#/components/schemas/ChangeReport"}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "429": {$ref: "#/components/responses/TooManyRequests"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        default: {$ref: "#/components/responses/Error"}
+        "200": {"description":"The changes within a time range. Each `_total` is the length of a list before it was cut.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ChangesResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
   /api/diagnose:
     get:
-      operationId: diagnose
-      summary: Find out why requests are slow or fail
-      tags: [Metrics]
-      x-permission: read
-      description: The time range and the baseline can each be up to two days long.
+      operationId: "diagnose"
+      summary: "Find out why requests are slow or fail"
+      description: "The time range and the baseline can each be up to two days long."
+      tags: ["Metrics"]
+      x-permission: "read"
       parameters:
-        - $ref: "#/components/parameters/Tenant"
-        - $ref: "#/components/parameters/AllowPartial"
-        - $ref: "#/components/parameters/Start"
-        - $ref: "#/components/parameters/End"
-        - $ref: "#/components/parameters/Since"
-        - name: service
-          in: query
-          description: Only calls of this service, and what they lead to.
-          schema: {type: string}
-        - name: q
-          in: query
-          description: A TraceQL filter for the affected requests, instead of `service`.
-          schema: {type: string}
-        - name: baseline_start
-          in: query
-          description: The start of a time without the problem; by default, the hour before.
-          schema: {$ref: "#/components/schemas/Time"}
-        - name: baseline_end
-          in: query
-          description: Its end. Required with `baseline_start`.
-          schema: {$ref: "#/components/schemas/Time"}
-        - name: about
-          in: query
-          description: By default, whatever got worse.
-          schema: {enum: [latency, errors, traffic]}
-        - name: quantile
-          in: query
-          description: The quantile of the durations in `changed`.
-          schema: {type: number, exclusiveMinimum: 0, exclusiveMaximum: 1, default: 0.99}
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"baseline_start","in":"query","required":false,"description":"The start of a normal time to compare with; by default, at least the hour before the range.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"baseline_end","in":"query","required":false,"description":"Its end. Required with `baseline_start`.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"service","in":"query","required":false,"description":"Only calls of this service, and what they lead to.","schema":{"type":"string"}}
+        - {"name":"q","in":"query","required":false,"description":"A TraceQL filter for the affected requests, instead of `service`.","schema":{"type":"string"}}
+        - {"name":"about","in":"query","required":false,"description":"By default, whatever got worse.","schema":{"$ref":"#/components/schemas/Symptom"}}
+        - {"name":"quantile","in":"query","required":false,"description":"The quantile of the durations in `changed`: more than 0, and less than 1.","schema":{"type":"number","format":"double","default":0.99}}
       responses:
-        "200":
-          description: What changed, and why.
-          headers:
-            X-Clew-Partial: {$ref: "#/components/headers/Partial"}
-          content:
-            application/json: {schema: {$ref: "#/components/schemas/Diagnosis"}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "429": {$ref: "#/components/responses/TooManyRequests"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        default: {$ref: "#/components/responses/Error"}
+        "200": {"description":"What changed, and why.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/DiagnoseResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/errors:
+    get:
+      operationId: "listErrors"
+      summary: "List failures, grouped by where they began"
+      description: "The time range and the baseline can each be up to two days long."
+      tags: ["Metrics"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"baseline_start","in":"query","required":false,"description":"The start of a normal time to compare with; by default, at least the hour before the range.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"baseline_end","in":"query","required":false,"description":"Its end. Required with `baseline_start`.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"service","in":"query","required":false,"description":"Only failures that began in this service.","schema":{"type":"string"}}
+        - {"name":"q","in":"query","required":false,"description":"Only failures in traces that match this TraceQL filter.","schema":{"type":"string"}}
+        - {"name":"limit","in":"query","required":false,"description":"The maximum number of groups.","schema":{"type":"integer","format":"int64","minimum":1,"maximum":1000,"default":100}}
+      responses:
+        "200": {"description":"The failures within a time range.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ErrorsResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/service-health:
+    get:
+      operationId: "listServiceHealth"
+      summary: "List services with their requests, errors, latency and health"
+      description: "The time range is widened to whole minutes."
+      tags: ["Metrics"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"service","in":"query","required":false,"description":"Only this service, with its operations.","schema":{"type":"string"}}
+        - {"name":"environment","in":"query","required":false,"description":"Only the spans of this environment.","schema":{"type":"string"}}
+      responses:
+        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceHealthResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/service-graph:
+    get:
+      operationId: "getServiceGraph"
+      summary: "Get services, databases, queues and hosts, and the calls between them"
+      description: "The time range is widened to whole minutes."
+      tags: ["Metrics"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+        - {"name":"start","in":"query","required":false,"description":"The start of the time range; by default, an hour before its end.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"end","in":"query","required":false,"description":"The end of the time range; by default, now.","schema":{"$ref":"#/components/schemas/Time"}}
+        - {"name":"since","in":"query","required":false,"description":"The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.","schema":{"type":"string"}}
+        - {"name":"name","in":"query","required":false,"description":"Only the nodes of this name, with all their edges.","schema":{"type":"string"}}
+        - {"name":"kind","in":"query","required":false,"description":"Only the nodes of this kind, with all their edges.","schema":{"$ref":"#/components/schemas/NodeKind"}}
+      responses:
+        "200": {"description":"The fields with which a response says that it is incomplete.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/ServiceGraphResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  /api/slos:
+    get:
+      operationId: "listSlos"
+      summary: "Get the state of all SLOs"
+      description: ""
+      tags: ["SLOs"]
+      x-permission: "read"
+      parameters:
+        - {"$ref":"#/components/parameters/Tenant"}
+        - {"$ref":"#/components/parameters/AllowPartial"}
+      responses:
+        "200": {"description":"The SLOs from files and those set by API.","headers":{"X-Clew-Partial":{"$ref":"#/components/headers/Partial"}},"content":{"application/json":{"schema":{"$ref":"#/components/schemas/SlosResponse"}}}}
+        "400": {"$ref":"#/components/responses/BadRequest"}
+        "401": {"$ref":"#/components/responses/Unauthorized"}
+        "403": {"$ref":"#/components/responses/Forbidden"}
+        "429": {"$ref":"#/components/responses/TooManyRequests"}
+        "503": {"$ref":"#/components/responses/Unavailable"}
+        default: {"$ref":"#/components/responses/Error"}
+  # End of the generated paths.
 
   /api/mcp:
     post:
@@ -731,28 +741,6 @@ paths:
             application/json: {schema: {type: object}}
             text/plain: {schema: {type: string}}
 
-  /api/slos:
-    get:
-      operationId: listSlos
-      summary: Get the state of all SLOs
-      tags: [SLOs]
-      x-permission: read
-      parameters:
-        - $ref: "#/components/parameters/Tenant"
-        - $ref: "#/components/parameters/AllowPartial"
-      responses:
-        "200":
-          description: The SLOs from files and those set by API.
-          headers:
-            X-Clew-Partial: {$ref: "#/components/headers/Partial"}
-          content:
-            application/json: {schema: {$ref: "#/components/schemas/SloList"}}
-        "400": {$ref: "#/components/responses/BadRequest"}
-        "401": {$ref: "#/components/responses/Unauthorized"}
-        "403": {$ref: "#/components/responses/Forbidden"}
-        "429": {$ref: "#/components/responses/TooManyRequests"}
-        "503": {$ref: "#/components/responses/Unavailable"}
-        default: {$ref: "#/components/responses/Error"}
   /api/slos/{name}:
     parameters:
       - {name: name, in: path, required: true, schema: {type: string}}
@@ -949,7 +937,7 @@ paths:
         "200":
           description: Queries no longer find the data. Its bytes are deleted later.
           content:
-            application/json: {schema: {$ref: "#/components/schemas/DeletionResult"}}
+            application/json: {schema: {$ref: "#/components/schemas/DeletionResponse"}}
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -1496,7 +1484,7 @@ paths:
         "200":
           description: The process.
           content:
-            application/json: {schema: {$ref: "#/components/schemas/ProcessStatus"}}
+            application/json: {schema: {$ref: "#/components/schemas/ProcessInfo"}}
         "401": {$ref: "#/components/responses/Unauthorized"}
         "403": {$ref: "#/components/responses/Forbidden"}
         default: {$ref: "#/components/responses/Error"}
@@ -1603,19 +1591,7 @@ paths:
         "200":
           description: The caller.
           content:
-            application/json:
-              schema:
-                type: object
-                required: [user, multitenancy_enabled, tenant, tenants, logs_url]
-                properties:
-                  user: {type: [string, "null"], description: The name of the credentials. Null without access control.}
-                  multitenancy_enabled: {type: boolean}
-                  tenant: {type: [string, "null"], description: "`X-Scope-OrgID` as it arrived, which a proxy may have set."}
-                  tenants:
-                    type: [array, "null"]
-                    items: {type: string}
-                    description: The tenants that the credentials may read. Null if they may read all.
-                  logs_url: {type: string, description: The setting `querier.logs_url`.}
+            application/json: {schema: {$ref: "#/components/schemas/SessionResponse"}}
         "401": {$ref: "#/components/responses/Unauthorized"}
   /ui/{build}/{file}:
     get:
@@ -1731,71 +1707,13 @@ components:
         text/plain: {schema: {type: string}}
 
   schemas:
-    ImportReport:
-      type: object
-      required: [spans, traces, traces_exact, start, end, shift_ms, first_traces, formats, skipped, warnings]
-      properties:
-        spans: {type: integer, description: The spans that were stored.}
-        traces: {type: integer}
-        traces_exact: {type: boolean, description: False if there are more traces than were counted.}
-        start: {type: [string, "null"], format: date-time}
-        end: {type: [string, "null"], format: date-time}
-        shift_ms: {type: integer, description: What was added to every timestamp.}
-        first_traces:
-          type: array
-          maxItems: 20
-          items:
-            type: object
-            properties:
-              trace_id: {type: string}
-              name: {type: string}
-              start: {type: [string, "null"], format: date-time}
-              end: {type: [string, "null"], format: date-time}
-        formats: {type: array, items: {type: string}}
-        skipped: {type: array, description: What is lost., items: {$ref: "#/components/schemas/ImportProblem"}}
-        warnings: {type: array, items: {$ref: "#/components/schemas/ImportProblem"}}
-    ImportProblem:
-      type: object
-      required: [reason, count, spans, message]
-      properties:
-        reason: {type: string, examples: [invalid_trace_id, truncated, unknown_format]}
-        count: {type: integer, description: How often it occurred.}
-        spans: {type: integer, description: The spans that are lost. 0 if they cannot be counted.}
-        message: {type: string, description: Describes the first occurrence.}
-    Time:
-      type: string
-      description: Unix seconds, milliseconds, microseconds or nanoseconds, or RFC 3339.
-      examples: ["1767225600", "2026-01-01T00:00:00Z"]
+    # The formats of OTLP and Prometheus, and of parameters.
     Duration: {type: string, examples: [500ms, 1m30s, 30d]}
     Step: {type: string, description: A duration or a number of seconds., examples: [1m, "60"]}
     TraceId: {type: string, pattern: "^[0-9a-fA-F]{1,32}$", description: Hexadecimal; leading zeros may be missing.}
-    Int64: {type: string, pattern: "^-?[0-9]+$", description: A 64-bit integer as a string.}
-    Double:
-      oneOf: [{type: number}, {enum: [NaN, Infinity, -Infinity]}]
     Strings: {type: array, items: {type: string}}
-    Integers: {type: array, items: {type: integer}}
-    PartialStatus: {const: PARTIAL, description: Only in incomplete responses. `message` says what is missing.}
-    Weight: {type: integer, minimum: 2, description: "Only for sampled traces: how many traces this one stands for."}
 
-    AnyValue:
-      type: object
-      description: A value of OTLP. At most one of the properties is set.
-      properties:
-        stringValue: {type: string}
-        boolValue: {type: boolean}
-        intValue: {$ref: "#/components/schemas/Int64"}
-        doubleValue: {$ref: "#/components/schemas/Double"}
-        bytesValue: {type: string, contentEncoding: base64}
-        arrayValue: {type: object, properties: {values: {type: array, items: {$ref: "#/components/schemas/AnyValue"}}}}
-        kvlistValue: {type: object, properties: {values: {$ref: "#/components/schemas/Attributes"}}}
-    Attributes:
-      type: array
-      items:
-        type: object
-        required: [key]
-        properties:
-          key: {type: string}
-          value: {$ref: "#/components/schemas/AnyValue"}
+    Attributes: {type: array, items: {$ref: "#/components/schemas/KeyValue"}}
     OtlpId: {type: string, description: "Base64 in responses, as in Tempo. Requests may use hexadecimal, as in OTLP/JSON."}
     OtlpEnum: {type: [string, integer], description: A name in responses; a name or a number in requests.}
     OtlpTime: {type: [string, integer], description: Unix nanoseconds. A string in responses.}
@@ -1873,677 +1791,6 @@ components:
       required: [batches]
       properties:
         batches: {type: array, items: {$ref: "#/components/schemas/ResourceSpans"}}
-    TraceV2:
-      type: object
-      required: [trace, metrics]
-      properties:
-        trace: {$ref: "#/components/schemas/ResourceSpansList"}
-        metrics: {$ref: "#/components/schemas/QueryStats"}
-        weight: {$ref: "#/components/schemas/Weight"}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    Outline:
-      type: object
-      required: [traceID, startTimeUnixNano, durationNanos, spanCount, services, names, spans, events, links]
-      properties:
-        traceID: {$ref: "#/components/schemas/TraceId"}
-        startTimeUnixNano: {$ref: "#/components/schemas/Int64"}
-        durationNanos: {type: integer}
-        spanCount: {type: integer}
-        services: {$ref: "#/components/schemas/Strings"}
-        names: {$ref: "#/components/schemas/Strings"}
-        spans: {$ref: "#/components/schemas/OutlineSpans"}
-        events: {$ref: "#/components/schemas/OutlineEvents"}
-        links: {$ref: "#/components/schemas/Integers", description: The indices of the spans with links to other traces.}
-        weight: {$ref: "#/components/schemas/Weight"}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    OutlineSpans:
-      type: object
-      description: One list for each property. Spans are in depth-first order, and siblings are sorted by start.
-      required: [id, parent, hidden, service, name, kind, status, start, duration]
-      properties:
-        id: {$ref: "#/components/schemas/Strings"}
-        parent: {$ref: "#/components/schemas/Integers", description: "The index of the parent: -1 for a root, -2 if it is not in the outline."}
-        hidden: {$ref: "#/components/schemas/Integers", description: The number of descendants that `limit` left out.}
-        service: {$ref: "#/components/schemas/Integers", description: Indices into `services`.}
-        name: {$ref: "#/components/schemas/Integers", description: Indices into `names`.}
-        peer: {$ref: "#/components/schemas/Integers", description: "What a client, producer or consumer span talks to: an index into `names`, or -1."}
-        host: {$ref: "#/components/schemas/Integers", description: "The host, pod or instance that reported the span: an index into `names`, or -1."}
-        kind: {$ref: "#/components/schemas/Integers"}
-        status: {$ref: "#/components/schemas/Integers"}
-        start: {$ref: "#/components/schemas/Integers", description: Nanoseconds since `startTimeUnixNano`.}
-        duration: {$ref: "#/components/schemas/Integers", description: Nanoseconds.}
-    OutlineEvents:
-      type: object
-      description: One list for each property, as for spans.
-      required: [span, name, time]
-      properties:
-        span: {$ref: "#/components/schemas/Integers"}
-        name: {$ref: "#/components/schemas/Integers"}
-        time: {$ref: "#/components/schemas/Integers"}
-    DiffRequest:
-      type: object
-      required: [base, compare]
-      properties:
-        base: {$ref: "#/components/schemas/DiffTarget"}
-        compare: {$ref: "#/components/schemas/DiffTarget"}
-        format: {const: trace-patch-v0}
-    DiffTarget:
-      type: object
-      required: [traceId]
-      properties:
-        traceId: {$ref: "#/components/schemas/TraceId"}
-        start: {type: [string, number]}
-        end: {type: [string, number]}
-    TracePatch:
-      type: object
-      required: [version, base, compare, stats, modified, added, removed, warnings]
-      properties:
-        version: {const: trace-patch-v0}
-        base: {$ref: "#/components/schemas/PatchTrace"}
-        compare: {$ref: "#/components/schemas/PatchTrace"}
-        stats: {$ref: "#/components/schemas/PatchStats"}
-        modified: {type: array, items: {$ref: "#/components/schemas/ModifiedSpan"}}
-        added: {type: array, items: {$ref: "#/components/schemas/AddedOrRemovedSpan"}}
-        removed: {type: array, items: {$ref: "#/components/schemas/AddedOrRemovedSpan"}}
-        warnings: {type: array}
-    PatchTrace:
-      type: object
-      required: [traceId, spanCount]
-      properties:
-        traceId: {$ref: "#/components/schemas/TraceId"}
-        spanCount: {type: integer}
-    PatchStats:
-      type: object
-      properties:
-        spanCountA: {type: integer}
-        spanCountB: {type: integer}
-        matchedSpans: {type: integer}
-        modifiedSpans: {type: integer}
-        addedSpans: {type: integer}
-        removedSpans: {type: integer}
-        fieldChanges: {type: integer}
-        attributeChanges: {type: integer}
-        eventChanges: {type: integer}
-        truncated: {type: boolean}
-    PatchSpan:
-      type: object
-      required: [path, service, name, kind]
-      properties:
-        path: {$ref: "#/components/schemas/Integers", description: The position of each ancestor and of the span among its siblings.}
-        service: {type: string}
-        name: {type: string}
-        kind: {type: string}
-        duration_nanos: {type: integer}
-        status: {type: string}
-    PatchTarget:
-      type: object
-      required: [type]
-      properties:
-        type: {enum: [span, field, attribute]}
-        path: {$ref: "#/components/schemas/Integers"}
-        parentPath: {$ref: "#/components/schemas/Integers"}
-        index: {type: integer}
-        name: {type: string}
-        scope: {type: string}
-        key: {type: string}
-    PatchChange:
-      type: object
-      required: [op, target]
-      properties:
-        op: {enum: [add, remove, modify]}
-        target: {$ref: "#/components/schemas/PatchTarget"}
-        before: {}
-        after: {}
-    ModifiedSpan:
-      type: object
-      required: [span, changes]
-      properties:
-        span: {$ref: "#/components/schemas/PatchSpan"}
-        changes: {type: array, items: {$ref: "#/components/schemas/PatchChange"}}
-    AddedOrRemovedSpan:
-      type: object
-      required: [target, span]
-      properties:
-        target: {$ref: "#/components/schemas/PatchTarget"}
-        span: {$ref: "#/components/schemas/PatchSpan"}
-
-    QueryStats:
-      type: object
-      description: How much a query read. Zeros are left out.
-      properties:
-        inspectedTraces: {type: integer}
-        inspectedSpans: {$ref: "#/components/schemas/Int64"}
-        inspectedBytes: {$ref: "#/components/schemas/Int64"}
-        totalBlocks: {type: integer}
-        totalBlockBytes: {$ref: "#/components/schemas/Int64"}
-        completedJobs: {type: integer}
-        totalJobs: {type: integer}
-        backendReads: {$ref: "#/components/schemas/Int64"}
-        backendBytes: {$ref: "#/components/schemas/Int64"}
-    Explanation:
-      type: object
-      required: [query, plan, steps]
-      properties:
-        query: {type: string, description: The query as it was parsed.}
-        plan: {$ref: "#/components/schemas/Strings"}
-        steps: {type: array, items: {$ref: "#/components/schemas/ExplainedStep"}}
-    ExplainedStep:
-      type: object
-      required: [step]
-      properties:
-        step: {type: string}
-        places: {type: integer, description: The number of sources (heads or blocks) that were read.}
-        candidates: {type: integer}
-        kept: {type: integer}
-        inspectedTraces: {type: integer}
-        inspectedSpans: {type: integer}
-        inspectedBytes: {type: integer}
-        reads: {type: integer}
-        readBytes: {type: integer}
-        micros: {type: integer}
-    SearchResponse:
-      type: object
-      required: [traces, metrics]
-      properties:
-        traces: {type: array, items: {$ref: "#/components/schemas/TraceSummary"}}
-        nextCursor: {type: string, description: "Where the next page starts, if the request has `sort`, `order` or `cursor`, and more traces match."}
-        metrics: {$ref: "#/components/schemas/QueryStats"}
-        explain: {$ref: "#/components/schemas/Explanation"}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    TraceSummary:
-      type: object
-      required: [traceID, startTimeUnixNano]
-      properties:
-        traceID: {$ref: "#/components/schemas/TraceId"}
-        rootServiceName: {type: string}
-        rootTraceName: {type: string}
-        startTimeUnixNano: {$ref: "#/components/schemas/Int64"}
-        durationMs: {type: integer}
-        spanSet: {$ref: "#/components/schemas/SpanSet", description: "The first of `spanSets`, for older clients."}
-        spanSets: {type: array, items: {$ref: "#/components/schemas/SpanSet"}}
-        serviceStats: {type: object, additionalProperties: {$ref: "#/components/schemas/ServiceStats"}}
-        weight: {$ref: "#/components/schemas/Weight"}
-    ServiceStats:
-      type: object
-      required: [spanCount]
-      properties:
-        spanCount: {type: integer}
-        errorCount: {type: integer}
-    SpanSet:
-      type: object
-      required: [spans, matched]
-      properties:
-        spans: {type: array, items: {$ref: "#/components/schemas/SpanSummary"}}
-        matched: {type: integer}
-        attributes: {$ref: "#/components/schemas/Attributes"}
-    SpanSummary:
-      type: object
-      required: [spanID, startTimeUnixNano, durationNanos]
-      properties:
-        spanID: {type: string}
-        name: {type: string}
-        startTimeUnixNano: {$ref: "#/components/schemas/Int64"}
-        durationNanos: {$ref: "#/components/schemas/Int64"}
-        attributes: {$ref: "#/components/schemas/Attributes"}
-    TagNamesV1:
-      type: object
-      required: [tagNames, metrics]
-      properties:
-        tagNames: {$ref: "#/components/schemas/Strings"}
-        metrics: {$ref: "#/components/schemas/QueryStats"}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    TagNamesV2:
-      type: object
-      required: [scopes, metrics]
-      properties:
-        scopes: {type: array, items: {$ref: "#/components/schemas/ScopeTags"}}
-        metrics: {$ref: "#/components/schemas/QueryStats"}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    ScopeTags:
-      type: object
-      required: [name, tags]
-      properties:
-        name: {type: string}
-        tags: {$ref: "#/components/schemas/Strings"}
-    TagValuesV1:
-      type: object
-      required: [tagValues, metrics]
-      properties:
-        tagValues: {$ref: "#/components/schemas/Strings"}
-        metrics: {$ref: "#/components/schemas/QueryStats"}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    TagValuesV2:
-      type: object
-      required: [tagValues, metrics]
-      properties:
-        tagValues: {type: array, items: {$ref: "#/components/schemas/TypedValue"}}
-        metrics: {$ref: "#/components/schemas/QueryStats"}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    TypedValue:
-      type: object
-      required: [type, value]
-      properties:
-        type: {type: string}
-        value: {type: string}
-
-    MetricsRange:
-      type: object
-      required: [series, metrics]
-      properties:
-        series: {type: array, items: {$ref: "#/components/schemas/RangeSeries"}}
-        metrics: {$ref: "#/components/schemas/QueryStats"}
-        explain: {$ref: "#/components/schemas/Explanation"}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    RangeSeries:
-      type: object
-      required: [labels, samples]
-      properties:
-        labels: {$ref: "#/components/schemas/Attributes"}
-        samples: {type: array, items: {$ref: "#/components/schemas/Sample"}}
-        exemplars: {type: array, items: {$ref: "#/components/schemas/Exemplar"}}
-    Sample:
-      type: object
-      required: [timestampMs, value]
-      properties:
-        timestampMs: {$ref: "#/components/schemas/Int64"}
-        value: {$ref: "#/components/schemas/Double"}
-    Exemplar:
-      type: object
-      required: [labels, timestampMs, value]
-      properties:
-        labels: {$ref: "#/components/schemas/Attributes"}
-        timestampMs: {$ref: "#/components/schemas/Int64"}
-        value: {$ref: "#/components/schemas/Double"}
-    MetricsInstant:
-      type: object
-      required: [series, metrics]
-      properties:
-        series: {type: array, items: {$ref: "#/components/schemas/InstantSeries"}}
-        metrics: {$ref: "#/components/schemas/QueryStats"}
-        explain: {$ref: "#/components/schemas/Explanation"}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    InstantSeries:
-      type: object
-      required: [labels, value]
-      properties:
-        labels: {$ref: "#/components/schemas/Attributes"}
-        value: {$ref: "#/components/schemas/Double"}
-    ErrorGroupList:
-      type: object
-      required: [start, end, baseline_start, baseline_end, step_seconds, total, groups_total, sampled, groups]
-      properties:
-        start: {type: string, format: date-time}
-        end: {type: string, format: date-time}
-        baseline_start: {type: string, format: date-time}
-        baseline_end: {type: string, format: date-time}
-        step_seconds: {type: integer}
-        total: {type: integer, description: "The failures in all groups, including those beyond `limit`."}
-        groups_total: {type: integer}
-        sampled: {type: boolean, description: Whether some counts are estimates.}
-        groups: {type: array, items: {$ref: "#/components/schemas/ErrorGroup"}}
-        status: {const: PARTIAL}
-        message: {type: string, description: "What is missing or estimated, and why."}
-    ErrorGroup:
-      type: object
-      required: [id, service, operation, exception_type, message, example_message, count, baseline_count, sampled,
-                 new, trend, series, first_seen, last_seen, versions, entry_points, examples, query]
-      properties:
-        id: {type: string, description: The same in every response.}
-        service: {type: string}
-        operation: {type: string}
-        peer: {type: string, description: The server without spans that the failed call went to.}
-        exception_type: {type: string, description: Empty if the spans have none.}
-        message: {type: string, description: "The first line of the message, with `*` for the parts that vary."}
-        example_message: {type: string, description: "The message of the first example, up to 1,000 characters."}
-        count: {type: integer}
-        baseline_count: {type: integer}
-        sampled: {type: boolean, description: Whether the counts of this group are estimates.}
-        new: {type: boolean}
-        trend: {enum: [new, rising, steady, falling]}
-        series: {type: array, items: {type: integer}, description: "The count in each step, from `start`."}
-        first_seen: {type: string, format: date-time, description: In the time range or the baseline.}
-        last_seen: {type: string, format: date-time}
-        versions:
-          type: array
-          description: The ten most frequent.
-          items:
-            type: object
-            required: [version, count]
-            properties:
-              version: {type: string}
-              count: {type: integer}
-        entry_points:
-          type: array
-          description: The ten most frequent topmost spans above the failures.
-          items:
-            type: object
-            required: [service, operation, count]
-            properties:
-              service: {type: string}
-              operation: {type: string}
-              count: {type: integer}
-        examples:
-          type: array
-          description: The newest failures from up to three traces.
-          items:
-            type: object
-            required: [trace_id, span_id]
-            properties:
-              trace_id: {type: string}
-              span_id: {type: string}
-        query: {type: string, description: TraceQL that finds the failed spans.}
-    ChangeReport:
-      type: object
-      description: Each `_total` is the length of a list before it was cut.
-      required: [start, end, baseline_start, baseline_end, step_seconds, releases, services, dependencies, operations]
-      properties:
-        start: {type: string, format: date-time}
-        end: {type: string, format: date-time}
-        baseline_start: {type: string, format: date-time}
-        baseline_end: {type: string, format: date-time}
-        step_seconds: {type: integer}
-        releases: {type: array, maxItems: 100, items: {$ref: "#/components/schemas/Release"}, description: The newest first.}
-        releases_total: {type: integer}
-        services: {type: array, maxItems: 200, items: {$ref: "#/components/schemas/PresenceChange"}}
-        services_total: {type: integer}
-        dependencies: {type: array, maxItems: 200, items: {$ref: "#/components/schemas/PresenceChange"}}
-        dependencies_total: {type: integer}
-        operations: {type: array, maxItems: 200, items: {$ref: "#/components/schemas/PresenceChange"}}
-        operations_total: {type: integer}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    Release:
-      type: object
-      description: A version that began to get traffic. A diagnosis only has the required fields.
-      required: [service, environment, version, previous_version, attribute, rollback, since]
-      properties:
-        service: {type: string}
-        environment: {type: string, description: Empty if the spans name none.}
-        version: {type: string}
-        previous_version: {type: string, description: Empty if the spans had no version before.}
-        attribute: {type: string, description: "The attribute with the version, in TraceQL syntax."}
-        rollback: {type: boolean, description: Whether the version was seen before the previous one.}
-        since: {type: string, format: date-time}
-        share: {type: number, description: Its share of the latest traffic of the service in this environment.}
-        series: {type: array, items: {type: [number, "null"]}, description: Its share in each step from `start`. Null without traffic.}
-        verdict: {$ref: "#/components/schemas/ReleaseVerdict"}
-        operations:
-          type: array
-          maxItems: 50
-          description: Those that differ first, then the busiest.
-          items:
-            type: object
-            required: [operation, verdict, old, new]
-            properties:
-              operation: {type: string}
-              verdict: {$ref: "#/components/schemas/ReleaseVerdict"}
-              old: {$ref: "#/components/schemas/RequestStats"}
-              new: {$ref: "#/components/schemas/RequestStats"}
-        operations_total: {type: integer}
-    ReleaseVerdict: {enum: [more_errors, slower, fewer_errors, faster, same, too_few_requests]}
-    RequestStats:
-      type: object
-      required: [requests, errors, p50_ms, p99_ms]
-      properties:
-        requests: {type: integer}
-        errors: {type: integer}
-        p50_ms: {type: [number, "null"]}
-        p99_ms: {type: [number, "null"]}
-    PresenceChange:
-      type: object
-      description: A service, dependency or operation that appeared or vanished. The busiest come first.
-      required: [service, change, at, per_minute]
-      properties:
-        service: {type: string}
-        caller: {type: string, description: Only for dependencies.}
-        operation: {type: string, description: Only for operations.}
-        change: {enum: [appeared, vanished]}
-        at: {type: string, format: date-time}
-        per_minute: {type: number, description: Its rate while it was there.}
-    Diagnosis:
-      type: object
-      required: [start, end, changed, causes, explained, verdict]
-      properties:
-        start: {type: string, format: date-time}
-        end: {type: string, format: date-time}
-        affected: {$ref: "#/components/schemas/AffectedRequests", description: Those of the first cause.}
-        series: {$ref: "#/components/schemas/FigureSeries", description: "That of the first cause or, without causes, of all requests."}
-        silent_since: {type: string, format: date-time, description: Only if all traffic has stopped.}
-        changed: {$ref: "#/components/schemas/Change"}
-        causes: {type: array, items: {$ref: "#/components/schemas/Cause"}, description: The clearest first. Empty if nothing stands out.}
-        explained: {type: number, description: The share of the change that the causes explain.}
-        verdict: {type: string, description: The result in one sentence.}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    AffectedRequests:
-      type: object
-      description: The requests that suffer most from a cause, and a figure of theirs that moved.
-      required: [service, operation, figure, unit, from, to, requests]
-      properties:
-        service: {type: string, description: "The service in which they enter or, if no whole request shows the cause, the cause's service."}
-        operation: {type: string, description: Empty for all requests of the service.}
-        figure: {$ref: "#/components/schemas/Figure"}
-        unit: {enum: [ms, rate, per_minute]}
-        from: {type: number}
-        to: {type: number}
-        requests: {type: integer, description: Their number while the cause lasted.}
-    Figure:
-      enum: [p50, p90, p99, mean, error_rate, lag, per_minute]
-    FigureSeries:
-      type: object
-      description: A figure over time.
-      required: [figure, unit, start, step_seconds, values, baseline, onset]
-      properties:
-        figure: {$ref: "#/components/schemas/Figure"}
-        unit: {enum: [ms, rate, per_minute]}
-        start: {type: string, format: date-time}
-        step_seconds: {type: integer}
-        values: {type: array, items: {type: [number, "null"]}, description: Null where there is no data.}
-        baseline: {type: number, description: The normal value.}
-        onset: {type: [string, "null"], format: date-time}
-    Change:
-      type: object
-      description: How requests changed, in milliseconds for `latency` and as a failure rate for `errors`. Null without requests.
-      required: [about, since, until, quantile, requests]
-      properties:
-        about: {enum: [latency, errors]}
-        since: {type: string, format: date-time}
-        until: {type: string, format: date-time}
-        from_ms: {type: [number, "null"]}
-        to_ms: {type: [number, "null"]}
-        from_rate: {type: [number, "null"]}
-        to_rate: {type: [number, "null"]}
-        quantile: {type: number}
-        requests: {type: integer}
-    Cause:
-      type: object
-      description: One pair of `from_` and `to_` has the value before and now, where it is worst.
-      required: [kind, service, operation, caller, share, change, only, slow_traces, normal_traces]
-      properties:
-        kind: {enum: [own_time, call, wait, more_calls, mix, queue, error, traffic]}
-        about: {enum: [latency, errors, traffic]}
-        summary: {type: string, description: This cause and its evidence in one sentence.}
-        since: {type: string, format: date-time}
-        until: {type: string, format: date-time}
-        affected: {$ref: "#/components/schemas/AffectedRequests"}
-        series: {$ref: "#/components/schemas/FigureSeries"}
-        service: {type: string}
-        operation: {type: string}
-        caller: {type: string, description: "The caller if calls are the problem, or the producer of a queue. Otherwise empty."}
-        callee: {type: string, description: "For `wait`, the service whose calls are waited for."}
-        queue: {type: string, description: "For `queue`, its name."}
-        share: {type: number, description: The share of the total change.}
-        exclusive_share: {type: number, description: The part of `share` that belongs to no other cause. Those of one `about` add up to at most 1.}
-        exclusive_ms_per_request: {type: number, description: The part of `ms_per_request` that belongs to no other cause.}
-        ms_per_request: {type: number, description: The mean time that the cause adds to a request.}
-        from_ms: {type: number}
-        to_ms: {type: number}
-        release: {$ref: "#/components/schemas/Release"}
-        from_calls: {type: number}
-        to_calls: {type: number}
-        from_per_minute: {type: number}
-        to_per_minute: {type: number}
-        from_share: {type: number}
-        to_share: {type: number}
-        from_rate: {type: number}
-        to_rate: {type: number}
-        change: {type: string, description: That pair as text.}
-        exception: {type: string}
-        status: {type: string}
-        message: {type: string, description: The message of the exception in a typical failure.}
-        timeout_ms: {type: number, description: "The duration after which the failed spans give up, if they time out."}
-        retried: {type: boolean, description: Whether the calls are repeated after they have failed.}
-        slow_span: {type: string, description: The name of a span within the visit or call that has most of the added time.}
-        only: {type: array, items: {$ref: "#/components/schemas/DistinctiveValue"}}
-        combination: {type: boolean, description: Whether the first two values of `only` are needed together.}
-        query: {type: string, description: TraceQL that finds the affected spans.}
-        examples:
-          type: object
-          description: An affected and a normal request of the same kind, each with the span to look at.
-          properties:
-            bad: {$ref: "#/components/schemas/SpanLocation"}
-            normal: {$ref: "#/components/schemas/SpanLocation"}
-        slow_traces: {type: array, items: {$ref: "#/components/schemas/TraceId"}}
-        normal_traces: {type: array, items: {$ref: "#/components/schemas/TraceId"}}
-    DistinctiveValue:
-      type: object
-      description: An attribute value that affected requests have, and others don't.
-      required: [attribute, value, lift]
-      properties:
-        attribute: {type: string}
-        value: {type: string}
-        lift: {type: number, description: "Its share of the affected requests, minus its share of the others."}
-        "on": {enum: [span, request, trace], description: "Whether the affected span has it, the root span, or another."}
-        service: {type: string, description: The service of that span.}
-        from_share: {type: number, description: Its share of the requests in the baseline. Absent unless that has changed.}
-        to_share: {type: number}
-    SpanLocation:
-      type: object
-      required: [trace_id, span_id]
-      properties:
-        trace_id: {$ref: "#/components/schemas/TraceId"}
-        span_id: {type: string}
-
-    SloDefinition:
-      type: object
-      required: [target]
-      properties:
-        name: {type: string, description: "If given, it must equal the name in the path."}
-        description: {type: string}
-        service: {type: string}
-        namespace: {type: string}
-        operation: {type: string, description: "`*` stands for any text."}
-        filter: {type: string, description: A TraceQL filter that selects the requests instead.}
-        environment: {type: string, description: Counts only spans of this deployment environment.}
-        faster_than: {$ref: "#/components/schemas/Duration", description: The longest duration of a good request.}
-        target: {type: [number, string], description: The percentage of good requests. A number below 1 is a ratio.}
-        window: {$ref: "#/components/schemas/Duration", description: "Up to 90 days, and 30 by default."}
-        requests_min: {type: [integer, string], default: 100, description: No alert fires with fewer requests in its long window.}
-        warnings: {type: array, items: {type: string}, readOnly: true}
-    SloList:
-      type: object
-      required: [slos]
-      properties:
-        slos: {type: array, items: {$ref: "#/components/schemas/SloStatus"}}
-        problem: {type: string, description: Why SLOs cannot be read. Their last version stays in effect.}
-        warnings: {$ref: "#/components/schemas/Strings"}
-        status: {$ref: "#/components/schemas/PartialStatus"}
-        message: {type: string}
-    SloStatus:
-      type: object
-      required: [name, service, description, target, windowSeconds, since, good, total, sli, budgetLeft, page, ticket, windows, query, source]
-      properties:
-        name: {type: string}
-        service: {type: string}
-        description: {type: string}
-        tenant: {type: string}
-        target: {type: number, description: A ratio.}
-        windowSeconds: {type: integer}
-        since: {type: [integer, "null"], description: Unix time of the earliest requests that count.}
-        good: {type: integer}
-        total: {type: integer}
-        sli: {type: [number, "null"]}
-        budgetLeft: {type: number, description: "The share of the error budget that is left, or below 0."}
-        page: {type: boolean}
-        ticket: {type: boolean}
-        windows: {type: array, items: {$ref: "#/components/schemas/SloWindow"}}
-        query: {$ref: "#/components/schemas/SloFilters"}
-        source: {enum: [rollups, spans]}
-        recordedSince: {type: integer}
-        backfilling: {type: boolean}
-        incomplete: {type: boolean, description: Whether requests are missing from the counts.}
-        absent: {type: boolean, description: Whether the requests have stopped.}
-        absentSince: {type: integer}
-        effectiveThresholdSeconds: {type: number, description: Only if it differs from the written one.}
-        note: {type: [string, "null"]}
-    SloWindow:
-      type: object
-      required: [window, good, total, burnRate]
-      properties:
-        window: {enum: [5m, 30m, 1h, 2h, 6h, 1d, 3d, 30d]}
-        good: {type: integer}
-        total: {type: integer}
-        burnRate: {type: number}
-    SloFilters:
-      type: object
-      description: TraceQL filters for all requests, the good ones, and the others.
-      required: [total, good, bad]
-      properties:
-        total: {type: string}
-        good: {type: string}
-        bad: {type: string}
-    SamplingRules:
-      type: object
-      required: [rules]
-      properties:
-        rules: {$ref: "#/components/schemas/Strings", description: "Each is `keep SHARE [after AGE] [when QUERY]`. The first that applies decides."}
-        bytes_per_day: {type: [string, integer], examples: [50GiB], description: The budget for rules with `keep some`.}
-        warnings: {type: array, items: {type: string}, readOnly: true}
-    DeletionResult:
-      type: object
-      required: [dryRun, traces, more, traceIDs, deletions]
-      properties:
-        dryRun: {type: boolean}
-        traces: {type: integer}
-        more: {type: boolean, description: Whether more traces match than `traces` says.}
-        traceIDs: {type: array, items: {$ref: "#/components/schemas/TraceId"}, description: Some of the traces.}
-        deletions: {$ref: "#/components/schemas/Integers", description: The IDs of the deletions that were recorded.}
-        series: {type: integer, description: Only in a dry run for `series`.}
-        moreSeries: {type: boolean, description: Whether there may be more series.}
-    DeletionList:
-      type: object
-      required: [deletions]
-      properties:
-        deletions: {type: array, items: {$ref: "#/components/schemas/Deletion"}}
-    Deletion:
-      type: object
-      required: [id, query, wholeTenant, tracesNamed, seriesNames, requestedUnixNano, done, doneUnixNano, tracesRemoved, spansRemoved]
-      properties:
-        id: {type: integer}
-        query: {type: string, description: "The query with `?` in place of its values."}
-        wholeTenant: {type: boolean}
-        tracesNamed: {type: integer}
-        seriesNames: {type: integer}
-        requestedUnixNano: {$ref: "#/components/schemas/Int64"}
-        done: {type: boolean}
-        doneUnixNano: {$ref: "#/components/schemas/Int64"}
-        tracesRemoved: {type: integer}
-        spansRemoved: {type: integer}
-    TenantDeletion:
-      type: object
-      required: [tenant, deletions]
-      properties:
-        tenant: {type: string}
-        deletions: {$ref: "#/components/schemas/Integers"}
 
     PromLabelSet: {type: object, additionalProperties: {type: string}}
     PromSample:
@@ -2675,118 +1922,1111 @@ components:
         warnings: {$ref: "#/components/schemas/Strings"}
         data: {$ref: "#/components/schemas/BuildInfo"}
 
+    TenantList: {type: array, items: {$ref: "#/components/schemas/TenantStatus"}}
+
+    # Begin of the schemas that `make generate` writes from libs/api.
+    AddedOrRemovedSpan:
+      type: "object"
+      properties:
+        target: {"$ref":"#/components/schemas/PatchTarget"}
+        span: {"$ref":"#/components/schemas/PatchSpan"}
+      required: ["target","span"]
+    AnyValue:
+      type: "object"
+      properties:
+        stringValue: {"type":"string"}
+        boolValue: {"type":"boolean"}
+        intValue: {"$ref":"#/components/schemas/Int64"}
+        doubleValue: {"$ref":"#/components/schemas/Double"}
+        bytesValue: {"type":"string","contentEncoding":"base64"}
+        arrayValue: {"$ref":"#/components/schemas/ArrayValue"}
+        kvlistValue: {"$ref":"#/components/schemas/KeyValueList"}
+      description: "A value of OTLP. At most one of the properties is set."
+    ArrayValue:
+      type: "object"
+      properties:
+        values: {"type":"array","items":{"$ref":"#/components/schemas/AnyValue"}}
+    AttributeOwner:
+      oneOf:
+        - {"type":"string","const":"span","description":"The slow or failed span, or its resource."}
+        - {"type":"string","const":"request","description":"The root span, or its resource."}
+        - {"type":"string","const":"trace","description":"Another span nearby, such as a look-up in a cache."}
+      description: "Which span of an affected request has an attribute."
     BuildInfo:
-      type: object
-      required: [version, branch, revision, buildDate, buildUser, goVersion]
+      type: "object"
       properties:
-        version: {type: string, description: The version of Tempo or Prometheus whose API Clew has.}
-        branch: {type: string, description: "`clew-` and the version of Clew."}
-        revision: {type: string}
-        buildDate: {type: string}
-        buildUser: {type: string}
-        goVersion: {type: string}
-    ProcessStatus:
-      type: object
-      required: [version, ready, node, roles, addresses, bucket, multitenancy_enabled]
+        version: {"type":"string","description":"The version of Tempo or Prometheus whose API Clew has."}
+        revision: {"type":"string"}
+        branch: {"type":"string","description":"`clew-` and the version of Clew."}
+        buildDate: {"type":"string"}
+        buildUser: {"type":"string"}
+        goVersion: {"type":"string"}
+      required: ["version","revision","branch","buildDate","buildUser","goVersion"]
+    CauseExamples:
+      type: "object"
       properties:
-        version: {type: string}
-        ready: {type: boolean}
-        node: {type: string}
-        roles: {type: array, items: {enum: [distributor, ingester, metastore, compactor, querier]}}
-        addresses: {type: object, additionalProperties: {type: string}}
-        bucket: {type: string}
-        multitenancy_enabled: {type: boolean}
+        bad: {"$ref":"#/components/schemas/SpanReference"}
+        normal: {"$ref":"#/components/schemas/SpanReference"}
+      description: "An affected and a normal request of the same kind, each with the span to look at."
+    CauseImpact:
+      type: "object"
+      properties:
+        service: {"type":"string","description":"The service in which they enter or, if no whole request shows the cause, the cause's service."}
+        operation: {"type":"string","description":"Empty for all requests of the service."}
+        figure: {"$ref":"#/components/schemas/RequestMetric"}
+        unit: {"$ref":"#/components/schemas/CauseUnit"}
+        from: {"type":"number","format":"double"}
+        to: {"type":"number","format":"double"}
+        requests: {"type":"integer","format":"int64","minimum":0,"description":"Their number while the cause lasted."}
+      required: ["service","operation","figure","unit","from","to","requests"]
+      description: "The requests that suffer most from a cause, and a figure of theirs that moved."
+    CauseKind:
+      oneOf:
+        - {"type":"string","const":"own_time","description":"The service itself is slower."}
+        - {"type":"string","const":"call","description":"Calls take longer outside of the called service: in the network, in queues, or while waiting for a connection."}
+        - {"type":"string","const":"more_calls","description":"The service is called more often per visit of its caller."}
+        - {"type":"string","const":"mix","description":"A larger share of the requests is of an expensive kind."}
+        - {"type":"string","const":"error","description":"Failures start here."}
+        - {"type":"string","const":"queue","description":"Messages wait in `queue` for the service, which consumes them."}
+        - {"type":"string","const":"wait","description":"The service waits before its calls to `callee`, as with an exhausted pool."}
+        - {"type":"string","const":"traffic","description":"The service gets fewer requests, or has vanished."}
+      description: "How a cause made requests slower, or fail."
+    CauseReport:
+      type: "object"
+      properties:
+        service: {"type":"string"}
+        kind: {"$ref":"#/components/schemas/CauseKind"}
+        operation: {"type":"string"}
+        caller: {"type":"string","description":"The caller if calls are the problem, or the producer of a queue. Otherwise empty."}
+        about: {"$ref":"#/components/schemas/Symptom"}
+        since: {"type":"string","format":"date-time"}
+        until: {"type":"string","format":"date-time"}
+        summary: {"type":"string","description":"This cause and its evidence in one sentence."}
+        callee: {"type":"string","description":"For `wait`, the service whose calls are waited for."}
+        queue: {"type":"string","description":"For `queue`, its name."}
+        ms_per_request: {"type":"number","format":"double","description":"The mean time that the cause adds to a request."}
+        exclusive_ms_per_request: {"type":"number","format":"double","description":"The part of `ms_per_request` that belongs to no other cause."}
+        share: {"type":"number","format":"double","description":"The share of the total change."}
+        exclusive_share: {"type":"number","format":"double","description":"The part of `share` that belongs to no other cause. Those of one `about` add up to at most 1."}
+        affected: {"$ref":"#/components/schemas/CauseImpact"}
+        series: {"$ref":"#/components/schemas/FigureSeries"}
+        from_ms: {"type":"number","format":"double"}
+        to_ms: {"type":"number","format":"double"}
+        from_calls: {"type":"number","format":"double"}
+        to_calls: {"type":"number","format":"double"}
+        from_share: {"type":"number","format":"double"}
+        to_share: {"type":"number","format":"double"}
+        from_rate: {"type":"number","format":"double"}
+        to_rate: {"type":"number","format":"double"}
+        from_per_minute: {"type":"number","format":"double"}
+        to_per_minute: {"type":"number","format":"double"}
+        change: {"type":"string","description":"The pair of `from_` and `to_` as text."}
+        release: {"$ref":"#/components/schemas/Release"}
+        exception: {"type":"string"}
+        status: {"type":"string"}
+        message: {"type":"string","description":"The message of the exception in a typical failure."}
+        retried: {"type":"boolean","description":"Whether the calls are repeated after they have failed."}
+        timeout_ms: {"type":"number","format":"double","description":"The duration after which the failed spans give up, if they time out."}
+        slow_span: {"type":"string","description":"The name of a span within the visit or call that has most of the added time."}
+        only: {"type":"array","items":{"$ref":"#/components/schemas/DistinctiveValue"}}
+        combination: {"type":"boolean","description":"Whether the first two values of `only` are needed together."}
+        query: {"type":"string","description":"TraceQL that finds the affected spans."}
+        examples: {"$ref":"#/components/schemas/CauseExamples"}
+        slow_traces: {"type":"array","items":{"type":"string"}}
+        normal_traces: {"type":"array","items":{"type":"string"}}
+      required: ["service","kind","operation","caller","since","until","summary","share","change","only","combination","query","examples","slow_traces","normal_traces"]
+      description: "A cause with its evidence. One pair of `from_` and `to_` has the value before and now, where it is worst."
+    CauseUnit:
+      oneOf:
+        - {"type":"string","const":"ms","description":"Milliseconds per visit or call."}
+        - {"type":"string","const":"calls","description":"Calls per visit of the caller."}
+        - {"type":"string","const":"share","description":"Share of the requests."}
+        - {"type":"string","const":"rate","description":"Share of the visits or calls that fail."}
+        - {"type":"string","const":"per_minute","description":"Requests per minute."}
+      description: "The unit of a figure that has changed."
+    ChangesResponse:
+      type: "object"
+      properties:
+        start: {"type":"string","format":"date-time"}
+        end: {"type":"string","format":"date-time"}
+        baseline_start: {"type":"string","format":"date-time"}
+        baseline_end: {"type":"string","format":"date-time"}
+        step_seconds: {"type":"integer","format":"int64","minimum":0}
+        releases: {"type":"array","items":{"$ref":"#/components/schemas/ComparedRelease"},"description":"The newest first.","maxItems":100}
+        releases_total: {"type":"integer","format":"int64","minimum":0}
+        services: {"type":"array","items":{"$ref":"#/components/schemas/PresenceEvent"},"maxItems":200}
+        services_total: {"type":"integer","format":"int64","minimum":0}
+        dependencies: {"type":"array","items":{"$ref":"#/components/schemas/PresenceEvent"},"maxItems":200}
+        dependencies_total: {"type":"integer","format":"int64","minimum":0}
+        operations: {"type":"array","items":{"$ref":"#/components/schemas/PresenceEvent"},"maxItems":200}
+        operations_total: {"type":"integer","format":"int64","minimum":0}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["start","end","baseline_start","baseline_end","step_seconds","releases","releases_total","services","services_total","dependencies","dependencies_total","operations","operations_total"]
+      description: "The changes within a time range. Each `_total` is the length of a list before it was cut."
+    ClusterClocks:
+      type: "object"
+      properties:
+        agreed: {"type":"boolean","description":"Whether the clocks of most nodes agree."}
+        alone: {"type":"boolean","description":"Whether there is only the clock of the metastore's leader."}
+        uncounted_seconds: {"type":"integer","format":"int64","minimum":0,"description":"The time in which no node was running, which retention does not count."}
+        held: {"type":"integer","format":"int64","minimum":0,"description":"The blocks that retention holds back."}
+        bucket_ahead_seconds: {"type":["number","null"],"format":"double"}
+      required: ["agreed","alone","uncounted_seconds","held","bucket_ahead_seconds"]
+    ClusterNode:
+      type: "object"
+      properties:
+        node: {"type":"string"}
+        addr: {"type":"string"}
+        zone: {"type":"string"}
+        capacity: {"type":"integer","format":"int64","minimum":0}
+        state: {"type":"string","description":"`active` or `draining`."}
+        alive: {"type":"boolean"}
+        leaving: {"type":"boolean"}
+        silent_ms: {"type":["integer","null"],"format":"int64","minimum":0}
+        replica: {"type":["integer","null"],"format":"int64","minimum":0}
+        clock_ahead_seconds: {"type":["number","null"],"format":"double"}
+        disk: {"anyOf":[{"$ref":"#/components/schemas/NodeDisk"},{"type":"null"}]}
+        feature_levels: {"anyOf":[{"$ref":"#/components/schemas/NodeFeatureLevels"},{"type":"null"}]}
+      required: ["node","addr","zone","capacity","state","alive","leaving","silent_ms","replica","clock_ahead_seconds","disk","feature_levels"]
+    ClusterReplica:
+      type: "object"
+      properties:
+        replica: {"type":"integer","format":"int64","minimum":0}
+        node: {"type":"string"}
+        role: {"type":"string","description":"`leader`, `voter`, `joining` or `leaving`."}
+        last_index: {"type":["integer","null"],"format":"int64","minimum":0}
+        applied_index: {"type":["integer","null"],"format":"int64","minimum":0}
+      required: ["replica","node","role","last_index","applied_index"]
+    ClusterShard:
+      type: "object"
+      properties:
+        shard: {"type":"integer","format":"int64","minimum":0}
+        incarnation: {"type":"integer","format":"int64","minimum":0}
+        term: {"type":["integer","null"],"format":"int64","minimum":0}
+        watermark: {"type":"integer","format":"int64","minimum":0}
+        healthy: {"type":"boolean"}
+        settled: {"type":"boolean"}
+        lag: {"type":["integer","null"],"format":"int64","minimum":0,"description":"The number of entries that the slowest replica lacks."}
+        replicas: {"type":"array","items":{"$ref":"#/components/schemas/ClusterReplica"}}
+      required: ["shard","incarnation","term","watermark","healthy","settled","lag","replicas"]
     ClusterStatus:
-      type: object
-      required: [cluster, revision, metastore, feature_level, clocks, retention, generations, nodes, shards]
+      type: "object"
       properties:
-        cluster: {type: [string, "null"]}
-        revision: {type: integer}
-        metastore: {$ref: "#/components/schemas/MetastoreStatus"}
-        feature_level: {$ref: "#/components/schemas/FeatureLevelStatus"}
-        clocks: {$ref: "#/components/schemas/ClockStatus"}
-        retention: {$ref: "#/components/schemas/RetentionStatus"}
-        generations: {type: array, items: {$ref: "#/components/schemas/ShardGeneration"}}
-        nodes: {type: array, items: {$ref: "#/components/schemas/NodeStatus"}}
-        shards: {type: array, items: {$ref: "#/components/schemas/ShardStatus"}}
-    MetastoreStatus:
-      type: object
+        cluster: {"type":["string","null"]}
+        revision: {"type":"integer","format":"int64","minimum":0}
+        metastore: {"$ref":"#/components/schemas/MetastoreStatus"}
+        feature_level: {"$ref":"#/components/schemas/FeatureLevelStatus"}
+        clocks: {"anyOf":[{"$ref":"#/components/schemas/ClusterClocks"},{"type":"null"}]}
+        retention: {"$ref":"#/components/schemas/RetentionStatus"}
+        generations: {"type":"array","items":{"$ref":"#/components/schemas/GenerationStatus"}}
+        nodes: {"type":"array","items":{"$ref":"#/components/schemas/ClusterNode"}}
+        shards: {"type":"array","items":{"$ref":"#/components/schemas/ClusterShard"}}
+      required: ["cluster","revision","metastore","feature_level","clocks","retention","generations","nodes","shards"]
+    ComparedOperation:
+      type: "object"
       properties:
-        leader: {type: string}
-        term: {type: integer}
-        voters: {$ref: "#/components/schemas/Strings"}
+        operation: {"type":"string"}
+        verdict: {"$ref":"#/components/schemas/ReleaseVerdict"}
+        old: {"$ref":"#/components/schemas/VersionStats"}
+        new: {"$ref":"#/components/schemas/VersionStats"}
+      required: ["operation","verdict","old","new"]
+    ComparedRelease:
+      type: "object"
+      properties:
+        service: {"type":"string"}
+        environment: {"type":"string","description":"Empty if the spans name none."}
+        version: {"type":"string"}
+        previous_version: {"type":"string","description":"Empty if the spans had no version before."}
+        attribute: {"type":"string","description":"The attribute with the version, in TraceQL syntax."}
+        rollback: {"type":"boolean","description":"Whether the version was seen before the previous one."}
+        since: {"type":"string","format":"date-time"}
+        share: {"type":"number","format":"double","description":"Its share of the latest traffic of the service in this environment."}
+        series: {"type":"array","items":{"type":["number","null"],"format":"double"},"description":"Its share in each step from `start`. Null without traffic."}
+        verdict: {"$ref":"#/components/schemas/ReleaseVerdict"}
+        operations: {"type":"array","items":{"$ref":"#/components/schemas/ComparedOperation"},"description":"Those that differ first, then the busiest.","maxItems":50}
+        operations_total: {"type":"integer","format":"int64","minimum":0}
+      required: ["service","environment","version","previous_version","attribute","rollback","since","share","series","verdict","operations","operations_total"]
+      description: "A release, with the new version compared to the old one."
+    DeletionList:
+      type: "object"
+      properties:
+        deletions: {"type":"array","items":{"$ref":"#/components/schemas/DeletionStatus"}}
+      required: ["deletions"]
+    DeletionResponse:
+      type: "object"
+      properties:
+        dryRun: {"type":"boolean"}
+        traces: {"type":"integer","format":"int64","minimum":0}
+        more: {"type":"boolean","description":"Whether more traces match than `traces` says."}
+        traceIDs: {"type":"array","items":{"type":"string"},"description":"Some of the traces."}
+        deletions: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The IDs of the deletions that were recorded."}
+        series: {"type":"integer","format":"int64","minimum":0,"description":"Only in a dry run for `series`."}
+        moreSeries: {"type":"boolean","description":"Whether there may be more series."}
+      required: ["dryRun","traces","more","traceIDs","deletions"]
+      description: "What was deleted or, in a dry run, would be."
+    DeletionStatus:
+      type: "object"
+      properties:
+        id: {"type":"integer","format":"int64","minimum":0}
+        query: {"type":"string","description":"The query with `?` in place of its values."}
+        wholeTenant: {"type":"boolean"}
+        tracesNamed: {"type":"integer","format":"int64","minimum":0}
+        seriesNames: {"type":"integer","format":"int64","minimum":0,"description":"0 unless it deletes series."}
+        requestedUnixNano: {"$ref":"#/components/schemas/Uint64"}
+        done: {"type":"boolean"}
+        doneUnixNano: {"$ref":"#/components/schemas/Uint64"}
+        tracesRemoved: {"type":"integer","format":"int64","minimum":0}
+        spansRemoved: {"type":"integer","format":"int64","minimum":0}
+      required: ["id","query","wholeTenant","tracesNamed","seriesNames","requestedUnixNano","done","doneUnixNano","tracesRemoved","spansRemoved"]
+      description: "A pending or finished deletion."
+    DiagnoseResponse:
+      type: "object"
+      properties:
+        start: {"type":"string","format":"date-time"}
+        end: {"type":"string","format":"date-time"}
+        changed: {"$ref":"#/components/schemas/RequestChange"}
+        causes: {"type":"array","items":{"$ref":"#/components/schemas/CauseReport"},"description":"The clearest first. Empty if nothing stands out."}
+        explained: {"type":"number","format":"double","description":"The share of the change that the causes explain."}
+        verdict: {"type":"string","description":"The result in one sentence."}
+        affected: {"description":"That of the first cause.","$ref":"#/components/schemas/CauseImpact"}
+        series: {"description":"That of the first cause or, without causes, of all requests.","$ref":"#/components/schemas/FigureSeries"}
+        silent_since: {"type":"string","description":"Only if all traffic has stopped.","format":"date-time"}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["start","end","changed","causes","explained","verdict"]
+      description: "What changed, and why."
+    DiffRequest:
+      type: "object"
+      properties:
+        base: {"$ref":"#/components/schemas/DiffTarget"}
+        compare: {"$ref":"#/components/schemas/DiffTarget"}
+        format: {"type":"string","const":"trace-patch-v0"}
+      required: ["base","compare"]
+    DiffTarget:
+      type: "object"
+      properties:
+        traceId: {"type":"string"}
+        start: {"$ref":"#/components/schemas/NumberOrText"}
+        end: {"$ref":"#/components/schemas/NumberOrText"}
+      required: ["traceId"]
+      description: "A trace, and the time range to look for it in."
+    DistinctiveValue:
+      type: "object"
+      properties:
+        attribute: {"type":"string"}
+        value: {"type":"string"}
+        lift: {"type":"number","format":"double","description":"Its share of the affected requests, minus its share of the others."}
+        "on": {"$ref":"#/components/schemas/AttributeOwner"}
+        service: {"type":"string","description":"The service of the span that has it."}
+        from_share: {"type":"number","format":"double","description":"Its share of the requests in the baseline. Absent unless that has changed."}
+        to_share: {"type":"number","format":"double"}
+      required: ["attribute","value","lift","on","service"]
+      description: "An attribute value that affected requests have, and others don't."
+    Double:
+      anyOf:
+        - {"type":"number"}
+        - {"type":"string"}
+      description: "A number, or `NaN`, `Infinity` or `-Infinity` as a string."
+    EntryPointCount:
+      type: "object"
+      properties:
+        service: {"type":"string"}
+        operation: {"type":"string"}
+        count: {"type":"integer","format":"int64","minimum":0}
+      required: ["service","operation","count"]
+    ErrorGroupSummary:
+      type: "object"
+      properties:
+        id: {"type":"string","description":"The same in every response."}
+        service: {"type":"string"}
+        operation: {"type":"string"}
+        exception_type: {"type":"string","description":"Empty if the spans have none."}
+        message: {"type":"string","description":"The first line of the message, with `*` for the parts that vary."}
+        example_message: {"type":"string","description":"The message of the first example, up to 1,000 characters."}
+        count: {"type":"integer","format":"int64","minimum":0}
+        baseline_count: {"type":"integer","format":"int64","minimum":0}
+        sampled: {"type":"boolean","description":"Whether the counts of this group are estimates."}
+        new: {"type":"boolean"}
+        trend: {"$ref":"#/components/schemas/ErrorTrend"}
+        series: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The count in each step, from `start`."}
+        first_seen: {"type":"string","description":"In the time range or the baseline.","format":"date-time"}
+        last_seen: {"type":"string","format":"date-time"}
+        versions: {"type":"array","items":{"$ref":"#/components/schemas/VersionCount"},"description":"The ten most frequent."}
+        entry_points: {"type":"array","items":{"$ref":"#/components/schemas/EntryPointCount"},"description":"The ten most frequent topmost spans above the failures."}
+        examples: {"type":"array","items":{"$ref":"#/components/schemas/SpanReference"},"description":"The newest failures from up to three traces."}
+        query: {"type":"string","description":"TraceQL that finds the failed spans."}
+        peer: {"type":"string","description":"The server without spans that the failed call went to."}
+      required: ["id","service","operation","exception_type","message","example_message","count","baseline_count","sampled","new","trend","series","first_seen","last_seen","versions","entry_points","examples","query"]
+      description: "Failures that began in the same operation, with the same exception and message."
+    ErrorTrend:
+      type: "string"
+      enum: ["new","rising","steady","falling"]
+      description: "How the frequency of a group has changed."
+    ErrorsResponse:
+      type: "object"
+      properties:
+        start: {"type":"string","format":"date-time"}
+        end: {"type":"string","format":"date-time"}
+        baseline_start: {"type":"string","format":"date-time"}
+        baseline_end: {"type":"string","format":"date-time"}
+        step_seconds: {"type":"integer","format":"int64","minimum":0}
+        total: {"type":"integer","format":"int64","minimum":0,"description":"The failures in all groups, including those beyond `limit`."}
+        groups_total: {"type":"integer","format":"int64","minimum":0}
+        sampled: {"type":"boolean","description":"Whether some counts are estimates."}
+        groups: {"type":"array","items":{"$ref":"#/components/schemas/ErrorGroupSummary"},"description":"New and rising groups first, then the most frequent."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["start","end","baseline_start","baseline_end","step_seconds","total","groups_total","sampled","groups"]
+      description: "The failures within a time range."
+    ExplainedQuery:
+      type: "object"
+      properties:
+        query: {"type":"string","description":"The query as it was parsed."}
+        plan: {"type":"array","items":{"type":"string"}}
+        steps: {"type":"array","items":{"$ref":"#/components/schemas/ExplainedStep"}}
+      required: ["query","plan","steps"]
+      description: "The plan of a query, and the cost of each step."
+    ExplainedStep:
+      type: "object"
+      properties:
+        step: {"type":"string"}
+        places: {"type":"integer","format":"int64","minimum":0,"description":"The number of sources (heads or blocks) that were read."}
+        candidates: {"type":"integer","format":"int64","minimum":0}
+        kept: {"type":"integer","format":"int64","minimum":0}
+        inspectedTraces: {"type":"integer","format":"int64","minimum":0}
+        inspectedSpans: {"type":"integer","format":"int64","minimum":0}
+        inspectedBytes: {"type":"integer","format":"int64","minimum":0}
+        reads: {"type":"integer","format":"int64","minimum":0}
+        readBytes: {"type":"integer","format":"int64","minimum":0}
+        micros: {"type":"integer","format":"int64","minimum":0}
+      required: ["step","places","candidates","kept","inspectedTraces","inspectedSpans","inspectedBytes","reads","readBytes","micros"]
     FeatureLevelStatus:
-      type: object
+      type: "object"
       properties:
-        level: {type: integer}
-        next: {type: integer}
-        held_by: {$ref: "#/components/schemas/Strings", description: The nodes that keep the level from rising.}
-    ClockStatus:
-      type: [object, "null"]
+        level: {"type":"integer","format":"int64","minimum":0}
+        next: {"type":"integer","format":"int64","minimum":0}
+        held_by: {"type":"array","items":{"type":"string"},"description":"The nodes that keep the level from rising."}
+      required: ["level","next","held_by"]
+    FigureSeries:
+      type: "object"
       properties:
-        agreed: {type: boolean}
-        alone: {type: boolean}
-        uncounted_seconds: {type: number}
-        held: {type: integer}
-        bucket_ahead_seconds: {type: [number, "null"]}
+        figure: {"$ref":"#/components/schemas/RequestMetric"}
+        unit: {"$ref":"#/components/schemas/CauseUnit"}
+        start: {"type":"string","format":"date-time"}
+        step_seconds: {"type":"integer","format":"int64","minimum":0}
+        values: {"type":"array","items":{"type":["number","null"],"format":"double"},"description":"Null where there is no data."}
+        baseline: {"type":"number","format":"double","description":"The normal value."}
+        onset: {"type":["string","null"],"format":"date-time"}
+      required: ["figure","unit","start","step_seconds","values","baseline","onset"]
+      description: "A figure over time."
+    GenerationStatus:
+      type: "object"
+      properties:
+        generation: {"type":"integer","format":"int64","minimum":0}
+        shards: {"type":"integer","format":"int64","minimum":0}
+      required: ["generation","shards"]
+      description: "A generation of the shard map."
+    Health:
+      type: "string"
+      enum: ["failing","lagging","slower","healthy"]
+      description: "The first of these that applies."
+    HexSpanId:
+      type: "string"
+      description: "The ID of a span, as 16 hexadecimal digits."
+    ImportProblem:
+      type: "object"
+      properties:
+        reason: {"type":"string","description":"A stable name, such as `invalid_trace_id`, `truncated` or `unknown_format`."}
+        count: {"type":"integer","format":"int64","minimum":0,"description":"How often it occurred."}
+        spans: {"type":"integer","format":"int64","minimum":0,"description":"The spans that are lost. 0 if they cannot be counted."}
+        message: {"type":"string","description":"Describes the first occurrence."}
+      required: ["reason","count","spans","message"]
+      description: "All occurrences of one kind of problem."
+    ImportResponse:
+      type: "object"
+      properties:
+        spans: {"type":"integer","format":"int64","minimum":0,"description":"The spans that were stored."}
+        traces: {"type":"integer","format":"int64","minimum":0}
+        traces_exact: {"type":"boolean","description":"False if there are more traces than were counted."}
+        start: {"type":["string","null"],"format":"date-time"}
+        end: {"type":["string","null"],"format":"date-time"}
+        shift_ms: {"type":"integer","format":"int64","description":"What was added to every timestamp."}
+        first_traces: {"type":"array","items":{"$ref":"#/components/schemas/TracePreview"},"maxItems":20}
+        formats: {"type":"array","items":{"type":"string"}}
+        skipped: {"type":"array","items":{"$ref":"#/components/schemas/ImportProblem"},"description":"What is lost."}
+        warnings: {"type":"array","items":{"$ref":"#/components/schemas/ImportProblem"}}
+      required: ["spans","traces","traces_exact","start","end","shift_ms","first_traces","formats","skipped","warnings"]
+      description: "What was stored, and what was skipped."
+    InstantSeries:
+      type: "object"
+      properties:
+        labels: {"type":"array","items":{"$ref":"#/components/schemas/KeyValue"}}
+        value: {"$ref":"#/components/schemas/Double"}
+      required: ["labels","value"]
+    Int64:
+      type: "string"
+      description: "A signed 64-bit integer as a string."
+      pattern: "^-?[0-9]+$"
+    KeyValue:
+      type: "object"
+      properties:
+        key: {"type":"string"}
+        value: {"$ref":"#/components/schemas/AnyValue"}
+      required: ["key","value"]
+      description: "An attribute of OTLP."
+    KeyValueList:
+      type: "object"
+      properties:
+        values: {"type":"array","items":{"$ref":"#/components/schemas/KeyValue"}}
+    LatencyShift:
+      type: "object"
+      properties:
+        before_ms: {"type":"number","format":"double"}
+        after_ms: {"type":"number","format":"double"}
+      required: ["before_ms","after_ms"]
+      description: "The p90 in the first half of the range, and in its last quarter."
+    ListenAddresses:
+      type: "object"
+      properties:
+        http: {"type":"string"}
+        otlp_grpc: {"type":"string"}
+        otlp_http: {"type":"string"}
+        rpc: {"type":"string"}
+      required: ["http","otlp_grpc","otlp_http","rpc"]
+    MatchedSpan:
+      type: "object"
+      properties:
+        spanID: {"type":"string"}
+        name: {"type":"string"}
+        startTimeUnixNano: {"$ref":"#/components/schemas/Uint64"}
+        durationNanos: {"$ref":"#/components/schemas/Uint64"}
+        attributes: {"type":"array","items":{"$ref":"#/components/schemas/KeyValue"}}
+      required: ["spanID","startTimeUnixNano","durationNanos"]
+    MatchedSpanSet:
+      type: "object"
+      properties:
+        spans: {"type":"array","items":{"$ref":"#/components/schemas/MatchedSpan"}}
+        matched: {"type":"integer","format":"int64","minimum":0}
+        attributes: {"type":"array","items":{"$ref":"#/components/schemas/KeyValue"}}
+      required: ["spans","matched"]
+    MatchedTrace:
+      type: "object"
+      properties:
+        traceID: {"type":"string","description":"Hexadecimal; leading zeros may be missing."}
+        rootServiceName: {"type":"string"}
+        rootTraceName: {"type":"string"}
+        startTimeUnixNano: {"$ref":"#/components/schemas/Uint64"}
+        durationMs: {"type":"integer","format":"int64","minimum":0}
+        spanSet: {"description":"The first of `spanSets`, for older clients.","$ref":"#/components/schemas/MatchedSpanSet"}
+        spanSets: {"type":"array","items":{"$ref":"#/components/schemas/MatchedSpanSet"}}
+        serviceStats: {"type":"object","additionalProperties":{"$ref":"#/components/schemas/ServiceSpanCounts"}}
+        weight: {"type":"integer","format":"int64","minimum":0,"description":"Only for sampled traces: how many traces this one stands for."}
+      required: ["traceID","startTimeUnixNano"]
+    MetastoreStatus:
+      type: "object"
+      properties:
+        leader: {"type":"string"}
+        term: {"type":"integer","format":"int64","minimum":0}
+        voters: {"type":"array","items":{"type":"string"}}
+      required: ["leader","term","voters"]
+    MetricsInstantResponse:
+      type: "object"
+      properties:
+        series: {"type":"array","items":{"$ref":"#/components/schemas/InstantSeries"}}
+        metrics: {"$ref":"#/components/schemas/QueryStats"}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+        explain: {"$ref":"#/components/schemas/ExplainedQuery"}
+      required: ["series","metrics"]
+      description: "One value for each series."
+    MetricsRangeResponse:
+      type: "object"
+      properties:
+        series: {"type":"array","items":{"$ref":"#/components/schemas/RangeSeries"}}
+        metrics: {"$ref":"#/components/schemas/QueryStats"}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+        explain: {"$ref":"#/components/schemas/ExplainedQuery"}
+      required: ["series","metrics"]
+      description: "Series over time."
+    ModifiedSpan:
+      type: "object"
+      properties:
+        span: {"$ref":"#/components/schemas/PatchSpan"}
+        changes: {"type":"array","items":{"$ref":"#/components/schemas/PatchChange"}}
+      required: ["span","changes"]
+    NodeDisk:
+      type: "object"
+      properties:
+        size_bytes: {"type":"integer","format":"int64","minimum":0}
+        available_bytes: {"type":"integer","format":"int64","minimum":0}
+      required: ["size_bytes","available_bytes"]
+    NodeFeatureLevels:
+      type: "object"
+      properties:
+        oldest: {"type":"integer","format":"int64","minimum":0}
+        newest: {"type":"integer","format":"int64","minimum":0}
+      required: ["oldest","newest"]
+      description: "The feature levels that a node supports."
+    NodeKind:
+      type: "string"
+      enum: ["service","database","queue","host"]
+    NumberOrText:
+      anyOf:
+        - {"type":"number"}
+        - {"type":"string"}
+      description: "A number or a string."
+    OutlineEvents:
+      type: "object"
+      properties:
+        span: {"type":"array","items":{"type":"integer","format":"int64","minimum":0}}
+        name: {"type":"array","items":{"type":"integer","format":"int64","minimum":0}}
+        time: {"type":"array","items":{"type":"integer","format":"int64","minimum":0}}
+      required: ["span","name","time"]
+      description: "One list for each property, as for spans."
+    OutlineResponse:
+      type: "object"
+      properties:
+        traceID: {"type":"string"}
+        startTimeUnixNano: {"$ref":"#/components/schemas/Uint64"}
+        durationNanos: {"type":"integer","format":"int64","minimum":0}
+        spanCount: {"type":"integer","format":"int64","minimum":0}
+        services: {"type":"array","items":{"type":"string"}}
+        names: {"type":"array","items":{"type":"string"}}
+        spans: {"$ref":"#/components/schemas/OutlineSpans"}
+        events: {"$ref":"#/components/schemas/OutlineEvents"}
+        links: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The indices of the spans with links to other traces."}
+        weight: {"type":"integer","format":"int64","minimum":0,"description":"Only for sampled traces: how many traces this one stands for."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["traceID","startTimeUnixNano","durationNanos","spanCount","services","names","spans","events","links"]
+      description: "The spans of a trace without attributes. Columns take a fifth of the size of a list of objects."
+    OutlineSpans:
+      type: "object"
+      properties:
+        id: {"type":"array","items":{"$ref":"#/components/schemas/HexSpanId"}}
+        parent: {"type":"array","items":{"type":"integer","format":"int64"},"description":"The index of the parent: -1 for a root, -2 if it is not in the outline."}
+        hidden: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The number of descendants that `limit` left out."}
+        service: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"Indices into `services`."}
+        name: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"Indices into `names`."}
+        peer: {"type":"array","items":{"type":"integer","format":"int64"},"description":"What a client, producer or consumer span talks to: an index into `names`, or -1."}
+        host: {"type":"array","items":{"type":"integer","format":"int64"},"description":"The host, pod or instance that reported the span: an index into `names`, or -1."}
+        kind: {"type":"array","items":{"type":"integer","format":"int32"}}
+        status: {"type":"array","items":{"type":"integer","format":"int32"}}
+        start: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"Nanoseconds since `startTimeUnixNano`."}
+        duration: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"Nanoseconds."}
+      required: ["id","parent","hidden","service","name","peer","host","kind","status","start","duration"]
+      description: "One list for each property. Spans are in depth-first order, and siblings are sorted by start."
+    PartialStatus:
+      type: "string"
+      enum: ["PARTIAL"]
+    PatchChange:
+      type: "object"
+      properties:
+        op: {"$ref":"#/components/schemas/PatchOperation"}
+        target: {"$ref":"#/components/schemas/PatchTarget"}
+        before: true
+        after: true
+      required: ["op","target","before","after"]
+    PatchOperation:
+      type: "string"
+      enum: ["add","remove","modify"]
+    PatchSpan:
+      type: "object"
+      properties:
+        path: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"The position of each ancestor and of the span among its siblings."}
+        service: {"type":"string"}
+        name: {"type":"string"}
+        kind: {"type":"string"}
+        duration_nanos: {"type":"integer","format":"int64","minimum":0,"description":"Only for added and removed spans."}
+        status: {"type":"string","description":"Only for added and removed spans."}
+      required: ["path","service","name","kind"]
+    PatchStats:
+      type: "object"
+      properties:
+        spanCountA: {"type":"integer","format":"int64","minimum":0}
+        spanCountB: {"type":"integer","format":"int64","minimum":0}
+        matchedSpans: {"type":"integer","format":"int64","minimum":0}
+        modifiedSpans: {"type":"integer","format":"int64","minimum":0}
+        addedSpans: {"type":"integer","format":"int64","minimum":0}
+        removedSpans: {"type":"integer","format":"int64","minimum":0}
+        fieldChanges: {"type":"integer","format":"int64","minimum":0}
+        attributeChanges: {"type":"integer","format":"int64","minimum":0}
+        eventChanges: {"type":"integer","format":"int64","minimum":0}
+        truncated: {"type":"boolean"}
+      required: ["spanCountA","spanCountB","matchedSpans","modifiedSpans","addedSpans","removedSpans","fieldChanges","attributeChanges","eventChanges","truncated"]
+    PatchTarget:
+      type: "object"
+      properties:
+        type: {"$ref":"#/components/schemas/PatchTargetKind"}
+        path: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"For a removed span."}
+        parentPath: {"type":"array","items":{"type":"integer","format":"int64","minimum":0},"description":"For an added span."}
+        index: {"type":"integer","format":"int64","minimum":0,"description":"For an added span, its position among its siblings."}
+        name: {"type":"string","description":"For a field."}
+        scope: {"type":"string","description":"For an attribute."}
+        key: {"type":"string","description":"For an attribute."}
+      required: ["type"]
+      description: "What a change applies to."
+    PatchTargetKind:
+      type: "string"
+      enum: ["span","field","attribute"]
+    PatchTrace:
+      type: "object"
+      properties:
+        traceId: {"type":"string"}
+        spanCount: {"type":"integer","format":"int64","minimum":0}
+      required: ["traceId","spanCount"]
+    PresenceEvent:
+      type: "object"
+      properties:
+        caller: {"type":"string","description":"Only for dependencies."}
+        service: {"type":"string"}
+        operation: {"type":"string","description":"Only for operations."}
+        change: {"$ref":"#/components/schemas/PresenceTransition"}
+        at: {"type":"string","format":"date-time"}
+        per_minute: {"type":"number","format":"double","description":"Its rate while it was there."}
+      required: ["service","change","at","per_minute"]
+      description: "A service, dependency or operation that appeared or vanished. The busiest come first."
+    PresenceTransition:
+      type: "string"
+      enum: ["appeared","vanished"]
+    ProcessInfo:
+      type: "object"
+      properties:
+        version: {"type":"string"}
+        ready: {"type":"boolean"}
+        node: {"type":"string"}
+        roles: {"type":"array","items":{"type":"string"},"description":"Of `distributor`, `ingester`, `metastore`, `compactor` and `querier`."}
+        addresses: {"$ref":"#/components/schemas/ListenAddresses"}
+        bucket: {"type":"string"}
+        multitenancy_enabled: {"type":"boolean"}
+      required: ["version","ready","node","roles","addresses","bucket","multitenancy_enabled"]
+      description: "The roles and addresses of a process."
+    QueryStats:
+      type: "object"
+      properties:
+        inspectedTraces: {"type":"integer","format":"int64","minimum":0}
+        totalBlocks: {"type":"integer","format":"int64","minimum":0}
+        completedJobs: {"type":"integer","format":"int64","minimum":0}
+        totalJobs: {"type":"integer","format":"int64","minimum":0}
+        inspectedBytes: {"$ref":"#/components/schemas/Uint64"}
+        totalBlockBytes: {"$ref":"#/components/schemas/Uint64"}
+        inspectedSpans: {"$ref":"#/components/schemas/Uint64"}
+        backendReads: {"$ref":"#/components/schemas/Uint64"}
+        backendBytes: {"$ref":"#/components/schemas/Uint64"}
+      description: "How much a query read. Zeros are left out."
+    RangeSeries:
+      type: "object"
+      properties:
+        labels: {"type":"array","items":{"$ref":"#/components/schemas/KeyValue"}}
+        samples: {"type":"array","items":{"$ref":"#/components/schemas/SeriesSample"}}
+        exemplars: {"type":"array","items":{"$ref":"#/components/schemas/SeriesExemplar"}}
+      required: ["labels","samples"]
+    Release:
+      type: "object"
+      properties:
+        service: {"type":"string"}
+        environment: {"type":"string","description":"Empty if the spans name none."}
+        version: {"type":"string"}
+        previous_version: {"type":"string","description":"Empty if the spans had no version before."}
+        attribute: {"type":"string","description":"The attribute with the version, in TraceQL syntax."}
+        rollback: {"type":"boolean","description":"Whether the version was seen before the previous one."}
+        since: {"type":"string","format":"date-time"}
+      required: ["service","environment","version","previous_version","attribute","rollback","since"]
+      description: "A version that began to get traffic."
+    ReleaseVerdict:
+      type: "string"
+      enum: ["more_errors","slower","fewer_errors","faster","same","too_few_requests"]
+    RequestChange:
+      type: "object"
+      properties:
+        about: {"$ref":"#/components/schemas/Symptom"}
+        since: {"type":"string","format":"date-time"}
+        until: {"type":"string","format":"date-time"}
+        from_ms: {"type":["number","null"],"format":"double"}
+        to_ms: {"type":["number","null"],"format":"double"}
+        from_rate: {"type":["number","null"],"format":"double"}
+        to_rate: {"type":["number","null"],"format":"double"}
+        from_per_minute: {"type":["number","null"],"format":"double"}
+        to_per_minute: {"type":["number","null"],"format":"double"}
+        quantile: {"type":"number","format":"double"}
+        requests: {"type":"integer","format":"int64","minimum":0}
+      required: ["about","since","until","quantile","requests"]
+      description: "How requests changed. It has the pair of `from_` and `to_` that fits `about`, with null for a time without requests."
+    RequestHealth:
+      type: "object"
+      properties:
+        name: {"type":"string"}
+        unit: {"$ref":"#/components/schemas/TrafficUnit"}
+        requests: {"type":"number","format":"double"}
+        failures: {"type":"number","format":"double"}
+        mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
+        p50_ms: {"type":["number","null"],"format":"double","description":"Of the whole range and accurate to 1 %, like `p99_ms`."}
+        p99_ms: {"type":["number","null"],"format":"double"}
+        health: {"$ref":"#/components/schemas/Health","description":"Never `lagging`, which only the service graph knows."}
+        slowdown: {"anyOf":[{"$ref":"#/components/schemas/LatencyShift"},{"type":"null"}],"description":"Set if it is slower, even if it is also failing."}
+      required: ["name","unit","requests","failures","mean_ms","p50_ms","p99_ms","health","slowdown"]
+      description: "The requests of a service or an operation."
+    RequestMetric:
+      oneOf:
+        - {"type":"string","enum":["p50","p90","p99","mean","error_rate"]}
+        - {"type":"string","const":"lag","description":"How long messages wait for their consumer."}
+        - {"type":"string","const":"per_minute","description":"The number of requests per minute."}
+      description: "A number that describes requests."
     RetentionStatus:
-      type: object
+      type: "object"
       properties:
-        paused: {type: boolean}
-        paused_since: {type: [string, "null"]}
-    ShardGeneration:
-      type: object
+        paused: {"type":"boolean"}
+        paused_since: {"type":["string","null"],"format":"date-time"}
+      required: ["paused","paused_since"]
+    SamplingRules:
+      type: "object"
+      additionalProperties: false
       properties:
-        generation: {type: integer}
-        shards: {type: integer}
-    NodeStatus:
-      type: object
-      required: [node, addr, state, alive]
+        rules: {"type":"array","items":{"type":"string"},"description":"Each is `keep SHARE [after AGE] [when QUERY]`. The first that applies decides."}
+        bytes_per_day: {"description":"The budget for rules with `keep some`, such as `50GiB`.","$ref":"#/components/schemas/NumberOrText"}
+        warnings: {"type":"array","items":{"type":"string"},"description":"Ignored in requests, so that a response can be edited and sent back.","readOnly":true}
+      required: ["rules"]
+      description: "The rules of a tenant, with the same keys as in the settings."
+    ScopeTags:
+      type: "object"
       properties:
-        node: {type: string}
-        addr: {type: string}
-        zone: {type: string}
-        capacity: {type: integer}
-        state: {type: string}
-        alive: {type: boolean}
-        leaving: {type: boolean}
-        silent_ms: {type: [integer, "null"]}
-        replica: {type: [integer, "null"]}
-        clock_ahead_seconds: {type: [number, "null"]}
-        disk: {type: [object, "null"], properties: {size_bytes: {type: integer}, available_bytes: {type: integer}}}
-        feature_levels: {type: [object, "null"], properties: {oldest: {type: integer}, newest: {type: integer}}}
-    ShardStatus:
-      type: object
-      required: [shard, healthy, replicas]
+        name: {"type":"string"}
+        tags: {"type":"array","items":{"type":"string"}}
+      required: ["name","tags"]
+    SearchErrorEvent:
+      type: "object"
       properties:
-        shard: {type: integer}
-        incarnation: {type: integer}
-        term: {type: [integer, "null"]}
-        watermark: {type: [integer, "null"]}
-        healthy: {type: boolean}
-        settled: {type: boolean}
-        lag: {type: [integer, "null"]}
-        replicas: {type: array, items: {$ref: "#/components/schemas/ReplicaStatus"}}
-    ReplicaStatus:
-      type: object
-      required: [replica, node, role]
+        status: {"type":"integer","format":"int64","minimum":0,"maximum":65535,"description":"An HTTP status code."}
+        message: {"type":"string"}
+      required: ["status","message"]
+      description: "The event `error`, which ends the stream of a search that has failed."
+    SearchResponse:
+      type: "object"
       properties:
-        replica: {type: integer}
-        node: {type: string}
-        role: {type: string}
-        last_index: {type: [integer, "null"]}
-        applied_index: {type: [integer, "null"]}
-    TenantList: {type: array, items: {$ref: "#/components/schemas/TenantUsage"}}
-    TenantUsage:
-      type: object
-      required: [tenant, blocks, spans, bytes]
+        traces: {"type":"array","items":{"$ref":"#/components/schemas/MatchedTrace"}}
+        metrics: {"$ref":"#/components/schemas/QueryStats"}
+        nextCursor: {"type":"string","description":"Where the next page starts, if the request has `sort`, `order` or `cursor`, and more traces match."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+        explain: {"$ref":"#/components/schemas/ExplainedQuery"}
+      required: ["traces","metrics"]
+      description: "The traces that match a query."
+    SeriesExemplar:
+      type: "object"
       properties:
-        tenant: {type: string}
-        blocks: {type: integer}
-        spans: {type: integer}
-        bytes: {type: integer}
-        startUnixNano: {type: [string, "null"]}
-        endUnixNano: {type: [string, "null"]}
-        retentionSeconds: {type: [integer, "null"], description: Null if the settings apply.}
-        retentionBytes: {type: [integer, "null"], description: Null if the settings apply.}
-        limits: {type: object, description: The limits that `clew tenant limit` has set.}
+        labels: {"type":"array","items":{"$ref":"#/components/schemas/KeyValue"}}
+        value: {"$ref":"#/components/schemas/Double"}
+        timestampMs: {"$ref":"#/components/schemas/Int64"}
+      required: ["labels","value","timestampMs"]
+    SeriesSample:
+      type: "object"
+      properties:
+        timestampMs: {"$ref":"#/components/schemas/Int64"}
+        value: {"$ref":"#/components/schemas/Double"}
+      required: ["timestampMs","value"]
+    ServiceEdge:
+      type: "object"
+      properties:
+        from: {"$ref":"#/components/schemas/ServiceNodeId"}
+        to: {"$ref":"#/components/schemas/ServiceNodeId"}
+        requests: {"type":"number","format":"double"}
+        failures: {"type":"number","format":"double"}
+        mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
+        health: {"$ref":"#/components/schemas/Health","description":"`failing` or `healthy`."}
+        messaging: {"type":"boolean","description":"Whether all of the calls are messages."}
+        filter: {"type":"string","description":"The TraceQL condition for the calls: for the server's spans, where there are any."}
+      required: ["from","to","requests","failures","mean_ms","health","messaging","filter"]
+      description: "Calls from one node to another. Their mean is the server's, if that sends spans."
+    ServiceGraphResponse:
+      type: "object"
+      properties:
+        seconds: {"type":"number","format":"double","description":"How much of the widened range has passed. Divide by it to get rates."}
+        nodes: {"type":"array","items":{"$ref":"#/components/schemas/ServiceNode"},"description":"Those with the most failed or slowed requests come first, then the busiest."}
+        edges: {"type":"array","items":{"$ref":"#/components/schemas/ServiceEdge"},"description":"Failing ones come first, then the busiest. A service's calls to itself are left out."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["seconds","nodes","edges"]
+      description: "The fields with which a response says that it is incomplete."
+    ServiceHealth:
+      type: "object"
+      properties:
+        name: {"type":"string"}
+        unit: {"$ref":"#/components/schemas/TrafficUnit"}
+        requests: {"type":"number","format":"double"}
+        failures: {"type":"number","format":"double"}
+        mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
+        p50_ms: {"type":["number","null"],"format":"double","description":"Of the whole range and accurate to 1 %, like `p99_ms`."}
+        p99_ms: {"type":["number","null"],"format":"double"}
+        health: {"$ref":"#/components/schemas/Health","description":"Never `lagging`, which only the service graph knows."}
+        slowdown: {"anyOf":[{"$ref":"#/components/schemas/LatencyShift"},{"type":"null"}],"description":"Set if it is slower, even if it is also failing."}
+        filter: {"type":"string","description":"The TraceQL condition for the counted spans."}
+      required: ["name","unit","requests","failures","mean_ms","p50_ms","p99_ms","health","slowdown","filter"]
+      description: "The requests of a service or an operation."
+    ServiceHealthResponse:
+      type: "object"
+      properties:
+        seconds: {"type":"number","format":"double","description":"How much of the widened range has passed. Divide by it to get rates."}
+        services: {"type":"array","items":{"$ref":"#/components/schemas/ServiceHealth"},"description":"Those with the most failed or slowed requests come first, then the busiest."}
+        operations: {"type":"array","items":{"$ref":"#/components/schemas/RequestHealth"},"description":"Those of `service`, in the same order. Empty without that parameter."}
+        environments: {"type":"array","items":{"type":"string"},"description":"The values that `environment` can have."}
+        filters: {"$ref":"#/components/schemas/UnitFilters"}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["seconds","services","operations","environments","filters"]
+      description: "The fields with which a response says that it is incomplete."
+    ServiceNode:
+      type: "object"
+      properties:
+        kind: {"$ref":"#/components/schemas/NodeKind"}
+        name: {"type":"string"}
+        unit: {"$ref":"#/components/schemas/TrafficUnit"}
+        requests: {"type":"number","format":"double"}
+        failures: {"type":"number","format":"double"}
+        mean_ms: {"type":["number","null"],"format":"double","description":"Null without requests."}
+        health: {"$ref":"#/components/schemas/Health"}
+        entry_requests: {"type":"number","format":"double","description":"The requests from outside the traced system."}
+        filter: {"type":"string","description":"The TraceQL condition for its requests."}
+        consumer_filter: {"type":"string","description":"For a queue, the condition for the spans that consume from it."}
+      required: ["kind","name","unit","requests","failures","mean_ms","health","entry_requests","filter"]
+      description: "A service, or a peer as its callers see it."
+    ServiceNodeId:
+      type: "object"
+      properties:
+        kind: {"$ref":"#/components/schemas/NodeKind"}
+        name: {"type":"string"}
+      required: ["kind","name"]
+      description: "A queue or a database may have the name of a service."
+    ServiceSpanCounts:
+      type: "object"
+      properties:
+        spanCount: {"type":"integer","format":"int64","minimum":0}
+        errorCount: {"type":"integer","format":"int64","minimum":0}
+      required: ["spanCount"]
+    SessionResponse:
+      type: "object"
+      properties:
+        user: {"type":["string","null"],"description":"The name of the credentials. Null without access control."}
+        multitenancy_enabled: {"type":"boolean"}
+        tenant: {"type":["string","null"],"description":"`X-Scope-OrgID` as it arrived, which a proxy may have set."}
+        tenants: {"type":["array","null"],"items":{"type":"string"},"description":"The tenants that the credentials may read. Null if they may read all."}
+        logs_url: {"type":"string","description":"The setting `querier.logs_url`."}
+      required: ["user","multitenancy_enabled","tenant","tenants","logs_url"]
+      description: "The caller, and the settings that the web UI needs."
+    SloDefinition:
+      type: "object"
+      properties:
+        name: {"type":"string","description":"If given, it must equal the name in the path."}
+        description: {"type":"string"}
+        service: {"type":"string"}
+        namespace: {"type":"string"}
+        environment: {"type":"string","description":"Counts only spans of this deployment environment."}
+        operation: {"type":"string","description":"`*` stands for any text."}
+        filter: {"type":"string","description":"A TraceQL filter that selects the requests instead."}
+        faster_than: {"type":"string","description":"The longest duration of a good request, such as `500ms`."}
+        target: {"$ref":"#/components/schemas/NumberOrText","description":"The percentage of good requests. A number below 1 is a ratio."}
+        window: {"type":"string","description":"A duration of up to `90d`; by default, `30d`."}
+        requests_min: {"description":"No alert fires with fewer requests in its long window. By default, 100.","$ref":"#/components/schemas/NumberOrText"}
+        warnings: {"type":"array","items":{"type":"string"},"readOnly":true}
+      required: ["target"]
+      description: "The body of `/api/slos/{name}`, with the same keys as in a file of SLOs."
+    SloFilters:
+      type: "object"
+      properties:
+        total: {"type":"string"}
+        good: {"type":"string"}
+        bad: {"type":"string"}
+      required: ["total","good","bad"]
+      description: "TraceQL filters for all requests, the good ones, and the others."
+    SloReport:
+      type: "object"
+      properties:
+        name: {"type":"string"}
+        service: {"type":"string"}
+        description: {"type":"string"}
+        target: {"type":"number","format":"double","description":"A ratio."}
+        windowSeconds: {"type":"integer","format":"int64","minimum":0}
+        since: {"type":["integer","null"],"format":"int64","minimum":0,"description":"Unix time of the earliest requests that count."}
+        source: {"$ref":"#/components/schemas/SloSource"}
+        good: {"type":"integer","format":"int64","minimum":0}
+        total: {"type":"integer","format":"int64","minimum":0}
+        sli: {"type":["number","null"],"format":"double"}
+        budgetLeft: {"type":"number","format":"double","description":"The share of the error budget that is left, or below 0."}
+        page: {"type":"boolean"}
+        ticket: {"type":"boolean"}
+        absent: {"type":"boolean","description":"Whether the requests have stopped."}
+        incomplete: {"type":"boolean","description":"Whether requests are missing from the counts."}
+        windows: {"type":"array","items":{"$ref":"#/components/schemas/SloWindow"}}
+        query: {"$ref":"#/components/schemas/SloFilters"}
+        tenant: {"type":"string"}
+        recordedSince: {"type":"integer","format":"int64","minimum":0}
+        backfilling: {"type":"boolean"}
+        absentSince: {"type":"integer","format":"int64","minimum":0}
+        effectiveThresholdSeconds: {"type":"number","format":"double","description":"Only if it differs from the written one."}
+        note: {"type":["string","null"]}
+      required: ["name","service","description","target","windowSeconds","since","source","good","total","sli","budgetLeft","page","ticket","absent","incomplete","windows","query"]
+      description: "The current state of an SLO."
+    SloSource:
+      type: "string"
+      enum: ["rollups","spans"]
+      description: "What the requests of an SLO are counted from."
+    SloWindow:
+      type: "object"
+      properties:
+        window: {"type":"string","description":"`5m`, `30m`, `1h`, `2h`, `6h`, `1d`, `3d` or `30d`."}
+        good: {"type":"integer","format":"int64","minimum":0}
+        total: {"type":"integer","format":"int64","minimum":0}
+        burnRate: {"type":"number","format":"double"}
+      required: ["window","good","total","burnRate"]
+    SlosResponse:
+      type: "object"
+      properties:
+        slos: {"type":"array","items":{"$ref":"#/components/schemas/SloReport"}}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+        problem: {"type":"string","description":"Why SLOs cannot be read. Their last version stays in effect."}
+        warnings: {"type":"array","items":{"type":"string"}}
+      required: ["slos"]
+      description: "The SLOs from files and those set by API."
+    SpanReference:
+      type: "object"
+      properties:
+        trace_id: {"type":"string"}
+        span_id: {"type":"string"}
+      required: ["trace_id","span_id"]
+      description: "The IDs of a span, in hexadecimal. Leading zeros of the trace ID may be missing."
+    Symptom:
+      oneOf:
+        - {"type":"string","const":"latency","description":"Requests are slow."}
+        - {"type":"string","const":"errors","description":"Requests fail."}
+        - {"type":"string","const":"traffic","description":"Requests no longer arrive."}
+      description: "The symptom to explain."
+    TagNamesV1:
+      type: "object"
+      properties:
+        tagNames: {"type":"array","items":{"type":"string"}}
+        metrics: {"$ref":"#/components/schemas/QueryStats"}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["tagNames","metrics"]
+      description: "Names without their scopes."
+    TagNamesV2:
+      type: "object"
+      properties:
+        scopes: {"type":"array","items":{"$ref":"#/components/schemas/ScopeTags"}}
+        metrics: {"$ref":"#/components/schemas/QueryStats"}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["scopes","metrics"]
+      description: "Names by scope."
+    TagValuesV1:
+      type: "object"
+      properties:
+        tagValues: {"type":"array","items":{"type":"string"}}
+        metrics: {"$ref":"#/components/schemas/QueryStats"}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["tagValues","metrics"]
+      description: "Values without their types."
+    TagValuesV2:
+      type: "object"
+      properties:
+        tagValues: {"type":"array","items":{"$ref":"#/components/schemas/TypedValue"}}
+        metrics: {"$ref":"#/components/schemas/QueryStats"}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["tagValues","metrics"]
+      description: "Values with their types."
+    TenantDeletion:
+      type: "object"
+      properties:
+        tenant: {"type":"string"}
+        deletions: {"type":"array","items":{"type":"integer","format":"int64","minimum":0}}
+      required: ["tenant","deletions"]
+    TenantStatus:
+      type: "object"
+      properties:
+        tenant: {"type":"string"}
+        blocks: {"type":"integer","format":"int64","minimum":0}
+        spans: {"type":"integer","format":"int64","minimum":0}
+        bytes: {"type":"integer","format":"int64","minimum":0}
+        startUnixNano: {"anyOf":[{"$ref":"#/components/schemas/Uint64"},{"type":"null"}]}
+        endUnixNano: {"anyOf":[{"$ref":"#/components/schemas/Uint64"},{"type":"null"}]}
+        retentionSeconds: {"type":["integer","null"],"format":"int64","minimum":0,"description":"Null if the settings apply."}
+        retentionBytes: {"type":["integer","null"],"format":"int64","minimum":0,"description":"Null if the settings apply."}
+        limits: {"type":"object","additionalProperties":{"type":"string"},"description":"The limits that `clew tenant limit` has set, by the names of its options."}
+      required: ["tenant","blocks","spans","bytes","startUnixNano","endUnixNano","retentionSeconds","retentionBytes","limits"]
+      description: "What a tenant has in the bucket, and its own settings."
+    Time:
+      type: "string"
+      description: "Unix seconds, milliseconds, microseconds or nanoseconds, RFC 3339, a time of day in UTC, or a duration before now."
+      examples: ["1767225600","2026-01-01T00:00:00Z","02:40","now-1h"]
+    TracePatch:
+      type: "object"
+      properties:
+        version: {"type":"string","const":"trace-patch-v0"}
+        base: {"$ref":"#/components/schemas/PatchTrace"}
+        compare: {"$ref":"#/components/schemas/PatchTrace"}
+        modified: {"type":"array","items":{"$ref":"#/components/schemas/ModifiedSpan"}}
+        added: {"type":"array","items":{"$ref":"#/components/schemas/AddedOrRemovedSpan"}}
+        removed: {"type":"array","items":{"$ref":"#/components/schemas/AddedOrRemovedSpan"}}
+        stats: {"$ref":"#/components/schemas/PatchStats"}
+        warnings: {"type":"array","items":{"type":"string"}}
+      required: ["version","base","compare","modified","added","removed","stats","warnings"]
+      description: "The changes that turn `base` into `compare`."
+    TracePreview:
+      type: "object"
+      properties:
+        trace_id: {"type":"string"}
+        name: {"type":"string"}
+        start: {"type":["string","null"],"format":"date-time"}
+        end: {"type":["string","null"],"format":"date-time"}
+      required: ["trace_id","name","start","end"]
+    TraceResponse:
+      type: "object"
+      properties:
+        trace: {"description":"OTLP as JSON.","$ref":"#/components/schemas/ResourceSpansList"}
+        metrics: {"$ref":"#/components/schemas/QueryStats"}
+        weight: {"type":"integer","format":"int64","minimum":0,"description":"Only for sampled traces: how many traces this one stands for."}
+        status: {"description":"Only in incomplete responses.","$ref":"#/components/schemas/PartialStatus"}
+        message: {"type":"string","description":"What is missing or estimated, and why."}
+      required: ["trace","metrics"]
+      description: "A trace, which is empty if the ID is unknown."
+    TrafficUnit:
+      type: "string"
+      enum: ["requests","spans","calls","messages_sent","messages_consumed"]
+      description: "What counts as a request. A service that handles none is judged by all its `spans`."
+    TypedValue:
+      type: "object"
+      properties:
+        type: {"type":"string"}
+        value: {"type":"string"}
+      required: ["type","value"]
+    Uint64:
+      type: "string"
+      description: "An unsigned 64-bit integer as a string."
+      pattern: "^[0-9]+$"
+    UnitFilters:
+      type: "object"
+      properties:
+        requests: {"type":"string"}
+        spans: {"type":"string","description":"Empty if all spans count."}
+      required: ["requests","spans"]
+      description: "For each `unit`, the TraceQL condition for the counted spans of any service."
+    VersionCount:
+      type: "object"
+      properties:
+        version: {"type":"string"}
+        count: {"type":"integer","format":"int64","minimum":0}
+      required: ["version","count"]
+    VersionStats:
+      type: "object"
+      properties:
+        requests: {"type":"integer","format":"int64","minimum":0}
+        errors: {"type":"integer","format":"int64","minimum":0}
+        p50_ms: {"type":["number","null"],"format":"double"}
+        p99_ms: {"type":["number","null"],"format":"double"}
+      required: ["requests","errors","p50_ms","p99_ms"]
+      description: "The requests that one version handled."
+    # End of the generated schemas.

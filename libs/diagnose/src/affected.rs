@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+pub use clew_api::diagnose::RequestMetric;
 use clew_rollup::{DurationHistogram, Minute, RequestClass, RollupSeries, without_ids};
 
 use crate::DiagnosisQuery;
@@ -32,30 +33,6 @@ const GROWTH_CLEAR: f64 = 1.5;
 /// Percentiles, each with the number of requests that it needs in both periods.
 const PERCENTILES: [(RequestMetric, u64); 3] =
     [(RequestMetric::P50, 1), (RequestMetric::P90, 10), (RequestMetric::P99, 100)];
-
-/// A number that describes requests.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum RequestMetric {
-    P50,
-    P90,
-    P99,
-    Mean,
-    ErrorRate,
-    /// How long messages wait for their consumer.
-    Lag,
-    /// The number of requests per minute.
-    PerMinute,
-}
-
-impl RequestMetric {
-    pub const fn unit(self) -> CauseUnit {
-        match self {
-            RequestMetric::ErrorRate => CauseUnit::Rate,
-            RequestMetric::PerMinute => CauseUnit::PerMinute,
-            _ => CauseUnit::Ms,
-        }
-    }
-}
 
 /// The requests that suffer most from a cause.
 #[derive(Debug, Clone, PartialEq)]
@@ -113,7 +90,7 @@ impl RequestMetricSeries {
 }
 
 /// Series whose sum is one kind of request.
-struct RequestGroup {
+struct RequestKindSeries {
     service: Arc<str>,
     operation: Arc<str>,
     series: Vec<usize>,
@@ -173,9 +150,9 @@ impl RequestMetricCalculator<'_> {
         &self,
         cause: &Cause,
         periods: [&Range<Minute>; 2],
-    ) -> Option<(RequestGroup, RequestMetric, (f64, f64))> {
+    ) -> Option<(RequestKindSeries, RequestMetric, (f64, f64))> {
         let service = self.index.service(&cause.service);
-        let group = |operation: &Arc<str>, series: Vec<usize>| RequestGroup {
+        let group = |operation: &Arc<str>, series: Vec<usize>| RequestKindSeries {
             service: Arc::clone(&cause.service),
             operation: Arc::clone(operation),
             series,
@@ -184,7 +161,7 @@ impl RequestMetricCalculator<'_> {
             let visits = group(&Arc::default(), service.visits.clone());
             return Some((visits, RequestMetric::PerMinute, cause.each));
         }
-        let moved = |figure: Option<RequestMetric>, group: RequestGroup| {
+        let moved = |figure: Option<RequestMetric>, group: RequestKindSeries| {
             let (figure, values) = match figure {
                 Some(figure) => (figure, self.growth(&group.series, figure, periods)?),
                 None => self.moved_duration(&group.series, periods)?,
@@ -230,14 +207,14 @@ impl RequestMetricCalculator<'_> {
         service.visits.iter().chain(incoming).chain(outgoing).copied().collect()
     }
 
-    fn requests_of(&self, service: &Arc<str>, operation: &str) -> RequestGroup {
+    fn requests_of(&self, service: &Arc<str>, operation: &str) -> RequestKindSeries {
         let is_class = |at: &usize| match &self.index.series[*at] {
             RollupSeries::Request(class) => without_ids(&class.operation) == *operation,
             _ => false,
         };
         let series =
             self.index.service(service).requests.iter().copied().filter(is_class).collect();
-        RequestGroup { service: Arc::clone(service), operation: operation.into(), series }
+        RequestKindSeries { service: Arc::clone(service), operation: operation.into(), series }
     }
 
     /// The entry endpoint to which `components` add most time or failures.
@@ -246,7 +223,7 @@ impl RequestMetricCalculator<'_> {
         components: &[usize],
         is_errors: bool,
         periods: [&Range<Minute>; 2],
-    ) -> Option<RequestGroup> {
+    ) -> Option<RequestKindSeries> {
         let mut by_class = BTreeMap::<RequestClass, Vec<usize>>::new();
         for at in components {
             if let RollupSeries::Own { class, .. } | RollupSeries::Gap { class, .. } =

@@ -3,6 +3,9 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+pub use clew_api::diagnose::CauseKind;
+pub use clew_api::diagnose::CauseUnit;
+pub use clew_api::diagnose::Symptom;
 use clew_rollup::Minute;
 
 use crate::affected::{AffectedRequests, RequestMetricSeries};
@@ -14,54 +17,6 @@ use crate::table::DiagnosisTable;
 use crate::timeline::{DiagnosisTimeline, failure_share, split_totals};
 
 const NANOS_PER_MS: f64 = 1e6;
-
-/// The symptom to explain.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Symptom {
-    /// Requests are slow.
-    Latency,
-    /// Requests fail.
-    Errors,
-    /// Requests no longer arrive.
-    Traffic,
-}
-
-/// How a cause made requests slower, or fail.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CauseKind {
-    /// The service itself is slower.
-    OwnTime,
-    /// Calls take longer outside of the called service: in the network, in queues, or while waiting
-    /// for a connection.
-    Call,
-    /// The service is called more often per visit of its caller.
-    MoreCalls,
-    /// A larger share of the requests is of an expensive kind.
-    Mix,
-    /// Failures start here.
-    Error,
-    /// Messages wait in [`Cause::queue`] for the service, which consumes them.
-    Queue,
-    /// The service waits before its calls to [`Cause::callee`], as with an exhausted pool.
-    Wait,
-    /// The service gets fewer requests, or has vanished.
-    Traffic,
-}
-
-/// The unit of [`Cause::each`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum CauseUnit {
-    /// Milliseconds per visit or call.
-    Ms,
-    /// Calls per visit of the caller.
-    Calls,
-    /// Share of the requests.
-    Share,
-    /// Share of the visits or calls that fail.
-    Rate,
-    /// Requests per minute.
-    PerMinute,
-}
 
 /// How requests changed.
 #[derive(Debug, Clone, PartialEq)]

@@ -22,6 +22,7 @@ mod wording;
 
 use std::sync::Arc;
 
+pub use clew_api::diagnose::AttributeOwner;
 use clew_model::{SpanId, TraceId};
 
 pub use self::observation::{SpanObservation, observe};
@@ -29,17 +30,6 @@ pub use self::query::{candidate_query, suspect_query};
 pub use self::sample::EvidenceSample;
 use self::sample::SampleGroups;
 use crate::diagnosis::{Cause, CauseKind, CauseUnit};
-
-/// Which span of an affected request has an attribute.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum AttributeOwner {
-    /// The slow or failed span, or its resource.
-    Span,
-    /// The root span, or its resource.
-    Request,
-    /// Another span nearby, such as a look-up in a cache.
-    Trace,
-}
 
 /// An attribute value that affected requests have, but others do not.
 #[derive(Debug, Clone, PartialEq)]

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+pub use clew_api::changes::ReleaseVerdict;
 use clew_rollup::{DurationHistogram, Minute, Rollup, RollupSeries, SeriesStats};
 
 use super::releases::ServiceRelease;
@@ -36,16 +37,6 @@ const REQUESTS_MIN: u64 = 20;
 const STATUS_ERROR: u8 = 2;
 
 const NANOS_PER_MS: f64 = 1e6;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ReleaseVerdict {
-    MoreErrors,
-    Slower,
-    FewerErrors,
-    Faster,
-    Same,
-    TooFewRequests,
-}
 
 /// Durations in milliseconds in ascending order, each with the number of requests that it stands for.
 #[derive(Debug, Clone, Default, PartialEq)]

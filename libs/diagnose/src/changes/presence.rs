@@ -1,5 +1,6 @@
 //! Decides whether a series appeared or vanished, or was only silent by chance.
 
+pub use clew_api::changes::PresenceTransition;
 use clew_rollup::Minute;
 
 use super::timeline::{ChangeTimeline, ObservedTotals, StepCounts, chance_all_inside, observe};
@@ -12,12 +13,6 @@ const PAUSE_FACTOR: usize = 2;
 
 /// What comes and goes within fewer minutes is a run of a job.
 const JOB_MINUTES_MAX: usize = 15;
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum PresenceTransition {
-    Appeared,
-    Vanished,
-}
 
 /// A service, dependency or operation that appeared or vanished.
 #[derive(Debug, Clone, PartialEq)]

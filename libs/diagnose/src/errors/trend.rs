@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+pub use clew_api::errors::ErrorTrend;
 use clew_rollup::Minute;
 
 use super::grouper::ErrorGroup;
@@ -24,15 +25,6 @@ const QUIET_SHARE_DIVISOR: usize = 30;
 
 /// A group at a crowded site needs this many spans to be new.
 const CROWDED_OBSERVED_MIN: u64 = 10;
-
-/// How the frequency of a group has changed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ErrorTrend {
-    New,
-    Rising,
-    Steady,
-    Falling,
-}
 
 /// The minutes in which the tenant has spans. Only there does the absence of failures mean anything.
 #[derive(Debug, Clone, Default)]

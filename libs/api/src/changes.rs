@@ -1,0 +1,149 @@
+//! `GET /api/changes`: releases, and what appeared or vanished.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{ApiQuery, ComparisonQuery, PartialNotice};
+
+/// List releases, and what appeared or vanished
+///
+/// The time range and the baseline can each be up to two days long.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct ChangesQuery {
+    #[serde(flatten)]
+    pub comparison: ComparisonQuery,
+    /// Only this service, and its dependencies in both directions.
+    pub service: Option<String>,
+}
+
+impl ApiQuery for ChangesQuery {
+    const PATH: &str = "/api/changes";
+    type Response = ChangesResponse;
+}
+
+/// The changes within a time range. Each `_total` is the length of a list before it was cut.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ChangesResponse {
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub start: String,
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub end: String,
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub baseline_start: String,
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub baseline_end: String,
+    pub step_seconds: u32,
+    /// The newest first.
+    #[cfg_attr(test, schemars(length(max = 100)))]
+    pub releases: Vec<ComparedRelease>,
+    pub releases_total: usize,
+    #[cfg_attr(test, schemars(length(max = 200)))]
+    pub services: Vec<PresenceEvent>,
+    pub services_total: usize,
+    #[cfg_attr(test, schemars(length(max = 200)))]
+    pub dependencies: Vec<PresenceEvent>,
+    pub dependencies_total: usize,
+    #[cfg_attr(test, schemars(length(max = 200)))]
+    pub operations: Vec<PresenceEvent>,
+    pub operations_total: usize,
+    #[serde(flatten)]
+    pub partial: PartialNotice,
+}
+
+/// A version that began to get traffic.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct Release {
+    pub service: String,
+    /// Empty if the spans name none.
+    pub environment: String,
+    pub version: String,
+    /// Empty if the spans had no version before.
+    pub previous_version: String,
+    /// The attribute with the version, in TraceQL syntax.
+    pub attribute: String,
+    /// Whether the version was seen before the previous one.
+    pub rollback: bool,
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub since: String,
+}
+
+/// A release, with the new version compared to the old one.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ComparedRelease {
+    #[serde(flatten)]
+    pub release: Release,
+    /// Its share of the latest traffic of the service in this environment.
+    pub share: f64,
+    /// Its share in each step from `start`. Null without traffic.
+    pub series: Vec<Option<f64>>,
+    pub verdict: ReleaseVerdict,
+    /// Those that differ first, then the busiest.
+    #[cfg_attr(test, schemars(length(max = 50)))]
+    pub operations: Vec<ComparedOperation>,
+    pub operations_total: usize,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ComparedOperation {
+    pub operation: String,
+    pub verdict: ReleaseVerdict,
+    pub old: VersionStats,
+    pub new: VersionStats,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum ReleaseVerdict {
+    MoreErrors,
+    Slower,
+    FewerErrors,
+    Faster,
+    Same,
+    TooFewRequests,
+}
+
+/// The requests that one version handled.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct VersionStats {
+    pub requests: u64,
+    pub errors: u64,
+    pub p50_ms: Option<f64>,
+    pub p99_ms: Option<f64>,
+}
+
+/// A service, dependency or operation that appeared or vanished. The busiest come first.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct PresenceEvent {
+    /// Only for dependencies.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caller: Option<String>,
+    pub service: String,
+    /// Only for operations.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operation: Option<String>,
+    pub change: PresenceTransition,
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub at: String,
+    /// Its rate while it was there.
+    pub per_minute: f64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "snake_case")]
+pub enum PresenceTransition {
+    Appeared,
+    Vanished,
+}
+
+#[cfg(test)]
+pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
+    api.query::<ChangesQuery>("listChanges", "Metrics");
+}

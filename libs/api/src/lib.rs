@@ -1,0 +1,60 @@
+//! The requests and responses of Clew's HTTP API, for the server and all of its clients.
+//!
+//! `make generate` derives OpenAPI's schemas and the web UI's types from those that a module names
+//! in its `describe`, with the doc comments as their descriptions.
+//!
+//! Clients also talk to older servers. So a new field is an `Option`, or has `#[serde(default)]` if
+//! an empty value is true of those servers. A count that is missing must never be read as 0.
+
+mod common;
+#[cfg(test)]
+mod generate;
+pub mod params;
+mod query;
+mod scalar;
+
+pub mod changes;
+pub mod cluster;
+pub mod deletions;
+pub mod diagnose;
+pub mod diff;
+pub mod errors;
+pub mod import;
+pub mod metrics;
+pub mod sampling;
+pub mod search;
+pub mod services;
+pub mod slos;
+pub mod stats;
+pub mod status;
+pub mod tags;
+pub mod trace;
+
+pub use self::common::{
+    AnyValue, ArrayValue, KeyValue, KeyValueList, PartialNotice, PartialStatus, SpanReference,
+};
+pub use self::query::{ApiQuery, ComparisonQuery, to_parameters};
+use self::scalar::is_zero;
+pub use self::scalar::{
+    Double, HexSpanId, Int64, NumberOrText, Uint64, parse_variant, variant_name,
+};
+
+#[cfg(test)]
+const MODULES: &[fn(&mut generate::ApiDescription)] = &[
+    changes::describe,
+    cluster::describe,
+    deletions::describe,
+    diagnose::describe,
+    diff::describe,
+    errors::describe,
+    import::describe,
+    metrics::describe,
+    sampling::describe,
+    search::describe,
+    services::describe,
+    slos::describe,
+    stats::describe,
+    status::describe,
+    tags::describe,
+    trace::describe,
+];

@@ -1,0 +1,106 @@
+//! `GET /api/search`. The server writes these responses as bytes, and its tests read them as these
+//! types.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::stats::{ExplainedQuery, QueryStats};
+use crate::{KeyValue, PartialNotice, Uint64};
+
+/// The traces that match a query.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+#[serde(rename_all = "camelCase")]
+pub struct SearchResponse {
+    pub traces: Vec<MatchedTrace>,
+    #[serde(default)]
+    pub metrics: QueryStats,
+    /// Where the next page starts, if the request has `sort`, `order` or `cursor`, and more traces
+    /// match.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub next_cursor: Option<String>,
+    #[serde(flatten)]
+    pub partial: PartialNotice,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub explain: Option<ExplainedQuery>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+#[serde(rename_all = "camelCase")]
+pub struct MatchedTrace {
+    /// Hexadecimal; leading zeros may be missing.
+    #[serde(rename = "traceID")]
+    pub trace_id: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[cfg_attr(test, ts(as = "Option<_>"))]
+    pub root_service_name: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[cfg_attr(test, ts(as = "Option<_>"))]
+    pub root_trace_name: String,
+    pub start_time_unix_nano: Uint64,
+    #[serde(default, skip_serializing_if = "crate::is_zero")]
+    #[cfg_attr(test, ts(as = "Option<_>"))]
+    pub duration_ms: u32,
+    /// The first of `spanSets`, for older clients.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub span_set: Option<MatchedSpanSet>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, ts(as = "Option<_>"))]
+    pub span_sets: Vec<MatchedSpanSet>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[cfg_attr(test, ts(as = "Option<_>"))]
+    pub service_stats: BTreeMap<String, ServiceSpanCounts>,
+    /// Only for sampled traces: how many traces this one stands for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weight: Option<u64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "camelCase")]
+pub struct ServiceSpanCounts {
+    pub span_count: u32,
+    #[serde(default, skip_serializing_if = "crate::is_zero")]
+    pub error_count: u32,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct MatchedSpanSet {
+    pub spans: Vec<MatchedSpan>,
+    pub matched: u32,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attributes: Vec<KeyValue>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[serde(rename_all = "camelCase")]
+pub struct MatchedSpan {
+    #[serde(rename = "spanID")]
+    pub span_id: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    pub start_time_unix_nano: Uint64,
+    #[serde(default)]
+    pub duration_nanos: Uint64,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub attributes: Vec<KeyValue>,
+}
+
+/// The event `error`, which ends the stream of a search that has failed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct SearchErrorEvent {
+    /// An HTTP status code.
+    pub status: u16,
+    pub message: String,
+}
+
+#[cfg(test)]
+pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
+    api.body::<SearchResponse>();
+    api.body::<SearchErrorEvent>();
+}

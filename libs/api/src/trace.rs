@@ -1,0 +1,87 @@
+//! `/api/v2/traces/{id}`: a trace, and its outline.
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use crate::stats::QueryStats;
+use crate::{HexSpanId, PartialNotice, Uint64};
+
+/// A trace, which is empty if the ID is unknown.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct TraceResponse {
+    /// OTLP as JSON.
+    #[cfg_attr(test, schemars(extend("$ref" = "#/components/schemas/ResourceSpansList")), ts(type = "unknown"))]
+    pub trace: Value,
+    pub metrics: QueryStats,
+    /// Only for sampled traces: how many traces this one stands for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weight: Option<u64>,
+    #[serde(flatten)]
+    pub partial: PartialNotice,
+}
+
+/// The spans of a trace without attributes. Columns take a fifth of the size of a list of objects.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+#[serde(rename_all = "camelCase")]
+pub struct OutlineResponse {
+    #[serde(rename = "traceID")]
+    pub trace_id: String,
+    pub start_time_unix_nano: Uint64,
+    pub duration_nanos: u64,
+    pub span_count: usize,
+    pub services: Vec<String>,
+    pub names: Vec<String>,
+    pub spans: OutlineSpans,
+    pub events: OutlineEvents,
+    /// The indices of the spans with links to other traces.
+    pub links: Vec<u32>,
+    /// Only for sampled traces: how many traces this one stands for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub weight: Option<u64>,
+    #[serde(flatten)]
+    pub partial: PartialNotice,
+}
+
+/// One list for each property. Spans are in depth-first order, and siblings are sorted by start.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct OutlineSpans {
+    pub id: Vec<HexSpanId>,
+    /// The index of the parent: -1 for a root, -2 if it is not in the outline.
+    pub parent: Vec<i64>,
+    /// The number of descendants that `limit` left out.
+    pub hidden: Vec<u32>,
+    /// Indices into `services`.
+    pub service: Vec<u32>,
+    /// Indices into `names`.
+    pub name: Vec<u32>,
+    /// What a client, producer or consumer span talks to: an index into `names`, or -1.
+    #[serde(default)]
+    pub peer: Vec<i64>,
+    /// The host, pod or instance that reported the span: an index into `names`, or -1.
+    #[serde(default)]
+    pub host: Vec<i64>,
+    pub kind: Vec<i32>,
+    pub status: Vec<i32>,
+    /// Nanoseconds since `startTimeUnixNano`.
+    pub start: Vec<u64>,
+    /// Nanoseconds.
+    pub duration: Vec<u64>,
+}
+
+/// One list for each property, as for spans.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct OutlineEvents {
+    pub span: Vec<u32>,
+    pub name: Vec<u32>,
+    pub time: Vec<u64>,
+}
+
+#[cfg(test)]
+pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
+    api.body::<TraceResponse>();
+    api.body::<OutlineResponse>();
+}

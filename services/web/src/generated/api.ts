@@ -1,0 +1,1388 @@
+// Written by `make generate` from libs/api. Do not edit.
+
+export type AddedOrRemovedSpan = { target: PatchTarget, span: PatchSpan, };
+
+/**
+ * A value of OTLP. At most one of the properties is set.
+ */
+export type AnyValue = { stringValue?: string, boolValue?: boolean, intValue?: Int64, doubleValue?: Double, bytesValue?: string, arrayValue?: ArrayValue, kvlistValue?: KeyValueList, };
+
+export type ArrayValue = { values?: Array<AnyValue>, };
+
+/**
+ * Which span of an affected request has an attribute.
+ */
+export type AttributeOwner = "span" | "request" | "trace";
+
+export type BuildInfo = {
+/**
+ * The version of Tempo or Prometheus whose API Clew has.
+ */
+version: string, revision: string,
+/**
+ * `clew-` and the version of Clew.
+ */
+branch: string, buildDate: string, buildUser: string, goVersion: string, };
+
+/**
+ * An affected and a normal request of the same kind, each with the span to look at.
+ */
+export type CauseExamples = { bad?: SpanReference, normal?: SpanReference, };
+
+/**
+ * The requests that suffer most from a cause, and a figure of theirs that moved.
+ */
+export type CauseImpact = {
+/**
+ * The service in which they enter or, if no whole request shows the cause, the cause's
+ * service.
+ */
+service: string,
+/**
+ * Empty for all requests of the service.
+ */
+operation: string, figure: RequestMetric, unit: CauseUnit, from: number, to: number,
+/**
+ * Their number while the cause lasted.
+ */
+requests: number, };
+
+/**
+ * How a cause made requests slower, or fail.
+ */
+export type CauseKind = "own_time" | "call" | "more_calls" | "mix" | "error" | "queue" | "wait" | "traffic";
+
+/**
+ * A cause with its evidence. One pair of `from_` and `to_` has the value before and now, where it
+ * is worst.
+ */
+export type CauseReport = { service: string, kind: CauseKind, operation: string,
+/**
+ * The caller if calls are the problem, or the producer of a queue. Otherwise empty.
+ */
+caller: string, about?: Symptom, since: string, until: string,
+/**
+ * This cause and its evidence in one sentence.
+ */
+summary: string,
+/**
+ * For `wait`, the service whose calls are waited for.
+ */
+callee?: string,
+/**
+ * For `queue`, its name.
+ */
+queue?: string,
+/**
+ * The mean time that the cause adds to a request.
+ */
+ms_per_request?: number,
+/**
+ * The part of `ms_per_request` that belongs to no other cause.
+ */
+exclusive_ms_per_request?: number,
+/**
+ * The share of the total change.
+ */
+share: number,
+/**
+ * The part of `share` that belongs to no other cause. Those of one `about` add up to at most
+ * 1.
+ */
+exclusive_share?: number, affected?: CauseImpact, series?: FigureSeries, from_ms?: number, to_ms?: number, from_calls?: number, to_calls?: number, from_share?: number, to_share?: number, from_rate?: number, to_rate?: number, from_per_minute?: number, to_per_minute?: number,
+/**
+ * The pair of `from_` and `to_` as text.
+ */
+change: string, release?: Release, exception?: string, status?: string,
+/**
+ * The message of the exception in a typical failure.
+ */
+message?: string,
+/**
+ * Whether the calls are repeated after they have failed.
+ */
+retried?: boolean,
+/**
+ * The duration after which the failed spans give up, if they time out.
+ */
+timeout_ms?: number,
+/**
+ * The name of a span within the visit or call that has most of the added time.
+ */
+slow_span?: string, only: Array<DistinctiveValue>,
+/**
+ * Whether the first two values of `only` are needed together.
+ */
+combination: boolean,
+/**
+ * TraceQL that finds the affected spans.
+ */
+query: string, examples: CauseExamples, slow_traces: Array<string>, normal_traces: Array<string>, };
+
+/**
+ * The unit of a figure that has changed.
+ */
+export type CauseUnit = "ms" | "calls" | "share" | "rate" | "per_minute";
+
+/**
+ * List releases, and what appeared or vanished
+ *
+ * The time range and the baseline can each be up to two days long.
+ */
+export type ChangesQuery = {
+/**
+ * Only this service, and its dependencies in both directions.
+ */
+service?: string,
+/**
+ * The start of a normal time to compare with; by default, at least the hour before the range.
+ */
+baseline_start?: string,
+/**
+ * Its end. Required with `baseline_start`.
+ */
+baseline_end?: string,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string, };
+
+/**
+ * The changes within a time range. Each `_total` is the length of a list before it was cut.
+ */
+export type ChangesResponse = { start: string, end: string, baseline_start: string, baseline_end: string, step_seconds: number,
+/**
+ * The newest first.
+ */
+releases: Array<ComparedRelease>, releases_total: number, services: Array<PresenceEvent>, services_total: number, dependencies: Array<PresenceEvent>, dependencies_total: number, operations: Array<PresenceEvent>, operations_total: number,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+export type ClusterClocks = {
+/**
+ * Whether the clocks of most nodes agree.
+ */
+agreed: boolean,
+/**
+ * Whether there is only the clock of the metastore's leader.
+ */
+alone: boolean,
+/**
+ * The time in which no node was running, which retention does not count.
+ */
+uncounted_seconds: number,
+/**
+ * The blocks that retention holds back.
+ */
+held: number, bucket_ahead_seconds: number | null, };
+
+export type ClusterNode = { node: string, addr: string, zone: string, capacity: number,
+/**
+ * `active` or `draining`.
+ */
+state: string, alive: boolean, leaving: boolean, silent_ms: number | null, replica: number | null, clock_ahead_seconds: number | null, disk: NodeDisk | null, feature_levels: NodeFeatureLevels | null, };
+
+export type ClusterReplica = { replica: number, node: string,
+/**
+ * `leader`, `voter`, `joining` or `leaving`.
+ */
+role: string, last_index: number | null, applied_index: number | null, };
+
+export type ClusterShard = { shard: number, incarnation: number, term: number | null, watermark: number, healthy: boolean, settled: boolean,
+/**
+ * The number of entries that the slowest replica lacks.
+ */
+lag: number | null, replicas: Array<ClusterReplica>, };
+
+export type ClusterStatus = { cluster: string | null, revision: number, metastore: MetastoreStatus, feature_level: FeatureLevelStatus, clocks: ClusterClocks | null, retention: RetentionStatus, generations: Array<GenerationStatus>, nodes: Array<ClusterNode>, shards: Array<ClusterShard>, };
+
+export type ComparedOperation = { operation: string, verdict: ReleaseVerdict, old: VersionStats, new: VersionStats, };
+
+/**
+ * A release, with the new version compared to the old one.
+ */
+export type ComparedRelease = {
+/**
+ * Its share of the latest traffic of the service in this environment.
+ */
+share: number,
+/**
+ * Its share in each step from `start`. Null without traffic.
+ */
+series: Array<number | null>, verdict: ReleaseVerdict,
+/**
+ * Those that differ first, then the busiest.
+ */
+operations: Array<ComparedOperation>, operations_total: number, service: string,
+/**
+ * Empty if the spans name none.
+ */
+environment: string, version: string,
+/**
+ * Empty if the spans had no version before.
+ */
+previous_version: string,
+/**
+ * The attribute with the version, in TraceQL syntax.
+ */
+attribute: string,
+/**
+ * Whether the version was seen before the previous one.
+ */
+rollback: boolean, since: string, };
+
+export type DeletionList = { deletions: Array<DeletionStatus>, };
+
+/**
+ * What was deleted or, in a dry run, would be.
+ */
+export type DeletionResponse = { dryRun: boolean, traces: number,
+/**
+ * Whether more traces match than `traces` says.
+ */
+more: boolean,
+/**
+ * Some of the traces.
+ */
+traceIDs: Array<string>,
+/**
+ * The IDs of the deletions that were recorded.
+ */
+deletions: Array<number>,
+/**
+ * Only in a dry run for `series`.
+ */
+series?: number,
+/**
+ * Whether there may be more series.
+ */
+moreSeries?: boolean, };
+
+/**
+ * A pending or finished deletion.
+ */
+export type DeletionStatus = { id: number,
+/**
+ * The query with `?` in place of its values.
+ */
+query: string, wholeTenant: boolean, tracesNamed: number,
+/**
+ * 0 unless it deletes series.
+ */
+seriesNames: number, requestedUnixNano: Uint64, done: boolean, doneUnixNano: Uint64, tracesRemoved: number, spansRemoved: number, };
+
+/**
+ * Find out why requests are slow or fail
+ *
+ * The time range and the baseline can each be up to two days long.
+ */
+export type DiagnoseQuery = {
+/**
+ * Only calls of this service, and what they lead to.
+ */
+service?: string,
+/**
+ * A TraceQL filter for the affected requests, instead of `service`.
+ */
+q?: string,
+/**
+ * By default, whatever got worse.
+ */
+about?: Symptom,
+/**
+ * The quantile of the durations in `changed`: more than 0, and less than 1.
+ */
+quantile?: number,
+/**
+ * The start of a normal time to compare with; by default, at least the hour before the range.
+ */
+baseline_start?: string,
+/**
+ * Its end. Required with `baseline_start`.
+ */
+baseline_end?: string,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string, };
+
+/**
+ * What changed, and why.
+ */
+export type DiagnoseResponse = { start: string, end: string, changed: RequestChange,
+/**
+ * The clearest first. Empty if nothing stands out.
+ */
+causes: Array<CauseReport>,
+/**
+ * The share of the change that the causes explain.
+ */
+explained: number,
+/**
+ * The result in one sentence.
+ */
+verdict: string,
+/**
+ * That of the first cause.
+ */
+affected?: CauseImpact,
+/**
+ * That of the first cause or, without causes, of all requests.
+ */
+series?: FigureSeries,
+/**
+ * Only if all traffic has stopped.
+ */
+silent_since?: string,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+export type DiffRequest = { base: DiffTarget, compare: DiffTarget, format?: string, };
+
+/**
+ * A trace, and the time range to look for it in.
+ */
+export type DiffTarget = { traceId: string, start?: NumberOrText, end?: NumberOrText, };
+
+/**
+ * An attribute value that affected requests have, and others don't.
+ */
+export type DistinctiveValue = { attribute: string, value: string,
+/**
+ * Its share of the affected requests, minus its share of the others.
+ */
+lift: number, on: AttributeOwner,
+/**
+ * The service of the span that has it.
+ */
+service: string,
+/**
+ * Its share of the requests in the baseline. Absent unless that has changed.
+ */
+from_share?: number, to_share?: number, };
+
+/**
+ * A number, or `NaN`, `Infinity` or `-Infinity` as a string.
+ */
+export type Double = number | string;
+
+export type EntryPointCount = { service: string, operation: string, count: number, };
+
+/**
+ * Failures that began in the same operation, with the same exception and message.
+ */
+export type ErrorGroupSummary = {
+/**
+ * The same in every response.
+ */
+id: string, service: string, operation: string,
+/**
+ * Empty if the spans have none.
+ */
+exception_type: string,
+/**
+ * The first line of the message, with `*` for the parts that vary.
+ */
+message: string,
+/**
+ * The message of the first example, up to 1,000 characters.
+ */
+example_message: string, count: number, baseline_count: number,
+/**
+ * Whether the counts of this group are estimates.
+ */
+sampled: boolean, new: boolean, trend: ErrorTrend,
+/**
+ * The count in each step, from `start`.
+ */
+series: Array<number>,
+/**
+ * In the time range or the baseline.
+ */
+first_seen: string, last_seen: string,
+/**
+ * The ten most frequent.
+ */
+versions: Array<VersionCount>,
+/**
+ * The ten most frequent topmost spans above the failures.
+ */
+entry_points: Array<EntryPointCount>,
+/**
+ * The newest failures from up to three traces.
+ */
+examples: Array<SpanReference>,
+/**
+ * TraceQL that finds the failed spans.
+ */
+query: string,
+/**
+ * The server without spans that the failed call went to.
+ */
+peer?: string, };
+
+/**
+ * How the frequency of a group has changed.
+ */
+export type ErrorTrend = "new" | "rising" | "steady" | "falling";
+
+/**
+ * List failures, grouped by where they began
+ *
+ * The time range and the baseline can each be up to two days long.
+ */
+export type ErrorsQuery = {
+/**
+ * Only failures that began in this service.
+ */
+service?: string,
+/**
+ * Only failures in traces that match this TraceQL filter.
+ */
+q?: string,
+/**
+ * The maximum number of groups.
+ */
+limit?: number,
+/**
+ * The start of a normal time to compare with; by default, at least the hour before the range.
+ */
+baseline_start?: string,
+/**
+ * Its end. Required with `baseline_start`.
+ */
+baseline_end?: string,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string, };
+
+/**
+ * The failures within a time range.
+ */
+export type ErrorsResponse = { start: string, end: string, baseline_start: string, baseline_end: string, step_seconds: number,
+/**
+ * The failures in all groups, including those beyond `limit`.
+ */
+total: number, groups_total: number,
+/**
+ * Whether some counts are estimates.
+ */
+sampled: boolean,
+/**
+ * New and rising groups first, then the most frequent.
+ */
+groups: Array<ErrorGroupSummary>,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * The plan of a query, and the cost of each step.
+ */
+export type ExplainedQuery = {
+/**
+ * The query as it was parsed.
+ */
+query: string, plan: Array<string>, steps: Array<ExplainedStep>, };
+
+export type ExplainedStep = { step: string,
+/**
+ * The number of sources (heads or blocks) that were read.
+ */
+places: number, candidates: number, kept: number, inspectedTraces: number, inspectedSpans: number, inspectedBytes: number, reads: number, readBytes: number, micros: number, };
+
+export type FeatureLevelStatus = { level: number, next: number,
+/**
+ * The nodes that keep the level from rising.
+ */
+held_by: Array<string>, };
+
+/**
+ * A figure over time.
+ */
+export type FigureSeries = { figure: RequestMetric, unit: CauseUnit, start: string, step_seconds: number,
+/**
+ * Null where there is no data.
+ */
+values: Array<number | null>,
+/**
+ * The normal value.
+ */
+baseline: number, onset: string | null, };
+
+/**
+ * A generation of the shard map.
+ */
+export type GenerationStatus = { generation: number, shards: number, };
+
+/**
+ * The first of these that applies.
+ */
+export type Health = "failing" | "lagging" | "slower" | "healthy";
+
+/**
+ * The ID of a span, as 16 hexadecimal digits.
+ */
+export type HexSpanId = string;
+
+/**
+ * All occurrences of one kind of problem.
+ */
+export type ImportProblem = {
+/**
+ * A stable name, such as `invalid_trace_id`, `truncated` or `unknown_format`.
+ */
+reason: string,
+/**
+ * How often it occurred.
+ */
+count: number,
+/**
+ * The spans that are lost. 0 if they cannot be counted.
+ */
+spans: number,
+/**
+ * Describes the first occurrence.
+ */
+message: string, };
+
+/**
+ * What was stored, and what was skipped.
+ */
+export type ImportResponse = {
+/**
+ * The spans that were stored.
+ */
+spans: number, traces: number,
+/**
+ * False if there are more traces than were counted.
+ */
+traces_exact: boolean, start: string | null, end: string | null,
+/**
+ * What was added to every timestamp.
+ */
+shift_ms: number, first_traces: Array<TracePreview>, formats: Array<string>,
+/**
+ * What is lost.
+ */
+skipped: Array<ImportProblem>, warnings: Array<ImportProblem>, };
+
+export type InstantSeries = { labels: Array<KeyValue>, value: Double, };
+
+/**
+ * A signed 64-bit integer as a string.
+ */
+export type Int64 = string;
+
+/**
+ * An attribute of OTLP.
+ */
+export type KeyValue = { key: string, value: AnyValue, };
+
+export type KeyValueList = { values?: Array<KeyValue>, };
+
+/**
+ * The p90 in the first half of the range, and in its last quarter.
+ */
+export type LatencyShift = { before_ms: number, after_ms: number, };
+
+export type ListenAddresses = { http: string, otlp_grpc: string, otlp_http: string, rpc: string, };
+
+export type MatchedSpan = { spanID: string, name?: string, startTimeUnixNano: Uint64, durationNanos: Uint64, attributes?: Array<KeyValue>, };
+
+export type MatchedSpanSet = { spans: Array<MatchedSpan>, matched: number, attributes?: Array<KeyValue>, };
+
+export type MatchedTrace = {
+/**
+ * Hexadecimal; leading zeros may be missing.
+ */
+traceID: string, rootServiceName?: string, rootTraceName?: string, startTimeUnixNano: Uint64, durationMs?: number,
+/**
+ * The first of `spanSets`, for older clients.
+ */
+spanSet?: MatchedSpanSet, spanSets?: Array<MatchedSpanSet>, serviceStats?: { [key in string]: ServiceSpanCounts },
+/**
+ * Only for sampled traces: how many traces this one stands for.
+ */
+weight?: number, };
+
+export type MetastoreStatus = { leader: string, term: number, voters: Array<string>, };
+
+/**
+ * One value for each series.
+ */
+export type MetricsInstantResponse = { series: Array<InstantSeries>, metrics: QueryStats, explain?: ExplainedQuery,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * Series over time.
+ */
+export type MetricsRangeResponse = { series: Array<RangeSeries>, metrics: QueryStats, explain?: ExplainedQuery,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+export type ModifiedSpan = { span: PatchSpan, changes: Array<PatchChange>, };
+
+export type NodeDisk = { size_bytes: number, available_bytes: number, };
+
+/**
+ * The feature levels that a node supports.
+ */
+export type NodeFeatureLevels = { oldest: number, newest: number, };
+
+export type NodeKind = "service" | "database" | "queue" | "host";
+
+/**
+ * A number or a string.
+ */
+export type NumberOrText = number | string;
+
+/**
+ * One list for each property, as for spans.
+ */
+export type OutlineEvents = { span: Array<number>, name: Array<number>, time: Array<number>, };
+
+/**
+ * The spans of a trace without attributes. Columns take a fifth of the size of a list of objects.
+ */
+export type OutlineResponse = { traceID: string, startTimeUnixNano: Uint64, durationNanos: number, spanCount: number, services: Array<string>, names: Array<string>, spans: OutlineSpans, events: OutlineEvents,
+/**
+ * The indices of the spans with links to other traces.
+ */
+links: Array<number>,
+/**
+ * Only for sampled traces: how many traces this one stands for.
+ */
+weight?: number,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * One list for each property. Spans are in depth-first order, and siblings are sorted by start.
+ */
+export type OutlineSpans = { id: Array<HexSpanId>,
+/**
+ * The index of the parent: -1 for a root, -2 if it is not in the outline.
+ */
+parent: Array<number>,
+/**
+ * The number of descendants that `limit` left out.
+ */
+hidden: Array<number>,
+/**
+ * Indices into `services`.
+ */
+service: Array<number>,
+/**
+ * Indices into `names`.
+ */
+name: Array<number>,
+/**
+ * What a client, producer or consumer span talks to: an index into `names`, or -1.
+ */
+peer: Array<number>,
+/**
+ * The host, pod or instance that reported the span: an index into `names`, or -1.
+ */
+host: Array<number>, kind: Array<number>, status: Array<number>,
+/**
+ * Nanoseconds since `startTimeUnixNano`.
+ */
+start: Array<number>,
+/**
+ * Nanoseconds.
+ */
+duration: Array<number>, };
+
+export type PartialStatus = "PARTIAL";
+
+export type PatchChange = { op: PatchOperation, target: PatchTarget, before: unknown, after: unknown, };
+
+export type PatchOperation = "add" | "remove" | "modify";
+
+export type PatchSpan = {
+/**
+ * The position of each ancestor and of the span among its siblings.
+ */
+path: Array<number>, service: string, name: string, kind: string,
+/**
+ * Only for added and removed spans.
+ */
+duration_nanos?: number,
+/**
+ * Only for added and removed spans.
+ */
+status?: string, };
+
+export type PatchStats = { spanCountA: number, spanCountB: number, matchedSpans: number, modifiedSpans: number, addedSpans: number, removedSpans: number, fieldChanges: number, attributeChanges: number, eventChanges: number, truncated: boolean, };
+
+/**
+ * What a change applies to.
+ */
+export type PatchTarget = { type: PatchTargetKind,
+/**
+ * For a removed span.
+ */
+path?: Array<number>,
+/**
+ * For an added span.
+ */
+parentPath?: Array<number>,
+/**
+ * For an added span, its position among its siblings.
+ */
+index?: number,
+/**
+ * For a field.
+ */
+name?: string,
+/**
+ * For an attribute.
+ */
+scope?: string,
+/**
+ * For an attribute.
+ */
+key?: string, };
+
+export type PatchTargetKind = "span" | "field" | "attribute";
+
+export type PatchTrace = { traceId: string, spanCount: number, };
+
+/**
+ * A service, dependency or operation that appeared or vanished. The busiest come first.
+ */
+export type PresenceEvent = {
+/**
+ * Only for dependencies.
+ */
+caller?: string, service: string,
+/**
+ * Only for operations.
+ */
+operation?: string, change: PresenceTransition, at: string,
+/**
+ * Its rate while it was there.
+ */
+per_minute: number, };
+
+export type PresenceTransition = "appeared" | "vanished";
+
+/**
+ * The roles and addresses of a process.
+ */
+export type ProcessInfo = { version: string, ready: boolean, node: string,
+/**
+ * Of `distributor`, `ingester`, `metastore`, `compactor` and `querier`.
+ */
+roles: Array<string>, addresses: ListenAddresses, bucket: string, multitenancy_enabled: boolean, };
+
+/**
+ * How much a query read. Zeros are left out.
+ */
+export type QueryStats = { inspectedTraces?: number, totalBlocks?: number, completedJobs?: number, totalJobs?: number, inspectedBytes?: Uint64, totalBlockBytes?: Uint64, inspectedSpans?: Uint64, backendReads?: Uint64, backendBytes?: Uint64, };
+
+export type RangeSeries = { labels: Array<KeyValue>, samples: Array<SeriesSample>, exemplars?: Array<SeriesExemplar>, };
+
+/**
+ * A version that began to get traffic.
+ */
+export type Release = { service: string,
+/**
+ * Empty if the spans name none.
+ */
+environment: string, version: string,
+/**
+ * Empty if the spans had no version before.
+ */
+previous_version: string,
+/**
+ * The attribute with the version, in TraceQL syntax.
+ */
+attribute: string,
+/**
+ * Whether the version was seen before the previous one.
+ */
+rollback: boolean, since: string, };
+
+export type ReleaseVerdict = "more_errors" | "slower" | "fewer_errors" | "faster" | "same" | "too_few_requests";
+
+/**
+ * How requests changed. It has the pair of `from_` and `to_` that fits `about`, with null for a
+ * time without requests.
+ */
+export type RequestChange = { about: Symptom, since: string, until: string, from_ms?: number | null, to_ms?: number | null, from_rate?: number | null, to_rate?: number | null, from_per_minute?: number | null, to_per_minute?: number | null, quantile: number, requests: number, };
+
+/**
+ * The requests of a service or an operation.
+ */
+export type RequestHealth = { name: string, unit: TrafficUnit,
+/**
+ * Of the whole range and accurate to 1 %, like `p99_ms`.
+ */
+p50_ms: number | null, p99_ms: number | null,
+/**
+ * Never `lagging`, which only the service graph knows.
+ */
+health: Health,
+/**
+ * Set if it is slower, even if it is also failing.
+ */
+slowdown: LatencyShift | null, requests: number, failures: number,
+/**
+ * Null without requests.
+ */
+mean_ms: number | null, };
+
+/**
+ * A number that describes requests.
+ */
+export type RequestMetric = "p50" | "p90" | "p99" | "mean" | "error_rate" | "lag" | "per_minute";
+
+export type RetentionStatus = { paused: boolean, paused_since: string | null, };
+
+/**
+ * The rules of a tenant, with the same keys as in the settings.
+ */
+export type SamplingRules = {
+/**
+ * Each is `keep SHARE [after AGE] [when QUERY]`. The first that applies decides.
+ */
+rules: Array<string>,
+/**
+ * The budget for rules with `keep some`, such as `50GiB`.
+ */
+bytes_per_day?: NumberOrText,
+/**
+ * Ignored in requests, so that a response can be edited and sent back.
+ */
+warnings?: Array<string>, };
+
+export type ScopeTags = { name: string, tags: Array<string>, };
+
+/**
+ * The event `error`, which ends the stream of a search that has failed.
+ */
+export type SearchErrorEvent = {
+/**
+ * An HTTP status code.
+ */
+status: number, message: string, };
+
+/**
+ * The traces that match a query.
+ */
+export type SearchResponse = { traces: Array<MatchedTrace>, metrics: QueryStats,
+/**
+ * Where the next page starts, if the request has `sort`, `order` or `cursor`, and more traces
+ * match.
+ */
+nextCursor?: string, explain?: ExplainedQuery,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+export type SeriesExemplar = { labels: Array<KeyValue>, value: Double, timestampMs: Int64, };
+
+export type SeriesSample = { timestampMs: Int64, value: Double, };
+
+/**
+ * Calls from one node to another. Their mean is the server's, if that sends spans.
+ */
+export type ServiceEdge = { from: ServiceNodeId, to: ServiceNodeId,
+/**
+ * `failing` or `healthy`.
+ */
+health: Health,
+/**
+ * Whether all of the calls are messages.
+ */
+messaging: boolean,
+/**
+ * The TraceQL condition for the calls: for the server's spans, where there are any.
+ */
+filter: string, requests: number, failures: number,
+/**
+ * Null without requests.
+ */
+mean_ms: number | null, };
+
+/**
+ * Get services, databases, queues and hosts, and the calls between them
+ *
+ * The time range is widened to whole minutes.
+ */
+export type ServiceGraphQuery = {
+/**
+ * Only the nodes of this name, with all their edges.
+ */
+name?: string,
+/**
+ * Only the nodes of this kind, with all their edges.
+ */
+kind?: NodeKind,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string, };
+
+export type ServiceGraphResponse = {
+/**
+ * How much of the widened range has passed. Divide by it to get rates.
+ */
+seconds: number,
+/**
+ * Those with the most failed or slowed requests come first, then the busiest.
+ */
+nodes: Array<ServiceNode>,
+/**
+ * Failing ones come first, then the busiest. A service's calls to itself are left out.
+ */
+edges: Array<ServiceEdge>,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+export type ServiceHealth = {
+/**
+ * The TraceQL condition for the counted spans.
+ */
+filter: string, name: string, unit: TrafficUnit,
+/**
+ * Of the whole range and accurate to 1 %, like `p99_ms`.
+ */
+p50_ms: number | null, p99_ms: number | null,
+/**
+ * Never `lagging`, which only the service graph knows.
+ */
+health: Health,
+/**
+ * Set if it is slower, even if it is also failing.
+ */
+slowdown: LatencyShift | null, requests: number, failures: number,
+/**
+ * Null without requests.
+ */
+mean_ms: number | null, };
+
+/**
+ * List services with their requests, errors, latency and health
+ *
+ * The time range is widened to whole minutes.
+ */
+export type ServiceHealthQuery = {
+/**
+ * Only this service, with its operations.
+ */
+service?: string,
+/**
+ * Only the spans of this environment.
+ */
+environment?: string,
+/**
+ * The start of the time range; by default, an hour before its end.
+ */
+start?: string,
+/**
+ * The end of the time range; by default, now.
+ */
+end?: string,
+/**
+ * The length: from `start`, or else up to `end` or now. It is ignored if both ends are given.
+ */
+since?: string, };
+
+export type ServiceHealthResponse = {
+/**
+ * How much of the widened range has passed. Divide by it to get rates.
+ */
+seconds: number,
+/**
+ * Those with the most failed or slowed requests come first, then the busiest.
+ */
+services: Array<ServiceHealth>,
+/**
+ * Those of `service`, in the same order. Empty without that parameter.
+ */
+operations: Array<RequestHealth>,
+/**
+ * The values that `environment` can have.
+ */
+environments: Array<string>, filters: UnitFilters,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * A service, or a peer as its callers see it.
+ */
+export type ServiceNode = { unit: TrafficUnit, health: Health,
+/**
+ * The requests from outside the traced system.
+ */
+entry_requests: number,
+/**
+ * The TraceQL condition for its requests.
+ */
+filter: string,
+/**
+ * For a queue, the condition for the spans that consume from it.
+ */
+consumer_filter?: string, kind: NodeKind, name: string, requests: number, failures: number,
+/**
+ * Null without requests.
+ */
+mean_ms: number | null, };
+
+/**
+ * A queue or a database may have the name of a service.
+ */
+export type ServiceNodeId = { kind: NodeKind, name: string, };
+
+export type ServiceSpanCounts = { spanCount: number, errorCount?: number, };
+
+/**
+ * The caller, and the settings that the web UI needs.
+ */
+export type SessionResponse = {
+/**
+ * The name of the credentials. Null without access control.
+ */
+user: string | null, multitenancy_enabled: boolean,
+/**
+ * `X-Scope-OrgID` as it arrived, which a proxy may have set.
+ */
+tenant: string | null,
+/**
+ * The tenants that the credentials may read. Null if they may read all.
+ */
+tenants: Array<string> | null,
+/**
+ * The setting `querier.logs_url`.
+ */
+logs_url: string, };
+
+/**
+ * The body of `/api/slos/{name}`, with the same keys as in a file of SLOs.
+ */
+export type SloDefinition = {
+/**
+ * If given, it must equal the name in the path.
+ */
+name?: string, description?: string, service?: string, namespace?: string,
+/**
+ * Counts only spans of this deployment environment.
+ */
+environment?: string,
+/**
+ * `*` stands for any text.
+ */
+operation?: string,
+/**
+ * A TraceQL filter that selects the requests instead.
+ */
+filter?: string,
+/**
+ * The longest duration of a good request, such as `500ms`.
+ */
+faster_than?: string,
+/**
+ * The percentage of good requests. A number below 1 is a ratio.
+ */
+target: NumberOrText,
+/**
+ * A duration of up to `90d`; by default, `30d`.
+ */
+window?: string,
+/**
+ * No alert fires with fewer requests in its long window. By default, 100.
+ */
+requests_min?: NumberOrText, warnings?: Array<string>, };
+
+/**
+ * TraceQL filters for all requests, the good ones, and the others.
+ */
+export type SloFilters = { total: string, good: string, bad: string, };
+
+/**
+ * The current state of an SLO.
+ */
+export type SloReport = { name: string, service: string, description: string,
+/**
+ * A ratio.
+ */
+target: number, windowSeconds: number,
+/**
+ * Unix time of the earliest requests that count.
+ */
+since: number | null, source: SloSource, good: number, total: number, sli: number | null,
+/**
+ * The share of the error budget that is left, or below 0.
+ */
+budgetLeft: number, page: boolean, ticket: boolean,
+/**
+ * Whether the requests have stopped.
+ */
+absent: boolean,
+/**
+ * Whether requests are missing from the counts.
+ */
+incomplete: boolean, windows: Array<SloWindow>, query: SloFilters, tenant?: string, recordedSince?: number, backfilling?: boolean, absentSince?: number,
+/**
+ * Only if it differs from the written one.
+ */
+effectiveThresholdSeconds?: number, note?: string | null, };
+
+/**
+ * What the requests of an SLO are counted from.
+ */
+export type SloSource = "rollups" | "spans";
+
+export type SloWindow = {
+/**
+ * `5m`, `30m`, `1h`, `2h`, `6h`, `1d`, `3d` or `30d`.
+ */
+window: string, good: number, total: number, burnRate: number, };
+
+/**
+ * Get the state of all SLOs
+ */
+export type SlosQuery = Record<symbol, never>;
+
+/**
+ * The SLOs from files and those set by API.
+ */
+export type SlosResponse = { slos: Array<SloReport>,
+/**
+ * Why SLOs cannot be read. Their last version stays in effect.
+ */
+problem?: string, warnings?: Array<string>,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * The IDs of a span, in hexadecimal. Leading zeros of the trace ID may be missing.
+ */
+export type SpanReference = { trace_id: string, span_id: string, };
+
+/**
+ * The symptom to explain.
+ */
+export type Symptom = "latency" | "errors" | "traffic";
+
+/**
+ * Names without their scopes.
+ */
+export type TagNamesV1 = { tagNames: Array<string>, metrics: QueryStats,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * Names by scope.
+ */
+export type TagNamesV2 = { scopes: Array<ScopeTags>, metrics: QueryStats,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * Values without their types.
+ */
+export type TagValuesV1 = { tagValues: Array<string>, metrics: QueryStats,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * Values with their types.
+ */
+export type TagValuesV2 = { tagValues: Array<TypedValue>, metrics: QueryStats,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+export type TenantDeletion = { tenant: string, deletions: Array<number>, };
+
+/**
+ * What a tenant has in the bucket, and its own settings.
+ */
+export type TenantStatus = { tenant: string, blocks: number, spans: number, bytes: number, startUnixNano: Uint64 | null, endUnixNano: Uint64 | null,
+/**
+ * Null if the settings apply.
+ */
+retentionSeconds: number | null,
+/**
+ * Null if the settings apply.
+ */
+retentionBytes: number | null,
+/**
+ * The limits that `clew tenant limit` has set, by the names of its options.
+ */
+limits: { [key in string]: string }, };
+
+/**
+ * The changes that turn `base` into `compare`.
+ */
+export type TracePatch = { version: string, base: PatchTrace, compare: PatchTrace, modified: Array<ModifiedSpan>, added: Array<AddedOrRemovedSpan>, removed: Array<AddedOrRemovedSpan>, stats: PatchStats, warnings: Array<string>, };
+
+export type TracePreview = { trace_id: string, name: string, start: string | null, end: string | null, };
+
+/**
+ * A trace, which is empty if the ID is unknown.
+ */
+export type TraceResponse = {
+/**
+ * OTLP as JSON.
+ */
+trace: unknown, metrics: QueryStats,
+/**
+ * Only for sampled traces: how many traces this one stands for.
+ */
+weight?: number,
+/**
+ * Only in incomplete responses.
+ */
+status?: PartialStatus,
+/**
+ * What is missing or estimated, and why.
+ */
+message?: string, };
+
+/**
+ * What counts as a request. A service that handles none is judged by all its `spans`.
+ */
+export type TrafficUnit = "requests" | "spans" | "calls" | "messages_sent" | "messages_consumed";
+
+export type TypedValue = { type: string, value: string, };
+
+/**
+ * An unsigned 64-bit integer as a string.
+ */
+export type Uint64 = string;
+
+/**
+ * For each `unit`, the TraceQL condition for the counted spans of any service.
+ */
+export type UnitFilters = { requests: string,
+/**
+ * Empty if all spans count.
+ */
+spans: string, };
+
+export type VersionCount = { version: string, count: number, };
+
+/**
+ * The requests that one version handled.
+ */
+export type VersionStats = { requests: number, errors: number, p50_ms: number | null, p99_ms: number | null, };
