@@ -1,72 +1,81 @@
 //! The parameters of the routes that compare a window with a baseline.
 
 use std::ops::Range;
+use std::time::Duration;
 
+use clew_api::ComparisonQuery;
+use clew_api::params::{DEFAULT_LOOKBACK, TimeBounds, TimeRange, TimeRangeParams};
 use clew_coordinator::QueryConfig;
+use clew_coordinator::request::metrics::{check_length, check_range};
 use clew_model::UnixNanos;
 use clew_rollup::{MINUTE_NANOS, Minute};
 
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
-use crate::http::time_params::time;
-use crate::tempo::metrics_params::range;
-use crate::tempo::params::parse_expression;
 
-/// Maximum length of the window and of the baseline in minutes: two days.
-const MINUTES_MAX: usize = 2 * 24 * 60;
+/// Maximum length of the window and of the baseline, before they are rounded to minutes.
+const LENGTH_MAX: Duration = Duration::from_secs(48 * 3_600);
 
 /// What a request compares, in whole minutes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct ComparisonParams {
+pub(crate) struct ComparedPeriods {
     /// From `start`, `end` and `since`. By default, the last hour.
     pub(crate) window: Range<Minute>,
     /// From `baseline_start` and `baseline_end`. It does not overlap the window.
     pub(crate) baseline: Option<Range<Minute>>,
-    pub(crate) service: Option<String>,
 }
 
-impl ComparisonParams {
-    pub(crate) fn parse(
-        parameters: &QueryParams,
+pub(crate) fn parse_comparison(parameters: &QueryParams) -> Result<ComparisonQuery, ApiError> {
+    Ok(ComparisonQuery {
+        range: parameters.time_range()?,
+        baseline_start: parameters.time("baseline_start")?,
+        baseline_end: parameters.time("baseline_end")?,
+    })
+}
+
+impl ComparedPeriods {
+    pub(crate) fn resolve(
+        query: ComparisonQuery,
         limits: &QueryConfig,
         now: UnixNanos,
-    ) -> Result<ComparisonParams, ApiError> {
-        let (start, end) = range(parameters, limits, now)?;
-        let window = minutes(("start", start), ("end", end))?;
+    ) -> Result<ComparedPeriods, ApiError> {
+        let TimeRange { start, end } = query.range.resolve(now, DEFAULT_LOOKBACK);
+        check_range(start.0, end.0, limits)?;
+        let window = minutes(("start", start.0), ("end", end.0))?;
         let baseline =
-            match (time(parameters, "baseline_start")?, time(parameters, "baseline_end")?) {
-                (None, None) => None,
-                (Some(start), Some(end)) => {
-                    Some(minutes(("baseline_start", start), ("baseline_end", end))?)
-                }
-                _ => {
-                    return Err(ApiError::bad_request(
-                        "use both baseline_start and baseline_end, or neither",
-                    ));
-                }
-            };
+            TimeRangeParams { start: query.baseline_start, end: query.baseline_end, since: None };
+        let baseline = match baseline.bounds(now) {
+            TimeBounds { start: None, end: None } => None,
+            TimeBounds { start: Some(start), end: Some(end) } => {
+                Some(minutes(("baseline_start", start.0), ("baseline_end", end.0))?)
+            }
+            _ => {
+                return Err(ApiError::bad_request(
+                    "use both baseline_start and baseline_end, or neither",
+                ));
+            }
+        };
         let baseline = baseline.map(|baseline| exclude_window(baseline, &window)).transpose()?;
-        Ok(ComparisonParams {
-            window,
-            baseline,
-            service: parameters.get("service").map(str::to_owned),
-        })
+        Ok(ComparedPeriods { window, baseline })
     }
 }
 
 /// The TraceQL filter in `q`, unless it is blank.
-pub(crate) fn parse_filter(
-    parameters: &QueryParams,
+pub(crate) fn validate_filter(
+    query: Option<String>,
     limits: &QueryConfig,
 ) -> Result<Option<String>, ApiError> {
-    let query =
-        parse_expression(parameters, &["q"], limits)?.filter(|query| !query.trim().is_empty());
+    check_length(query.as_deref().unwrap_or_default(), limits)?;
+    let query = query.filter(|query| !query.trim().is_empty());
     query.as_deref().map(check_filter).transpose()?;
     Ok(query)
 }
 
 /// The minutes that a time range overlaps.
-fn minutes(start: (&str, u64), end: (&str, u64)) -> Result<Range<Minute>, ApiError> {
+pub(crate) fn overlapped_minutes(
+    start: (&str, u64),
+    end: (&str, u64),
+) -> Result<Range<Minute>, ApiError> {
     let ((start_name, start), (end_name, end)) = (start, end);
     if end <= start {
         return Err(ApiError::bad_request(format!("{end_name} must be later than {start_name}")));
@@ -75,10 +84,15 @@ fn minutes(start: (&str, u64), end: (&str, u64)) -> Result<Range<Minute>, ApiErr
         Minute::try_from(nanos)
             .map_err(|_| ApiError::bad_request(format!("invalid {name}: out of range")))
     };
-    let minutes =
-        minute(start / MINUTE_NANOS, start_name)?..minute(end.div_ceil(MINUTE_NANOS), end_name)?;
-    if minutes.len() > MINUTES_MAX {
-        let hours = MINUTES_MAX / 60;
+    Ok(minute(start / MINUTE_NANOS, start_name)?..minute(end.div_ceil(MINUTE_NANOS), end_name)?)
+}
+
+/// The minutes of a window or a baseline.
+fn minutes(start: (&str, u64), end: (&str, u64)) -> Result<Range<Minute>, ApiError> {
+    let minutes = overlapped_minutes(start, end)?;
+    let ((start_name, start), (end_name, end)) = (start, end);
+    if Duration::from_nanos(end - start) > LENGTH_MAX {
+        let hours = LENGTH_MAX.as_secs() / 3_600;
         return Err(ApiError::bad_request(format!(
             "{start_name} and {end_name} are more than {hours} hours apart; choose the time around the \
              change"

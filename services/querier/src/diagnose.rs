@@ -1,101 +1,72 @@
 //! `GET /api/diagnose`: why requests are slow, or fail.
 
 pub(crate) mod encode;
-mod evidence;
-mod figures;
 
-use std::sync::Arc;
-
-use axum::extract::State;
-use axum::response::Response;
-use clew_coordinator::diagnose::{DiagnoseRequest, run_diagnosis};
+use clew_analysis::TenantReader;
+use clew_analysis::diagnose::{DiagnoseRequest, run_diagnosis};
+use clew_api::diagnose::{DEFAULT_QUANTILE, DiagnoseQuery, DiagnoseResponse, Symptom};
+use clew_api::params::ParamError;
+use clew_api::{PartialNotice, parse_variant};
 use clew_coordinator::{PartialResult, QueryConfig};
-use clew_diagnose::Symptom;
-use clew_model::UnixNanos;
-use http::{HeaderMap, Uri};
+use clew_model::{TenantId, UnixNanos};
 
-use self::encode::diagnosis_json;
-use crate::comparison::{ComparisonParams, parse_filter};
-use crate::http::admission::run_limited;
+use self::encode::build_response;
+use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
 use crate::http::error::ApiError;
+use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
-use crate::http::response::{serialize_json, with_partial_header};
-use crate::http::tenant;
 use crate::state::QuerierState;
 
-/// The default quantile of durations.
-const QUANTILE: f64 = 0.99;
+impl QueryHandler for DiagnoseQuery {
+    const ROUTE: &str = "diagnose";
 
-/// `GET /api/diagnose`
-pub(crate) async fn diagnose(
-    State(api): State<Arc<QuerierState>>,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Response {
-    run_limited(&api, "diagnose", &headers, async {
-        let tenants = tenant::request_tenants(&headers, &api.config)?;
-        let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
-        let request = parse_request(
-            &parameters,
-            &api.limits.for_tenants(&tenants),
-            api.deps.clock.now_unix(),
-        )?;
-        let PartialResult { value, missing } =
-            run_diagnosis(&api.coordinator, &tenants, &request).await?;
-        api.count_missing(&missing);
-        let response = serialize_json(&diagnosis_json(&value, missing.message().as_deref()))?;
-        Ok(with_partial_header(response, &missing))
-    })
-    .await
+    fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
+        Ok(DiagnoseQuery {
+            comparison: parse_comparison(parameters)?,
+            service: parameters.get("service").map(str::to_owned),
+            q: parameters.get("q").map(str::to_owned),
+            about: parameters.parse_with("about", parse_symptom)?,
+            quantile: parameters.parse_with("quantile", parse_quantile)?,
+        })
+    }
+
+    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<DiagnoseResponse> {
+        let request = resolve(self, &api.limits.for_tenants(tenants), api.deps.clock.now_unix())?;
+        let reader = TenantReader::new(&api.coordinator, tenants);
+        let PartialResult { value, missing } = run_diagnosis(reader, &request).await?;
+        Ok(PartialResult {
+            value: build_response(&value, PartialNotice::new(missing.message())),
+            missing,
+        })
+    }
 }
 
-fn parse_request(
-    parameters: &QueryParams,
+fn resolve(
+    DiagnoseQuery { comparison, service, q, about, quantile }: DiagnoseQuery,
     limits: &QueryConfig,
     now: UnixNanos,
 ) -> Result<DiagnoseRequest, ApiError> {
-    let ComparisonParams { window, baseline, service } =
-        ComparisonParams::parse(parameters, limits, now)?;
-    let query = parse_filter(parameters, limits)?;
+    let ComparedPeriods { window, baseline } = ComparedPeriods::resolve(comparison, limits, now)?;
+    let query = validate_filter(q, limits)?;
     if service.is_some() && query.is_some() {
         return Err(ApiError::bad_request(
             "give either service or q; a filter can name a service: \
              q={resource.service.name=\"checkout\"}",
         ));
     }
-    Ok(DiagnoseRequest {
-        window,
-        baseline,
-        about: parse_symptom(parameters)?,
-        quantile: quantile(parameters)?,
-        service,
-        query,
-    })
+    let quantile = quantile.unwrap_or(DEFAULT_QUANTILE);
+    Ok(DiagnoseRequest { window, baseline, about, quantile, service, query })
 }
 
-fn parse_symptom(parameters: &QueryParams) -> Result<Option<Symptom>, ApiError> {
-    match parameters.get("about") {
-        None => Ok(None),
-        Some("latency") => Ok(Some(Symptom::Latency)),
-        Some("traffic") => Ok(Some(Symptom::Traffic)),
-        Some("errors") => Ok(Some(Symptom::Errors)),
-        Some(text) => {
-            let text = text.escape_debug();
-            Err(ApiError::bad_request(format!(
-                "invalid about: \"{text}\"; use latency, errors or traffic"
-            )))
-        }
-    }
+fn parse_symptom(name: &str, text: &str) -> Result<Symptom, ParamError> {
+    parse_variant(text)
+        .ok_or_else(|| ParamError::invalid(name, text, "use latency, errors or traffic"))
 }
 
-fn quantile(parameters: &QueryParams) -> Result<f64, ApiError> {
-    let Some(text) = parameters.get("quantile") else { return Ok(QUANTILE) };
+fn parse_quantile(name: &str, text: &str) -> Result<f64, ParamError> {
     let quantile = text.parse::<f64>().ok().filter(|quantile| *quantile > 0.0 && *quantile < 1.0);
     quantile.ok_or_else(|| {
-        let text = text.escape_debug();
-        ApiError::bad_request(format!(
-            "invalid quantile: \"{text}\"; use a number between 0 and 1, such as 0.99"
-        ))
+        ParamError::invalid(name, text, "use a number between 0 and 1, such as 0.99")
     })
 }
 
@@ -106,7 +77,7 @@ mod tests {
     const NOW: UnixNanos = UnixNanos::from_seconds(600_030);
 
     fn parse(query: &str) -> Result<DiagnoseRequest, ApiError> {
-        parse_request(&QueryParams::parse(query).unwrap(), &QueryConfig::default(), NOW)
+        resolve(DiagnoseQuery::parse(&QueryParams::parse(query)?)?, &QueryConfig::default(), NOW)
     }
 
     #[test]

@@ -2,29 +2,27 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::Arc;
+use std::time::Duration;
 
-use axum::extract::State;
-use axum::response::Response;
-use clew_coordinator::error_groups::{ErrorsReport, ErrorsRequest, ReportedGroup, group_errors};
-use clew_coordinator::{PartialResult, QueryConfig};
-use clew_diagnose::errors::{ErrorGroup, ErrorTrend, FailureExample};
-use clew_model::{SpanId, TraceId, UnixNanos};
-use clew_rollup::{MINUTE_NANOS, Minute};
-use http::{HeaderMap, Uri};
-use serde_json::{Value, json};
+use clew_analysis::TenantReader;
+use clew_analysis::error_groups::{ErrorsReport, ErrorsRequest, ReportedGroup, group_errors};
+use clew_api::errors::{
+    EntryPointCount, ErrorGroupSummary, ErrorTrend, ErrorsQuery, ErrorsResponse, GROUPS_LIMIT,
+    VersionCount,
+};
+use clew_api::{PartialNotice, SpanReference};
+use clew_coordinator::PartialResult;
+use clew_diagnose::errors::{ErrorGroup, FailureExample};
+use clew_model::time::format_rfc3339_with;
+use clew_model::{SpanId, TenantId, TraceId, UnixNanos};
+use clew_rollup::Minute;
 
-use crate::comparison::{ComparisonParams, parse_filter};
-use crate::http::admission::run_limited;
+use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
+use crate::diagnose::encode::time;
 use crate::http::error::ApiError;
+use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
-use crate::http::response::{serialize_json, with_partial_header};
-use crate::http::tenant;
 use crate::state::QuerierState;
-use crate::tempo::encode::PARTIAL;
-
-const DEFAULT_LIMIT: usize = 100;
-const LIMIT_MAX: usize = 1_000;
 
 /// A longer window has steps of several minutes.
 const STEPS_MAX: u32 = 150;
@@ -32,53 +30,40 @@ const STEPS_MAX: u32 = 150;
 /// Number of versions, and of entry points, that a group lists.
 const BREAKDOWN_MAX: usize = 10;
 
-/// `GET /api/errors`
-pub(crate) async fn errors(
-    State(api): State<Arc<QuerierState>>,
-    uri: Uri,
-    headers: HeaderMap,
-) -> Response {
-    run_limited(&api, "errors", &headers, async {
-        let tenants = tenant::request_tenants(&headers, &api.config)?;
-        let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
-        let limits = api.limits.for_tenants(&tenants);
-        let request = parse_request(&parameters, &limits, api.deps.clock.now_unix())?;
-        let PartialResult { value, missing } =
-            group_errors(&api.coordinator, &tenants, &request).await?;
-        api.count_missing(&missing);
-        let mut json = report_json(&value);
-        if let Some(message) = missing.message() {
-            json["status"] = json!(PARTIAL);
-            json["message"] = json!(message);
-        }
-        Ok(with_partial_header(serialize_json(&json)?, &missing))
-    })
-    .await
-}
+impl QueryHandler for ErrorsQuery {
+    const ROUTE: &str = "errors";
 
-fn parse_request(
-    parameters: &QueryParams,
-    limits: &QueryConfig,
-    now: UnixNanos,
-) -> Result<ErrorsRequest, ApiError> {
-    let ComparisonParams { window, baseline, service } =
-        ComparisonParams::parse(parameters, limits, now)?;
-    let limit = parameters.get("limit").map_or(Ok(DEFAULT_LIMIT), |text| {
-        text.parse().ok().filter(|limit| (1..=LIMIT_MAX).contains(limit)).ok_or_else(|| {
-            let text = text.escape_debug();
-            ApiError::bad_request(format!(
-                "invalid limit: \"{text}\"; use a number from 1 to {LIMIT_MAX}"
-            ))
+    fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
+        Ok(ErrorsQuery {
+            comparison: parse_comparison(parameters)?,
+            service: parameters.get("service").map(str::to_owned),
+            q: parameters.get("q").map(str::to_owned),
+            limit: Some(parameters.limit(GROUPS_LIMIT)?),
         })
-    })?;
-    Ok(ErrorsRequest { window, baseline, service, query: parse_filter(parameters, limits)?, limit })
+    }
+
+    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<ErrorsResponse> {
+        let limits = api.limits.for_tenants(tenants);
+        let ComparedPeriods { window, baseline } =
+            ComparedPeriods::resolve(self.comparison, &limits, api.deps.clock.now_unix())?;
+        let request = ErrorsRequest {
+            window,
+            baseline,
+            service: self.service,
+            query: validate_filter(self.q, &limits)?,
+            limit: self.limit.unwrap_or(GROUPS_LIMIT.default).min(GROUPS_LIMIT.max),
+        };
+        let reader = TenantReader::new(&api.coordinator, tenants);
+        let PartialResult { value, missing } = group_errors(reader, &request).await?;
+        Ok(PartialResult {
+            value: build_response(&value, PartialNotice::new(missing.message())),
+            missing,
+        })
+    }
 }
 
-/// A time in RFC 3339, to the millisecond.
-fn format_time(nanos: u64) -> String {
-    let seconds = i64::try_from(nanos / 1_000_000_000).unwrap_or(i64::MAX);
-    let millis = i32::try_from(nanos / 1_000_000 % 1_000).unwrap_or(0);
-    prost_types::Timestamp { seconds, nanos: millis * 1_000_000 }.to_string()
+fn format_millis(nanos: u64) -> String {
+    format_rfc3339_with(UnixNanos(nanos), Duration::from_millis(1))
 }
 
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a sum of weights")]
@@ -86,67 +71,63 @@ fn round_count(count: f64) -> u64 {
     count.round() as u64
 }
 
-fn report_json(report: &ErrorsReport) -> Value {
+fn build_response(report: &ErrorsReport, partial: PartialNotice) -> ErrorsResponse {
     let ErrorsReport { window, baseline, .. } = report;
-    let time = |minute: Minute| format_time(u64::from(minute).saturating_mul(MINUTE_NANOS));
     let step = (window.end - window.start).div_ceil(STEPS_MAX).max(1);
-    json!({
-        "start": time(window.start),
-        "end": time(window.end),
-        "baseline_start": time(baseline.start),
-        "baseline_end": time(baseline.end),
-        "step_seconds": step * 60,
-        "total": round_count(report.total),
-        "groups_total": report.groups_total,
-        "sampled": report.is_sampled,
-        "groups": Value::from_iter(report.groups.iter().map(|it| group_json(it, window, step))),
-    })
+    ErrorsResponse {
+        start: time(window.start),
+        end: time(window.end),
+        baseline_start: time(baseline.start),
+        baseline_end: time(baseline.end),
+        step_seconds: step * 60,
+        total: round_count(report.total),
+        groups_total: report.groups_total,
+        sampled: report.is_sampled,
+        groups: report.groups.iter().map(|group| summarize(group, window, step)).collect(),
+        partial,
+    }
 }
 
-fn group_json(reported: &ReportedGroup, window: &Range<Minute>, step: u32) -> Value {
+fn summarize(reported: &ReportedGroup, window: &Range<Minute>, step: u32) -> ErrorGroupSummary {
     let ErrorGroup { site, template, stats, .. } = &reported.group;
     let mut series = vec![0.0; window.len().div_ceil(step as usize)];
     for (minute, count) in &stats.minutes {
         series[((minute - window.start) / step) as usize] += count;
     }
     let versions = most_frequent(&stats.versions)
-        .map(|(version, count)| json!({ "version": version, "count": count }));
-    let entry_points = most_frequent(&stats.entry_points).map(|(entry, count)| {
-        json!({ "service": entry.service, "operation": entry.operation, "count": count })
+        .map(|(version, count)| VersionCount { version: version.to_string(), count });
+    let entry_points = most_frequent(&stats.entry_points).map(|(entry, count)| EntryPointCount {
+        service: entry.service.to_string(),
+        operation: entry.operation.to_string(),
+        count,
     });
-    let examples = stats.examples.iter().map(|&FailureExample { trace_id, span_id, .. }| {
-        json!({ "trace_id": TraceId(trace_id).to_string(), "span_id": SpanId(span_id).to_string() })
-    });
+    let examples =
+        stats.examples.iter().map(|&FailureExample { trace_id, span_id, .. }| SpanReference {
+            trace_id: TraceId(trace_id).to_string(),
+            span_id: SpanId(span_id).to_string(),
+        });
     let (first_seen, last_seen) = stats.seen.unwrap_or_default();
-    let mut group = json!({
-        "id": format!("{:016x}", reported.id),
-        "service": site.service,
-        "operation": site.operation,
-        "exception_type": site.exception_type.as_deref().unwrap_or_default(),
-        "message": template,
-        "example_message": stats.example_message,
-        "count": round_count(stats.count()),
-        "baseline_count": round_count(stats.baseline_count),
-        "sampled": reported.is_sampled,
-        "new": reported.trend == ErrorTrend::New,
-        "trend": match reported.trend {
-            ErrorTrend::New => "new",
-            ErrorTrend::Rising => "rising",
-            ErrorTrend::Steady => "steady",
-            ErrorTrend::Falling => "falling",
-        },
-        "series": Value::from_iter(series.into_iter().map(round_count)),
-        "first_seen": format_time(first_seen),
-        "last_seen": format_time(last_seen),
-        "versions": Value::from_iter(versions),
-        "entry_points": Value::from_iter(entry_points),
-        "examples": Value::from_iter(examples),
-        "query": reported.query,
-    });
-    if let Some(peer) = &site.peer {
-        group["peer"] = json!(peer);
+    ErrorGroupSummary {
+        id: format!("{:016x}", reported.id),
+        service: site.service.to_string(),
+        operation: site.operation.to_string(),
+        exception_type: site.exception_type.as_deref().unwrap_or_default().to_owned(),
+        message: template.clone(),
+        example_message: stats.example_message.clone(),
+        count: round_count(stats.count()),
+        baseline_count: round_count(stats.baseline_count),
+        sampled: reported.is_sampled,
+        new: reported.trend == ErrorTrend::New,
+        trend: reported.trend,
+        series: series.into_iter().map(round_count).collect(),
+        first_seen: format_millis(first_seen),
+        last_seen: format_millis(last_seen),
+        versions: versions.collect(),
+        entry_points: entry_points.collect(),
+        examples: examples.collect(),
+        query: reported.query.clone(),
+        peer: site.peer.as_deref().map(str::to_owned),
     }
-    group
 }
 
 fn most_frequent<K>(counts: &BTreeMap<K, f64>) -> impl Iterator<Item = (&K, u64)> {

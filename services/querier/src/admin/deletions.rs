@@ -5,6 +5,11 @@ use std::sync::Arc;
 use axum::extract::State;
 use axum::response::Response;
 use bytes::Bytes;
+use clew_api::Uint64;
+use clew_api::deletions::{
+    DeletionForm, DeletionList, DeletionResponse, DeletionStatus, TenantDeletion,
+};
+use clew_api::params::TimeRangeParams;
 use clew_catalog::DELETION_NAMES_MAX;
 use clew_coordinator::request::{DeletionRequest, SearchRequest};
 use clew_coordinator::{DeletionResult, SeriesDeletionRequest};
@@ -12,12 +17,11 @@ use clew_model::TenantId;
 use clew_proto::metastore::v1::DeletionRecord;
 use clew_query::DELETED_NAME;
 use http::{HeaderMap, Method, StatusCode, Uri, header};
-use serde_json::{Value, json};
 
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
-use crate::http::response::json as json_body;
+use crate::http::response::serialize_json;
 use crate::http::tenant;
 use crate::state::QuerierState;
 use crate::tempo::params;
@@ -37,29 +41,53 @@ pub(crate) async fn handle_deletions(
         let tenant = single_tenant(&api, &headers)?;
         if method == Method::GET {
             let records = api.coordinator.deletions(&tenant).await?;
-            let records: Vec<Value> = records.iter().map(record_json).collect();
-            return Ok(json_body(json!({ "deletions": records }).to_string()));
+            let deletions = records.into_iter().map(deletion_status).collect();
+            return serialize_json(&DeletionList { deletions });
         }
         check_allowed(&api, &method, Method::POST)?;
-        let parameters = read_parameters(&uri, &headers, &body)?;
-        if parameters.iter().any(|(name, _)| name == "series") {
-            return delete_series(&api, &tenant, &parameters).await;
+        match parse_form(&read_parameters(&uri, &headers, &body)?)? {
+            DeletionForm::Series { series: names, with_traces, dry_run } => {
+                delete_series(&api, &tenant, &SeriesDeletionRequest { names, with_traces, dry_run })
+                    .await
+            }
+            DeletionForm::Traces { trace_ids, q, range, dry_run } => {
+                let request = resolve_traces(&api, &trace_ids, q, range, dry_run)?;
+                serialize_json(&describe(
+                    &api.coordinator.delete(&tenant, &request).await?,
+                    dry_run,
+                ))
+            }
         }
-        let request = parse_request(&api, &parameters)?;
-        let deleted = api.coordinator.delete(&tenant, &request).await?;
-        Ok(json_body(describe(&deleted, request.dry_run).to_string()))
     })
     .await
+}
+
+fn parse_form(parameters: &QueryParams) -> Result<DeletionForm, ApiError> {
+    let values = |wanted: &str| {
+        let given = parameters.iter().filter(|(name, _)| *name == wanted);
+        Vec::from_iter(given.map(|(_, value)| value.to_owned()))
+    };
+    let (series, dry_run) = (values("series"), read_flag(parameters, "dryRun")?);
+    if !series.is_empty() {
+        check_parameter_names(parameters, "series", &["withTraces", "dryRun"])?;
+        let with_traces = read_flag(parameters, "withTraces")?;
+        return Ok(DeletionForm::Series { series, with_traces, dry_run });
+    }
+    check_parameter_names(parameters, "traceID", &["q", "start", "end", "dryRun"])?;
+    Ok(DeletionForm::Traces {
+        trace_ids: values("traceID"),
+        q: parameters.get("q").map(str::to_owned),
+        range: params::parse_ends(parameters)?,
+        dry_run,
+    })
 }
 
 async fn delete_series(
     api: &QuerierState,
     tenant: &TenantId,
-    parameters: &QueryParams,
+    request: &SeriesDeletionRequest,
 ) -> Result<Response, ApiError> {
-    check_parameter_names(parameters, "series", &["withTraces", "dryRun"])?;
-    let names = parameters.iter().filter(|(name, _)| *name == "series");
-    let names: Vec<String> = names.map(|(_, value)| value.to_owned()).collect();
+    let (names, dry_run) = (&request.names, request.dry_run);
     if names.len() > DELETION_NAMES_MAX {
         return Err(ApiError::bad_request(format!(
             "too many series: at most {DELETION_NAMES_MAX} names at a time"
@@ -70,27 +98,25 @@ async fn delete_series(
             "invalid series: the name must not be empty or {DELETED_NAME}"
         )));
     }
-    let (with_traces, dry_run) =
-        (read_flag(parameters, "withTraces")?, read_flag(parameters, "dryRun")?);
-    let request = SeriesDeletionRequest { names, with_traces, dry_run };
-    let mut body = describe(&api.coordinator.delete_series(tenant, &request).await?, dry_run);
+    let mut body = describe(&api.coordinator.delete_series(tenant, request).await?, dry_run);
     if dry_run {
-        let series = api.coordinator.count_series(tenant, &request.names).await?;
-        body["series"] = json!(series.count);
-        body["moreSeries"] = json!(series.is_lower_bound);
+        let series = api.coordinator.count_series(tenant, names).await?;
+        body.series = Some(series.count as u64);
+        body.more_series = Some(series.is_lower_bound);
     }
-    Ok(json_body(body.to_string()))
+    serialize_json(&body)
 }
 
-fn describe(deleted: &DeletionResult, dry_run: bool) -> Value {
-    let ids: Vec<String> = deleted.ids.iter().map(ToString::to_string).collect();
-    json!({
-        "dryRun": dry_run,
-        "traces": deleted.traces,
-        "more": deleted.more,
-        "traceIDs": ids,
-        "deletions": deleted.deletions,
-    })
+fn describe(deleted: &DeletionResult, dry_run: bool) -> DeletionResponse {
+    DeletionResponse {
+        dry_run,
+        traces: deleted.traces,
+        more: deleted.more,
+        trace_ids: deleted.ids.iter().map(ToString::to_string).collect(),
+        deletions: deleted.deletions.clone(),
+        series: None,
+        more_series: None,
+    }
 }
 
 /// The parameters of the URL and of a form. Proxies log URLs, so values that are to be erased are
@@ -133,8 +159,7 @@ pub(crate) async fn remove_tenant(
             return Err(ApiError::bad_request(message));
         }
         let deletion = api.coordinator.remove_tenant(&tenant).await?;
-        let body = json!({ "tenant": tenant.as_str(), "deletions": [deletion] });
-        Ok(json_body(body.to_string()))
+        serialize_json(&TenantDeletion { tenant: tenant.to_string(), deletions: vec![deletion] })
     })
     .await
 }
@@ -158,18 +183,17 @@ fn single_tenant(api: &QuerierState, headers: &HeaderMap) -> Result<TenantId, Ap
     }
 }
 
-fn parse_request(
+fn resolve_traces(
     api: &QuerierState,
-    parameters: &QueryParams,
+    ids: &[String],
+    query: Option<String>,
+    range: TimeRangeParams,
+    dry_run: bool,
 ) -> Result<DeletionRequest, ApiError> {
-    check_parameter_names(parameters, "traceID", &["q", "start", "end", "dryRun"])?;
-    let dry_run = read_flag(parameters, "dryRun")?;
-    let ids = parameters.iter().filter(|(name, _)| *name == "traceID").map(|(_, value)| value);
-    let ids = ids.map(params::parse_trace_id).collect::<Result<Vec<_>, _>>()?;
+    let ids = ids.iter().map(|id| params::parse_trace_id(id)).collect::<Result<Vec<_>, _>>()?;
     if ids.iter().any(|id| id.0 == [0; 16]) {
         return Err(ApiError::bad_request("invalid traceID: must not be all zeros"));
     }
-    let query = parameters.get("q").map(str::to_owned);
     match (query, ids.is_empty()) {
         (None, true) => Err(ApiError::bad_request(
             "use a query (q), trace IDs (traceID) or names of series (series)",
@@ -181,7 +205,7 @@ fn parse_request(
             Err(ApiError::bad_request(format!("too many trace IDs: at most {IDS_MAX} at a time")))
         }
         (None, false) => {
-            if parameters.get("start").or(parameters.get("end")).is_some() {
+            if range.start.or(range.end).is_some() {
                 return Err(ApiError::bad_request(
                     "start and end can only be used with a query (q)",
                 ));
@@ -192,7 +216,7 @@ fn parse_request(
             if query.len() as u64 > api.config.query.expression_bytes_max.0 {
                 return Err(ApiError::bad_request("the query is too long"));
             }
-            let range = params::parse_trace_range(parameters)?;
+            let range = params::resolve_trace_range(range, api.deps.clock.now_unix())?;
             let search = SearchRequest { query, range, ..SearchRequest::default() };
             Ok(DeletionRequest { ids: Vec::new(), search: Some(search), dry_run })
         }
@@ -218,17 +242,17 @@ fn check_parameter_names(
     Ok(())
 }
 
-fn record_json(record: &DeletionRecord) -> Value {
-    json!({
-        "id": record.id,
-        "query": record.query,
-        "wholeTenant": record.whole_tenant,
-        "tracesNamed": if record.series { 0 } else { record.named },
-        "seriesNames": if record.series { record.named } else { 0 },
-        "requestedUnixNano": record.at_unix_nanos.to_string(),
-        "done": record.done_unix_nanos > 0,
-        "doneUnixNano": record.done_unix_nanos.to_string(),
-        "tracesRemoved": record.traces,
-        "spansRemoved": record.spans,
-    })
+fn deletion_status(record: DeletionRecord) -> DeletionStatus {
+    DeletionStatus {
+        id: record.id,
+        query: record.query,
+        whole_tenant: record.whole_tenant,
+        traces_named: if record.series { 0 } else { record.named },
+        series_names: if record.series { record.named } else { 0 },
+        requested_unix_nano: Uint64(record.at_unix_nanos),
+        done: record.done_unix_nanos > 0,
+        done_unix_nano: Uint64(record.done_unix_nanos),
+        traces_removed: record.traces,
+        spans_removed: record.spans,
+    }
 }

@@ -6,6 +6,8 @@ use axum::Extension;
 use axum::body::Bytes as Body;
 use axum::extract::State;
 use axum::response::Response;
+use clew_api::NumberOrText;
+use clew_api::sampling::SamplingRules;
 use clew_catalog::TenantSampling;
 use clew_model::TenantId;
 use clew_net::http_server::ConnectionId;
@@ -13,7 +15,7 @@ use clew_query::SearchPlan;
 use clew_runtime::units::{ByteSize, HumanDuration};
 use clew_sampling::{SamplingRule, SamplingRuleSet};
 use http::{HeaderMap, Method, StatusCode};
-use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
@@ -22,25 +24,20 @@ use crate::http::response::serialize_json;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 
-/// The rules of a tenant, with the same keys as in the settings.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct SamplingDocument {
-    rules: Vec<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    bytes_per_day: Option<ByteSize>,
-    /// Ignored in requests, so that a response can be edited and sent back.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
+/// The rules of a request, and their budget.
+fn parse_body(body: Value) -> Result<(Vec<String>, Option<ByteSize>), ApiError> {
+    let invalid = |error| ApiError::bad_request(format!("invalid body: {error}"));
+    let SamplingRules { rules, bytes_per_day, .. } =
+        serde_json::from_value(body).map_err(invalid)?;
+    let budget = serde_json::to_value(bytes_per_day).and_then(serde_json::from_value);
+    Ok((rules, budget.map_err(invalid)?))
 }
 
-impl SamplingDocument {
-    /// The response that shows these rules.
-    fn new(rules: Vec<String>, bytes_per_day: Option<ByteSize>) -> SamplingDocument {
-        let parsed = SamplingRuleSet::parse(&rules).unwrap_or_default();
-        let warnings = parsed.warnings().iter().map(ToString::to_string).collect();
-        SamplingDocument { rules, bytes_per_day, warnings }
-    }
+fn build_response(rules: Vec<String>, budget: Option<ByteSize>) -> SamplingRules {
+    let parsed = SamplingRuleSet::parse(&rules).unwrap_or_default();
+    let warnings = parsed.warnings().iter().map(ToString::to_string).collect();
+    let bytes_per_day = budget.map(|bytes| NumberOrText::Text(bytes.to_string()));
+    SamplingRules { rules, bytes_per_day, warnings }
 }
 
 /// `PUT` sets the rules of a tenant, `GET` returns them, `DELETE` removes them.
@@ -57,11 +54,9 @@ pub(crate) async fn handle_sampling(
             return Err(ApiError::bad_request("sampling rules are for one tenant"));
         };
         if method == Method::PUT {
-            let document = serde_json::from_value(parse_document(&body, "the rules are")?);
-            let SamplingDocument { rules, bytes_per_day, .. } =
-                document.map_err(|error| ApiError::bad_request(format!("invalid body: {error}")))?;
-            let document = SamplingDocument::new(rules, bytes_per_day);
-            let sampling = validate_rules(&document, api.config.trace_horizon)?;
+            let (rules, budget) = parse_body(parse_document(&body, "the rules are")?)?;
+            let sampling = validate_rules(&rules, budget, api.config.trace_horizon)?;
+            let document = build_response(rules, budget);
             let rules = document.rules.iter().filter_map(|rule| SamplingRule::parse(rule).ok());
             for query in rules.filter_map(|rule| rule.when) {
                 api.coordinator.check_text_search(&query.to_string())?;
@@ -86,7 +81,7 @@ pub(crate) async fn handle_sampling(
             api.coordinator.set_sampling(&tenant, None).await?;
             tracing::info!(%tenant, peer, "sampling rules were removed by API");
         }
-        serialize_json(&SamplingDocument::new(known.rules, known.bytes_per_day.map(ByteSize)))
+        serialize_json(&build_response(known.rules, known.bytes_per_day.map(ByteSize)))
     })
     .await
 }
@@ -105,17 +100,18 @@ fn check_deletions_enabled(api: &QuerierState, consequence: &str) -> Result<(), 
 
 /// Validates the rules of a document, and converts them to the form that the catalog stores.
 fn validate_rules(
-    document: &SamplingDocument,
+    texts: &[String],
+    budget: Option<ByteSize>,
     horizon: HumanDuration,
 ) -> Result<TenantSampling, ApiError> {
     let bad = |error: &dyn std::error::Error| ApiError::bad_request(format!("rules: {error}"));
-    let rules = SamplingRuleSet::parse(&document.rules).map_err(|error| bad(&error))?;
+    let rules = SamplingRuleSet::parse(texts).map_err(|error| bad(&error))?;
     if let Some(rule) = rules.iter().find(|rule| rule.tenant.is_some()) {
         let message =
             format!("rules: leave out `for` in {:?}: all are for one tenant", rule.text());
         return Err(ApiError::bad_request(message));
     }
-    let bytes_per_day = document.bytes_per_day.map(|bytes| bytes.0).filter(|bytes| *bytes > 0);
+    let bytes_per_day = budget.map(|bytes| bytes.0).filter(|bytes| *bytes > 0);
     rules.check(horizon.0, bytes_per_day.is_some()).map_err(|error| bad(&error))?;
     for rule in rules.iter() {
         let Some(query) = &rule.when else { continue };
@@ -123,7 +119,7 @@ fn validate_rules(
             .map_err(|error| ApiError::bad_request(format!("rules: {:?}: {error}", rule.text())))?;
     }
     let ages = rules.declared_for(None).ages();
-    Ok(TenantSampling { rules: document.rules.clone(), ages, bytes_per_day })
+    Ok(TenantSampling { rules: texts.to_vec(), ages, bytes_per_day })
 }
 
 #[cfg(test)]
@@ -135,9 +131,9 @@ mod tests {
     #[test]
     fn rules_are_checked_before_they_are_kept() {
         let validate = |document| {
-            let document: SamplingDocument =
-                serde_json::from_value(document).map_err(|e| e.to_string())?;
-            validate_rules(&document, HumanDuration::seconds(3_600)).map_err(|error| error.message)
+            let (rules, budget) = parse_body(document).map_err(|error| error.message)?;
+            validate_rules(&rules, budget, HumanDuration::seconds(3_600))
+                .map_err(|error| error.message)
         };
         let rules = ["keep all when { status = error }", "keep 1% after 3d", "keep some after 6h"];
         let known = validate(json!({"rules": rules, "bytes_per_day": "50GiB"})).unwrap();

@@ -6,44 +6,42 @@ use std::time::Duration;
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
+use clew_api::PartialNotice;
+use clew_api::slos::{SloFilters, SloReport, SloSource, SloWindow, SlosQuery, SlosResponse};
+use clew_coordinator::PartialResult;
 use clew_model::TenantId;
 use clew_rollup::Minute;
 use clew_ruler::SloStatus;
 use clew_slo::{RecordedHistory, Slo, WINDOWS};
 use http::{HeaderMap, Method, StatusCode};
-use serde_json::{Value, json};
 
+use crate::diagnose::encode::time;
 use crate::http::admission::run_limited;
 use crate::http::body::parse_document;
 use crate::http::error::ApiError;
-use crate::http::response::{serialize_json, with_partial_header};
+use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::query_string::QueryParams;
+use crate::http::response::serialize_json;
 use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
 
-/// `GET /api/slos`
-pub(crate) async fn list_slos(
-    State(api): State<Arc<QuerierState>>,
-    headers: HeaderMap,
-) -> Response {
-    run_limited(&api, "slos", &headers, async {
-        let tenants = request_tenants(&headers, &api.config)?;
-        let statuses = api.ruler.slo_statuses(&tenants).await?;
-        let slos: Vec<Value> = statuses.slos.iter().map(status_json).collect();
-        let mut response = json!({"slos": slos});
-        if let Some(message) = statuses.missing.message() {
-            response["status"] = json!("PARTIAL");
-            response["message"] = json!(message);
-        }
-        if !statuses.errors.is_empty() {
-            response["problem"] = json!(statuses.errors.join("; "));
-        }
-        if !statuses.warnings.is_empty() {
-            response["warnings"] = json!(statuses.warnings);
-        }
-        api.count_missing(&statuses.missing);
-        Ok(with_partial_header(serialize_json(&response)?, &statuses.missing))
-    })
-    .await
+impl QueryHandler for SlosQuery {
+    const ROUTE: &str = "slos";
+
+    fn parse(_: &QueryParams) -> Result<Self, ApiError> {
+        Ok(SlosQuery {})
+    }
+
+    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<SlosResponse> {
+        let statuses = api.ruler.slo_statuses(tenants).await?;
+        let value = SlosResponse {
+            slos: statuses.slos.iter().map(build_report).collect(),
+            partial: PartialNotice::new(statuses.missing.message()),
+            problem: (!statuses.errors.is_empty()).then(|| statuses.errors.join("; ")),
+            warnings: statuses.warnings,
+        };
+        Ok(PartialResult { value, missing: statuses.missing })
+    }
 }
 
 /// `/api/slos/{name}`: `PUT` sets an SLO, `GET` returns its document, `DELETE` removes it.
@@ -76,7 +74,7 @@ pub(crate) async fn handle_slo(
                 api.ruler.set_slo(&tenant, &name, Some(&document)).await?;
                 tracing::info!(%tenant, name, "SLO set by API");
                 if !slo.notes.is_empty() {
-                    document["warnings"] = json!(slo.notes);
+                    document["warnings"] = slo.notes.into();
                 }
                 document
             }
@@ -98,55 +96,58 @@ pub(crate) async fn handle_slo(
     .await
 }
 
-fn status_json(status: &SloStatus) -> Value {
+fn build_report(status: &SloStatus) -> SloReport {
     let SloStatus { slo, state, since, record, .. } = status;
     let is_uncounted =
         record.as_ref().is_some_and(|record| uncounted_before(slo, record).is_some());
-    let window =
-        |((counts, rate), window): (&(clew_slo::RequestCounts, f64), clew_slo::BurnWindow)| {
-            json!({
-                "window": window.name,
-                "good": counts.good,
-                "total": counts.total,
-                "burnRate": rate,
-            })
-        };
-    let windows: Vec<Value> = state.rates.iter().zip(WINDOWS).map(window).collect();
-    let mut shown = json!({
-        "name": slo.name,
-        "service": slo.service,
-        "description": slo.description,
-        "target": slo.target,
-        "windowSeconds": slo.window.as_secs(),
-        "since": since.map(seconds),
-        "source": if record.is_some() { "spans" } else { "rollups" },
-        "good": state.window_counts.good,
-        "total": state.window_counts.total,
-        "sli": state.window_counts.error_ratio().map(|ratio| 1.0 - ratio),
-        "budgetLeft": state.budget_left,
-        "page": state.burning.page,
-        "ticket": state.burning.ticket,
-        "absent": status.absent_since.is_some(),
-        "incomplete": status.unknown_spans > 0 || is_uncounted,
-        "windows": windows,
-        "query": {"total": slo.total.text(), "good": slo.good.text(), "bad": slo.bad_filter()},
+    let windows = state.rates.iter().zip(WINDOWS).map(|((counts, rate), window)| SloWindow {
+        window: window.name.to_owned(),
+        good: counts.good,
+        total: counts.total,
+        burn_rate: *rate,
     });
-    if let Some(tenant) = &slo.tenant {
-        shown["tenant"] = json!(tenant);
+    let threshold = status.effective_threshold.map(Duration::from_nanos);
+    let notes = collect_notes(status);
+    let note = (!notes.is_empty()).then(|| notes.join("; "));
+    SloReport {
+        name: slo.name.clone(),
+        service: slo.service.clone(),
+        description: slo.description.clone(),
+        target: slo.target,
+        window_seconds: slo.window.as_secs(),
+        since: since.map(seconds),
+        source: if record.is_some() { SloSource::Spans } else { SloSource::Rollups },
+        good: state.window_counts.good,
+        total: state.window_counts.total,
+        sli: state.window_counts.error_ratio().map(|ratio| 1.0 - ratio),
+        budget_left: state.budget_left,
+        page: state.burning.page,
+        ticket: state.burning.ticket,
+        absent: status.absent_since.is_some(),
+        incomplete: status.unknown_spans > 0 || is_uncounted,
+        windows: windows.collect(),
+        query: SloFilters {
+            total: slo.total.text().to_owned(),
+            good: slo.good.text().to_owned(),
+            bad: slo.bad_filter(),
+        },
+        tenant: slo.tenant.clone(),
+        recorded_since: record.as_ref().map(|record| seconds(record.began())),
+        backfilling: record.as_ref().map(|record| record.is_backfilling()),
+        absent_since: status.absent_since.map(seconds),
+        effective_threshold_seconds: threshold.map(|threshold| threshold.as_secs_f64()),
+        note: (record.is_some() || note.is_some()).then_some(note),
     }
-    if let Some(record) = record {
-        shown["recordedSince"] = json!(seconds(record.began()));
-        shown["backfilling"] = json!(record.is_backfilling());
-    }
+}
+
+fn collect_notes(status: &SloStatus) -> Vec<String> {
+    let SloStatus { slo, record, .. } = status;
     let record_note = record.as_ref().and_then(|record| backfill_note(slo, record));
     let mut notes: Vec<String> = slo.notes.iter().cloned().chain(record_note).collect();
     if let Some(minute) = status.absent_since {
-        shown["absentSince"] = json!(seconds(minute));
-        let time = prost_types::Timestamp { seconds: seconds(minute), nanos: 0 };
-        notes.push(format!("there was no request since {time}"));
+        notes.push(format!("there was no request since {}", time(minute)));
     }
     if let Some(threshold) = status.effective_threshold.map(Duration::from_nanos) {
-        shown["effectiveThresholdSeconds"] = json!(threshold.as_secs_f64());
         notes.push(format!("the effective threshold is {threshold:.2?}"));
     }
     if status.unknown_spans > 0 {
@@ -156,10 +157,7 @@ fn status_json(status: &SloStatus) -> Value {
             status.unknown_spans
         ));
     }
-    if record.is_some() || !notes.is_empty() {
-        shown["note"] = json!((!notes.is_empty()).then(|| notes.join("; ")));
-    }
-    shown
+    notes
 }
 
 /// A warning if part of the window was backfilled, or not counted at all.
@@ -170,8 +168,7 @@ fn backfill_note(slo: &Slo, record: &RecordedHistory) -> Option<String> {
         Some(minute) => (minute, "are missing: counting them exceeded a limit of queries"),
         None => (record.began(), "were counted as far as their spans were still stored"),
     };
-    let time = prost_types::Timestamp { seconds: seconds(minute), nanos: 0 };
-    (minute > start).then(|| format!("requests before {time} {what}"))
+    (minute > start).then(|| format!("requests before {} {what}", time(minute)))
 }
 
 /// The minute of the window before which spans have not been counted.
@@ -180,6 +177,43 @@ fn uncounted_before(slo: &Slo, record: &RecordedHistory) -> Option<Minute> {
     record.uncounted_before().filter(|minute| *minute > start)
 }
 
-fn seconds(minute: Minute) -> i64 {
-    i64::from(minute) * 60
+fn seconds(minute: Minute) -> u64 {
+    u64::from(minute) * 60
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_api::NumberOrText;
+    use clew_api::slos::SloDefinition;
+
+    /// Definitions are stored as they were written, and read by the parser for files.
+    #[test]
+    fn the_parser_knows_every_field_of_a_definition() {
+        let text = |text: &str| Some(text.to_owned());
+        let by_name = SloDefinition {
+            name: text("orders"),
+            description: text("Orders are fast"),
+            service: text("shop"),
+            namespace: text("web"),
+            environment: text("production"),
+            operation: text("POST *"),
+            filter: None,
+            faster_than: text("500ms"),
+            target: NumberOrText::Number(99.into()),
+            window: text("7d"),
+            requests_min: Some(NumberOrText::Number(5.into())),
+            warnings: Vec::new(),
+        };
+        let by_filter = SloDefinition {
+            filter: text("{ kind = server }"),
+            namespace: None,
+            environment: None,
+            operation: None,
+            ..by_name.clone()
+        };
+        for definition in [by_name, by_filter] {
+            let sent = serde_json::to_value(definition).unwrap();
+            assert_eq!(clew_slo::read_one("orders", &sent).unwrap().1, sent);
+        }
+    }
 }

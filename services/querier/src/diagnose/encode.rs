@@ -1,12 +1,18 @@
-//! A diagnosis as JSON.
+//! A diagnosis as a response.
 
-use clew_diagnose::{Cause, CauseKind, CauseUnit, Diagnosis, Symptom};
+use clew_api::diagnose::{
+    CauseExamples, CauseImpact, CauseKind, CauseReport, CauseUnit, DiagnoseResponse,
+    DistinctiveValue, FigureSeries, RequestChange, Symptom,
+};
+use clew_api::{PartialNotice, SpanReference};
+use clew_diagnose::{
+    AffectedRequests, Cause, Diagnosis, DistinguishingAttribute, RequestMetricSeries, SpanLocation,
+};
+use clew_model::time::format_rfc3339;
+use clew_model::{TraceId, UnixNanos};
 use clew_rollup::Minute;
-use serde_json::{Map, Value, json};
 
-use super::evidence::add_evidence;
-use super::figures::{affected_json, series_json};
-use crate::tempo::encode::PARTIAL;
+use crate::changes::describe_release;
 
 /// Rounds a number for humans. More digits would not be significant.
 pub(crate) fn rounded(number: f64, digits: i32) -> f64 {
@@ -14,111 +20,149 @@ pub(crate) fn rounded(number: f64, digits: i32) -> f64 {
     (number * factor).round() / factor
 }
 
+fn rounded_in(unit: CauseUnit, number: f64) -> f64 {
+    let digits = match unit {
+        CauseUnit::PerMinute => 1,
+        CauseUnit::Ms | CauseUnit::Calls => 2,
+        CauseUnit::Share | CauseUnit::Rate => 4,
+    };
+    rounded(number, digits)
+}
+
 pub(crate) fn time(minute: Minute) -> String {
-    prost_types::Timestamp { seconds: i64::from(minute) * 60, nanos: 0 }.to_string()
+    format_rfc3339(UnixNanos::from_seconds(u64::from(minute) * 60))
 }
 
-/// The diagnosis, and what is missing from it.
-pub(crate) fn diagnosis_json(diagnosis: &Diagnosis, missing: Option<&str>) -> Value {
-    let changed = &diagnosis.changed;
-    let (about, from, to, digits) = match changed.about {
-        Symptom::Latency => ("latency", "from_ms", "to_ms", 2),
-        Symptom::Errors => ("errors", "from_rate", "to_rate", 4),
-        Symptom::Traffic => ("traffic", "from_per_minute", "to_per_minute", 1),
+pub(super) fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> DiagnoseResponse {
+    let Diagnosis { overview, changed, causes, .. } = diagnosis;
+    let changed_unit = match changed.about {
+        Symptom::Latency => CauseUnit::Ms,
+        Symptom::Errors => CauseUnit::Rate,
+        Symptom::Traffic => CauseUnit::PerMinute,
     };
-    let value = |value: Option<f64>| value.map(|value| rounded(value, digits));
-    let causes: Vec<Value> = diagnosis.causes.iter().map(cause).collect();
-    let mut response = json!({
-        "start": time(diagnosis.overview.window.start),
-        "end": time(diagnosis.overview.window.end),
-        "changed": {
-            "about": about,
-            "since": time(changed.minutes.start),
-            "until": time(changed.minutes.end),
-            from: value(changed.before),
-            to: value(changed.now),
-            "quantile": changed.quantile,
-            "requests": changed.requests,
+    let value = |unit, value: Option<f64>| {
+        (unit == changed_unit).then(|| value.map(|value| rounded_in(unit, value)))
+    };
+    let first = causes.first();
+    DiagnoseResponse {
+        start: time(overview.window.start),
+        end: time(overview.window.end),
+        changed: RequestChange {
+            about: changed.about,
+            since: time(changed.minutes.start),
+            until: time(changed.minutes.end),
+            from_ms: value(CauseUnit::Ms, changed.before),
+            to_ms: value(CauseUnit::Ms, changed.now),
+            from_rate: value(CauseUnit::Rate, changed.before),
+            to_rate: value(CauseUnit::Rate, changed.now),
+            from_per_minute: value(CauseUnit::PerMinute, changed.before),
+            to_per_minute: value(CauseUnit::PerMinute, changed.now),
+            quantile: changed.quantile,
+            requests: changed.requests,
         },
-        "causes": causes,
-        "explained": rounded(diagnosis.explained, 2),
-        "verdict": diagnosis.verdict(),
-    });
-    let first = diagnosis.causes.first();
-    if let Some(affected) = first.and_then(|first| first.affected.as_ref()) {
-        response["affected"] = affected_json(affected);
+        causes: causes.iter().map(cause_report).collect(),
+        explained: rounded(diagnosis.explained, 2),
+        verdict: diagnosis.verdict(),
+        affected: first.and_then(|first| first.affected.as_ref()).map(impact),
+        series: first.map_or(&overview.series, |first| &first.series).as_ref().map(figure_series),
+        silent_since: overview.silence.as_ref().map(|silence| time(silence.start)),
+        partial,
     }
-    if let Some(series) = first.map_or(&diagnosis.overview.series, |first| &first.series) {
-        response["series"] = series_json(series);
-    }
-    if let Some(silence) = &diagnosis.overview.silence {
-        response["silent_since"] = json!(time(silence.start));
-    }
-    if let (Some(message), Value::Object(response)) = (missing, &mut response) {
-        response.insert("status".to_owned(), json!(PARTIAL));
-        response.insert("message".to_owned(), json!(message));
-    }
-    response
 }
 
-fn cause(cause: &Cause) -> Value {
-    let kind = match cause.kind {
-        CauseKind::OwnTime => "own_time",
-        CauseKind::Call => "call",
-        CauseKind::MoreCalls => "more_calls",
-        CauseKind::Mix => "mix",
-        CauseKind::Error => "error",
-        CauseKind::Queue => "queue",
-        CauseKind::Wait => "wait",
-        CauseKind::Traffic => "traffic",
-    };
-    let about = match cause.about() {
-        Symptom::Latency => "latency",
-        Symptom::Errors => "errors",
-        Symptom::Traffic => "traffic",
-    };
-    let (from, to, digits) = match cause.unit {
-        CauseUnit::Ms => ("from_ms", "to_ms", 2),
-        CauseUnit::Calls => ("from_calls", "to_calls", 2),
-        CauseUnit::Share => ("from_share", "to_share", 4),
-        CauseUnit::Rate => ("from_rate", "to_rate", 4),
-        CauseUnit::PerMinute => ("from_per_minute", "to_per_minute", 1),
-    };
-    let mut shown = Map::new();
-    let mut add = |name: &str, value: Value| shown.insert(name.to_owned(), value);
-    add("service", json!(&*cause.service));
-    add("kind", json!(kind));
-    add("operation", json!(&*cause.operation));
-    add("caller", json!(&*cause.caller));
-    add("about", json!(about));
-    add("since", json!(time(cause.minutes.start)));
-    add("until", json!(time(cause.minutes.end)));
-    add("summary", json!(cause.sentence()));
-    if cause.kind == CauseKind::Wait {
-        add("callee", json!(&*cause.callee));
+fn cause_report(cause: &Cause) -> CauseReport {
+    let (found, (before, now)) = (&cause.found, cause.each);
+    let value = |unit, value| (unit == cause.unit).then(|| rounded_in(unit, value));
+    let added_ms = |ms| (cause.kind != CauseKind::Error).then(|| rounded(ms, 2));
+    let has_failures = cause.kind == CauseKind::Error || found.retried;
+    let ids = |ids: &[TraceId]| ids.iter().map(|id| id.to_short_hex()).collect();
+    CauseReport {
+        service: cause.service.to_string(),
+        kind: cause.kind,
+        operation: cause.operation.to_string(),
+        caller: cause.caller.to_string(),
+        about: Some(cause.about()),
+        since: time(cause.minutes.start),
+        until: time(cause.minutes.end),
+        summary: cause.sentence(),
+        callee: (cause.kind == CauseKind::Wait).then(|| cause.callee.to_string()),
+        queue: (cause.kind == CauseKind::Queue).then(|| cause.queue.to_string()),
+        ms_per_request: added_ms(cause.ms_per_request),
+        exclusive_ms_per_request: added_ms(cause.exclusive_ms_per_request),
+        share: rounded(cause.share, 2),
+        // Rounding up could make the sum exceed 1.
+        exclusive_share: Some((cause.exclusive_share * 100.0 + 1e-6).floor() / 100.0),
+        affected: cause.affected.as_ref().map(impact),
+        series: cause.series.as_ref().map(figure_series),
+        from_ms: value(CauseUnit::Ms, before),
+        to_ms: value(CauseUnit::Ms, now),
+        from_calls: value(CauseUnit::Calls, before),
+        to_calls: value(CauseUnit::Calls, now),
+        from_share: value(CauseUnit::Share, before),
+        to_share: value(CauseUnit::Share, now),
+        from_rate: value(CauseUnit::Rate, before),
+        to_rate: value(CauseUnit::Rate, now),
+        from_per_minute: value(CauseUnit::PerMinute, before),
+        to_per_minute: value(CauseUnit::PerMinute, now),
+        change: cause.change(),
+        release: cause.release.as_ref().map(describe_release),
+        exception: has_failures.then(|| found.exception.clone()),
+        status: has_failures.then(|| found.status.clone()),
+        message: has_failures.then(|| found.message.clone()),
+        retried: has_failures.then_some(found.retried),
+        timeout_ms: found.timeout_ms.map(|ms| rounded(ms, 2)),
+        slow_span: found.slow_span.as_deref().map(str::to_owned),
+        only: found.only.iter().map(distinctive_value).collect(),
+        combination: found.combination,
+        query: found.query.clone(),
+        examples: CauseExamples {
+            bad: found.bad_example.map(reference),
+            normal: found.normal_example.map(reference),
+        },
+        slow_traces: ids(&found.slow_traces),
+        normal_traces: ids(&found.normal_traces),
     }
-    if cause.kind == CauseKind::Queue {
-        add("queue", json!(&*cause.queue));
+}
+
+fn reference(span: SpanLocation) -> SpanReference {
+    SpanReference { trace_id: span.trace_id.to_short_hex(), span_id: span.span_id.to_string() }
+}
+
+fn distinctive_value(only: &DistinguishingAttribute) -> DistinctiveValue {
+    DistinctiveValue {
+        attribute: only.attribute.clone(),
+        value: only.value.clone(),
+        lift: rounded(only.lift, 2),
+        on: only.on,
+        service: only.service.to_string(),
+        from_share: only.frequency.map(|(before, _)| rounded_in(CauseUnit::Share, before)),
+        to_share: only.frequency.map(|(_, now)| rounded_in(CauseUnit::Share, now)),
     }
-    if cause.kind != CauseKind::Error {
-        add("ms_per_request", json!(rounded(cause.ms_per_request, 2)));
-        add("exclusive_ms_per_request", json!(rounded(cause.exclusive_ms_per_request, 2)));
+}
+
+fn impact(affected: &AffectedRequests) -> CauseImpact {
+    let unit = affected.figure.unit();
+    CauseImpact {
+        service: affected.service.to_string(),
+        operation: affected.operation.to_string(),
+        figure: affected.figure,
+        unit,
+        from: rounded_in(unit, affected.before),
+        to: rounded_in(unit, affected.now),
+        requests: affected.requests,
     }
-    add("share", json!(rounded(cause.share, 2)));
-    // Rounding up could make the sum exceed 1.
-    add("exclusive_share", json!((cause.exclusive_share * 100.0 + 1e-6).floor() / 100.0));
-    if let Some(affected) = &cause.affected {
-        add("affected", affected_json(affected));
+}
+
+fn figure_series(series: &RequestMetricSeries) -> FigureSeries {
+    let unit = series.figure.unit();
+    let round = |value| rounded_in(unit, value);
+    FigureSeries {
+        figure: series.figure,
+        unit,
+        start: time(series.start),
+        step_seconds: u64::from(series.step) * 60,
+        values: series.values.iter().map(|value| value.map(round)).collect(),
+        baseline: round(series.baseline),
+        onset: series.onset.map(time),
     }
-    if let Some(series) = &cause.series {
-        add("series", series_json(series));
-    }
-    add(from, json!(rounded(cause.each.0, digits)));
-    add(to, json!(rounded(cause.each.1, digits)));
-    add("change", json!(cause.change()));
-    if let Some(release) = &cause.release {
-        add("release", crate::changes::release_json(release));
-    }
-    add_evidence(&mut shown, cause);
-    Value::Object(shown)
 }

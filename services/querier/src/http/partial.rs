@@ -10,7 +10,7 @@ use super::header_choice::choose;
 use crate::config::QuerierConfig;
 use crate::trace_reader::TRACE_TOO_LARGE;
 
-pub(crate) const ALLOW_PARTIAL_HEADER: &str = "x-clew-allow-partial";
+const ALLOW_PARTIAL_HEADER: &str = "x-clew-allow-partial";
 
 /// The reasons that never fail a request: a list has reached its length, the client has asked for a
 /// part, or weights stand for what sampling has removed.
@@ -36,15 +36,6 @@ impl PartialResponsePolicy {
             None if config.partial_search_enabled => Self::Allow,
             None => Self::FailSearches,
         })
-    }
-
-    /// The value of [`ALLOW_PARTIAL_HEADER`] that passes the policy on to another request.
-    pub(crate) const fn header_value(self) -> Option<&'static str> {
-        match self {
-            Self::Allow => Some("true"),
-            Self::FailSearches => None,
-            Self::FailAll => Some("false"),
-        }
     }
 
     pub(crate) fn check(self, missing: &MissingSources) -> Result<(), ApiError> {

@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use clew_model::time::{format_rfc3339, parse_duration, parse_timestamp};
+use clew_api::params::{DEFAULT_LOOKBACK, TimeExpr, TimeRangeParams};
+use clew_model::time::{format_rfc3339, parse_duration};
 use clew_model::{SpanId, TraceId, UnixNanos};
 use serde_json::{Map, Value, json};
 
@@ -24,7 +25,6 @@ const ALIASES: [(&str, &str); 8] = [
 ];
 
 const SECOND: u64 = 1_000_000_000;
-const DEFAULT_RANGE_SECONDS: u64 = 3_600;
 
 /// Smaller numbers are durations without a unit, and larger ones typos.
 const PLAUSIBLE_SECONDS: std::ops::Range<u64> = 100_000_000..1 << 32;
@@ -40,6 +40,11 @@ impl TimeWindow {
     /// The whole minutes that the window overlaps.
     pub(super) const fn whole_minutes(self) -> TimeWindow {
         TimeWindow { start: self.start / 60 * 60, end: self.end.div_ceil(60) * 60 }
+    }
+
+    pub(super) fn range(self) -> TimeRangeParams {
+        let at = |seconds| Some(TimeExpr::At(UnixNanos::from_seconds(seconds)));
+        TimeRangeParams { start: at(self.start), end: at(self.end), since: None }
     }
 
     pub(super) fn parameters(self) -> Vec<(&'static str, String)> {
@@ -130,11 +135,17 @@ impl ToolArguments {
         nanos.map(Some).ok_or_else(|| invalid(name, text, "use a unit, as in 500ms, 2s or 5m"))
     }
 
+    /// Now, rounded up, so that a window of whole seconds is no longer than the range requested.
+    fn next_second(&self) -> UnixNanos {
+        UnixNanos::from_seconds(self.now.0.div_ceil(SECOND))
+    }
+
     /// From `start` to `end`. By default, the last hour.
     pub(super) fn window(&self) -> Result<TimeWindow, ApiError> {
-        let end = self.time("end")?.unwrap_or(self.now.0).div_ceil(SECOND);
-        let start = self.time("start")?.map(|nanos| nanos / SECOND);
-        let start = start.unwrap_or(end.saturating_sub(DEFAULT_RANGE_SECONDS));
+        let range =
+            TimeRangeParams { start: self.time("start")?, end: self.time("end")?, since: None };
+        let range = range.resolve(self.next_second(), DEFAULT_LOOKBACK);
+        let (start, end) = (range.start.as_seconds(), range.end.0.div_ceil(SECOND));
         if start >= end {
             let [start, end, now] = [start, end, self.now.as_seconds()].map(format_seconds);
             return Err(ApiError::bad_request(format!(
@@ -145,14 +156,14 @@ impl ToolArguments {
         Ok(TimeWindow { start, end })
     }
 
-    /// A time in Unix nanoseconds.
-    pub(super) fn time(&self, name: &str) -> Result<Option<u64>, ApiError> {
+    pub(super) fn time(&self, name: &str) -> Result<Option<TimeExpr>, ApiError> {
         let Some(text) = self.text(name) else { return Ok(None) };
-        let time = match parse_age(text) {
-            Some(age) => self.now.0.checked_sub(age),
-            None => parse_timestamp(text.trim().trim_end_matches(" UTC")).ok().map(|time| time.0),
-        };
-        let time = time.filter(|nanos| PLAUSIBLE_SECONDS.contains(&(nanos / SECOND)));
+        // Models also write `Last 15 Minutes`.
+        let time = TimeExpr::parse(name, text)
+            .or_else(|_| TimeExpr::parse(name, &text.to_ascii_lowercase()));
+        let time = time
+            .ok()
+            .filter(|time| PLAUSIBLE_SECONDS.contains(&time.resolve(self.now).as_seconds()));
         time.map(Some).ok_or_else(|| {
             let now = format_rfc3339(self.now);
             let advice = format!(
@@ -198,19 +209,6 @@ impl ParameterType {
             }
         }
     }
-}
-
-/// The nanoseconds before now that `now`, `15m`, `-15m`, `now-15m`, `last 15 minutes` or
-/// `15 minutes ago` stand for.
-fn parse_age(text: &str) -> Option<u64> {
-    let text = text.trim().to_ascii_lowercase();
-    if text == "now" {
-        return Some(0);
-    }
-    let prefixes = ["now-", "now -", "-", "last ", "past "];
-    let rest = prefixes.iter().find_map(|prefix| text.strip_prefix(prefix)).unwrap_or(&text);
-    let age = parse_duration(rest.trim_end_matches("ago").trim()).ok()?;
-    u64::try_from(age.as_nanos()).ok()
 }
 
 /// Logs also have IDs with `0x`, or in the form of a UUID.

@@ -1,26 +1,23 @@
-//! One call of a tool, and its way to the routes that the tool stands for.
+//! One call of a tool, and the queries that the tool stands for.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use axum::Router;
-use axum::body::{Body, to_bytes};
+use clew_coordinator::PartialResult;
 use clew_model::TenantId;
+use http::StatusCode;
 use http::request::Parts;
-use http::{HeaderValue, Request, StatusCode, header};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value};
-use tower::ServiceExt;
 
 use super::arguments::{TimeWindow, ToolArguments};
 use super::origin::ui_base_url;
-use super::report::entries;
 use super::tools::ToolDefinition;
+use crate::http::admission::run_admitted;
 use crate::http::error::ApiError;
-use crate::http::partial::{ALLOW_PARTIAL_HEADER, PartialResponsePolicy};
-use crate::http::tenant::{TENANT_HEADER, request_tenants};
+use crate::http::partial::PartialResponsePolicy;
+use crate::http::query::{QueryHandler, QueryOutcome};
+use crate::http::tenant::request_tenants;
 use crate::state::QuerierState;
-use crate::tempo::encode::PARTIAL;
 
 /// The largest response of a route that a tool reads. As a tree, it takes several times as much.
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
@@ -32,16 +29,13 @@ pub(super) struct ToolCall {
     pub(super) tenants: Vec<TenantId>,
     pub(super) arguments: ToolArguments,
     pub(super) partial: PartialResponsePolicy,
-    routes: Router,
-    /// As access control has checked or set it.
-    tenant_header: Option<HeaderValue>,
     ui_url: String,
 }
 
 impl ToolCall {
     pub(super) fn new(
         api: &Arc<QuerierState>,
-        routes: &Router,
+
         head: &Parts,
         tool: &ToolDefinition,
         arguments: Map<String, Value>,
@@ -51,44 +45,33 @@ impl ToolCall {
             tenants: request_tenants(&head.headers, &api.config)?,
             arguments: ToolArguments::parse(tool, arguments, api.deps.clock.now_unix())?,
             partial: PartialResponsePolicy::from_headers(&head.headers, &api.config)?,
-            routes: routes.clone(),
-            tenant_header: head.headers.get(TENANT_HEADER).cloned(),
             ui_url: ui_base_url(head, &api.config.slo.ui_url, &api.config.http_api_prefix),
         })
     }
 
-    /// The JSON of a route, which admits, limits and counts the request like any other. The
-    /// request does not pass access control again, so the route must need no more than `read`.
-    pub(super) async fn get(
+    /// Runs a query as its route does. Returns the response, and a note if it is incomplete.
+    pub(super) async fn query<Q: QueryHandler>(
         &self,
-        path: &str,
-        parameters: &[(&str, String)],
-    ) -> Result<Value, ApiError> {
-        let mut request = Request::get(format!("{path}?{}", query_string(parameters)))
-            .body(Body::empty())
-            .map_err(|_| ApiError::bad_request("the arguments are too long; shorten them"))?;
-        if let Some(tenant) = &self.tenant_header {
-            request.headers_mut().insert(TENANT_HEADER, tenant.clone());
-        }
-        if let Some(allowed) = self.partial.header_value() {
-            request.headers_mut().insert(ALLOW_PARTIAL_HEADER, HeaderValue::from_static(allowed));
-        }
-        let Ok(response) = self.routes.clone().oneshot(request).await;
-        let (head, body) = response.into_parts();
-        let body = to_bytes(body, RESPONSE_BYTES_MAX).await.map_err(|_| {
-            ApiError::bad_request(
-                "the result is too large to summarise; narrow it with a service or a filter, \
-                 or add | topk(20) to a metrics query",
-            )
-        })?;
-        if !head.status.is_success() {
-            return Err(route_error(&head, &body));
-        }
-        let parsed = self.api.coordinator.compute(move || serde_json::from_slice(&body)).await?;
-        parsed.map_err(|error| {
-            let message = format!("cannot read the response of {path}: {error}");
-            ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
-        })
+        query: Q,
+    ) -> Result<(Q::Response, Option<String>), ApiError> {
+        self.run(Q::ROUTE, query.run(&self.api, &self.tenants)).await
+    }
+
+    /// Admits, limits and counts a query like any other request of `route`. Access control has only
+    /// checked the permission `read`.
+    pub(super) fn run<T>(
+        &self,
+        route: &'static str,
+        query: impl Future<Output = QueryOutcome<T>>,
+    ) -> impl Future<Output = Result<(T, Option<String>), ApiError>> {
+        let query = Box::pin(query);
+        let checked = async move {
+            let PartialResult { value, missing } = query.await.map_err(name_arguments)?;
+            self.api.count_missing(&missing);
+            self.partial.check(&missing)?;
+            Ok((value, missing.message().as_deref().map(incomplete_note)))
+        };
+        run_admitted(&self.api, route, &self.tenants, checked, |_| StatusCode::OK.as_u16())
     }
 
     /// A link to a page of the web UI.
@@ -120,25 +103,19 @@ impl ToolCall {
     }
 }
 
-fn route_error(head: &http::response::Parts, body: &[u8]) -> ApiError {
-    // The routes of Prometheus have their errors in JSON.
-    let json: Value = serde_json::from_slice(body).unwrap_or_default();
-    let message = json["error"].as_str().map_or_else(|| String::from_utf8_lossy(body), Into::into);
-    let message = message.replacen("invalid q:", "invalid query:", 1);
-    let seconds = head.headers.get(header::RETRY_AFTER);
-    let seconds = seconds.and_then(|value| value.to_str().ok()?.parse().ok());
-    ApiError {
-        retry_after: seconds.map(Duration::from_secs),
-        ..ApiError::new(head.status, message)
-    }
+/// The parameter `q` of routes is the argument `query` of tools.
+fn name_arguments(error: ApiError) -> ApiError {
+    ApiError { message: error.message.replacen("invalid q:", "invalid query:", 1), ..error }
 }
 
-/// What a response says about its own gaps and estimates.
-pub(super) fn caveats(response: &Value) -> Vec<String> {
-    let missing = response["message"].as_str().filter(|_| response["status"] == PARTIAL);
-    let warnings = entries(&response["warnings"]).iter().filter_map(Value::as_str);
-    let warnings = warnings.take(3).map(|warning| format!("Warning: {warning}"));
-    missing.map(incomplete_note).into_iter().chain(warnings).collect()
+/// Refuses a response whose rows would take too much memory.
+pub(super) fn check_size(response: &impl prost::Message) -> Result<(), ApiError> {
+    if response.encoded_len() <= RESPONSE_BYTES_MAX {
+        return Ok(());
+    }
+    Err(ApiError::bad_request(
+        "the result is too large to summarise; narrow it with a service or a filter",
+    ))
 }
 
 pub(super) fn incomplete_note(missing: &str) -> String {

@@ -1,14 +1,18 @@
 //! The tools that compare a time range with a baseline: `diagnose`, `error_groups` and `changes`.
 
+use clew_api::changes::{ChangesQuery, ComparedRelease, PresenceEvent};
+use clew_api::diagnose::{CauseReport, DiagnoseQuery, DiagnoseResponse};
+use clew_api::errors::{ErrorGroupSummary, ErrorsQuery};
+use clew_api::{ComparisonQuery, PartialNotice, parse_variant};
+use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::call::{ToolCall, caveats};
-use super::report::{ReportList, ToolReport, entries, without};
-use super::services::check_service_name;
+use super::call::ToolCall;
+use super::report::{ReportList, ToolReport, without};
+use super::services::{check_service_name, service_page};
 use crate::http::error::ApiError;
 
-/// The limit of `/api/errors`, and how many groups are more than fit into a report.
-const GROUPS_MAX: usize = 1_000;
+/// More groups than this never fit into a report.
 const GROUPS_PER_PAGE: usize = 100;
 
 /// Number of versions or entry points of an error group, and of operations of a release.
@@ -18,12 +22,27 @@ const NARROW: &str = "Or narrow it with service, or a shorter time range.";
 
 pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
     let scope = call.forward(&["service", "query", "about"]);
-    let found = call.get("/api/diagnose", &with_periods(call, &scope)?).await?;
-    let causes = entries(&found["causes"]);
-    let cause = |cause: &Value| without(cause, &["series", "slow_traces", "normal_traces"]);
-    let fields = without(&found, &["causes", "series", "affected", "status", "message"]);
+    let query = DiagnoseQuery {
+        comparison: comparison(call)?,
+        service: service(call),
+        q: call.arguments.query(),
+        about: call.arguments.text("about").and_then(parse_variant),
+        quantile: None,
+    };
+    let (mut found, incomplete) = call.query(query).await?;
+    let causes = std::mem::take(&mut found.causes);
+    let cause = |cause: &CauseReport| {
+        compact(&CauseReport {
+            series: None,
+            slow_traces: Vec::new(),
+            normal_traces: Vec::new(),
+            ..cause.clone()
+        })
+    };
+    let partial = PartialNotice::default();
+    let fields = compact(&DiagnoseResponse { series: None, affected: None, partial, ..found });
     let sampled = call.arguments.query().map(|_| "With a query, all counts are those of a sample.");
-    let hints = match causes {
+    let hints = match causes[..] {
         [] => Vec::from_iter(check_service_name(call).await),
         _ => vec![
             "Durations, rates and shares are rounded estimates. Attributes, exceptions and \
@@ -34,88 +53,114 @@ pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
         ],
     };
     Ok(ToolReport::new(fields, call.link("diagnose", Some(call.arguments.window()?), &scope))
-        .with_list(ReportList::page("causes", causes, call.arguments.offset(), cause))
-        .with_notes(caveats(&found))
+        .with_list(ReportList::page("causes", &causes, call.arguments.offset(), cause))
+        .with_notes(incomplete)
         .with_notes(sampled)
         .with_notes(hints))
 }
 
 pub(super) async fn list_error_groups(call: &ToolCall) -> Result<ToolReport, ApiError> {
     let (scope, offset) = (call.forward(&["service", "query"]), call.arguments.offset());
-    let mut parameters = with_periods(call, &scope)?;
-    parameters.push(("limit", offset.saturating_add(GROUPS_PER_PAGE).min(GROUPS_MAX).to_string()));
-    let found = call.get("/api/errors", &parameters).await?;
-    let groups = entries(&found["groups"]);
-    let group = |group: &Value| {
-        let mut row = without(group, &["id", "series", "new", "examples", "query"]);
-        for name in ["versions", "entry_points"] {
-            keep_first(&mut row[name], BREAKDOWN_MAX);
-        }
-        row["example"] = group["examples"][0].clone();
-        if row["example_message"] == group["message"] {
-            row["example_message"] = Value::Null;
-        }
-        without(&row, &[])
+    let query = ErrorsQuery {
+        comparison: comparison(call)?,
+        service: service(call),
+        q: call.arguments.query(),
+        limit: Some(offset.saturating_add(GROUPS_PER_PAGE)),
     };
-    let list = ReportList::page("groups", groups, offset, group);
-    let sampled = (found["sampled"] == true)
+    let (found, incomplete) = call.query(query).await?;
+    let list = ReportList::page("groups", &found.groups, offset, group_row);
+    let sampled = found
+        .sampled
         .then_some("The total, and the counts of groups with sampled=true, are estimates.");
-    let fields = without(&found, &["groups", "step_seconds", "status", "message"]);
+    let fields = json!({
+        "start": found.start,
+        "end": found.end,
+        "baseline_start": found.baseline_start,
+        "baseline_end": found.baseline_end,
+        "total": found.total,
+        "groups_total": found.groups_total,
+        "sampled": found.sampled,
+    });
     Ok(ToolReport::new(fields, call.link("errors", Some(call.arguments.window()?), &scope))
-        .with_list(list.with_total(count(&found["groups_total"])).with_advice(NARROW))
-        .with_notes(caveats(&found))
+        .with_list(list.with_total(Some(found.groups_total)).with_advice(NARROW))
+        .with_notes(incomplete)
         .with_notes(sampled)
-        .with_notes(if groups.is_empty() { check_service_name(call).await } else { None }))
+        .with_notes(if found.groups.is_empty() { check_service_name(call).await } else { None }))
+}
+
+fn group_row(group: &ErrorGroupSummary) -> Value {
+    compact(&json!({
+        "service": group.service,
+        "operation": group.operation,
+        "exception_type": group.exception_type,
+        "message": group.message,
+        "example_message": Some(&group.example_message).filter(|text| **text != group.message),
+        "count": group.count,
+        "baseline_count": group.baseline_count,
+        "sampled": group.sampled,
+        "trend": group.trend,
+        "first_seen": group.first_seen,
+        "last_seen": group.last_seen,
+        "versions": first_entries(&group.versions),
+        "entry_points": first_entries(&group.entry_points),
+        "peer": group.peer,
+        "example": group.examples.first(),
+    }))
 }
 
 pub(super) async fn list_changes(call: &ToolCall) -> Result<ToolReport, ApiError> {
-    const LISTS: [&str; 4] = ["releases", "services", "dependencies", "operations"];
-    let scope = call.forward(&["service"]);
-    let found = call.get("/api/changes", &with_periods(call, &scope)?).await?;
-    let fields = ["start", "end", "baseline_start", "baseline_end"];
-    let fields = Value::from_iter(fields.map(|name| (name, found[name].clone())));
-    let link =
-        call.link(&super::services::service_page(call, ""), Some(call.arguments.window()?), &[]);
-    let mut report = ToolReport::new(fields, link).with_notes(caveats(&found));
-    let change = |change: &Value| {
-        let mut row = change.clone();
+    let query = ChangesQuery { comparison: comparison(call)?, service: service(call) };
+    let (is_overview, offset) = (query.service.is_none(), call.arguments.offset());
+    let (found, incomplete) = call.query(query).await?;
+    let fields = json!({
+        "start": found.start,
+        "end": found.end,
+        "baseline_start": found.baseline_start,
+        "baseline_end": found.baseline_end,
+    });
+    let release = |release: &ComparedRelease| {
+        let mut row = json!(ComparedRelease { series: Vec::new(), ..release.clone() });
         // With a service, there is room for all operations of its releases.
-        if scope.is_empty() {
-            keep_first(&mut row["operations"], BREAKDOWN_MAX);
+        if is_overview {
+            row["operations"] = first_entries(&release.operations);
         }
-        without(&row, &["series"])
+        compact(&row)
     };
-    for name in LISTS {
-        let list = ReportList::page(name, entries(&found[name]), call.arguments.offset(), change);
-        let total = count(&found[format!("{name}_total")]);
-        report = report.with_list(list.with_total(total).with_advice(NARROW));
-    }
-    Ok(match LISTS.iter().all(|name| entries(&found[name]).is_empty()) {
+    let events = |name, events: &[PresenceEvent]| ReportList::page(name, events, offset, compact);
+    let lists = [
+        (ReportList::page("releases", &found.releases, offset, release), found.releases_total),
+        (events("services", &found.services), found.services_total),
+        (events("dependencies", &found.dependencies), found.dependencies_total),
+        (events("operations", &found.operations), found.operations_total),
+    ];
+    let link = call.link(&service_page(call, ""), Some(call.arguments.window()?), &[]);
+    let report = ToolReport::new(fields, link).with_notes(incomplete);
+    let report = match lists.iter().all(|(_, total)| *total == 0) {
         true => report.with_notes(check_service_name(call).await),
         false => report.with_notes(["Percentiles, shares and rates are rounded estimates."]),
+    };
+    Ok(lists.into_iter().fold(report, |report, (list, total)| {
+        report.with_list(list.with_total(Some(total)).with_advice(NARROW))
+    }))
+}
+
+fn comparison(call: &ToolCall) -> Result<ComparisonQuery, ApiError> {
+    Ok(ComparisonQuery {
+        range: call.arguments.window()?.range(),
+        baseline_start: call.arguments.time("baseline_start")?,
+        baseline_end: call.arguments.time("baseline_end")?,
     })
 }
 
-/// Adds the time range and the baseline to the parameters of a route.
-fn with_periods(
-    call: &ToolCall,
-    scope: &[(&'static str, String)],
-) -> Result<Vec<(&'static str, String)>, ApiError> {
-    let mut parameters = [scope, &call.arguments.window()?.parameters()].concat();
-    for name in ["baseline_start", "baseline_end"] {
-        let seconds = call.arguments.time(name)?.map(|nanos| nanos / 1_000_000_000);
-        parameters.extend(seconds.map(|seconds| (name, seconds.to_string())));
-    }
-    Ok(parameters)
+fn service(call: &ToolCall) -> Option<String> {
+    call.arguments.text("service").map(str::to_owned)
 }
 
-fn keep_first(list: &mut Value, kept: usize) {
-    if let Some(list) = list.as_array_mut().filter(|list| list.len() > kept) {
-        list.truncate(kept);
-        list.push(json!("…[more entries]"));
-    }
+fn compact(object: &impl Serialize) -> Value {
+    without(&json!(object), &[])
 }
 
-fn count(number: &Value) -> Option<usize> {
-    usize::try_from(number.as_u64()?).ok()
+fn first_entries(list: &[impl Serialize]) -> Value {
+    let more = (list.len() > BREAKDOWN_MAX).then(|| json!("…[more entries]"));
+    list.iter().take(BREAKDOWN_MAX).map(|entry| json!(entry)).chain(more).collect()
 }

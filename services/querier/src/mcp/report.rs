@@ -169,11 +169,6 @@ fn fill_lists(lists: &[ReportList], mut room: usize) -> Vec<Vec<Value>> {
     shown
 }
 
-/// The entries of a JSON list, or none if it is something else.
-pub(super) fn entries(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
 /// An object without these fields, and without those that say nothing.
 pub(super) fn without(object: &Value, names: &[&str]) -> Value {
     let is_empty = |value: &Value| value.is_null() || value == "" || *value == Value::Array(vec![]);

@@ -1,13 +1,21 @@
 //! The tool `search_traces`.
 
+use clew_coordinator::SearchProgress;
+use clew_proto::common::v1::KeyValue;
+use clew_proto::tempopb::{Span, SpanSet, TraceSearchMetadata};
 use clew_traceql::Static;
+use clew_traceql::conditions::{SERVICE_FIELD, service_equals};
 use serde_json::{Value, json};
 
 use super::arguments::{format_seconds, invalid};
-use super::call::{ToolCall, caveats};
-use super::report::{ReportList, ToolReport, entries, millis, without};
+use super::call::{ToolCall, check_size};
+use super::report::{ReportList, ToolReport, millis, without};
 use super::services::check_service_name;
 use crate::http::error::ApiError;
+use crate::http::query_string::QueryParams;
+use crate::tempo::handlers::parse_search_request;
+use crate::tempo::responses::run_search;
+use crate::tempo::scalar_values::to_json;
 
 const DEFAULT_LIMIT: usize = 10;
 
@@ -38,8 +46,15 @@ pub(super) async fn search_traces(call: &ToolCall) -> Result<ToolReport, ApiErro
         _ => {}
     }
     let parameters = [scope.clone(), window.parameters(), vec![("limit", requested.to_string())]];
-    let found = call.get("/api/search", &parameters.concat()).await?;
-    let traces = entries(&found["traces"]);
+    let ToolCall { api, tenants, partial, .. } = call;
+    let search = async {
+        let request =
+            parse_search_request(api, tenants, &QueryParams::from_pairs(parameters.concat()))?;
+        run_search(api, tenants, &request, *partial, &SearchProgress::default()).await
+    };
+    let (found, incomplete) = call.run("search", search).await?;
+    check_size(&found.response)?;
+    let traces = &found.response.traces;
     let list = ReportList::page("traces", traces, offset, trace_row)
         .with_limit(limit)
         .with_total((traces.len() < requested).then_some(traces.len()))
@@ -48,7 +63,7 @@ pub(super) async fn search_traces(call: &ToolCall) -> Result<ToolReport, ApiErro
     fields["query"] = query.into();
     Ok(ToolReport::new(fields, call.link("search", Some(window), &scope))
         .with_list(list)
-        .with_notes(caveats(&found))
+        .with_notes(incomplete)
         .with_notes(if traces.is_empty() { check_service_name(call).await } else { None }))
 }
 
@@ -56,7 +71,7 @@ fn build_query(call: &ToolCall) -> Result<String, ApiError> {
     let arguments = &call.arguments;
     let quoted = |name| arguments.text(name).map(|text| Static::String(text.into()).to_string());
     let conditions = [
-        quoted("service").map(|name| format!("resource.service.name = {name}")),
+        arguments.text("service").map(service_equals),
         quoted("operation").map(|name| format!("name = {name}")),
         quoted("text"),
         arguments.is_true("errors_only").then(|| "status = error".to_owned()),
@@ -64,7 +79,7 @@ fn build_query(call: &ToolCall) -> Result<String, ApiError> {
     ];
     let conditions = Vec::from_iter(conditions.into_iter().flatten()).join(" && ");
     match arguments.query() {
-        None => Ok(format!("{{ {conditions} }} | select(resource.service.name, name, status)")),
+        None => Ok(format!("{{ {conditions} }} | select({SERVICE_FIELD}, name, status)")),
         Some(query) if conditions.is_empty() => Ok(query),
         Some(_) => Err(ApiError::bad_request(format!(
             "give either query or the other filters. In the query, these are: {conditions}"
@@ -72,62 +87,47 @@ fn build_query(call: &ToolCall) -> Result<String, ApiError> {
     }
 }
 
-fn trace_row(trace: &Value) -> Value {
-    let sum = |name: &str| -> u64 {
-        let services = trace["serviceStats"].as_object().into_iter().flatten();
-        services.filter_map(|(_, stats)| stats[name].as_u64()).sum()
-    };
-    let set = |set: &Value| {
-        let spans = Value::from_iter(entries(&set["spans"]).iter().map(span_row));
-        let row = json!({ "matched": set["matched"], "by": plain_attributes(&set["attributes"]), "first": spans });
-        without(&row, &[])
-    };
+fn trace_row(trace: &TraceSearchMetadata) -> Value {
+    let services = || trace.service_stats.iter().map(|service| &service.stats);
     let row = json!({
-        "trace_id": trace["traceID"],
-        "root_service": trace["rootServiceName"],
-        "root_operation": trace["rootTraceName"],
-        "start": format_seconds(parse_integer(&trace["startTimeUnixNano"]) / 1_000_000_000),
-        "duration_whole_ms": trace["durationMs"].as_u64().unwrap_or(0),
-        "span_count": sum("spanCount"),
-        "error_count": sum("errorCount"),
-        "sampling_weight": trace["weight"],
-        "spansets": Value::from_iter(entries(&trace["spanSets"]).iter().map(set)),
+        "trace_id": trace.trace_id,
+        "root_service": trace.root_service_name,
+        "root_operation": trace.root_trace_name,
+        "start": format_seconds(trace.start_time_unix_nano / 1_000_000_000),
+        "duration_whole_ms": trace.duration_ms,
+        "span_count": services().map(|stats| u64::from(stats.span_count)).sum::<u64>(),
+        "error_count": services().map(|stats| u64::from(stats.error_count)).sum::<u64>(),
+        "sampling_weight": (trace.weight > 1).then_some(trace.weight),
+        "spansets": Value::from_iter(trace.span_sets.iter().map(spanset_row)),
     });
     without(&row, &[])
 }
 
-fn span_row(span: &Value) -> Value {
+fn spanset_row(set: &SpanSet) -> Value {
     let row = json!({
-        "span_id": span["spanID"],
-        "name": span["name"],
-        "duration_ms": millis(parse_integer(&span["durationNanos"])),
-        "attributes": plain_attributes(&span["attributes"]),
+        "matched": set.matched,
+        "by": plain_attributes(&set.attributes),
+        "first": Value::from_iter(set.spans.iter().map(span_row)),
     });
     without(&row, &[])
 }
 
-/// Protobuf-JSON has 64-bit integers as strings.
-pub(super) fn parse_integer(text: &Value) -> u64 {
-    text.as_str().and_then(|text| text.parse().ok()).unwrap_or(0)
+fn span_row(span: &Span) -> Value {
+    let row = json!({
+        "span_id": span.span_id,
+        "name": span.name,
+        "duration_ms": millis(span.duration_nanos),
+        "attributes": plain_attributes(&span.attributes),
+    });
+    without(&row, &[])
 }
 
-/// Attributes in protobuf-JSON as an object, or null if there are none.
-pub(super) fn plain_attributes(attributes: &Value) -> Value {
-    let pair = |pair: &Value| Some((pair["key"].as_str()?.to_owned(), plain_value(&pair["value"])));
-    match entries(attributes) {
+/// Attributes as an object, or null if there are none.
+pub(super) fn plain_attributes(attributes: &[KeyValue]) -> Value {
+    let pair =
+        |pair: &KeyValue| (pair.key.clone(), to_json(pair.value.clone().and_then(|any| any.value)));
+    match attributes {
         [] => Value::Null,
-        pairs => pairs.iter().filter_map(pair).collect(),
-    }
-}
-
-fn plain_value(typed: &Value) -> Value {
-    let Some((kind, value)) = typed.as_object().and_then(|typed| typed.iter().next()) else {
-        return Value::Null;
-    };
-    match kind.as_str() {
-        "intValue" => value.as_str().and_then(|text| text.parse::<i64>().ok()).into(),
-        "arrayValue" => entries(&value["values"]).iter().map(plain_value).collect(),
-        "kvlistValue" => plain_attributes(&value["values"]),
-        _ => value.clone(),
+        pairs => pairs.iter().map(pair).collect(),
     }
 }

@@ -1,9 +1,12 @@
 //! The tool `span_details`.
 
+use std::time::Duration;
+
 use clew_model::otlp::view::{KeyValueView, SpanView, resource_attributes};
+use clew_model::time::format_rfc3339_with;
 use clew_model::trace::SpanRecord;
 use clew_model::wire::WireError;
-use clew_model::{SpanId, Trace, TraceId};
+use clew_model::{SpanId, Trace, TraceId, UnixNanos};
 use serde_json::{Value, json};
 
 use super::arguments::invalid;
@@ -126,7 +129,7 @@ fn name_values<'a>(
 ) -> Result<NamedValues, WireError> {
     let name_value = |pair: Result<KeyValueView<'a>, WireError>| {
         let pair = pair?;
-        Ok((format!("{scope}.{}", pair.key), value_json(&pair.value, 0)?))
+        Ok((format!("{scope}.{}", pair.key), value_json(pair.value)?))
     };
     attributes.map(name_value).collect()
 }
@@ -160,7 +163,5 @@ fn excerpt_value(
 
 /// A time in RFC 3339, with all digits.
 fn format_nanos(nanos: u64) -> String {
-    let seconds = i64::try_from(nanos / 1_000_000_000).unwrap_or_default();
-    let nanos = i32::try_from(nanos % 1_000_000_000).unwrap_or_default();
-    prost_types::Timestamp { seconds, nanos }.to_string()
+    format_rfc3339_with(UnixNanos(nanos), Duration::from_nanos(1))
 }

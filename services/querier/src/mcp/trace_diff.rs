@@ -4,6 +4,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
+use clew_api::diff::PatchChange;
 use clew_model::Trace;
 use clew_query::SpanAlignment;
 use serde_json::{Value, json};
@@ -49,10 +50,8 @@ fn describe(traces: &[Trace; 2], offset: usize, link: String) -> Result<ToolRepo
         usize,
     )| {
         let statuses = [old.outline.status[before], new.outline.status[after]].map(status_name);
-        let pair = |change: Value| {
-            let key = change["target"]["key"].as_str()?.to_owned();
-            Some((key, json!([change["before"], change["after"]])))
-        };
+        let pair =
+            |change: PatchChange| Some((change.target.key?, json!([change.before, change.after])));
         let attributes = changed_attributes(before, after).ok().filter(|it| !it.is_empty());
         let mut row = new.identify(after);
         row["baseline_span_id"] = old.outline.id[before].to_string().into();

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use axum::body::Bytes;
 use axum::extract::State;
 use axum::response::Response;
+use clew_api::NumberOrText;
+use clew_api::diff::{DiffRequest, DiffTarget, PATCH_FORMAT};
 use clew_coordinator::request::RequestRange;
 use clew_coordinator::{PartialResult, TraceLookupResult};
-use clew_model::TraceId;
+use clew_model::{TraceId, UnixNanos};
 use http::{HeaderMap, Method, StatusCode};
-use serde::Deserialize;
-use serde_json::Value;
 
 use super::encode::{DiffSide, diff_json};
 use super::params;
@@ -20,41 +20,22 @@ use crate::http::query_string::QueryParams;
 use crate::http::tenant;
 use crate::state::QuerierState;
 
-/// The only supported format.
-const FORMAT: &str = "trace-patch-v0";
-
 /// A diff needs this many times the memory of its traces.
 const GROWTH: u64 = 4;
 
-#[derive(Deserialize)]
-struct DiffRequest {
-    base: DiffTarget,
-    compare: DiffTarget,
-    format: Option<String>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct DiffTarget {
-    trace_id: String,
-    start: Option<Value>,
-    end: Option<Value>,
-}
-
-impl DiffTarget {
-    /// The ID and the time range. `side` is the key in the request, for errors.
-    fn parse(&self, side: &str) -> Result<(TraceId, Option<RequestRange>), ApiError> {
-        let text = |time: &Option<Value>| match time {
-            None => String::new(),
-            Some(Value::String(text)) => text.clone(),
-            Some(other) => other.to_string(),
-        };
-        let range =
-            QueryParams::from_pairs([("start", text(&self.start)), ("end", text(&self.end))]);
-        let parsed = params::parse_trace_id(&self.trace_id)
-            .and_then(|id| Ok((id, params::parse_trace_range(&range)?)));
-        parsed.map_err(|error| ApiError::bad_request(format!("{side}: {}", error.message)))
-    }
+/// The ID and the time range. `side` is the key in the request, for errors.
+fn parse_target(
+    target: &DiffTarget,
+    side: &str,
+    now: UnixNanos,
+) -> Result<(TraceId, Option<RequestRange>), ApiError> {
+    let text =
+        |time: &Option<NumberOrText>| time.as_ref().map(ToString::to_string).unwrap_or_default();
+    let range =
+        QueryParams::from_pairs([("start", text(&target.start)), ("end", text(&target.end))]);
+    let parsed = params::parse_trace_id(&target.trace_id)
+        .and_then(|id| Ok((id, params::parse_trace_range(&range, now)?)));
+    parsed.map_err(|error| ApiError::bad_request(format!("{side}: {}", error.message)))
 }
 
 /// `POST /api/v2/traces/diff`
@@ -72,11 +53,13 @@ pub(crate) async fn diff_traces(
         let tenants = tenant::request_tenants(&headers, &api.config)?;
         let request: DiffRequest = serde_json::from_slice(&body)
             .map_err(|error| ApiError::bad_request(format!("invalid body: {error}")))?;
-        if let Some(format) = request.format.filter(|format| format != FORMAT) {
-            return Err(ApiError::bad_request(format!("unsupported format {format:?}: use {FORMAT:?}")));
+        if let Some(format) = request.format.filter(|format| format != PATCH_FORMAT) {
+            return Err(ApiError::bad_request(format!("unsupported format {format:?}: use {PATCH_FORMAT:?}")));
         }
         // Both sides are checked first, so that a 404 for one does not hide a mistake in the other.
-        let (base, compare) = (request.base.parse("base")?, request.compare.parse("compare")?);
+        let now = api.deps.clock.now_unix();
+        let base = parse_target(&request.base, "base", now)?;
+        let compare = parse_target(&request.compare, "compare", now)?;
         let whole = async |named: &DiffTarget, (id, range): (TraceId, Option<RequestRange>)| {
             require_complete(&named.trace_id, api.coordinator.trace(&tenants, id, range, None).await?)
         };

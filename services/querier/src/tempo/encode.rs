@@ -7,7 +7,6 @@
 mod diff;
 mod explain;
 mod metrics;
-mod outline;
 mod raw_json;
 mod search;
 mod tags;
@@ -15,15 +14,19 @@ mod trace;
 mod value;
 
 pub(crate) use diff::{DiffSide, attribute_changes, diff_json, value_json};
-pub(crate) use explain::explanation_json;
+pub(crate) use explain::explain_query;
 pub(crate) use metrics::{instant_json, range_json};
-pub(crate) use outline::outline_json;
 pub(crate) use search::{SearchJson, put_found_trace};
-pub(crate) use tags::{
-    INTRINSIC_NAMES, TagNamesJson, TagNamesV2Json, TagValuesJson, TagValuesV2Json,
-};
+pub(crate) use tags::{INTRINSIC_NAMES, names_v1, names_v2, values_v1, values_v2};
 pub(crate) use trace::{trace_v1_json, trace_v2_json, trace_v2_protobuf};
-pub(crate) use value::non_finite_name;
 
 /// The status of a partial response.
-pub(crate) const PARTIAL: &str = "PARTIAL";
+const PARTIAL: &str = "PARTIAL";
+
+/// Checks that the type which clients read has exactly the fields that an encoder wrote.
+#[cfg(test)]
+fn assert_reads_as<T: serde::Serialize + serde::de::DeserializeOwned>(json: &[u8]) {
+    let typed: T = serde_json::from_slice(json).unwrap();
+    let written: serde_json::Value = serde_json::from_slice(json).unwrap();
+    assert_eq!(serde_json::to_value(typed).unwrap(), written);
+}

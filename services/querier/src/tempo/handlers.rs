@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
-use clew_coordinator::request::{TagNamesQuery, TagValuesQuery};
+use clew_api::PartialNotice;
+use clew_coordinator::request::{SearchRequest, TagNamesQuery, TagValuesQuery};
 use clew_coordinator::{PartialResult, SearchProgress, SeriesProgress, TraceLookupResult};
 use clew_model::TenantId;
 use clew_model::otlp::encode_for_clients;
@@ -15,8 +16,8 @@ use prost::Message;
 
 use super::client_options::ResponseFields;
 use super::encode::{
-    TagNamesJson, TagNamesV2Json, TagValuesJson, TagValuesV2Json, explanation_json, instant_json,
-    range_json, trace_v1_json, trace_v2_json, trace_v2_protobuf,
+    explain_query, instant_json, names_v1, names_v2, range_json, trace_v1_json, trace_v2_json,
+    trace_v2_protobuf, values_v1, values_v2,
 };
 use super::grpc::StreamCaller;
 use super::responses::{self, MetricsResult};
@@ -168,7 +169,7 @@ pub(crate) async fn find_trace(
     prune: Option<SpanPruner>,
 ) -> Result<PartialResult<TraceLookupResult>, ApiError> {
     let id = params::parse_trace_id(id)?;
-    let range = params::parse_trace_range(&context.parameters)?;
+    let range = params::parse_trace_range(&context.parameters, api.deps.clock.now_unix())?;
     Ok(api.coordinator.trace(&context.tenants, id, range, prune).await?)
 }
 
@@ -184,13 +185,7 @@ pub(crate) async fn search(
     }
     run_limited(&api, "search", &headers, async {
         let context = RequestContext::from_request(&api, &uri, &headers)?;
-        let now = api.deps.clock.now_unix();
-        let request = params::parse_search(
-            &context.parameters,
-            &api.limits.for_tenants(&context.tenants),
-            now,
-        )?;
-        let request = api.limits.check_search(&context.tenants, request)?;
+        let request = parse_search_request(&api, &context.tenants, &context.parameters)?;
         let explain = params::parse_explain(&context.parameters)?;
         let partial = PartialResponsePolicy::from_headers(&headers, &api.config)?;
         let PartialResult { mut value, missing } = responses::run_search(
@@ -206,7 +201,7 @@ pub(crate) async fn search(
         } else {
             context.fields.restrict_search(&mut value.response);
             let message = context.fields.extension(missing.message());
-            let explained = explain.then(|| explanation_json(&request.query, &value.explanation));
+            let explained = explain.then(|| explain_query(&request.query, &value.explanation));
             let explained = context.fields.extension(explained.as_ref());
             json(search_body(
                 BodyEncoding::Json,
@@ -221,16 +216,23 @@ pub(crate) async fn search(
     .await
 }
 
+/// Reads a search, and checks it against the limits of its tenants.
+pub(crate) fn parse_search_request(
+    api: &QuerierState,
+    tenants: &[TenantId],
+    parameters: &QueryParams,
+) -> Result<SearchRequest, ApiError> {
+    let (limits, now) = (api.limits.for_tenants(tenants), api.deps.clock.now_unix());
+    api.limits.check_search(tenants, params::parse_search(parameters, &limits, now)?)
+}
+
 async fn search_in_events(
     api: &Arc<QuerierState>,
     uri: &Uri,
     headers: &HeaderMap,
 ) -> Result<Response, ApiError> {
     let context = RequestContext::from_request(api, uri, headers)?;
-    let now = api.deps.clock.now_unix();
-    let request =
-        params::parse_search(&context.parameters, &api.limits.for_tenants(&context.tenants), now);
-    let request = request.and_then(|request| api.limits.check_search(&context.tenants, request));
+    let request = parse_search_request(api, &context.tenants, &context.parameters);
     let request = request.inspect_err(|error| api.limits.count(&context.tenants, error))?;
     search_events(api, StreamCaller::from_headers(headers, &api.config)?, request).await
 }
@@ -254,7 +256,7 @@ macro_rules! metrics_routes {
                     $respond(&api, &context.tenants, &request, context.fields, &no_progress).await?;
                 let MetricsResult { mut response, explanation, reservation } = value;
                 context.fields.restrict_search_metrics(&mut response.metrics);
-                let explained = explain.then(|| explanation_json(&request.expr.to_string(), &explanation));
+                let explained = explain.then(|| explain_query(&request.expr.to_string(), &explanation));
                 let chunks = $json(response, context.fields.extension(explained.as_ref()));
                 let response = json(series_body(chunks, reservation, &api.deps.clock)?);
                 Ok(api.finish(response, &missing))
@@ -288,7 +290,7 @@ macro_rules! tag_routes {
                 } else {
                     context.fields.restrict_tag_metrics(&mut value.metrics);
                     let message = context.fields.extension(missing.message());
-                    serialize_json(&$json { response: &value, missing: message.as_deref() })?
+                    serialize_json(&$json(value, PartialNotice::new(message)))?
                 };
                 Ok(api.finish(response, &missing))
             })
@@ -299,13 +301,13 @@ macro_rules! tag_routes {
 
 tag_routes! {
     /// `GET /api/search/tags`
-    tag_names_v1 reads parse_names_request, calls responses::run_tag_names_v1 as TagNamesJson;
+    tag_names_v1 reads parse_names_request, calls responses::run_tag_names_v1 as names_v1;
     /// `GET /api/v2/search/tags`
-    tag_names_v2 reads parse_names_request, calls responses::run_tag_names_v2 as TagNamesV2Json;
+    tag_names_v2 reads parse_names_request, calls responses::run_tag_names_v2 as names_v2;
     /// `GET /api/search/tag/{tag}/values`
-    tag_values_v1 reads parse_values_request, calls responses::run_tag_values_v1 as TagValuesJson;
+    tag_values_v1 reads parse_values_request, calls responses::run_tag_values_v1 as values_v1;
     /// `GET /api/v2/search/tag/{tag}/values`
-    tag_values_v2 reads parse_values_request, calls responses::run_tag_values_v2 as TagValuesV2Json;
+    tag_values_v2 reads parse_values_request, calls responses::run_tag_values_v2 as values_v2;
 }
 
 fn parse_names_request(
@@ -313,7 +315,7 @@ fn parse_names_request(
     context: &RequestContext,
     _: &Uri,
 ) -> Result<TagNamesQuery, ApiError> {
-    params::parse_tag_names(&context.parameters, &api.config.query)
+    params::parse_tag_names(&context.parameters, &api.config.query, api.deps.clock.now_unix())
 }
 
 fn parse_values_request(
@@ -321,5 +323,10 @@ fn parse_values_request(
     context: &RequestContext,
     uri: &Uri,
 ) -> Result<TagValuesQuery, ApiError> {
-    params::parse_tag_values(&context.parameters, tag_from_path(uri.path())?, &api.config.query)
+    params::parse_tag_values(
+        &context.parameters,
+        tag_from_path(uri.path())?,
+        &api.config.query,
+        api.deps.clock.now_unix(),
+    )
 }

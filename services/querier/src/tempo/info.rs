@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::{IntoResponse, Response};
+use clew_api::status::BuildInfo;
 
 use crate::http::error::ApiError;
 use crate::http::response::serialize_json;
@@ -27,12 +28,12 @@ pub(crate) async fn openapi() -> impl IntoResponse {
 /// `GET /api/status/buildinfo`
 pub(crate) async fn build_info(State(api): State<Arc<QuerierState>>) -> Result<Response, ApiError> {
     let version = &api.version;
-    serialize_json(&serde_json::json!({
-        "version": TEMPO_API_VERSION,
-        "revision": version.revision,
-        "branch": format!("clew-{}", version.version),
-        "buildDate": version.build_date,
-        "buildUser": "",
-        "goVersion": "",
-    }))
+    serialize_json(&BuildInfo {
+        version: TEMPO_API_VERSION.to_owned(),
+        revision: version.revision.clone(),
+        branch: format!("clew-{}", version.version),
+        build_date: version.build_date.clone(),
+        build_user: String::new(),
+        go_version: String::new(),
+    })
 }

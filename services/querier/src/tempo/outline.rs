@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use axum::extract::{Path, State};
 use axum::response::Response;
+use clew_api::params::LimitBounds;
+use clew_api::trace::{OutlineEvents, OutlineResponse, OutlineSpans};
+use clew_api::{HexSpanId, PartialNotice, Uint64};
 use clew_coordinator::PartialResult;
-use clew_model::SpanId;
 use clew_model::id::from_hex;
+use clew_model::{SpanId, TraceId};
 use clew_query::TraceOutline;
 use http::{HeaderMap, StatusCode, Uri};
 
-use super::encode::outline_json;
 use super::handlers::{RequestContext, find_trace};
 use crate::http::admission::run_limited;
 use crate::http::error::ApiError;
@@ -18,9 +20,8 @@ use crate::http::query_string::QueryParams;
 use crate::http::response::with_weight_header;
 use crate::state::QuerierState;
 
-/// Maximum and default number of spans in an outline.
-const SPANS_MAX: usize = 1_000_000;
-const SPANS_DEFAULT: usize = 200_000;
+/// The number of spans in an outline.
+const SPANS_LIMIT: LimitBounds = LimitBounds { default: 200_000, max: 1_000_000 };
 
 /// Approximate size of a span in an outline, including its events.
 const SPAN_BYTES: u64 = 192;
@@ -35,7 +36,7 @@ pub(crate) async fn trace_outline(
     run_limited(&api, "outline", &headers, async {
         let context = RequestContext::from_request(&api, &uri, &headers)?;
         let (limit, below) =
-            (limit(&context.parameters)?, parse_subtree_root(&context.parameters)?);
+            (context.parameters.limit(SPANS_LIMIT)?, parse_subtree_root(&context.parameters)?);
         let PartialResult { value, mut missing } = find_trace(&api, &context, &id, None).await?;
         if value.too_large {
             let max = api.config.query.trace_bytes_max;
@@ -54,7 +55,10 @@ pub(crate) async fn trace_outline(
         let expected = SPAN_BYTES * trace.spans.len().min(limit) as u64;
         let response = api.encode_json(expected, move |out| {
             let outline = TraceOutline::new(&trace, below, limit)?;
-            Ok(outline_json(trace.id, &outline, weight, message.as_deref(), out)?)
+            Ok(serde_json::to_writer(
+                out,
+                &build_response(trace.id, outline, weight, message.clone()),
+            )?)
         });
         let response = response.await?;
         drop(value.reservations);
@@ -63,12 +67,41 @@ pub(crate) async fn trace_outline(
     .await
 }
 
-fn limit(parameters: &QueryParams) -> Result<usize, ApiError> {
-    let Some(given) = parameters.get("limit") else { return Ok(SPANS_DEFAULT) };
-    let limit = given.parse().ok().filter(|limit| (1..=SPANS_MAX).contains(limit));
-    limit.ok_or_else(|| {
-        ApiError::bad_request(format!("invalid limit {given:?}: use 1 to {SPANS_MAX}"))
-    })
+fn build_response(
+    id: TraceId,
+    outline: TraceOutline,
+    weight: u64,
+    missing: Option<String>,
+) -> OutlineResponse {
+    OutlineResponse {
+        trace_id: id.to_string(),
+        start_time_unix_nano: Uint64(outline.start),
+        duration_nanos: outline.duration,
+        span_count: outline.span_count,
+        services: outline.services,
+        names: outline.names,
+        spans: OutlineSpans {
+            id: outline.id.into_iter().map(HexSpanId).collect(),
+            parent: outline.parent,
+            hidden: outline.hidden,
+            service: outline.service,
+            name: outline.name,
+            peer: outline.peer,
+            host: outline.host,
+            kind: outline.kind,
+            status: outline.status,
+            start: outline.begin,
+            duration: outline.length,
+        },
+        events: OutlineEvents {
+            span: outline.event_span,
+            name: outline.event_name,
+            time: outline.event_time,
+        },
+        links: outline.link_span,
+        weight: (weight > 1).then_some(weight),
+        partial: PartialNotice::new(missing),
+    }
 }
 
 fn parse_subtree_root(parameters: &QueryParams) -> Result<Option<SpanId>, ApiError> {

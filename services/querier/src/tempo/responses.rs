@@ -118,7 +118,7 @@ pub(crate) async fn run_metrics_instant(
     Ok(PartialResult { value: MetricsResult::new(value, explanation, reservation).await?, missing })
 }
 
-async fn query_metrics(
+pub(crate) async fn query_metrics(
     api: &QuerierState,
     tenants: &[TenantId],
     request: &MetricsRequest,
@@ -198,7 +198,7 @@ fn partial_status(missing: &MissingSources) -> (i32, String) {
     }
 }
 
-fn encode_labels(labels: SeriesLabels) -> Vec<KeyValue> {
+pub(crate) fn encode_labels(labels: SeriesLabels) -> Vec<KeyValue> {
     let label = |(name, value): (Arc<str>, LabelValue)| KeyValue {
         key: name.to_string(),
         value: Some(to_any_value(&value.0)),

@@ -7,13 +7,12 @@ use std::collections::HashMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use clew_api::Double;
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::common::v1::{AnyValue, KeyValue};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_traceql::Static;
 use clew_traceql::series::{SeriesLabels, StepSeries};
-
-use super::encode::non_finite_name;
 
 /// Larger integers lose digits as doubles.
 const EXACT_INTEGER_MAX: u64 = 1 << f64::MANTISSA_DIGITS;
@@ -95,14 +94,14 @@ fn to_text(value: Option<Value>) -> String {
     }
 }
 
-fn to_json(value: Option<Value>) -> serde_json::Value {
+pub(crate) fn to_json(value: Option<Value>) -> serde_json::Value {
     match value {
         None => serde_json::Value::Null,
         Some(Value::StringValue(text)) => text.into(),
         Some(Value::BoolValue(flag)) => flag.into(),
         Some(Value::IntValue(int)) => int.into(),
         Some(Value::DoubleValue(double)) => {
-            non_finite_name(double).map_or_else(|| double.into(), Into::into)
+            Double(double).non_finite_name().map_or_else(|| double.into(), Into::into)
         }
         Some(Value::BytesValue(bytes)) => STANDARD.encode(bytes).into(),
         Some(Value::ArrayValue(array)) => {
@@ -142,7 +141,7 @@ fn scalar_labels(labels: &SeriesLabels) -> SeriesLabels {
             value.0 = element.clone();
         }
         if let Static::Float(double) = value.0
-            && let Some(name) = non_finite_name(double)
+            && let Some(name) = Double(double).non_finite_name()
         {
             value.0 = Static::string(name);
         }

@@ -3,12 +3,12 @@
 //! Each event is a search response in JSON with new results. The last ones contain the complete
 //! response. A search that fails later ends with the event `error`.
 
-use std::convert::Infallible;
 use std::sync::Arc;
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
+use clew_api::search::SearchErrorEvent;
 use clew_coordinator::request::SearchRequest;
 use clew_proto::tempopb::SearchResponse;
 use futures::stream;
@@ -52,7 +52,7 @@ pub(crate) async fn search_events(
     Ok((headers, Body::from_stream(events)).into_response())
 }
 
-fn encode_event(part: Result<SearchResponse, ApiError>) -> Result<Bytes, Infallible> {
+fn encode_event(part: Result<SearchResponse, ApiError>) -> serde_json::Result<Bytes> {
     let written = part.and_then(|response| {
         let missing = (!response.message.is_empty()).then_some(response.message.as_str());
         let json = SearchJson { response: &response, missing, explained: None };
@@ -64,7 +64,8 @@ fn encode_event(part: Result<SearchResponse, ApiError>) -> Result<Bytes, Infalli
     Ok(match written {
         Ok(json) => [b"data: ", &*json, b"\n\n"].concat().into(),
         Err(ApiError { status, message, .. }) => {
-            let json = serde_json::json!({ "status": status.as_u16(), "message": message });
+            let json =
+                serde_json::to_string(&SearchErrorEvent { status: status.as_u16(), message })?;
             format!("event: error\ndata: {json}\n\n").into()
         }
     })

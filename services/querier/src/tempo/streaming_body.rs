@@ -7,6 +7,7 @@ use std::{io, vec};
 
 use axum::body::Body;
 use bytes::Bytes;
+use clew_api::stats::ExplainedQuery;
 use clew_coordinator::SearchResult;
 use clew_proto::tempopb::{SearchResponse, TraceSearchMetadata};
 use clew_runtime::Clock;
@@ -53,7 +54,7 @@ pub(crate) fn search_body(
     encoding: BodyEncoding,
     found: SearchResult,
     missing: Option<&str>,
-    explained: Option<&serde_json::Value>,
+    explained: Option<&ExplainedQuery>,
     clock: &Clock,
 ) -> Result<Body, ApiError> {
     let SearchResult { mut response, reservations, .. } = found;

@@ -4,14 +4,18 @@
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use clew_api::diff::{
+    AddedOrRemovedSpan, ModifiedSpan, PATCH_FORMAT, PatchChange, PatchOperation, PatchSpan,
+    PatchStats, PatchTarget, PatchTargetKind, PatchTrace,
+};
 use clew_model::Trace;
-use clew_model::otlp::view::{AnyValueView, SpanView, array_elements, list_entries};
+use clew_model::otlp::plain_json;
+use clew_model::otlp::view::{AnyValueView, SpanView};
 use clew_model::wire::WireError;
 use clew_query::{SpanAlignment, TraceOutline};
 use clew_traceql::{SpanKind, SpanStatus};
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 
 /// Durations with a smaller relative difference count as equal, because they vary between runs.
 const DURATION_SHARE: f64 = 0.25;
@@ -20,9 +24,6 @@ const DURATION_FLOOR: f64 = 1e6;
 /// The position of a span is written as a list with a number per ancestor. This is the maximum
 /// total length of these lists.
 const PATH_NUMBERS_MAX: usize = 1_000_000;
-
-/// Maximum depth of nested values. Deeper ones are left out.
-const DEPTH_MAX: usize = 32;
 
 /// One of the two traces.
 pub(crate) struct DiffSide<'a> {
@@ -81,21 +82,24 @@ impl<'a> DiffSide<'a> {
         }
     }
 
-    fn reference(&self, at: usize, path: &[usize]) -> Value {
+    fn reference(&self, at: usize, path: Vec<usize>) -> PatchSpan {
         let outline = &self.outline;
-        json!({
-            "path": path,
-            "service": outline.services[outline.service[at] as usize],
-            "name": outline.names[outline.name[at] as usize],
-            "kind": self.kind(at),
-        })
+        PatchSpan {
+            path,
+            service: outline.services[outline.service[at] as usize].clone(),
+            name: outline.names[outline.name[at] as usize].clone(),
+            kind: self.kind(at).to_owned(),
+            duration_nanos: None,
+            status: None,
+        }
     }
 
-    fn snapshot(&self, at: usize, path: &[usize]) -> Value {
-        let mut span = self.reference(at, path);
-        span["duration_nanos"] = self.outline.length[at].into();
-        span["status"] = self.status(at).into();
-        span
+    fn snapshot(&self, at: usize, path: Vec<usize>) -> PatchSpan {
+        PatchSpan {
+            duration_nanos: Some(self.outline.length[at]),
+            status: Some(self.status(at).to_owned()),
+            ..self.reference(at, path)
+        }
     }
 }
 
@@ -119,7 +123,7 @@ impl PatchBuilder {
     }
 }
 
-/// Writes the changes that turn `base` into `compare`, a span at a time.
+/// Writes the [`clew_api::diff::TracePatch`] that turns `base` into `compare`, a span at a time.
 ///
 /// # Errors
 /// If the bytes of a span are damaged, or `out` fails.
@@ -130,9 +134,12 @@ pub(crate) fn diff_json(
 ) -> io::Result<()> {
     let matches = SpanAlignment::new(&base.outline, &compare.outline);
     let mut patch = PatchBuilder { room: PATH_NUMBERS_MAX, is_cut: false };
-    let [of_base, of_compare] = [base.trace, compare.trace]
-        .map(|trace| json!({ "traceId": trace.id.to_string(), "spanCount": trace.spans.len() }));
-    write!(out, r#"{{"version":"trace-patch-v0","base":{of_base},"compare":{of_compare}"#)?;
+    write!(out, r#"{{"version":"{PATCH_FORMAT}""#)?;
+    for (key, trace) in [("base", base.trace), ("compare", compare.trace)] {
+        write!(out, r#","{key}":"#)?;
+        let side = PatchTrace { trace_id: trace.id.to_string(), span_count: trace.spans.len() };
+        serde_json::to_writer(&mut *out, &side)?;
+    }
     out.write_all(br#","modified":["#)?;
     let (mut modified, mut fields, mut attributes) = (0, 0, 0);
     for (at, found) in matches.compare_to_base.iter().enumerate() {
@@ -144,7 +151,7 @@ pub(crate) fn diff_json(
         changes.extend(others);
         if !changes.is_empty() {
             let Some(path) = patch.path(compare, at) else { break };
-            let entry = json!({ "span": compare.reference(at, &path), "changes": changes });
+            let entry = ModifiedSpan { span: compare.reference(at, path), changes };
             write_element(modified, &entry, out)?;
             modified += 1;
         }
@@ -153,30 +160,34 @@ pub(crate) fn diff_json(
     for (position, at) in unmatched(&matches.compare_to_base).enumerate() {
         let Some(path) = patch.path(compare, at) else { break };
         let (index, parent) = path.split_last().map_or((0, &[][..]), |(last, rest)| (*last, rest));
-        let target = json!({ "type": "span", "parentPath": parent, "index": index });
-        let entry = json!({ "target": target, "span": compare.snapshot(at, &path) });
+        let target = PatchTarget {
+            parent_path: Some(parent.to_vec()),
+            index: Some(index),
+            ..PatchTarget::default()
+        };
+        let entry = AddedOrRemovedSpan { target, span: compare.snapshot(at, path) };
         write_element(position, &entry, out)?;
     }
     out.write_all(br#"],"removed":["#)?;
     for (position, at) in unmatched(&matches.base_to_compare).enumerate() {
         let Some(path) = patch.path(base, at) else { break };
-        let target = json!({ "type": "span", "path": path });
-        let entry = json!({ "target": target, "span": base.snapshot(at, &path) });
+        let target = PatchTarget { path: Some(path.clone()), ..PatchTarget::default() };
+        let entry = AddedOrRemovedSpan { target, span: base.snapshot(at, path) };
         write_element(position, &entry, out)?;
     }
     let matched = matches.base_to_compare.iter().flatten().count();
-    let stats = json!({
-        "spanCountA": matches.base_to_compare.len(),
-        "spanCountB": matches.compare_to_base.len(),
-        "matchedSpans": matched,
-        "modifiedSpans": modified,
-        "addedSpans": matches.compare_to_base.len() - matched,
-        "removedSpans": matches.base_to_compare.len() - matched,
-        "fieldChanges": fields,
-        "attributeChanges": attributes,
-        "eventChanges": 0,
-        "truncated": patch.is_cut,
-    });
+    let stats = serde_json::to_string(&PatchStats {
+        span_count_a: matches.base_to_compare.len(),
+        span_count_b: matches.compare_to_base.len(),
+        matched_spans: matched,
+        modified_spans: modified,
+        added_spans: matches.compare_to_base.len() - matched,
+        removed_spans: matches.base_to_compare.len() - matched,
+        field_changes: fields,
+        attribute_changes: attributes,
+        event_changes: 0,
+        truncated: patch.is_cut,
+    })?;
     write!(out, r#"],"stats":{stats},"warnings":[]}}"#)
 }
 
@@ -184,7 +195,11 @@ fn unmatched(partners: &[Option<usize>]) -> impl Iterator<Item = usize> {
     (0..partners.len()).filter(|at| partners[*at].is_none())
 }
 
-fn write_element(position: usize, element: &Value, out: &mut impl Write) -> io::Result<()> {
+fn write_element(
+    position: usize,
+    element: &impl Serialize,
+    out: &mut impl Write,
+) -> io::Result<()> {
     out.write_all(if position == 0 { b"" } else { b"," })?;
     Ok(serde_json::to_writer(out, element)?)
 }
@@ -194,10 +209,14 @@ fn field_changes(
     at: usize,
     compare: &DiffSide<'_>,
     other: usize,
-) -> Vec<Value> {
+) -> Vec<PatchChange> {
     let change = |name: &str, before: Value, after: Value| {
-        let target = json!({ "type": "field", "name": name });
-        json!({ "op": "modify", "target": target, "before": before, "after": after })
+        let target = PatchTarget {
+            kind: PatchTargetKind::Field,
+            name: Some(name.to_owned()),
+            ..PatchTarget::default()
+        };
+        PatchChange { op: PatchOperation::Modify, target, before, after }
     };
     let mut changes = Vec::new();
     let (before, after) = (base.outline.length[at], compare.outline.length[other]);
@@ -217,51 +236,40 @@ fn field_changes(
 pub(crate) fn attribute_changes(
     base: &SpanView<'_>,
     compare: &SpanView<'_>,
-) -> Result<Vec<Value>, WireError> {
+) -> Result<Vec<PatchChange>, WireError> {
     let all = |span: &SpanView<'_>| -> Result<BTreeMap<String, Value>, WireError> {
         let pair = |pair: Result<clew_model::otlp::KeyValueView<'_>, _>| {
             let pair = pair?;
-            Ok((pair.key.to_owned(), value_json(&pair.value, 0)?))
+            Ok((pair.key.to_owned(), value_json(pair.value)?))
         };
         span.attributes().map(pair).collect()
     };
     let (before, mut after) = (all(base)?, all(compare)?);
-    let change = |op: &str, key: &str, before: Value, after: Value| {
-        let target = json!({ "type": "attribute", "scope": "span", "key": key });
-        json!({ "op": op, "target": target, "before": before, "after": after })
+    let change = |op, key: &str, before: Value, after: Value| {
+        let target = PatchTarget {
+            kind: PatchTargetKind::Attribute,
+            scope: Some("span".to_owned()),
+            key: Some(key.to_owned()),
+            ..PatchTarget::default()
+        };
+        PatchChange { op, target, before, after }
     };
     let mut changes = Vec::new();
     for (key, before) in before {
         match after.remove(&key) {
             Some(after) if after == before => {}
-            Some(after) => changes.push(change("modify", &key, before, after)),
-            None => changes.push(change("remove", &key, before, Value::Null)),
+            Some(after) => changes.push(change(PatchOperation::Modify, &key, before, after)),
+            None => changes.push(change(PatchOperation::Remove, &key, before, Value::Null)),
         }
     }
-    changes.extend(after.into_iter().map(|(key, after)| change("add", &key, Value::Null, after)));
+    changes.extend(
+        after.into_iter().map(|(key, after)| change(PatchOperation::Add, &key, Value::Null, after)),
+    );
     Ok(changes)
 }
 
 /// A value as plain JSON.
-pub(crate) fn value_json(value: &AnyValueView<'_>, depth: usize) -> Result<Value, WireError> {
-    Ok(match value {
-        _ if depth > DEPTH_MAX => Value::Null,
-        AnyValueView::Empty => Value::Null,
-        AnyValueView::String(text) => (*text).into(),
-        AnyValueView::Bool(truth) => (*truth).into(),
-        AnyValueView::Int(number) => (*number).into(),
-        AnyValueView::Double(number) => (*number).into(),
-        AnyValueView::Bytes(bytes) => STANDARD.encode(bytes).into(),
-        AnyValueView::Array(raw) => {
-            let values = array_elements(raw).map(|value| value_json(&value?, depth + 1));
-            values.collect::<Result<Vec<_>, _>>()?.into()
-        }
-        AnyValueView::KeyValueList(raw) => {
-            let pairs = list_entries(raw).map(|pair| {
-                let pair = pair?;
-                Ok::<_, WireError>((pair.key.to_owned(), value_json(&pair.value, depth + 1)?))
-            });
-            Value::Object(pairs.collect::<Result<_, _>>()?)
-        }
-    })
+pub(crate) fn value_json(value: AnyValueView<'_>) -> Result<Value, WireError> {
+    // The text is valid JSON, so only its depth could be refused.
+    plain_json::format_value(value)?.parse().map_err(|_| WireError::TooDeep)
 }

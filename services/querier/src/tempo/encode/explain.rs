@@ -1,28 +1,29 @@
-//! Explains as JSON how a search ran.
+//! Explains how a query ran.
 
+use clew_api::stats::{ExplainedQuery, ExplainedStep};
 use clew_coordinator::{QueryExplanation, StepCost};
-use serde_json::{Value, json};
 
 /// The plan, and the cost of each step.
-pub(crate) fn explanation_json(query: &str, explanation: &QueryExplanation) -> Value {
-    // The query as it was parsed, not as it was written.
-    let query = clew_traceql::parse(query).map_or_else(|_| query.to_owned(), |q| q.to_string());
-    let steps: Vec<Value> = explanation.steps.iter().map(step_json).collect();
-    json!({ "query": query, "plan": explanation.plan, "steps": steps })
+pub(crate) fn explain_query(query: &str, explanation: &QueryExplanation) -> ExplainedQuery {
+    ExplainedQuery {
+        query: clew_traceql::parse(query).map_or_else(|_| query.to_owned(), |q| q.to_string()),
+        plan: explanation.plan.clone(),
+        steps: explanation.steps.iter().map(explain_step).collect(),
+    }
 }
 
-fn step_json(cost: &StepCost) -> Value {
+fn explain_step(cost: &StepCost) -> ExplainedStep {
     let inspected = &cost.inspected;
-    json!({
-        "step": cost.step,
-        "places": cost.sources,
-        "candidates": inspected.candidates,
-        "kept": cost.kept,
-        "inspectedTraces": inspected.traces,
-        "inspectedSpans": inspected.spans,
-        "inspectedBytes": inspected.bytes,
-        "reads": inspected.reads,
-        "readBytes": inspected.read_bytes,
-        "micros": cost.nanos / 1_000,
-    })
+    ExplainedStep {
+        step: cost.step.to_owned(),
+        places: cost.sources,
+        candidates: inspected.candidates,
+        kept: cost.kept,
+        inspected_traces: inspected.traces,
+        inspected_spans: inspected.spans,
+        inspected_bytes: inspected.bytes,
+        reads: inspected.reads,
+        read_bytes: inspected.read_bytes,
+        micros: cost.nanos / 1_000,
+    }
 }

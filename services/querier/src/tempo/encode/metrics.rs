@@ -2,6 +2,8 @@
 
 use std::vec;
 
+use clew_api::Double;
+use clew_api::stats::ExplainedQuery;
 use clew_proto::tempopb::{
     Exemplar, InstantSeries, PartialStatus, QueryInstantResponse, QueryRangeResponse,
     SearchMetrics, TimeSeries,
@@ -10,8 +12,8 @@ use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::PARTIAL;
 use super::raw_json::{put, put_list};
-use super::search::SearchMetricsJson;
-use super::value::{AttributesJson, DoubleJson, Int64Json};
+use super::search::query_stats;
+use super::value::{AttributesJson, Int64Json};
 
 /// Estimated JSON size of a long sample, and of a typical label set or exemplar.
 const SAMPLE_BYTES: usize = 64;
@@ -34,7 +36,7 @@ pub(crate) struct SeriesJson<T> {
 /// Series over time. `explained` says how the query ran, if that was requested.
 pub(crate) fn range_json(
     response: QueryRangeResponse,
-    explained: Option<&serde_json::Value>,
+    explained: Option<&ExplainedQuery>,
 ) -> serde_json::Result<SeriesJson<TimeSeries>> {
     let QueryRangeResponse { series, metrics, status, message } = response;
     Ok(SeriesJson::new(series, response_tail((metrics.as_ref(), status, &message), explained)?))
@@ -43,7 +45,7 @@ pub(crate) fn range_json(
 /// The same with one value per series.
 pub(crate) fn instant_json(
     response: QueryInstantResponse,
-    explained: Option<&serde_json::Value>,
+    explained: Option<&ExplainedQuery>,
 ) -> serde_json::Result<SeriesJson<InstantSeries>> {
     let QueryInstantResponse { series, metrics, status, message } = response;
     Ok(SeriesJson::new(series, response_tail((metrics.as_ref(), status, &message), explained)?))
@@ -97,11 +99,11 @@ impl<T: EncodableSeries> Iterator for SeriesJson<T> {
 /// What follows the series. Some versions of Grafana reject unknown fields.
 fn response_tail(
     (metrics, status, message): (Option<&SearchMetrics>, i32, &str),
-    explained: Option<&serde_json::Value>,
+    explained: Option<&ExplainedQuery>,
 ) -> serde_json::Result<Vec<u8>> {
     let mut end = Vec::new();
     let out = &mut end;
-    put(out, r#"],"metrics":"#, &SearchMetricsJson(metrics.unwrap_or(&SearchMetrics::default())))?;
+    put(out, r#"],"metrics":"#, &query_stats(metrics.unwrap_or(&SearchMetrics::default())))?;
     if status == i32::from(PartialStatus::Partial) {
         put(out, r#","status":"#, &PARTIAL)?;
         put(out, r#","message":"#, &message)?;
@@ -188,7 +190,7 @@ fn put_value(out: &mut Vec<u8>, value: f64) -> serde_json::Result<()> {
     let count = value as u32;
     // Most values are small counts, and integers are quicker to print.
     match count {
-        _ if f64::from(count) != value => put(out, "", &DoubleJson(value))?,
+        _ if f64::from(count) != value => put(out, "", &Double(value))?,
         ..10 => out.extend_from_slice(&[b'0' + count.to_le_bytes()[0], b'.', b'0']),
         _ => {
             put(out, "", &count)?;
@@ -205,7 +207,7 @@ impl Serialize for ExemplarJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(3))?;
         map.serialize_entry("labels", &AttributesJson(&self.0.labels))?;
-        map.serialize_entry("value", &DoubleJson(self.0.value))?;
+        map.serialize_entry("value", &Double(self.0.value))?;
         map.serialize_entry("timestampMs", &Int64Json(self.0.timestamp_ms))?;
         map.end()
     }
@@ -217,17 +219,41 @@ impl Serialize for InstantSeriesJson<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(Some(2))?;
         map.serialize_entry("labels", &AttributesJson(&self.0.labels))?;
-        map.serialize_entry("value", &DoubleJson(self.0.value))?;
+        map.serialize_entry("value", &Double(self.0.value))?;
         map.end()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use clew_api::metrics::{MetricsInstantResponse, MetricsRangeResponse};
     use clew_proto::tempopb::Sample;
-    use serde_json::{Value, json};
+    use serde_json::Value;
 
     use super::*;
+    use crate::tempo::encode::assert_reads_as;
+
+    fn explained() -> ExplainedQuery {
+        ExplainedQuery { query: "why".to_owned(), ..ExplainedQuery::default() }
+    }
+
+    #[test]
+    fn clients_have_a_type_for_every_field() {
+        let (status, message) = (PartialStatus::Partial.into(), "shard 1".to_owned());
+        let series = vec![TimeSeries {
+            labels: vec![Default::default()],
+            samples: [0.0, 0.5, 12.0].map(|value| Sample { timestamp_ms: 7, value }).into(),
+            exemplars: vec![Exemplar::default()],
+        }];
+        let range = QueryRangeResponse { series, metrics: None, status, message: message.clone() };
+        let chunks = range_json(range, Some(&explained())).unwrap();
+        assert_reads_as::<MetricsRangeResponse>(&Vec::from_iter(chunks.flat_map(Result::unwrap)));
+
+        let series = vec![InstantSeries { labels: Vec::new(), value: f64::NAN }];
+        let instant = QueryInstantResponse { series, metrics: None, status, message };
+        let chunks = instant_json(instant, Some(&explained())).unwrap();
+        assert_reads_as::<MetricsInstantResponse>(&Vec::from_iter(chunks.flat_map(Result::unwrap)));
+    }
 
     #[test]
     fn chunks_add_up_to_one_document() {
@@ -238,14 +264,14 @@ mod tests {
             };
             let series = (0..count).map(series).collect();
             let response = QueryRangeResponse { series, ..QueryRangeResponse::default() };
-            let parts = range_json(response, Some(&json!("why"))).unwrap().map(Result::unwrap);
+            let parts = range_json(response, Some(&explained())).unwrap().map(Result::unwrap);
             let parts = Vec::from_iter(parts);
             assert_eq!(parts.len(), chunks, "{count}");
             let whole: Value = serde_json::from_slice(&parts.concat()).unwrap();
             let last = |series: &Value| series["samples"][1099]["value"].as_f64().unwrap();
             let values = whole["series"].as_array().unwrap().iter().map(last);
             assert!(values.eq((0..count).map(f64::from)), "{count}");
-            assert_eq!(whole["explain"], "why");
+            assert_eq!(whole["explain"]["query"], "why");
         }
     }
 }

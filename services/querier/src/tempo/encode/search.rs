@@ -1,20 +1,21 @@
 //! The response to a search.
 
+use clew_api::Uint64;
+use clew_api::stats::{ExplainedQuery, QueryStats};
 use clew_proto::tempopb::{
     SearchMetrics, SearchResponse, ServiceStatsEntry, Span, SpanSet, TraceSearchMetadata,
 };
-use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::PARTIAL;
 use super::raw_json::{put, put_int64, put_list, put_str};
-use super::value::{Int64Json, put_attribute};
+use super::value::put_attribute;
 
 /// A search response as JSON. What is missing is in fields that Tempo does not have.
 pub(crate) struct SearchJson<'a> {
     pub(crate) response: &'a SearchResponse,
     pub(crate) missing: Option<&'a str>,
     /// How the search ran, if requested.
-    pub(crate) explained: Option<&'a serde_json::Value>,
+    pub(crate) explained: Option<&'a ExplainedQuery>,
 }
 
 impl SearchJson<'_> {
@@ -36,7 +37,7 @@ impl SearchJson<'_> {
     fn put_rest(&self, out: &mut Vec<u8>) -> serde_json::Result<()> {
         let SearchResponse { metrics, next_cursor, .. } = self.response;
         let none = SearchMetrics::default();
-        put(out, r#","metrics":"#, &SearchMetricsJson(metrics.as_ref().unwrap_or(&none)))?;
+        put(out, r#","metrics":"#, &query_stats(metrics.as_ref().unwrap_or(&none)))?;
         if !next_cursor.is_empty() {
             put(out, r#","nextCursor":"#, next_cursor)?;
         }
@@ -131,32 +132,17 @@ fn put_span(out: &mut Vec<u8>, span: &Span) -> serde_json::Result<()> {
 }
 
 /// How much data a query read.
-pub(super) struct SearchMetricsJson<'a>(pub(super) &'a SearchMetrics);
-
-impl Serialize for SearchMetricsJson<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let metrics = self.0;
-        let mut out = serializer.serialize_map(None)?;
-        let small = [
-            ("inspectedTraces", metrics.inspected_traces),
-            ("totalBlocks", metrics.total_blocks),
-            ("completedJobs", metrics.completed_jobs),
-            ("totalJobs", metrics.total_jobs),
-        ];
-        for (name, number) in small.into_iter().filter(|(_, number)| *number != 0) {
-            out.serialize_entry(name, &number)?;
-        }
-        let large = [
-            ("inspectedBytes", metrics.inspected_bytes),
-            ("totalBlockBytes", metrics.total_block_bytes),
-            ("inspectedSpans", metrics.inspected_spans),
-            ("backendReads", metrics.backend_reads),
-            ("backendBytes", metrics.backend_bytes),
-        ];
-        for (name, number) in large.into_iter().filter(|(_, number)| *number != 0) {
-            out.serialize_entry(name, &Int64Json(number))?;
-        }
-        out.end()
+pub(super) fn query_stats(metrics: &SearchMetrics) -> QueryStats {
+    QueryStats {
+        inspected_traces: metrics.inspected_traces,
+        inspected_spans: Uint64(metrics.inspected_spans),
+        total_blocks: metrics.total_blocks,
+        completed_jobs: metrics.completed_jobs,
+        total_jobs: metrics.total_jobs,
+        inspected_bytes: Uint64(metrics.inspected_bytes),
+        total_block_bytes: Uint64(metrics.total_block_bytes),
+        backend_reads: Uint64(metrics.backend_reads),
+        backend_bytes: Uint64(metrics.backend_bytes),
     }
 }
 
@@ -167,6 +153,7 @@ mod tests {
     use clew_proto::tempopb::ServiceStats;
 
     use super::*;
+    use crate::tempo::encode::assert_reads_as;
 
     fn text(json: &SearchJson<'_>) -> String {
         String::from_utf8(json.to_vec().unwrap()).unwrap()
@@ -239,6 +226,16 @@ mod tests {
         let response = response();
         let json = SearchJson { response: &response, missing: None, explained: None };
         assert_eq!(text(&json), golden);
+    }
+
+    #[test]
+    fn clients_have_a_type_for_every_field() {
+        let mut response = SearchResponse { next_cursor: "next".to_owned(), ..response() };
+        response.traces[0].weight = 10;
+        response.traces.push(TraceSearchMetadata::default());
+        let explained = Some(&ExplainedQuery::default());
+        let json = SearchJson { response: &response, missing: Some("shard 1"), explained };
+        assert_reads_as::<clew_api::search::SearchResponse>(&json.to_vec().unwrap());
     }
 
     #[test]

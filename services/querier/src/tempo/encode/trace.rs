@@ -67,12 +67,14 @@ pub(crate) fn trace_v2_protobuf(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tempo::encode::assert_reads_as;
 
     #[test]
     fn a_trace_that_was_not_found_is_empty_in_version_2() {
         let encode = |weight, inspected_bytes, missing| {
             let mut out = Vec::new();
             trace_v2_json(None, weight, inspected_bytes, missing, &mut out).unwrap();
+            assert_reads_as::<clew_api::trace::TraceResponse>(&out);
             String::from_utf8(out).unwrap()
         };
         assert_eq!(encode(1, 0, None), r#"{"trace":{"resourceSpans":[]},"metrics":{}}"#);

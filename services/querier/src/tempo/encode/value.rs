@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use clew_api::Double;
 use clew_proto::common::v1::any_value::Value;
 use clew_proto::common::v1::{AnyValue, KeyValue};
 use serde::ser::{Serialize, SerializeMap, Serializer};
@@ -65,7 +66,7 @@ impl Serialize for AnyValueJson<'_> {
             Some(Value::BoolValue(flag)) => map.serialize_entry("boolValue", flag)?,
             Some(Value::IntValue(number)) => map.serialize_entry("intValue", &Int64Json(number))?,
             Some(Value::DoubleValue(number)) => {
-                map.serialize_entry("doubleValue", &DoubleJson(*number))?
+                map.serialize_entry("doubleValue", &Double(*number))?
             }
             Some(Value::BytesValue(bytes)) => {
                 map.serialize_entry("bytesValue", &STANDARD.encode(bytes))?;
@@ -89,32 +90,12 @@ struct ValuesJson<T> {
     values: Vec<T>,
 }
 
-/// A double. Special values are written as text.
-pub(super) struct DoubleJson(pub(super) f64);
-
-impl Serialize for DoubleJson {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        match non_finite_name(self.0) {
-            Some(name) => serializer.serialize_str(name),
-            None => serializer.serialize_f64(self.0),
-        }
-    }
-}
-
-/// JSON does not have these numbers, so protobuf-JSON writes them as strings.
-pub(crate) fn non_finite_name(number: f64) -> Option<&'static str> {
-    match number {
-        f64::INFINITY => Some("Infinity"),
-        f64::NEG_INFINITY => Some("-Infinity"),
-        _ => number.is_nan().then_some("NaN"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use clew_proto::common::v1::{ArrayValue, KeyValueList};
 
     use super::*;
+    use crate::tempo::encode::assert_reads_as;
 
     fn any(value: Value) -> AnyValue {
         AnyValue { value: Some(value) }
@@ -142,6 +123,7 @@ mod tests {
             ),
         ] {
             assert_eq!(serde_json::to_string(&AnyValueJson(Some(&any(value)), 0)).unwrap(), json);
+            assert_reads_as::<clew_api::AnyValue>(json.as_bytes());
         }
     }
 
