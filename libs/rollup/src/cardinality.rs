@@ -118,9 +118,7 @@ impl Rollup {
                 Family,
                 limit,
                 |key| key.names,
-                |key, names| {
-                    Some(reduce_dimensions(without_names(key, names), names, dimensions::unknown))
-                },
+                |key, names| Some(without_details(key, names)),
             );
             let (limit, positions): (usize, &[usize]) = match family {
                 Operations => (limits.services, &[0, 1]),
@@ -277,6 +275,15 @@ fn reduce_dimensions(
         key.names[at] = names.intern(Arc::from(reduce(&names[key.names[at]])));
     }
     key
+}
+
+pub(crate) fn without_dimensions(key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
+    reduce_dimensions(key, names, dimensions::unknown)
+}
+
+/// The coarsest series that still belongs to the same service or edge.
+pub(crate) fn without_details(key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
+    without_dimensions(without_names(key, names), names)
 }
 
 fn without_server(mut key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {

@@ -1,8 +1,8 @@
 //! Subtracts traces from a stored rollup, because they were deleted or are counted elsewhere.
 
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 
-use crate::cardinality::coarser_keys;
+use crate::cardinality::{coarser_keys, without_details, without_dimensions};
 use crate::rollup::Rollup;
 
 impl Rollup {
@@ -27,18 +27,43 @@ impl Rollup {
 
     /// Subtracts a rollup that is part of this one, and was counted with the same options. Where this
     /// one has [lost detail](Rollup::limit_cardinality), the coarser series is reduced instead.
+    /// The part must have all of its detail.
     pub fn subtract(&mut self, mut part: Rollup) {
+        self.cancel(&mut part);
+    }
+
+    /// Like [`Rollup::subtract`], for a part that may have lost detail which this rollup still has.
+    /// The series that it may stand for then lose theirs, too, so that totals stay exact.
+    pub fn subtract_limited(&mut self, mut part: Rollup) {
+        self.cancel(&mut part);
+        for degrade in [without_dimensions, without_details] {
+            part.forget_unused();
+            if part.keys.all().is_empty() {
+                return;
+            }
+            part.remap(|key, names| Some(degrade(key, names)));
+            let remaining: HashSet<_> = self.keys.translate(&part.keys).into_iter().collect();
+            self.remap(|key, names| {
+                let coarse = degrade(key, names);
+                Some(if remaining.contains(&coarse) { coarse } else { key })
+            });
+            self.cancel(&mut part);
+        }
+    }
+
+    /// Subtracts what it can, and leaves the rest in `part`.
+    fn cancel(&mut self, part: &mut Rollup) {
         if self.without_ids {
             part.replace_ids();
         }
         let keys = self.keys.translate(&part.keys);
         let same: Vec<Option<u32>> = keys.iter().map(|key| self.keys.find(key)).collect();
         let mut coarser: HashMap<u32, Vec<u32>> = HashMap::new();
-        for (minute, cells) in part.minutes {
-            let Some(own) = self.minutes.get_mut(&minute) else { continue };
-            for (series, mut rest) in cells.into_each() {
+        for (minute, cells) in &mut part.minutes {
+            let Some(own) = self.minutes.get_mut(minute) else { continue };
+            for (series, rest) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
                 if let Some(stats) = same[series as usize].and_then(|same| own.get_mut(same)) {
-                    stats.cancel(&mut rest);
+                    stats.cancel(rest);
                 }
                 if rest.count == 0 {
                     continue;
@@ -49,11 +74,12 @@ impl Rollup {
                 });
                 for candidate in candidates {
                     if let Some(stats) = own.get_mut(*candidate) {
-                        stats.cancel(&mut rest);
+                        stats.cancel(rest);
                     }
                 }
             }
             own.remove_empty();
+            cells.remove_empty();
         }
         self.forget_unused();
     }

@@ -59,7 +59,7 @@ impl QueryScope<'_> {
         reservation.grow(sum.bytes() + newer.bytes()).await?;
         let add = move || {
             sum.merge(newer);
-            sum.rollup.subtract(std::mem::take(&mut sum.retracted));
+            sum.rollup.subtract_limited(std::mem::take(&mut sum.retracted));
             sum
         };
         self.coordinator.metrics.checkpoint_reads.inc();

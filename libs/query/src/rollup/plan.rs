@@ -106,7 +106,7 @@ impl RollupPlan {
         }
     }
 
-    pub(super) fn new_builder(&self) -> RollupBuilder {
+    pub(crate) fn new_builder(&self) -> RollupBuilder {
         RollupBuilder::new(self.selection.clone()).with_options(self.options.clone())
     }
 

@@ -107,7 +107,13 @@ proptest! {
         rest.merge(last);
         let mut all = rest.clone();
         all.merge(first.clone());
-        prop_assert_eq!(totals(sum), totals(all.clone()));
+        prop_assert_eq!(totals(sum.clone()), totals(all.clone()));
+        let mut limited = first.clone();
+        limited.limit_cardinality_to(&LIMITS);
+        for mut whole in [sum, all.clone()] {
+            whole.subtract_limited(limited.clone());
+            prop_assert_eq!(totals(whole), totals(rest.clone()));
+        }
         all.limit_cardinality_to(&LIMITS);
         all.subtract(first);
         prop_assert_eq!(totals(all), totals(rest));

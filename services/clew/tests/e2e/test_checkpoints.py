@@ -1,10 +1,13 @@
 """Checkpoints of rollups give the same responses as whole traces, whatever happens after they were written."""
 
+import time
+
 import pytest
 
 from cluster import wait_until
 from harness import http, run_clew
 from queued_orders import QueuedOrders
+from trace_files import attributes, dump
 
 READS, RESTARTS, ROUNDS = (f"clew_querier_rollup_checkpoint_{name}_total" for name in ["reads", "restarts", "rounds"])
 SETTINGS = ["querier.merge_rollups_above=1", "compactor.poll_interval=200ms"]
@@ -44,6 +47,28 @@ def test_traces_that_continue_or_are_retried_count_once(clew, server):
     flush_and_sum(summed)
     assert_summed(orders, summed, server)
     assert summed.metric(RESTARTS) == 1
+
+
+def test_counts_stay_exact_if_split_traces_exceed_the_limits_of_rollups(clew):
+    """The calls from `user` have the versions of all servers, of which a rollup keeps the 100 most frequent."""
+    server, start = clew(*SETTINGS), time.time_ns() - 180 * 10**9
+
+    def send(traces, **span):
+        request = {"resourceSpans": [
+            {"resource": {"attributes": attributes(**{"service.name": f"s{n % 1000}", "service.version": f"v{n % 1000}"})},
+             "scopeSpans": [{"spans": [{"traceId": f"{n:032x}", "name": "work", "startTimeUnixNano": start,
+                                        "endTimeUnixNano": start + 1000, **span}]}]} for n in traces]}
+        assert http("POST", server.otlp_http, dump(request), {"Content-Type": "application/json"}).status == 200
+
+    root = "1" * 16
+    send(range(100, 300), spanId="2" * 16, parentSpanId=root)
+    flush_and_sum(server)
+    send([*range(100, 300), *range(1200, 1300)], spanId=root, kind=2)
+    flush_and_sum(server)
+    send(range(100, 300), spanId="3" * 16, parentSpanId=root)
+    query = 'sum(increase(traces_service_graph_request_total{client="user"}[10m]))'
+    [result] = server.get("/prometheus/api/v1/query", query=query).json()["data"]["result"]
+    assert float(result["value"][1]) == pytest.approx(300)
 
 
 @pytest.mark.long

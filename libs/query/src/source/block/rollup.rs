@@ -21,9 +21,7 @@ use super::reads::ReadPath;
 use super::span_trees::BlockSpanTrees;
 use crate::error::QueryError;
 use crate::metrics::{MetricsPlan, SourceMetrics, aggregate_block_rollup};
-use crate::rollup::{
-    IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_traces,
-};
+use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, count_trace};
 use crate::select::candidates::CandidateTrace;
 
 /// Number of ranges of one rollup that are read concurrently.
@@ -157,9 +155,12 @@ impl BlockSource {
                     replace_ids: rollup.is_without_ids(),
                     ..options
                 });
+                // Without limits, which would keep other series than they did in the block.
+                let mut excluded = alike.new_builder();
                 // With one span tree for each trace, nothing can be ambiguous.
-                rollup.subtract(count_span_trees(&trees, &alike, |_| true).0);
-                rollup.subtract(count_traces(&decoded, &alike)?);
+                excluded.add_span_trees(&trees, |_| true);
+                decoded.iter().try_for_each(|trace| count_trace(trace, &mut excluded))?;
+                rollup.subtract(excluded.take());
             }
             // Only now, because traces are subtracted by their names.
             let mut rollup = deleted_names.erase(rollup, plan.options().replace_ids);
