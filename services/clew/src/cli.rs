@@ -1,6 +1,9 @@
 //! The command line.
 
-use clap::{Args, Parser, Subcommand};
+use std::fmt::Write as _;
+
+use clap::builder::StyledStr;
+use clap::{Args, Command, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clew_tools::cli::{
     AnalyseArgs, BlockArgs, CatalogArgs, CheckRollbackArgs, ClusterArgs, ConfigArgs, DeleteArgs,
     DiagnoseArgs, ExplainArgs, FsckArgs, HealthArgs, MetricsArgs, MigrateConfigArgs, ProbeArgs,
@@ -13,6 +16,50 @@ use clew_tools::cli::{
 pub(crate) struct Cli {
     #[command(subcommand)]
     pub(crate) command: ClewCommand,
+}
+
+/// The sections of `--help`.
+const COMMAND_GROUPS: [(&str, &[&str]); 7] = [
+    ("Run a server", &["serve", "config", "migrate-config", "token"]),
+    ("Query traces", &["search", "trace", "metrics", "explain"]),
+    ("Investigate", &["diagnose", "errors", "changes", "slo"]),
+    ("Manage data", &["import", "export", "delete", "tenant", "sampling"]),
+    ("Operate a cluster", &["cluster", "health", "probe", "check-rollback"]),
+    ("Inspect and repair storage", &["block", "analyse", "fsck", "catalog", "log"]),
+    ("Other", &["completion", "version", "help"]),
+];
+
+const ENVIRONMENT_HELP: &str =
+    "CLEW_URL, CLEW_TENANT and CLEW_TOKEN are the defaults of --url, --tenant and --token.";
+
+impl Cli {
+    /// Parses the arguments, or exits with an error or the help.
+    pub(crate) fn from_process_args() -> Cli {
+        let command = Cli::command().after_help(ENVIRONMENT_HELP);
+        let template = grouped_help_template(command.clone());
+        let matches = command.help_template(template).get_matches();
+        Cli::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+    }
+}
+
+/// clap has headings for options, but not for commands.
+fn grouped_help_template(mut command: Command) -> StyledStr {
+    // This adds the command `help`.
+    command.build();
+    let (header, literal) = (command.get_styles().get_header(), command.get_styles().get_literal());
+    let width = command.get_subcommands().map(|each| each.get_name().len()).max().unwrap_or(0);
+    let mut template = StyledStr::from("{about-with-newline}\n{usage-heading} {usage}\n");
+    // Writing into a string does not fail.
+    for (title, names) in COMMAND_GROUPS {
+        let _ = writeln!(template, "\n{header}{title}:{header:#}");
+        for name in names {
+            let about = command.find_subcommand(name).and_then(Command::get_about);
+            let about = about.cloned().unwrap_or_default();
+            let _ = writeln!(template, "  {literal}{name:width$}{literal:#}  {about}");
+        }
+    }
+    let _ = write!(template, "\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+    template
 }
 
 #[derive(Debug, Subcommand)]
@@ -83,4 +130,20 @@ pub(crate) enum ClewCommand {
 pub(crate) struct CompletionArgs {
     /// The shell
     pub(crate) shell: clap_complete::Shell,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_command_is_in_one_group() {
+        let mut command = Cli::command();
+        command.build();
+        let mut commands = Vec::from_iter(command.get_subcommands().map(Command::get_name));
+        let mut grouped = COMMAND_GROUPS.map(|(_, names)| names).concat();
+        commands.sort_unstable();
+        grouped.sort_unstable();
+        assert_eq!(grouped, commands);
+    }
 }

@@ -19,7 +19,7 @@ mod zipkin_port;
 use std::io::Write as _;
 use std::process::ExitCode;
 
-use clap::{CommandFactory as _, Parser};
+use clap::CommandFactory as _;
 use clew_config::LoadedConfig;
 use clew_tools::cli::{MigrateConfigArgs, ProbeArgs, SloArgs};
 use clew_tools::query::{self, QueryCommandError, ResultStatus};
@@ -57,7 +57,7 @@ const ACCESS_SETUPS: &str = "
 const THREAD_STACK_BYTES: usize = 8 << 20;
 
 fn main() -> ExitCode {
-    match Cli::parse().command {
+    match Cli::from_process_args().command {
         ClewCommand::Serve(options) => match options.load() {
             Ok(LoadedConfig { config, warnings }) => serve(config, &warnings),
             Err(error) => usage_error(&error.to_string()),
@@ -82,7 +82,7 @@ fn main() -> ExitCode {
             run_writing(async |out| clew_tools::export::run(command, out).await)
         }
         ClewCommand::Import(args) => {
-            run_query(async |out| clew_tools::import::command::run(args, out).await)
+            run_query(async |out| clew_tools::import::run(args, out).await)
         }
         ClewCommand::Slo(command) => check_slo(command),
         ClewCommand::Delete(command) => run_and_print(async |_| delete::run(command).await),
@@ -132,14 +132,16 @@ fn serve(config: Config, warnings: &[String]) -> ExitCode {
 }
 
 /// Runs a command that prints while it works.
-fn run_streaming(
-    command: impl AsyncFnOnce(&mut dyn FnMut(&str)) -> Result<(), String>,
+fn run_streaming<E: Into<QueryCommandError>>(
+    command: impl AsyncFnOnce(&mut dyn FnMut(&str)) -> Result<(), E>,
 ) -> ExitCode {
     run_writing(async |out| command(&mut |text: &str| out(text.as_bytes())).await)
 }
 
 /// Runs a command that writes text or binary data while it works.
-fn run_writing(command: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> Result<(), String>) -> ExitCode {
+fn run_writing<E: Into<QueryCommandError>>(
+    command: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> Result<(), E>,
+) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let mut out = std::io::stdout().lock();
     let mut write = |bytes: &[u8]| {
@@ -149,23 +151,25 @@ fn run_writing(command: impl AsyncFnOnce(&mut dyn FnMut(&[u8])) -> Result<(), St
         }
     };
     let result = match runtime {
-        Ok(runtime) => runtime.block_on(command(&mut write)),
-        Err(error) => Err(error.to_string()),
+        Ok(runtime) => runtime.block_on(command(&mut write)).map_err(E::into),
+        Err(error) => Err(QueryCommandError::Failed(error.to_string())),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,
-        Err(message) => {
-            print_error(&message);
-            ExitCode::FAILURE
+        Err(error) => {
+            print_error(&error.to_string());
+            ExitCode::from(error.exit_code())
         }
     }
 }
 
 /// Runs a command that returns its output.
-fn run_and_print(command: impl AsyncFnOnce(()) -> Result<String, String>) -> ExitCode {
+fn run_and_print<E: Into<QueryCommandError>>(
+    command: impl AsyncFnOnce(()) -> Result<String, E>,
+) -> ExitCode {
     run_streaming(async |out| {
         out(&command(()).await?);
-        Ok(())
+        Ok::<_, E>(())
     })
 }
 

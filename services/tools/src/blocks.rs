@@ -23,6 +23,7 @@ pub(crate) use self::read::{BlockReadError, verify};
 use self::read::{object_error, open};
 use crate::cli::{AnalyseArgs, BlockArgs, BlockCommand};
 use crate::metastore::{MetastoreArgs, MetastoreConnection, catalog};
+use crate::terminal::escape;
 
 /// Number of threads for decoding.
 const COMPUTE_THREADS: usize = 2;
@@ -157,24 +158,10 @@ pub async fn analyse(analyse: AnalyseArgs, print: &mut dyn FnMut(&str)) -> Resul
     let mut keys: Vec<_> = keys.into_iter().collect();
     keys.sort_by_key(|(_, [bytes, ..])| std::cmp::Reverse(*bytes));
     for ((scope, name), [bytes, rows, values]) in keys.into_iter().take(top) {
-        let name = escape_for_terminal(&name);
+        let name = escape(&name);
         print(&format!("{scope}:{name}\t{bytes}\t{rows}\t{values}\n"));
     }
     Ok(())
-}
-
-/// Makes a text from a sender safe for terminals and tables: escapes control characters and those
-/// that change the direction of text.
-fn escape_for_terminal(text: &str) -> String {
-    let is_odd = |c: char| {
-        c.is_control()
-            || matches!(c, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-    };
-    let mut shown = String::with_capacity(text.len());
-    for c in text.chars() {
-        if is_odd(c) { shown.extend(c.escape_default()) } else { shown.push(c) }
-    }
-    shown
 }
 
 #[allow(clippy::cast_precision_loss, reason = "for people")]
@@ -233,16 +220,4 @@ async fn open_object(
     let object = all_objects(&view).remove(&key);
     let object = object.ok_or_else(|| format!("no object {name} in the catalog"))?;
     Ok((bucket, object))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn control_characters_are_escaped() {
-        assert_eq!(escape_for_terminal("http.route é 名"), "http.route é 名");
-        assert_eq!(escape_for_terminal("a\u{1b}[2Jb\n\tc"), "a\\u{1b}[2Jb\\n\\tc");
-        assert_eq!(escape_for_terminal("a\u{9b}b\u{202e}c"), "a\\u{9b}b\\u{202e}c");
-    }
 }

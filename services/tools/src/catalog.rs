@@ -16,13 +16,14 @@ use clew_proto::metastore::v1::catalog_service_client::CatalogServiceClient;
 use clew_proto::metastore::v1::restore_request::Source;
 use clew_proto::metastore::v1::{BackupRequest, Rebuild, ReplicaReport, RestoreRequest};
 use clew_runtime::ServiceError;
+use clew_status::{fetch_status, fetch_topology};
 use clew_storage::Bucket;
 use futures::TryStreamExt;
 use serde_json::{Value, json};
 
 use crate::blocks::bucket;
 use crate::cli::{CatalogArgs, CatalogSubcommand, ConfigArgs, RestoreArgs};
-use crate::metastore::{MetastoreConnection, apply, catalog, fetch_status, fetch_topology};
+use crate::metastore::{MetastoreConnection, apply, catalog};
 
 /// Size of the chunks in which a backup is copied.
 const COPY_BYTES: u64 = 64 << 20;

@@ -1,11 +1,17 @@
 //! `clew changes`: requests the releases and other changes of a window, and formats them as text.
 
+use clew_api::changes::{
+    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, ReleaseVerdict, VersionStats,
+};
+use clew_api::variant_name;
+use clew_status::table::format_table;
 use reqwest::Url;
-use serde_json::Value;
 
+use crate::api_client::ui_link;
 use crate::cli::ComparisonArgs;
-use crate::comparison::{fetch_report, string_field, strip_control, ui_link};
-use crate::table::format_table;
+use crate::comparison::{fetch_report, resolve_periods};
+use crate::query::QueryCommandError;
+use crate::terminal::escape;
 
 /// Number of operations that are printed for a release.
 const OPERATIONS_MAX: usize = 5;
@@ -14,14 +20,14 @@ const OPERATIONS_MAX: usize = 5;
 ///
 /// # Errors
 /// A message for users.
-pub async fn run(args: ComparisonArgs) -> Result<String, String> {
-    let format = |response: &Value| {
-        let range = [("from", "start"), ("to", "end")];
-        let range = range.map(|(name, field)| (name, string_field(response, field)));
+pub async fn run(args: ComparisonArgs) -> Result<String, QueryCommandError> {
+    let query = ChangesQuery { comparison: resolve_periods(&args)?, service: args.service.clone() };
+    let format = |response: &ChangesResponse| {
+        let range = [("from", response.start.as_str()), ("to", response.end.as_str())];
         let link = |service: &str| ui_link(&args.api, &service_page(service), &range);
         format_changes(response, &link)
     };
-    fetch_report(&args, "/api/changes", &[], format).await
+    fetch_report(&args, &query, format).await
 }
 
 /// The page of a service in the web UI, with its name as one segment of the path.
@@ -33,102 +39,96 @@ fn service_page(service: &str) -> String {
     url.path().trim_start_matches('/').to_owned()
 }
 
-fn text(value: &Value, name: &str) -> String {
-    strip_control(string_field(value, name))
-}
-
-fn format_changes(response: &Value, link: &dyn Fn(&str) -> String) -> Option<String> {
-    let mut sections = Vec::new();
-    for release in response.get("releases")?.as_array()? {
-        sections.push(format_release(release, link)?);
-    }
+fn format_changes(response: &ChangesResponse, link: &dyn Fn(&str) -> String) -> String {
+    let mut sections = Vec::from_iter(response.releases.iter().map(|it| format_release(it, link)));
     let (mut rows, mut notes) = (Vec::new(), String::new());
-    for (list, noun) in
-        [("services", "service"), ("dependencies", "dependency"), ("operations", "operation")]
-    {
-        for change in response.get(list)?.as_array()? {
-            let service = text(change, "service");
-            let name = match list {
-                "dependencies" => format!("{} -> {service}", text(change, "caller")),
-                "operations" => format!("{service}: {}", text(change, "operation")),
-                _ => service,
+    for (list, noun) in [
+        (&response.services, "service"),
+        (&response.dependencies, "dependency"),
+        (&response.operations, "operation"),
+    ] {
+        for event in list {
+            let name = match (&event.caller, &event.operation) {
+                (Some(caller), _) => format!("{caller} -> {}", event.service),
+                (_, Some(operation)) => format!("{}: {operation}", event.service),
+                _ => event.service.clone(),
             };
-            let rate = format!("{:.1}", change["per_minute"].as_f64()?);
-            rows.push([text(change, "change"), noun.to_owned(), name, text(change, "at"), rate]);
+            let (change, rate) = (variant_name(event.change), format!("{:.1}", event.per_minute));
+            rows.push([change, noun.to_owned(), escape(&name), escape(&event.at), rate]);
         }
     }
     if !rows.is_empty() {
         sections.push(format_table(["change", "of", "name", "at", "per minute"], &rows));
     }
     if sections.is_empty() {
-        let (start, end) = (text(response, "start"), text(response, "end"));
+        let (start, end) = (escape(&response.start), escape(&response.end));
         sections.push(format!("No changes were found from {start} to {end}.\n"));
     }
-    for list in ["releases", "services", "dependencies", "operations"] {
-        let shown = response[list].as_array()?.len() as u64;
-        let total = response[format!("{list}_total")].as_u64().unwrap_or(shown);
+    for (list, shown, total) in [
+        ("releases", response.releases.len(), response.releases_total),
+        ("services", response.services.len(), response.services_total),
+        ("dependencies", response.dependencies.len(), response.dependencies_total),
+        ("operations", response.operations.len(), response.operations_total),
+    ] {
         if total > shown {
             notes += &format!("Only {shown} of {total} {list} are shown; choose a --service.\n");
         }
     }
-    if response.get("message").is_some() {
-        notes += &format!("PARTIAL: {}\n", text(response, "message"));
+    if let Some(message) = response.partial.missing() {
+        notes += &format!("PARTIAL: {}\n", escape(message));
     }
     sections.extend(Some(notes).filter(|notes| !notes.is_empty()));
-    Some(sections.join("\n"))
+    sections.join("\n")
 }
 
-fn format_release(release: &Value, link: &dyn Fn(&str) -> String) -> Option<String> {
-    let what = if release["rollback"] == true { "Rollback" } else { "Release" };
-    let mut service = text(release, "service");
-    let environment = text(release, "environment");
+fn format_release(compared: &ComparedRelease, link: &dyn Fn(&str) -> String) -> String {
+    let ComparedRelease { release, operations, .. } = compared;
+    let what = if release.rollback { "Rollback" } else { "Release" };
+    let mut service = escape(&release.service);
+    let environment = escape(&release.environment);
     if !environment.is_empty() {
         service += &format!(" in {environment}");
     }
-    let previous = Some(text(release, "previous_version")).filter(|version| !version.is_empty());
-    let verdict = match string_field(release, "verdict") {
-        "same" => "no clear difference".to_owned(),
-        "too_few_requests" => "too few requests to compare".to_owned(),
-        other => strip_control(other).replace('_', " "),
+    let previous = Some(escape(&release.previous_version)).filter(|version| !version.is_empty());
+    let verdict = match compared.verdict {
+        ReleaseVerdict::Same => "no clear difference".to_owned(),
+        ReleaseVerdict::TooFewRequests => "too few requests to compare".to_owned(),
+        other => variant_name(other).replace('_', " "),
     };
     let mut out = format!(
         "{what} of {service}, {} -> {}: {verdict}\n  since {}, now {:.0} % of its traffic\n",
         previous.as_deref().unwrap_or("no version"),
-        text(release, "version"),
-        text(release, "since"),
-        release["share"].as_f64()? * 100.0,
+        escape(&release.version),
+        escape(&release.since),
+        compared.share * 100.0,
     );
-    let operations = release.get("operations")?.as_array()?;
     let rows = Vec::from_iter(operations.iter().take(OPERATIONS_MAX).map(operation_row));
     if !rows.is_empty() {
         let table = format_table(["operation", "requests", "errors", "p50", "p99"], &rows);
         out.extend(table.lines().map(|line| format!("  {line}\n")));
     }
-    let total = release["operations_total"].as_u64().unwrap_or(0);
-    if let more @ 1.. = total.saturating_sub(rows.len() as u64) {
+    if let more @ 1.. = compared.operations_total.saturating_sub(rows.len()) {
         out += &format!("  and {more} more\n");
     }
-    Some(format!("{out}  {}\n", link(string_field(release, "service"))))
+    format!("{out}  {}\n", link(&release.service))
 }
 
-fn operation_row(operation: &Value) -> [String; 5] {
-    let both = |format: &dyn Fn(&Value) -> Option<String>| {
-        let side = |name: &str| format(&operation[name]).unwrap_or_else(|| "-".to_owned());
-        format!("{} -> {}", side("old"), side("new"))
+fn operation_row(compared: &ComparedOperation) -> [String; 5] {
+    let both = |format: &dyn Fn(&VersionStats) -> Option<String>| {
+        let side = |stats| format(stats).unwrap_or_else(|| "-".to_owned());
+        format!("{} -> {}", side(&compared.old), side(&compared.new))
     };
-    let error_rate = |stats: &Value| {
-        let requests = stats["requests"].as_f64().filter(|requests| *requests > 0.0)?;
-        Some(format!("{:.1} %", 100.0 * stats["errors"].as_f64()? / requests))
+    let error_rate = |stats: &VersionStats| {
+        let percent = 100.0 * stats.errors as f64 / stats.requests as f64;
+        (stats.requests > 0).then(|| format!("{percent:.1} %"))
     };
-    let duration = |ms: &Value| {
-        ms.as_f64().map(|ms| if ms < 10.0 { format!("{ms:.1} ms") } else { format!("{ms:.0} ms") })
-    };
+    let duration = |ms: f64| if ms < 10.0 { format!("{ms:.1} ms") } else { format!("{ms:.0} ms") };
     [
-        text(operation, "operation"),
-        both(&|stats| stats["requests"].as_u64().map(|requests| requests.to_string())),
+        escape(&compared.operation),
+        both(&|stats| Some(stats.requests.to_string())),
         both(&error_rate),
-        both(&|stats| duration(&stats["p50_ms"])),
-        both(&|stats| duration(&stats["p99_ms"])),
+        both(&|stats| stats.p50_ms.map(duration)),
+        both(&|stats| stats.p99_ms.map(duration)),
     ]
 }
 
@@ -141,12 +141,14 @@ mod tests {
     #[test]
     fn changes_are_printed_without_control_characters() {
         let response = json!({
+            "start": "", "end": "", "baseline_start": "", "baseline_end": "", "step_seconds": 60,
+            "releases_total": 1, "services_total": 0, "operations_total": 0,
             "releases": [{
                 "service": "shop/cart", "environment": "prod", "version": "2.3",
                 "previous_version": "2.2", "since": "T1", "share": 0.25, "verdict": "more_errors",
-                "operations_total": 1,
+                "operations_total": 1, "attribute": "", "rollback": false, "series": [],
                 "operations": [{
-                    "operation": "GET\u{1b}[2J",
+                    "operation": "GET\u{1b}[2J", "verdict": "more_errors",
                     "old": { "requests": 0, "errors": 0, "p50_ms": null, "p99_ms": null },
                     "new": { "requests": 50, "errors": 5, "p50_ms": 4.2, "p99_ms": 80.1 }
                 }]
@@ -157,13 +159,13 @@ mod tests {
             ],
             "dependencies_total": 300,
             "operations": [],
-            "message": "shard 1: gone"
+            "status": "PARTIAL", "message": "shard 1: gone"
         });
         let expected = "\
 Release of shop/cart in prod, 2.2 -> 2.3: more errors
   since T1, now 25 % of its traffic
-  operation  requests  errors       p50          p99
-  GET\u{fffd}[2J    0 -> 50   - -> 10.0 %  - -> 4.2 ms  - -> 80 ms
+  operation     requests  errors       p50          p99
+  GET\\u{1b}[2J  0 -> 50   - -> 10.0 %  - -> 4.2 ms  - -> 80 ms
   service/shop%2Fcart
 
 change    of          name    at  per minute
@@ -172,7 +174,7 @@ vanished  dependency  a -> b  T2  3.0
 Only 1 of 300 dependencies are shown; choose a --service.
 PARTIAL: shard 1: gone
 ";
-        assert_eq!(format_changes(&response, &service_page).unwrap(), expected);
-        assert_eq!(format_changes(&json!({}), &service_page), None);
+        let response = serde_json::from_value(response).unwrap();
+        assert_eq!(format_changes(&response, &service_page), expected);
     }
 }

@@ -3,32 +3,37 @@
 mod api;
 mod bucket;
 mod cluster;
+mod connection;
 mod export;
 mod import;
 mod query;
 mod settings;
 mod tenants;
+mod time_range;
 
 use std::time::Duration;
+
+use clew_api::params::{ParamError, parse_integer};
 
 pub use self::api::*;
 pub use self::bucket::*;
 pub use self::cluster::*;
+pub(crate) use self::connection::*;
 pub use self::export::*;
 pub use self::import::*;
 pub use self::query::*;
 pub use self::settings::*;
 pub use self::tenants::*;
-
-/// The environment variable that holds a token for commands.
-const TOKEN_VARIABLE: &str = "CLEW_TOKEN";
-
-/// The environment variable that names a client certificate for commands.
-const CERTIFICATE_VARIABLE: &str = "CLEW_CLIENT_CERT";
+pub(crate) use self::time_range::*;
 
 fn duration(text: &str) -> Result<Duration, String> {
     match clew_model::time::parse_duration(text).map_err(|error| error.to_string())? {
         Duration::ZERO => Err("use more than 0s".to_owned()),
         duration => Ok(duration),
     }
+}
+
+/// The parser of `--limit` and similar options.
+fn limit(text: &str) -> Result<u64, ParamError> {
+    parse_integer("limit", text, 1..)
 }

@@ -1,74 +1,45 @@
 //! What the commands share that compare a window with a baseline.
 
+use clew_api::params::TimeRangeParams;
+use clew_api::{ApiQuery, ComparisonQuery, to_parameters};
+use clew_client::port::RequiredPort;
+use clew_runtime::Clock;
 use reqwest::Method;
-use serde_json::Value;
 
-use crate::cli::{ApiArgs, ComparisonArgs};
-use crate::http_client;
+use crate::api_client::ApiClient;
+use crate::cli::{ComparisonArgs, absolute_range, parse_time};
+use crate::query::QueryCommandError;
+use crate::terminal::format_pretty_json;
 
-/// Maximum size of a response, in bytes.
-const RESPONSE_BYTES_MAX: usize = 32 << 20;
+/// The window and the baseline.
+pub(crate) fn resolve_periods(args: &ComparisonArgs) -> Result<ComparisonQuery, QueryCommandError> {
+    let now = Clock::system().now_unix();
+    let range = args.range.resolve(now, QueryCommandError::Failed)?.to_request();
+    let baseline = TimeRangeParams {
+        start: parse_time("baseline_start", args.baseline_start.as_deref())?,
+        end: parse_time("baseline_end", args.baseline_end.as_deref())?,
+        since: None,
+    };
+    let baseline = absolute_range(baseline.bounds(now));
+    Ok(ComparisonQuery { range, baseline_start: baseline.start, baseline_end: baseline.end })
+}
 
-/// Requests `path`, and returns the server's JSON or the text that `format` makes of it. `format`
-/// returns `None` if the response does not have the expected fields.
-///
-/// # Errors
-/// A message for users.
-pub(crate) async fn fetch_report(
+/// Returns all of the server's JSON, or the text that `format` makes of it.
+pub(crate) async fn fetch_report<Q: ApiQuery>(
     args: &ComparisonArgs,
-    path: &str,
-    own_parameters: &[(&str, Option<&str>)],
-    format: impl FnOnce(&Value) -> Option<String>,
-) -> Result<String, String> {
-    let ApiArgs { url: addr, caller } = &args.api;
-    let shared = [
-        ("service", args.service.as_deref()),
-        ("since", args.since.as_deref()),
-        ("start", args.start.as_deref()),
-        ("end", args.end.as_deref()),
-        ("baseline_start", args.baseline_start.as_deref()),
-        ("baseline_end", args.baseline_end.as_deref()),
-    ];
-    let given = shared.iter().chain(own_parameters);
-    let given: Vec<_> = given.filter_map(|(name, value)| Some((*name, (*value)?))).collect();
-    let url = http_client::join_path(&http_client::url("--url", addr)?, path, &given);
-    let response = http_client::send_request(Method::GET, url, caller, RESPONSE_BYTES_MAX).await;
-    let response = response.map_err(|error| format!("{addr}: {error}"))?;
-    match response.status {
-        200 => {}
-        404 => return Err(format!("{addr}: this server has no {path}; it needs a newer version")),
-        _ => return Err(format!("{addr}: {}", response.describe_error(caller))),
+    query: &Q,
+    format: impl FnOnce(&Q::Response) -> String,
+) -> Result<String, QueryCommandError> {
+    let (path, parameters) = (Q::PATH, to_parameters(query));
+    let client = ApiClient::new(&args.api)?;
+    let response = client.send(client.request(Method::GET, path, &parameters)).await?;
+    if response.status == 404 {
+        let advice = RequiredPort::API.advice();
+        let message = format!("this server has no {path}; it needs a newer version, or {advice}");
+        return Err(client.with_address(&message).into());
     }
-    let unexpected = || format!("{addr}: unexpected response; is this a Clew server?");
-    let parsed: Value = serde_json::from_slice(&response.body).map_err(|_| unexpected())?;
-    if args.json {
-        return Ok(format!("{parsed:#}\n"));
-    }
-    format(&parsed).ok_or_else(unexpected)
-}
-
-/// A string field of the response, or an empty string.
-pub(crate) fn string_field<'a>(value: &'a Value, name: &str) -> &'a str {
-    value.get(name).and_then(Value::as_str).unwrap_or_default()
-}
-
-/// Text from spans, without characters that a terminal would obey.
-pub(crate) fn strip_control(text: &str) -> String {
-    let is_bidi_control = |c| matches!(c, '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    text.replace(|c: char| c.is_control() || is_bidi_control(c), "\u{fffd}")
-}
-
-/// The address of a page of the web UI, for the caller's tenant.
-pub(crate) fn ui_link(api: &ApiArgs, page: &str, parameters: &[(&str, &str)]) -> String {
-    let Ok(mut url) = reqwest::Url::parse(&api.url) else { return String::new() };
-    // Links are shared, so they have no credentials. This only fails if there is no host.
-    let _ = (url.set_username(""), url.set_password(None));
-    let tenant = api.caller.tenant.as_deref().map(|tenant| ("tenant", tenant));
-    let all: Vec<_> = parameters.iter().copied().chain(tenant).collect();
-    url.set_query(None);
-    let mut url = http_client::join_path(&url, "/", &all);
-    let query = url.query().map(|query| format!("?{query}")).unwrap_or_default();
-    url.set_query(None);
-    url.set_fragment(Some(&format!("/{page}{query}")));
-    url.into()
+    Ok(match args.json {
+        true => format_pretty_json(&client.decode(&response)?),
+        false => format(&client.decode(&response)?),
+    })
 }

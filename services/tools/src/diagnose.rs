@@ -1,9 +1,18 @@
 //! `clew diagnose`: requests a diagnosis of slow or failing requests, and formats it as text.
 
-use serde_json::Value;
+use clew_api::changes::Release;
+use clew_api::diagnose::{
+    AttributeOwner, CauseImpact, CauseKind, CauseReport, CauseUnit, DiagnoseQuery,
+    DiagnoseResponse, DistinctiveValue, FigureSeries, RequestChange, RequestMetric, Symptom,
+};
+use clew_api::params::TimeRangeParams;
+use clew_api::{parse_variant, to_parameters, variant_name};
 
+use crate::api_client::ui_link;
 use crate::cli::DiagnoseArgs;
-use crate::comparison::{self, string_field, strip_control};
+use crate::comparison::{fetch_report, resolve_periods};
+use crate::query::QueryCommandError;
+use crate::terminal::escape;
 
 /// Attribute values that are printed.
 const ONLY_MAX: usize = 3;
@@ -17,60 +26,59 @@ const BARS: [char; 8] = ['▁', '▂', '▃', '▄', '▅', '▆', '▇', '█']
 type LinkBuilder<'a> = &'a dyn Fn(&str, &[(&str, &str)]) -> String;
 
 /// Returns the diagnosis as text, or as the server's JSON.
-pub async fn run(diagnose: DiagnoseArgs) -> Result<String, String> {
-    let DiagnoseArgs { query, about, comparison: args } = &diagnose;
-    let parameters = [("q", query.as_deref()), ("about", about.as_deref())];
-    let link =
-        |page: &str, parameters: &[(&str, &str)]| comparison::ui_link(&args.api, page, parameters);
-    let format = |response: &Value| {
-        let scope = parameters.into_iter().chain([
-            ("service", args.service.as_deref()),
-            ("baseline_start", args.baseline_start.as_deref()),
-            ("baseline_end", args.baseline_end.as_deref()),
-        ]);
-        let scope = Vec::from_iter(scope.filter_map(|(name, value)| Some((name, value?))));
-        format_diagnosis(response, &scope, &link)
+pub async fn run(diagnose: DiagnoseArgs) -> Result<String, QueryCommandError> {
+    let DiagnoseArgs { query, about, comparison: args } = diagnose;
+    let query = DiagnoseQuery {
+        comparison: resolve_periods(&args)?,
+        service: args.service.clone(),
+        q: query,
+        about: about.as_deref().and_then(parse_variant),
+        quantile: None,
     };
-    comparison::fetch_report(args, "/api/diagnose", &parameters, format).await
+    let mut scope = query.clone();
+    scope.comparison.range = TimeRangeParams::default();
+    let scope = to_parameters(&scope);
+    let scope = Vec::from_iter(scope.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let link = |page: &str, parameters: &[(&str, &str)]| ui_link(&args.api, page, parameters);
+    fetch_report(&args, &query, |response| format_diagnosis(response, &scope, &link)).await
 }
 
 /// `scope` has the parameters of the request, apart from its time range.
 fn format_diagnosis(
-    response: &Value,
+    response: &DiagnoseResponse,
     scope: &[(&str, &str)],
     link: LinkBuilder<'_>,
-) -> Option<String> {
-    let (changed, causes) = (response.get("changed")?, response.get("causes")?.as_array()?);
-    let mut lines = vec![headline(response.get("verdict")?.as_str()?, causes)];
+) -> String {
+    let DiagnoseResponse { start, end, changed, causes, verdict, .. } = response;
+    let RequestChange { since, until, requests, .. } = changed;
+    let mut lines = vec![headline(verdict, causes)];
     // Older servers do not return the window.
-    let end = |name, fallback| response[name].as_str().unwrap_or(string_field(changed, fallback));
-    let range = [("from", end("start", "since")), ("to", end("end", "until"))];
+    let (start, end) = if start.is_empty() { (since, until) } else { (start, end) };
+    let range = [("from", start.as_str()), ("to", end.as_str())];
     for (number, cause) in (1..).zip(causes) {
-        let (service, kind) = (string_field(cause, "service"), string_field(cause, "kind"));
+        let (service, kind) = (&cause.service, cause.kind);
         lines.extend([String::new(), format!("{number}. {service}: {}", kind_label(kind))]);
         let rows = cause_rows(cause).into_iter().chain(link_rows(cause, &range, link));
         let rows = rows.filter(|(_, text)| !text.is_empty());
         lines.extend(rows.map(|(label, text)| format!("   {label:<10}{text}")));
     }
-    let requests = changed["requests"].as_u64().unwrap_or(0);
-    if causes.is_empty() && requests > 0 {
-        let (since, until) = (string_field(changed, "since"), string_field(changed, "until"));
+    if causes.is_empty() && *requests > 0 {
         lines.extend([String::new(), format!("{requests} requests from {since} to {until}")]);
     }
-    if !causes.is_empty() || requests > 0 {
+    if !causes.is_empty() || *requests > 0 {
         let page = link("diagnose", &[scope, &range].concat());
         lines.extend([String::new(), format!("In the browser: {page}")]);
     }
-    if let Some(message) = response["message"].as_str() {
+    if let Some(message) = response.partial.missing() {
         lines.extend([String::new(), format!("PARTIAL: {message}")]);
     }
-    Some(lines.iter().map(|line| strip_control(line) + "\n").collect())
+    lines.iter().map(|line| escape(line) + "\n").collect()
 }
 
 /// The verdict as a sentence. A name at its beginning keeps its case.
-fn headline(verdict: &str, causes: &[Value]) -> String {
-    let fields = ["service", "caller", "operation"];
-    let mut names = causes.iter().flat_map(|cause| fields.map(|field| string_field(cause, field)));
+fn headline(verdict: &str, causes: &[CauseReport]) -> String {
+    let mut names =
+        causes.iter().flat_map(|cause| [&*cause.service, &*cause.caller, &*cause.operation]);
     let starts_with = |name: &str| {
         verdict.strip_prefix(name).is_some_and(|rest| rest.starts_with([' ', ',', '\'']))
     };
@@ -82,28 +90,27 @@ fn headline(verdict: &str, causes: &[Value]) -> String {
     format!("{}{}.", first.unwrap_or_default(), characters.as_str())
 }
 
-fn kind_label(kind: &str) -> &str {
+fn kind_label(kind: CauseKind) -> &'static str {
     match kind {
-        "own_time" => "slow itself",
-        "call" => "slow to reach",
-        "more_calls" => "called more often",
-        "mix" => "more expensive requests",
-        "error" => "fails",
-        "queue" => "messages wait",
-        "wait" => "waits before calls",
-        "traffic" => "fewer requests",
-        other => other,
+        CauseKind::OwnTime => "slow itself",
+        CauseKind::Call => "slow to reach",
+        CauseKind::MoreCalls => "called more often",
+        CauseKind::Mix => "more expensive requests",
+        CauseKind::Error => "fails",
+        CauseKind::Queue => "messages wait",
+        CauseKind::Wait => "waits before calls",
+        CauseKind::Traffic => "fewer requests",
     }
 }
 
-fn format_value(value: f64, unit: &str) -> String {
+fn format_value(value: f64, unit: CauseUnit) -> String {
     match unit {
-        "rate" if value >= 0.1 || value == 0.0 => format!("{:.0} %", value * 100.0),
-        "rate" => format!("{:.1} %", value * 100.0),
-        "ms" if value >= 10_000.0 => format!("{:.0} s", value / 1000.0),
-        "ms" if value >= 1_000.0 => format!("{:.2} s", value / 1000.0),
-        "ms" if value >= 10.0 => format!("{value:.0} ms"),
-        "ms" => format!("{value:.1} ms"),
+        CauseUnit::Rate if value >= 0.1 || value == 0.0 => format!("{:.0} %", value * 100.0),
+        CauseUnit::Rate => format!("{:.1} %", value * 100.0),
+        CauseUnit::Ms if value >= 10_000.0 => format!("{:.0} s", value / 1000.0),
+        CauseUnit::Ms if value >= 1_000.0 => format!("{:.2} s", value / 1000.0),
+        CauseUnit::Ms if value >= 10.0 => format!("{value:.0} ms"),
+        CauseUnit::Ms => format!("{value:.1} ms"),
         _ => format!("{:.0}", value.round()),
     }
 }
@@ -115,160 +122,169 @@ fn join_parts(parts: &[(&str, &str)], separator: &str) -> String {
 }
 
 /// The labelled lines about a cause. Those without text are not shown.
-fn cause_rows(cause: &Value) -> Vec<(&'static str, String)> {
-    let field = |name| string_field(cause, name);
+fn cause_rows(cause: &CauseReport) -> Vec<(&'static str, String)> {
+    let [queue, callee, slow_span, exception, message, status] = [
+        &cause.queue,
+        &cause.callee,
+        &cause.slow_span,
+        &cause.exception,
+        &cause.message,
+        &cause.status,
+    ]
+    .map(|text| text.as_deref().unwrap_or_default());
     let place = [
-        ("", field("operation")),
-        ("queue ", field("queue")),
-        ("from ", field("caller")),
-        ("before calls to ", field("callee")),
-        ("in span ", field("slow_span")),
+        ("", &*cause.operation),
+        ("queue ", queue),
+        ("from ", &*cause.caller),
+        ("before calls to ", callee),
+        ("in span ", slow_span),
     ];
-    let failure = [("", field("exception")), ("", field("message"))];
-    let status = if field("status") == field("message") { "" } else { field("status") };
-    let release = &cause["release"];
-    let versions = ["previous_version", "version"].map(|name| ("", string_field(release, name)));
-    let versions = join_parts(&versions, " -> ");
-    let release = [
-        ("", string_field(release, "service")),
-        ("", &*versions),
-        ("at ", string_field(release, "since")),
-    ];
+    let status = if status == message { "" } else { status };
     let mut rows = vec![
         ("where", join_parts(&place, ", ")),
-        ("change", field("change").to_owned()),
-        ("since", field("since").to_owned()),
+        ("change", cause.change.clone()),
+        ("since", cause.since.clone()),
         ("share", format_share(cause).unwrap_or_default()),
-        ("affects", format_affected(&cause["affected"]).unwrap_or_default()),
-        ("", format_chart(&cause["series"]).unwrap_or_default()),
-        ("exception", join_parts(&failure, ": ")),
+        ("affects", cause.affected.as_ref().map(format_affected).unwrap_or_default()),
+        ("", cause.series.as_ref().and_then(format_chart).unwrap_or_default()),
+        ("exception", join_parts(&[("", exception), ("", message)], ": ")),
         ("status", status.to_owned()),
-        ("release", join_parts(&release, " ")),
+        ("release", cause.release.as_ref().map(format_release).unwrap_or_default()),
     ];
-    let only = cause["only"].as_array().into_iter().flatten().take(ONLY_MAX);
-    let second = if cause["combination"] == true { "and" } else { "" };
+    let only = cause.only.iter().take(ONLY_MAX);
+    let second = if cause.combination { "and" } else { "" };
     rows.extend(["mostly", second, ""].into_iter().zip(only.map(format_attribute)));
-    rows.push(("query", field("query").to_owned()));
+    rows.push(("query", cause.query.clone()));
     rows
 }
 
-fn format_share(cause: &Value) -> Option<String> {
-    let share = cause["exclusive_share"].as_f64().or(cause["share"].as_f64())?;
-    let whole = match (string_field(cause, "kind"), string_field(cause, "about")) {
+fn format_release(release: &Release) -> String {
+    let versions = join_parts(&[("", &release.previous_version), ("", &release.version)], " -> ");
+    join_parts(&[("", &release.service), ("", &versions), ("at ", &release.since)], " ")
+}
+
+fn format_share(cause: &CauseReport) -> Option<String> {
+    let share = cause.exclusive_share.unwrap_or(cause.share);
+    let whole = match (cause.kind, cause.about) {
         // Requests do not wait for queues.
-        ("queue", _) => return None,
-        ("error", _) => "new failures",
-        (_, "traffic") => "missing requests",
+        (CauseKind::Queue, _) => return None,
+        (CauseKind::Error, _) => "new failures",
+        (_, Some(Symptom::Traffic)) => "missing requests",
         _ => "added time",
     };
-    let ms = cause["exclusive_ms_per_request"].as_f64().filter(|ms| *ms > 0.0);
-    let each = ms.map(|ms| format!(", {} per request", format_value(ms, "ms")));
+    let ms = cause.exclusive_ms_per_request.filter(|ms| *ms > 0.0);
+    let each = ms.map(|ms| format!(", {} per request", format_value(ms, CauseUnit::Ms)));
     Some(format!("{:.0} % of the {whole}{}", share * 100.0, each.unwrap_or_default()))
 }
 
-fn format_affected(affected: &Value) -> Option<String> {
-    let field = |name| string_field(affected, name);
-    let value = |name: &str| Some(format_value(affected[name].as_f64()?, field("unit")));
-    let (figure, counted) = match field("figure") {
-        "error_rate" => ("failures", "requests"),
-        "per_minute" => ("requests a minute", "requests"),
-        "lag" => ("lag", "messages"),
-        other => (other, "requests"),
+fn format_affected(affected: &CauseImpact) -> String {
+    let figure = match affected.figure {
+        RequestMetric::ErrorRate => "failures".to_owned(),
+        RequestMetric::PerMinute => "requests a minute".to_owned(),
+        other => variant_name(other),
     };
-    let name = join_parts(&[("", field("service")), ("", field("operation"))], " ");
-    let (from, to, count) = (value("from")?, value("to")?, affected["requests"].as_u64()?);
-    Some(format!("{name}: {figure} {from} -> {to} ({count} {counted})"))
+    let counted = if affected.figure == RequestMetric::Lag { "messages" } else { "requests" };
+    let name = join_parts(&[("", &affected.service), ("", &affected.operation)], " ");
+    let [from, to] = [affected.from, affected.to].map(|value| format_value(value, affected.unit));
+    format!("{name}: {figure} {from} -> {to} ({} {counted})", affected.requests)
 }
 
 /// The last values of a series as bars.
-fn format_chart(series: &Value) -> Option<String> {
-    let values = series["values"].as_array().filter(|values| values.len() > 1)?;
+fn format_chart(series: &FigureSeries) -> Option<String> {
+    let values = Some(&series.values).filter(|values| values.len() > 1)?;
     let values = &values[values.len().saturating_sub(CHART_WIDTH)..];
-    let highest = values.iter().filter_map(Value::as_f64).fold(f64::MIN_POSITIVE, f64::max);
+    let highest = values.iter().flatten().copied().fold(f64::MIN_POSITIVE, f64::max);
     let bar = |value: f64| {
         let reached =
             (1..).zip(&BARS[1..]).filter(|(at, _)| value / highest * 8.0 >= f64::from(*at));
         reached.last().map_or(BARS[0], |(_, bar)| *bar)
     };
-    let bars: String = values.iter().map(|value| value.as_f64().map_or(' ', bar)).collect();
-    let minutes = series["step_seconds"].as_u64()?.saturating_mul(values.len() as u64) / 60;
+    let bars: String = values.iter().map(|value| value.map_or(' ', bar)).collect();
+    let minutes = series.step_seconds.saturating_mul(values.len() as u64) / 60;
     Some(format!("{bars} ({minutes} min)"))
 }
 
-fn format_attribute(only: &Value) -> String {
-    let field = |name| string_field(only, name);
-    let owner = match field("on") {
-        "request" => " on the root span".to_owned(),
-        "trace" => format!(" in {}", field("service")),
-        _ => String::new(),
+fn format_attribute(only: &DistinctiveValue) -> String {
+    let owner = match only.on {
+        AttributeOwner::Request => " on the root span".to_owned(),
+        AttributeOwner::Trace => format!(" in {}", only.service),
+        AttributeOwner::Span => String::new(),
     };
-    let strength = match (only["from_share"].as_f64(), only["to_share"].as_f64()) {
+    let strength = match (only.from_share, only.to_share) {
         (Some(from), Some(to)) => {
-            format!("{} -> {} of requests", format_value(from, "rate"), format_value(to, "rate"))
+            format!(
+                "{} -> {} of requests",
+                format_value(from, CauseUnit::Rate),
+                format_value(to, CauseUnit::Rate)
+            )
         }
-        _ => format!(
-            "{:.0} points more often than usual",
-            only["lift"].as_f64().unwrap_or(0.0) * 100.0
-        ),
+        _ => format!("{:.0} points more often than usual", only.lift * 100.0),
     };
-    format!("{} = {}{owner} ({strength})", field("attribute"), field("value"))
+    format!("{} = {}{owner} ({strength})", only.attribute, only.value)
 }
 
 /// Links to two traces to compare.
 fn link_rows(
-    cause: &Value,
+    cause: &CauseReport,
     range: &[(&str, &str)],
     link: LinkBuilder<'_>,
 ) -> Vec<(&'static str, String)> {
-    let bad = match string_field(cause, "kind") {
-        "error" => "failed",
-        "traffic" => "now",
-        "queue" => "late",
+    let bad = match cause.kind {
+        CauseKind::Error => "failed",
+        CauseKind::Traffic => "now",
+        CauseKind::Queue => "late",
         _ => "slow",
     };
-    let row = |(label, example, traces): (&'static str, &str, &str)| {
-        let example = &cause["examples"][example];
-        let id = example["trace_id"].as_str().or(cause[traces][0].as_str())?;
-        let span = example["span_id"].as_str().map(|span| ("span", span));
+    let sides = [
+        (bad, &cause.examples.bad, &cause.slow_traces),
+        ("normal", &cause.examples.normal, &cause.normal_traces),
+    ];
+    let rows = sides.into_iter().filter_map(|(label, example, traces)| {
+        let id = example.as_ref().map(|example| &example.trace_id).or(traces.first())?;
+        let span = example.as_ref().map(|example| ("span", example.span_id.as_str()));
         let parameters = Vec::from_iter(span.into_iter().chain(range.iter().copied()));
         Some((label, link(&format!("trace/{id}"), &parameters)))
-    };
-    let rows = [(bad, "bad", "slow_traces"), ("normal", "normal", "normal_traces")];
-    rows.into_iter().filter_map(row).collect()
+    });
+    rows.collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
-    fn format(response: &Value) -> Option<String> {
+    fn format(response: Value) -> String {
         let link = |page: &str, parameters: &[(&str, &str)]| {
             let pairs = parameters.iter().map(|(name, value)| format!("{name}={value}"));
             format!("#/{page}?{}", Vec::from_iter(pairs).join("&"))
         };
-        format_diagnosis(response, &[("service", "web")], &link)
+        format_diagnosis(&serde_json::from_value(response).unwrap(), &[("service", "web")], &link)
     }
 
     #[test]
     fn every_cause_is_shown_with_its_evidence_and_links() {
         let response = json!({
-            "start": "S", "end": "E", "changed": { "requests": 12345 },
+            "start": "S", "end": "E", "explained": 1.0,
+            "changed": { "about": "latency", "since": "", "until": "", "quantile": 0.9, "requests": 7 },
             "causes": [{
                 "service": "cart", "kind": "own_time", "operation": "GetCart", "since": "T",
                 "share": 0.9, "exclusive_share": 0.84, "exclusive_ms_per_request": 92.1,
-                "change": "12 ms -> 104 ms",
+                "change": "12 ms -> 104 ms", "caller": "", "slow_traces": [],
                 "affected": {
                     "service": "web", "operation": "GET /cart", "figure": "p50", "unit": "ms",
                     "from": 41.0, "to": 1800.0, "requests": 70
                 },
-                "series": { "step_seconds": 60, "values": [41.0, null, 900.0, 1800.0] },
+                "series": {
+                    "figure": "p50", "unit": "ms", "start": "S", "baseline": 41.0,
+                    "step_seconds": 60, "values": [41.0, null, 900.0, 1800.0]
+                },
                 "only": [{ "attribute": "span.customer", "value": "c7", "lift": 0.95, "on": "request" }],
                 "examples": { "bad": { "trace_id": "a1", "span_id": "5" } },
                 "normal_traces": ["b1"]
             }, {
-                "service": "pay", "kind": "error", "operation": "Charge", "exclusive_share": 1.0,
+                "service": "pay", "kind": "error", "operation": "Charge", "share": 1.0,
+                "caller": "", "change": "", "only": [], "slow_traces": [], "normal_traces": [],
                 "exception": "Declined", "message": "no\u{1b}[2J\nfunds"
             }],
             "verdict": "cart itself got slower; pay fails in Charge"
@@ -290,23 +306,23 @@ cart itself got slower; pay fails in Charge.
 2. pay: fails
    where     Charge
    share     100 % of the new failures
-   exception Declined: no\u{fffd}[2J\u{fffd}funds
+   exception Declined: no\\u{1b}[2J\\nfunds
 
 In the browser: #/diagnose?service=web&from=S&to=E
 ";
-        assert_eq!(format(&response).unwrap(), expected);
+        assert_eq!(format(response), expected);
     }
 
     #[test]
     fn a_diagnosis_without_requests_shows_only_the_verdict() {
         let response = json!({
-            "changed": { "about": "latency", "from_ms": null, "to_ms": null, "requests": 0 },
+            "explained": 1.0,
+            "changed": { "about": "latency", "since": "", "until": "", "quantile": 0.9, "requests": 0 },
             "causes": [],
             "verdict": "there were no requests in this time",
-            "message": "shard 1: gone"
+            "status": "PARTIAL", "message": "shard 1: gone"
         });
-        let text = format(&response).unwrap();
+        let text = format(response);
         assert_eq!(text, "There were no requests in this time.\n\nPARTIAL: shard 1: gone\n");
-        assert_eq!(format(&json!({})), None);
     }
 }

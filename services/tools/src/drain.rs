@@ -6,8 +6,9 @@ use clew_catalog::{NodeState, RoleSet, ShardPlacement, Topology};
 use clew_model::ErrorKind;
 use clew_net::rpc::Channel;
 use clew_runtime::{Clock, ServiceError};
+use clew_status::fetch_topology;
 
-use crate::metastore::{fetch_topology, set_state, with_retries};
+use crate::metastore::{set_state, with_retries};
 
 /// Number of replicas of a shard.
 pub(crate) const REPLICAS: usize = 3;

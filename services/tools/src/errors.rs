@@ -1,9 +1,13 @@
 //! `clew errors`: requests the groups of failures, and formats them as text.
 
-use serde_json::Value;
+use clew_api::errors::{ErrorGroupSummary, ErrorTrend, ErrorsQuery, ErrorsResponse};
+use clew_api::variant_name;
 
+use crate::api_client::ui_link;
 use crate::cli::{ComparisonArgs, ErrorsArgs};
-use crate::comparison::{self, string_field, strip_control, ui_link};
+use crate::comparison::{fetch_report, resolve_periods};
+use crate::query::QueryCommandError;
+use crate::terminal::escape;
 
 /// Number of versions, and of entry points, that are printed for a group.
 const BREAKDOWN_MAX: usize = 3;
@@ -15,22 +19,24 @@ const SPARKLINE_WIDTH: usize = 32;
 const BARS: [char; 8] = ['·', '▁', '▂', '▃', '▄', '▅', '▆', '▇'];
 
 /// Returns the groups as text, or as the server's JSON.
-pub async fn run(args: ErrorsArgs) -> Result<String, String> {
-    let limit = args.limit.to_string();
-    let parameters = [("q", args.query.as_deref()), ("limit", Some(limit.as_str()))];
-    let format = |response: &Value| format_report(response, &args);
-    comparison::fetch_report(&args.comparison, "/api/errors", &parameters, format).await
+pub async fn run(args: ErrorsArgs) -> Result<String, QueryCommandError> {
+    let query = ErrorsQuery {
+        comparison: resolve_periods(&args.comparison)?,
+        service: args.comparison.service.clone(),
+        q: args.query.clone(),
+        limit: Some(args.limit),
+    };
+    fetch_report(&args.comparison, &query, |response| format_report(response, &args)).await
 }
 
-fn format_report(response: &Value, args: &ErrorsArgs) -> Option<String> {
-    let groups = response.get("groups")?.as_array()?;
-    let groups_total = response.get("groups_total")?.as_u64()?;
-    let (start, end) = (string_field(response, "start"), string_field(response, "end"));
+fn format_report(response: &ErrorsResponse, args: &ErrorsArgs) -> String {
+    let (groups, groups_total) = (&response.groups, response.groups_total as u64);
+    let (start, end) = (response.start.as_str(), response.end.as_str());
     let mut lines = vec![match groups_total {
         0 => format!("No failures from {start} to {end}."),
         _ => format!(
             "{} in {} from {start} to {end}.",
-            format_failures(response, "total"),
+            format_failures(response.total, response.sampled),
             pluralize(groups_total, "group")
         ),
     }];
@@ -48,66 +54,61 @@ fn format_report(response: &Value, args: &ErrorsArgs) -> Option<String> {
             .extend(filters.iter().filter_map(|(name, text)| Some((*name, text.as_deref()?))));
         lines.push(format!("In the UI: {}", ui_link(&args.comparison.api, "errors", &parameters)));
     }
-    if let Some(message) = response.get("message").and_then(Value::as_str) {
+    if let Some(message) = response.partial.missing() {
         lines.extend([String::new(), format!("PARTIAL: {message}")]);
     }
-    Some(lines.iter().map(|line| strip_control(line) + "\n").collect())
+    lines.iter().map(|line| escape(line) + "\n").collect()
 }
 
-fn format_group(group: &Value, args: &ComparisonArgs) -> Vec<String> {
-    let field = |name| string_field(group, name);
-    let trend = match field("trend") {
-        trend @ ("new" | "rising") => trend.to_uppercase(),
-        trend => trend.to_owned(),
+fn format_group(group: &ErrorGroupSummary, args: &ComparisonArgs) -> Vec<String> {
+    let trend = match group.trend {
+        ErrorTrend::New | ErrorTrend::Rising => variant_name(group.trend).to_uppercase(),
+        trend => variant_name(trend),
     };
-    let peer = Some(field("peer")).filter(|peer| !peer.is_empty());
+    let peer = group.peer.as_ref().filter(|peer| !peer.is_empty());
     let peer = peer.map(|peer| format!(" -> {peer}")).unwrap_or_default();
-    let error = match (field("exception_type"), field("message")) {
+    let error = match (group.exception_type.as_str(), group.message.as_str()) {
         ("", "") => "(no exception type or message)".to_owned(),
         (only, "") | ("", only) => only.to_owned(),
         (exception_type, message) => format!("{exception_type}: {message}"),
     };
-    let series: Vec<u64> = items(group, "series").filter_map(Value::as_u64).collect();
     let mut details = vec![
         error,
-        format!("{}  {}", format_sparkline(&series), format_failures(group, "count")),
-        format!("first {}, last {}", field("first_seen"), field("last_seen")),
+        format!(
+            "{}  {}",
+            format_sparkline(&group.series),
+            format_failures(group.count, group.sampled)
+        ),
+        format!("first {}, last {}", group.first_seen, group.last_seen),
     ];
-    let version = |item: &Value| string_field(item, "version").to_owned();
-    let entry =
-        |item: &Value| [string_field(item, "service"), string_field(item, "operation")].join(" ");
-    details.extend(format_breakdown(group, "versions", version).map(|it| format!("version {it}")));
-    details
-        .extend(format_breakdown(group, "entry_points", entry).map(|it| format!("through {it}")));
-    details.extend(items(group, "examples").next().map(|example| {
-        let page = format!("trace/{}", string_field(example, "trace_id"));
-        ui_link(&args.api, &page, &[("span", string_field(example, "span_id"))])
+    let versions = group.versions.iter().map(|it| format!("{} ({})", it.version, it.count));
+    let entries = group
+        .entry_points
+        .iter()
+        .map(|it| format!("{} {} ({})", it.service, it.operation, it.count));
+    details.extend(format_breakdown("version", versions.collect()));
+    details.extend(format_breakdown("through", entries.collect()));
+    details.extend(group.examples.first().map(|example| {
+        ui_link(&args.api, &format!("trace/{}", example.trace_id), &[("span", &example.span_id)])
     }));
-    let title = format!("{trend:<8} {}  {}{peer}", field("service"), field("operation"));
+    let title = format!("{trend:<8} {}  {}{peer}", group.service, group.operation);
     std::iter::once(title).chain(details.iter().map(|line| format!("{:8} {line}", ""))).collect()
-}
-
-fn items<'a>(value: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
-    value.get(name).and_then(Value::as_array).into_iter().flatten()
 }
 
 fn pluralize(count: u64, noun: &str) -> String {
     format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
 }
 
-/// The count in a field, with `~` if it is an estimate.
-fn format_failures(value: &Value, name: &str) -> String {
-    let sign = if value["sampled"] == true { "~" } else { "" };
-    format!("{sign}{}", pluralize(value[name].as_u64().unwrap_or(0), "failure"))
+/// The count, with `~` if it is an estimate.
+fn format_failures(count: u64, is_sampled: bool) -> String {
+    format!("{}{}", if is_sampled { "~" } else { "" }, pluralize(count, "failure"))
 }
 
-fn format_breakdown(group: &Value, name: &str, label: impl Fn(&Value) -> String) -> Option<String> {
-    let mut parts: Vec<String> =
-        items(group, name).map(|item| format!("{} ({})", label(item), item["count"])).collect();
+fn format_breakdown(label: &str, mut parts: Vec<String>) -> Option<String> {
     if parts.len() > BREAKDOWN_MAX {
         parts.splice(BREAKDOWN_MAX.., ["…".to_owned()]);
     }
-    (!parts.is_empty()).then(|| parts.join(", "))
+    (!parts.is_empty()).then(|| format!("{label} {}", parts.join(", ")))
 }
 
 fn format_sparkline(series: &[u64]) -> String {

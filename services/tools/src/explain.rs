@@ -1,134 +1,89 @@
 //! `clew explain`: runs a query on a server and shows its plan.
 
-use clew_traceql::ast::QueryBody;
-use reqwest::{Method, Url};
-use serde_json::Value;
+use clew_api::metrics::MetricsRangeResponse;
+use clew_api::search::SearchResponse;
+use clew_api::stats::{ExplainedQuery, ExplainedStep};
+use clew_runtime::Clock;
+use reqwest::Method;
 
-use crate::cli::{ApiArgs, ExplainArgs};
-use crate::http_client;
+use crate::api_client::ApiClient;
+use crate::cli::ExplainArgs;
+use crate::query::{QueryCommandError, is_metrics_query};
+use crate::terminal::escape_lines;
 
-/// Maximum size of a response, in bytes.
-const RESPONSE_BYTES_MAX: usize = 64 << 20;
+/// The title of a column in the table of steps, and its values.
+type StepColumn = (&'static str, fn(&ExplainedStep) -> u64);
 
-/// The columns of the table of steps: title, and field in the response.
-const COLUMNS: [(&str, &str); 9] = [
-    ("places", "places"),
-    ("candidates", "candidates"),
-    ("kept", "kept"),
-    ("traces", "inspectedTraces"),
-    ("spans", "inspectedSpans"),
-    ("bytes", "inspectedBytes"),
-    ("reads", "reads"),
-    ("read bytes", "readBytes"),
-    ("micros", "micros"),
+const COLUMNS: [StepColumn; 9] = [
+    ("places", |step| step.places),
+    ("candidates", |step| step.candidates),
+    ("kept", |step| step.kept),
+    ("traces", |step| step.inspected_traces),
+    ("spans", |step| step.inspected_spans),
+    ("bytes", |step| step.inspected_bytes),
+    ("reads", |step| step.reads),
+    ("read bytes", |step| step.read_bytes),
+    ("micros", |step| step.micros),
 ];
 
 /// Returns the plan and the steps as text.
-pub async fn run(explain: ExplainArgs) -> Result<String, String> {
-    let url = request_url(&explain)?;
-    let ApiArgs { url: addr, caller } = &explain.api;
-    let response = http_client::send_request(Method::GET, url, caller, RESPONSE_BYTES_MAX).await;
-    let response = response.map_err(|error| format!("{addr}: {error}"))?;
-    if response.status != 200 {
-        return Err(format!("{addr}: {}", response.describe_error(caller)));
-    }
-    let response: Value =
-        serde_json::from_slice(&response.body).map_err(|error| error.to_string())?;
-    format_explanation(&response).ok_or_else(|| "this server cannot explain queries".to_owned())
-}
-
-fn request_url(explain: &ExplainArgs) -> Result<Url, String> {
-    let limit = explain.limit.to_string();
-    let mut parameters = vec![("explain", "true"), ("q", &*explain.query)];
-    parameters.extend(explain.since.as_deref().map(|since| ("since", since)));
-    // The server says what is wrong with a query.
-    let parsed = clew_traceql::parse(&explain.query);
-    let path = if parsed.is_ok_and(|query| matches!(query.body, QueryBody::Metrics(_))) {
-        "/api/metrics/query_range"
+pub async fn run(args: ExplainArgs) -> Result<String, QueryCommandError> {
+    let range = args.range.resolve(Clock::system().now_unix(), QueryCommandError::Failed)?;
+    let client = ApiClient::new(&args.api)?;
+    let mut parameters =
+        vec![("explain".to_owned(), "true".to_owned()), ("q".to_owned(), args.query.clone())];
+    let (explanation, found, partial) = if is_metrics_query(&args.query) == Some(true) {
+        parameters.extend(range.parameters());
+        let request = client.request(Method::GET, "/api/metrics/query_range", &parameters);
+        let MetricsRangeResponse { explain, series, partial, .. } = client.fetch(request).await?;
+        (explain, format!("{} series", series.len()), partial)
     } else {
-        parameters.extend([("spss", "0"), ("limit", &*limit)]);
-        "/api/search"
+        parameters.extend(range.closed()?.parameters());
+        parameters.push(("limit".to_owned(), args.limit.to_string()));
+        let request = client.request(Method::GET, "/api/search", &parameters);
+        let SearchResponse { explain, traces, partial, .. } = client.fetch(request).await?;
+        (explain, format!("{} traces", traces.len()), partial)
     };
-    Ok(http_client::join_path(&http_client::url("--url", &explain.api.url)?, path, &parameters))
+    let explanation = explanation.ok_or_else(|| "this server cannot explain queries".to_owned())?;
+    let mut text = format!("{}\n\n{found}\n", format_explanation(&explanation));
+    text.extend(partial.missing().map(|missing| format!("PARTIAL: {missing}\n")));
+    Ok(escape_lines(&text) + "\n")
 }
 
-/// Formats the explanation in a response, if it has one.
-fn format_explanation(response: &Value) -> Option<String> {
-    let explanation = response.get("explain")?;
-    let mut out = format!("{}\n\n", explanation.get("query")?.as_str()?);
-    for line in explanation.get("plan")?.as_array()? {
-        out.push_str(&format!("- {}\n", line.as_str()?));
-    }
-    let found = ["series", "traces"].into_iter().find_map(|name| {
-        let found = response.get(name)?.as_array()?;
-        Some(format!("{} {name}", found.len()))
-    });
+fn format_explanation(explanation: &ExplainedQuery) -> String {
+    let mut out = format!("{}\n\n", explanation.query);
+    out.extend(explanation.plan.iter().map(|line| format!("- {line}\n")));
     out.push_str(&format!("\n{:<22}", "step"));
-    for (title, _) in COLUMNS {
-        out.push_str(&format!(" {title:>11}"));
+    out.extend(COLUMNS.map(|(title, _)| format!(" {title:>11}")));
+    for step in &explanation.steps {
+        out.push_str(&format!("\n{:<22}", step.step));
+        out.extend(COLUMNS.map(|(_, value)| format!(" {:>11}", value(step))));
     }
-    for step in explanation.get("steps")?.as_array()? {
-        out.push_str(&format!("\n{:<22}", step.get("step")?.as_str()?));
-        for (_, key) in COLUMNS {
-            out.push_str(&format!(" {:>11}", step.get(key)?.as_u64()?));
-        }
-    }
-    out.push_str(&format!("\n\n{}\n", found.as_deref().unwrap_or("0 traces")));
-    if let Some(message) = response.get("message").and_then(Value::as_str) {
-        out.push_str(&format!("PARTIAL: {message}\n"));
-    }
-    Some(out)
+    out
 }
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
-    use crate::cli::CallerArgs;
 
     #[test]
     fn an_explanation_becomes_a_table() {
-        let mut step = json!({ "step": "search blocks" });
-        for (number, (_, key)) in COLUMNS.iter().enumerate() {
-            step[*key] = json!(number);
-        }
-        let response = json!({
-            "traces": [{}],
-            "explain": { "query": "{ }", "plan": ["look"], "steps": [step] }
-        });
-        let text = format_explanation(&response).unwrap();
+        let step = ExplainedStep {
+            step: "search blocks".to_owned(),
+            places: 0,
+            candidates: 1,
+            kept: 2,
+            inspected_traces: 3,
+            inspected_spans: 4,
+            inspected_bytes: 5,
+            reads: 6,
+            read_bytes: 7,
+            micros: 8,
+        };
+        let (query, plan) = ("{ }".to_owned(), vec!["look".to_owned()]);
+        let text = format_explanation(&ExplainedQuery { query, plan, steps: vec![step] });
         assert!(text.starts_with("{ }\n\n- look\n\nstep"), "{text}");
         assert!(text.contains("search blocks                    0           1"), "{text}");
-        assert!(text.ends_with("\n\n1 traces\n"), "{text}");
-        assert_eq!(format_explanation(&json!({ "traces": [] })), None);
-        let response = json!({
-            "series": [{}, {}],
-            "explain": { "query": "{ } | rate()", "plan": [], "steps": [] }
-        });
-        assert!(format_explanation(&response).unwrap().ends_with("\n\n2 series\n"));
-    }
-
-    #[test]
-    fn queries_are_escaped() {
-        let explain = ExplainArgs {
-            query: "{ .a = \"ü\" }".to_owned(),
-            api: ApiArgs { url: "http://h:1/".to_owned(), caller: CallerArgs::default() },
-            limit: 5,
-            since: Some("1h".to_owned()),
-        };
-        assert_eq!(
-            request_url(&explain).unwrap().as_str(),
-            "http://h:1/api/search?explain=true&q=%7B+.a+%3D+%22%C3%BC%22+%7D&since=1h&spss=0&limit=5"
-        );
-        let counts =
-            ExplainArgs { query: "{ } | rate()".to_owned(), since: None, ..explain.clone() };
-        assert_eq!(
-            request_url(&counts).unwrap().as_str(),
-            "http://h:1/api/metrics/query_range?explain=true&q=%7B+%7D+%7C+rate%28%29"
-        );
-        let api = ApiArgs { url: "ftp://h".to_owned(), caller: CallerArgs::default() };
-        let wrong = ExplainArgs { api, ..explain };
-        assert!(request_url(&wrong).is_err());
+        assert!(text.replace(' ', "").ends_with("012345678"), "{text}");
     }
 }

@@ -6,16 +6,19 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clew_client::http::causes;
+use clew_client::port::RequiredPort;
 use clew_export::{ExportFormat, INCOMPLETE_MARKER};
 use clew_runtime::Clock;
 use indicatif::{HumanBytes, ProgressBar, ProgressStyle};
-use reqwest::{Response, Url};
+use reqwest::{Method, Response};
 use serde_json::json;
 use tempfile::NamedTempFile;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::cli::ExportArgs;
-use crate::http_client::{ApiResponse, causes, client, join_path, url, with_credentials};
+use crate::api_client::{ApiClient, describe_error};
+use crate::cli::{CommandRange, ExportArgs};
+use crate::query::QueryCommandError;
 
 /// Maximum length of an error message from the server, in bytes.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
@@ -26,13 +29,15 @@ const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 ///
 /// # Errors
 /// A message for users.
-pub async fn run(args: ExportArgs, out: &mut dyn FnMut(&[u8])) -> Result<(), String> {
+pub async fn run(args: ExportArgs, out: &mut dyn FnMut(&[u8])) -> Result<(), QueryCommandError> {
+    let range =
+        args.range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?.closed()?;
     let path = args.output.as_deref().filter(|path| *path != Path::new("-"));
     let format = choose_format(&args, path)?;
     let Some(path) = path else {
         let is_terminal = io::stdout().is_terminal();
         if is_terminal && !format.is_text() {
-            return Err(format!("{} is not text: use --output FILE", format.as_str()));
+            return Err(format!("{} is not text: use --output FILE", format.as_str()).into());
         }
         // Progress would get between the lines of the output.
         let progress = if is_terminal { ProgressBar::hidden() } else { progress_bar() };
@@ -40,7 +45,8 @@ pub async fn run(args: ExportArgs, out: &mut dyn FnMut(&[u8])) -> Result<(), Str
             out(chunk);
             Ok(())
         };
-        return download(&args, format, &progress, write).await.map(drop);
+        download(&args, range, format, &progress, write).await?;
+        return Ok(());
     };
     let file_error = |error: io::Error| format!("cannot write {}: {error}", path.display());
     // Without handlers, these signals would leave the temporary file behind.
@@ -53,7 +59,7 @@ pub async fn run(args: ExportArgs, out: &mut dyn FnMut(&[u8])) -> Result<(), Str
         biased;
         _ = interrupt.recv() => Err("the export was interrupted".to_owned()),
         _ = terminate.recv() => Err("the export was interrupted".to_owned()),
-        result = download(&args, format, &progress, write) => result,
+        result = download(&args, range, format, &progress, write) => result,
     }?;
     progress.finish_and_clear();
     if file.commit().map_err(file_error)? {
@@ -98,38 +104,37 @@ fn progress_bar() -> ProgressBar {
     bar
 }
 
-fn export_url(args: &ExportArgs, format: ExportFormat) -> Result<Url, String> {
-    let since = args.since.map(|since| format!("{}ns", since.as_nanos()));
-    let now = || Clock::system().now_unix().0.to_string();
-    let end = args.start.as_ref().map(|_| args.end.clone().unwrap_or_else(now));
+fn export_parameters(args: &ExportArgs, format: ExportFormat) -> Vec<(&str, &str)> {
     let mut parameters = vec![("q", args.query.as_str()), ("format", format.as_str())];
-    for (name, value) in [("since", &since), ("start", &args.start), ("end", &end)] {
-        parameters.extend(value.as_deref().map(|value| (name, value)));
-    }
     parameters.extend(args.whole_traces.then_some(("whole_traces", "true")));
     parameters.extend(args.timestamp_unit.as_deref().map(|unit| ("timestamp_unit", unit)));
     parameters.extend(args.bom.then_some(("bom", "true")));
     parameters.extend(args.column_type.iter().map(|rule| ("column_type", rule.as_str())));
-    Ok(join_path(&url("--url", &args.api.url)?, "/api/export", &parameters))
+    parameters
 }
 
 /// Passes the file to `write`, and returns its size.
 async fn download(
     args: &ExportArgs,
+    range: CommandRange,
     format: ExportFormat,
     progress: &ProgressBar,
     mut write: impl FnMut(&[u8]) -> Result<(), String>,
 ) -> Result<u64, String> {
-    let caller = &args.api.caller;
-    let request = with_credentials(client(&caller.login)?.get(export_url(args, format)?), caller);
+    let (client, range) = (ApiClient::new(&args.api)?, range.parameters());
+    let mut parameters = export_parameters(args, format);
+    parameters.extend(range.iter().map(|(name, time)| (name.as_str(), time.as_str())));
+    let request = client.request(Method::GET, "/api/export", &parameters);
     let mut response = request.send().await.map_err(|error| causes(&error))?;
-    if response.status() != 200 {
-        return Err(read_error(response).await.describe_error(caller));
+    RequiredPort::API.check(response.headers()).map_err(|error| client.with_address(&error))?;
+    let status = response.status().as_u16();
+    if status != 200 {
+        return Err(describe_error(status, &read_error(response).await, &args.api.caller));
     }
     // The login page of a proxy also has the status 200.
     let content_type = response.headers().get("content-type").and_then(|value| value.to_str().ok());
     if content_type.is_some_and(|name| name.starts_with("text/html")) {
-        return Err(format!("{} responded with a web page instead of an export", args.api.url));
+        return Err(client.with_address("it responded with a web page instead of an export"));
     }
     let (mut tail, mut bytes) = (Vec::new(), 0);
     loop {
@@ -154,14 +159,14 @@ async fn download(
     }
 }
 
-async fn read_error(mut response: Response) -> ApiResponse {
+async fn read_error(mut response: Response) -> String {
     let mut body = Vec::new();
     while body.len() < MESSAGE_BYTES_MAX
         && let Ok(Some(chunk)) = response.chunk().await
     {
         body.extend_from_slice(&chunk);
     }
-    ApiResponse { status: response.status().as_u16(), body }
+    String::from_utf8_lossy(&body).trim().to_owned()
 }
 
 enum OutputFile {

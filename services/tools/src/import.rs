@@ -1,114 +1,339 @@
-//! Imports files of traces, for `clew import` and for the route `/api/import`: a thread reads a
-//! file, while its spans are sent to a server.
+//! `clew import`: its files, its progress bar and its summary.
 
-pub mod command;
-mod response;
-mod sender;
+use std::fs::File;
+use std::io::{self, IsTerminal as _, Read, Seek as _, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
 
-use std::io::Read;
-use std::ops::ControlFlow;
-
-use clew_import::{FileReport, ImportLimits, ImportSummary, SpanBatch, TimeShift, read_trace_file};
+use clew_api::import::{ImportTotals, ImportedFile, TracePreview};
+use clew_client::import::{
+    BatchSender, PushFailure, PushResponse, PushTransport, RetryLimits, describe_file,
+    describe_totals, find_interval, import_file,
+};
+use clew_client::port::RequiredPort;
+use clew_import::{FileReport, ImportLimits, ImportSummary, ImportedTrace, TimeShift};
 use clew_model::time::format_rfc3339;
 use clew_model::{TimeInterval, UnixNanos};
-use clew_runtime::TaskSpawner;
-use serde_json::{Value, json};
-use tokio::sync::mpsc;
+use clew_runtime::{Clock, TaskSpawner};
+use indicatif::{HumanDuration, ProgressBar, ProgressFinish, ProgressStyle};
+use reqwest::{Client, StatusCode, Url};
+use serde::Serialize;
+use serde_json::json;
 
-pub use self::response::{PushFailure, PushResponse};
-pub use self::sender::{BatchSender, PushTransport, RetryLimits};
+use crate::api_client::{client, describe_error, join_path, ui_link, url, with_credentials};
+use crate::cli::{ApiArgs, CallerArgs, ImportArgs};
+use crate::query::{QueryCommandError, ResultStatus};
+use crate::terminal::{escape, format_json, print_note};
 
-/// Batches that are read ahead.
-const QUEUED_BATCHES: usize = 2;
+const LIMITS: ImportLimits =
+    ImportLimits { record_bytes_max: 256 << 20, decompressed_bytes_max: u64::MAX };
 
-/// Returns the time range of the spans in a file. Reads the whole file, but stops on cancellation.
-pub async fn find_interval(
-    tasks: &TaskSpawner,
-    input: impl Read + Send + 'static,
-    limits: ImportLimits,
-) -> TimeInterval {
-    let (reading, mut batches) = read_batches(tasks, input, limits, TimeShift::default());
-    let covering = async {
-        let mut interval = TimeInterval::default();
-        while let Some(batch) = batches.recv().await {
-            interval = interval.covering(batch.interval());
+const RETRY_LIMITS: RetryLimits =
+    RetryLimits { throttled: Duration::from_secs(3_600), unavailable: Duration::from_secs(120) };
+
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
+
+/// How far a search looks back in the web UI, unless the user says otherwise.
+const DEFAULT_SEARCH_RANGE: Duration = Duration::from_secs(3_600);
+
+/// The time range of a link reaches this many seconds beyond its spans.
+const LINK_MARGIN_SECONDS: u64 = 60;
+
+/// Runs the command.
+///
+/// # Errors
+/// Nothing was imported, or the server did not take some spans.
+pub async fn run(args: ImportArgs, out: &mut dyn Write) -> Result<ResultStatus, QueryCommandError> {
+    let base = args.api.server.parse().map_err(QueryCommandError::Invalid)?;
+    let destination = push_url(&args, &base).map_err(QueryCommandError::Invalid)?;
+    let client = client(&args.api.caller.login).map_err(QueryCommandError::Failed)?;
+    let files = list_files(&args)?;
+    let (clock, tasks) = (Clock::system(), TaskSpawner::new(1));
+    let shift = match args.shift_to_now {
+        true => TimeShift::ending_at(scan_files(&files, &tasks).await, clock.now_unix()),
+        false => TimeShift::default(),
+    };
+    let progress = progress_bar("importing", &files);
+    let caller = args.api.caller.clone();
+    let port = if args.otlp_url.is_some() { RequiredPort::OTLP } else { RequiredPort::API };
+    let transport =
+        HttpTransport { client, port, url: destination, caller, progress: progress.clone() };
+    let mut sender = BatchSender::new(transport, clock.clone(), RETRY_LIMITS);
+    let (mut reports, mut failure, mut is_complete) = (Vec::new(), None, true);
+    for file in &files {
+        let (report, result) = match file.open() {
+            Ok(input) => {
+                import_file(&tasks, progress.wrap_read(input), LIMITS, shift, &mut sender).await
+            }
+            Err(error) => {
+                let mut report = FileReport::default();
+                report.skipped.add("unreadable", 0, error);
+                (report, Ok(()))
+            }
+        };
+        progress.suspend(|| print_problems(&file.name(), &report));
+        is_complete &= report.skipped.is_empty();
+        reports.push(NamedFile { report: describe_file(&report), file: file.name() });
+        if let Err(error) = result {
+            failure = Some(describe_failure(&error, &args, sender.summary()));
+            break;
         }
-        interval
+    }
+    progress.finish_and_clear();
+    let (summary, links) = (sender.summary(), UiLinks(&args.api));
+    let printed = match args.json {
+        true => print_json(summary, shift, reports, &links, out),
+        false => print_summary(summary, shift, &links, clock.now_unix(), out),
     };
-    tokio::join!(reading, covering).1
+    let printed = printed.and_then(|()| out.flush());
+    match (failure, printed) {
+        (Some(message), _) => Err(QueryCommandError::Failed(message)),
+        _ if summary.spans == 0 => Err(QueryCommandError::Failed("nothing was imported".into())),
+        // The exit code has to tell of a loss, even if nobody reads the summary.
+        _ if !is_complete => Ok(ResultStatus::Partial),
+        (None, printed) => Ok(printed.map(|()| ResultStatus::Complete)?),
+    }
 }
 
-/// Imports a file. The report includes the spans that the server rejected. After a failure, the
-/// rest of the file is not read.
-pub async fn import_file<T: PushTransport>(
-    tasks: &TaskSpawner,
-    input: impl Read + Send + 'static,
-    limits: ImportLimits,
-    shift: TimeShift,
-    sender: &mut BatchSender<T>,
-) -> (FileReport, Result<(), PushFailure>) {
-    let (reading, mut batches) = read_batches(tasks, input, limits, shift);
-    let sending = async {
-        let mut result = Ok(());
-        while result.is_ok()
-            && let Some(batch) = batches.recv().await
-        {
-            result = sender.send(batch).await;
+fn push_url(args: &ImportArgs, base: &Url) -> Result<Url, String> {
+    let Some(otlp) = &args.otlp_url else { return Ok(join_path(base, "/api/import", &[])) };
+    let otlp = otlp.trim_end_matches('/').trim_end_matches("/v1/traces");
+    Ok(join_path(&url("--otlp-url", otlp)?, "/v1/traces", &[]))
+}
+
+struct InputFile {
+    path: PathBuf,
+    /// Unknown for a pipe.
+    bytes: Option<u64>,
+    /// The content of a pipe that has to be read twice.
+    copy: Option<File>,
+}
+
+impl InputFile {
+    fn is_standard_input(&self) -> bool {
+        self.path == Path::new("-")
+    }
+
+    fn name(&self) -> String {
+        match self.is_standard_input() {
+            true => "standard input".to_owned(),
+            false => self.path.display().to_string(),
         }
-        batches.close();
-        result
-    };
-    let (mut report, result) = tokio::join!(reading, sending);
-    report.skipped.merge(&sender.take_rejected());
-    (report, result)
+    }
+
+    fn open(&self) -> io::Result<Box<dyn Read + Send>> {
+        Ok(match &self.copy {
+            Some(copy) => {
+                let mut copy = copy.try_clone()?;
+                copy.rewind()?;
+                Box::new(copy)
+            }
+            None if self.is_standard_input() => Box::new(io::stdin()),
+            None => Box::new(File::open(&self.path)?),
+        })
+    }
+
+    fn inspect(&mut self, is_read_twice: bool) -> io::Result<()> {
+        if !self.is_standard_input() {
+            let metadata = self.path.metadata()?;
+            if metadata.is_dir() {
+                return Err(io::Error::other("it is a directory: name the files in it"));
+            }
+            self.bytes = metadata.is_file().then_some(metadata.len());
+        }
+        if is_read_twice && self.bytes.is_none() {
+            let mut copy = tempfile::tempfile()?;
+            self.bytes = Some(io::copy(&mut self.open()?, &mut copy)?);
+            self.copy = Some(copy);
+        }
+        Ok(())
+    }
 }
 
-/// The reading stops when the receiver is closed.
-fn read_batches(
-    tasks: &TaskSpawner,
-    mut input: impl Read + Send + 'static,
-    limits: ImportLimits,
+/// Checks all files first, so that a typing error does not leave an import half done.
+fn list_files(args: &ImportArgs) -> Result<Vec<InputFile>, QueryCommandError> {
+    let mut paths = args.files.clone();
+    if paths.is_empty() {
+        if io::stdin().is_terminal() {
+            return Err(QueryCommandError::Invalid("name the files to import".to_owned()));
+        }
+        paths.push("-".into());
+    }
+    let inspect = |path| {
+        let mut file = InputFile { path, bytes: None, copy: None };
+        match file.inspect(args.shift_to_now) {
+            Ok(()) => Ok(file),
+            Err(error) => Err(QueryCommandError::Failed(format!("{}: {error}", file.name()))),
+        }
+    };
+    paths.into_iter().map(inspect).collect()
+}
+
+/// The time that all files cover. Their problems are reported when they are imported.
+async fn scan_files(files: &[InputFile], tasks: &TaskSpawner) -> TimeInterval {
+    let (progress, mut interval) = (progress_bar("reading", files), TimeInterval::default());
+    for input in files.iter().filter_map(|file| file.open().ok()) {
+        interval = interval.covering(find_interval(tasks, progress.wrap_read(input), LIMITS).await);
+    }
+    interval
+}
+
+/// Draws on standard error, if that is a terminal, until it is dropped.
+fn progress_bar(activity: &'static str, files: &[InputFile]) -> ProgressBar {
+    let (bar, template) = match files.iter().map(|file| file.bytes).sum() {
+        Some(bytes) => (
+            ProgressBar::new(bytes),
+            "{prefix} {bar:30} {bytes}/{total_bytes}, {eta} left {wide_msg}",
+        ),
+        None => (ProgressBar::no_length(), "{spinner} {prefix}: {bytes} in {elapsed} {wide_msg}"),
+    };
+    let style = ProgressStyle::with_template(template);
+    let style = style.unwrap_or_else(|_| ProgressStyle::default_spinner());
+    let bar = bar.with_style(style).with_prefix(activity).with_finish(ProgressFinish::AndClear);
+    if !bar.is_hidden() {
+        bar.enable_steady_tick(PROGRESS_INTERVAL);
+    }
+    bar
+}
+
+struct HttpTransport {
+    client: Client,
+    url: Url,
+    port: RequiredPort,
+    caller: CallerArgs,
+    progress: ProgressBar,
+}
+
+impl PushTransport for HttpTransport {
+    async fn push(&self, body: Vec<u8>) -> Result<PushResponse, PushFailure> {
+        self.progress.set_message("");
+        let request = with_credentials(self.client.post(self.url.clone()), &self.caller);
+        let response = PushResponse::fetch(request, body).await?;
+        self.port.check(&response.headers).map_err(PushFailure::without_response)?;
+        Ok(response)
+    }
+
+    fn announce_retry(&self, failure: &PushFailure, delay: Duration) {
+        let message = format!("waiting {}: {}", HumanDuration(delay), escape(&failure.message));
+        match self.progress.is_hidden() {
+            true => print_note(&message),
+            false => self.progress.set_message(message),
+        }
+    }
+}
+
+fn print_problems(file: &str, report: &FileReport) {
+    for (kind, problems) in [("skipped", &report.skipped), ("warning", &report.warnings)] {
+        for problem in problems.iter() {
+            print_note(&escape(&format!("{file}: {kind}: {problem}")));
+        }
+    }
+}
+
+fn describe_failure(failure: &PushFailure, args: &ImportArgs, summary: &ImportSummary) -> String {
+    let mut message = match failure.status {
+        None => failure.message.clone(),
+        Some(status) => describe_error(status.as_u16(), &failure.message, &args.api.caller),
+    };
+    if failure.status == Some(StatusCode::NOT_FOUND) && args.otlp_url.is_none() {
+        message += "; check that --url is the address of the query API, or use --otlp-url";
+    }
+    if summary.spans > 0 {
+        message += "; the import is incomplete";
+    }
+    escape(&message)
+}
+
+/// Links to the web UI.
+struct UiLinks<'a>(&'a ApiArgs);
+
+impl UiLinks<'_> {
+    fn link_to_trace(&self, trace: &ImportedTrace) -> String {
+        self.link_to(&format!("trace/{}", trace.id), trace.interval)
+    }
+
+    fn link_to(&self, page: &str, interval: TimeInterval) -> String {
+        if !interval.is_known() {
+            return ui_link(self.0, page, &[]);
+        }
+        let from = UnixNanos(interval.start).as_seconds().saturating_sub(LINK_MARGIN_SECONDS);
+        let to = UnixNanos(interval.end).as_seconds() + LINK_MARGIN_SECONDS;
+        ui_link(self.0, page, &[("from", &from.to_string()), ("to", &to.to_string())])
+    }
+}
+
+/// What `--json` prints.
+#[derive(Serialize)]
+struct ImportOutput {
+    #[serde(flatten)]
+    totals: ImportTotals,
+    /// In a JSON value, these replace those of the totals.
+    first_traces: Vec<LinkedTrace>,
+    files: Vec<NamedFile>,
+}
+
+#[derive(Serialize)]
+struct LinkedTrace {
+    #[serde(flatten)]
+    preview: TracePreview,
+    url: String,
+}
+
+#[derive(Serialize)]
+struct NamedFile {
+    #[serde(flatten)]
+    report: ImportedFile,
+    file: String,
+}
+
+fn print_json(
+    summary: &ImportSummary,
     shift: TimeShift,
-) -> (impl Future<Output = FileReport>, mpsc::Receiver<SpanBatch>) {
-    let (queue, batches) = mpsc::channel(QUEUED_BATCHES);
-    let read = move || {
-        read_trace_file(&mut input, limits, shift, &|| queue.is_closed(), &mut |batch| match queue
-            .blocking_send(batch)
-        {
-            Ok(()) => ControlFlow::Continue(()),
-            Err(_) => ControlFlow::Break(()),
-        })
-    };
-    let reading = async move {
-        tasks.compute(read).await.unwrap_or_else(|error| {
-            let mut report = FileReport::default();
-            report.skipped.add("internal", 0, error);
-            report
-        })
-    };
-    (reading, batches)
+    reports: Vec<NamedFile>,
+    links: &UiLinks<'_>,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    let mut totals = describe_totals(summary, shift);
+    let previews = std::mem::take(&mut totals.first_traces).into_iter().zip(&summary.first_traces);
+    let linked =
+        previews.map(|(preview, trace)| LinkedTrace { preview, url: links.link_to_trace(trace) });
+    let output = ImportOutput { totals, first_traces: linked.collect(), files: reports };
+    writeln!(out, "{}", format_json(&json!(output)))
 }
 
-/// The members of a response of `/api/import` that describe the file.
-pub fn report_json(report: &FileReport) -> Value {
-    json!({ "formats": report.formats, "skipped": report.skipped, "warnings": report.warnings })
-}
-
-/// The members of a response of `/api/import` that describe what was stored.
-pub fn summary_json(summary: &ImportSummary, shift: TimeShift) -> Value {
-    let time = |nanos: u64| (nanos > 0).then(|| format_rfc3339(UnixNanos(nanos)));
-    let first_traces = summary.first_traces.iter().map(|trace| {
-        let TimeInterval { start, end } = trace.interval;
-        let id = trace.id.to_string();
-        json!({ "trace_id": id, "name": trace.name, "start": time(start), "end": time(end) })
-    });
-    json!({
-        "spans": summary.spans,
-        "traces": summary.trace_count(),
-        "traces_exact": !summary.has_uncounted_traces,
-        "start": time(summary.interval.start),
-        "end": time(summary.interval.end),
-        "shift_ms": shift.0 / 1_000_000,
-        "first_traces": first_traces.collect::<Vec<_>>(),
-    })
+fn print_summary(
+    summary: &ImportSummary,
+    shift: TimeShift,
+    links: &UiLinks<'_>,
+    now: UnixNanos,
+    out: &mut dyn Write,
+) -> io::Result<()> {
+    if summary.spans == 0 {
+        return Ok(());
+    }
+    let count = |n: u64, noun| format!("{n} {noun}{}", if n == 1 { "" } else { "s" });
+    let (spans, traces) = (count(summary.spans, "span"), summary.trace_count());
+    let more = if summary.has_uncounted_traces { "more than " } else { "" };
+    write!(out, "imported {spans} of {more}{}", count(traces as u64, "trace"))?;
+    if shift.0 != 0 {
+        let distance = HumanDuration(Duration::from_nanos(shift.0.unsigned_abs()));
+        write!(out, ", shifted {} by {distance}", if shift.0 < 0 { "back" } else { "forward" })?;
+    }
+    writeln!(out)?;
+    for trace in &summary.first_traces {
+        writeln!(out, "{}  {}", links.link_to_trace(trace), escape(&trace.name))?;
+    }
+    if traces > summary.first_traces.len() {
+        writeln!(out, "{}  (all traces of that time)", links.link_to("search", summary.interval))?;
+    }
+    let end = UnixNanos(summary.interval.end);
+    if summary.interval.is_known() && now.since(end) > DEFAULT_SEARCH_RANGE {
+        out.flush()?;
+        print_note(&format!(
+            "the spans end at {}, so only searches of that time find them; --shift-to-now imports \
+             spans as recent ones",
+            format_rfc3339(end)
+        ));
+    }
+    Ok(())
 }

@@ -1,14 +1,12 @@
-//! The tools of operators: what the commands of `clew` do, except for `serve`. The status pages of
-//! a server show the same reports as [`cluster`] and [`tenant`].
+//! The tools of operators: what the commands of `clew` do, except for `serve`.
 //!
 //! Errors are messages for the user.
 
-pub mod access_file;
+mod api_client;
 pub mod blocks;
 pub mod catalog;
 pub mod changes;
 pub mod cli;
-mod clocks;
 pub mod cluster;
 mod comparison;
 pub mod delete;
@@ -18,7 +16,6 @@ pub mod errors;
 pub mod explain;
 pub mod export;
 pub mod fsck;
-pub mod http_client;
 pub mod import;
 mod metastore;
 pub mod migrate;
@@ -27,6 +24,6 @@ pub mod query;
 pub mod rollback;
 mod scale;
 pub mod slo;
-mod table;
 pub mod tenant;
+mod terminal;
 pub mod token;

@@ -1,22 +1,22 @@
 //! The command line's connection to the metastore, and the calls that several commands share.
 
-use std::sync::Arc;
+use std::convert::Infallible;
 use std::time::Duration;
 
+use axum::http::{Request, Response};
 use clap::Args;
-use clew_catalog::{CatalogRequest, NodeId, NodeState, SetNodeState, SharedTopology, Topology};
+use clew_catalog::{CatalogRequest, NodeId, NodeState, SetNodeState};
+use clew_client::port::RequiredPort;
 use clew_metastore_client::{MetastoreClient, is_transient};
 use clew_model::ErrorKind;
-use clew_net::rpc::{Channel, Dialer, MESSAGE_BYTES_MAX};
+use clew_net::rpc::{Channel, Dialer};
 use clew_net::tls::{MutualTlsConfig, TlsMetrics};
-use clew_proto::metastore::v1::cluster_service_client::ClusterServiceClient;
-use clew_proto::metastore::v1::{StatusRequest, StatusResponse, WatchRequest};
 use clew_runtime::{Backoff, Clock, MetricsRegistry, ServiceError};
-
-/// The port that nodes use among themselves, unless `rpc_addr` says otherwise.
-const INTERNAL_PORT: u16 = 9095;
-/// How long to wait for the metastore. Sending the whole catalog may take a while.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
+use clew_wiring::is_grpc;
+use futures::FutureExt as _;
+use tonic::Status;
+use tonic::body::Body;
+use tower::ServiceExt as _;
 
 /// How long [`with_retries`] waits for a metastore that is unavailable.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -79,33 +79,33 @@ impl MetastoreArgs {
         let addr = host_and_port(&addr);
         let channel = Dialer::new(&clock, credentials).connect(&addr);
         let channel = channel.map_err(|error| error.to_string())?;
-        Ok(MetastoreConnection { addr, channel })
+        let checked = tower::service_fn(move |request: Request<Body>| {
+            channel.clone().oneshot(request).map(|result| {
+                let response = result.map_err(Status::from_error).and_then(check_port);
+                Ok::<_, Infallible>(response.unwrap_or_else(Status::into_http))
+            })
+        });
+        Ok(MetastoreConnection { addr, channel: Channel::local(checked) })
     }
+}
+
+/// Turns the response of another port into an error that is not retried.
+fn check_port(response: Response<Body>) -> Result<Response<Body>, Status> {
+    let (port, status) = (RequiredPort::INTERNAL, response.status());
+    port.check(response.headers()).map_err(Status::invalid_argument)?;
+    // A proxy answers with a server error while the metastore is away.
+    if !is_grpc(response.headers()) && !status.is_server_error() {
+        let message = format!("the response ({status}) is not gRPC: {}", port.advice());
+        return Err(Status::invalid_argument(message));
+    }
+    Ok(response)
 }
 
 /// The `host:port` in a text that may also be a URL or a host alone.
 fn host_and_port(text: &str) -> String {
     let rest = text.split_once("://").map_or(text, |(_, rest)| rest).trim_end_matches('/');
     let has_port = rest.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
-    if has_port { rest.to_owned() } else { format!("{rest}:{INTERNAL_PORT}") }
-}
-
-/// The state of the cluster as the leader of the metastore sees it.
-pub async fn fetch_status(metastore: Channel) -> Result<StatusResponse, ServiceError> {
-    let mut client =
-        ClusterServiceClient::new(metastore).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    Ok(client.status(StatusRequest {}).await?.into_inner())
-}
-
-pub(crate) async fn fetch_topology(channel: &Channel) -> Result<SharedTopology, ServiceError> {
-    let mut client =
-        ClusterServiceClient::new(channel.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let mut news = client.watch(WatchRequest::default()).await?.into_inner();
-    let unreadable = |what: String| ServiceError::new(ErrorKind::Internal, "topology", what);
-    let ended = || ServiceError::new(ErrorKind::Unavailable, "topology", "no answer");
-    let first = news.message().await?.ok_or_else(ended)?;
-    let topology = Topology::decode(&first.topology);
-    Ok(Arc::new(topology.map_err(|error| unreadable(error.to_string()))?))
+    if has_port { rest.to_owned() } else { format!("{rest}:{}", RequiredPort::INTERNAL.default) }
 }
 
 /// Repeats a call while the metastore is unavailable, for commands that run unattended.
@@ -138,7 +138,7 @@ pub(crate) async fn apply<R: CatalogRequest>(
 
 /// A catalog client with the timeout of operator commands.
 pub(crate) fn catalog(channel: &Channel) -> MetastoreClient {
-    MetastoreClient::new(channel.clone(), Clock::system()).with_timeout(RESPONSE_TIMEOUT)
+    clew_status::report_client(channel, Clock::system())
 }
 
 pub(crate) async fn set_state(

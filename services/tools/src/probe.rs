@@ -57,7 +57,7 @@ impl ProbeSettings {
     /// # Errors
     /// An option is invalid.
     pub fn from_args(options: &cli::ProbeArgs) -> Result<ProbeSettings, String> {
-        let target = ProbeTarget::new(&options.otlp_url, &options.url, &options.caller)?;
+        let target = ProbeTarget::new(&options.otlp_url, options.server.parse()?, &options.caller)?;
         Ok(ProbeSettings { target, timeout: options.timeout })
     }
 }
@@ -275,6 +275,7 @@ async fn render(State(metrics): State<MetricsRegistry>) -> impl IntoResponse {
 /// # Errors
 /// It is not ready, or does not respond.
 pub async fn health(options: cli::HealthArgs) -> Result<String, String> {
-    let url = format!("{}/ready", options.url.trim_end_matches('/'));
-    target::get_ready(&url, &options.login, &Clock::system()).await.map(|()| "ready\n".to_owned())
+    target::get_ready(&options.server.parse()?, &options.login, &Clock::system())
+        .await
+        .map(|()| "ready\n".to_owned())
 }

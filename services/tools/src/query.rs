@@ -5,15 +5,15 @@
 mod client;
 pub mod metrics;
 pub mod search;
-pub(crate) mod text;
+mod text;
 pub mod trace;
 
-use std::io::{self, Write};
+use std::io;
 
+use clew_api::PartialNotice;
 use clew_traceql::ast::QueryBody;
-use serde_json::Value;
 
-use self::text::escape;
+use crate::terminal::{escape, print_note};
 
 /// Why a command did not print its whole result.
 #[derive(Debug, thiserror::Error)]
@@ -28,6 +28,12 @@ pub enum QueryCommandError {
     Failed(String),
     #[error("cannot write the result: {0}")]
     Output(#[from] io::Error),
+}
+
+impl From<String> for QueryCommandError {
+    fn from(message: String) -> QueryCommandError {
+        QueryCommandError::Failed(message)
+    }
 }
 
 impl QueryCommandError {
@@ -58,24 +64,14 @@ impl ResultStatus {
     }
 }
 
-/// What is missing from a response, if it is partial.
-fn missing_parts(response: &Value) -> Option<&str> {
-    (response["status"] == "PARTIAL").then(|| response["message"].as_str().unwrap_or_default())
-}
-
 /// Warns if a response is partial.
-fn report_status(response: &Value) -> ResultStatus {
-    let Some(missing) = missing_parts(response) else { return ResultStatus::Complete };
+fn report_status(partial: &PartialNotice) -> ResultStatus {
+    let Some(missing) = partial.missing() else { return ResultStatus::Complete };
     print_note(&format!("warning: the result is partial: {}", escape(missing)));
     ResultStatus::Partial
 }
 
-pub(crate) fn print_note(text: &str) {
-    // If standard error is closed, there is nobody to tell.
-    let _ = writeln!(io::stderr(), "clew: {text}");
-}
-
 /// `None` if the query is invalid. The server then says what is wrong with it.
-fn is_metrics_query(query: &str) -> Option<bool> {
+pub(crate) fn is_metrics_query(query: &str) -> Option<bool> {
     clew_traceql::parse(query).ok().map(|query| matches!(query.body, QueryBody::Metrics(_)))
 }

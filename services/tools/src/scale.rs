@@ -9,9 +9,10 @@ use std::fmt::Write as _;
 use clew_catalog::{NodeState, Topology};
 use clew_net::rpc::Channel;
 use clew_runtime::{Clock, ServiceError};
+use clew_status::fetch_topology;
 
 use crate::drain::drain;
-use crate::metastore::{fetch_topology, set_state, with_retries};
+use crate::metastore::{set_state, with_retries};
 
 /// The new number of pods of a StatefulSet.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,13 +1,12 @@
 //! `clew slo check`: tells a pipeline whether an SLO has enough error budget left.
 
+use clew_api::ApiQuery as _;
+use clew_api::slos::{SloReport, SlosQuery, SlosResponse};
 use reqwest::Method;
-use serde_json::Value;
 
-use crate::cli::{ApiArgs, SloArgs, SloCheckArgs, SloCommand};
-use crate::http_client;
-
-/// Maximum size of a response, in bytes.
-const RESPONSE_BYTES_MAX: usize = 64 << 20;
+use crate::api_client::{ApiClient, NO_PARAMETERS};
+use crate::cli::{SloArgs, SloCheckArgs, SloCommand};
+use crate::terminal::escape;
 
 /// The exit code if there is no verdict. An invalid command line has 2.
 pub const EXIT_UNKNOWN: u8 = 3;
@@ -27,28 +26,21 @@ pub struct BudgetCheck {
 pub async fn run(
     SloArgs { command: SloCommand::Check(args) }: SloArgs,
 ) -> Result<BudgetCheck, String> {
-    let ApiArgs { url: addr, caller } = &args.api;
-    let url = http_client::join_path(&http_client::url("--url", addr)?, "/api/slos", &[]);
-    let response = http_client::send_request(Method::GET, url, caller, RESPONSE_BYTES_MAX).await;
-    let response = response.map_err(|error| format!("{addr}: {error}"))?;
-    if response.status != 200 {
-        return Err(format!("{addr}: {}", response.describe_error(caller)));
-    }
-    check(&serde_json::from_slice(&response.body).unwrap_or_default(), &args)
+    let client = ApiClient::new(&args.api)?;
+    let response =
+        client.fetch(client.request(Method::GET, SlosQuery::PATH, NO_PARAMETERS)).await?;
+    check(&response, &args).map_err(|error| escape(&error))
 }
 
-fn check(response: &Value, args: &SloCheckArgs) -> Result<BudgetCheck, String> {
-    let unexpected = || "unexpected response; is this a Clew server?".to_owned();
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+fn check(response: &SlosResponse, args: &SloCheckArgs) -> Result<BudgetCheck, String> {
     let SloCheckArgs { name, service, budget_min, .. } = args;
-    let is_named = |slo: &&Value| {
-        slo["name"] == **name && service.as_ref().is_none_or(|service| slo["service"] == **service)
+    let is_named = |slo: &&SloReport| {
+        slo.name == *name && service.as_ref().is_none_or(|service| slo.service == *service)
     };
-    let all = response["slos"].as_array().ok_or_else(unexpected)?;
-    let slo = match all.iter().filter(is_named).collect::<Vec<_>>()[..] {
+    let slo = match response.slos.iter().filter(is_named).collect::<Vec<_>>()[..] {
         [slo] => slo,
         [] => {
-            let problem = response["problem"].as_str().map(|problem| format!("; {problem}"));
+            let problem = response.problem.as_ref().map(|problem| format!("; {problem}"));
             return Err(format!("there is no SLO {name:?}{}", problem.unwrap_or_default()));
         }
         _ => {
@@ -57,16 +49,17 @@ fn check(response: &Value, args: &SloCheckArgs) -> Result<BudgetCheck, String> {
             ));
         }
     };
-    if response["status"] == "PARTIAL" {
-        return Err(format!("some spans cannot be read: {}", text(&response["message"])));
+    if let Some(missing) = response.partial.missing() {
+        return Err(format!("some spans cannot be read: {missing}"));
     }
-    if slo["incomplete"] == true || slo["absent"] == true {
-        return Err(format!("the error budget of {name} is unknown: {}", text(&slo["note"])));
+    if slo.incomplete || slo.absent {
+        let note = slo.note.clone().flatten().unwrap_or_default();
+        return Err(format!("the error budget of {name} is unknown: {note}"));
     }
-    if slo["total"] == 0 {
+    if slo.total == 0 {
         return Err(format!("the error budget of {name} is unknown: it has no requests"));
     }
-    let left = slo["budgetLeft"].as_f64().ok_or_else(unexpected)?;
+    let left = slo.budget_left;
     let is_enough = left + TOLERANCE >= *budget_min;
     let message = format!(
         "{name}: {:.2} % of the error budget is left, {} the minimum of {:.2} %\n",

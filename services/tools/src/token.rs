@@ -7,8 +7,8 @@ use clew_access::{ApiToken, CredentialEntry};
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
 use clew_runtime::{Clock, Rng};
+use clew_wiring::access_file::{format_entry, parse_entries};
 
-use crate::access_file::{format_entry, parse_entries};
 use crate::cli::{self, NewTokenArgs, TokenCommand};
 
 /// Runs `clew token` and returns what to print: the new token.

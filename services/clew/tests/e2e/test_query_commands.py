@@ -202,12 +202,23 @@ def mock_api(body, may_respond=None):
 
 @pytest.mark.parametrize("command", [["search"], ["search", "--json"], ["trace", "1"], ["metrics", "{} | rate()"]])
 def test_a_partial_result_has_a_warning_and_its_own_exit_code(command):
-    body = {"traces": [], "series": [], "spans": {"id": []}, "status": "PARTIAL", "message": "shard 3 is missing"}
+    spans = {name: [] for name in ("id", "parent", "hidden", "service", "name", "kind", "status", "start", "duration")}
+    outline = {"traceID": "1", "startTimeUnixNano": "0", "durationNanos": 0, "spanCount": 0, "services": [],
+               "names": [], "spans": spans, "events": {"span": [], "name": [], "time": []}, "links": []}
+    body = {"traces": [], "series": [], **outline, "status": "PARTIAL", "message": "shard 3 is missing"}
     with mock_api(body) as (url, requests):
         done = run_clew(*command, "--url", url, "--tenant", "team-a", env={"CLEW_TOKEN": "t"})
     assert done.returncode == 3 and "warning: the result is partial: shard 3 is missing" in done.stderr
     assert (requests[0]["X-Scope-OrgID"], requests[0]["Authorization"]) == ("team-a", "Bearer t")
     assert "--json" not in command or json.loads(done.stdout)["status"] == "PARTIAL"
+
+
+@pytest.mark.parametrize("command", [["search"], ["metrics", "{} | rate()"], ["errors"], ["changes"], ["diagnose"]])
+def test_json_passes_on_the_fields_of_newer_servers(command):
+    trace = {"traceID": "1", "startTimeUnixNano": "1", "novel": "\x9b"}
+    with mock_api({"traces": [trace], "series": []}) as (url, _):
+        printed = run_clew(*command, "--json", "--url", url).stdout
+    assert json.loads(printed)["traces"] == [trace] and "\x9b" not in printed
 
 
 def test_a_terminal_shows_progress_while_the_server_works():

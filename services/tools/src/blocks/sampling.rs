@@ -15,12 +15,10 @@ use clew_sampling::{SamplingRuleSet, TenantSamplingRules};
 use tonic::Code;
 
 use super::read::{open, page};
-use super::{
-    all_blocks, connect_from_settings, escape_for_terminal, fetch_view, object_error, parse_tenant,
-    ratio,
-};
+use super::{all_blocks, connect_from_settings, fetch_view, object_error, parse_tenant, ratio};
 use crate::cli::{SamplingArgs, SamplingCommand};
 use crate::metastore::MetastoreConnection;
+use crate::terminal::escape;
 
 /// Kinds of requests that are listed, those with the most spans first.
 const KINDS_SHOWN: usize = 20;
@@ -198,8 +196,7 @@ impl SamplingPreview {
             }
         }
         let TraceSummary { root_service, root_name, error_count, .. } = trace.summary();
-        let name =
-            |name: Option<std::sync::Arc<str>>| escape_for_terminal(name.as_deref().unwrap_or("-"));
+        let name = |name: Option<std::sync::Arc<str>>| escape(name.as_deref().unwrap_or("-"));
         let kind = (name(root_service), name(root_name), error_count > 0);
         let (all, kept) = self.kinds.entry(kind).or_default();
         all.add(trace);

@@ -1,14 +1,11 @@
 //! The options of commands that call the public ports.
 
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::{Args, Subcommand};
-use clew_config::Secret;
-use clew_model::time::{TimestampError, parse_timestamp};
+use clap::{ArgGroup, Args, Subcommand};
 
-use super::{CERTIFICATE_VARIABLE, TOKEN_VARIABLE, duration};
+use super::{ApiArgs, CallerArgs, LoginArgs, ServerArgs, TimeRangeArgs, duration};
 
 /// A query to explain.
 #[derive(Debug, Clone, Args)]
@@ -20,31 +17,24 @@ pub struct ExplainArgs {
     /// Number of traces for a search to find
     #[arg(long, default_value_t = 20)]
     pub(crate) limit: u32,
-    /// Search only this far back, such as 1h
-    #[arg(long, value_name = "DURATION")]
-    pub(crate) since: Option<String>,
+    #[command(flatten)]
+    pub(crate) range: TimeRangeArgs,
 }
 
 /// The options of the commands that compare a window with a baseline.
 #[derive(Debug, Clone, Args)]
+#[command(after_help = "The default time range is the last hour, and the longest is two days.")]
 pub struct ComparisonArgs {
     /// Only this service; for a diagnosis, its requests and what they lead to
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Option<String>,
-    /// Look this far back, such as 30m; default: 1h
-    #[arg(long, value_name = "DURATION", conflicts_with_all = ["start", "end"])]
-    pub(crate) since: Option<String>,
-    /// Start of the time to look at: seconds since 1970, or a time such as 2026-01-31T12:00:00Z
-    #[arg(long, value_name = "TIME")]
-    pub(crate) start: Option<String>,
-    /// End of the time to look at; default: now
-    #[arg(long, value_name = "TIME")]
-    pub(crate) end: Option<String>,
+    #[command(flatten)]
+    pub(crate) range: TimeRangeArgs,
     /// Start of a normal time to compare with; default: chosen by the server
-    #[arg(long, value_name = "TIME", requires = "baseline_end")]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, requires = "baseline_end")]
     pub(crate) baseline_start: Option<String>,
     /// End of the normal time
-    #[arg(long, value_name = "TIME", requires = "baseline_start")]
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, requires = "baseline_start")]
     pub(crate) baseline_end: Option<String>,
     /// Print JSON
     #[arg(long)]
@@ -74,7 +64,7 @@ pub struct ErrorsArgs {
     pub(crate) query: Option<String>,
     /// Number of groups to show
     #[arg(long, default_value_t = 20)]
-    pub(crate) limit: u32,
+    pub(crate) limit: usize,
     #[command(flatten)]
     pub(crate) comparison: ComparisonArgs,
 }
@@ -116,45 +106,10 @@ fn percentage(text: &str) -> Result<f64, &'static str> {
     percent.map(|percent| percent / 100.0).ok_or("use a percentage from 0% to 100%, such as 25%")
 }
 
-/// How to reach the query API.
-#[derive(Debug, Clone, Args)]
-pub(crate) struct ApiArgs {
-    /// Address of the query API
-    #[arg(
-        long,
-        visible_alias = "api",
-        value_name = "URL",
-        default_value = "http://127.0.0.1:3200"
-    )]
-    pub(crate) url: String,
-    #[command(flatten)]
-    pub(crate) caller: CallerArgs,
-}
-
-/// The tenant and credentials for requests.
-#[derive(Debug, Clone, Default, Args)]
-pub(crate) struct CallerArgs {
-    /// Tenant; needed when multitenancy is enabled
-    #[arg(long, value_name = "TENANT")]
-    pub(crate) tenant: Option<String>,
-    #[command(flatten)]
-    pub(crate) login: LoginArgs,
-}
-
-/// Credentials for a server with access control.
-#[derive(Debug, Clone, Default, Args)]
-pub(crate) struct LoginArgs {
-    /// Token from `clew token new`, if the server has access control. Use the variable where others
-    /// can see your processes
-    #[arg(long, value_name = "TOKEN", env = TOKEN_VARIABLE, hide_env_values = true)]
-    pub(crate) token: Option<Secret>,
-    /// PEM file with a client certificate and its key, if the server requires one
-    #[arg(long = "client-cert", value_name = "FILE", env = CERTIFICATE_VARIABLE)]
-    pub(crate) certificate: Option<PathBuf>,
-}
-
 /// What to delete.
 #[derive(Debug, Args)]
+#[command(after_help = "With --query, a time range selects the traces that overlap it.")]
+#[command(group(ArgGroup::new("range").args(["since", "start", "end"]).multiple(true).requires("query")))]
 pub struct DeleteArgs {
     #[command(flatten)]
     pub(crate) api: ApiArgs,
@@ -164,15 +119,11 @@ pub struct DeleteArgs {
     /// Delete all traces that match this TraceQL query
     #[arg(long, value_name = "QUERY")]
     pub(crate) query: Option<String>,
-    /// With --query: only traces that end at or after this time, in Unix seconds or RFC 3339
-    #[arg(long, value_name = "TIME", requires = "query", value_parser = timestamp)]
-    pub(crate) start: Option<String>,
-    /// With --query: only traces that start at or before this time
-    #[arg(long, value_name = "TIME", requires = "query", value_parser = timestamp)]
-    pub(crate) end: Option<String>,
+    #[command(flatten)]
+    pub(crate) range: TimeRangeArgs,
     /// Delete the series of metrics that have this name of a span, service or server, also where
     /// the traces are gone; repeat for several
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["trace_ids", "query", "start", "end"])]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["trace_ids", "query", "range"])]
     pub(crate) series: Vec<String>,
     /// With --series: also delete the stored traces that have the name
     #[arg(long, requires = "series", conflicts_with_all = ["trace_ids", "query"])]
@@ -187,18 +138,13 @@ pub struct DeleteArgs {
 
 /// What to probe, and how.
 #[derive(Debug, Args)]
+#[command(mut_arg("url", |url| url.visible_alias("query-url")))]
 pub struct ProbeArgs {
     /// Address that accepts OTLP over HTTP, without /v1/traces
     #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:4318")]
     pub(crate) otlp_url: String,
-    /// Address of the query API
-    #[arg(
-        long,
-        visible_alias = "query-url",
-        value_name = "URL",
-        default_value = "http://127.0.0.1:3200"
-    )]
-    pub(crate) url: String,
+    #[command(flatten)]
+    pub(crate) server: ServerArgs,
     #[command(flatten)]
     pub(crate) caller: CallerArgs,
     /// How long to wait for the acknowledgement, and then for each read
@@ -221,15 +167,8 @@ pub struct ProbeArgs {
 /// Which process to check.
 #[derive(Debug, Args)]
 pub struct HealthArgs {
-    /// Address of its HTTP port
-    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:3200")]
-    pub(crate) url: String,
+    #[command(flatten)]
+    pub(crate) server: ServerArgs,
     #[command(flatten)]
     pub(crate) login: LoginArgs,
-}
-
-/// Checked here, because the API takes an empty time as none: an unset shell variable would widen a
-/// deletion.
-pub(super) fn timestamp(text: &str) -> Result<String, TimestampError> {
-    parse_timestamp(text).map(|_| text.to_owned())
 }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Subcommand, ValueEnum};
 
 use super::ConfigArgs;
+use super::connection::{TENANT_VARIABLE, unless_empty};
 use crate::metastore::MetastoreArgs;
 
 /// What to find out about sampling rules.
@@ -23,7 +24,7 @@ pub(crate) enum SamplingCommand {
         /// File with a rule on each line, such as: keep 10% after 6h
         file: PathBuf,
         /// Tenant; needed when multitenancy is enabled
-        #[arg(long)]
+        #[arg(long, env = unless_empty(TENANT_VARIABLE))]
         tenant: Option<String>,
         /// Read up to this many spans, newest first
         #[arg(long, value_name = "SPANS", default_value_t = 1_000_000)]
@@ -36,7 +37,7 @@ pub(crate) enum SamplingCommand {
         /// ID of the trace
         trace: String,
         /// Tenant; needed when multitenancy is enabled
-        #[arg(long)]
+        #[arg(long, env = unless_empty(TENANT_VARIABLE))]
         tenant: Option<String>,
         #[command(flatten)]
         options: ConfigArgs,

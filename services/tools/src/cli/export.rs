@@ -4,10 +4,11 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::api::{ApiArgs, timestamp};
+use super::{ApiArgs, TimeRangeArgs};
 
 /// What to export, and where to.
 #[derive(Debug, Args)]
+#[command(after_help = "A time range selects the spans that start in it, and excludes its end.")]
 pub struct ExportArgs {
     /// The TraceQL query; fields in select() become columns
     pub(crate) query: String,
@@ -17,16 +18,8 @@ pub struct ExportArgs {
     /// parquet, jsonl, csv, otlp-json or otlp-proto; default: by the file's extension, or jsonl
     #[arg(long, value_name = "FORMAT")]
     pub(crate) format: Option<clew_export::ExportFormat>,
-    /// Only spans that started this long ago or later, such as 1h; default: all
-    #[arg(long, value_name = "DURATION", conflicts_with_all = ["start", "end"])]
-    #[arg(value_parser = super::duration)]
-    pub(crate) since: Option<std::time::Duration>,
-    /// Only spans that start at or after this time, in Unix seconds or RFC 3339
-    #[arg(long, value_name = "TIME", value_parser = timestamp)]
-    pub(crate) start: Option<String>,
-    /// With --start: only spans that start before this time; default: now
-    #[arg(long, value_name = "TIME", requires = "start", value_parser = timestamp)]
-    pub(crate) end: Option<String>,
+    #[command(flatten)]
+    pub(crate) range: TimeRangeArgs,
     /// Export all spans of the matching traces, and not only the matching spans
     #[arg(long)]
     pub(crate) whole_traces: bool,

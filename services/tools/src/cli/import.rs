@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::api::ApiArgs;
+use super::ApiArgs;
 
 /// What to import, and where to.
 #[derive(Debug, Args)]

@@ -2,31 +2,23 @@
 
 use std::time::Duration;
 
-use clap::{ArgGroup, Args, value_parser};
-use clew_model::time::parse_timestamp;
-use clew_model::{TraceId, UnixNanos};
+use clap::{Args, value_parser};
+use clew_model::TraceId;
 
-use super::{ApiArgs, duration};
+use super::{ApiArgs, TimeRangeArgs, duration, limit};
 
 const EXIT_CODES: &str = "Exit codes: 0 complete result, 1 failure, 2 invalid command line or \
                           query, 3 partial result";
 
 /// Which traces to find.
 #[derive(Debug, Args)]
-#[command(after_help = EXIT_CODES, group(ArgGroup::new("beginning").args(["since", "start"])))]
+#[command(after_help = format!("Without a time range, all data is searched.\n\n{EXIT_CODES}"))]
 pub struct SearchArgs {
     /// The TraceQL query, such as '{ status = error }'
     #[arg(default_value = "{}")]
     pub(crate) query: String,
-    /// Search this far back, such as 1h; default: all data
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
-    pub(crate) since: Option<Duration>,
-    /// Start of the time range, in Unix seconds or RFC 3339
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
-    pub(crate) start: Option<UnixNanos>,
-    /// End of the time range; default: now
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp, requires = "beginning")]
-    pub(crate) end: Option<UnixNanos>,
+    #[command(flatten)]
+    pub(crate) range: TimeRangeArgs,
     /// What to sort traces by; default: start
     #[arg(long, value_name = "FIELD", ignore_case = true, value_parser = ["start", "duration", "spans"])]
     pub(crate) sort: Option<String>,
@@ -34,7 +26,7 @@ pub struct SearchArgs {
     #[arg(long, ignore_case = true, value_parser = ["asc", "desc"])]
     pub(crate) order: Option<String>,
     /// Maximum number of traces
-    #[arg(long, value_name = "N", default_value_t = 20, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = 20, value_parser = limit)]
     pub(crate) limit: u64,
     /// Print all traces that match
     #[arg(long, conflicts_with = "limit")]
@@ -43,7 +35,7 @@ pub struct SearchArgs {
     #[arg(long)]
     pub(crate) cursor: Option<String>,
     /// Maximum number of traces per request
-    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "N", default_value_t = 1000, value_parser = limit)]
     pub(crate) page_size: u64,
     /// Number of matching spans to show per spanset; default: 3
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
@@ -77,19 +69,12 @@ pub struct TraceArgs {
 
 /// Which metrics to compute.
 #[derive(Debug, Args)]
-#[command(after_help = EXIT_CODES)]
+#[command(after_help = format!("The default time range is the last hour.\n\n{EXIT_CODES}"))]
 pub struct MetricsArgs {
     /// The TraceQL metrics query, such as '{} | rate() by (resource.service.name)'
     pub(crate) query: String,
-    /// Length of the time range, such as 30m; default: 1h
-    #[arg(long, value_name = "DURATION", value_parser = duration, conflicts_with = "start")]
-    pub(crate) since: Option<Duration>,
-    /// Start of the time range, in Unix seconds or RFC 3339
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
-    pub(crate) start: Option<UnixNanos>,
-    /// End of the time range; default: now
-    #[arg(long, value_name = "TIME", value_parser = parse_timestamp)]
-    pub(crate) end: Option<UnixNanos>,
+    #[command(flatten)]
+    pub(crate) range: TimeRangeArgs,
     /// Print a value for every step of this length, such as 1m; default: one for the whole range
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(crate) step: Option<Duration>,

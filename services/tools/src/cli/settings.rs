@@ -6,7 +6,7 @@ use clap::Args;
 use clew_config::{ConfigError, LoadedConfig};
 use clew_wiring::{Config, Role};
 
-use super::{CERTIFICATE_VARIABLE, TOKEN_VARIABLE};
+use super::connection::CLIENT_VARIABLES;
 
 /// What to convert.
 #[derive(Debug, Args)]
@@ -62,9 +62,7 @@ impl ConfigArgs {
         let variables = std::env::vars_os().filter_map(|(name, value)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
         });
-        // They are for commands that call a server, not settings of one.
-        let ours = [TOKEN_VARIABLE, CERTIFICATE_VARIABLE];
-        let variables = variables.filter(|(name, _)| !ours.contains(&name.as_str()));
+        let variables = variables.filter(|(name, _)| !CLIENT_VARIABLES.contains(&name.as_str()));
         let LoadedConfig { mut config, mut warnings }: LoadedConfig<Config> =
             clew_config::load(self.config.as_deref(), variables, &self.settings)?;
         if !self.roles.is_empty() {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{Args, Subcommand};
 
-use super::{LoginArgs, duration};
+use super::{LoginArgs, ServerArgs, duration};
 use crate::metastore::MetastoreArgs;
 
 /// What to do with tenants.
@@ -39,14 +39,8 @@ pub(crate) enum TenantCommand {
     Remove {
         /// Name of the tenant
         name: String,
-        /// Address of the query API
-        #[arg(
-            long,
-            visible_alias = "api",
-            value_name = "URL",
-            default_value = "http://127.0.0.1:3200"
-        )]
-        url: String,
+        #[command(flatten)]
+        server: ServerArgs,
         #[command(flatten)]
         login: LoginArgs,
     },

@@ -5,7 +5,12 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
+use clew_api::PartialNotice;
+use clew_api::metrics::MetricsRangeResponse;
+use clew_api::search::SearchResponse;
+use clew_api::tags::TagValuesV2;
 use clew_runtime::Clock;
+use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::outcome::CheckOutcome;
@@ -154,18 +159,23 @@ fn check_response(
         (404, ProbeCheck::Trace | ProbeCheck::Older) => return CheckOutcome::Missing,
         (status, _) => return CheckOutcome::Error(format!("{status}: {}", response.text)),
     }
-    if response.body["status"] == "PARTIAL" {
-        let message = response.body["message"].as_str().unwrap_or_default();
-        return CheckOutcome::Partial(message.to_owned());
+    let body = &response.body;
+    if let Some(missing) = PartialNotice::deserialize(body).unwrap_or_default().missing() {
+        return CheckOutcome::Partial(missing.to_owned());
     }
-    match check {
-        ProbeCheck::Search => check_search(&response.body, probe_trace),
-        ProbeCheck::Tags => check_tags(&response.body),
-        ProbeCheck::Metrics => check_metrics(&response.body, probe_trace),
-        ProbeCheck::Write | ProbeCheck::Trace | ProbeCheck::Older => {
-            check_trace(&response.body, probe_trace)
+    let outcome = match check {
+        ProbeCheck::Search => {
+            SearchResponse::deserialize(body).map(|found| check_search(&found, probe_trace))
         }
-    }
+        ProbeCheck::Tags => TagValuesV2::deserialize(body).map(|found| check_tags(&found)),
+        ProbeCheck::Metrics => {
+            MetricsRangeResponse::deserialize(body).map(|found| check_metrics(&found, probe_trace))
+        }
+        ProbeCheck::Write | ProbeCheck::Trace | ProbeCheck::Older => {
+            Ok(check_trace(body, probe_trace))
+        }
+    };
+    outcome.unwrap_or_else(|error| CheckOutcome::Error(format!("unexpected response: {error}")))
 }
 
 fn check_trace(body: &Value, probe_trace: &ProbeTrace) -> CheckOutcome {
@@ -212,12 +222,8 @@ fn span_id_hex(id: &str) -> String {
     }
 }
 
-fn check_search(body: &Value, probe_trace: &ProbeTrace) -> CheckOutcome {
-    let Some(traces) = body["traces"].as_array() else { return CheckOutcome::Missing };
-    let ids: Vec<String> = traces
-        .iter()
-        .map(|trace| format!("{:0>32}", trace["traceID"].as_str().unwrap_or_default()))
-        .collect();
+fn check_search(found: &SearchResponse, probe_trace: &ProbeTrace) -> CheckOutcome {
+    let ids = Vec::from_iter(found.traces.iter().map(|trace| format!("{:0>32}", trace.trace_id)));
     match ids.as_slice() {
         [] => CheckOutcome::Missing,
         [only] if *only == probe_trace.trace_id => CheckOutcome::Ok,
@@ -225,9 +231,8 @@ fn check_search(body: &Value, probe_trace: &ProbeTrace) -> CheckOutcome {
     }
 }
 
-fn check_tags(body: &Value) -> CheckOutcome {
-    let values = body["tagValues"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let names: Vec<&str> = values.iter().filter_map(|value| value["value"].as_str()).collect();
+fn check_tags(found: &TagValuesV2) -> CheckOutcome {
+    let names = Vec::from_iter(found.tag_values.iter().map(|typed| typed.value.as_str()));
     match names.as_slice() {
         [] => CheckOutcome::Missing,
         [SERVICE] => CheckOutcome::Ok,
@@ -235,10 +240,9 @@ fn check_tags(body: &Value) -> CheckOutcome {
     }
 }
 
-fn check_metrics(body: &Value, probe_trace: &ProbeTrace) -> CheckOutcome {
-    let series = body["series"].as_array().map(Vec::as_slice).unwrap_or_default();
-    let samples = series.iter().filter_map(|series| series["samples"].as_array()).flatten();
-    let sum: f64 = samples.filter_map(|sample| sample["value"].as_f64()).sum();
+fn check_metrics(found: &MetricsRangeResponse, probe_trace: &ProbeTrace) -> CheckOutcome {
+    let samples = found.series.iter().flat_map(|series| &series.samples);
+    let sum: f64 = samples.map(|sample| sample.value.0).sum();
     #[allow(clippy::cast_precision_loss, reason = "three")]
     let expected = probe_trace.span_ids.len() as f64;
     if sum == expected {
@@ -304,7 +308,8 @@ mod tests {
     fn search_tag_and_metrics_responses_are_checked() {
         let probe_trace = probe_trace();
         let search = |ids: &[&str]| {
-            let traces: Vec<Value> = ids.iter().map(|id| json!({"traceID": id})).collect();
+            let traces: Vec<Value> =
+                ids.iter().map(|id| json!({"traceID": id, "startTimeUnixNano": "1"})).collect();
             check_response(
                 ProbeCheck::Search,
                 &response(200, json!({"traces": traces})),
@@ -323,13 +328,15 @@ mod tests {
         };
         assert_eq!(tags(json!([{"type": "string", "value": SERVICE}])), CheckOutcome::Ok);
         assert_eq!(tags(json!([])), CheckOutcome::Missing);
-        let count = |values: Value| {
-            let body = json!({"series": [{"samples": values}]});
+        let count = |values: &[f64]| {
+            let values =
+                Vec::from_iter(values.iter().map(|n| json!({"timestampMs": "1", "value": n})));
+            let body = json!({"series": [{"labels": [], "samples": values}]});
             check_response(ProbeCheck::Metrics, &response(200, body), &probe_trace)
         };
-        assert_eq!(count(json!([{"value": 1.0}, {"value": 2.0}])), CheckOutcome::Ok);
-        assert_eq!(count(json!([])), CheckOutcome::Missing);
-        assert!(matches!(count(json!([{"value": 4.0}])), CheckOutcome::Wrong(_)));
+        assert_eq!(count(&[1.0, 2.0]), CheckOutcome::Ok);
+        assert_eq!(count(&[]), CheckOutcome::Missing);
+        assert!(matches!(count(&[4.0]), CheckOutcome::Wrong(_)));
         let unsupported =
             check_response(ProbeCheck::Metrics, &response(400, Value::Null), &probe_trace);
         assert!(matches!(unsupported, CheckOutcome::Skipped(_)));

@@ -2,12 +2,14 @@
 
 use std::time::Duration;
 
+use clew_client::http::{self, causes};
+use clew_client::port::RequiredPort;
 use clew_runtime::Clock;
 use reqwest::{Client, Url};
 use serde_json::Value;
 
+use crate::api_client::{self, join_path, url};
 use crate::cli::{CallerArgs, LoginArgs};
-use crate::http_client::{self, causes, join_path, url};
 
 /// Maximum size of a response. The traces are small, so anything larger is wrong.
 const RESPONSE_BYTES_MAX: usize = 4 << 20;
@@ -34,14 +36,14 @@ pub(super) struct ProbeResponse {
 impl ProbeTarget {
     /// # Errors
     /// An address or the tenant is invalid.
-    pub(super) fn new(otlp: &str, query: &str, caller: &CallerArgs) -> Result<ProbeTarget, String> {
+    pub(super) fn new(otlp: &str, query: Url, caller: &CallerArgs) -> Result<ProbeTarget, String> {
         if let Some(tenant) = &caller.tenant {
             clew_model::TenantId::parse(tenant).map_err(|error| format!("--tenant: {error}"))?;
         }
         Ok(ProbeTarget {
-            client: http_client::client(&caller.login)?,
+            client: api_client::client(&caller.login)?,
             otlp: url("--otlp-url", otlp)?,
-            query: url("--url", query)?,
+            query,
             caller: caller.clone(),
         })
     }
@@ -50,7 +52,8 @@ impl ProbeTarget {
     pub(super) async fn export(&self, request: &Value) -> Result<ProbeResponse, String> {
         let body = request.to_string();
         let request = self.client.post(join_path(&self.otlp, "/v1/traces", &[]));
-        self.send(request.header("content-type", "application/json").body(body)).await
+        self.send(request.header("content-type", "application/json").body(body), RequiredPort::OTLP)
+            .await
     }
 
     /// Sends a request to the query API.
@@ -60,29 +63,31 @@ impl ProbeTarget {
         parameters: &[(&str, &str)],
     ) -> Result<ProbeResponse, String> {
         let request = self.client.get(join_path(&self.query, path, parameters));
-        self.send(request.header("accept", "application/json")).await
+        self.send(request.header("accept", "application/json"), RequiredPort::API).await
     }
 
-    async fn send(&self, request: reqwest::RequestBuilder) -> Result<ProbeResponse, String> {
-        let request = http_client::with_credentials(request, &self.caller);
-        let response = http_client::send(request, RESPONSE_BYTES_MAX).await?;
+    async fn send(
+        &self,
+        request: reqwest::RequestBuilder,
+        port: RequiredPort,
+    ) -> Result<ProbeResponse, String> {
+        let request = api_client::with_credentials(request, &self.caller);
+        let response = http::send(request, RESPONSE_BYTES_MAX).await?;
+        port.check(&response.headers)?;
         let text: String = response.text().chars().take(200).collect();
         let body = serde_json::from_slice(&response.body).unwrap_or_default();
         Ok(ProbeResponse { status: response.status, body, text })
     }
 }
 
-/// Checks that the address returns status 200.
-pub(super) async fn get_ready(
-    address: &str,
-    login: &LoginArgs,
-    clock: &Clock,
-) -> Result<(), String> {
-    let address = url("--url", address)?;
-    let client = http_client::client(login)?;
+/// Checks that `/ready` returns status 200.
+pub(super) async fn get_ready(base: &Url, login: &LoginArgs, clock: &Clock) -> Result<(), String> {
+    let address = join_path(base, "/ready", &[]);
+    let client = api_client::client(login)?;
     let result = clock.timeout(READY_TIMEOUT, client.get(address.clone()).send()).await;
     let response = result.ok_or_else(|| format!("no response from {address}"))?;
     let response = response.map_err(|error| causes(&error))?;
+    RequiredPort::API.check(response.headers())?;
     match response.status().as_u16() {
         200 => Ok(()),
         status => Err(format!("{address} returned {status}")),
@@ -97,13 +102,14 @@ mod tests {
     fn invalid_urls_are_refused() {
         for wrong in ["", "localhost:4318", "ftp://a", "/v1/traces"] {
             assert!(
-                ProbeTarget::new(wrong, "http://a", &CallerArgs::default()).is_err(),
+                ProbeTarget::new(wrong, "http://a".parse().unwrap(), &CallerArgs::default())
+                    .is_err(),
                 "{wrong}"
             );
         }
         let of =
             |tenant: &str| CallerArgs { tenant: Some(tenant.to_owned()), ..CallerArgs::default() };
-        assert!(ProbeTarget::new("http://a", "http://b", &of("a/b")).is_err());
-        assert!(ProbeTarget::new("http://a", "https://b", &of("team-a")).is_ok());
+        assert!(ProbeTarget::new("http://a", "http://b".parse().unwrap(), &of("a/b")).is_err());
+        assert!(ProbeTarget::new("http://a", "https://b".parse().unwrap(), &of("team-a")).is_ok());
     }
 }

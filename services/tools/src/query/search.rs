@@ -3,19 +3,17 @@
 use std::collections::BTreeSet;
 use std::io::{self, Write};
 
+use clew_api::search::{MatchedSpanSet, MatchedTrace, SearchResponse, ServiceSpanCounts};
 use clew_model::UnixNanos;
 use clew_model::time::format_rfc3339;
 use clew_runtime::Clock;
 use serde_json::Value;
 
-use super::client::{QueryClient, duration_parameter, required_list, time_parameter};
-use super::text::{
-    format_attribute, format_duration, format_json, integer_field, list_field, text_field,
-};
-use super::{
-    QueryCommandError, ResultStatus, is_metrics_query, missing_parts, print_note, report_status,
-};
+use super::client::{QueryClient, read_as};
+use super::text::{format_attribute, format_duration};
+use super::{QueryCommandError, ResultStatus, is_metrics_query, report_status};
 use crate::cli::SearchArgs;
+use crate::terminal::{escape, format_json, print_note};
 
 /// Writes the matching traces to `out`.
 ///
@@ -30,36 +28,34 @@ pub async fn run(
         return Err(QueryCommandError::Invalid(message.to_owned()));
     }
     let clock = Clock::system();
-    // The API needs both ends of a range, and the same ones for every page.
-    let next_second = UnixNanos::from_seconds(clock.now_unix().as_seconds() + 1);
-    let end = search.end.or(search.start.map(|_| next_second));
-    let pages = SearchPages { client: QueryClient::new(&search.api, clock)?, search: &search, end };
+    let range = search.range.resolve(clock.now_unix(), QueryCommandError::Invalid)?.closed()?;
+    let pages = SearchPages {
+        client: QueryClient::new(&search.api, clock)?,
+        search: &search,
+        range: range.parameters(),
+    };
     let limit = if search.all { u64::MAX } else { search.limit };
     let mut printer = TracePrinter { out, json: search.json, count: 0 };
     let (mut cursor, mut missing) = (search.cursor.clone(), BTreeSet::new());
     loop {
         let page = pages.fetch(cursor.take(), limit - printer.count, printer.count).await?;
-        let traces = required_list(&page, "traces")?;
-        printer.print_page(traces)?;
-        if missing_parts(&page).is_some_and(|parts| missing.insert(parts.to_owned())) {
-            report_status(&page);
+        let SearchResponse { traces, next_cursor, partial, .. } = read_as(&page)?;
+        printer.print_page(&traces, &page)?;
+        if partial.missing().is_some_and(|parts| missing.insert(parts.to_owned())) {
+            report_status(&partial);
         }
-        cursor = page["nextCursor"].as_str().map(str::to_owned);
+        cursor = next_cursor;
         if cursor.is_none() || traces.is_empty() || printer.count >= limit {
             break;
         }
     }
     printer.finish(cursor.as_deref(), &missing)?;
-    let chosen_end = end.filter(|_| search.end.is_none());
+    let mut options = range.pinning_options();
     match cursor {
-        _ if search.json && chosen_end.is_none() => {}
+        _ if search.json && options.is_empty() => {}
         Some(cursor) => {
-            let end = chosen_end
-                .map_or_else(String::new, |end| format!("--end {} ", time_parameter(end)));
-            let cursor = cursor.escape_debug();
-            print_note(&format!(
-                "more traces match; for the next page, add {end}--cursor {cursor}"
-            ));
+            options.push(format!("--cursor {}", cursor.escape_debug()));
+            print_note(&format!("more traces match; for the next page, add {}", options.join(" ")));
         }
         None if printer.count == 0 => print_note("no traces match"),
         None => {}
@@ -71,8 +67,8 @@ pub async fn run(
 struct SearchPages<'a> {
     client: QueryClient<'a>,
     search: &'a SearchArgs,
-    /// The end of the time range, unless the server chooses it.
-    end: Option<UnixNanos>,
+    /// The parameters of the time range, which are the same for every page.
+    range: Vec<(String, String)>,
 }
 
 impl SearchPages<'_> {
@@ -108,24 +104,16 @@ impl SearchPages<'_> {
         }
     }
 
-    fn common_parameters(&self) -> Vec<(&'static str, Option<String>)> {
+    fn common_parameters(&self) -> Vec<(&str, Option<String>)> {
         let search = self.search;
-        // The API counts `since` back from now, and takes a start of zero as none.
-        let (since, start) = match (search.since, self.end) {
-            (Some(since), Some(end)) => {
-                let length = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
-                (None, Some(UnixNanos(end.0.saturating_sub(length))))
-            }
-            (since, _) => (since, search.start),
-        };
         let query = if search.query.trim().is_empty() { "{}" } else { &search.query };
-        vec![
-            ("q", Some(query.to_owned())),
-            ("since", since.map(duration_parameter)),
-            ("start", start.map(|start| time_parameter(start.max(UnixNanos(1))))),
-            ("end", self.end.map(time_parameter)),
-            ("spss", search.spss.map(|spans| spans.to_string())),
-        ]
+        let own =
+            [("q", Some(query.to_owned())), ("spss", search.spss.map(|spans| spans.to_string()))];
+        self.range
+            .iter()
+            .map(|(name, time)| (name.as_str(), Some(time.clone())))
+            .chain(own)
+            .collect()
     }
 }
 
@@ -139,13 +127,13 @@ struct TracePrinter<'a> {
 const JSON_START: &str = "{\"traces\":[";
 
 impl TracePrinter<'_> {
-    fn print_page(&mut self, traces: &[Value]) -> io::Result<()> {
-        for trace in traces {
+    fn print_page(&mut self, traces: &[MatchedTrace], page: &Value) -> io::Result<()> {
+        for (at, trace) in traces.iter().enumerate() {
             let is_first = self.count == 0;
             self.count += 1;
             if self.json {
                 let before = if is_first { JSON_START } else { "," };
-                write!(self.out, "{before}\n{}", format_json(trace))?;
+                write!(self.out, "{before}\n{}", format_json(&page["traces"][at]))?;
                 continue;
             }
             if is_first {
@@ -162,53 +150,50 @@ impl TracePrinter<'_> {
         writeln!(self.out, "{id:<32}  {start:<20}  {duration:>8}  {spans:>5}  {errors:>6}  {root}")
     }
 
-    fn print_trace(&mut self, trace: &Value) -> io::Result<()> {
-        let total = |name: &str| {
-            let services = trace["serviceStats"].as_object().into_iter().flatten();
-            services.map(|(_, stats)| integer_field(&stats[name])).fold(0, u64::saturating_add)
+    fn print_trace(&mut self, trace: &MatchedTrace) -> io::Result<()> {
+        let total = |count: fn(&ServiceSpanCounts) -> u32| {
+            trace.service_stats.values().map(count).map(u64::from).sum::<u64>()
         };
-        let duration = match integer_field(&trace["durationMs"]) {
+        let duration = match u64::from(trace.duration_ms) {
             0 => "<1ms".to_owned(),
             millis => format_duration(millis.saturating_mul(1_000_000)),
         };
-        let names = ["rootServiceName", "rootTraceName"].map(|name| text_field(&trace[name]));
+        let names = [escape(&trace.root_service_name), escape(&trace.root_trace_name)];
         let names: Vec<String> = names.into_iter().filter(|name| !name.is_empty()).collect();
         let mut root = names.join(": ");
-        if let weight @ 2.. = integer_field(&trace["weight"]) {
+        if let Some(weight @ 2..) = trace.weight {
             root.push_str(&format!(" (sampled, stands for {weight} traces)"));
         }
         self.print_row([
-            &format!("{:0>32}", text_field(&trace["traceID"])),
-            &format_rfc3339(UnixNanos(integer_field(&trace["startTimeUnixNano"]))),
+            &format!("{:0>32}", escape(&trace.trace_id)),
+            &format_rfc3339(UnixNanos(trace.start_time_unix_nano.0)),
             &duration,
-            &total("spanCount").to_string(),
-            &total("errorCount").to_string(),
+            &total(|counts| counts.span_count).to_string(),
+            &total(|counts| counts.error_count).to_string(),
             &root,
         ])?;
-        list_field(&trace["spanSets"]).iter().try_for_each(|set| self.print_spanset(set))
+        trace.span_sets.iter().try_for_each(|set| self.print_spanset(set))
     }
 
     /// Prints the values that the query refers to. Spans without any would only be noise.
-    fn print_spanset(&mut self, set: &Value) -> io::Result<()> {
-        let attributes = |of: &Value| -> Vec<String> {
-            list_field(&of["attributes"]).iter().map(format_attribute).collect()
-        };
-        let of_set = attributes(set);
+    fn print_spanset(&mut self, set: &MatchedSpanSet) -> io::Result<()> {
+        let of_set = Vec::from_iter(set.attributes.iter().map(format_attribute));
         if !of_set.is_empty() {
             writeln!(self.out, "  {}", of_set.join("  "))?;
         }
         let mut printed = 0;
-        for span in list_field(&set["spans"]) {
-            let name = Some(text_field(&span["name"])).filter(|name| !name.is_empty());
-            let values: Vec<String> = name.into_iter().chain(attributes(span)).collect();
+        for span in &set.spans {
+            let name = Some(escape(&span.name)).filter(|name| !name.is_empty());
+            let values: Vec<String> =
+                name.into_iter().chain(span.attributes.iter().map(format_attribute)).collect();
             if !values.is_empty() {
-                let id = text_field(&span["spanID"]);
-                let duration = format_duration(integer_field(&span["durationNanos"]));
+                let id = escape(&span.span_id);
+                let duration = format_duration(span.duration_nanos.0);
                 writeln!(self.out, "  span {id}  {duration:>6}  {}", values.join("  "))?;
                 printed += 1;
             }
         }
-        match integer_field(&set["matched"]).saturating_sub(printed) {
+        match set.matched.saturating_sub(printed) {
             more if more > 0 && printed > 0 => writeln!(self.out, "  and {more} more"),
             _ => Ok(()),
         }

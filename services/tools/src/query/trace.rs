@@ -5,16 +5,19 @@
 
 use std::io::{self, Write};
 
+use clew_api::trace::{OutlineResponse, TraceResponse};
 use clew_model::UnixNanos;
+use clew_model::otlp::view::status;
 use clew_model::time::format_rfc3339;
 use clew_runtime::Clock;
 use console::{Term, measure_text_width, truncate_str};
-use serde_json::Value;
 
-use super::client::{QueryClient, required_list};
-use super::text::{escape, format_duration, format_json, integer_field, list_field, text_field};
-use super::{QueryCommandError, ResultStatus, missing_parts, print_note, report_status};
+use super::client::{QueryClient, read_as};
+use super::text::format_duration;
+use super::{QueryCommandError, ResultStatus, report_status};
+use crate::api_client::unexpected_response;
 use crate::cli::TraceArgs;
+use crate::terminal::{escape, format_json, print_note};
 
 /// Width of a line if the output is not a terminal.
 const LINE_WIDTH_DEFAULT: usize = 140;
@@ -29,9 +32,6 @@ const BAR_WIDTH_MAX: usize = 60;
 /// The parent in an outline of a span whose parent is missing, or is its own descendant.
 const PARENT_ELSEWHERE: i64 = -2;
 
-/// The OTLP status code of a failed span.
-const STATUS_ERROR: u64 = 2;
-
 /// Writes the trace to `out`.
 ///
 /// # Errors
@@ -41,23 +41,26 @@ pub async fn run(trace: TraceArgs, out: &mut dyn Write) -> Result<ResultStatus, 
     let (path, activity) = (format!("/api/v2/traces/{}", trace.id), "reading the trace");
     if trace.json {
         let response = client.get(&path, &[], activity).await?;
-        if required_list(&response["trace"], "resourceSpans")?.is_empty() {
-            let cause = missing_parts(&response).map(|parts| format!(": {}", escape(parts)));
+        let TraceResponse { trace: otlp, partial, .. } = read_as(&response)?;
+        if otlp["resourceSpans"].as_array().is_none_or(Vec::is_empty) {
+            let cause = partial.missing().map(|parts| format!(": {}", escape(parts)));
             let cause = cause.unwrap_or_default();
             return Err(QueryCommandError::Failed(format!("trace not found{cause}")));
         }
         writeln!(out, "{}", format_json(&response))?;
         out.flush()?;
-        return Ok(report_status(&response));
+        return Ok(report_status(&partial));
     }
     let parameters = [("limit", Some(trace.limit.to_string())), ("below", trace.below.clone())];
-    let outline = client.get(&format!("{path}/outline"), &parameters, activity).await?;
-    let shown = required_list(&outline["spans"], "id")?.len() as u64;
+    let outline: OutlineResponse =
+        client.get(&format!("{path}/outline"), &parameters, activity).await?;
+    let shown = outline.spans.id.len();
     if let (0, Some(span)) = (shown, &trace.below) {
         return Err(QueryCommandError::Failed(format!("the trace has no span {}", escape(span))));
     }
-    let rows = read_rows(&outline, trace.below.is_some());
-    let total = integer_field(&outline["spanCount"]);
+    let rows = read_rows(&outline, trace.below.is_some())
+        .ok_or_else(|| unexpected_response(&"the columns of the outline do not match"))?;
+    let total = outline.span_count;
     print_summary(&outline, out)?;
     let terminal_width = Term::stdout().size_checked().map(|(_, columns)| usize::from(columns));
     print_waterfall(&rows, terminal_width, out)?;
@@ -67,7 +70,7 @@ pub async fn run(trace: TraceArgs, out: &mut dyn Write) -> Result<ResultStatus, 
             "{shown} of {total} spans are shown; raise --limit, or select a part with --below SPAN_ID"
         ));
     }
-    Ok(report_status(&outline))
+    Ok(report_status(&outline.partial))
 }
 
 /// A line of the waterfall. Times are in nanoseconds since the start of the trace.
@@ -82,45 +85,40 @@ struct WaterfallRow {
     is_error: bool,
     is_orphan: bool,
     /// Number of spans below it that are not shown.
-    hidden: u64,
+    hidden: u32,
 }
 
 /// The parent of a subtree is never in the outline, so that is no sign of an orphan.
-fn read_rows(outline: &Value, is_subtree: bool) -> Vec<WaterfallRow> {
-    let spans = &outline["spans"];
+fn read_rows(outline: &OutlineResponse, is_subtree: bool) -> Option<Vec<WaterfallRow>> {
+    let spans = &outline.spans;
     let mut rows: Vec<WaterfallRow> = Vec::new();
-    for (at, id) in list_field(&spans["id"]).iter().enumerate() {
-        let number = |column: &str| integer_field(&spans[column][at]);
-        let text = |list: &str, column: &str| {
-            text_field(&outline[list][usize::try_from(number(column)).unwrap_or(usize::MAX)])
-        };
-        let parent = spans["parent"][at].as_i64().unwrap_or(PARENT_ELSEWHERE);
+    for (at, id) in spans.id.iter().enumerate() {
+        let service = escape(outline.services.get(*spans.service.get(at)? as usize)?);
+        let name = escape(outline.names.get(*spans.name.get(at)? as usize)?);
+        let parent = *spans.parent.get(at)?;
         let above = usize::try_from(parent).ok().and_then(|parent| rows.get(parent));
         rows.push(WaterfallRow {
-            id: text_field(id),
+            id: id.0.to_string(),
             depth: above.map_or(0, |above| above.depth + 1),
-            name: match (text("services", "service"), text("names", "name")) {
-                (service, name) if service.is_empty() => name,
-                (service, name) => format!("{service}: {name}"),
-            },
-            start: number("start"),
-            duration: number("duration"),
-            is_error: number("status") == STATUS_ERROR,
+            name: if service.is_empty() { name } else { format!("{service}: {name}") },
+            start: *spans.start.get(at)?,
+            duration: *spans.duration.get(at)?,
+            is_error: *spans.status.get(at)? == status::ERROR,
             is_orphan: parent == PARENT_ELSEWHERE && !is_subtree,
-            hidden: number("hidden"),
+            hidden: *spans.hidden.get(at)?,
         });
     }
-    rows
+    Some(rows)
 }
 
-fn print_summary(outline: &Value, out: &mut dyn Write) -> io::Result<()> {
-    let id = text_field(&outline["traceID"]);
-    let start = format_rfc3339(UnixNanos(integer_field(&outline["startTimeUnixNano"])));
-    let duration = format_duration(integer_field(&outline["durationNanos"]));
-    let spans = integer_field(&outline["spanCount"]);
+fn print_summary(outline: &OutlineResponse, out: &mut dyn Write) -> io::Result<()> {
+    let id = escape(&outline.trace_id);
+    let start = format_rfc3339(UnixNanos(outline.start_time_unix_nano.0));
+    let duration = format_duration(outline.duration_nanos);
+    let spans = outline.span_count;
     let plural = if spans == 1 { "" } else { "s" };
     write!(out, "trace {id}  {start}  {duration}  {spans} span{plural}")?;
-    if let weight @ 2.. = integer_field(&outline["weight"]) {
+    if let Some(weight @ 2..) = outline.weight {
         write!(out, "  (sampled, stands for {weight} traces)")?;
     }
     writeln!(out, "\n")
