@@ -25,7 +25,7 @@ pub(crate) async fn run(cli: LoadtestCli) -> Result<bool, LoadtestError> {
         LoadtestCommand::Run(args) => run_send(&args, &deps).await,
         LoadtestCommand::Verify(args) => run_verify(&args, &deps).await,
         LoadtestCommand::Queries(args) => run_queries(&args, &deps).await,
-        LoadtestCommand::Bench(args) => bench_command::bench(&args, &deps).await,
+        LoadtestCommand::Bench(args) => Box::pin(bench_command::bench(&args, &deps)).await,
         LoadtestCommand::Compare(args) => bench_command::compare(&args),
         LoadtestCommand::Fleet(args) => fleet_command::run(&args, &deps).await,
         LoadtestCommand::Soak(args) => trial_commands::soak(&args, &deps).await,

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use clew_api::cluster::{ClusterShard, ClusterStatus};
 use clew_runtime::Clock;
 use http::{Method, StatusCode};
 
 use crate::error::LoadtestError;
-use crate::fleet::status::{require_success, wait_until};
+use crate::fleet::status::{read_json, wait_until};
 use crate::local_server::{LocalServer, ServerAddresses, ServerSetup};
 use crate::target::{RequestOptions, TempoClient};
 
@@ -70,7 +71,9 @@ impl LocalCluster {
         let replicas = (1 + self.others.len()).min(REPLICAS);
         while self.clock.monotonic() < until {
             let response = tempo.admin(Method::GET, "/status/cluster").await?;
-            if response.status == StatusCode::OK && is_healthy(&response.body, replicas) {
+            if response.status == StatusCode::OK
+                && is_healthy(&read_json::<ClusterStatus>(response)?.shards, replicas)
+            {
                 return Ok(());
             }
             self.clock.sleep(HEALTHY_POLL).await;
@@ -82,10 +85,8 @@ impl LocalCluster {
     pub(crate) async fn add_shards(&self, added: usize) -> Result<(usize, usize), LoadtestError> {
         let client = self.client()?;
         let count = async || {
-            let response = require_success(client.admin(Method::GET, "/status/cluster").await?)?;
-            let status: serde_json::Value =
-                serde_json::from_slice(&response.body).unwrap_or_default();
-            Ok::<_, LoadtestError>(status["shards"].as_array().map_or(0, Vec::len))
+            let response = client.admin(Method::GET, "/status/cluster").await?;
+            read_json(response).map(|status: ClusterStatus| status.shards.len())
         };
         let before = count().await?;
         self.first.set_shards(before + added).await?;
@@ -134,13 +135,9 @@ impl LocalCluster {
     }
 }
 
-fn is_healthy(status: &[u8], replicas: usize) -> bool {
-    let status: serde_json::Value = serde_json::from_slice(status).unwrap_or_default();
-    let Some(shards) = status["shards"].as_array() else { return false };
-    let has_all = |shard: &serde_json::Value| {
-        let found = shard["replicas"].as_array().map_or(0, Vec::len);
-        shard["healthy"] == true && shard["settled"] == true && found >= replicas
-    };
+fn is_healthy(shards: &[ClusterShard], replicas: usize) -> bool {
+    let has_all =
+        |shard: &ClusterShard| shard.healthy && shard.settled && shard.replicas.len() >= replicas;
     !shards.is_empty() && shards.iter().all(has_all)
 }
 
@@ -150,16 +147,17 @@ mod tests {
 
     #[test]
     fn a_cluster_is_healthy_once_every_shard_has_its_replicas() {
-        let status = |healthy: bool, replicas: usize| {
+        let shard = |healthy: bool, replicas: usize| {
+            let replica = serde_json::json!({ "replica": 1, "node": "a", "role": "voter" });
             let shard = serde_json::json!({
-                "healthy": healthy, "settled": true, "replicas": vec![0; replicas],
+                "shard": 0, "incarnation": 1, "watermark": 0,
+                "healthy": healthy, "settled": true, "replicas": vec![replica; replicas],
             });
-            serde_json::json!({ "shards": [shard] }).to_string()
+            serde_json::from_value(shard).unwrap()
         };
-        assert!(is_healthy(status(true, 3).as_bytes(), 3));
-        assert!(!is_healthy(status(true, 2).as_bytes(), 3));
-        assert!(!is_healthy(status(false, 3).as_bytes(), 3));
-        assert!(!is_healthy(b"{\"shards\":[]}", 3));
-        assert!(!is_healthy(b"not yet", 3));
+        assert!(is_healthy(&[shard(true, 3)], 3));
+        assert!(!is_healthy(&[shard(true, 3), shard(true, 2)], 3));
+        assert!(!is_healthy(&[shard(false, 3)], 3));
+        assert!(!is_healthy(&[], 3));
     }
 }

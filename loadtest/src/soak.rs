@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use clew_api::PartialNotice;
 use clew_model::UnixNanos;
 use clew_runtime::Deps;
 use clew_workload::{DataSet, GENERATOR_VERSION, TRACE_SPANS_MEAN};
@@ -215,8 +216,8 @@ async fn measure_outages(
 }
 
 fn is_complete(response: &TempoResponse) -> bool {
-    let body: serde_json::Value = serde_json::from_slice(&response.body).unwrap_or_default();
-    response.status == StatusCode::OK && body["status"] != "PARTIAL"
+    let notice: PartialNotice = serde_json::from_slice(&response.body).unwrap_or_default();
+    response.status == StatusCode::OK && notice.missing().is_none()
 }
 
 /// A data set that lasts at least as long as the test.

@@ -1,6 +1,7 @@
 //! Clients for the server under test: OTLP export and the query API.
 
 mod compression;
+mod delivery;
 mod grpc;
 mod http;
 mod otlp;
@@ -10,6 +11,7 @@ mod tempo;
 use std::time::Duration;
 
 pub use self::compression::Compression;
+pub(crate) use self::delivery::RetryingExporter;
 pub use self::otlp::{OtlpExporter, Protocol};
 pub use self::outcome::ExportOutcome;
 pub(crate) use self::tempo::SPANS_PER_SET;
@@ -30,7 +32,7 @@ impl RequestOptions {
     fn headers(&self, tenant: u64) -> impl Iterator<Item = (String, String)> {
         let tenant = self
             .tenant_header
-            .then(|| ("x-scope-orgid".to_owned(), clew_workload::tenant_name(tenant)));
+            .then(|| (clew_model::TENANT_HEADER.to_owned(), clew_workload::tenant_name(tenant)));
         self.headers.iter().cloned().chain(tenant)
     }
 }

@@ -3,10 +3,10 @@
 
 use std::sync::Arc;
 
+use clew_api::diagnose::DiagnoseResponse;
 use clew_runtime::Deps;
 use clew_workload::DataSet;
 use serde::Serialize;
-use serde_json::Value;
 
 use super::{BenchOptions, BenchRun, build_data_set};
 use crate::error::LoadtestError;
@@ -108,8 +108,9 @@ impl BenchRun<'_> {
             let response = tempo.diagnose(0, window).await?;
             let used = server.process().usage()?.cpu.saturating_sub(before);
             cost.cpu_ms.push(used.as_secs_f64() * 1e3);
-            let response: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-            cost.wrong += u64::from(response["causes"][0]["service"] != CULPRIT);
+            let diagnosis = serde_json::from_slice::<DiagnoseResponse>(&response.body).ok();
+            let first = diagnosis.as_ref().and_then(|diagnosis| diagnosis.causes.first());
+            cost.wrong += u64::from(first.is_none_or(|cause| cause.service != CULPRIT));
         }
         Ok(cost)
     }

@@ -8,15 +8,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_api::metrics::{MetricsRangeResponse, RangeSeries};
 use clew_model::TraceId;
 use clew_runtime::Deps;
 use clew_workload::{DataSet, TraceWave};
-use http::{Method, StatusCode};
 use serde::Serialize;
-use serde_json::Value;
 
 use super::{BenchOptions, BenchRun, build_data_set};
 use crate::error::LoadtestError;
+use crate::fleet::status::{read_json, stored_totals};
 use crate::local_server::LocalServer;
 use crate::measure::{RunStats, metric_total};
 use crate::send::SendRate;
@@ -280,10 +280,7 @@ impl BenchRun<'_> {
 
     /// The bytes of all live blocks.
     pub(super) async fn live_bytes(&self, server: &LocalServer) -> Result<f64, LoadtestError> {
-        let response = self.tempo(server)?.admin(Method::GET, "/status/tenants").await?;
-        let tenants: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        let bytes = tenants.as_array().into_iter().flatten().filter_map(|of| of["bytes"].as_f64());
-        Ok(bytes.sum())
+        Ok(stored_totals(&self.tempo(server)?).await?.bytes as f64)
     }
 
     /// Runs a TraceQL metrics query, and sums the samples of each series.
@@ -294,20 +291,16 @@ impl BenchRun<'_> {
         range: SecondsRange,
     ) -> Result<BTreeMap<String, f64>, LoadtestError> {
         let response = self.tempo(server)?.metrics(0, query, range, 60).await?;
-        if response.status != StatusCode::OK {
-            let message = String::from_utf8_lossy(&response.body);
-            return Err(LoadtestError::Server(format!("{query} was refused: {message}")));
-        }
-        let response: Value = serde_json::from_slice(&response.body).unwrap_or_default();
-        let list = |value: &Value| value.as_array().cloned().unwrap_or_default();
-        let sum_series = |series: &Value| {
-            let labels = list(&series["labels"]);
-            let labels = labels.iter().filter_map(|label| label["value"]["stringValue"].as_str());
-            let labels: Vec<&str> = labels.collect();
-            let samples = list(&series["samples"]);
-            (labels.join(" "), samples.iter().filter_map(|sample| sample["value"].as_f64()).sum())
+        let response: MetricsRangeResponse = read_json(response)?;
+        let sum_series = |series: &RangeSeries| {
+            let labels =
+                series.labels.iter().filter_map(|label| label.value.string_value.as_deref());
+            (
+                Vec::from_iter(labels).join(" "),
+                series.samples.iter().map(|sample| sample.value.0).sum(),
+            )
         };
-        Ok(list(&response["series"]).iter().map(sum_series).collect())
+        Ok(response.series.iter().map(sum_series).collect())
     }
 }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use clew_model::wire;
-use clew_workload::{put_attribute, put_span};
+use clew_model::otlp::writer;
+use clew_workload::put_span;
 
 use super::spec::FleetSpec;
 use super::topology::{dependencies, resource_attributes};
@@ -34,26 +34,16 @@ pub(super) fn encode_round(spec: &FleetSpec, round: u64) -> EncodedRound {
 
 /// An `ExportTraceServiceRequest` with one resource per service and environment.
 fn encode_request(spans: &[FleetSpan]) -> Bytes {
-    let mut scope_spans: BTreeMap<(u64, usize), Vec<u8>> = BTreeMap::new();
-    let mut encoded = Vec::new();
+    let mut by_resource: BTreeMap<(u64, usize), Vec<Vec<u8>>> = BTreeMap::new();
     for FleetSpan { trace_id, service, environment, span, .. } in spans {
-        encoded.clear();
+        let mut encoded = Vec::new();
         put_span(&mut encoded, *trace_id, span);
-        wire::put_bytes_field(
-            scope_spans.entry((*service, *environment)).or_default(),
-            2,
-            &encoded,
-        );
+        by_resource.entry((*service, *environment)).or_default().push(encoded);
     }
     let mut request = Vec::new();
-    for ((service, environment), scope_spans) in scope_spans {
-        let (mut resource, mut resource_spans) = (Vec::new(), Vec::new());
-        for (key, value) in resource_attributes(service, environment) {
-            put_attribute(&mut resource, 1, key, &value);
-        }
-        wire::put_bytes_field(&mut resource_spans, 1, &resource);
-        wire::put_bytes_field(&mut resource_spans, 2, &scope_spans);
-        wire::put_bytes_field(&mut request, 1, &resource_spans);
+    for ((service, environment), spans) in by_resource {
+        let resource = writer::encode_resource(resource_attributes(service, environment));
+        request.extend(writer::encode_request(&resource, spans));
     }
     request.into()
 }

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use clew_api::slos::{SloDefinition, SloReport, SloSource, SlosQuery, SlosResponse};
+use clew_api::{ApiQuery as _, NumberOrText};
 use clew_model::otlp::view::{kind, status};
 use clew_runtime::Clock;
 use http::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::status::{require_success, wait_until};
 use super::topology::{ENVIRONMENTS, SAMPLE_SERVICE, operation_name, service_name};
@@ -14,7 +16,7 @@ use crate::check::{Mismatches, parse_json};
 use crate::error::LoadtestError;
 use crate::target::TempoClient;
 
-pub(crate) const SLOS_PATH: &str = "/api/slos";
+pub(crate) const SLOS_PATH: &str = SlosQuery::PATH;
 /// How long an SLO that was set by API may take to be listed.
 pub(crate) const LISTED_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -76,38 +78,39 @@ impl ExpectedSlo {
         format!("{SLOS_PATH}/{}", self.name)
     }
 
-    fn document(&self) -> Value {
-        let mut document =
-            json!({ "service": service_name(self.service), "target": 99.5, "window": "30d" });
-        if let Some(operation) = &self.operation {
-            document["operation"] = json!(operation);
+    fn document(&self) -> SloDefinition {
+        SloDefinition {
+            service: Some(service_name(self.service)),
+            operation: self.operation.clone(),
+            environment: self.environment.map(|at| ENVIRONMENTS[at].to_owned()),
+            faster_than: self.faster_than_millis.map(|millis| format!("{millis}ms")),
+            target: NumberOrText::Text("99.5".to_owned()),
+            window: Some("30d".to_owned()),
+            ..SloDefinition::default()
         }
-        if let Some(environment) = self.environment {
-            document["environment"] = json!(ENVIRONMENTS[environment]);
-        }
-        if let Some(millis) = self.faster_than_millis {
-            document["faster_than"] = json!(format!("{millis}ms"));
-        }
-        document
     }
 
-    fn find_in<'a>(&self, listing: &'a Value) -> Option<&'a Value> {
-        listing["slos"].as_array()?.iter().find(|slo| slo["name"] == self.name.as_str())
+    fn find_in<'a>(&self, listing: &'a SlosResponse) -> Option<&'a SloReport> {
+        listing.slos.iter().find(|slo| slo.name == self.name)
     }
 
-    fn compare(&self, slo: &Value) -> Vec<String> {
+    fn compare(&self, listing: &SlosResponse) -> Vec<String> {
+        let Some(slo) = self.find_in(listing) else { return vec!["it is not listed".to_owned()] };
         let mut differences = Vec::new();
-        for (key, expected) in [("good", self.good), ("total", self.total)] {
-            if slo[key].as_f64() != Some(expected as f64) {
-                differences.push(format!("{key} is {}, expected {expected}", slo[key]));
+        for (key, found, expected) in
+            [("good", slo.good, self.good), ("total", slo.total, self.total)]
+        {
+            if found != expected {
+                differences.push(format!("{key} is {found}, expected {expected}"));
             }
         }
-        if slo["source"] != "rollups" {
-            differences.push(format!("the source is {}, expected rollups", slo["source"]));
+        if slo.source != SloSource::Rollups {
+            differences.push("the source is spans, expected rollups".to_owned());
         }
         // The fleet is in the past, so its requests have stopped.
-        if slo["incomplete"] == true || !slo["note"].is_null() && slo["absent"] != true {
-            differences.push(format!("unexpected note: {}", slo["note"]));
+        let note = slo.note.clone().flatten();
+        if slo.incomplete || note.is_some() && !slo.absent {
+            differences.push(format!("unexpected note: {}", note.unwrap_or_default()));
         }
         differences
     }
@@ -127,7 +130,7 @@ pub(super) async fn verify_slos(
     let mut listing = Err(String::new());
     let listed = wait_until(clock, "the SLOs to be listed", LISTED_TIMEOUT, async || {
         let response = client.admin(Method::GET, SLOS_PATH).await?;
-        listing = parse_json::<Value>(response.status, &response.body);
+        listing = parse_json::<SlosResponse>(response.status, &response.body);
         let has_all = |listing| slos.iter().all(|slo| slo.find_in(listing).is_some());
         // An error response ends the wait, and is reported as a mismatch.
         Ok(listing.as_ref().ok().is_none_or(has_all))
@@ -146,22 +149,16 @@ pub(super) async fn verify_slos(
     };
     mismatches.record("SLOs", SLOS_PATH, listing_warnings(&listing));
     for slo in slos {
-        let differences = slo.compare(slo.find_in(&listing).unwrap_or(&Value::Null));
-        mismatches.record("SLOs", &format!("{} {}", slo.name, slo.document()), differences);
+        let differences = slo.compare(&listing);
+        mismatches.record("SLOs", &format!("{} {}", slo.name, json!(slo.document())), differences);
     }
     Ok(())
 }
 
 /// Everything by which a listing says that it is incomplete.
-pub(crate) fn listing_warnings(listing: &Value) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if listing["status"] == "PARTIAL" {
-        warnings.push(format!("partial: {}", listing["message"]));
-    }
-    if !listing["problem"].is_null() {
-        warnings.push(format!("problem: {}", listing["problem"]));
-    }
-    let listed = listing["warnings"].as_array().into_iter().flatten();
-    warnings.extend(listed.map(|warning| format!("unexpected warning: {warning}")));
-    warnings
+pub(crate) fn listing_warnings(listing: &SlosResponse) -> Vec<String> {
+    let partial = listing.partial.missing().map(|missing| format!("partial: {missing}"));
+    let problem = listing.problem.iter().map(|problem| format!("problem: {problem}"));
+    let listed = listing.warnings.iter().map(|warning| format!("unexpected warning: {warning}"));
+    partial.into_iter().chain(problem).chain(listed).collect()
 }

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use clew_api::status::TenantStatus;
 use clew_runtime::Clock;
 use http::{Method, StatusCode};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::error::LoadtestError;
 use crate::measure::metric_total;
@@ -16,7 +18,7 @@ const BACKGROUND_TIMEOUT: Duration = Duration::from_secs(900);
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// What all tenants have in the bucket, according to the catalog.
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, Default, Serialize)]
 pub struct StoredTotals {
     pub blocks: u64,
     pub spans: u64,
@@ -58,10 +60,16 @@ pub(super) async fn scrape(client: &TempoClient) -> Result<String, LoadtestError
     Ok(String::from_utf8_lossy(&response.body).into_owned())
 }
 
-pub(super) async fn stored_totals(client: &TempoClient) -> Result<StoredTotals, LoadtestError> {
-    let response = require_success(client.admin(Method::GET, "/status/tenants").await?)?;
-    let tenants: Vec<StoredTotals> = serde_json::from_slice(&response.body)
-        .map_err(|error| LoadtestError::Server(format!("cannot read {}: {error}", response.uri)))?;
+/// The JSON of a successful response.
+pub(crate) fn read_json<T: DeserializeOwned>(response: TempoResponse) -> Result<T, LoadtestError> {
+    let TempoResponse { body, uri, .. } = require_success(response)?;
+    serde_json::from_slice(&body)
+        .map_err(|error| LoadtestError::Server(format!("cannot read {uri}: {error}")))
+}
+
+pub(crate) async fn stored_totals(client: &TempoClient) -> Result<StoredTotals, LoadtestError> {
+    let tenants: Vec<TenantStatus> =
+        read_json(client.admin(Method::GET, "/status/tenants").await?)?;
     Ok(tenants.iter().fold(StoredTotals::default(), |sum, tenant| StoredTotals {
         blocks: sum.blocks + tenant.blocks,
         spans: sum.spans + tenant.spans,

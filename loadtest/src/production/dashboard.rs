@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use clew_api::PartialNotice;
 use clew_workload::ServiceTopology;
 use parking_lot::Mutex;
 use serde::Serialize;
-use serde_json::Value;
 
 use super::counts::LiveCounts;
 use super::panels::{DashboardPanel, PanelQuery, compare_counts, to_seconds};
@@ -100,11 +100,8 @@ impl<'a> Dashboard<'a> {
         const QUANTILES: &str =
             "{ kind = server } | quantile_over_time(duration, .99) by (resource.service.name)";
         let require_complete = |response: &TempoResponse| {
-            let body: Value = parse_json(response.status, &response.body)?;
-            match body["status"] == "PARTIAL" {
-                true => Err(format!("partial: {}", body["message"])),
-                false => Ok(Vec::new()),
-            }
+            let notice: PartialNotice = parse_json(response.status, &response.body)?;
+            notice.missing().map_or(Ok(Vec::new()), |missing| Err(format!("partial: {missing}")))
         };
         let range = to_seconds(minutes);
         let response = self.client.metrics(0, QUANTILES, range, 60).await;

@@ -3,9 +3,10 @@
 
 use std::ops::RangeInclusive;
 
+use clew_api::NumberOrText;
+use clew_api::slos::{SloDefinition, SlosResponse};
 use clew_workload::ServiceTopology;
 use http::Method;
-use serde_json::{Value, json};
 
 use super::counts::{CountedMetric, RequestClass, minute_of};
 use crate::check::parse_json;
@@ -58,14 +59,14 @@ impl SloSet {
         client: &TempoClient,
     ) -> Result<(), LoadtestError> {
         for (name, service, good) in self.slos(topology) {
-            let window = format!("{WINDOW_DAYS}d");
-            let mut document = json!({ "service": service, "target": 99.5, "window": window });
-            if good == RequestClass::Fast {
-                document["faster_than"] = json!(format!("{THRESHOLD_MILLIS}ms"));
-            }
-            if self == SloSet::Final {
-                document["environment"] = json!("production");
-            }
+            let document = SloDefinition {
+                service: Some(service.to_owned()),
+                environment: (self == SloSet::Final).then(|| "production".to_owned()),
+                faster_than: (good == RequestClass::Fast).then(|| format!("{THRESHOLD_MILLIS}ms")),
+                target: NumberOrText::Text("99.5".to_owned()),
+                window: Some(format!("{WINDOW_DAYS}d")),
+                ..SloDefinition::default()
+            };
             require_success(client.put_json(&format!("{SLOS_PATH}/{name}"), &document).await?)?;
         }
         wait_until(client.clock(), "the SLOs to be listed", LISTED_TIMEOUT, async || {
@@ -89,19 +90,18 @@ impl SloSet {
 
     /// The counts `good` and `total` of each SLO, or why the listing is incomplete.
     pub(super) fn parse_counts(self, response: &TempoResponse) -> Result<TotalsByLabels, String> {
-        let listing: Value = parse_json(response.status, &response.body)?;
+        let listing: SlosResponse = parse_json(response.status, &response.body)?;
         if let Some(warning) = listing_warnings(&listing).into_iter().next() {
             return Err(warning);
         }
         let mut counts = TotalsByLabels::new();
-        for slo in listing["slos"].as_array().into_iter().flatten() {
-            let name = slo["name"].as_str().filter(|name| name.starts_with(self.prefix()));
-            let Some(name) = name else { continue };
-            if slo["incomplete"] == true {
-                return Err(format!("{name} is incomplete: {}", slo["note"]));
+        for slo in listing.slos.into_iter().filter(|slo| slo.name.starts_with(self.prefix())) {
+            if slo.incomplete {
+                let note = slo.note.flatten().unwrap_or_default();
+                return Err(format!("{} is incomplete: {note}", slo.name));
             }
-            for key in ["good", "total"] {
-                counts.insert(vec![name.into(), key.into()], slo[key].as_f64().unwrap_or(f64::NAN));
+            for (key, count) in [("good", slo.good), ("total", slo.total)] {
+                counts.insert(vec![slo.name.clone(), key.into()], count as f64);
             }
         }
         Ok(counts)

@@ -12,12 +12,7 @@ use super::probe::ReadProbes;
 use crate::ledger::LedgerWriter;
 use crate::measure::RunStats;
 use crate::production::LiveCounts;
-use crate::target::{ExportOutcome, OtlpExporter};
-
-/// The first backoff before a retry. It doubles each time.
-const PAUSE_MIN: Duration = Duration::from_millis(50);
-/// The longest pause.
-const PAUSE_MAX: Duration = Duration::from_secs(5);
+use crate::target::{ExportOutcome, OtlpExporter, RetryingExporter};
 
 /// The state that all senders share.
 pub(super) struct SenderContext {
@@ -69,57 +64,39 @@ impl SenderContext {
 
     /// Whether every span of the request was acknowledged in the end.
     async fn deliver(&self, connection: usize, batch: &ExportBatch, lag: Duration) -> bool {
-        let first = self.clock.monotonic();
-        let mut pause = PAUSE_MIN;
+        let SenderContext { otlp, clock, rng, retry_for, stats, .. } = self;
+        let exporter = RetryingExporter { otlp, clock, rng, retry_for: *retry_for };
+        let on_retry = |outcome: &ExportOutcome| {
+            self.record_failure(outcome);
+            stats.record_retried();
+        };
+        let (outcome, took) =
+            exporter.deliver(connection, batch.tenant, &batch.body, on_retry).await;
+        self.record_failure(&outcome);
+        match outcome {
+            ExportOutcome::Acked => {
+                stats.record_acked(batch.spans, batch.bytes, took, lag);
+                self.probes.offer(batch, clock.monotonic());
+            }
+            ExportOutcome::Retry { .. } | ExportOutcome::Unanswered { .. } => {
+                stats.record_abandoned()
+            }
+            ExportOutcome::Rejected { .. } | ExportOutcome::Refused { .. } => {}
+        }
         // If an attempt failed without a response, a later refusal does not undo it. The result of
         // the request stays unknown, unless it is acknowledged.
-        loop {
-            let sent = self.clock.monotonic();
-            let after = match self.otlp.send(connection, batch.tenant, batch.body.clone()).await {
-                ExportOutcome::Acked => {
-                    let now = self.clock.monotonic();
-                    self.stats.record_acked(
-                        batch.spans,
-                        batch.bytes,
-                        now.saturating_sub(sent),
-                        lag,
-                    );
-                    self.probes.offer(batch, now);
-                    return true;
-                }
-                ExportOutcome::Rejected { spans, reason } => {
-                    self.stats.record_rejected(spans, &reason);
-                    return false;
-                }
-                ExportOutcome::Refused { reason } => {
-                    self.stats.record_refused(&reason);
-                    return false;
-                }
-                ExportOutcome::Retry { after, reason } => {
-                    self.stats.record_throttled(after.is_some(), &reason);
-                    after
-                }
-                ExportOutcome::Unanswered { reason } => {
-                    self.stats.record_unanswered(&reason);
-                    None
-                }
-            };
-            let spent = self.clock.monotonic().saturating_sub(first);
-            if spent >= self.retry_for {
-                self.stats.record_abandoned();
-                return false;
-            }
-            self.stats.record_retried();
-            self.clock.sleep(after.unwrap_or_else(|| self.jittered(pause))).await;
-            pause = (pause * 2).min(PAUSE_MAX);
-        }
+        outcome == ExportOutcome::Acked
     }
 
-    /// A random time between half of `pause` and all of it, so that senders do not retry in
-    /// lockstep.
-    fn jittered(&self, pause: Duration) -> Duration {
-        let half = pause / 2;
-        let nanos = u64::try_from(half.as_nanos()).unwrap_or(u64::MAX);
-        half + Duration::from_nanos(self.rng.below(nanos))
+    fn record_failure(&self, outcome: &ExportOutcome) {
+        match outcome {
+            ExportOutcome::Acked => {}
+            ExportOutcome::Rejected { spans, reason } => self.stats.record_rejected(*spans, reason),
+            ExportOutcome::Refused { reason } => self.stats.record_refused(reason),
+            ExportOutcome::Retry { after, reason } => {
+                self.stats.record_throttled(after.is_some(), reason);
+            }
+            ExportOutcome::Unanswered { reason } => self.stats.record_unanswered(reason),
+        }
     }
 }

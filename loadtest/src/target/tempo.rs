@@ -3,11 +3,14 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use clew_api::ApiQuery as _;
+use clew_api::diagnose::DiagnoseQuery;
 use clew_model::TraceId;
 use clew_runtime::Clock;
 use http::{Method, StatusCode};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde_json::Value;
+use serde::Serialize;
+use serde_json::{Value, json};
 
 use super::RequestOptions;
 use super::http::TargetHttpClient;
@@ -142,7 +145,7 @@ impl TempoClient {
         range: SecondsRange,
     ) -> Result<TempoResponse, LoadtestError> {
         let SecondsRange { start, end } = range;
-        let path = format!("/api/diagnose?start={start}&end={end}");
+        let path = format!("{}?start={start}&end={end}", DiagnoseQuery::PATH);
         self.get(tenant, &path, "application/json").await
     }
 
@@ -190,9 +193,9 @@ impl TempoClient {
     pub async fn put_json(
         &self,
         path: &str,
-        document: &Value,
+        document: &impl Serialize,
     ) -> Result<TempoResponse, LoadtestError> {
-        self.send_query(Method::PUT, 0, path, "application/json", Some(document)).await
+        self.send_query(Method::PUT, 0, path, "application/json", Some(&json!(document))).await
     }
 
     async fn get(

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use clew_api::metrics::MetricsRangeResponse;
+use clew_api::search::SearchResponse;
 use clew_model::TraceId;
 use http::StatusCode;
-use serde_json::Value;
+use serde::Deserialize;
 
 use crate::check::{ResponseDifferences, parse_json};
 
@@ -20,32 +22,38 @@ pub(super) fn parse_rows(rows: Vec<Vec<String>>) -> Option<Vec<(String, u64)>> {
     rows.into_iter().map(parse_row).collect()
 }
 
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum QueryResponse {
+    Search(SearchResponse),
+    Metrics(MetricsRangeResponse),
+}
+
 /// The traces or series of a response of Clew. The error is a message for the report.
 pub(super) fn parse_response(status: StatusCode, body: &[u8]) -> Result<SpanCounts, String> {
-    let response: Value = parse_json(status, body)?;
-    if response["status"] == "PARTIAL" {
-        return Err(format!("the response is partial: {}", response["message"]));
+    let (traces, series, partial) = match parse_json(status, body)? {
+        QueryResponse::Search(found) => (found.traces, Vec::new(), found.partial),
+        QueryResponse::Metrics(found) => (Vec::new(), found.series, found.partial),
+    };
+    if let Some(missing) = partial.missing() {
+        return Err(format!("the response is partial: {missing}"));
     }
     let mut counts = SpanCounts::new();
-    for trace in items(&response["traces"]) {
-        let id = TraceId::parse_padded(trace["traceID"].as_str().unwrap_or_default());
+    for trace in traces {
+        let id = TraceId::parse_padded(&trace.trace_id);
         let id = id.map_err(|error| format!("cannot read a trace ID: {error}"))?;
-        let matched = items(&trace["spanSets"]).iter().filter_map(|set| set["matched"].as_u64());
+        let matched = trace.span_sets.iter().map(|set| u64::from(set.matched));
         *counts.entry(id.to_string()).or_default() += matched.sum::<u64>();
     }
-    for series in items(&response["series"]) {
-        let label = series["labels"][0]["value"]["stringValue"].as_str();
+    for series in series {
+        let label = series.labels.first().and_then(|label| label.value.string_value.as_deref());
         let label = label.filter(|label| *label != "nil").unwrap_or_default();
-        let values = items(&series["samples"]).iter().filter_map(|sample| sample["value"].as_f64());
+        let values = series.samples.iter().map(|sample| sample.value.0);
         #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a count")]
         let spans = values.sum::<f64>() as u64;
         *counts.entry(label.to_owned()).or_default() += spans;
     }
     Ok(counts)
-}
-
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
 }
 
 /// One line for each of the first keys whose counts differ.
@@ -63,7 +71,7 @@ pub(super) fn list_differences(clew: &SpanCounts, clickhouse: &SpanCounts) -> Ve
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 
@@ -77,9 +85,14 @@ mod tests {
 
     #[test]
     fn traces_and_series_have_the_keys_of_clickhouse() {
-        let search = json!({"traces": [{"traceID": "ab", "spanSets": [{"matched": 4}]}]});
+        let sets = json!([{"matched": 4, "spans": []}]);
+        let search =
+            json!({"traces": [{"traceID": "ab", "startTimeUnixNano": "1", "spanSets": sets}]});
         assert_eq!(parse(&search), Ok(counts(&[(&format!("{:0>32}", "ab"), 4)])));
-        let series = |label| json!({"labels": [{"value": {"stringValue": label}}], "samples": [{"value": 7.0}]});
+        let series = |label| {
+            let label = json!({"key": "k", "value": {"stringValue": label}});
+            json!({"labels": [label], "samples": [{"timestampMs": "1", "value": 7.0}]})
+        };
         let metrics = json!({"series": [series("nil"), series("KeyError")]});
         assert_eq!(parse(&metrics), Ok(counts(&[("", 7), ("KeyError", 7)])));
     }
