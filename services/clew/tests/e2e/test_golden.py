@@ -184,12 +184,16 @@ def test_writes(server):
     compare(server, "writes", [re.sub(r'"deletions": \[\d+]', '"deletions": ["<int>"]', entry) for entry in entries])
 
 
+def call_tool(server, name, arguments):
+    body = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": name, "arguments": arguments}}
+    result = send(server, "POST", "/api/mcp", body=body).json()["result"]
+    return result["content"][0]["text"], result["isError"]
+
+
 def test_mcp_tools(server):
     def call(name, arguments):
-        body = {"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": name, "arguments": arguments}}
-        result = send(server, "POST", "/api/mcp", body=body).json()["result"]
-        text = result["content"][0]["text"]
-        return f"{name} {json.dumps(arguments)}\n{text if result['isError'] else render(json.loads(text))}"
+        text, is_error = call_tool(server, name, arguments)
+        return f"{name} {json.dumps(arguments)}\n{text if is_error else render(json.loads(text))}"
 
     compare(server, "mcp", [
         call("diagnose", PERIODS),
@@ -229,3 +233,8 @@ def test_commands(server):
         run("slo", "check", "orders"),
         run("delete", "--dry-run", trace_id=FAILED),
     ])
+
+
+def test_a_tool_accepts_a_range_as_long_as_the_limit(server):
+    assert json.loads(call_tool(server, "error_groups", {"start": "2d"})[0])["total"] == 75
+    assert "more than 48 hours" in call_tool(server, "error_groups", {"start": "48h1s"})[0]
