@@ -13,7 +13,9 @@
 //! | 3 | [`crate::LiftQuarantine`], and damaged blocks in objects that compactions write anew |
 //! | 4 | one request for everything that a query asks of heads and blocks; objects that keep rollups alone; [`crate::AcquireLease`]; traces that are sampled by age; [`crate::SetTenantLimits`]; [`crate::SetSlo`]; [`crate::RecordSlo`]; [`crate::SetSampling`]; flushes fill gaps |
 //! | 5 | the current format of rollups, and merged rollups; sampling evaluates traces with parts in several blocks; [`crate::ResumeRetention`]; [`crate::DeleteSeries`]; the queries in the records of earlier deletions are erased; phrases and wildcards in TraceQL; the text index; partitions of groups in metrics; sorted searches; trace indexes |
-//! | 6 | blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics |
+//! | 6 | blocks store the size of each span; flushes wait for the rest of their traces; shards probe each other for moved traces; groups of shards; checkpoints of rollups; sampled metrics; the counting rules V2 |
+
+use clew_model::semconv::CountingRules;
 
 /// A feature level, starting at 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -77,6 +79,19 @@ impl FeatureLevel {
     /// Blocks store the size of each span. Earlier releases would subtract estimates from the exact
     /// sums in their rollups.
     pub const SPAN_SIZES: FeatureLevel = FeatureLevel(6);
+    /// Rollups and span trees record the version of the rules by which they were counted.
+    pub const COUNTING_RULES_V2: FeatureLevel = FeatureLevel(6);
+
+    /// The latest rules by which all nodes of a cluster at this level can count spans.
+    pub fn counting_rules(self) -> CountingRules {
+        if self >= FeatureLevel::COUNTING_RULES_V2 {
+            CountingRules::V2
+        } else if self >= FeatureLevel::PARTITIONED_ROLLUPS {
+            CountingRules::V1
+        } else {
+            CountingRules::V0
+        }
+    }
 }
 
 impl Default for FeatureLevel {

@@ -1,8 +1,9 @@
 //! The state that all queries share.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use clew_catalog::{CatalogView, FeatureLevel};
+use clew_catalog::CatalogView;
 use clew_metastore_client::MetastoreClient;
 use clew_net::rpc::Channel;
 use clew_query::DiskCache;
@@ -126,11 +127,18 @@ impl QueryCoordinator {
         &self.config.query
     }
 
+    /// How long a request may take.
+    pub const fn query_timeout(&self) -> Duration {
+        self.config.query_timeout.0
+    }
+
+    pub const fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
     /// How spans are counted in rollups at the present feature level of the cluster.
     pub fn rollup_options(&self) -> RollupOptions {
-        self.config
-            .rollups
-            .compatible(self.router.feature_level() >= FeatureLevel::PARTITIONED_ROLLUPS)
+        self.config.rollups.with_rules(self.router.feature_level().counting_rules())
     }
 
     /// Runs CPU-heavy work, such as encoding a large response, outside of the async threads.

@@ -16,14 +16,11 @@
 //!   complete, or says what is missing.
 
 mod admin;
-pub mod changes;
 mod checkpoints;
 mod config;
 mod coordinator;
 mod cost;
-pub mod diagnose;
 mod error;
-pub mod error_groups;
 mod fanout;
 mod merged_rollups;
 mod metrics;
@@ -53,6 +50,7 @@ pub use partial::missing::{ESTIMATED, EXPIRED, MissingSources, PartialResult, TH
 pub use partial::quarantine::DamageReporter;
 pub use progress::{ProgressUpdate, SearchProgress, SeriesProgress};
 pub use queries::metrics::{MetricsOutput, SpanCountQuery};
+pub use queries::rollups::TenantRollups;
 pub use queries::search::{QueryExplanation, SearchResult, search_metrics};
 pub use queries::tags::{TagNamesResult, TagValuesResult};
 pub use queries::trace_by_id::TraceLookupResult;

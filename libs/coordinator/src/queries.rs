@@ -3,6 +3,7 @@
 pub mod budgeted;
 pub mod exemplars;
 pub mod export;
+pub mod messages;
 pub(crate) mod metrics;
 pub mod promql;
 mod queue_waits;
@@ -11,3 +12,4 @@ pub(crate) mod search;
 pub(crate) mod tags;
 mod text_search;
 pub(crate) mod trace_by_id;
+mod trace_scan;

@@ -30,7 +30,7 @@ impl RequestRange {
     }
 
     /// Whether the range overlaps the period from `min` to `max`, including both ends.
-    pub(crate) fn overlaps(&self, min: UnixNanos, max: UnixNanos) -> bool {
+    pub fn overlaps(&self, min: UnixNanos, max: UnixNanos) -> bool {
         min <= self.end && self.start <= max
     }
 
@@ -46,7 +46,8 @@ impl RequestRange {
     }
 
     /// Extends the range by `margin` nanoseconds at both ends.
-    pub(crate) fn widened(&self, margin: u64) -> RequestRange {
+    #[must_use]
+    pub fn widened(&self, margin: u64) -> RequestRange {
         RequestRange {
             start: UnixNanos(self.start.0.saturating_sub(margin)),
             end: UnixNanos(self.end.0.saturating_add(margin)),

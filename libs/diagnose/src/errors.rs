@@ -14,6 +14,6 @@ mod trend;
 pub use self::grouper::{
     EntryPoint, ErrorGroup, ErrorGrouper, ErrorSite, FailedSpan, FailureExample, GroupStats,
 };
-pub use self::origin::{SpanOutcome, SpanRole, find_entry_points, find_origins};
+pub use self::origin::{ParentRelation, SpanOutcome, find_entry_points, find_origins};
 pub use self::template::{message_template, truncate_name};
 pub use self::trend::{ErrorTimeline, ErrorTrend};

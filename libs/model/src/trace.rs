@@ -24,7 +24,7 @@ pub(crate) use self::encode::{ResourceGroup, ScopeGroup, group_spans};
 pub use self::merge::{SpanVersion, is_preferred};
 pub use self::parents::{ParentLink, ParentResolver, SpanParent};
 pub use self::span_parts::may_be_parts;
-pub use self::summary::{RootRank, SERVICE_NAME, ServiceStats, TraceSummary};
+pub use self::summary::{RootRank, ServiceStats, TraceSummary};
 pub use self::unshare::unshared_ids;
 use crate::TraceId;
 use crate::translated::zipkin;

@@ -14,18 +14,26 @@ type SampledWait = (i64, u64);
 
 /// The waits of some messages, by their queue and their consumer.
 #[derive(Debug, Clone, Default)]
-pub struct QueueWaitSample(HashMap<ServiceIdentity, HashMap<ServiceIdentity, Vec<SampledWait>>>);
+pub struct QueueWaitSample {
+    by_queue: HashMap<ServiceIdentity, HashMap<ServiceIdentity, Vec<SampledWait>>>,
+    messages: usize,
+}
 
 impl QueueWaitSample {
-    /// Adds a message that was consumed at `time`, in milliseconds since 1970.
+    /// Adds a message that was consumed at `time`, in milliseconds since 1970. Its queue has several
+    /// names if these differ between the rules of rollups.
     pub fn add(
         &mut self,
-        queue: ServiceIdentity,
-        consumer: ServiceIdentity,
+        queue_names: impl IntoIterator<Item = ServiceIdentity>,
+        consumer: &ServiceIdentity,
         time: i64,
         nanos: u64,
     ) {
-        self.0.entry(queue).or_default().entry(consumer).or_default().push((time, nanos));
+        self.messages += 1;
+        for queue in queue_names {
+            let by_consumer = self.by_queue.entry(queue).or_default();
+            by_consumer.entry(consumer.clone()).or_default().push((time, nanos));
+        }
     }
 
     fn edge(&self, series: &RollupSeries) -> Option<&[SampledWait]> {
@@ -39,7 +47,7 @@ impl QueueWaitSample {
         else {
             return None;
         };
-        self.0.get(client)?.get(server).map(Vec::as_slice)
+        self.by_queue.get(client)?.get(server).map(Vec::as_slice)
     }
 
     /// Whether some of the messages that a series counts were sampled.
@@ -48,7 +56,7 @@ impl QueueWaitSample {
     }
 
     /// The sampled waits that stand for the messages of a series in a period.
-    pub(crate) fn waits(&self, series: &RollupSeries, period: &Range<i64>) -> Option<SeriesStats> {
+    pub fn waits(&self, series: &RollupSeries, period: &Range<i64>) -> Option<SeriesStats> {
         let distance = |time: i64| (period.start - time).max(time - period.end).max(0);
         let mut messages = self.edge(series)?.to_vec();
         messages.sort_unstable_by_key(|message| (distance(message.0), *message));
@@ -60,7 +68,7 @@ impl QueueWaitSample {
     }
 
     pub(crate) fn warning(&self) -> Option<String> {
-        let messages: usize = self.0.values().flat_map(HashMap::values).map(Vec::len).sum();
+        let messages = self.messages;
         (messages > 0).then(|| {
             format!(
                 "the wait of messages whose producer is in another trace is an estimate from a \

@@ -69,7 +69,7 @@ impl QueryEngine {
                 let plan = RollupPlan::from_request(&request)?;
                 let LeafOutcome { response, failed } = self.roll_up(sources, &plan).await?;
                 let response =
-                    self.tasks.compute(move || response.encode(plan.options().format)).await?;
+                    self.tasks.compute(move || response.encode(plan.options().format())).await?;
                 LeafOutcome { response: Answer::Rollup(response), failed }
             }
         })

@@ -47,9 +47,8 @@ pub use metrics::{
 };
 pub use plan::SearchPlan;
 pub use rollup::{
-    DELETED_NAME, DeletedNames, IndexRollup, LinkedMessage, PartialRollup, RecountedCalls,
-    RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_trace, encode_rollup_options,
-    linked_messages, recount_calls,
+    DELETED_NAME, DeletedNames, IndexRollup, PartialRollup, RecountedCalls, RollupPlan, RollupSum,
+    SourceSpanTrees, count_span_trees, count_trace, encode_rollup_options, recount_calls,
 };
 pub use search::merge::{merge_search, merge_traces};
 pub use search::order::{SearchAfter, SearchPage, SortField, SortOrder};
@@ -68,5 +67,6 @@ pub use split::ranking::SplitCandidateQueue;
 pub use split::split_set::{SplitSet, decode_ids, encode_ids};
 pub use tags::{TagField, merge_tag_names, merge_tag_values, tag_query_needs_traces};
 pub use trace::alignment::SpanAlignment;
+pub use trace::messages::{ConsumedMessage, MessageOrigin, MessageProducer, MessagingSpans};
 pub use trace::outline::TraceOutline;
 pub use trace::prune::SpanPruner;

@@ -6,7 +6,6 @@
 //! Only `clew_rollup` decides how a trace counts, whether its spans come from an index or are decoded.
 
 mod deleted_names;
-mod linked_messages;
 mod plan;
 mod remote_endpoints;
 mod rows;
@@ -25,7 +24,6 @@ use clew_runtime::memory_budget;
 use futures::stream::{self, StreamExt};
 
 pub use self::deleted_names::{DELETED_NAME, DeletedNames};
-pub use self::linked_messages::{LinkedMessage, linked_messages};
 pub(crate) use self::plan::decode_rollup_options;
 pub use self::plan::{RollupPlan, encode_rollup_options};
 pub use self::remote_endpoints::{RecountedCalls, recount_calls};
@@ -242,7 +240,7 @@ impl QueryEngine {
 }
 
 /// Counts whole, merged traces.
-pub(crate) fn count_traces(traces: &[Trace], plan: &RollupPlan) -> Result<Rollup, WireError> {
+fn count_traces(traces: &[Trace], plan: &RollupPlan) -> Result<Rollup, WireError> {
     let mut counter = plan.new_builder();
     for trace in traces {
         count_trace(trace, &mut counter)?;

@@ -2,5 +2,6 @@
 
 pub(crate) mod alignment;
 mod endpoints;
+pub(crate) mod messages;
 pub(crate) mod outline;
 pub(crate) mod prune;

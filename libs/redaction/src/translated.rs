@@ -2,7 +2,7 @@
 //! fields of OTLP. A rule for the tag applies there, too. If several do, the strictest wins.
 
 use clew_model::otlp::view::messages;
-use clew_model::trace::SERVICE_NAME;
+use clew_model::semconv::SERVICE_NAME;
 use clew_model::translated::{jaeger, otel, zipkin};
 
 use crate::rule::RedactionAction;

@@ -4,7 +4,6 @@
 
 pub(crate) mod attributes;
 pub(crate) mod dimension_cache;
-pub(crate) mod peer;
 mod trace;
 mod walker;
 
@@ -26,14 +25,14 @@ use crate::options::RollupOptions;
 use crate::rollup::Rollup;
 use crate::selection::{RollupSelection, ServiceSet};
 use crate::series::{
-    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, SeriesTiming, ServiceIdentity,
-    TEXT_BYTES_MAX, USER_SERVICE,
+    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, SeriesTiming, TEXT_BYTES_MAX,
+    USER_SERVICE,
 };
-use crate::span::{CONSUMER, RollupSpan, ServiceId, StringId};
+use crate::span::{RollupSpan, ServiceId, StringId};
 use crate::stats::SeriesStats;
 
-/// Truncates between two characters.
-fn truncate_text(text: &str) -> &str {
+/// Cuts a name where rollups do.
+pub fn truncate_text(text: &str) -> &str {
     if text.len() <= TEXT_BYTES_MAX {
         return text;
     }
@@ -363,17 +362,6 @@ impl RollupBuilder {
             let waited = consumer.start.saturating_sub(producer.end());
             self.count(consumer.start, producer.service, series, waited, false, 0);
         }
-    }
-
-    /// The queue from which a span consumes, and its own service, as they are named in calls.
-    pub fn consumer_edge(&mut self, span: &RollupSpan) -> Option<[ServiceIdentity; 2]> {
-        let queue = span.peer.filter(|peer| peer.connection == ConnectionType::Messaging)?;
-        let identity = |(name, namespace), this: &RollupBuilder| ServiceIdentity {
-            name: Arc::clone(this.resolve_text(name)),
-            namespace: Arc::clone(this.resolve_text(namespace)),
-        };
-        let ends = [self.service_named(queue.name), span.service];
-        (span.kind == CONSUMER).then(|| ends.map(|end| identity(self.service_names(end), self)))
     }
 
     /// Counts an event in a cell, which may be the next new one.

@@ -6,15 +6,12 @@
 
 use std::sync::Arc;
 
+use clew_model::semconv::{ENVIRONMENT_ATTRIBUTES, SERVICE_VERSION};
 use clew_traceql::{AttributeScope, Static};
-
-/// The environment in the semantic conventions, and its older name.
-pub const ENVIRONMENT_ATTRIBUTES: [&str; 2] =
-    ["deployment.environment.name", "deployment.environment"];
 
 /// The attributes of resources that are always stored.
 pub const DEFAULT_DIMENSIONS: [&str; 3] =
-    [ENVIRONMENT_ATTRIBUTES[0], ENVIRONMENT_ATTRIBUTES[1], "service.version"];
+    [ENVIRONMENT_ATTRIBUTES[0], ENVIRONMENT_ATTRIBUTES[1], SERVICE_VERSION];
 
 /// Maximum number of further attributes.
 pub const DIMENSIONS_MAX: usize = 16;

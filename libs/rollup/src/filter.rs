@@ -6,6 +6,7 @@
 
 use std::cell::Cell;
 
+use clew_model::semconv::{SERVICE_NAME, SERVICE_NAMESPACE};
 use clew_traceql::{
     AttributeScope, CompareOp, FieldExpr, FieldRef, Intrinsic, ScopedField, SpanFilter, SpanKind,
     SpanStatus, SpanValues, Static,
@@ -17,9 +18,6 @@ use crate::options::RollupOptions;
 use crate::selection::{RollupSelection, ServiceSet};
 use crate::series::{NamePrecision, RollupSeries, TEXT_BYTES_MAX};
 use crate::stats::SeriesStats;
-
-const SERVICE_NAME: &str = "service.name";
-const SERVICE_NAMESPACE: &str = "service.namespace";
 
 /// What a series says about a field of its spans.
 #[derive(Debug, Clone, PartialEq)]

@@ -4,6 +4,8 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
+use clew_traceql::conditions::escape_regex;
+
 use crate::keys::{SeriesKey, SeriesNames};
 
 /// Replaces each part of an operation's name that looks like an ID with `*`: `GET /user/8123`
@@ -25,19 +27,7 @@ pub fn without_ids(name: &str) -> Cow<'_, str> {
 /// A regular expression that matches all names that become `name`, and `name` itself. `None` if it
 /// has no `*`.
 pub fn id_pattern(name: &str) -> Option<String> {
-    name.contains('*').then(|| {
-        let mut pattern = String::with_capacity(name.len() + 8);
-        for character in name.chars() {
-            match character {
-                '*' => pattern.push_str(".+"),
-                '\\' | '.' | '+' | '?' | '(' | ')' | '|' | '[' | ']' | '{' | '}' | '^' | '$' => {
-                    pattern.extend(['\\', character]);
-                }
-                _ => pattern.push(character),
-            }
-        }
-        pattern
-    })
+    name.contains('*').then(|| Vec::from_iter(name.split('*').map(escape_regex)).join(".+"))
 }
 
 /// Numbers, words with at least four digits, and longer ones of digits and letters up to f. `v2`

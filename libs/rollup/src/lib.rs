@@ -38,13 +38,12 @@ mod store;
 mod subtract;
 
 pub use buckets::effective_threshold;
-pub use builder::RollupBuilder;
 pub use builder::attributes::{AttributeColumns, RollupField, RollupResource};
 pub use builder::dimension_cache::InternedValue;
-pub use builder::peer::{PEER_ATTRIBUTES, peer_name};
+pub use builder::{RollupBuilder, truncate_text};
 pub use cardinality::{CardinalityLimits, ServiceOverflow};
 pub use codec::input::RollupDecodeError;
-pub use dimensions::{DEFAULT_DIMENSIONS, DIMENSIONS_MAX, Dimensions, ENVIRONMENT_ATTRIBUTES};
+pub use dimensions::{DEFAULT_DIMENSIONS, DIMENSIONS_MAX, Dimensions};
 pub use families::{FamilySet, SeriesFamily};
 pub use filter::{MatchCount, RollupFilter};
 pub use histogram::DurationHistogram;

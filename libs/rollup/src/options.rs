@@ -2,13 +2,17 @@
 
 use std::sync::Arc;
 
+use clew_model::semconv::{CountingRules, PeerNaming};
 use clew_model::wire::put_varint;
 
 use crate::codec::input::{
     RollupDecodeError, RollupInput, put_text, put_texts, read_texts, reader,
 };
 
-/// The generation of the encoding, and of the rules for counting.
+/// The bits above the flags have the version of the rules, counted from V1.
+const RULES_SHIFT: u32 = 2;
+
+/// The generation of the encoding.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub enum RollupFormat {
     /// Version 3, which nodes below feature level 5 read. It has no dimensions, no exact thresholds
@@ -22,7 +26,7 @@ pub enum RollupFormat {
 /// counted the same way again.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct RollupOptions {
-    pub format: RollupFormat,
+    pub rules: CountingRules,
     /// Whether IDs in all span names are [replaced](crate::without_ids).
     pub replace_ids: bool,
     /// Attributes of resources or spans that are stored in addition to the
@@ -36,7 +40,7 @@ pub struct RollupOptions {
 
 impl RollupOptions {
     pub const DEFAULT: RollupOptions = RollupOptions {
-        format: RollupFormat::Current,
+        rules: CountingRules::LATEST,
         replace_ids: false,
         dimensions: Vec::new(),
         weight_attribute: None,
@@ -45,18 +49,30 @@ impl RollupOptions {
 
     /// How a rollup of version 3 was counted.
     pub fn legacy(replace_ids: bool) -> RollupOptions {
-        RollupOptions { format: RollupFormat::Legacy, replace_ids, ..RollupOptions::DEFAULT }
+        RollupOptions { rules: CountingRules::V0, replace_ids, ..RollupOptions::DEFAULT }
     }
 
-    /// These options, or the legacy ones if some nodes of the cluster cannot read the current format.
+    /// These settings under some rules, as far as those know them.
     #[must_use]
-    pub fn compatible(&self, is_supported: bool) -> RollupOptions {
-        if is_supported { self.clone() } else { RollupOptions::legacy(self.replace_ids) }
+    pub fn with_rules(&self, rules: CountingRules) -> RollupOptions {
+        match rules {
+            CountingRules::V0 => RollupOptions::legacy(self.replace_ids),
+            _ => RollupOptions { rules, ..self.clone() },
+        }
     }
 
     #[inline]
     pub const fn is_legacy(&self) -> bool {
-        matches!(self.format, RollupFormat::Legacy)
+        matches!(self.rules, CountingRules::V0)
+    }
+
+    pub const fn format(&self) -> RollupFormat {
+        if self.is_legacy() { RollupFormat::Legacy } else { RollupFormat::Current }
+    }
+
+    #[inline]
+    pub const fn peer_naming(&self) -> PeerNaming {
+        PeerNaming { rules: self.rules, prefers_address: self.prefers_address }
     }
 
     /// Whether this attribute of resources is stored.
@@ -70,9 +86,10 @@ impl RollupOptions {
         self.dimensions.iter().any(|listed| **listed == *name)
     }
 
-    /// Appends the options. The format is implied: legacy options are never encoded.
+    /// Appends the options. Legacy options are never encoded.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        put_varint(out, u64::from(self.replace_ids) | u64::from(self.prefers_address) << 1);
+        let flags = u64::from(self.replace_ids) | u64::from(self.prefers_address) << 1;
+        put_varint(out, flags | u64::from(self.rules.number().saturating_sub(1)) << RULES_SHIFT);
         put_texts(out, &self.dimensions);
         put_text(out, self.weight_attribute.as_deref().unwrap_or_default());
     }
@@ -89,11 +106,46 @@ impl RollupOptions {
             return Err(RollupDecodeError("it has too many dimensions"));
         }
         Ok(RollupOptions {
-            format: RollupFormat::Current,
+            rules: decode_rules((flags >> RULES_SHIFT) + 1)?,
             replace_ids: flags & 1 != 0,
             prefers_address: flags & 2 != 0,
             dimensions,
             weight_attribute: Some(input.text()?).filter(|name| !name.is_empty()).map(Arc::from),
         })
+    }
+}
+
+pub(crate) fn decode_rules(number: u64) -> Result<CountingRules, RollupDecodeError> {
+    CountingRules::from_number(number)
+        .ok_or(RollupDecodeError("it was counted by the rules of a later release"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{RollupBuilder, RollupSelection, SpanTrees};
+
+    #[test]
+    fn options_and_span_trees_record_their_rules() {
+        for (rules, flags, prefix) in
+            [(CountingRules::V1, 1, [0, 1]), (CountingRules::V2, 5, [0, 2])]
+        {
+            let options = RollupOptions { rules, replace_ids: true, ..RollupOptions::DEFAULT };
+            let mut bytes = Vec::new();
+            options.encode(&mut bytes);
+            assert_eq!(bytes, [flags, 0, 0]);
+            assert_eq!(RollupOptions::decode(&bytes).unwrap(), options);
+            let builder = RollupBuilder::new(RollupSelection::STORED).with_options(options);
+            let trees = SpanTrees::new(builder, Vec::new());
+            assert!(trees.encode().starts_with(&prefix));
+            assert_eq!(SpanTrees::decode(&trees.encode()).unwrap(), trees);
+        }
+    }
+
+    #[test]
+    fn later_rules_are_refused() {
+        let latest = CountingRules::LATEST.number();
+        assert!(RollupOptions::decode(&[latest << RULES_SHIFT, 0, 0]).is_err());
+        assert!(SpanTrees::decode(&[0, latest + 1, 0, 0, 0]).is_err());
     }
 }

@@ -3,10 +3,10 @@
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
+use clew_model::semconv::ENVIRONMENT_ATTRIBUTES;
 use clew_model::wire::put_varint;
 
 use crate::codec::input::{RollupDecodeError, RollupInput, put_texts, read_texts, reader};
-use crate::dimensions::ENVIRONMENT_ATTRIBUTES;
 use crate::families::FamilySet;
 use crate::minute::Minute;
 

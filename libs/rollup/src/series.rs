@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use clew_model::semconv::PeerKind;
+
 use crate::dimensions::Dimensions;
 use crate::families::SeriesFamily;
 
@@ -47,6 +49,16 @@ pub enum ConnectionType {
     Database,
     /// The server is not instrumented, and only known from the client's span.
     Virtual,
+}
+
+impl From<PeerKind> for ConnectionType {
+    fn from(kind: PeerKind) -> ConnectionType {
+        match kind {
+            PeerKind::Database => ConnectionType::Database,
+            PeerKind::Queue => ConnectionType::Messaging,
+            PeerKind::Host => ConnectionType::Virtual,
+        }
+    }
 }
 
 impl ConnectionType {

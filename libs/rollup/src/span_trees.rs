@@ -7,12 +7,12 @@ mod wire;
 
 use std::sync::Arc;
 
+use clew_model::semconv::CountingRules;
 use clew_model::{TraceId, inject_bug};
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 
 use crate::builder::RollupBuilder;
-use crate::options::RollupFormat;
 use crate::span::{RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
 
 /// A span with the IDs that connect it to spans elsewhere.
@@ -32,7 +32,7 @@ pub struct SpanTrees {
     services: Vec<(StringId, StringId)>,
     traces: Vec<SpanTreeFragment>,
     /// The rules by which the peers of the spans were named.
-    format: RollupFormat,
+    rules: CountingRules,
 }
 
 /// The span tree of one trace. Cheap to clone.
@@ -68,7 +68,7 @@ impl SpanTrees {
             texts: names.texts.into_all(),
             services: names.services.into_all(),
             traces,
-            format: names.options.format,
+            rules: names.options.rules,
         }
     }
 
@@ -89,7 +89,7 @@ impl SpanTrees {
             texts: texts.clone(),
             services: services.clone(),
             traces,
-            format: self.format,
+            rules: self.rules,
         })
     }
 
@@ -136,10 +136,12 @@ impl RollupBuilder {
         for of_trace in all.chunk_by(|a, b| a.id == b.id) {
             match joined.join(of_trace) {
                 Some(spans) => {
-                    // A trace in blocks of the legacy format counts like the others in them.
-                    let is_legacy =
-                        of_trace.iter().all(|tree| tree.names.format == RollupFormat::Legacy);
-                    self.add_trace_by_rules(spans, is_legacy || self.options.is_legacy());
+                    // A trace that is only in older blocks counts like the others in them.
+                    let rules = of_trace
+                        .iter()
+                        .map(|tree| tree.names.rules)
+                        .fold(CountingRules::V0, Ord::max);
+                    self.add_trace_by_rules(spans, rules.min(self.options.rules));
                 }
                 None => unjoined.push(of_trace[0].id),
             }
@@ -159,7 +161,7 @@ struct NameRemapping {
     texts: Vec<StringId>,
     operations: Vec<StringId>,
     services: Vec<ServiceId>,
-    format: RollupFormat,
+    rules: CountingRules,
 }
 
 impl NameRemapping {
@@ -172,7 +174,7 @@ impl NameRemapping {
         };
         let services = source.services.iter();
         let services = services.map(|(name, of)| builder.service(text(name), text(of))).collect();
-        NameRemapping { texts, operations, services, format: source.format }
+        NameRemapping { texts, operations, services, rules: source.rules }
     }
 
     /// The span in a trace in which its span tree begins at the position `first`.

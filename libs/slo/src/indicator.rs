@@ -9,6 +9,7 @@ use clew_rollup::{
     SeriesStats, ServiceSet, SpanClock, effective_threshold,
 };
 use clew_traceql::Static;
+use clew_traceql::conditions::SERVICE_FIELD;
 
 use crate::counts::StepCounts;
 use crate::selection::RequestFilter;
@@ -43,7 +44,7 @@ impl RollupIndicator {
     /// A TraceQL condition for all spans of these [services](RollupIndicator::services).
     pub fn services_condition(&self) -> String {
         let ServiceSet::Named(names) = self.services() else { return "true".to_owned() };
-        let term = |name| format!("resource.service.name = {}", Static::String(name));
+        let term = |name| format!("{SERVICE_FIELD} = {}", Static::String(name));
         names.into_iter().map(term).collect::<Vec<_>>().join(" || ")
     }
 

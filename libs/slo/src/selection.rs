@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use clew_rollup::{ENVIRONMENT_ATTRIBUTES, RollupFilter, id_pattern};
+use clew_rollup::{RollupFilter, id_pattern};
+use clew_traceql::conditions::{
+    ENTRY_SPANS, NAMESPACE_FIELD, any_of, environment_fields, equals, service_equals,
+};
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Intrinsic, Static};
 
 /// A TraceQL span filter that selects requests.
@@ -96,9 +99,8 @@ pub(crate) fn environment_filter(
     filter: &RequestFilter,
     environment: &str,
 ) -> Result<RequestFilter, String> {
-    let value = Static::string(environment);
-    let terms = ENVIRONMENT_ATTRIBUTES.map(|name| format!("resource.{name} = {value}"));
-    RequestFilter::parse(&format!("{{ ({}) && ({}) }}", filter.condition(), terms.join(" || ")))
+    let named = any_of(environment_fields().iter().map(|field| equals(field, environment)));
+    RequestFilter::parse(&format!("{{ ({}) && {named} }}", filter.condition()))
 }
 
 /// A filter that selects the spans of a service, as TraceQL.
@@ -107,14 +109,13 @@ pub(crate) fn service_filter(
     namespace: Option<&str>,
     operation: Option<&str>,
 ) -> String {
-    let equals = |field: &str, value: &str| format!("{field} = {}", Static::string(value));
-    let mut terms = vec![equals("resource.service.name", service)];
-    terms.extend(namespace.map(|namespace| equals("resource.service.namespace", namespace)));
+    let mut terms = vec![service_equals(service)];
+    terms.extend(namespace.map(|namespace| equals(NAMESPACE_FIELD, namespace)));
     terms.extend(operation.map(|operation| match id_pattern(operation) {
         Some(pattern) => format!("name =~ {}", Static::string(&pattern)),
         None => equals("name", operation),
     }));
-    terms.push("(kind = server || kind = consumer)".to_owned());
+    terms.push(ENTRY_SPANS.to_owned());
     format!("{{ {} }}", terms.join(" && "))
 }
 

@@ -1,6 +1,8 @@
 //! Type checks of a query. Each rule looks at one node whose children have already passed. The
 //! parser adds the position to the message.
 
+use clew_model::semconv::SERVICE_NAME;
+
 use crate::ast::{
     ArithmeticOp, FieldExpr, MetricsExpr, MetricsFunction, MetricsQuery, ScalarExpr, ScalarFilter,
 };
@@ -142,7 +144,7 @@ fn always_present(field: &FieldRef) -> bool {
     match field {
         FieldRef::Intrinsic { .. } => true,
         FieldRef::Attribute { parent: false, scope: Some(AttributeScope::Resource), name } => {
-            &**name == "service.name"
+            &**name == SERVICE_NAME
         }
         FieldRef::Attribute { .. } | FieldRef::Parent => false,
     }

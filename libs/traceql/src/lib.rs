@@ -18,6 +18,7 @@
 
 pub mod ast;
 mod check;
+pub mod conditions;
 mod error;
 pub mod eval;
 mod field;

@@ -35,12 +35,13 @@ pub(crate) struct MergeContext<'a> {
 }
 
 impl MergeContext<'_> {
-    /// The options for the rollups of the blocks that replace `inputs`. An input in the current
-    /// format proves that the cluster supports it, even if this node has not heard of that yet.
+    /// The options for the rollups of the blocks that replace `inputs`. An input proves that
+    /// the cluster supports its rules, even if this node has not heard of that yet.
     pub(crate) fn rollup_options(&self, inputs: &[InputBlock]) -> RollupOptions {
-        let is_supported = self.feature_level >= FeatureLevel::PARTITIONED_ROLLUPS
-            || inputs.iter().any(InputBlock::has_current_rollup);
-        self.config.rollups.compatible(is_supported)
+        let of_inputs = inputs.iter().filter_map(|input| input.rules);
+        self.config
+            .rollups
+            .with_rules(of_inputs.fold(self.feature_level.counting_rules(), Ord::max))
     }
 
     pub(crate) async fn read_rollup(

@@ -86,9 +86,13 @@ impl TenantMerge {
             spec.inputs.iter().find(|input| input.key == *key).map_or(0, |input| input.revision)
         };
         let (config, is_sampled) = (context.config, sampling.is_some());
+        let rollup = context.rollup_options(&inputs);
+        // Only checkpoints need to know.
+        let is_recounted = rollup.rules >= FeatureLevel::ROLLUP_CHECKPOINTS.counting_rules()
+            && inputs.iter().filter_map(|input| input.rules).any(|rules| rules != rollup.rules);
         let options = BlockOptions {
             page_level: config.zstd_level,
-            rollup: Some(context.rollup_options(&inputs)),
+            rollup: Some(rollup),
             text_index: context.feature_level >= FeatureLevel::TEXT_INDEX,
             span_sizes: context.feature_level >= FeatureLevel::SPAN_SIZES,
             ..BlockOptions::default()
@@ -100,6 +104,7 @@ impl TenantMerge {
             lineage: inputs.iter().map(|input| input.object.to_string()).collect(),
             compaction_meta: CompactionMeta {
                 is_downsampled: is_sampled,
+                is_recounted,
                 last_deletion: deletions.map(|deletion| deletion.id.0).max().unwrap_or(0),
                 ..context.compaction_meta.clone()
             },

@@ -7,8 +7,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clew_block::{Block, BlockError, BlockIdentity, RemovedTraces, SectionKind, TraceTable};
 use clew_catalog::{ObjectKey, ObjectMeta, TenantBlock};
+use clew_model::semconv::CountingRules;
 use clew_model::{TenantId, TimeInterval};
-use clew_rollup::{Rollup, RollupOptions, RollupSelection};
+use clew_rollup::{DIRECTORY_READ_BYTES, Rollup, RollupDirectory, RollupOptions, RollupSelection};
 use clew_runtime::TaskSpawner;
 use clew_storage::{Bucket, BucketError};
 use futures::future::try_join_all;
@@ -25,6 +26,8 @@ pub(crate) struct InputBlock {
     pub(crate) object: ObjectKey,
     pub(crate) entry: TenantBlock,
     pub(crate) block: Block,
+    /// The rules of its rollup, if it has one. Only [`InputBlock::open_all`] reads them.
+    pub(crate) rules: Option<CountingRules>,
     /// Pages that were read ahead: index, packed spans, columns.
     ahead: VecDeque<(usize, Bytes, Bytes)>,
 }
@@ -51,7 +54,13 @@ impl InputBlock {
                 Ok(block) => {
                     let checked = block_identity(object, &entry).check(block.footer());
                     checked.map_err(|error| damaged(object, &error.to_string()))?;
-                    return Ok(InputBlock { object, entry, block, ahead: VecDeque::new() });
+                    return Ok(InputBlock {
+                        object,
+                        entry,
+                        block,
+                        rules: None,
+                        ahead: VecDeque::new(),
+                    });
                 }
                 Err(BlockError::TailTooShort { needed })
                     if needed > tail_length && needed <= entry.length =>
@@ -82,14 +91,18 @@ impl InputBlock {
         bytes.map_err(|error| input_error(self.object, error))
     }
 
-    /// Opens the blocks that a tenant has in some objects.
+    /// Opens the blocks that a tenant has in some objects, in order to replace them.
     pub(crate) async fn open_all(
         bucket: &Bucket,
         objects: &[&Arc<ObjectMeta>],
         tenant: &TenantId,
     ) -> Result<Vec<InputBlock>, CompactorError> {
         let open = |object: &&Arc<ObjectMeta>| {
-            Some(InputBlock::open(bucket, object.key, object.block(tenant)?.clone()))
+            let opened = InputBlock::open(bucket, object.key, object.block(tenant)?.clone());
+            Some(async move {
+                let input = opened.await?;
+                Ok(InputBlock { rules: input.read_rules(bucket).await?, ..input })
+            })
         };
         try_join_all(objects.iter().filter_map(open).collect::<Vec<_>>()).await
     }
@@ -103,9 +116,18 @@ impl InputBlock {
         periods.fold(TimeInterval::default(), TimeInterval::covering)
     }
 
-    /// Whether the block has a rollup that nodes below feature level 5 cannot read.
-    pub(crate) fn has_current_rollup(&self) -> bool {
-        self.block.footer().section_range(SectionKind::PartitionedRollup).is_ok()
+    async fn read_rules(&self, bucket: &Bucket) -> Result<Option<CountingRules>, CompactorError> {
+        let Some(Range { start, end }) = self.block.partitioned_rollup_range() else {
+            return Ok(self.block.rollup_range().map(|_| CountingRules::V0));
+        };
+        let read = |length| self.section(bucket, start..end.min(start.saturating_add(length)));
+        let mut bytes = read(DIRECTORY_READ_BYTES).await?;
+        let length = RollupDirectory::length(&bytes).unwrap_or(0);
+        if length > DIRECTORY_READ_BYTES {
+            bytes = read(length).await?;
+        }
+        // A merge repairs a damaged rollup. Its format still proves the first rules that use it.
+        Ok(Some(RollupDirectory::parse(&bytes).map_or(CountingRules::V1, |of| of.options.rules)))
     }
 
     /// The selected part of the block's rollup, and how it was counted; `None` if there is none.

@@ -154,9 +154,7 @@ impl Shard {
         let level = self.topology.borrow().feature_level;
         let options = BlockOptions {
             page_level: self.config.flush.zstd_level,
-            rollup: Some(
-                self.config.rollups.compatible(level >= FeatureLevel::PARTITIONED_ROLLUPS),
-            ),
+            rollup: Some(self.config.rollups.with_rules(level.counting_rules())),
             text_index: level >= FeatureLevel::TEXT_INDEX,
             span_sizes: level >= FeatureLevel::SPAN_SIZES,
             ..BlockOptions::default()

@@ -6,8 +6,9 @@ use clap::ValueEnum;
 use clew_access::JwtIssuer;
 use clew_config::ConfigError;
 use clew_model::TenantId;
+use clew_model::semconv::CountingRules;
 use clew_net::http_server::ListenerLimits;
-use clew_rollup::{RollupFormat, RollupOptions};
+use clew_rollup::RollupOptions;
 use clew_runtime::Clock;
 use clew_runtime::units::{AutoBytes, HumanDuration};
 use serde::{Deserialize, Serialize};
@@ -285,11 +286,11 @@ impl Config {
         clew_config::hide_password(&self.bucket().url)
     }
 
-    /// How all roles count spans, once the cluster supports the current format of rollups.
+    /// How all roles count spans, once the cluster supports the latest rules.
     pub(crate) fn rollup_options(&self) -> RollupOptions {
         let weight_attribute = self.querier.query.weight_attribute.as_str();
         RollupOptions {
-            format: RollupFormat::Current,
+            rules: CountingRules::LATEST,
             replace_ids: self.ingester.replace_ids,
             dimensions: self
                 .span_metrics

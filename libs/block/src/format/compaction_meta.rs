@@ -41,6 +41,8 @@ pub struct CompactionMeta {
     pub is_downsampled: bool,
     /// The ID of the latest deletion that the merge has applied; 0 for none.
     pub last_deletion: u64,
+    /// The rollup of an input was counted by other rules, so sums of the inputs do not fit this block.
+    pub is_recounted: bool,
 }
 
 impl CompactionMeta {
@@ -76,12 +78,9 @@ impl CompactionMeta {
                 put_varint(out, number);
             }
         }
-        if self.is_downsampled || self.last_deletion > 0 {
-            put_varint(out, self.is_downsampled.into());
-        }
-        if self.last_deletion > 0 {
-            put_varint(out, self.last_deletion);
-        }
+        let optional = [self.is_downsampled.into(), self.last_deletion, self.is_recounted.into()];
+        let length = optional.iter().rposition(|number| *number > 0).map_or(0, |last| last + 1);
+        optional[..length].iter().for_each(|number| put_varint(out, *number));
     }
 
     pub(crate) fn read(reader: &mut SectionReader<'_>) -> Result<CompactionMeta, BlockError> {
@@ -108,7 +107,16 @@ impl CompactionMeta {
         let level = u32::try_from(level).unwrap_or(u32::MAX);
         let is_downsampled = reader.remaining() > 0 && reader.short_varint()? == 1;
         let last_deletion = if reader.remaining() > 0 { reader.short_varint()? } else { 0 };
-        Ok(CompactionMeta { level, arrived, objects, covers, is_downsampled, last_deletion })
+        let is_recounted = reader.remaining() > 0 && reader.short_varint()? == 1;
+        Ok(CompactionMeta {
+            level,
+            arrived,
+            objects,
+            covers,
+            is_downsampled,
+            last_deletion,
+            is_recounted,
+        })
     }
 }
 
@@ -140,18 +148,19 @@ mod tests {
         fn compaction_meta_round_trips(
             (level, arrived, objects) in (0..9u32, any::<u64>(), any::<u32>()),
             covers in prop::collection::vec((any::<u64>(), 0..u64::MAX / 2, 1..1_000u64), 0..5),
-            (is_downsampled, last_deletion) in (any::<bool>(), 0..3u64),
+            (is_downsampled, last_deletion, is_recounted) in (any::<bool>(), 0..3u64, any::<bool>()),
             rest in prop::collection::vec(any::<u8>(), 0..5),
         ) {
             let covers = covers.into_iter().map(|(i, from, n)| log_range(i, from, from + n)).collect();
-            let compaction_meta = CompactionMeta { level, arrived, objects, covers, is_downsampled, last_deletion };
+            let compaction_meta = CompactionMeta { level, arrived, objects, covers, is_downsampled, last_deletion, is_recounted };
             let mut bytes = Vec::new();
             compaction_meta.encode_into(&mut bytes);
             if !bytes.is_empty() {
                 // Fields that a later release appends are ignored. It always writes all earlier
                 // fields.
-                bytes.extend((!is_downsampled && last_deletion == 0).then_some(0));
-                bytes.extend((last_deletion == 0).then_some(0));
+                bytes.extend((!is_downsampled && last_deletion == 0 && !is_recounted).then_some(0));
+                bytes.extend((last_deletion == 0 && !is_recounted).then_some(0));
+                bytes.extend((!is_recounted).then_some(0));
                 bytes.extend(rest);
             }
             prop_assert_eq!(CompactionMeta::read(&mut SectionReader::new("footer", &bytes)).unwrap(), compaction_meta);

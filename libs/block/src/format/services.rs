@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::resource_attributes;
-use clew_model::trace::{ResourceRecord, SERVICE_NAME};
+use clew_model::semconv::SERVICE_NAME;
+use clew_model::trace::ResourceRecord;
 use clew_rollup::Interner;
 
 #[derive(Debug, Clone)]

@@ -24,7 +24,7 @@ pub(super) struct ResourceScopeRef<'a> {
 
 /// The byte range of a span, and the index of its resource and scope.
 #[derive(Debug)]
-pub(super) struct SpanLocation {
+pub(super) struct BatchedSpan {
     pub(super) bytes: Range<usize>,
     pub(super) frame: usize,
 }
@@ -33,7 +33,7 @@ pub(super) struct SpanLocation {
 #[derive(Debug, Default)]
 pub(super) struct BatchLayout<'a> {
     pub(super) frames: Vec<ResourceScopeRef<'a>>,
-    pub(super) spans: Vec<SpanLocation>,
+    pub(super) spans: Vec<BatchedSpan>,
 }
 
 /// Locates the spans, resources and scopes in an encoded `TracesData`.
@@ -52,7 +52,7 @@ pub(super) fn read_batch_layout(body: &[u8]) -> Result<BatchLayout<'_>, WireErro
             let spans_before = frames.spans.len();
             for span in messages(raw, CHILDREN) {
                 let bytes = range_in(body, span?);
-                frames.spans.push(SpanLocation { bytes, frame });
+                frames.spans.push(BatchedSpan { bytes, frame });
             }
             if frames.spans.len() > spans_before {
                 frames.frames.push(ResourceScopeRef {

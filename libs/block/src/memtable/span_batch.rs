@@ -5,7 +5,7 @@ use std::rc::Rc;
 use clew_model::TraceId;
 use clew_model::otlp::view::messages;
 
-use super::batch_layout::{BatchLayout, ResourceScopeRef, SpanLocation, read_batch_layout};
+use super::batch_layout::{BatchLayout, BatchedSpan, ResourceScopeRef, read_batch_layout};
 use crate::error::BlockError;
 
 /// Field number of the trace ID in a span.
@@ -16,7 +16,7 @@ const TRACE_ID: u32 = 1;
 pub struct SpanBatch<'a> {
     pub(super) body: &'a [u8],
     pub(super) frames: Rc<Vec<ResourceScopeRef<'a>>>,
-    pub(super) spans: Vec<SpanLocation>,
+    pub(super) spans: Vec<BatchedSpan>,
     /// The size of these spans, with their share of resources and scopes.
     pub(super) bytes: usize,
 }
@@ -35,10 +35,9 @@ impl<'a> SpanBatch<'a> {
 
     /// Moves the spans of some traces into a batch of their own, without copying them.
     pub fn extract_traces(&mut self, mut is_wanted: impl FnMut(TraceId) -> bool) -> SpanBatch<'a> {
-        let size =
-            |spans: &[SpanLocation]| spans.iter().map(|span| span.bytes.len()).sum::<usize>();
+        let size = |spans: &[BatchedSpan]| spans.iter().map(|span| span.bytes.len()).sum::<usize>();
         let (body, total) = (self.body, size(&self.spans));
-        let is_moved = |span: &mut SpanLocation| {
+        let is_moved = |span: &mut BatchedSpan| {
             trace_id(&body[span.bytes.clone()]).is_some_and(&mut is_wanted)
         };
         let spans: Vec<_> = self.spans.extract_if(.., is_moved).collect();

@@ -9,8 +9,9 @@
 //! they are *rare* values, of which only row and hash are kept, or row and number. That is a tenth
 //! of the memory and of the time, and nothing is lost: a lookup scans the list.
 
-use clew_rollup::PEER_ATTRIBUTES;
 use hashbrown::HashTable;
+
+use clew_model::semconv::peer_attribute_position;
 
 use crate::encoding::codec::to_u32;
 use crate::encoding::compare::bytes_equal;
@@ -243,7 +244,8 @@ impl TermStore {
             return *key;
         }
         let ordinal = to_u32(self.keys.len());
-        let names_peers = PEER_ATTRIBUTES.iter().any(|key| key.as_bytes() == name);
+        // Under any rules, because the feature level may rise before a head is flushed.
+        let names_peers = peer_attribute_position(name).is_some();
         self.keys.push(KeyEntry {
             scope,
             interns_all_values: scope == KeyScope::Intrinsic

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use clew_block::{BlockOptions, ParentLocation, SpanTable, TablePrefix, write_block};
+use clew_model::semconv::CountingRules;
 use clew_model::trace::Trace;
 use clew_rollup::{Rollup, RollupBuilder, RollupOptions, RollupSelection, RollupSeries, SpanTrees};
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
@@ -197,8 +198,8 @@ fn assert_readable(golden: &'static [u8]) {
 fn the_same_spans_give_the_same_bytes() {
     let formats = [
         (RollupOptions::legacy(false), false, GOLDEN[7]),
-        (RollupOptions::DEFAULT, false, PARTITIONED),
-        (RollupOptions::DEFAULT, true, SPAN_SIZES),
+        (RollupOptions::DEFAULT.with_rules(CountingRules::V1), false, PARTITIONED),
+        (RollupOptions::DEFAULT.with_rules(CountingRules::V1), true, SPAN_SIZES),
     ];
     for (options, span_sizes, golden) in formats {
         let written = write_golden_block(options, span_sizes);

@@ -7,13 +7,14 @@
 use std::collections::BTreeSet;
 
 use clew_catalog::{DeleteSeries, FeatureLevel};
+use clew_model::semconv::PEER_ATTRIBUTES;
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_query::DeletedNames;
 use clew_rollup::{
-    DEFAULT_DIMENSIONS, FamilySet, PEER_ATTRIBUTES, RollupOptions, RollupSelection, RollupSeries,
-    TEXT_BYTES_MAX,
+    DEFAULT_DIMENSIONS, FamilySet, RollupOptions, RollupSelection, RollupSeries, TEXT_BYTES_MAX,
 };
 use clew_runtime::ServiceError;
+use clew_traceql::conditions::{NAMESPACE_FIELD, SERVICE_FIELD, equals, escape_regex};
 use clew_traceql::{FieldRef, Static};
 
 use super::deletion::{BATCH_TRACES, DeletionResult, RESPONSE_IDS_MAX, require_complete};
@@ -150,24 +151,21 @@ fn query_for_name(name: &str, options: &RollupOptions) -> String {
     };
     let condition = |field: &str, has_ids: bool| {
         if rest.is_empty() && !has_ids {
-            return format!("{field} = {}", Static::string(name));
+            return equals(field, name);
         }
-        let mut pattern = String::new();
-        for character in name.chars() {
-            match character {
-                '*' if has_ids => pattern.push_str(ID_PATTERN),
-                _ if r"\.+*?()|[]{}^$".contains(character) => pattern.extend(['\\', character]),
-                _ => pattern.push(character),
-            }
-        }
+        let pattern = match has_ids {
+            true => Vec::from_iter(name.split('*').map(escape_regex)).join(ID_PATTERN),
+            false => escape_regex(name),
+        };
         format!("{field} =~ {}", Static::string(&(pattern + rest)))
     };
     let mut conditions = vec![
         condition("name", options.replace_ids && name.contains('*')),
-        condition("resource.service.name", false),
-        condition("resource.service.namespace", false),
+        condition(SERVICE_FIELD, false),
+        condition(NAMESPACE_FIELD, false),
     ];
-    conditions.extend(PEER_ATTRIBUTES.map(|key| condition(&format!("span.{key}"), false)));
+    conditions
+        .extend(PEER_ATTRIBUTES.iter().map(|of| condition(&format!("span.{}", of.name), false)));
     let dimensions =
         DEFAULT_DIMENSIONS.into_iter().chain(options.dimensions.iter().map(|key| &**key));
     conditions.extend(

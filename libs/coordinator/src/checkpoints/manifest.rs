@@ -145,8 +145,9 @@ impl QueryScope<'_> {
                 return Ok(None);
             };
             block.is_summed = are_summed;
-            // Traces that are gone could not be retracted if they continued.
-            if are_summed && (block.is_rollup_only || footer.compaction_meta.is_downsampled) {
+            // Traces that are gone, or that now count differently, could not be retracted.
+            let meta = &footer.compaction_meta;
+            if are_summed && (block.is_rollup_only || meta.is_downsampled || meta.is_recounted) {
                 removed_until = removed_until.max(block.block.max_time.0);
             } else {
                 found.extend(inputs.iter().map(ObjectKey::random));

@@ -7,6 +7,7 @@ use clew_model::TenantId;
 use clew_rollup::{MINUTE_NANOS, Minute};
 use clew_runtime::ServiceError;
 use clew_traceql::Static;
+use clew_traceql::conditions::{NAMESPACE_FIELD, SERVICE_FIELD};
 use clew_traceql::series::{Exemplar, StepSeries};
 
 use crate::coordinator::QueryCoordinator;
@@ -108,9 +109,9 @@ pub fn to_prometheus_labels(series: &StepSeries, is_call: bool) -> BTreeMap<&'st
             found.map(|(label, _)| (*label).to_owned()).unwrap_or_default()
         };
         let (label, text) = match &**field {
-            "resource.service.name" if is_call => ("server", text),
-            "resource.service.name" => ("service", text),
-            "resource.service.namespace" => ("service_namespace", text),
+            SERVICE_FIELD if is_call => ("server", text),
+            SERVICE_FIELD => ("service", text),
+            NAMESPACE_FIELD => ("service_namespace", text),
             "name" => ("span_name", text),
             "kind" => ("span_kind", named(&KINDS)),
             "status" => ("status_code", named(&CODES)),

@@ -17,8 +17,8 @@ const FOOTERS_AT_ONCE: usize = 32;
 /// The periods in which spans may be gone. An unknown interval means that none are.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct SpanCoverage {
-    pub(crate) expired: TimeInterval,
-    pub(crate) thinned: TimeInterval,
+    pub expired: TimeInterval,
+    pub thinned: TimeInterval,
 }
 
 impl SpanCoverage {

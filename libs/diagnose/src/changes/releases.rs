@@ -3,13 +3,14 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use clew_model::semconv::VersionAttribute;
 use clew_rollup::Minute;
 
 use super::timeline::{
     ChangeTimeline, ObservedTotals, ObservedTraffic, StepCounts, chance_all_inside, observe,
     sum_counts,
 };
-use super::versions::{ServiceDeployment, VersionAttribute, VersionTable, VersionTraffic};
+use super::versions::{ServiceDeployment, VersionTable, VersionTraffic};
 
 /// The accepted probability that any version was absent by chance.
 const SIGNIFICANCE: f64 = 0.001;

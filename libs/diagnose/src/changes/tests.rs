@@ -1,8 +1,8 @@
 //! Tests on an hour of counts without earlier data, as in a new installation.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
+use clew_model::semconv::VersionAttribute;
 use clew_rollup::{
     CallSide, ConnectionType, Minute, Rollup, RollupSeries, SeriesDetail, ServiceIdentity,
 };
@@ -122,7 +122,7 @@ fn messages_that_still_wait_are_no_new_dependency() {
 }
 
 fn releases(versions: &[(&str, StepCounts)]) -> Vec<ServiceRelease> {
-    let mut traffic = VersionTraffic::new(VersionAttribute::ServiceVersion, true);
+    let mut traffic = VersionTraffic::new(VersionAttribute::SERVICE_VERSION, true);
     versions.iter().for_each(|(version, counts)| traffic.add(version, true, counts.clone()));
     let mut table = VersionTable::default();
     let deployment = ServiceDeployment { service: "cart".into(), environment: "".into() };
@@ -196,18 +196,6 @@ fn a_cause_began_with_a_release_of_its_service_at_its_onset() {
     assert!(
         !began(CauseKind::OwnTime, "db", "", 30) && !began(CauseKind::MoreCalls, "cart", "web", 30)
     );
-}
-
-#[test]
-fn tags_are_taken_from_images() {
-    let parse = |attribute: VersionAttribute, elements: &[&str]| {
-        let elements = Vec::from_iter(elements.iter().copied().map(Arc::from));
-        attribute.parse_version(&elements).map(str::to_owned)
-    };
-    let name = |name| parse(VersionAttribute::ImageName, &[name]);
-    assert_eq!(name("host:5000/shop/cart:2.3@sha256:ab").as_deref(), Some("2.3"));
-    assert_eq!([name("host:5000/cart"), name("cart@sha256:ab"), name("cart:")], [None, None, None]);
-    assert_eq!(parse(VersionAttribute::ImageTags, &["latest", "2.3.1", "2"]).unwrap(), "2.3.1");
 }
 
 /// Requests of about `ms` milliseconds.

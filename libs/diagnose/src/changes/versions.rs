@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_rollup::{ENVIRONMENT_ATTRIBUTES, Rollup, RollupSeries, SeriesDetail};
+use clew_model::semconv::{ENVIRONMENT_ATTRIBUTES, SERVICE_VERSION, VersionAttribute};
+use clew_rollup::{Rollup, RollupSeries, SeriesDetail};
 
 use super::timeline::{ChangeTimeline, StepCounts};
 
@@ -12,55 +13,6 @@ const ENTRY_KINDS: [u8; 2] = [2, 5];
 
 pub(super) fn is_entry_kind(kind: u8) -> bool {
     ENTRY_KINDS.contains(&kind)
-}
-
-/// A resource attribute that tells the version of a service.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum VersionAttribute {
-    ServiceVersion,
-    ImageTag,
-    ImageTags,
-    ImageName,
-}
-
-impl VersionAttribute {
-    /// In the order in which they are tried.
-    pub const ALL: [VersionAttribute; 4] = [
-        VersionAttribute::ServiceVersion,
-        VersionAttribute::ImageTag,
-        VersionAttribute::ImageTags,
-        VersionAttribute::ImageName,
-    ];
-
-    /// The name without its scope.
-    pub const fn name(self) -> &'static str {
-        match self {
-            VersionAttribute::ServiceVersion => "service.version",
-            VersionAttribute::ImageTag => "container.image.tag",
-            VersionAttribute::ImageTags => "container.image.tags",
-            VersionAttribute::ImageName => "container.image.name",
-        }
-    }
-
-    /// The name in TraceQL.
-    pub fn field(self) -> String {
-        format!("resource.{}", self.name())
-    }
-
-    /// The version in a value of this attribute, which is given as its elements.
-    pub fn parse_version(self, elements: &[Arc<str>]) -> Option<&str> {
-        // Of several tags, `latest` and `2` move from image to image, and `2.3.1` does not.
-        let precision = |tag: &&Arc<str>| (tag.contains(|c: char| c.is_ascii_digit()), tag.len());
-        let value = elements.iter().max_by_key(|tag| (precision(tag), *tag))?;
-        let version = match self {
-            // In `registry:5000/shop/cart:2.3@sha256:…`, the other colons do not start a tag.
-            VersionAttribute::ImageName => {
-                value.split('@').next()?.rsplit('/').next()?.split_once(':')?.1
-            }
-            _ => value,
-        };
-        (!version.is_empty()).then_some(version)
-    }
 }
 
 /// A service in one environment.
@@ -132,7 +84,7 @@ impl VersionTable {
                 table.unknown.insert(service);
                 continue;
             };
-            let new = || VersionTraffic::new(VersionAttribute::ServiceVersion, true);
+            let new = || VersionTraffic::new(VersionAttribute::SERVICE_VERSION, true);
             let traffic = table.deployments.entry(ServiceDeployment { service, environment });
             traffic.or_insert_with(new).add(&version, are_entry_spans, counts);
         }
@@ -142,7 +94,7 @@ impl VersionTable {
     /// The services for which an attribute has to be read from spans.
     pub fn services_to_read(&self, attribute: VersionAttribute) -> BTreeSet<Arc<str>> {
         let mut services = self.unknown.clone();
-        if attribute != VersionAttribute::ServiceVersion {
+        if attribute != VersionAttribute::SERVICE_VERSION {
             let lacking = self.deployments.iter().filter(|(_, traffic)| !traffic.has_version());
             services.extend(lacking.map(|(deployment, _)| Arc::clone(&deployment.service)));
         }
@@ -153,7 +105,7 @@ impl VersionTable {
     pub fn fill_in(&mut self, from_spans: BTreeMap<ServiceDeployment, VersionTraffic>) {
         let services = BTreeSet::from_iter(from_spans.keys().map(|key| Arc::clone(&key.service)));
         for (deployment, traffic) in from_spans {
-            let is_more_complete = traffic.attribute == VersionAttribute::ServiceVersion;
+            let is_more_complete = traffic.attribute == VersionAttribute::SERVICE_VERSION;
             if is_more_complete
                 || !self.deployments.get(&deployment).is_some_and(VersionTraffic::has_version)
             {
@@ -167,5 +119,5 @@ impl VersionTable {
 /// Each is empty if the spans lack it. `None` if the series does not know them.
 pub(super) fn environment_and_version(detail: &SeriesDetail) -> Option<(Arc<str>, Arc<str>)> {
     let label = |name| detail.dimensions.label_value(name);
-    label(ENVIRONMENT_ATTRIBUTES[0]).zip(label(VersionAttribute::ServiceVersion.name()))
+    label(ENVIRONMENT_ATTRIBUTES[0]).zip(label(SERVICE_VERSION))
 }

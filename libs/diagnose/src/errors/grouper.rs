@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
+use clew_model::semconv::ErrorField;
 use clew_rollup::{MINUTE_NANOS, Minute};
 
 use super::template::message_template;
@@ -71,7 +72,7 @@ pub struct FailedSpan<'a> {
     /// The TraceQL condition that finds its exception type.
     pub type_condition: Option<String>,
     /// The TraceQL field that has its message.
-    pub message_field: Option<&'static str>,
+    pub message_field: Option<ErrorField>,
 }
 
 /// The failures of a group. Fields cover the window, unless they name the baseline.
@@ -91,7 +92,7 @@ pub struct GroupStats {
     /// The message of the first example.
     pub example_message: String,
     pub type_conditions: BTreeSet<String>,
-    pub message_fields: BTreeSet<&'static str>,
+    pub message_fields: BTreeSet<ErrorField>,
 }
 
 #[derive(Debug, Clone)]

@@ -2,7 +2,7 @@
 
 /// How a span relates to its parent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SpanRole {
+pub enum ParentRelation {
     /// It answers a request, and its parent learns whether it failed.
     Server,
     /// It handles a message, and its parent does not wait for it.
@@ -14,7 +14,7 @@ pub enum SpanRole {
 pub struct SpanOutcome {
     /// The position of the parent, if it is in the trace.
     pub parent: Option<usize>,
-    pub role: SpanRole,
+    pub role: ParentRelation,
     pub failed: bool,
 }
 
@@ -29,9 +29,9 @@ pub fn find_origins(spans: &[SpanOutcome]) -> Vec<usize> {
         let mut span = &spans[start];
         while let Some(parent) = span.parent {
             let is_contained = match span.role {
-                SpanRole::Server => !span.failed,
-                SpanRole::Consumer => true,
-                SpanRole::Other => false,
+                ParentRelation::Server => !span.failed,
+                ParentRelation::Consumer => true,
+                ParentRelation::Other => false,
             };
             // Each span is passed once, so this is linear, and ends if parents form a cycle.
             if is_contained || parent == start || std::mem::replace(&mut is_explained[parent], true)

@@ -4,13 +4,13 @@ use std::ops::Range;
 
 use clew_rollup::{MINUTE_NANOS, Minute};
 
-use super::SpanRole::{Consumer, Other, Server};
+use super::ParentRelation::{Consumer, Other, Server};
 use super::*;
 
 const WINDOW: Range<Minute> = 1_000..1_060;
 
 /// A chain of spans, each the child of the one before.
-fn chain(spans: &[(SpanRole, bool)]) -> Vec<SpanOutcome> {
+fn chain(spans: &[(ParentRelation, bool)]) -> Vec<SpanOutcome> {
     let outcome =
         |(at, &(role, failed)): (usize, _)| SpanOutcome { parent: at.checked_sub(1), role, failed };
     spans.iter().enumerate().map(outcome).collect()

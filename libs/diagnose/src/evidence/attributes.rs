@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use clew_model::otlp::view::resource_attributes;
 use clew_model::otlp::{AnyValueView, KeyValueView};
+use clew_model::semconv::{EXCEPTION_EVENTS, SERVICE_NAME};
 use clew_traceql::{AttributeScope, FieldRef, Static};
 
 use super::AttributeOwner;
@@ -52,7 +53,7 @@ const SYMPTOM_WORDS: [&str; 24] = [
 
 /// These say nothing that the cause or another attribute does not, or follow from the symptom.
 const IGNORED_PREFIXES: [&str; 9] = [
-    "service.name",
+    SERVICE_NAME,
     "http.response.body.size",
     "http.response.size",
     "http.response_content_length",
@@ -197,7 +198,7 @@ impl<'a> AttributeReader<'a> {
         };
         add(AttributeScope::Span, &mut span.view.attributes().map_while(Result::ok));
         let events = span.view.events().map_while(Result::ok);
-        let events = events.filter(|event| !matches!(event.name, "exception" | "error"));
+        let events = events.filter(|event| !EXCEPTION_EVENTS.contains(&event.name));
         add(AttributeScope::Event, &mut events.flat_map(|e| e.attributes().map_while(Result::ok)));
         if !is_neighbour {
             let mut pairs = resource_attributes(span.resource).map_while(Result::ok);

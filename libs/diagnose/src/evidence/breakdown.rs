@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::SpanId;
+use clew_model::otlp::SpanView;
 use clew_model::otlp::view::kind;
-use clew_model::otlp::{AnyValueView, SpanView};
+use clew_model::semconv::{PeerAttributes, PeerRole};
 use clew_rollup::without_ids;
 
 use super::observation::SpanObservation;
@@ -133,10 +134,9 @@ pub(super) fn own_time_slices(tree: &SpanTree<'_>, entry: usize) -> (u64, Vec<Ti
 
 /// Caches do not count: their clients rarely run out of connections.
 fn is_database_call(span: &SpanView<'_>) -> bool {
-    span.attributes().map_while(Result::ok).any(|pair| {
-        matches!(pair.key, "db.system" | "db.system.name")
-            && !matches!(pair.value, AnyValueView::String("redis" | "valkey" | "memcached"))
-    })
+    PeerAttributes::read(span)
+        .values(PeerRole::DatabaseSystem)
+        .any(|system| !matches!(system, "redis" | "valkey" | "memcached"))
 }
 
 /// The time of a call outside of its server in nanoseconds, and its places.

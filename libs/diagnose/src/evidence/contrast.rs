@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use clew_model::semconv::{ENVIRONMENT_ATTRIBUTES, SERVICE_VERSION};
 use clew_traceql::AttributeScope;
+use clew_traceql::conditions::{VERSION_FIELD, environment_fields};
 
 use super::attributes::{AttributeValue, words};
 use super::observation::SpanObservation;
@@ -53,18 +55,16 @@ const REQUESTS_MIN: usize = 5;
 
 /// Attributes that help most to locate a fault, in this order. All others come after them.
 const PREFERRED_ATTRIBUTES: [&str; 9] = [
-    "service.version",
+    SERVICE_VERSION,
     "k8s.pod.name",
     "service.instance.id",
     "host.name",
     "k8s.node.name",
     "cloud.region",
     "cloud.availability_zone",
-    "deployment.environment.name",
+    ENVIRONMENT_ATTRIBUTES[0],
     "k8s.cluster.name",
 ];
-
-const VERSION_FIELD: &str = "resource.service.version";
 
 /// The positions of those among them that name one machine or process.
 const INSTANCE_RANKS: std::ops::Range<usize> = 1..5;
@@ -224,8 +224,8 @@ fn separate_version_from_environment(finding: &mut AttributeFinding<'_>) {
     if first.attribute != VERSION_FIELD || finding.is_combination {
         return;
     }
-    let is_environment =
-        |of: &DistinguishingAttribute| of.attribute.starts_with("resource.deployment.environment");
+    let environments = environment_fields();
+    let is_environment = |of: &DistinguishingAttribute| environments.contains(&of.attribute);
     if first.frequency.is_some() {
         let owner = first.on;
         let is_version =

@@ -4,24 +4,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::SpanId;
-use clew_model::otlp::{AnyValueView, KeyValueView, SpanView};
+use clew_model::semconv::{ErrorField, ErrorValue, SpanError};
+use clew_rollup::truncate_text;
 
 use super::observation::SpanObservation;
 use super::sample::{EvidenceSample, SampleGroups, percentile, share, worst_per_request};
-use super::tree::{SpanTree, truncate};
+use super::tree::SpanTree;
 use crate::diagnosis::{Cause, CauseKind};
 use crate::errors::message_template;
 use crate::growth::to_f64;
-
-/// Attributes with the type of an exception, its message and a status code, by priority.
-const TYPES: [&str; 4] = ["exception.type", "error.type", "error.kind", "error.class"];
-const MESSAGES: [&str; 3] = ["exception.message", "error.message", "error.msg"];
-const STATUS_CODES: [&str; 4] = [
-    "http.response.status_code",
-    "rpc.grpc.status_code",
-    "http.status_code",
-    "db.response.status_code",
-];
 
 const TIMEOUT_WORDS: [&str; 4] = ["timeout", "timed out", "timedout", "deadline"];
 
@@ -40,40 +31,14 @@ const REPEATED_SHARES: (f64, f64) = (0.4, 0.15);
 #[derive(Debug, Clone)]
 pub(super) struct SpanFailure {
     pub(super) exception: Arc<str>,
-    /// The attribute of the failed span itself that has the exception, in TraceQL syntax.
-    pub(super) exception_field: Option<String>,
+    /// The attribute of the failed span itself that has the exception.
+    pub(super) exception_field: Option<ErrorField>,
     /// The span that recorded the exception.
     pub(super) span_id: SpanId,
     message: Arc<str>,
     status: Arc<str>,
     nanos: u64,
     is_call: bool,
-}
-
-/// The first of the attributes that has a value.
-fn find_text(pairs: &[KeyValueView<'_>], names: &[&'static str]) -> Option<(&'static str, String)> {
-    names.iter().find_map(|name| match pairs.iter().find(|pair| pair.key == *name)?.value {
-        AnyValueView::String(text) if !text.is_empty() => Some((*name, truncate(text).to_owned())),
-        AnyValueView::Int(number) => Some((*name, number.to_string())),
-        _ => None,
-    })
-}
-
-/// The field with the type of a span's exception, that type, and its message.
-fn read_exception(span: &SpanView<'_>) -> (Option<(String, String)>, Option<String>) {
-    // The last exception is the one that was not handled.
-    let events = span.events().map_while(Result::ok);
-    let event = events.filter(|event| matches!(event.name, "exception" | "error")).last();
-    let event = Vec::from_iter(event.iter().flat_map(|e| e.attributes().map_while(Result::ok)));
-    let own = Vec::from_iter(span.attributes().map_while(Result::ok));
-    let sources = [("event", &event), ("span", &own)];
-    let exception = sources.iter().find_map(|(scope, pairs)| {
-        let (name, text) = find_text(pairs, &TYPES)?;
-        // Without an exception, `error.type` is the status code.
-        let is_type = text.parse::<i64>().is_err() && text != "_OTHER";
-        is_type.then(|| (format!("{scope}.{name}"), text))
-    });
-    (exception, sources.iter().find_map(|(_, pairs)| Some(find_text(pairs, &MESSAGES)?.1)))
 }
 
 impl SpanFailure {
@@ -85,23 +50,22 @@ impl SpanFailure {
     ) -> SpanFailure {
         let span = &tree.spans[at];
         let mut failed = std::iter::once(at).chain(inner.filter(|at| tree.spans[*at].failed()));
-        let thrower = failed.find(|at| read_exception(&tree.spans[*at].view).0.is_some());
-        let thrower = thrower.unwrap_or(at);
-        let (exception, message) = read_exception(&tree.spans[thrower].view);
-        let (field, exception) = exception.unzip();
-        let status = match span.view.status_message {
-            "" => {
-                let pairs = Vec::from_iter(span.view.attributes().map_while(Result::ok));
-                find_text(&pairs, &STATUS_CODES).map(|(_, code)| code).unwrap_or_default()
-            }
-            message => truncate(message).to_owned(),
+        let error = |at: usize| SpanError::read(&tree.spans[at].view);
+        let thrower = failed.find(|at| error(*at).exception().is_some()).unwrap_or(at);
+        let thrown = error(thrower);
+        let exception = thrown.exception();
+        let text = |value: Option<ErrorValue<'_>>| {
+            value.map_or_else(Arc::default, |value| Arc::<str>::from(truncate_text(&value.text)))
         };
         SpanFailure {
-            exception: exception.unwrap_or_default().into(),
-            exception_field: field.filter(|_| thrower == at),
+            exception_field: exception.as_ref().map(|of| of.field).filter(|_| thrower == at),
+            exception: text(exception),
             span_id: tree.spans[thrower].id(),
-            message: message.unwrap_or_default().into(),
-            status: status.into(),
+            message: text(thrown.message().filter(|of| of.field != ErrorField::StatusMessage)),
+            status: match span.view.status_message {
+                "" => text(error(at).status_code()),
+                message => truncate_text(message).into(),
+            },
             nanos: span.period.nanos(),
             is_call: span.is_call(),
         }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use clew_rollup::{OVERFLOW_NAME, id_pattern};
+use clew_traceql::conditions::{any_of, equals, service_equals};
 use clew_traceql::{AttributeScope, Static};
 
 use super::AttributeOwner;
@@ -20,10 +21,6 @@ const AFFECTED_PERCENTILE: usize = 10;
 
 const FAILED: &str = "status = error";
 
-fn equals(field: &str, text: &str) -> String {
-    format!("{field} = {}", Static::string(text))
-}
-
 /// The conditions for the spans of an operation, in which `*` stands for IDs.
 fn operation_conditions(service: &str, operation: &str) -> Vec<String> {
     let name = match id_pattern(operation) {
@@ -31,7 +28,7 @@ fn operation_conditions(service: &str, operation: &str) -> Vec<String> {
         Some(pattern) => Some(format!("name =~ {}", Static::string(&pattern))),
         None => Some(equals("name", operation)),
     };
-    let service = (!service.is_empty()).then(|| equals("resource.service.name", service));
+    let service = (!service.is_empty()).then(|| service_equals(service));
     service.into_iter().chain(name).collect()
 }
 
@@ -195,21 +192,20 @@ pub(super) fn affected_query(
         // A type of this length may have been cut.
         && failure.exception.len() < clew_rollup::TEXT_BYTES_MAX - 3
     {
-        query.span.push(equals(field, &failure.exception));
+        query.span.push(equals(&field.to_string(), &failure.exception));
     }
     for values in &finding.conditions {
         let Some(AttributeValue { owner, service, span, scope, .. }) = values.first() else {
             continue;
         };
-        let condition = Vec::from_iter(values.iter().map(|value| value.condition())).join(" || ");
-        let condition = if values.len() > 1 { format!("({condition})") } else { condition };
+        let condition = any_of(values.iter().map(|value| value.condition()));
         // For additional calls, the query finds the calls, but the values are those of their visit.
         let is_measured = match (owner, cause.sampled_kind()) {
             (AttributeOwner::Span, CauseKind::MoreCalls) => *scope == AttributeScope::Resource,
             (AttributeOwner::Span, _) | (AttributeOwner::Request, CauseKind::Mix) => true,
             _ => false,
         };
-        let of_service = equals("resource.service.name", service);
+        let of_service = service_equals(service);
         match [&mut query.span, &mut query.server].into_iter().find(|of| of.contains(&of_service)) {
             Some(conditions) if is_measured => conditions.push(condition),
             _ => query.others.push([operation_conditions(service, span), vec![condition]].concat()),

@@ -3,13 +3,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use clew_model::otlp::SpanView;
 use clew_model::otlp::view::{kind, status};
-use clew_model::otlp::{AnyValueView, SpanView};
+use clew_model::semconv::PeerAttributes;
 use clew_model::{SpanId, TimeInterval, Trace, TraceId};
-use clew_rollup::{
-    AttributeColumns, RollupBuilder, RollupOptions, RollupParent, RollupSelection, RollupSpan,
-    TEXT_BYTES_MAX,
-};
+use clew_rollup::{RollupOptions, truncate_text};
 
 use super::SpanLocation;
 
@@ -42,18 +40,12 @@ impl SpanNode<'_> {
     }
 
     pub(super) fn name(&self) -> &str {
-        truncate(self.view.name)
+        truncate_text(self.view.name)
     }
 
     pub(super) const fn id(&self) -> SpanId {
         self.id
     }
-}
-
-/// Cuts a text where rollups do.
-pub(super) fn truncate(text: &str) -> &str {
-    let end = (0..=TEXT_BYTES_MAX.min(text.len())).rev().find(|end| text.is_char_boundary(*end));
-    &text[..end.unwrap_or(0)]
 }
 
 pub(super) struct SpanTree<'a> {
@@ -67,15 +59,14 @@ pub(super) struct SpanTree<'a> {
 impl<'a> SpanTree<'a> {
     /// Damaged spans are left out.
     pub(super) fn new(trace: &'a Trace, options: &RollupOptions) -> SpanTree<'a> {
-        let mut builder = RollupBuilder::new(RollupSelection::ALL).with_options(options.clone());
         let mut services = BTreeMap::new();
         let mut spans = Vec::new();
         for record in &trace.spans {
             let Ok(view) = SpanView::parse(&record.bytes) else { continue };
             let Some(id) = view.span() else { continue };
-            let service = *services
-                .entry(Arc::as_ptr(&record.resource))
-                .or_insert_with(|| truncate(record.resource.service_name().unwrap_or_default()));
+            let service = *services.entry(Arc::as_ptr(&record.resource)).or_insert_with(|| {
+                truncate_text(record.resource.service_name().unwrap_or_default())
+            });
             let mut span = SpanNode {
                 view,
                 resource: &record.resource.bytes,
@@ -88,7 +79,8 @@ impl<'a> SpanTree<'a> {
                 id,
             };
             if span.is_call() {
-                span.peer = peer_name(&span, &mut builder).unwrap_or_default();
+                let peer = PeerAttributes::read(&view).peer(service, options.peer_naming());
+                span.peer = peer.map_or("", |(_, name)| truncate_text(name));
             }
             spans.push(span);
         }
@@ -162,8 +154,8 @@ impl<'a> SpanTree<'a> {
             }
         }
         match self.servers(at).next().map(|server| &self.spans[server]) {
-            Some(server) => (server.service, truncate(server.view.name)),
-            None => (self.spans[at].peer, truncate(self.spans[at].view.name)),
+            Some(server) => (server.service, truncate_text(server.view.name)),
+            None => (self.spans[at].peer, truncate_text(self.spans[at].view.name)),
         }
     }
 
@@ -196,43 +188,7 @@ impl<'a> SpanTree<'a> {
         if span.is_call() {
             self.call_target(wait)
         } else {
-            (span.service, truncate(span.view.name))
+            (span.service, truncate_text(span.view.name))
         }
     }
-}
-
-/// Lets the builder of rollups choose the name, so that it equals that in a cause.
-fn peer_name<'a>(span: &SpanNode<'a>, builder: &mut RollupBuilder) -> Option<&'a str> {
-    let (fields, mut columns, mut texts) = (builder.fields(), AttributeColumns::new(1), Vec::new());
-    for pair in span.view.attributes().map_while(Result::ok) {
-        let field = fields.iter().find(|field| field.attribute.as_deref() == Some(pair.key));
-        let Some(field) = field.filter(|field| field.names_peer()) else { continue };
-        let value = RollupBuilder::scalar(pair.value);
-        if let Some(value) = builder.attribute_value(field, value.as_ref()) {
-            columns.set(field, 0, value, builder);
-        }
-        if let AnyValueView::String(text) = pair.value {
-            texts.push((builder.intern_text(text), truncate(text)));
-        }
-    }
-    if texts.is_empty() {
-        return None;
-    }
-    let mut resource = builder.resource(&[]);
-    resource.service = builder.service(span.service, "");
-    let mut counted = RollupSpan {
-        service: resource.service,
-        name: builder.intern_text(""),
-        kind: u8::try_from(span.view.kind).ok()?,
-        status: 0,
-        start: 0,
-        nanos: 0,
-        bytes: 0,
-        parent: RollupParent::Root,
-        peer: None,
-        dimensions: None,
-    };
-    builder.complete_span(&mut counted, resource, &columns, 0);
-    let name = counted.peer?.name;
-    texts.into_iter().find(|(number, _)| *number == name).map(|(_, text)| text)
 }

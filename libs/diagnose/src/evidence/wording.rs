@@ -1,12 +1,14 @@
 //! Puts the evidence of a cause into words.
 
+use clew_model::semconv::SERVICE_VERSION;
+
 use super::{AttributeOwner, DistinguishingAttribute};
 use crate::diagnosis::{Cause, CauseKind};
 use crate::summary::{format_ms, format_percent};
 
 /// What the summary calls well-known attributes, such as `pod` for `k8s.pod.name`.
 const ATTRIBUTE_NOUNS: [(&str, &str); 7] = [
-    ("service.version", "version"),
+    (SERVICE_VERSION, "version"),
     ("k8s.pod.name", "pod"),
     ("service.instance.id", "instance"),
     ("host.name", "host"),

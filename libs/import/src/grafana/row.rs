@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use clew_model::semconv::SERVICE_NAME;
 use clew_model::translated::jaeger;
 use serde_json::{Value, json};
 
@@ -73,8 +74,8 @@ impl FrameRow {
         });
         let mut service_tags = self.parse_list("serviceTags")?;
         let service = self.text("serviceName");
-        if !service.is_empty() && !service_tags.iter().any(|tag| tag["key"] == "service.name") {
-            service_tags.insert(0, json!({ "key": "service.name", "value": service }));
+        if !service.is_empty() && !service_tags.iter().any(|tag| tag["key"] == SERVICE_NAME) {
+            service_tags.insert(0, json!({ "key": SERVICE_NAME, "value": service }));
         }
         let scope = json!({
             "name": self.text("instrumentationLibraryName"),

@@ -7,11 +7,9 @@ use rustc_hash::FxHashMap;
 
 use super::{ResourceRecord, Trace};
 use crate::otlp::view::{AnyValueView, SpanView, resource_attributes, status};
+use crate::semconv::SERVICE_NAME;
 use crate::time::TimeInterval;
 use crate::{TraceId, UnixNanos};
-
-/// The resource attribute that names a service.
-pub const SERVICE_NAME: &str = "service.name";
 
 /// Spans of one service in a trace.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -158,18 +156,12 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
+    use crate::otlp::writer::{SpanWriter, encode_resource};
     use crate::trace::SpanRecord;
-    use crate::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 
     fn resource(service: &str) -> Arc<ResourceRecord> {
-        let mut value = Vec::new();
-        put_bytes_field(&mut value, 1, service.as_bytes());
-        let mut pair = Vec::new();
-        put_bytes_field(&mut pair, 1, SERVICE_NAME.as_bytes());
-        put_bytes_field(&mut pair, 2, &value);
-        let mut bytes = Vec::new();
-        put_bytes_field(&mut bytes, 1, &pair);
-        Arc::new(ResourceRecord { bytes: Bytes::from(bytes), ..Default::default() })
+        let bytes = encode_resource([(SERVICE_NAME, service)]).into();
+        Arc::new(ResourceRecord { bytes, ..Default::default() })
     }
 
     struct SpanSpec {
@@ -180,17 +172,12 @@ mod tests {
     }
 
     fn span(part: SpanSpec, resource: &Arc<ResourceRecord>) -> SpanRecord {
-        let mut bytes = Vec::new();
-        put_bytes_field(&mut bytes, 2, &[part.id; 8]);
-        put_bytes_field(&mut bytes, 4, &[part.parent; 8]);
-        put_bytes_field(&mut bytes, 5, format!("op{}", part.id).as_bytes());
-        put_fixed64_field(&mut bytes, 7, part.times.0);
-        put_fixed64_field(&mut bytes, 8, part.times.1);
-        if part.error {
-            let mut code = Vec::new();
-            put_varint_field(&mut code, 3, 2);
-            put_bytes_field(&mut bytes, 15, &code);
-        }
+        let bytes = SpanWriter::new([1; 16], [part.id; 8])
+            .parent([part.parent; 8])
+            .name(format!("op{}", part.id))
+            .times(part.times.0, part.times.1)
+            .status(if part.error { status::ERROR } else { status::UNSET }, "")
+            .finish();
         SpanRecord {
             resource: Arc::clone(resource),
             scope: Arc::default(),
@@ -256,18 +243,12 @@ mod tests {
         let root =
             |id, start| span(SpanSpec { id, parent: 0, times: (start, 9), error: false }, &a);
         let linked = |id, start, kind: &str| {
-            let mut pair = Vec::new();
-            put_bytes_field(&mut pair, 1, b"opentracing.ref_type");
-            let mut value = Vec::new();
-            put_bytes_field(&mut value, 1, kind.as_bytes());
-            put_bytes_field(&mut pair, 2, &value);
-            let mut link = Vec::new();
-            put_bytes_field(&mut link, 4, &pair);
-            let mut record = root(id, start);
-            let mut bytes = record.bytes.to_vec();
-            put_bytes_field(&mut bytes, 13, &link);
-            record.bytes = Bytes::from(bytes);
-            record
+            let bytes = SpanWriter::new([1; 16], [id; 8])
+                .name(format!("op{id}"))
+                .times(start, 9)
+                .link([1; 16], [9; 8], [("opentracing.ref_type", kind)])
+                .finish();
+            SpanRecord { bytes: bytes.into(), ..root(id, start) }
         };
         let name = |spans| trace(spans).summary().root_name;
         assert_eq!(name(vec![linked(1, 4, "child_of"), root(2, 5)]).as_deref(), Some("op2"));

@@ -149,7 +149,7 @@ fn the_bounds_of_histograms_are_a_setting() {
 fn sampled_waits_stand_for_the_messages_near_them() {
     let mut sample = QueueWaitSample::default();
     for (minute, seconds) in [(1, 2), (9, 100)] {
-        sample.add(service("mails"), service("mailer"), minute * MINUTE + 1, seconds * SECOND);
+        sample.add([service("mails")], &service("mailer"), minute * MINUTE + 1, seconds * SECOND);
     }
     let estimate =
         |query: String| evaluate(&query, MetricSchema::default(), sample.clone()).unwrap();

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use clew_block::{BlockError, RowColumns, RowSet, ServiceDictionary, ValueRows};
 use clew_model::otlp::view::resource_attributes;
-use clew_model::trace::SERVICE_NAME;
+use clew_model::semconv::SERVICE_NAME;
 use clew_traceql::FieldRef;
 use clew_traceql::plan::{AttributeScope, Intrinsic, ScopedField};
 use clew_traceql::series::LabelValue;

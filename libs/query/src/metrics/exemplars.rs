@@ -6,8 +6,9 @@ use std::sync::{Arc, LazyLock};
 
 use clew_block::NO_STEP;
 use clew_model::otlp::view::status;
-use clew_model::trace::SERVICE_NAME;
+use clew_model::semconv::SERVICE_NAME;
 use clew_model::{TraceId, id};
+use clew_traceql::conditions::SERVICE_FIELD;
 use clew_traceql::plan::{FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::series::{Exemplar, LabelValue};
 use clew_traceql::value::{SpanStatus, Static};
@@ -154,9 +155,8 @@ impl ExemplarSampler {
 }
 
 /// The names of an exemplar's labels.
-static LABELS: LazyLock<[Arc<str>; 5]> = LazyLock::new(|| {
-    ["trace:id", "span:id", "resource.service.name", "duration", "status"].map(Arc::from)
-});
+static LABELS: LazyLock<[Arc<str>; 5]> =
+    LazyLock::new(|| ["trace:id", "span:id", SERVICE_FIELD, "duration", "status"].map(Arc::from));
 
 impl ExemplarCandidate {
     pub(super) fn to_exemplar(&self, value: f64) -> Exemplar {

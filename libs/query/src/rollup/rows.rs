@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clew_block::{BlockError, RowColumns, RowSet, ValueRows};
 use clew_model::TraceId;
-use clew_model::trace::SERVICE_NAME;
+use clew_model::semconv::SERVICE_NAME;
 use clew_rollup::{
     AttributeColumns, FamilySet, Rollup, RollupBuilder, RollupParent, RollupResource,
     RollupSelection, RollupSpan, SeriesFamily, ServiceSet, StringId, TEXT_BYTES_MAX,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use clew_model::Trace;
 use clew_model::otlp::weight_from_trace_state;
+use clew_model::semconv::peer_attribute_position;
 use clew_model::wire::WireError;
 use clew_rollup::{AttributeColumns, RollupBuilder, RollupField, RollupParent, RollupSpan};
 use clew_traceql::{AttributeScope, Static};
@@ -83,7 +84,10 @@ fn read_attributes(
     attributes: &mut AttributeColumns,
     builder: &mut RollupBuilder,
 ) {
+    let others = &fields[fields.partition_point(RollupField::names_peer)..];
     let mut set = |attribute: Option<&str>, value: &dyn Fn() -> Option<Static>| {
+        let peer = attribute.and_then(|name| peer_attribute_position(name.as_bytes()));
+        let fields = if peer.is_some() { fields } else { others };
         for field in fields.iter().filter(|field| field.attribute.as_deref() == attribute) {
             if let Some(value) = builder.attribute_value(field, value().as_ref()) {
                 attributes.set(field, number, value, builder);

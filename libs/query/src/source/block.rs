@@ -202,7 +202,13 @@ impl SpanSource for BlockSource {
             true => None,
             false => self.stored_rollup_options(&block).await?,
         };
-        self.read_span_trees(&fragments, stored.as_ref().unwrap_or(options)).await
+        match stored {
+            // The root would count undecided traces by its own rules.
+            Some(stored) if stored.rules != options.rules => {
+                self.read_all_span_trees(&fragments, stored).await
+            }
+            _ => self.read_span_trees(&fragments, stored.as_ref().unwrap_or(options)).await,
+        }
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {

@@ -154,7 +154,7 @@ impl OutlineBuilder {
             (service, self.names.intern_optional(host_name(resource)))
         };
         let (service, host) = *self.resources.entry(Arc::as_ptr(resource)).or_insert_with(read);
-        let peer = span_peer(span, &self.services.list[service as usize])?;
+        let peer = span_peer(span, &self.services.list[service as usize]);
         outline.place.push(at);
         outline.id.push(span.span().unwrap_or(SpanId([0; 8])));
         outline.parent.push(parent);
@@ -320,8 +320,8 @@ mod tests {
     use std::sync::Arc;
 
     use bytes::Bytes;
+    use clew_model::otlp::writer::SpanWriter;
     use clew_model::trace::{ResourceRecord, ScopeRecord, SpanRecord};
-    use clew_model::wire::{put_bytes_field, put_fixed64_field};
 
     use super::*;
 
@@ -331,15 +331,11 @@ mod tests {
         let resource = ResourceRecord { bytes: bytes.clone(), schema_url: Arc::clone(&schema_url) };
         let (resource, scope) = (Arc::new(resource), Arc::new(ScopeRecord { bytes, schema_url }));
         let record = |(id, parent, start): &(u8, u8, u64)| {
-            let mut span = Vec::new();
-            put_bytes_field(&mut span, 1, &[1; 16]);
-            put_bytes_field(&mut span, 2, &[*id; 8]);
-            if *parent != 0 {
-                put_bytes_field(&mut span, 4, &[*parent; 8]);
-            }
-            put_bytes_field(&mut span, 5, format!("span {id}").as_bytes());
-            put_fixed64_field(&mut span, 7, *start);
-            put_fixed64_field(&mut span, 8, start + 10);
+            let span = SpanWriter::new([1; 16], [*id; 8])
+                .parent([*parent; 8])
+                .name(format!("span {id}"))
+                .times(*start, start + 10)
+                .finish();
             let (resource, scope) = (Arc::clone(&resource), Arc::clone(&scope));
             SpanRecord { resource, scope, bytes: span.into() }
         };

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use clew_block::{BlockFooter, BlockOptions, SectionKind, SpanTable, TablePrefix, write_block};
 use clew_model::TraceId;
-use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
+use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
+use clew_model::semconv::CountingRules;
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{
     BlockCache, BlockLocation, BlockReader, QueryEngine, QueryLimits, RollupPlan, SpanSource,
-    TableSource,
+    TableSource, count_span_trees,
 };
 use clew_rollup::{
     CallSide, ConnectionType, FamilySet, MINUTE_NANOS, RequestClass, Rollup, RollupOptions,
@@ -426,6 +427,56 @@ fn deleted_traces_do_not_count() {
 }
 
 #[test]
+fn a_block_is_corrected_by_the_rules_that_it_was_counted_with() {
+    let calls = |rollup: &Rollup| {
+        let cells = rollup.minutes().flat_map(|(_, cells)| cells);
+        Vec::from_iter(cells.filter_map(|(series, stats)| match series {
+            RollupSeries::Call { server, side: CallSide::Client, .. } => {
+                Some((server.name.to_string(), stats.count))
+            }
+            _ => None,
+        }))
+    };
+    let (mut table, long) = (SpanTable::new(7), "x".repeat(5_000));
+    for id in 1..=20 {
+        let address = if id == 2 { &long } else { "broker" };
+        let peer = [
+            ("messaging.system", "kafka"),
+            ("messaging.destination", "mail"),
+            ("server.address", address),
+        ];
+        table.push(&client(id, &peer)).unwrap();
+    }
+    // The span trees of these come from the index, from a page, and from the open traces.
+    let split = [1, 2, 20].map(|id| TraceId([id; 16]));
+    let plan = RollupPlan::new(RollupSelection::ALL).with_split(split);
+    run(async {
+        let deps = Deps::system(1);
+        let bucket = Bucket::memory(&deps);
+        let reader = BlockReader::new(bucket.clone(), BlockCache::new(1 << 20), deps.tasks.clone());
+        let engine = QueryEngine::new(deps.tasks, QueryLimits::default());
+        for rules in CountingRules::ALL {
+            let queue = if rules >= CountingRules::V2 { "mail" } else { "kafka" };
+            let rollup = Some(RollupOptions::DEFAULT.with_rules(rules));
+            let rows = [TablePrefix { table: &table, rows_max: u32::MAX }];
+            let block =
+                write_block(&rows, &BlockOptions { rollup, ..BlockOptions::default() }, meta());
+            let block = put_bytes(&bucket, &format!("v{}", rules.number()), &block.unwrap()).await;
+            let block = BlockLocation { deleted: Arc::from([TraceId([3; 16])]), ..block };
+            let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(reader.source(block))];
+
+            let rest = engine.roll_up(&sources, &plan).await.unwrap().response.rollup;
+            assert_eq!(calls(&rest), [(queue.to_owned(), 16)], "{rules:?}");
+            let found = engine.span_trees(&sources, &split, plan.options()).await.unwrap().response;
+            // The root decodes what is undecided, which is only right if it has the same rules.
+            let undecided = if rules == plan.options().rules { found.unjudged.len() } else { 0 };
+            let (retracted, _) = count_span_trees(&found.skeletons, &plan, |_| true);
+            assert_eq!(calls(&retracted), [(queue.to_owned(), 3 - undecided as u64)], "{rules:?}");
+        }
+    });
+}
+
+#[test]
 fn open_traces_are_counted_without_the_index() {
     let mut table = SpanTable::new(7);
     for id in 1..=20 {
@@ -489,30 +540,17 @@ fn stored_skeletons_are_read_again_only_for_new_traces() {
 
 /// A client span with attributes that name a server without spans.
 fn client(id: u8, peers: &[(&str, &str)]) -> Bytes {
-    let mut span = Vec::new();
-    put_bytes_field(&mut span, 1, &[id; 16]);
-    put_bytes_field(&mut span, 2, &[id; 8]);
-    put_bytes_field(&mut span, 5, b"call");
-    put_varint_field(&mut span, 6, u64::from(CLIENT));
-    put_fixed64_field(&mut span, 7, SECOND);
-    put_fixed64_field(&mut span, 8, 3 * SECOND);
-    let attribute = |key: &str, text: &str| {
-        let (mut pair, mut value) = (Vec::new(), Vec::new());
-        put_bytes_field(&mut value, 1, text.as_bytes());
-        put_bytes_field(&mut pair, 1, key.as_bytes());
-        put_bytes_field(&mut pair, 2, &value);
-        pair
-    };
-    peers.iter().for_each(|(key, text)| put_bytes_field(&mut span, 9, &attribute(key, text)));
-    let (mut resource, mut scope_spans, mut resource_spans) = (Vec::new(), Vec::new(), Vec::new());
-    put_bytes_field(&mut resource, 1, &attribute("service.name", "shop"));
-    put_bytes_field(&mut resource, 1, &attribute("service.namespace", "eu"));
-    put_bytes_field(&mut scope_spans, 2, &span);
-    put_bytes_field(&mut resource_spans, 1, &resource);
-    put_bytes_field(&mut resource_spans, 2, &scope_spans);
-    let mut traces_data = Vec::new();
-    put_bytes_field(&mut traces_data, 1, &resource_spans);
-    Bytes::from(traces_data)
+    let span = SpanWriter::new([id; 16], [id; 8])
+        .name("call")
+        .kind(CLIENT.into())
+        .times(SECOND, 3 * SECOND)
+        .attributes(peers)
+        .finish();
+    encode_request(
+        &encode_resource([("service.name", "shop"), ("service.namespace", "eu")]),
+        [span],
+    )
+    .into()
 }
 
 #[test]

@@ -6,13 +6,14 @@
 
 use std::sync::Arc;
 
-use clew_model::otlp::view::resource_attributes;
 use clew_model::otlp::{AnyValueView, sender_weight};
+use clew_model::semconv::{
+    CountingRules, PEER_ATTRIBUTES, PeerName, ResourceAttributes, TEMPORARY_QUEUE,
+};
 use clew_traceql::{AttributeScope, Static};
 
 use super::RollupBuilder;
 use super::dimension_cache::{DimensionCache, InternedValue};
-use super::peer::{PEER_ATTRIBUTES, PeerName, TEMPORARY_FLAGS, TEMPORARY_QUEUE, choose_peer};
 use crate::dimensions::{self, DEFAULT_DIMENSIONS, encode_value, put_entry, put_weight};
 use crate::families::SeriesFamily;
 use crate::span::{RollupSpan, ServiceId, StringId, UninstrumentedPeer};
@@ -31,10 +32,6 @@ pub struct RollupField {
 }
 
 impl RollupField {
-    pub const fn is_dimension(&self) -> bool {
-        self.column >= FIRST_DIMENSION
-    }
-
     /// Whether it only matters for spans that [can have a peer](RollupSpan::kind_has_peer).
     pub const fn names_peer(&self) -> bool {
         self.column < TRACE_STATE_WEIGHT
@@ -94,13 +91,15 @@ pub struct RollupResource {
 }
 
 impl RollupBuilder {
-    /// The fields that [`RollupBuilder::complete_span`] reads.
+    /// The fields that [`RollupBuilder::complete_span`] reads, those for peers first.
     pub fn fields(&self) -> Vec<RollupField> {
         let field = |column, name: &str| RollupField { column, attribute: Some(name.into()) };
         let mut fields = Vec::new();
         if self.is_selected(SeriesFamily::Calls) || self.is_selected(SeriesFamily::Gaps) {
-            fields
-                .extend(PEER_ATTRIBUTES.into_iter().enumerate().map(|(at, name)| field(at, name)));
+            // Span trees store the values of all fields, and those of V0 always had the fields of V1.
+            let rules = self.options.rules.max(CountingRules::V1);
+            let read = PEER_ATTRIBUTES.iter().enumerate().filter(|(_, of)| of.since <= rules);
+            fields.extend(read.map(|(at, attribute)| field(at, attribute.name)));
         }
         if self.selection.weights && !self.options.is_legacy() {
             fields.push(RollupField { column: TRACE_STATE_WEIGHT, attribute: None });
@@ -142,11 +141,12 @@ impl RollupBuilder {
                 self.intern_whole(&weight(*number))
             }
             (TRACE_STATE_WEIGHT.., _) => return None,
-            (column, Some(value)) if TEMPORARY_FLAGS.contains(&column) => {
-                let is_true = *value == Static::Bool(true) || *value == Static::string("true");
-                is_true.then(|| self.intern_text(TEMPORARY_QUEUE))?
+            (column, Some(Static::Bool(truth))) => {
+                self.intern_text(PEER_ATTRIBUTES[column].text(AnyValueView::Bool(*truth))?)
             }
-            (_, Some(Static::String(text))) if !text.is_empty() => self.intern_text(text),
+            (column, Some(Static::String(text))) => {
+                self.intern_text(PEER_ATTRIBUTES[column].text(AnyValueView::String(text))?)
+            }
             _ => return None,
         };
         Some(InternedValue(text.0))
@@ -154,13 +154,8 @@ impl RollupBuilder {
 
     /// Reads an encoded resource. If a key is repeated, the first one counts.
     pub fn resource(&mut self, message: &[u8]) -> RollupResource {
-        let pairs = Vec::from_iter(resource_attributes(message).filter_map(Result::ok));
-        let find = |key: &str| pairs.iter().find(|pair| pair.key == key).map(|pair| pair.value);
-        let text = |key: &str| match find(key) {
-            Some(AnyValueView::String(text)) => text,
-            _ => "",
-        };
-        let service = self.service(text("service.name"), text("service.namespace"));
+        let resource = ResourceAttributes::read(message);
+        let service = self.service(resource.service(), resource.namespace());
         if self.options.is_legacy() {
             return RollupResource { service, dimensions: None };
         }
@@ -168,7 +163,7 @@ impl RollupBuilder {
         let listed = listed.filter(|name| !DEFAULT_DIMENSIONS.contains(name));
         let mut entries = String::new();
         for name in DEFAULT_DIMENSIONS.into_iter().chain(listed) {
-            let value = find(name).map_or(Some(Static::Nil), RollupBuilder::scalar);
+            let value = resource.get(name).map_or(Some(Static::Nil), RollupBuilder::scalar);
             if let Some(value) = value.as_ref().and_then(encode_value)
                 && self.is_selected_dimension(name)
             {
@@ -222,12 +217,12 @@ impl RollupBuilder {
         let value = |column: usize| attributes.get(column, span).text();
         let text = |column: usize| value(column).map(|text| &**self.resolve_text(text));
         let service = self.resolve_text(self.service_names(service).0);
-        let (connection, name) = choose_peer(text, service, &self.options)?;
+        let (kind, name) = self.options.peer_naming().choose(text, service)?;
         let name = match name {
             PeerName::Attribute(column) => value(column)?,
             PeerName::TemporaryQueue => self.intern_text(TEMPORARY_QUEUE),
         };
-        Some(UninstrumentedPeer { connection, name })
+        Some(UninstrumentedPeer { connection: kind.into(), name })
     }
 
     fn cached_dimensions(

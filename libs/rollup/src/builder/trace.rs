@@ -4,6 +4,8 @@
 //! that it makes. Own time is computed per visit and not per span, because gateways report the
 //! handler's span and that of the outgoing call as overlapping siblings.
 
+use clew_model::semconv::CountingRules;
+
 use super::walker::{
     ASTRAY, CALL_BELOW, CONSUMER_BELOW, CallerState, DISTINCT_CALL_BELOW, ON_PATH, RequestClassId,
     SpanVisit, TraceWalker, UNSEEN,
@@ -24,7 +26,7 @@ fn calls_database(span: &RollupSpan) -> bool {
 impl RollupBuilder {
     /// Counts a whole trace. The spans may be in any order, but there must be no duplicates.
     pub fn add_trace(&mut self, spans: &[RollupSpan]) {
-        self.add_trace_by_rules(spans, self.options.is_legacy());
+        self.add_trace_by_rules(spans, self.options.rules);
     }
 
     /// Counts `span` as a call between two services, whatever its place in its trace.
@@ -33,8 +35,8 @@ impl RollupBuilder {
         self.count_call(between, ConnectionType::Direct, span, span);
     }
 
-    /// With `is_legacy`, only the calls count that rollups of version 3 have.
-    pub(crate) fn add_trace_by_rules(&mut self, spans: &[RollupSpan], is_legacy: bool) {
+    /// `rules` decide which calls count. The spans already have their peers.
+    pub(crate) fn add_trace_by_rules(&mut self, spans: &[RollupSpan], rules: CountingRules) {
         self.trace += 1;
         if self.is_selected(SeriesFamily::Operations) {
             spans.iter().for_each(|span| self.count_operation(span));
@@ -49,7 +51,7 @@ impl RollupBuilder {
             return;
         }
         let mut walk = std::mem::take(&mut self.walk);
-        walk.is_legacy = is_legacy;
+        walk.rules = rules;
         self.find_visits(spans, &mut walk);
         self.count_calls(spans, &mut walk);
         self.count_gaps(spans, &walk);
@@ -145,7 +147,7 @@ impl RollupBuilder {
                         let series = InternedSeries::Request(walk.visits[visit as usize].class);
                         self.count(span.start, span.service, series, span.nanos, span.failed(), 0);
                     }
-                    if span.kind == SERVER && !walk.is_legacy {
+                    if span.kind == SERVER && walk.rules >= CountingRules::V1 {
                         let user = self.user_service();
                         self.count_call((user, span.service), ConnectionType::Virtual, span, span);
                     }
@@ -202,7 +204,7 @@ impl RollupBuilder {
         let connection =
             if is_message { ConnectionType::Messaging } else { ConnectionType::Direct };
         self.count_call((client.service, served.service), connection, call, served);
-        if client.kind == PRODUCER && !walk.is_legacy {
+        if client.kind == PRODUCER && walk.rules >= CountingRules::V1 {
             self.count_queue_time(client, served);
         }
     }
@@ -229,7 +231,9 @@ impl RollupBuilder {
                 self.count_gap(client, class, span.service, span.name, gap, failed);
             }
             let CallerState { servers, below, in_database_call, .. } = walk.callers[at];
-            if let Some(queue) = span.peer.filter(|_| span.kind == CONSUMER && !walk.is_legacy) {
+            if let Some(queue) =
+                span.peer.filter(|_| span.kind == CONSUMER && walk.rules >= CountingRules::V1)
+            {
                 // If the producer is in this trace, the message was counted as a call from it.
                 let entry = &spans[entry];
                 let has_producer =
@@ -244,7 +248,7 @@ impl RollupBuilder {
             }
             // Of nested spans for one call, the innermost counts. But the HTTP request by which a
             // driver reaches its database is part of the call to the database.
-            let stands_for_call = match in_database_call && !walk.is_legacy {
+            let stands_for_call = match in_database_call && walk.rules >= CountingRules::V1 {
                 true => calls_database(span) && below & DISTINCT_CALL_BELOW == 0,
                 false => below & CALL_BELOW == 0,
             };

@@ -1,5 +1,7 @@
 //! What is known about the spans of a trace while it is counted.
 
+use clew_model::semconv::CountingRules;
+
 use crate::span::{RollupParent, RollupSpan};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -16,7 +18,7 @@ pub(crate) struct TraceWalker {
     /// When visits waited for calls: the number of the visit, start and end.
     pub(super) waits: Vec<(u32, u64, u64)>,
     pub(super) path: Vec<usize>,
-    pub(super) is_legacy: bool,
+    pub(super) rules: CountingRules,
 }
 
 /// Not visited yet.

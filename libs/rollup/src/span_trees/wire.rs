@@ -1,28 +1,30 @@
 //! Span trees in messages and in blocks: the strings, the services, and the traces. Each list is
 //! preceded by its length. A trace has its ID, the number of its spans, their size in bytes, and
 //! the spans. IDs are plain bytes, all other numbers are varints, and the start of a span is the
-//! difference to the previous one of its trace. The current format has a prefix, and the dimensions of
-//! each span.
+//! difference to the previous one of its trace. From the rules V1 on, each span has its dimensions,
+//! and a prefix tells the rules.
 
 use clew_model::TraceId;
+use clew_model::semconv::CountingRules;
 use clew_model::wire::put_varint;
 
 use super::{LinkedSpan, SpanTreeFragment, SpanTrees};
 use crate::codec::input::{
     OUT_OF_RANGE, RollupDecodeError, RollupInput, put_texts, read_texts, reader, unzigzag, zigzag,
 };
-use crate::options::RollupFormat;
+use crate::options::decode_rules;
 use crate::series::ConnectionType;
 use crate::span::{RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
 
-/// In the legacy format this would be a service without strings, so older readers refuse it.
-const PREFIX: [u8; 2] = [0, 1];
+/// Precedes the number of the rules. Without a prefix, the two would be services without strings, so
+/// a reader refuses all rules that it does not know.
+const PREFIX: u8 = 0;
 
 impl SpanTrees {
     pub fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        if self.format == RollupFormat::Current {
-            out.extend(PREFIX);
+        if self.rules >= CountingRules::V1 {
+            out.extend([PREFIX, self.rules.number()]);
         }
         put_texts(&mut out, &self.texts);
         put_varint(&mut out, self.services.len() as u64);
@@ -35,7 +37,7 @@ impl SpanTrees {
             let mut before = 0;
             for linked in spans.iter() {
                 put_span(&mut body, linked, std::mem::replace(&mut before, linked.span.start));
-                if self.format == RollupFormat::Current {
+                if self.rules >= CountingRules::V1 {
                     put_varint(
                         &mut body,
                         linked.span.dimensions.map_or(0, |text| u64::from(text.0) + 1),
@@ -64,11 +66,13 @@ impl SpanTrees {
         bytes: &[u8],
         is_selected: impl Fn(&TraceId) -> bool,
     ) -> Result<SpanTrees, RollupDecodeError> {
-        let (format, mut input) = match bytes.strip_prefix(&PREFIX) {
-            Some(rest) => (RollupFormat::Current, reader(rest)),
-            None => (RollupFormat::Legacy, reader(bytes)),
+        let (rules, mut input) = match bytes {
+            [PREFIX, number @ 1..=u8::MAX, rest @ ..] => {
+                (decode_rules((*number).into())?, reader(rest))
+            }
+            _ => (CountingRules::V0, reader(bytes)),
         };
-        let mut all = SpanTrees { texts: read_texts(&mut input)?, format, ..SpanTrees::default() };
+        let mut all = SpanTrees { texts: read_texts(&mut input)?, rules, ..SpanTrees::default() };
         for _ in 0..input.count(1)? {
             all.services.push((all.read_text(&mut input)?, all.read_text(&mut input)?));
         }
@@ -134,7 +138,7 @@ impl SpanTrees {
         };
         let mut id = || input.array().map(u64::from_be_bytes);
         let (id, parent_id) = (id()?, if span.parent == RollupParent::Missing { id()? } else { 0 });
-        if self.format == RollupFormat::Current
+        if self.rules >= CountingRules::V1
             && let Some(text) = input.varint()?.checked_sub(1)
         {
             span.dimensions = Some(StringId(below(text, self.texts.len())?));

@@ -1,8 +1,7 @@
 //! Tests of counting requests in rollups.
 
-use clew_rollup::{
-    Dimensions, ENVIRONMENT_ATTRIBUTES, NamePrecision, SeriesDetail, ServiceIdentity,
-};
+use clew_model::semconv::ENVIRONMENT_ATTRIBUTES;
+use clew_rollup::{Dimensions, NamePrecision, SeriesDetail, ServiceIdentity};
 use clew_traceql::AttributeScope;
 use serde_json::{Value, json};
 

@@ -8,14 +8,17 @@ use bytes::Bytes;
 use clew_block::{Block, BlockOptions};
 use clew_catalog::*;
 use clew_compactor::{CompactorConfig, SamplingConfig};
-use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
+use clew_model::otlp::view::kind;
+use clew_model::otlp::view::status;
+use clew_model::otlp::writer::{SpanWriter, encode_request};
+use clew_model::semconv::CountingRules;
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_rollup::{RollupOptions, RollupSelection, SeriesFamily};
 use clew_runtime::units::HumanDuration;
 use clew_runtime::{MetricsRegistry, Rng};
 use clew_sampling::{KeepRatio, TraceHash};
 
-use crate::faulty_bucket::{Fixture, message, options};
+use crate::faulty_bucket::{Fixture, options};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 const FLUSHES: usize = 7;
@@ -67,20 +70,13 @@ fn is_kept(spans: &[TestSpan]) -> bool {
 }
 
 fn encode_span(id: &TraceId, span: &TestSpan, now: UnixNanos) -> Vec<u8> {
-    message(|out| {
-        put_bytes_field(out, 1, &id.0);
-        put_bytes_field(out, 2, &span.id.to_be_bytes());
-        if span.parent != 0 {
-            put_bytes_field(out, 4, &span.parent.to_be_bytes());
-        }
-        put_bytes_field(out, 5, span.name.as_bytes());
-        put_varint_field(out, 6, 2);
-        put_fixed64_field(out, 7, now.0);
-        put_fixed64_field(out, 8, now.0 + 1_000);
-        if span.fails {
-            put_bytes_field(out, 15, &message(|out| put_varint_field(out, 3, 2)));
-        }
-    })
+    SpanWriter::new(id.0, span.id.to_be_bytes())
+        .parent(span.parent.to_be_bytes())
+        .name(span.name.as_bytes())
+        .kind(kind::SERVER)
+        .times(now.0, now.0 + 1_000)
+        .status(if span.fails { status::ERROR } else { status::UNSET }, "")
+        .finish()
 }
 
 #[derive(Default)]
@@ -142,13 +138,8 @@ async fn flush<'a>(
 ) {
     let day = u64::try_from((24 * HOUR).as_nanos()).unwrap();
     let at = UnixNanos(fixture.deps.clock.now_unix().0 - day);
-    let scope = message(|out| {
-        for (id, span) in spans {
-            put_bytes_field(out, 2, &encode_span(id, span, at));
-        }
-    });
-    let resource = message(|out| put_bytes_field(out, 2, &scope));
-    fixture.flush_data(&Bytes::from(message(|out| put_bytes_field(out, 1, &resource)))).await;
+    let spans = spans.into_iter().map(|(id, span)| encode_span(id, span, at));
+    fixture.flush_data(&Bytes::from(encode_request(&[], spans))).await;
 }
 
 /// With `is_merged`, jobs join most fragments. Otherwise, each flush stays a block of its own.
@@ -286,7 +277,7 @@ async fn traces_are_counted_again_if_the_options_of_rollups_change() {
     fixture.feature_level = FeatureLevel::PARTITIONED_ROLLUPS;
     let after = sample(&mut fixture, 25, CompactorConfig { block_spans_max: 5, ..config }).await;
     assert!(after.options.len() > 1 && after.spans.len() < before.spans.len());
-    assert!(after.options.iter().all(|options| *options == RollupOptions::DEFAULT));
+    assert!(after.options.iter().all(|options| options.rules == CountingRules::V1));
     // The traces that were still there are now calls from `user`.
     assert_eq!((after.counted, after.calls), (100, 2 * before.spans.len() as u64));
 }

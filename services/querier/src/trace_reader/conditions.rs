@@ -1,7 +1,7 @@
 //! Builds conditions of TraceQL as syntax trees. The printer quotes names and values, so that a
 //! client's text never becomes part of the query's syntax.
 
-use clew_model::trace::SERVICE_NAME;
+use clew_model::semconv::SERVICE_NAME;
 use clew_traceql::{AttributeScope, CompareOp, FieldExpr, FieldRef, Intrinsic, Static};
 
 pub(crate) fn compare(field: FieldRef, op: CompareOp, value: Static) -> FieldExpr {

@@ -33,9 +33,19 @@ impl SplitTraceCounter<'_> {
     ) -> Result<ReadStep<(PartialRollup, MemoryReservation)>, ServiceError> {
         let (mut sum, mut reservation) =
             (PartialRollup::default(), memory_budget::new_reservation());
-        for ids in split.ids().chunks(SPAN_TREES_AT_ONCE) {
-            let ReadStep::Done(part) = self.count_span_trees(ids, missing).await? else {
-                return Ok(ReadStep::Moved);
+        let mut pending = Vec::from_iter(split.ids().chunks(SPAN_TREES_AT_ONCE).rev());
+        while let Some(ids) = pending.pop() {
+            let part = match self.count_span_trees(ids, missing).await {
+                Ok(ReadStep::Done(part)) => part,
+                Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
+                Err(error) if !exceeds_fetch_limit(&error) => return Err(error),
+                // Unlike spans, span trees tell the rules of their blocks. So whether a trace is
+                // counted from them must not depend on the others.
+                Err(_) if ids.len() > 1 => {
+                    pending.extend(ids.chunks(ids.len().div_ceil(2)));
+                    continue;
+                }
+                Err(_) => PartialRollup { split: ids.to_vec(), ..PartialRollup::default() },
             };
             sum.merge(part);
             reservation.set(sum.bytes()).await?;
@@ -60,18 +70,8 @@ impl SplitTraceCounter<'_> {
             FetchLeafQuery { ids, detail: FetchDetail::SpanTrees(plan.options()) },
             MissingSources::default(),
         );
-        let found =
-            match coordinator.gather_fragments(snapshot, query, range, last, &mut not_read).await {
-                Ok(ReadStep::Done(found)) => found,
-                Ok(ReadStep::Moved) => return Ok(ReadStep::Moved),
-                Err(error) if exceeds_fetch_limit(&error) => {
-                    return Ok(ReadStep::Done(PartialRollup {
-                        split: ids.to_vec(),
-                        ..PartialRollup::default()
-                    }));
-                }
-                Err(error) => return Err(error),
-            };
+        let found = coordinator.gather_fragments(snapshot, query, range, last, &mut not_read);
+        let ReadStep::Done(found) = found.await? else { return Ok(ReadStep::Moved) };
         missing.merge(not_read);
         // Leaves that run an earlier release respond with spans.
         let decoded = found.traces.iter().map(|trace| trace.id);

@@ -94,6 +94,21 @@ impl BlockSource {
         Ok(found)
     }
 
+    /// Like [`BlockSource::read_span_trees`], but decodes the traces that the index leaves undecided.
+    pub(super) async fn read_all_span_trees(
+        &self,
+        fragments: &BlockSpanTrees,
+        options: RollupOptions,
+    ) -> Result<SourceSpanTrees, QueryError> {
+        let mut found = self.read_span_trees(fragments, &options).await?;
+        let undecided = SplitSet::from_iter(std::mem::take(&mut found.undecided));
+        let mut traces = fragments.indexed.clone();
+        traces.retain(|trace| undecided.contains(&trace.id));
+        let options = RollupOptions { replace_ids: false, ..options };
+        found.extend(self.span_trees_from_pages(&traces, options).await?);
+        Ok(found)
+    }
+
     /// Returns the stored span trees of these traces, plus any that earlier queries asked for. Most
     /// open traces are not split, so the cache keeps only the requested span trees.
     async fn open_span_trees(

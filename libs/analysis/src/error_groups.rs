@@ -5,7 +5,6 @@
 //! the others, so that a flood in one service does not hide a rare failure in another.
 
 mod activity;
-mod conventions;
 mod failures;
 mod filters;
 
@@ -15,8 +14,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_block::StepGrid;
+use clew_coordinator::queries::export::ExportStep;
+use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::errors::{ErrorGroup, ErrorGrouper, ErrorTimeline, ErrorTrend};
-use clew_model::{TenantId, TimeInterval, UnixNanos};
+use clew_model::{TimeInterval, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -24,12 +26,7 @@ use clew_runtime::memory_budget::{self, MemoryReservation};
 use self::activity::read_activity;
 use self::failures::FailureReader;
 use self::filters::{group_filter, wide_group_filter, within_traces};
-use crate::coordinator::QueryCoordinator;
-use crate::partial::missing::{MissingSources, PartialResult};
-use crate::progress::SearchProgress;
-use crate::queries::export::ExportStep;
-use crate::queries::metrics::SpanCountQuery;
-use crate::request::{RequestRange, SearchRequest};
+use crate::reader::TenantReader;
 
 /// Maximum number of traces that are read for one tenant, period and stratum.
 const TRACES_MAX: usize = 20_000;
@@ -98,8 +95,7 @@ impl SamplingStratum {
 /// # Errors
 /// [`ServiceError`] if the filter is invalid, a limit is exceeded, or nothing can be read.
 pub async fn group_errors(
-    coordinator: &QueryCoordinator,
-    tenants: &[TenantId],
+    reader: TenantReader<'_>,
     request: &ErrorsRequest,
 ) -> Result<PartialResult<ErrorsReport>, ServiceError> {
     let window = request.window.clone();
@@ -108,10 +104,9 @@ pub async fn group_errors(
         window.start.saturating_sub(minutes)..window.start
     });
     let mut scan = ErrorScan {
-        coordinator,
-        tenants,
+        reader,
         request,
-        began: coordinator.clock.monotonic(),
+        began: reader.monotonic(),
         sampled: Vec::new(),
         missing: MissingSources::default(),
         reservation: memory_budget::new_reservation(),
@@ -133,7 +128,7 @@ pub async fn group_errors(
         is_baseline_chosen: request.baseline.is_some(),
     };
     let judge = move || (judge_groups(grouper, &timeline), timeline);
-    let (mut groups, timeline) = coordinator.compute(judge).await?;
+    let (mut groups, timeline) = reader.compute(judge).await?;
     scan.confirm_new_groups(&mut groups, &timeline, &baseline).await?;
     groups.sort_by_key(|(_, trend)| match trend {
         ErrorTrend::New => 0,
@@ -188,8 +183,7 @@ fn time_range(minutes: &Range<Minute>) -> RequestRange {
 
 /// The reads of one request.
 struct ErrorScan<'a> {
-    coordinator: &'a QueryCoordinator,
-    tenants: &'a [TenantId],
+    reader: TenantReader<'a>,
     request: &'a ErrorsRequest,
     began: Duration,
     /// The strata whose traces were not all read.
@@ -205,8 +199,7 @@ impl ErrorScan<'_> {
         minutes: &Range<Minute>,
     ) -> Result<(), ServiceError> {
         let range = time_range(minutes);
-        let mut coverage =
-            self.coordinator.span_coverage(self.tenants, range, &mut self.missing).await?;
+        let mut coverage = self.reader.span_coverage(range, &mut self.missing).await?;
         if coverage.thinned.is_known() {
             match self.are_all_failures_stored(minutes).await? {
                 true => coverage.thinned = TimeInterval::default(),
@@ -227,15 +220,8 @@ impl ErrorScan<'_> {
         else {
             return Ok(false);
         };
-        let activity =
-            read_activity(self.coordinator, self.tenants, minutes, &mut self.missing).await?;
-        let failed = [SpanCountQuery { condition: "status = error".to_owned(), as_stored: true }];
-        let mut stored = 0.0;
-        for tenant in self.tenants {
-            let counted = self.coordinator.count_spans(tenant, &failed, grid).await?;
-            self.missing.merge(counted.missing);
-            stored += counted.value.iter().flatten().sum::<f64>();
-        }
+        let activity = read_activity(self.reader, minutes, &mut self.missing).await?;
+        let stored = self.reader.count_spans("status = error", grid, &mut self.missing).await?;
         Ok(stored >= activity.failed_spans() as f64)
     }
 
@@ -246,8 +232,7 @@ impl ErrorScan<'_> {
         minutes: &Range<Minute>,
         name: &str,
     ) -> Result<(ErrorGrouper, Vec<Minute>), ServiceError> {
-        let activity =
-            read_activity(self.coordinator, self.tenants, minutes, &mut self.missing).await?;
+        let activity = read_activity(self.reader, minutes, &mut self.missing).await?;
         let noisy = Arc::new(activity.noisy_services(TRACES_MAX as u64));
         let strata = match &self.request.service {
             Some(service) => vec![SamplingStratum::Only(Arc::new([service.clone()].into()))],
@@ -267,12 +252,12 @@ impl ErrorScan<'_> {
         period: &str,
         stratum: SamplingStratum,
     ) -> Result<ErrorGrouper, ServiceError> {
-        let (coordinator, range) = (self.coordinator, time_range(minutes));
+        let (reader, range) = (self.reader, time_range(minutes));
         let query = within_traces(filters::stratum_filter(&stratum), self.request.query.as_deref());
         let search = SearchRequest { query, range: Some(range), ..SearchRequest::default() };
-        let mut cursor = coordinator.start_sample(self.tenants, &search, TRACES_MAX)?;
-        let options = coordinator.rollup_options();
-        let reader = Arc::new(FailureReader { range, stratum: stratum.clone(), options });
+        let mut cursor = reader.start_sample(&search, TRACES_MAX)?;
+        let naming = reader.rollup_options().peer_naming();
+        let failures = Arc::new(FailureReader { range, stratum: stratum.clone(), naming });
         let (mut one_in, mut is_complete) = (1, true);
         loop {
             if self.is_late() {
@@ -282,18 +267,18 @@ impl ErrorScan<'_> {
                 break;
             }
             self.reservation.set(grouper.bytes() as u64 + cursor.memory_bytes()).await?;
-            let batch = match coordinator.advance_export(&mut cursor).await? {
+            let batch = match reader.advance_sample(&mut cursor).await? {
                 ExportStep::Listed => continue,
                 ExportStep::Finished => break,
                 ExportStep::Batch(batch) => batch,
             };
-            let (reader, weight) = (Arc::clone(&reader), cursor.one_in());
+            let (failures, weight) = (Arc::clone(&failures), cursor.one_in());
             one_in = one_in.max(weight);
             let count = move || {
-                reader.count_failures(batch, weight as f64, &mut grouper);
+                failures.count_failures(batch, weight as f64, &mut grouper);
                 grouper
             };
-            grouper = coordinator.compute(count).await?;
+            grouper = reader.compute(count).await?;
         }
         self.missing.merge(cursor.take_missing());
         if one_in > 1 {
@@ -315,8 +300,8 @@ impl ErrorScan<'_> {
 
     /// Whether it is time to respond with what has been read, before the request times out.
     fn is_late(&self) -> bool {
-        let elapsed = self.coordinator.clock.monotonic().saturating_sub(self.began);
-        elapsed > self.coordinator.config.query_timeout.0 * 2 / 3
+        let elapsed = self.reader.monotonic().saturating_sub(self.began);
+        elapsed > self.reader.timeout() * 2 / 3
     }
 
     fn is_sampled(&self, group: &ErrorGroup) -> bool {
@@ -369,8 +354,7 @@ impl ErrorScan<'_> {
             spans_per_spanset: 1,
             ..SearchRequest::default()
         };
-        let found =
-            self.coordinator.search(self.tenants, &search, &SearchProgress::default()).await?;
+        let found = self.reader.search(&search).await?;
         self.missing.merge(found.missing);
         Ok(!found.value.response.traces.is_empty())
     }

@@ -4,13 +4,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use clew_model::TenantId;
+use clew_coordinator::MissingSources;
 use clew_model::otlp::view::status;
 use clew_rollup::{FamilySet, Minute, RollupSelection, RollupSeries, SeriesFamily, to_minute};
 use clew_runtime::ServiceError;
 
-use crate::coordinator::QueryCoordinator;
-use crate::partial::missing::MissingSources;
+use crate::reader::TenantReader;
 
 /// Longer periods are read in steps of several minutes.
 const STEPS_MAX: u32 = 180;
@@ -55,14 +54,13 @@ impl PeriodActivity {
 }
 
 pub(super) async fn read_activity(
-    coordinator: &QueryCoordinator,
-    tenants: &[TenantId],
+    reader: TenantReader<'_>,
     period: &Range<Minute>,
     missing: &mut MissingSources,
 ) -> Result<PeriodActivity, ServiceError> {
     let step_of =
         |minutes: &Range<Minute>| (minutes.end - minutes.start).div_ceil(STEPS_MAX).max(1);
-    let now = to_minute(coordinator.clock.now_unix().0);
+    let now = to_minute(reader.now().0);
     let mut minutes = period.clone();
     loop {
         let step = step_of(&minutes);
@@ -74,7 +72,7 @@ pub(super) async fn read_activity(
             names: false,
             ..RollupSelection::ALL
         };
-        let read = coordinator.rollups(tenants, &selection).await?;
+        let read = reader.rollups(&selection).await?;
         missing.merge(read.missing);
         let mut activity = PeriodActivity::default();
         for (first, cells) in read.value.rollup.minutes() {

@@ -5,12 +5,12 @@ mod span_versions;
 use std::ops::Range;
 use std::sync::Arc;
 
+use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::Cause;
 use clew_diagnose::changes::{
     ChangeTimeline, Dependency, OperationChanges, PresenceChange, ReleaseComparison,
     ServiceOperation, ServiceRelease, ServiceTraffic, VersionTable, find_releases, operation_stats,
 };
-use clew_model::TenantId;
 use clew_rollup::{
     DEFAULT_DIMENSIONS, FamilySet, Minute, Rollup, RollupSelection, SeriesFamily, ServiceSet,
 };
@@ -18,8 +18,7 @@ use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use self::span_versions::SpanVersionReader;
-use crate::coordinator::QueryCoordinator;
-use crate::partial::missing::{MissingSources, PartialResult};
+use crate::reader::TenantReader;
 
 /// Maximum number of releases in a result, of the operations of each, and of each other kind of change.
 const RELEASES_MAX: usize = 100;
@@ -74,12 +73,11 @@ pub struct ChangeReport {
 /// # Errors
 /// [`ServiceError`] if a limit is exceeded, or if nothing can be read.
 pub async fn find_changes(
-    coordinator: &QueryCoordinator,
-    tenants: &[TenantId],
+    reader: TenantReader<'_>,
     request: &ChangesRequest,
 ) -> Result<PartialResult<ChangeReport>, ServiceError> {
     let timeline = ChangeTimeline::new(request.window.clone(), request.baseline.clone());
-    let mut reader = ChangeReader::new(coordinator, tenants, &timeline);
+    let mut changes = ChangeReader::new(reader, &timeline);
     let only: Option<Arc<str>> = request.service.as_deref().map(Arc::from);
     let is_selected = |service: &Arc<str>| only.as_ref().is_none_or(|only| only == service);
 
@@ -89,19 +87,19 @@ pub async fn find_changes(
         let versions = VersionTable::from_rollup(timeline, rollup, service.as_deref());
         (Arc::new(ServiceTraffic::new(timeline, rollup)), versions)
     };
-    let (traffic, versions) = reader.evaluate(version_selection(ServiceSet::All), count).await?;
+    let (traffic, versions) = changes.evaluate(version_selection(ServiceSet::All), count).await?;
     let of_calls = Arc::clone(&traffic);
     let find = move |_: &ChangeTimeline, calls: &Rollup| of_calls.find_dependency_changes(calls);
-    let mut dependencies = reader.evaluate(count_selection(SeriesFamily::Calls), find).await?;
+    let mut dependencies = changes.evaluate(count_selection(SeriesFamily::Calls), find).await?;
     dependencies.retain(|change| {
         is_selected(&change.subject.caller) || is_selected(&change.subject.service)
     });
-    let operations = reader.find_operation_changes(only.as_ref()).await?.finish(&traffic);
+    let operations = changes.find_operation_changes(only.as_ref()).await?.finish(&traffic);
     let services = traffic.changes.iter().filter(|change| is_selected(&change.subject));
 
-    let releases = BoundedList::new(reader.find_releases(versions).await?, RELEASES_MAX);
-    let entries = reader.compare_releases(releases.entries).await?;
-    let ChangeReader { missing, .. } = reader;
+    let releases = BoundedList::new(changes.find_releases(versions).await?, RELEASES_MAX);
+    let entries = changes.compare_releases(releases.entries).await?;
+    let ChangeReader { missing, .. } = changes;
     let report = ChangeReport {
         releases: BoundedList { entries, total: releases.total },
         services: BoundedList::new(services.cloned().collect(), CHANGES_MAX),
@@ -114,8 +112,7 @@ pub async fn find_changes(
 
 /// Sets the release with which each cause began, if there is one before the minute `end`.
 pub(crate) async fn add_releases(
-    coordinator: &QueryCoordinator,
-    tenants: &[TenantId],
+    reader: TenantReader<'_>,
     causes: &mut [Cause],
     end: Minute,
     missing: &mut MissingSources,
@@ -129,16 +126,16 @@ pub(crate) async fn add_releases(
         return Ok(());
     }
     let timeline = ChangeTimeline::new(window, None);
-    let mut reader = ChangeReader::new(coordinator, tenants, &timeline);
+    let mut changes = ChangeReader::new(reader, &timeline);
     let count = |timeline: &ChangeTimeline, rollup: &Rollup| {
         VersionTable::from_rollup(timeline, rollup, None)
     };
-    let versions = reader.evaluate(version_selection(ServiceSet::Named(services)), count).await?;
-    let releases = reader.find_releases(versions).await?;
+    let versions = changes.evaluate(version_selection(ServiceSet::Named(services)), count).await?;
+    let releases = changes.find_releases(versions).await?;
     for cause in causes {
         cause.release = releases.iter().find(|release| cause.began_with(release)).cloned();
     }
-    missing.merge(reader.missing);
+    missing.merge(changes.missing);
     Ok(())
 }
 
@@ -160,21 +157,16 @@ fn version_selection(services: ServiceSet) -> RollupSelection {
 
 /// Reads what is needed for one timeline.
 struct ChangeReader<'a> {
-    coordinator: &'a QueryCoordinator,
-    tenants: &'a [TenantId],
+    reader: TenantReader<'a>,
     timeline: &'a ChangeTimeline,
     spans: SpanVersionReader<'a>,
     missing: MissingSources,
 }
 
 impl<'a> ChangeReader<'a> {
-    fn new(
-        coordinator: &'a QueryCoordinator,
-        tenants: &'a [TenantId],
-        timeline: &'a ChangeTimeline,
-    ) -> ChangeReader<'a> {
-        let spans = SpanVersionReader::new(coordinator, tenants, timeline);
-        ChangeReader { coordinator, tenants, timeline, spans, missing: MissingSources::default() }
+    fn new(reader: TenantReader<'a>, timeline: &'a ChangeTimeline) -> ChangeReader<'a> {
+        let spans = SpanVersionReader::new(reader, timeline);
+        ChangeReader { reader, timeline, spans, missing: MissingSources::default() }
     }
 
     /// Reads the rollups of the whole timeline, with the memory that is reserved for them.
@@ -186,7 +178,7 @@ impl<'a> ChangeReader<'a> {
         for minutes in self.timeline.ranges() {
             let selection =
                 RollupSelection { minutes, step: self.timeline.step, ..selection.clone() };
-            let read = self.coordinator.rollups(self.tenants, &selection).await?;
+            let read = self.reader.rollups(&selection).await?;
             self.missing.merge(read.missing);
             if selection.families.iter().any(|family| read.value.rollup.unattributed(family) > 0) {
                 let why = "there are more services or edges than rollups keep";
@@ -210,7 +202,7 @@ impl<'a> ChangeReader<'a> {
             rollups.into_iter().for_each(|rollup| sum.merge(rollup));
             evaluate(&timeline, &sum)
         };
-        self.coordinator.compute(work).await
+        self.reader.compute(work).await
     }
 
     async fn evaluate<T: Send + 'static>(
@@ -262,7 +254,7 @@ impl<'a> ChangeReader<'a> {
     ) -> Result<Vec<ServiceRelease>, ServiceError> {
         self.spans.fill_in(&mut versions, &mut self.missing).await;
         let timeline = self.timeline.clone();
-        self.coordinator.compute(move || find_releases(&timeline, &versions)).await
+        self.reader.compute(move || find_releases(&timeline, &versions)).await
     }
 
     async fn compare_releases(

@@ -4,18 +4,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use clew_model::{TenantId, TraceId, UnixNanos};
+use clew_coordinator::MissingSources;
+use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_model::{TraceId, UnixNanos};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_query::{PartialRollup, RollupPlan};
 use clew_rollup::{MINUTE_NANOS, Minute, Rollup, RollupOptions, RollupSelection};
 use clew_runtime::ServiceError;
-use futures::future::try_join_all;
 
 use super::evidence::time_range;
-use crate::coordinator::QueryCoordinator;
-use crate::partial::missing::MissingSources;
-use crate::progress::SearchProgress;
-use crate::request::{RequestRange, SearchRequest};
+use crate::reader::TenantReader;
 
 /// Maximum number of parts that the time range is divided into.
 const PARTS_MAX: u32 = 12;
@@ -35,8 +33,7 @@ const MARGIN_NANOS: u64 = 60 * MINUTE_NANOS;
 /// Samples the traces of one diagnosis. A long trace is found in every part that it overlaps, but
 /// is read and counted only once, with all of its minutes.
 pub(super) struct TraceSampler<'a> {
-    coordinator: &'a QueryCoordinator,
-    tenants: &'a [TenantId],
+    reader: TenantReader<'a>,
     query: &'a str,
     plan: RollupPlan,
     counted: BTreeSet<TraceId>,
@@ -49,16 +46,14 @@ pub(super) struct TraceSampler<'a> {
 impl<'a> TraceSampler<'a> {
     /// `minutes` covers all ranges that may be sampled.
     pub(super) fn new(
-        coordinator: &'a QueryCoordinator,
-        tenants: &'a [TenantId],
+        reader: TenantReader<'a>,
         query: &'a str,
         minutes: Range<Minute>,
     ) -> TraceSampler<'a> {
         let plan = RollupPlan::new(RollupSelection { minutes, ..RollupSelection::ALL })
-            .with_options(RollupOptions { replace_ids: false, ..coordinator.rollup_options() });
+            .with_options(RollupOptions { replace_ids: false, ..reader.rollup_options() });
         TraceSampler {
-            coordinator,
-            tenants,
+            reader,
             query,
             plan,
             counted: BTreeSet::new(),
@@ -94,7 +89,9 @@ impl<'a> TraceSampler<'a> {
                 }
             };
             for batch in select_traces(&found, range, &mut self.counted).chunks(READS) {
-                self.count(batch, &mut sum, missing).await?;
+                for part in self.reader.roll_up_traces(batch, &self.plan, missing).await? {
+                    sum.merge(part);
+                }
             }
         }
         Ok(sum.rollup)
@@ -121,34 +118,11 @@ impl<'a> TraceSampler<'a> {
             spans_per_spanset: 1,
             ..SearchRequest::default()
         };
-        let found =
-            self.coordinator.search(self.tenants, &request, &SearchProgress::default()).await?;
+        let found = self.reader.search(&request).await?;
         missing.merge(found.missing);
         self.large
             .extend(found.value.large_split_traces.iter().map(|trace| (trace.id, trace.starts)));
         Ok(found.value.response.traces)
-    }
-
-    /// Reads traces and counts them while their memory is still reserved.
-    async fn count(
-        &self,
-        batch: &[(TraceId, RequestRange)],
-        sum: &mut PartialRollup,
-        missing: &mut MissingSources,
-    ) -> Result<(), ServiceError> {
-        let coordinator = &self.coordinator;
-        let reads =
-            batch.iter().map(|(id, near)| coordinator.trace(self.tenants, *id, Some(*near), None));
-        let (mut traces, mut reservations) = (Vec::new(), Vec::new());
-        for response in try_join_all(reads).await? {
-            missing.merge(response.missing);
-            traces.extend(response.value.trace);
-            reservations.extend(response.value.reservations);
-        }
-        for part in coordinator.roll_up_traces(traces, &self.plan, missing).await? {
-            sum.merge(part);
-        }
-        Ok(())
     }
 }
 

@@ -1,20 +1,18 @@
 //! Reads the failures of services whose failure rate rose too little to be sure.
 
+use clew_coordinator::MissingSources;
 use clew_diagnose::{Diagnosis, FailureSuspect};
-use clew_model::TenantId;
 use clew_runtime::ServiceError;
 
-use crate::coordinator::QueryCoordinator;
 use crate::error_groups::{ErrorsRequest, group_errors};
-use crate::partial::missing::MissingSources;
+use crate::reader::TenantReader;
 
 /// Number of groups of a service's failures that are tested.
 const GROUPS_MAX: usize = 20;
 
 /// Adds the first suspect in which one kind of failure became clearly more frequent.
 pub(super) async fn confirm_suspects(
-    coordinator: &QueryCoordinator,
-    tenants: &[TenantId],
+    reader: TenantReader<'_>,
     suspects: &[FailureSuspect],
     diagnosis: &mut Diagnosis,
     missing: &mut MissingSources,
@@ -28,7 +26,7 @@ pub(super) async fn confirm_suspects(
             query: None,
             limit: GROUPS_MAX,
         };
-        let report = group_errors(coordinator, tenants, &request).await?;
+        let report = group_errors(reader, &request).await?;
         // With failures missing, any group may look new.
         if report.value.is_sampled {
             continue;

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
+use clew_coordinator::MissingSources;
+use clew_coordinator::request::{RequestRange, SearchRequest};
 use clew_diagnose::{
     Cause, CauseKind, Diagnosis, EvidenceSample, SpanObservation, add_evidence, candidate_query,
     observe, suspect_query,
 };
-use clew_model::{TenantId, Trace, TraceId, UnixNanos};
+use clew_model::{Trace, TraceId, UnixNanos};
 use clew_rollup::{MINUTE_NANOS, Minute, Rollup};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
@@ -16,10 +18,7 @@ use futures::future::try_join_all;
 use futures::stream::{self, StreamExt};
 
 use super::request::DiagnoseRequest;
-use crate::coordinator::QueryCoordinator;
-use crate::partial::missing::MissingSources;
-use crate::progress::SearchProgress;
-use crate::request::{RequestRange, SearchRequest};
+use crate::reader::TenantReader;
 
 /// A time range is searched in this many slices, because a search finds the newest traces.
 const SLICES: u32 = 4;
@@ -43,8 +42,7 @@ const CAUSES_AT_ONCE: usize = 3;
 
 /// Reads spans to find evidence for the causes.
 pub(super) struct EvidenceCollector<'a> {
-    pub(super) coordinator: &'a QueryCoordinator,
-    pub(super) tenants: &'a [TenantId],
+    pub(super) reader: TenantReader<'a>,
     pub(super) rollup: &'a Rollup,
     pub(super) request: &'a DiagnoseRequest,
 }
@@ -105,7 +103,7 @@ impl EvidenceCollector<'_> {
         let mut now = sampler(cause.minutes.clone());
         let mut before = sampler(self.baseline_minutes(&cause.minutes));
         for range in [now.range, before.range] {
-            let coverage = self.coordinator.span_coverage(self.tenants, range, &mut now.missing);
+            let coverage = self.reader.span_coverage(range, &mut now.missing);
             coverage.await?.report(&mut now.missing);
         }
         let (query, mut sample) = (candidate_query(cause), EvidenceSample::default());
@@ -119,7 +117,7 @@ impl EvidenceCollector<'_> {
             (sample.needs_suspects(&result), query, result, sample)
         };
         let (needs, query);
-        (needs, query, result, sample) = self.coordinator.compute(plan).await?;
+        (needs, query, result, sample) = self.reader.compute(plan).await?;
         (sample.suspects, sample.baseline_suspects) = futures::try_join!(
             now.read(query.as_deref().filter(|_| needs.0), TRACES_SUSPECT).boxed(),
             before.read(query.as_deref().filter(|_| needs.1), TRACES_SUSPECT).boxed()
@@ -131,7 +129,7 @@ impl EvidenceCollector<'_> {
             drop(reservations);
             result
         };
-        Ok((self.coordinator.compute(analyse).await?, now.missing))
+        Ok((self.reader.compute(analyse).await?, now.missing))
     }
 
     /// The last minutes of the baseline that have data.
@@ -161,7 +159,7 @@ impl PeriodSampler<'_> {
         query: Option<&str>,
         limit: u32,
     ) -> Result<Vec<SpanObservation>, ServiceError> {
-        let EvidenceCollector { coordinator, tenants, .. } = *self.collector;
+        let reader = self.collector.reader;
         let Some(query) = query.filter(|_| self.range.start < self.range.end) else {
             return Ok(Vec::new());
         };
@@ -174,9 +172,9 @@ impl PeriodSampler<'_> {
                 exemplars_only: true,
                 ..SearchRequest::default()
             };
-            coordinator.search(tenants, &request, &SearchProgress::default()).await
+            reader.search(&request).await
         };
-        let searches = Vec::from_iter(slices(self.range, coordinator.clock.now_unix()).map(search));
+        let searches = Vec::from_iter(slices(self.range, reader.now()).map(search));
         let mut ids = Vec::new();
         for found in try_join_all(searches).await? {
             self.missing.merge(found.missing);
@@ -194,10 +192,10 @@ impl PeriodSampler<'_> {
                 }
             }
         }
-        let (cause, options) = (self.cause.clone(), coordinator.rollup_options());
+        let (cause, options) = (self.cause.clone(), reader.rollup_options());
         let starts = self.range.start.0..self.range.end.0.saturating_add(1);
         let measure = move |trace: &Trace| observe(&cause, trace, &starts, &options);
-        let observations = coordinator.scan_traces(tenants, ids, self.range, measure).await?;
+        let observations = reader.scan_traces(ids, self.range, measure).await?;
         let mut reservation = memory_budget::new_reservation();
         reservation.grow(observations.iter().map(SpanObservation::memory_bytes).sum()).await?;
         self.reservations.push(reservation);

@@ -6,28 +6,25 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use clew_block::StepGrid;
+use clew_coordinator::request::metrics::{MetricsRequest, MetricsSampling};
+use clew_coordinator::{MetricsOutput, MissingSources};
 use clew_diagnose::changes::{
     ChangeTimeline, DurationDistribution, OperationStats, ReleaseComparison, RequestCounts,
-    RequestStats, ServiceDeployment, ServiceRelease, StepCounts, VersionAttribute, VersionTable,
-    VersionTraffic,
+    RequestStats, ServiceDeployment, ServiceRelease, StepCounts, VersionTable, VersionTraffic,
 };
-use clew_model::TenantId;
-use clew_rollup::{ENVIRONMENT_ATTRIBUTES, MINUTE_NANOS, Minute};
+use clew_model::ErrorKind;
+use clew_model::semconv::{VERSION_ATTRIBUTES, VersionAttribute};
+use clew_rollup::{MINUTE_NANOS, Minute};
 use clew_runtime::ServiceError;
 use clew_traceql::Static;
 use clew_traceql::ast::QueryBody;
+use clew_traceql::conditions::{
+    ENTRY_SPANS, SERVICE_FIELD, any_of, environment_equals, environment_fields, equals,
+    service_equals,
+};
 use clew_traceql::series::StepSeries;
 
-use crate::coordinator::QueryCoordinator;
-use crate::error::invalid_request;
-use crate::partial::missing::MissingSources;
-use crate::progress::SeriesProgress;
-use crate::queries::metrics::MetricsOutput;
-use crate::request::metrics::{MetricsRequest, MetricsSampling};
-
-const SERVICE: &str = "resource.service.name";
-
-const ENTRY_SPANS: &str = "(kind = server || kind = consumer)";
+use crate::reader::TenantReader;
 
 /// With more services, a query counts all of them instead of naming each.
 const NAMED_SERVICES_MAX: usize = 50;
@@ -52,8 +49,7 @@ enum CountingMode {
 }
 
 pub(super) struct SpanVersionReader<'a> {
-    coordinator: &'a QueryCoordinator,
-    tenants: &'a [TenantId],
+    reader: TenantReader<'a>,
     timeline: &'a ChangeTimeline,
     /// The TraceQL conditions that find the spans of a version of a deployment.
     conditions: BTreeMap<(ServiceDeployment, Arc<str>), BTreeSet<String>>,
@@ -61,16 +57,15 @@ pub(super) struct SpanVersionReader<'a> {
 
 impl<'a> SpanVersionReader<'a> {
     pub(super) const fn new(
-        coordinator: &'a QueryCoordinator,
-        tenants: &'a [TenantId],
+        reader: TenantReader<'a>,
         timeline: &'a ChangeTimeline,
     ) -> SpanVersionReader<'a> {
-        SpanVersionReader { coordinator, tenants, timeline, conditions: BTreeMap::new() }
+        SpanVersionReader { reader, timeline, conditions: BTreeMap::new() }
     }
 
     /// Tries one attribute after the other for the services that still have no version.
     pub(super) async fn fill_in(&mut self, table: &mut VersionTable, missing: &mut MissingSources) {
-        for attribute in VersionAttribute::ALL {
+        for &attribute in VERSION_ATTRIBUTES {
             let services = table.services_to_read(attribute);
             if services.is_empty() {
                 continue;
@@ -94,11 +89,11 @@ impl<'a> SpanVersionReader<'a> {
         let field = attribute.field();
         let mut filter = format!("{field} != nil");
         if services.len() <= NAMED_SERVICES_MAX {
-            let named = Vec::from_iter(services.iter().map(|name| equality(SERVICE, name)));
-            filter += &format!(" && ({})", named.join(" || "));
+            let named = any_of(services.iter().map(|name| service_equals(name)));
+            filter += &format!(" && {named}");
         }
         let environments = environment_fields();
-        let groups = format!("{SERVICE}, {field}, kind, {}", environments.join(", "));
+        let groups = format!("{SERVICE_FIELD}, {field}, kind, {}", environments.join(", "));
         let query = format!("{{ {filter} }} | count_over_time() by ({groups})");
         let (mut found, step) = (BTreeMap::new(), self.timeline.step);
         for minutes in self.timeline.ranges() {
@@ -110,7 +105,8 @@ impl<'a> SpanVersionReader<'a> {
             }
             output.coverage.report(missing);
             for series in &output.series {
-                let service = label_text(series, SERVICE).filter(|name| services.contains(name));
+                let service =
+                    label_text(series, SERVICE_FIELD).filter(|name| services.contains(name));
                 let Some((service, value)) = service.zip(label(series, &field)) else { continue };
                 let elements = match value {
                     Static::Array(elements) => elements.iter().map(text).collect(),
@@ -121,7 +117,7 @@ impl<'a> SpanVersionReader<'a> {
                 let deployment =
                     ServiceDeployment { service, environment: environment.unwrap_or_default() };
                 let condition = match value {
-                    Static::Array(_) => equality(&field, version),
+                    Static::Array(_) => equals(&field, version),
                     other => format!("{field} = {other}"),
                 };
                 let key = (deployment.clone(), version.into());
@@ -261,17 +257,9 @@ impl<'a> SpanVersionReader<'a> {
     /// The condition for the requests that a version of the released deployment handled.
     fn version_filter(&self, release: &ServiceRelease, version: &str) -> Option<String> {
         let versions = self.conditions.get(&(release.deployment.clone(), version.into()))?;
-        let versions = Vec::from_iter(versions.iter().map(String::as_str)).join(" || ");
-        let [name, older_name] = environment_fields();
-        let environment = match &*release.deployment.environment {
-            "" => format!("{name} = nil && {older_name} = nil"),
-            value => format!(
-                "({} || ({name} = nil && {}))",
-                equality(&name, value),
-                equality(&older_name, value)
-            ),
-        };
-        Some(format!("{} && ({versions}) && {environment}", request_filter(release)))
+        let versions = any_of(versions.iter().cloned());
+        let environment = environment_equals(&release.deployment.environment);
+        Some(format!("{} && {versions} && {environment}", request_filter(release)))
     }
 
     /// Runs a query in steps of so many minutes.
@@ -283,13 +271,14 @@ impl<'a> SpanVersionReader<'a> {
         mode: CountingMode,
         missing: &mut MissingSources,
     ) -> Result<MetricsOutput, ServiceError> {
+        let invalid = |message: String| ServiceError::new(ErrorKind::Invalid, "request", message);
         let parsed = clew_traceql::parse(query);
-        let parsed = parsed.map_err(|error| invalid_request(error.to_string()))?;
+        let parsed = parsed.map_err(|error| invalid(error.to_string()))?;
         let nanos = |minutes: u32| u64::from(minutes) * MINUTE_NANOS;
         let steps = (minutes.end - minutes.start).div_ceil(step.max(1));
         let grid = StepGrid::new(nanos(minutes.start), nanos(step), steps);
         let (QueryBody::Metrics(expr), Some(grid)) = (parsed.body, grid) else {
-            return Err(invalid_request("there is no time to count spans in"));
+            return Err(invalid("there is no time to count spans in".to_owned()));
         };
         let request = MetricsRequest {
             expr,
@@ -302,8 +291,7 @@ impl<'a> SpanVersionReader<'a> {
             without_rollups: mode != CountingMode::Rollups,
             sampling: MetricsSampling::Never,
         };
-        let progress = SeriesProgress::default();
-        let result = Box::pin(self.coordinator.metrics(self.tenants, &request, &progress)).await?;
+        let result = self.reader.metrics(&request).await?;
         missing.merge(result.missing);
         Ok(result.value)
     }
@@ -311,7 +299,7 @@ impl<'a> SpanVersionReader<'a> {
 
 /// The condition for the requests of the released service, in all versions and environments.
 fn request_filter(release: &ServiceRelease) -> String {
-    let service = equality(SERVICE, &release.deployment.service);
+    let service = service_equals(&release.deployment.service);
     if release.has_entry_spans { format!("{service} && {ENTRY_SPANS}") } else { service }
 }
 
@@ -334,14 +322,6 @@ fn by_name(output: &MetricsOutput) -> impl Iterator<Item = (Arc<str>, f64, &Step
         let value = *series.values.first().filter(|value| !value.is_nan())?;
         Some((label_text(series, "name").unwrap_or_default(), value, series))
     })
-}
-
-fn environment_fields() -> [String; 2] {
-    ENVIRONMENT_ATTRIBUTES.map(|name| format!("resource.{name}"))
-}
-
-fn equality(field: &str, value: &str) -> String {
-    format!("{field} = {}", Static::string(value))
 }
 
 fn label<'a>(series: &'a StepSeries, name: &str) -> Option<&'a Static> {

@@ -9,10 +9,10 @@ mod sample;
 
 use std::ops::Range;
 
+use clew_coordinator::{MissingSources, PartialResult};
 use clew_diagnose::{
     Diagnosis, DiagnosisQuery, RollupCoverage, Symptom, diagnose_with_suspects, rollup_selection,
 };
-use clew_model::TenantId;
 use clew_rollup::{Minute, Rollup, SeriesFamily, to_minute};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::MemoryReservation;
@@ -23,8 +23,7 @@ use self::queues::QueueInspector;
 pub use self::request::DiagnoseRequest;
 use self::sample::TraceSampler;
 use crate::changes::add_releases;
-use crate::coordinator::QueryCoordinator;
-use crate::partial::missing::{MissingSources, PartialResult};
+use crate::reader::TenantReader;
 
 /// By default, the baseline has about this many requests.
 const BASELINE_REQUESTS: u64 = 50_000;
@@ -39,20 +38,15 @@ const LONG_BASELINES: [u32; 2] = [6 * 60, 24 * 60];
 const BASELINE_REQUESTS_MIN: u64 = 300;
 
 pub async fn run_diagnosis(
-    coordinator: &QueryCoordinator,
-    tenants: &[TenantId],
+    reader: TenantReader<'_>,
     request: &DiagnoseRequest,
 ) -> Result<PartialResult<Diagnosis>, ServiceError> {
     let mut missing = MissingSources::default();
-    let sampler = |query| TraceSampler::new(coordinator, tenants, query, all_minutes(request));
-    let mut reader = DiagnosisReader {
-        coordinator,
-        tenants,
-        request,
-        sampler: request.query.as_deref().map(sampler),
-    };
+    let sampler = |query| TraceSampler::new(reader, query, all_minutes(request));
+    let mut rollups =
+        DiagnosisReader { reader, request, sampler: request.query.as_deref().map(sampler) };
     let mut reservations = Vec::new();
-    let rollup = reader.read_window_and_baseline(&mut reservations, &mut missing).await?;
+    let rollup = rollups.read_window_and_baseline(&mut reservations, &mut missing).await?;
     let query = DiagnosisQuery {
         window: request.window.clone(),
         baseline: request.baseline.clone(),
@@ -71,7 +65,7 @@ pub async fn run_diagnosis(
     }
     let coverage = match request.query {
         Some(_) => RollupCoverage::Sample,
-        None => RollupCoverage::AllUntil(to_minute(coordinator.clock.now_unix().0)),
+        None => RollupCoverage::AllUntil(to_minute(reader.now().0)),
     };
     let compare = move || {
         // The window and the baseline must agree on the names in which IDs are replaced.
@@ -82,31 +76,29 @@ pub async fn run_diagnosis(
         let found = diagnose_with_suspects(&rollup, &DiagnosisQuery { about, ..query.clone() });
         (rollup, query, found)
     };
-    let (rollup, query, (mut diagnosis, suspects)) = coordinator.compute(compare).await?;
+    let (rollup, query, (mut diagnosis, suspects)) = reader.compute(compare).await?;
     // The spans of a filter's sample, or of a distant baseline, are not those of one time range.
     if request.query.is_none() && request.baseline.is_none() {
-        Box::pin(confirm_suspects(coordinator, tenants, &suspects, &mut diagnosis, &mut missing))
-            .await?;
+        Box::pin(confirm_suspects(reader, &suspects, &mut diagnosis, &mut missing)).await?;
     }
     let complete = move || {
         let queues = diagnosis.complete(&rollup, &query, coverage);
         (rollup, query, diagnosis, queues)
     };
-    let (rollup, query, mut diagnosis, queues) = coordinator.compute(complete).await?;
-    let inspector = QueueInspector { coordinator, tenants, query: &query };
+    let (rollup, query, mut diagnosis, queues) = reader.compute(complete).await?;
+    let inspector = QueueInspector { reader, query: &query };
     diagnosis.add_queue_causes(Box::pin(inspector.find_causes(queues, &mut missing)).await?);
-    EvidenceCollector { coordinator, tenants, rollup: &rollup, request }
+    EvidenceCollector { reader, rollup: &rollup, request }
         .add_to(&mut diagnosis, &mut missing)
         .await;
     let (causes, end) = (&mut diagnosis.causes, request.window.end);
-    Box::pin(add_releases(coordinator, tenants, causes, end, &mut missing)).await?;
+    Box::pin(add_releases(reader, causes, end, &mut missing)).await?;
     Ok(PartialResult { value: diagnosis, missing })
 }
 
 /// Reads rollups. The memory that they need is reserved in `reservations`.
 struct DiagnosisReader<'a> {
-    coordinator: &'a QueryCoordinator,
-    tenants: &'a [TenantId],
+    reader: TenantReader<'a>,
     request: &'a DiagnoseRequest,
     /// Replaces the stored rollups if the request has a filter.
     sampler: Option<TraceSampler<'a>>,
@@ -145,14 +137,14 @@ impl DiagnosisReader<'_> {
         reservations: &mut Vec<MemoryReservation>,
         missing: &mut MissingSources,
     ) -> Result<Rollup, ServiceError> {
-        let DiagnosisReader { coordinator, tenants, request, sampler } = self;
+        let DiagnosisReader { reader, request, sampler } = self;
         if let Some(sampler) = sampler {
             let range = time_range(minutes.start, minutes.end);
-            coordinator.span_coverage(tenants, range, missing).await?.report(missing);
+            reader.span_coverage(range, missing).await?.report(missing);
             return sampler.sample(minutes, missing).await;
         }
         let selection = rollup_selection(minutes, request.service.is_some());
-        let response = coordinator.rollups(tenants, &selection).await?;
+        let response = reader.rollups(&selection).await?;
         missing.merge(response.missing);
         reservations.push(response.value.reservation);
         Ok(response.value.rollup)

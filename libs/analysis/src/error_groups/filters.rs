@@ -1,30 +1,46 @@
 //! TraceQL filters for failed spans.
 
-use clew_diagnose::errors::ErrorGroup;
+use clew_diagnose::errors::{ErrorGroup, truncate_name};
+use clew_model::otlp::AnyValueView;
+use clew_model::semconv::{ErrorField, ErrorRole, ErrorValue, spellings_of_type};
 use clew_rollup::id_pattern;
+use clew_traceql::conditions::{SERVICE_FIELD, all_of, any_of, equals, escape_regex};
 use clew_traceql::{Query, Static};
 
 use super::SamplingStratum;
-use super::conventions::{MESSAGE_FIELDS, all_type_conditions};
-
-const SERVICE_FIELD: &str = "resource.service.name";
 
 /// A regular expression for a text in which `*` stands for anything.
 fn to_regex(pattern: &str) -> String {
     id_pattern(pattern).unwrap_or_else(|| escape_regex(pattern))
 }
 
-fn escape_regex(text: &str) -> String {
-    let escape = |c: char| r"\.+*?()|[]{}^$".contains(c).then_some('\\');
-    text.chars().flat_map(|c| escape(c).into_iter().chain([c])).collect()
-}
-
 /// A condition for a text in which `*` stands for anything.
-pub(super) fn pattern_condition(field: &str, pattern: &str) -> String {
+fn pattern_condition(field: &str, pattern: &str) -> String {
     match id_pattern(pattern) {
         Some(regex) => format!("{field} =~ {}", Static::string(&regex)),
-        None => format!("{field} = {}", Static::string(pattern)),
+        None => equals(field, pattern),
     }
+}
+
+/// The condition that finds a type of error in the form in which a span had it.
+pub(super) fn type_condition(ErrorValue { field, stored, .. }: &ErrorValue<'_>) -> Option<String> {
+    match stored {
+        AnyValueView::String(text) => {
+            Some(pattern_condition(&field.to_string(), &truncate_name(text)))
+        }
+        AnyValueView::Int(number) => Some(format!("{field} = {number}")),
+        _ => None,
+    }
+}
+
+/// Conditions for all ways in which a span can have this type of error.
+fn all_type_conditions(error_type: &str) -> Vec<String> {
+    let mut conditions = Vec::new();
+    for (field, text) in spellings_of_type(error_type) {
+        conditions.push(pattern_condition(&field.to_string(), &text));
+        conditions.extend(text.parse::<i64>().ok().map(|number| format!("{field} = {number}")));
+    }
+    conditions
 }
 
 /// The failed spans of some services.
@@ -63,18 +79,18 @@ pub(super) fn within_traces(filter: String, query: Option<&str>) -> String {
 
 /// Finds the spans of a group, in the fields in which they were seen to have their error.
 pub(super) fn group_filter(group: &ErrorGroup) -> String {
-    let fields: Vec<&str> = group.stats.message_fields.iter().copied().collect();
+    let fields: Vec<ErrorField> = group.stats.message_fields.iter().copied().collect();
     build_filter(group, group.stats.type_conditions.iter().cloned().collect(), &fields)
 }
 
 /// Finds every span that would belong to a group, whichever conventions it follows.
 pub(super) fn wide_group_filter(group: &ErrorGroup) -> String {
     let types = group.site.exception_type.as_deref().map(all_type_conditions);
-    let fields: &[&str] = if group.template.is_empty() { &[] } else { &MESSAGE_FIELDS };
-    build_filter(group, types.unwrap_or_default(), fields)
+    let fields = Vec::from_iter(ErrorRole::Message.fields().filter(|_| !group.template.is_empty()));
+    build_filter(group, types.unwrap_or_default(), &fields)
 }
 
-fn build_filter(group: &ErrorGroup, types: Vec<String>, message_fields: &[&str]) -> String {
+fn build_filter(group: &ErrorGroup, types: Vec<String>, message_fields: &[ErrorField]) -> String {
     let mut conditions = Vec::new();
     if !group.site.service.is_empty() {
         conditions.push(pattern_condition(SERVICE_FIELD, &group.site.service));
@@ -84,14 +100,8 @@ fn build_filter(group: &ErrorGroup, types: Vec<String>, message_fields: &[&str])
     // The template is that of the first line.
     let regex = Static::string(&format!(r"\s*{}\s*(\n.*)?", to_regex(&group.template)));
     let messages = message_fields.iter().map(|field| format!("{field} =~ {regex}")).collect();
-    for alternatives in [types, messages] {
-        match alternatives.as_slice() {
-            [] => {}
-            [only] => conditions.push(only.clone()),
-            _ => conditions.push(format!("({})", alternatives.join(" || "))),
-        }
-    }
-    format!("{{ {} }}", conditions.join(" && "))
+    conditions.extend([types, messages].into_iter().filter(|of| !of.is_empty()).map(any_of));
+    format!("{{ {} }}", all_of(conditions))
 }
 
 #[cfg(test)]

@@ -9,14 +9,13 @@ mod messages;
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use clew_diagnose::{Cause, DiagnosisQuery, LagHistory, QueueEdge};
-use clew_model::TenantId;
+use clew_coordinator::MissingSources;
+use clew_diagnose::{Cause, DiagnosisQuery, LagHistory, QueueEdge, SpanLocation};
 use clew_rollup::{FamilySet, Minute, RollupSelection, SeriesFamily, ServiceSet, to_minute};
 use clew_runtime::ServiceError;
 
-use self::messages::{MessageProbe, MessageSampler, SampledMessage};
-use crate::coordinator::QueryCoordinator;
-use crate::partial::missing::MissingSources;
+use self::messages::{EdgeMessage, EdgeSampler, MessageProbe, message_query};
+use crate::reader::TenantReader;
 
 /// Maximum number of linked edges that are sampled.
 const LINKED_EDGES_MAX: usize = 1_000;
@@ -44,8 +43,7 @@ const ONSET_PROBES: usize = 8;
 const EXAMPLES: usize = 3;
 
 pub(super) struct QueueInspector<'a> {
-    pub(super) coordinator: &'a QueryCoordinator,
-    pub(super) tenants: &'a [TenantId],
+    pub(super) reader: TenantReader<'a>,
     pub(super) query: &'a DiagnosisQuery,
 }
 
@@ -58,10 +56,14 @@ fn spread_minutes(edge: &QueueEdge, range: &Range<Minute>, count: usize) -> Vec<
     (1..=count).map(|at| minutes[at * minutes.len() / count - 1]).collect()
 }
 
-fn lag_history(messages: &[SampledMessage], edge: usize) -> LagHistory {
+const fn location(message: &EdgeMessage) -> SpanLocation {
+    SpanLocation { trace_id: message.consumed.trace_id, span_id: message.consumed.span_id }
+}
+
+fn lag_history(messages: &[EdgeMessage], edge: usize) -> LagHistory {
     let mut history = LagHistory::default();
     for message in messages.iter().filter(|message| message.edge == edge) {
-        history.add(to_minute(message.consumed_at), message.lag_nanos);
+        history.add(to_minute(message.consumed.consumed_at), message.lag_nanos);
     }
     history
 }
@@ -85,8 +87,8 @@ impl QueueInspector<'_> {
         Ok(causes)
     }
 
-    fn sampler<'a>(&'a self, edges: &'a [QueueEdge]) -> MessageSampler<'a> {
-        MessageSampler::new(self.coordinator, self.tenants, edges)
+    fn sampler<'a>(&'a self, edges: &'a [QueueEdge]) -> EdgeSampler<'a> {
+        EdgeSampler::new(self.reader, edges)
     }
 
     /// The minutes to compare with. Without earlier data, that is the beginning of the window.
@@ -119,7 +121,7 @@ impl QueueInspector<'_> {
                 servers: ServiceSet::Named(consumers.iter().cloned().collect()),
                 ..RollupSelection::ALL
             };
-            let response = self.coordinator.rollups(self.tenants, &selection).await?;
+            let response = self.reader.rollups(&selection).await?;
             missing.merge(response.missing);
             let (rollups, edges) = (response.value, edges.to_vec());
             let add = move || {
@@ -128,7 +130,7 @@ impl QueueInspector<'_> {
                 LagHistory::add_rollup(&mut histories, &edges, &rollups.rollup);
                 histories
             };
-            histories = self.coordinator.compute(add).await?;
+            histories = self.reader.compute(add).await?;
         }
         let found = edges.iter().zip(&histories).enumerate();
         let found =
@@ -207,42 +209,42 @@ impl QueueInspector<'_> {
     }
 
     /// Adds the names and the examples that the sampled messages of an edge give.
-    fn describe(&self, mut cause: Cause, edge: usize, messages: &[SampledMessage]) -> Cause {
+    fn describe(&self, mut cause: Cause, edge: usize, messages: &[EdgeMessage]) -> Cause {
         let sorted = |minutes: &Range<Minute>| {
-            let is_wanted = |of: &&SampledMessage| {
-                of.edge == edge && minutes.contains(&to_minute(of.consumed_at))
+            let is_wanted = |of: &&EdgeMessage| {
+                of.edge == edge && minutes.contains(&to_minute(of.consumed.consumed_at))
             };
             let mut sorted = Vec::from_iter(messages.iter().filter(is_wanted));
-            sorted.sort_by_key(|message| (message.lag_nanos, message.span.trace_id));
+            sorted.sort_by_key(|message| (message.lag_nanos, message.consumed.trace_id));
             sorted
         };
         let mut late = sorted(&cause.minutes);
         late.reverse();
         let Some(worst) = late.first().copied() else { return cause };
-        let is_alike = |of: &&SampledMessage| of.queue == worst.queue;
+        let is_alike = |of: &&EdgeMessage| of.consumed.queue == worst.consumed.queue;
         late.retain(|of| is_alike(of) && of.lag_nanos >= worst.lag_nanos / 4);
         let mut normal = sorted(&self.normal_minutes(&cause));
         normal.retain(|of| is_alike(of) && of.lag_nanos < worst.lag_nanos / 4);
         // The median comes first.
         normal.truncate(normal.len().div_ceil(2));
         normal.reverse();
-        let trace_ids = |messages: &[&SampledMessage]| {
+        let trace_ids = |messages: &[&EdgeMessage]| {
             let mut seen = BTreeSet::new();
-            let ids = messages.iter().map(|message| message.span.trace_id);
+            let ids = messages.iter().map(|message| message.consumed.trace_id);
             ids.filter(|id| seen.insert(*id)).take(EXAMPLES).collect()
         };
-        if !worst.queue.is_empty() {
-            cause.queue = worst.queue.clone();
+        if !worst.consumed.queue.is_empty() {
+            cause.queue = worst.consumed.queue.clone();
         }
         cause.caller = worst.producer.clone();
-        cause.operation = worst.operation.clone();
+        cause.operation = worst.consumed.operation.clone();
         if let Some(affected) = &mut cause.affected {
-            affected.operation = worst.operation.clone();
+            affected.operation = worst.consumed.operation.clone();
         }
         let found = &mut cause.found;
-        found.query = worst.query(&cause.service);
-        found.bad_example = Some(worst.span);
-        found.normal_example = normal.first().map(|message| message.span);
+        found.query = message_query(&worst.consumed);
+        found.bad_example = Some(location(worst));
+        found.normal_example = normal.first().map(|message| location(message));
         (found.slow_traces, found.normal_traces) = (trace_ids(&late), trace_ids(&normal));
         cause
     }

@@ -1,0 +1,12 @@
+//! Analyses that combine many queries: why requests are slow, what is failing, and what changed.
+//!
+//! They read through a [`TenantReader`], and know nothing of snapshots, shards, blocks or HTTP. Their
+//! statistics are in the pure crate `clew_diagnose`.
+
+pub mod changes;
+pub mod diagnose;
+pub mod error_groups;
+mod reader;
+pub mod services;
+
+pub use reader::TenantReader;

@@ -1,0 +1,182 @@
+//! All that an analysis can ask of the cluster.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use clew_block::StepGrid;
+use clew_coordinator::queries::export::{ExportCursor, ExportStep};
+use clew_coordinator::queries::messages::MessageSampler;
+use clew_coordinator::request::metrics::MetricsRequest;
+use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_coordinator::{
+    MetricsOutput, MissingSources, PartialResult, QueryCoordinator, SearchProgress, SearchResult,
+    SeriesProgress, SpanCountQuery, SpanCoverage, TenantRollups,
+};
+use clew_model::{TenantId, Trace, TraceId, UnixNanos};
+use clew_promql::QueueWaitSample;
+use clew_query::{PartialRollup, RollupPlan};
+use clew_rollup::{RollupOptions, RollupSelection, ServiceSet};
+use clew_runtime::ServiceError;
+use futures::future::try_join_all;
+
+type Result<T> = std::result::Result<T, ServiceError>;
+
+/// Reads the rollups, search results and traces of some tenants, for one request. A read fails if it
+/// exceeds a limit, or if nothing can be read.
+#[derive(Clone, Copy)]
+pub struct TenantReader<'a> {
+    coordinator: &'a QueryCoordinator,
+    tenants: &'a [TenantId],
+}
+
+impl<'a> TenantReader<'a> {
+    pub const fn new(coordinator: &'a QueryCoordinator, tenants: &'a [TenantId]) -> Self {
+        TenantReader { coordinator, tenants }
+    }
+
+    pub(crate) fn now(self) -> UnixNanos {
+        self.coordinator.clock().now_unix()
+    }
+
+    pub(crate) fn monotonic(self) -> Duration {
+        self.coordinator.clock().monotonic()
+    }
+
+    pub(crate) const fn timeout(self) -> Duration {
+        self.coordinator.query_timeout()
+    }
+
+    /// Runs CPU-heavy work outside of the async threads.
+    pub(crate) async fn compute<T: Send + 'static>(
+        self,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T> {
+        self.coordinator.compute(work).await
+    }
+}
+
+/// Rollups.
+impl TenantReader<'_> {
+    /// How new spans are counted.
+    pub(crate) fn rollup_options(self) -> RollupOptions {
+        self.coordinator.rollup_options()
+    }
+
+    pub(crate) async fn rollups(
+        self,
+        selection: &RollupSelection,
+    ) -> Result<PartialResult<TenantRollups>> {
+        self.coordinator.rollups(self.tenants, selection).await
+    }
+
+    /// Reads as much of the last pending selection as fits into memory. The rest stays pending.
+    pub(crate) async fn next_rollups(
+        self,
+        pending: &mut Vec<RollupSelection>,
+    ) -> Result<Option<(RollupSelection, PartialResult<TenantRollups>)>> {
+        self.coordinator.next_rollups(self.tenants, pending).await
+    }
+
+    /// Counts some traces, each of which is given with the range to look in.
+    pub(crate) async fn roll_up_traces(
+        self,
+        traces: &[(TraceId, RequestRange)],
+        plan: &RollupPlan,
+        missing: &mut MissingSources,
+    ) -> Result<Vec<PartialRollup>> {
+        let TenantReader { coordinator, tenants } = self;
+        let reads =
+            traces.iter().map(|(id, near)| coordinator.trace(tenants, *id, Some(*near), None));
+        let (mut traces, mut reservations) = (Vec::new(), Vec::new());
+        for response in try_join_all(reads).await? {
+            missing.merge(response.missing);
+            traces.extend(response.value.trace);
+            reservations.extend(response.value.reservations);
+        }
+        coordinator.roll_up_traces(traces, plan, missing).await
+    }
+}
+
+/// Searches.
+impl TenantReader<'_> {
+    pub(crate) async fn search(
+        self,
+        request: &SearchRequest,
+    ) -> Result<PartialResult<SearchResult>> {
+        self.coordinator.search(self.tenants, request, &SearchProgress::default()).await
+    }
+
+    pub(crate) async fn metrics(
+        self,
+        request: &MetricsRequest,
+    ) -> Result<PartialResult<MetricsOutput>> {
+        Box::pin(self.coordinator.metrics(self.tenants, request, &SeriesProgress::default())).await
+    }
+
+    /// The number of stored spans that meet a TraceQL condition, and that rollups count in `grid`.
+    pub(crate) async fn count_spans(
+        self,
+        condition: &str,
+        grid: StepGrid,
+        missing: &mut MissingSources,
+    ) -> Result<f64> {
+        let query = [SpanCountQuery { condition: condition.to_owned(), as_stored: true }];
+        let mut sum = 0.0;
+        for tenant in self.tenants {
+            let counted = self.coordinator.count_spans(tenant, &query, grid).await?;
+            missing.merge(counted.missing);
+            sum += counted.value.iter().flatten().sum::<f64>();
+        }
+        Ok(sum)
+    }
+
+    /// Where in `range` retention or sampling has removed spans.
+    pub(crate) async fn span_coverage(
+        self,
+        range: RequestRange,
+        missing: &mut MissingSources,
+    ) -> Result<SpanCoverage> {
+        self.coordinator.span_coverage(self.tenants, range, missing).await
+    }
+}
+
+/// Whole traces.
+impl<'a> TenantReader<'a> {
+    /// What `extract` returns for each of some traces. Those that cannot be read are left out.
+    pub(crate) async fn scan_traces<T: Send + 'static>(
+        self,
+        ids: Vec<TraceId>,
+        range: RequestRange,
+        extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
+    ) -> Result<Vec<T>> {
+        self.coordinator.scan_traces(self.tenants, ids, range, extract).await
+    }
+
+    /// Prepares a uniform sample of at most `traces_max` matching traces per tenant.
+    pub(crate) fn start_sample(
+        self,
+        search: &SearchRequest,
+        traces_max: usize,
+    ) -> Result<ExportCursor> {
+        self.coordinator.start_sample(self.tenants, search, traces_max)
+    }
+
+    pub(crate) async fn advance_sample(self, cursor: &mut ExportCursor) -> Result<ExportStep> {
+        self.coordinator.advance_export(cursor).await
+    }
+
+    pub(crate) const fn message_sampler<E: Clone + Send + Sync + 'static>(
+        self,
+    ) -> MessageSampler<'a, E> {
+        MessageSampler::new(self.coordinator, self.tenants)
+    }
+
+    /// A sample of the waits of linked messages, in a range of milliseconds since 1970.
+    pub(crate) async fn queue_waits(
+        self,
+        consumers: &ServiceSet,
+        millis: Range<i64>,
+    ) -> Result<QueueWaitSample> {
+        Box::pin(self.coordinator.sample_queue_waits(self.tenants, consumers, millis)).await
+    }
+}

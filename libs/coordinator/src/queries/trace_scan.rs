@@ -1,0 +1,76 @@
+//! Reads many whole traces by their IDs, in bounded memory.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use clew_model::{TenantId, Trace, TraceId};
+use clew_runtime::ServiceError;
+
+use crate::coordinator::QueryCoordinator;
+use crate::fanout::run::{ReadStep, SnapshotRead};
+use crate::partial::missing::MissingSources;
+use crate::request::RequestRange;
+use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::batches::PendingSplitTraces;
+
+/// Fetches traces a batch at a time, and keeps only what `extract` returns for each.
+struct TraceScan<F> {
+    ids: Vec<TraceId>,
+    range: RequestRange,
+    extract: Arc<F>,
+}
+
+#[async_trait]
+impl<T, F> SnapshotRead for TraceScan<F>
+where
+    T: Send + 'static,
+    F: Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
+{
+    type Value = Vec<T>;
+
+    async fn read(
+        &self,
+        coordinator: &QueryCoordinator,
+        snapshot: &TenantSnapshot,
+        last: bool,
+        missing: &mut MissingSources,
+    ) -> Result<ReadStep<Vec<T>>, ServiceError> {
+        let (mut pending, mut found) = (PendingSplitTraces::new(&self.ids), Vec::new());
+        loop {
+            let next =
+                coordinator.next_whole_traces(snapshot, &mut pending, self.range, last, missing);
+            let batch = match next.await? {
+                ReadStep::Done(Some(batch)) => batch,
+                ReadStep::Done(None) => return Ok(ReadStep::Done(found)),
+                ReadStep::Moved => return Ok(ReadStep::Moved),
+            };
+            let extract = Arc::clone(&self.extract);
+            let scan = move || {
+                // The closure owns the reservations of the traces, too.
+                let batch = &batch;
+                batch.traces.iter().flat_map(|trace| extract(trace)).collect::<Vec<T>>()
+            };
+            found.extend(coordinator.compute(scan).await?);
+        }
+    }
+}
+
+impl QueryCoordinator {
+    /// What `extract` returns for each of some traces. Those that cannot be read are left out.
+    pub async fn scan_traces<T: Send + 'static>(
+        &self,
+        tenants: &[TenantId],
+        mut ids: Vec<TraceId>,
+        range: RequestRange,
+        extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
+    ) -> Result<Vec<T>, ServiceError> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        ids.sort_unstable();
+        ids.dedup();
+        let scan = TraceScan { ids, range, extract: Arc::new(extract) };
+        let (of_tenants, _missing) = self.run(tenants, &scan).await?;
+        Ok(of_tenants.into_iter().flatten().collect())
+    }
+}

@@ -1,0 +1,75 @@
+//! Reads what spans say in OpenTelemetry's semantic conventions: their service, environment,
+//! version, route, peer, queue and error.
+//!
+//! Each concept has a table of attribute names, current and older ones, in the order of their
+//! priority. Rollups, error groups, diagnoses, outlines and generated TraceQL all follow these
+//! tables, so a further name is one more line.
+
+mod error;
+mod peer;
+mod resource;
+mod rules;
+
+pub use error::{
+    EXCEPTION_EVENTS, ErrorField, ErrorRole, ErrorValue, SpanError, spellings_of_type,
+};
+pub use peer::{
+    PEER_ATTRIBUTES, PeerAttribute, PeerAttributes, PeerKind, PeerName, PeerNaming, PeerRole,
+    SEND_OPERATIONS, TEMPORARY_PREFIXES, TEMPORARY_QUEUE, URL_ATTRIBUTES, peer_attribute_position,
+    url_authority,
+};
+pub use resource::{
+    ENVIRONMENT_ATTRIBUTES, HOST_ATTRIBUTES, ResourceAttributes, SERVICE_NAME, SERVICE_NAMESPACE,
+    SERVICE_VERSION, VERSION_ATTRIBUTES, VersionAttribute,
+};
+pub use rules::CountingRules;
+
+use std::borrow::Cow;
+
+use crate::otlp::{AnyValueView, KeyValueView, SpanView};
+use crate::wire::WireError;
+
+/// The attributes with the template of a request's path, such as `/users/{id}`.
+pub const ROUTE_ATTRIBUTES: &[&str] = &["http.route"];
+
+/// The attributes with the text of a call to a database.
+pub const STATEMENT_ATTRIBUTES: &[&str] = &["db.query.text", "db.statement"];
+
+/// The route that a span handles.
+pub fn route<'a>(span: &SpanView<'a>) -> Option<&'a str> {
+    AttributeList::new(span.attributes()).first_string(ROUTE_ATTRIBUTES)
+}
+
+/// Decoded attributes, up to the first damaged one. Of a repeated key, the first counts.
+#[derive(Debug, Default)]
+struct AttributeList<'a>(Vec<KeyValueView<'a>>);
+
+impl<'a> AttributeList<'a> {
+    fn new(pairs: impl Iterator<Item = Result<KeyValueView<'a>, WireError>>) -> AttributeList<'a> {
+        AttributeList(pairs.map_while(Result::ok).collect())
+    }
+
+    fn get(&self, name: &str) -> Option<AnyValueView<'a>> {
+        self.0.iter().find(|pair| pair.key == name).map(|pair| pair.value)
+    }
+
+    /// The value of the first of `names` that is a string, and not empty.
+    fn first_string(&self, names: &[&str]) -> Option<&'a str> {
+        names.iter().find_map(|name| match self.get(name)? {
+            AnyValueView::String(text) if !text.is_empty() => Some(text),
+            _ => None,
+        })
+    }
+}
+
+/// A string or an integer as text, unless it is blank.
+fn to_text(value: AnyValueView<'_>) -> Option<Cow<'_, str>> {
+    match value {
+        AnyValueView::String(text) if !text.trim().is_empty() => Some(text.into()),
+        AnyValueView::Int(number) => Some(number.to_string().into()),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests;

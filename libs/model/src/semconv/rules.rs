@@ -1,0 +1,36 @@
+//! The versions of the rules by which spans are counted.
+
+/// A version of the rules that turn spans into the series of rollups.
+///
+/// Traces are subtracted from stored rollups by counting them again, so a released version never
+/// changes. A new rule applies from the latest version on, and the feature level of a cluster
+/// decides which version it writes. The numbers are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum CountingRules {
+    /// Without dimensions, and without the calls from `user` and from queues.
+    V0 = 0,
+    /// Adds these, and gives peers their most specific name.
+    V1 = 1,
+    /// Queues are also named by the attributes of older conventions.
+    V2 = 2,
+}
+
+impl CountingRules {
+    pub const ALL: [CountingRules; 3] = [CountingRules::V0, CountingRules::V1, CountingRules::V2];
+    pub const LATEST: CountingRules = CountingRules::ALL[CountingRules::ALL.len() - 1];
+
+    pub const fn number(self) -> u8 {
+        self as u8
+    }
+
+    /// `None` for the rules of a later release.
+    pub fn from_number(number: u64) -> Option<CountingRules> {
+        CountingRules::ALL.into_iter().find(|rules| u64::from(rules.number()) == number)
+    }
+}
+
+impl Default for CountingRules {
+    fn default() -> CountingRules {
+        CountingRules::LATEST
+    }
+}

@@ -1,0 +1,106 @@
+//! Writes conditions of span filters as text, with the attribute names of
+//! [`clew_model::semconv`]. Every result can be an operand of `&&`.
+
+use clew_model::semconv::{CountingRules, ENVIRONMENT_ATTRIBUTES, PeerRole};
+
+use crate::value::Static;
+
+pub const SERVICE_FIELD: &str = "resource.service.name";
+pub const NAMESPACE_FIELD: &str = "resource.service.namespace";
+pub const VERSION_FIELD: &str = "resource.service.version";
+
+/// The spans in which a service handles a request or a message.
+pub const ENTRY_SPANS: &str = "(kind = server || kind = consumer)";
+
+pub fn equals(field: &str, text: &str) -> String {
+    format!("{field} = {}", Static::string(text))
+}
+
+pub fn all_of(conditions: impl IntoIterator<Item = String>) -> String {
+    let conditions = Vec::from_iter(conditions);
+    if conditions.is_empty() { "true".to_owned() } else { conditions.join(" && ") }
+}
+
+pub fn any_of(conditions: impl IntoIterator<Item = String>) -> String {
+    // In TraceQL, `&&` binds no tighter than `||`.
+    let group =
+        |each: &String| if each.contains(" && ") { format!("({each})") } else { each.clone() };
+    match Vec::from_iter(conditions).as_slice() {
+        [] => "false".to_owned(),
+        [only] => only.clone(),
+        all => format!("({})", Vec::from_iter(all.iter().map(group)).join(" || ")),
+    }
+}
+
+/// A span has none of the fields.
+pub fn lacks(fields: &[String]) -> String {
+    all_of(fields.iter().map(|field| format!("{field} = nil")))
+}
+
+/// The first of the fields that a span has is `text`.
+pub fn first_equals(fields: &[String], text: &str) -> String {
+    match fields {
+        [first, rest @ ..] if !rest.is_empty() => {
+            any_of([equals(first, text), all_of([lacks(&fields[..1]), first_equals(rest, text)])])
+        }
+        _ => any_of(fields.iter().map(|field| equals(field, text))),
+    }
+}
+
+pub fn service_equals(name: &str) -> String {
+    equals(SERVICE_FIELD, name)
+}
+
+/// The fields that name the environment, by priority.
+pub fn environment_fields() -> Vec<String> {
+    ENVIRONMENT_ATTRIBUTES.iter().map(|name| format!("resource.{name}")).collect()
+}
+
+/// An empty name selects the spans without an environment.
+pub fn environment_equals(name: &str) -> String {
+    let fields = environment_fields();
+    if name.is_empty() { lacks(&fields) } else { first_equals(&fields, name) }
+}
+
+/// The fields that have these roles under some rules, by priority.
+pub fn peer_fields(roles: &[PeerRole], rules: CountingRules) -> Vec<String> {
+    let names = roles.iter().flat_map(|role| role.attributes(rules));
+    names.map(|name| format!("span.{name}")).collect()
+}
+
+/// A regular expression that matches exactly `text`.
+pub fn escape_regex(text: &str) -> String {
+    let escape = |c: char| r"\.+*?()|[]{}^$".contains(c).then_some('\\');
+    text.chars().flat_map(|c| escape(c).into_iter().chain([c])).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use clew_model::semconv::{
+        ErrorRole, PEER_ATTRIBUTES, SERVICE_NAME, SERVICE_NAMESPACE, SERVICE_VERSION,
+    };
+
+    use super::*;
+
+    #[test]
+    fn the_tables_give_valid_fields() {
+        assert_eq!(
+            [SERVICE_NAME, SERVICE_NAMESPACE, SERVICE_VERSION].map(|of| format!("resource.{of}")),
+            [SERVICE_FIELD, NAMESPACE_FIELD, VERSION_FIELD]
+        );
+        let roles = Vec::from_iter(PEER_ATTRIBUTES.iter().map(|attribute| attribute.role));
+        let errors = ErrorRole::Type.fields().chain(ErrorRole::Message.fields());
+        let peers = peer_fields(&roles, CountingRules::LATEST);
+        for field in errors.map(|field| field.to_string()).chain(peers) {
+            assert!(crate::parse(&format!("{{ {} }}", equals(&field, "a\"b"))).is_ok(), "{field}");
+        }
+    }
+
+    #[test]
+    fn a_later_field_only_counts_without_the_earlier_ones() {
+        assert_eq!(
+            first_equals(&[".a", ".b", ".c"].map(str::to_owned), "x"),
+            r#"(.a = "x" || (.a = nil && (.b = "x" || (.b = nil && .c = "x"))))"#
+        );
+    }
+}
