@@ -192,5 +192,6 @@ def test_commands_that_send_otlp_name_their_port(server, trace_file):
 @pytest.mark.parametrize("flag", ["--help", "-h", "help"])
 def test_help_lists_the_commands_in_groups(flag):
     sections = dict(re.findall(r"^(\w.*):\n((?:  .*\n)+)", run_clew(flag).stdout, re.MULTILINE))
-    assert re.findall(r"^  (\S+) +\w", sections["Investigate"], re.MULTILINE) == ["diagnose", "errors", "changes", "slo"]
+    listed = re.findall(r"^  (\S+) +\w", sections["Investigate"], re.MULTILINE)
+    assert listed == ["diagnose", "errors", "changes", "slo"]
     assert "--version" in sections["Options"] and "Commands" not in sections
