@@ -311,7 +311,8 @@ const fn status_name(status: u8) -> &'static str {
 
 /// Grafana takes a server for instrumented only if this is empty or `messaging_system`, so direct
 /// calls must not get a name.
-const fn connection_name(connection: ConnectionType) -> &'static str {
+/// The value of the label `connection_type`.
+pub const fn connection_name(connection: ConnectionType) -> &'static str {
     match connection {
         ConnectionType::Direct => "",
         ConnectionType::Messaging => "messaging_system",
