@@ -101,6 +101,7 @@ impl SearchPlan {
             min_duration: min,
             split,
             decisive: compiled.decisive,
+            matches_all: matches!(&compiled.matcher, TraceMatcher::Filter(filter) if filter.is_always()),
             // Only the whole trace shows whether it exceeds the maximum duration, so candidates
             // must not be limited.
             limit: if max == 0 { limit } else { usize::MAX },

@@ -20,7 +20,12 @@ pub(crate) use self::index::{FilterRows, RowIndex, TraceRows};
 pub(crate) use self::matching::{MatchingRows, matching_rows};
 pub(crate) use self::partial_match::{PartialMatchDraft, PartialMatchDrafts, build_drafts};
 pub(crate) use self::rows::is_unscoped;
-use self::rows::{CandidateRows, OrdinalSet, condition_rows, split_traces, whole_traces};
+use self::rows::{
+    CandidateRows, OrdinalSet, condition_rows, may_match, split_traces, whole_traces,
+};
+use crate::search::order::TraceRank;
+
+const LAST_RANK: TraceRank = (u64::MAX, TraceId([u8::MAX; 16]));
 
 /// The traces of the source that may match.
 pub(crate) fn select(
@@ -29,6 +34,11 @@ pub(crate) fn select(
 ) -> Result<SelectedTraces, BlockError> {
     if let Some(pipeline) = &selection.pipeline {
         return pipeline::select(index, selection, pipeline);
+    }
+    if selection.matches_all {
+        let (whole, cut) = first_traces(index, selection, 0..index.trace_count());
+        let split = split_traces(index, selection)?;
+        return Ok(SelectedTraces { whole, split, cut, ..SelectedTraces::default() });
     }
     let may_decide = selection.decisive && selection.conditions.len() == 1;
     let (mut whole, mut candidate_rows) = (OrdinalSet::All, None);
@@ -70,12 +80,7 @@ fn select_exactly(
     }
     let (whole, cut) = match newest::newest_traces(index, selection, &rows) {
         Some(newest) => newest,
-        None => {
-            let traces = OrdinalSet::Some(index.traces_with_rows(&rows));
-            let mut whole = whole_traces(index, selection, traces);
-            let cut = keep_first(&mut whole, selection);
-            (whole, cut)
-        }
+        None => first_traces(index, selection, index.traces_with_rows(&rows).iter()),
     };
     let ids = &selection.split;
     let candidate = |ordinal| index.candidate(ordinal);
@@ -100,23 +105,49 @@ fn select_exactly(
     })
 }
 
-/// Removes the candidates that cannot be among the first ones, and returns whether there were any.
-fn keep_first(candidates: &mut Vec<CandidateTrace>, selection: &TraceSelection) -> bool {
-    let (count, page) = (candidates.len(), selection.page);
-    if count <= selection.limit {
-        return false;
+/// The whole traces that may be among the first ones, and whether others were left out. A merged
+/// block has tens of thousands, so they are dropped on the way.
+fn first_traces(
+    index: &impl RowIndex,
+    selection: &TraceSelection,
+    ordinals: impl Iterator<Item = u32>,
+) -> (Vec<CandidateTrace>, bool) {
+    let (mut first, mut threshold, mut matched) = (Vec::new(), LAST_RANK, 0);
+    let mut capacity = selection.limit.saturating_mul(2);
+    for candidate in ordinals.filter_map(|ordinal| index.candidate(ordinal)) {
+        let is_behind = selection.page.order.candidate_bounds(&candidate).best > threshold;
+        if is_behind && matched > first.len() || !may_match(selection, &candidate) {
+            continue;
+        }
+        matched += 1;
+        first.push(candidate);
+        if first.len() > capacity {
+            threshold = keep_first(&mut first, selection);
+            capacity = 2 * first.len();
+        }
+    }
+    keep_first(&mut first, selection);
+    let cut = matched > first.len();
+    (first, cut)
+}
+
+/// Removes the candidates that cannot be among the first ones, and returns the rank to beat.
+fn keep_first(candidates: &mut Vec<CandidateTrace>, selection: &TraceSelection) -> TraceRank {
+    let page = selection.page;
+    if candidates.len() <= selection.limit {
+        return LAST_RANK;
     }
     let bounds = |candidate: &CandidateTrace| page.order.candidate_bounds(candidate);
     // A trace that may turn out to belong to an earlier page displaces no other.
     let worst = |candidate: &CandidateTrace| match bounds(candidate) {
-        bounds if page.is_passed(bounds.best) => (u64::MAX, TraceId([u8::MAX; 16])),
+        bounds if page.is_passed(bounds.best) => LAST_RANK,
         bounds => bounds.worst,
     };
     let (_, last, _) =
         candidates.select_nth_unstable_by_key(selection.limit.saturating_sub(1), worst);
     let threshold = worst(last);
     candidates.retain(|candidate| bounds(candidate).best <= threshold);
-    candidates.len() < count
+    threshold
 }
 
 /// The rows that match a filter, or `None` if the index cannot decide it exactly.

@@ -525,6 +525,7 @@ fn selection(pipeline: &Arc<CompiledPipeline>, grid: StepGrid, split: SplitSet) 
             end: UnixNanos(grid.until()),
         },
         min_duration: 0,
+        matches_all: false,
         split,
         decisive: false,
         limit: usize::MAX,

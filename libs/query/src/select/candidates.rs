@@ -75,6 +75,8 @@ pub struct TraceSelection {
     /// Whether a span matches if and only if it meets the conditions. Then exact lookups avoid
     /// decoding spans.
     pub decisive: bool,
+    /// Whether every span matches, as with `{}`.
+    pub matches_all: bool,
     /// Maximum number of traces to return, if they definitely match.
     pub limit: usize,
     /// Which traces come first, and which ones earlier pages had.
@@ -96,6 +98,7 @@ impl TraceSelection {
             conditions: vec![Prefilter::None],
             fragment: Prefilter::All,
             decisive: false,
+            matches_all: false,
             pipeline: None,
             ..self.clone()
         }

@@ -136,6 +136,7 @@ impl TagRestriction {
                 fragment,
                 range,
                 min_duration: 0,
+                matches_all: false,
                 split,
                 decisive: false,
                 limit: usize::MAX,

@@ -3,7 +3,8 @@
 use std::sync::{Arc, LazyLock};
 
 use clew_block::{BlockOptions, SpanTable, TablePrefix, write_block};
-use clew_model::wire::{put_bytes_field, put_fixed64_field};
+use clew_model::otlp::view::status;
+use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_proto::query::v1::MetricsRequest;
 use clew_query::{
     BlockCache, BlockReader, MetricsPlan, QueryEngine, QueryLimits, SpanSource, TableSource,
@@ -22,27 +23,18 @@ const STEP: u64 = 35_003;
 
 /// Span number `n` starts at `n + 1`, and takes 1 to 100 ns. Ten in a row form a trace.
 fn span(n: u64) -> Vec<u8> {
-    let mut span = Vec::new();
     let id = u128::from((n / 10 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
-    put_bytes_field(&mut span, 1, &id.to_be_bytes());
-    put_bytes_field(&mut span, 2, &(n + 1).to_be_bytes());
-    if !n.is_multiple_of(10) {
-        put_bytes_field(&mut span, 4, &n.to_be_bytes());
-    }
-    put_bytes_field(&mut span, 5, if n.is_multiple_of(10) { b"root" } else { b"call" });
-    put_fixed64_field(&mut span, 7, n + 1);
-    put_fixed64_field(&mut span, 8, n + 2 + n % 100);
+    let (parent, name) = if n.is_multiple_of(10) { (0, "root") } else { (n, "call") };
+    let mut span = SpanWriter::new(id.to_be_bytes(), (n + 1).to_be_bytes());
+    span.parent(parent.to_be_bytes()).name(name).times(n + 1, n + 2 + n % 100);
     if n % 1_000 == 7 {
-        put_bytes_field(&mut span, 15, &[3 << 3, 2]);
+        span.status(status::ERROR, "");
     }
-    span
+    span.finish()
 }
 
 static STORED: LazyLock<(Arc<SpanTable>, Vec<u8>)> = LazyLock::new(|| {
-    let (mut scope, mut resource, mut request) = (Vec::new(), Vec::new(), Vec::new());
-    (0..SPANS).for_each(|n| put_bytes_field(&mut scope, 2, &span(n)));
-    put_bytes_field(&mut resource, 2, &scope);
-    put_bytes_field(&mut request, 1, &resource);
+    let request = encode_request(&[], (0..SPANS).map(span));
     let mut table = SpanTable::new(1);
     table.push(&request.into()).unwrap();
     let options = BlockOptions { page_bytes: 8 << 10, rollup: None, ..BlockOptions::default() };
@@ -89,6 +81,19 @@ fn every_span_of_a_large_source_counts_once() {
             }
             let slow = series(&engine, source, "{} | quantile_over_time(duration, .895)").await;
             assert_eq!(slow[0].values, [90.0 / 1e9; 4]);
+        }
+    });
+}
+
+#[test]
+fn a_search_without_conditions_keeps_only_the_newest_candidates() {
+    run(async {
+        let (engine, sources) = setup(&BlockCache::new(64 << 20)).await;
+        for source in sources {
+            let response = engine.search(&[source], &plan("{}", 3)).await.unwrap().response;
+            let starts = Vec::from_iter(response.traces.iter().map(|trace| trace.start_unix_nanos));
+            assert_eq!(starts, [0, 10, 20].map(|back| (SPANS - 1) / 10 * 10 + 1 - back));
+            assert_eq!(response.inspected.unwrap().candidates, 3);
         }
     });
 }

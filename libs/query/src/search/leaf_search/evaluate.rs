@@ -165,7 +165,7 @@ impl LeafSearch<'_> {
     ) -> Result<(), QueryError> {
         for (id, found) in outcomes {
             match found {
-                Ok(None) => {}
+                Ok(None) => self.needs_unlimited_pass |= self.cut.contains(&source),
                 Ok(Some(found)) => self.admit(id, found),
                 Err(TraceEvalError::Evaluate(error)) => return Err(QueryError::Evaluate(error)),
                 Err(damage) => {
