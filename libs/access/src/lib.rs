@@ -28,6 +28,9 @@ pub use discovery::{discovery_url, parse_jwks_uri};
 pub use file::{AccessFileError, CredentialEntry, Permission};
 pub use issuer::{JwtConfig, JwtIssuer};
 pub use keys::{JwksError, SigningKeys};
-pub use routes::{AccessRequirement, RouteTable, otlp_requirement, zipkin_requirement};
+pub use routes::{
+    AccessRequirement, DELETE, MONITOR, OPERATE, READ, Route, RouteAccess, RouteTable, WRITE,
+    otlp_requirement, zipkin_requirement,
+};
 pub use site::check_site;
 pub use token::{ApiToken, TokenHash, TokenHashError};

@@ -1,7 +1,5 @@
-//! The permission that each route of the public ports requires.
-//!
-//! A route that is missing here is not served while access control is on. A test of the binary
-//! compares this table with the routes that there are.
+//! Routes with the permissions that they require. While access control is on, the API port serves
+//! only those that are declared as a [`Route`].
 
 use http::Method;
 
@@ -20,75 +18,47 @@ pub enum AccessRequirement {
     Cluster(Permission),
 }
 
-const READ: AccessRequirement = AccessRequirement::Tenant(Permission::Read);
-const DELETE: AccessRequirement = AccessRequirement::Tenant(Permission::Delete);
-const OPERATE: AccessRequirement = AccessRequirement::Tenant(Permission::Operate);
-const MONITOR: AccessRequirement = AccessRequirement::Cluster(Permission::Monitor);
+pub const READ: AccessRequirement = AccessRequirement::Tenant(Permission::Read);
+pub const WRITE: AccessRequirement = AccessRequirement::Tenant(Permission::Write);
+pub const DELETE: AccessRequirement = AccessRequirement::Tenant(Permission::Delete);
+pub const OPERATE: AccessRequirement = AccessRequirement::Tenant(Permission::Operate);
+pub const MONITOR: AccessRequirement = AccessRequirement::Cluster(Permission::Monitor);
 
-/// The routes of the API port, as the router writes them.
-const API: &[(&str, AccessRequirement)] = &[
-    ("/ready", AccessRequirement::Nothing),
-    // Says that the process is alive, also while it starts.
-    ("/status/version", AccessRequirement::Nothing),
-    ("/metrics", MONITOR),
-    ("/status", MONITOR),
-    ("/status/cluster", MONITOR),
-    ("/status/config", MONITOR),
-    ("/status/services", MONITOR),
-    ("/status/tenants", MONITOR),
-    ("/flush", AccessRequirement::Cluster(Permission::Operate)),
-    // Says where spans are to be sent.
-    ("/v1/traces", AccessRequirement::Tenant(Permission::Write)),
-    // The web UI: browsers ask for credentials when they load it, and send them from then on.
-    ("/", AccessRequirement::SignIn),
-    ("/ui/{build}/{file}", AccessRequirement::SignIn),
-    ("/api/session", AccessRequirement::SignIn),
-    ("/api/echo", READ),
-    ("/api/status/buildinfo", READ),
-    ("/api/openapi.yaml", READ),
-    ("/api/traces/{id}", READ),
-    ("/api/v2/traces/{id}", READ),
-    ("/api/v2/traces/{id}/outline", READ),
-    ("/api/v2/traces/diff", READ),
-    ("/api/search", READ),
-    ("/api/search/tags", READ),
-    ("/api/v2/search/tags", READ),
-    ("/api/search/tag/{*rest}", READ),
-    ("/api/v2/search/tag/{*rest}", READ),
-    ("/api/metrics/query_range", READ),
-    ("/api/metrics/query", READ),
-    ("/api/changes", READ),
-    ("/api/diagnose", READ),
-    ("/api/errors", READ),
-    ("/api/export", READ),
-    // Its tools call only routes that need `READ`.
-    ("/api/mcp", READ),
-    ("/api/import", AccessRequirement::Tenant(Permission::Write)),
-    ("/api/slos", READ),
-    // GET on these only requires `READ`; see `RouteTable::requirement`.
-    ("/api/slos/{name}", OPERATE),
-    ("/api/sampling", OPERATE),
-    ("/api/deletions", DELETE),
-    ("/api/tenant", DELETE),
-    ("/prometheus/api/v1/query", READ),
-    ("/prometheus/api/v1/query_range", READ),
-    ("/prometheus/api/v1/query_exemplars", READ),
-    ("/prometheus/api/v1/series", READ),
-    ("/prometheus/api/v1/labels", READ),
-    ("/prometheus/api/v1/label/{name}/values", READ),
-    ("/prometheus/api/v1/metadata", READ),
-    ("/prometheus/api/v1/rules", READ),
-    ("/prometheus/api/v1/alerts", READ),
-    ("/prometheus/api/v1/format_query", READ),
-    ("/prometheus/api/v1/status/buildinfo", READ),
-    // gRPC.
-    ("/tempopb.StreamingQuerier/{*method}", READ),
-];
+/// The path of a route, and who may use it.
+#[derive(Debug, Clone, Copy)]
+pub struct RouteAccess {
+    pub path: &'static str,
+    get: AccessRequirement,
+    other_methods: AccessRequirement,
+}
+
+/// The declaration of a route. Routers and the [`RouteTable`] are both built from these.
+#[derive(Debug)]
+pub struct Route<Handler> {
+    pub access: RouteAccess,
+    pub handler: Handler,
+}
+
+impl<Handler> Route<Handler> {
+    pub const fn new(path: &'static str, requirement: AccessRequirement, handler: Handler) -> Self {
+        Route {
+            access: RouteAccess { path, get: requirement, other_methods: requirement },
+            handler,
+        }
+    }
+
+    /// Lets `GET` requests pass with [`READ`] instead.
+    #[must_use]
+    pub const fn readable(mut self) -> Self {
+        self.access.get = READ;
+        self
+    }
+}
 
 /// The table of the API port.
 #[derive(Debug, Clone)]
 pub struct RouteTable {
-    table: matchit::Router<AccessRequirement>,
+    table: matchit::Router<RouteAccess>,
     prefix: String,
     anonymous_status: bool,
 }
@@ -96,11 +66,15 @@ pub struct RouteTable {
 impl RouteTable {
     /// The table for an API below `prefix`. With `anonymous_status`, metrics and status need
     /// nothing.
-    pub fn new(prefix: &str, anonymous_status: bool) -> RouteTable {
+    pub fn new(
+        routes: impl IntoIterator<Item = RouteAccess>,
+        prefix: &str,
+        anonymous_status: bool,
+    ) -> RouteTable {
         let mut table = matchit::Router::new();
-        for (path, requirement) in API {
-            let inserted = table.insert(*path, *requirement);
-            debug_assert!(inserted.is_ok(), "{path}: {inserted:?}");
+        for route in routes {
+            let inserted = table.insert(route.path, route);
+            debug_assert!(inserted.is_ok(), "{route:?}: {inserted:?}");
         }
         RouteTable { table, prefix: prefix.to_owned(), anonymous_status }
     }
@@ -109,32 +83,21 @@ impl RouteTable {
     pub fn requirement(&self, method: &Method, path: &str) -> Option<AccessRequirement> {
         let below =
             || path.strip_prefix(&self.prefix).map(|rest| if rest.is_empty() { "/" } else { rest });
-        let (path, requirement) = self.find(path).or_else(|| self.find(below()?))?;
-        let is_status = path == "/metrics" || path == "/status" || path.starts_with("/status/");
-        if self.anonymous_status && is_status {
-            return Some(AccessRequirement::Nothing);
-        }
-        let is_readable =
-            matches!(path, "/api/deletions" | "/api/sampling") || path.starts_with("/api/slos/");
-        if is_readable && method == Method::GET {
-            return Some(READ);
-        }
-        Some(requirement)
+        let route = self.find(path).or_else(|| self.find(below()?))?;
+        let requirement = if method == Method::GET { route.get } else { route.other_methods };
+        let is_open = self.anonymous_status && requirement == MONITOR;
+        Some(if is_open { AccessRequirement::Nothing } else { requirement })
     }
 
-    fn find<'a>(&self, path: &'a str) -> Option<(&'a str, AccessRequirement)> {
-        self.table.at(path).ok().map(|found| (path, *found.value))
+    fn find(&self, path: &str) -> Option<&RouteAccess> {
+        self.table.at(path).ok().map(|found| found.value)
     }
 }
 
 /// What a request to an OTLP port needs, whatever its path.
 pub fn otlp_requirement(method: &Method) -> AccessRequirement {
     // CORS preflight requests carry no credentials.
-    if method == Method::OPTIONS {
-        AccessRequirement::Nothing
-    } else {
-        AccessRequirement::Tenant(Permission::Write)
-    }
+    if method == Method::OPTIONS { AccessRequirement::Nothing } else { WRITE }
 }
 
 /// What a request to Zipkin's port needs. `/api/v2/spans` takes spans with POST, and lists their
@@ -167,61 +130,55 @@ mod tests {
         }
     }
 
+    fn table(prefix: &str, anonymous_status: bool) -> RouteTable {
+        let routes = [
+            Route::new("/", AccessRequirement::SignIn, ()),
+            Route::new("/status", MONITOR, ()),
+            Route::new("/flush", AccessRequirement::Cluster(Permission::Operate), ()),
+            Route::new("/api/search", READ, ()),
+            Route::new("/api/slos/{name}", OPERATE, ()).readable(),
+        ];
+        RouteTable::new(routes.map(|route| route.access), prefix, anonymous_status)
+    }
+
     #[test]
-    fn every_route_is_found_with_and_without_a_prefix() {
+    fn routes_are_found_with_and_without_a_prefix() {
         for (prefix, before) in [("", ""), ("/tempo", ""), ("/tempo", "/tempo"), ("/api", "/api")] {
-            let routes = RouteTable::new(prefix, false);
-            for (path, requirement) in API {
-                let path = path.replace(['{', '}', '*'], "");
-                let found = routes.requirement(&Method::POST, &format!("{before}{path}"));
-                assert_eq!(found, Some(*requirement), "{before}{path}");
+            for (path, expected) in
+                [("/", AccessRequirement::SignIn), ("/status", MONITOR), ("/api/slos/a", OPERATE)]
+            {
+                let found =
+                    table(prefix, false).requirement(&Method::POST, &format!("{before}{path}"));
+                assert_eq!(found, Some(expected), "{before}{path}");
             }
         }
     }
 
     #[test]
-    fn the_openapi_description_has_exactly_these_routes() {
-        let description = include_str!("../../../docs/reference/openapi.yaml");
-        let paths = description.lines().filter(|line| line.starts_with("  /"));
-        let mut described: Vec<String> =
-            paths.map(|line| line.trim().trim_end_matches(':').to_owned()).collect();
-        let over_http = API.iter().filter(|(path, _)| !path.starts_with("/tempopb."));
-        let mut routes: Vec<String> =
-            over_http.map(|(path, _)| path.replace("{*rest}", "{tag}/values")).collect();
-        described.sort();
-        routes.sort();
-        assert_eq!(described, routes);
-    }
-
-    #[test]
     fn what_is_not_in_the_table_is_not_served() {
-        let routes = RouteTable::new("/tempo", true);
         for path in ["", "/x", "/api", "/api/search/", "/statusx", "/tempox/api/search", "//flush"]
         {
-            assert_eq!(routes.requirement(&Method::GET, path), None, "{path}");
+            assert_eq!(table("/tempo", true).requirement(&Method::GET, path), None, "{path}");
         }
     }
 
     #[test]
     fn anonymous_status_opens_only_status_routes() {
-        let (closed, open) = (RouteTable::new("", false), RouteTable::new("", true));
-        for (path, requirement) in API.iter().filter(|(path, _)| !path.contains('{')) {
-            let opens = path.starts_with("/status") || *path == "/metrics";
-            let expected = if opens { AccessRequirement::Nothing } else { *requirement };
-            assert_eq!(open.requirement(&Method::POST, path), Some(expected), "{path}");
-            assert_eq!(closed.requirement(&Method::POST, path), Some(*requirement), "{path}");
-        }
+        let is_open = |path| {
+            table("", true).requirement(&Method::GET, path) == Some(AccessRequirement::Nothing)
+        };
+        assert_eq!(
+            ["/status", "/", "/flush", "/api/search"].map(is_open),
+            [true, false, false, false]
+        );
     }
 
     #[test]
-    fn get_on_admin_routes_requires_only_read() {
-        let routes = RouteTable::new("", false);
-        assert_eq!(routes.requirement(&Method::GET, "/api/slos/errors"), Some(READ));
-        assert_eq!(routes.requirement(&Method::PUT, "/api/slos/errors"), Some(OPERATE));
-        assert_eq!(routes.requirement(&Method::GET, "/api/sampling"), Some(READ));
-        assert_eq!(routes.requirement(&Method::DELETE, "/api/sampling"), Some(OPERATE));
-        assert_eq!(routes.requirement(&Method::GET, "/api/deletions"), Some(READ));
-        assert_eq!(routes.requirement(&Method::HEAD, "/api/deletions"), Some(DELETE));
-        assert_eq!(routes.requirement(&Method::GET, "/api/tenant"), Some(DELETE));
+    fn get_on_a_readable_route_requires_only_read() {
+        let required = |method| table("", false).requirement(&method, "/api/slos/errors").unwrap();
+        assert_eq!(
+            [Method::GET, Method::HEAD, Method::PUT].map(required),
+            [READ, OPERATE, OPERATE]
+        );
     }
 }

@@ -20,8 +20,8 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use clew_access::{
-    AccessDenial, AccessRequirement, Authenticator, Credential, Credentials, JwtIssuer, Permission,
-    RouteTable, SigningKeys, check_site, otlp_requirement, zipkin_requirement,
+    AccessDenial, AccessRequirement, Authenticator, Credential, Credentials, JwtIssuer, RouteTable,
+    SigningKeys, check_site,
 };
 use clew_config::ConfigError;
 use clew_net::tls::ClientNames;
@@ -106,6 +106,7 @@ impl AccessControl {
             issuer: issuer.transpose()?,
             metadata: ResourceMetadata::new(config),
             routes: RouteTable::new(
+                crate::status::route_access(),
                 &config.querier.http_api_prefix,
                 config.access.anonymous_status,
             ),
@@ -178,12 +179,7 @@ impl AccessGuard {
     /// Authenticates and authorizes a request. Returns `false` if its path is not in the route
     /// table. The credential of an admitted request is added to its extensions.
     async fn admit(&self, port: PortKind, head: &mut Parts) -> Result<bool, AccessDenial> {
-        let requirement = match port {
-            PortKind::Api => self.routes.requirement(&head.method, head.uri.path()),
-            PortKind::Otlp | PortKind::JaegerCollector => Some(otlp_requirement(&head.method)),
-            PortKind::JaegerQuery => Some(AccessRequirement::Tenant(Permission::Read)),
-            PortKind::Zipkin => Some(zipkin_requirement(&head.method, head.uri.path())),
-        };
+        let requirement = port.requirement(&self.routes, &head.method, head.uri.path());
         if requirement == Some(AccessRequirement::Nothing) {
             return Ok(true);
         }

@@ -10,15 +10,17 @@ use axum::extract::{Request, State};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use axum::routing::{any, get, post};
+use axum::routing::{MethodRouter, any, get, post};
+use clew_access::{AccessRequirement, MONITOR, Permission, Route, RouteAccess, WRITE};
+use clew_api::status::{ListenAddresses, ProcessInfo};
 use clew_model::ErrorKind;
 use clew_proto::shard::v1::FlushRequest;
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_ring::NodeId;
-use clew_runtime::{MetricsRegistry, ServiceError};
-use clew_tools::{cluster, tenant};
+use clew_runtime::{Clock, Deps, MetricsRegistry, ServiceError};
+use clew_status::tenants::{fetch_usage, usage_list_json};
+use clew_status::{cluster, fetch_status};
 use clew_wiring::{Config, PublicServices, is_grpc};
-use serde_json::json;
 use tower::ServiceExt;
 
 use crate::import::ImportService;
@@ -31,16 +33,18 @@ pub(crate) struct ProcessStatus(Arc<ProcessStatusInner>);
 struct ProcessStatusInner {
     config: Config,
     metrics: MetricsRegistry,
+    clock: Clock,
     ready: AtomicBool,
     api: OnceLock<PublicServices>,
     import: OnceLock<ImportService>,
 }
 
 impl ProcessStatus {
-    pub(crate) fn new(config: &Config, metrics: MetricsRegistry) -> ProcessStatus {
+    pub(crate) fn new(config: &Config, deps: &Deps) -> ProcessStatus {
         ProcessStatus(Arc::new(ProcessStatusInner {
             config: config.clone(),
-            metrics,
+            metrics: deps.metrics.clone(),
+            clock: deps.clock.clone(),
             ready: AtomicBool::new(false),
             api: OnceLock::new(),
             import: OnceLock::new(),
@@ -67,29 +71,52 @@ impl ProcessStatus {
     /// The routes of the API port.
     pub(crate) fn router(&self) -> Router {
         let prefix = &self.0.config.querier.http_api_prefix;
-        let mut routes = Router::new()
-            .route("/ready", get(ready))
-            .route("/metrics", get(metrics))
-            .route("/status", get(status))
-            .route("/status/cluster", get(cluster_status))
-            .route("/status/config", get(config))
-            .route("/status/services", get(services))
-            .route("/status/tenants", get(tenants))
-            .route("/status/version", get(version))
-            .route("/flush", post(flush))
-            .route("/v1/traces", any(misdirected_otlp))
-            .route(&format!("{prefix}/api/session"), get(session))
-            .route(&format!("{prefix}/api/import"), post(import))
-            .fallback(query);
-        if !prefix.is_empty() {
-            // The web UI requests these below the prefix, because a proxy may forward nothing else.
-            routes = routes
-                .route(&format!("{prefix}/status"), get(status))
-                .route(&format!("{prefix}/status/cluster"), get(cluster_status))
-                .route(&format!("{prefix}/status/tenants"), get(tenants));
+        let mut router = Router::new().fallback(query);
+        for (mount, Route { access, handler }) in routes() {
+            let at_root = mount != MountPoint::Prefix || prefix.is_empty();
+            if at_root {
+                router = router.route(access.path, handler.clone());
+            }
+            if mount != MountPoint::Root && !prefix.is_empty() {
+                router = router.route(&format!("{prefix}{}", access.path), handler);
+            }
         }
-        routes.with_state(self.clone())
+        router.with_state(self.clone())
     }
+}
+
+/// Where a route is, if `querier.http_api_prefix` is set.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MountPoint {
+    Root,
+    Prefix,
+    /// The web UI requests it below the prefix, because a proxy may forward nothing else.
+    Both,
+}
+
+fn routes() -> Vec<(MountPoint, Route<MethodRouter<ProcessStatus>>)> {
+    use AccessRequirement::{Cluster, Nothing, SignIn};
+    use MountPoint::{Both, Prefix, Root};
+    vec![
+        (Root, Route::new("/ready", Nothing, get(ready))),
+        (Root, Route::new("/metrics", MONITOR, get(metrics))),
+        (Both, Route::new("/status", MONITOR, get(status))),
+        (Both, Route::new("/status/cluster", MONITOR, get(cluster_status))),
+        (Root, Route::new("/status/config", MONITOR, get(config))),
+        (Root, Route::new("/status/services", MONITOR, get(services))),
+        (Both, Route::new("/status/tenants", MONITOR, get(tenants))),
+        // Says that the process is alive, also while it starts.
+        (Root, Route::new("/status/version", Nothing, get(version))),
+        (Root, Route::new("/flush", Cluster(Permission::Operate), post(flush))),
+        (Root, Route::new("/v1/traces", WRITE, any(misdirected_otlp))),
+        (Prefix, Route::new("/api/session", SignIn, get(session))),
+        (Prefix, Route::new("/api/import", WRITE, post(import))),
+    ]
+}
+
+/// Who may use each route of the API port.
+pub(crate) fn route_access() -> impl Iterator<Item = RouteAccess> {
+    routes().into_iter().map(|(_, route)| route.access).chain(clew_querier::route_access())
 }
 
 async fn ready(State(status): State<ProcessStatus>) -> Response {
@@ -111,26 +138,32 @@ async fn metrics(State(status): State<ProcessStatus>) -> Response {
 
 async fn status(State(status): State<ProcessStatus>) -> Response {
     let config = &status.0.config;
-    let roles: Vec<&str> = config.roles.iter().map(|role| role.as_str()).collect();
-    let body = json!({
-        "version": env!("CARGO_PKG_VERSION"),
-        "ready": status.0.ready.load(Ordering::Acquire),
-        "node": config.node_name(),
-        "roles": roles,
-        "addresses": {
-            "http": config.http_addr,
-            "otlp_grpc": config.otlp_grpc_addr,
-            "otlp_http": config.otlp_http_addr,
-            "rpc": config.rpc_addr,
+    json_response(&ProcessInfo {
+        version: env!("CARGO_PKG_VERSION").to_owned(),
+        ready: status.0.ready.load(Ordering::Acquire),
+        node: config.node_name().to_owned(),
+        roles: config.roles.iter().map(|role| role.as_str().to_owned()).collect(),
+        addresses: ListenAddresses {
+            http: config.http_addr.clone(),
+            otlp_grpc: config.otlp_grpc_addr.clone(),
+            otlp_http: config.otlp_http_addr.clone(),
+            rpc: config.rpc_addr.clone(),
         },
-        "bucket": config.redacted_bucket_url(),
-        "multitenancy_enabled": config.multitenancy_enabled,
-    });
-    ([(header::CONTENT_TYPE, "application/json")], body.to_string()).into_response()
+        bucket: config.redacted_bucket_url(),
+        multitenancy_enabled: config.multitenancy_enabled,
+    })
+}
+
+pub(crate) fn json_response(body: &impl serde::Serialize) -> Response {
+    match serde_json::to_vec(body) {
+        Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
+        Err(error) => (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n")).into_response(),
+    }
 }
 
 async fn session(State(status): State<ProcessStatus>, request: Parts) -> Response {
-    session::describe(&status.0.config, &request)
+    let body = json_response(&session::describe(&status.0.config, &request));
+    ([(header::CACHE_CONTROL, "no-store")], body).into_response()
 }
 
 async fn import(State(status): State<ProcessStatus>, request: Request) -> Response {
@@ -166,7 +199,7 @@ async fn cluster_status(State(status): State<ProcessStatus>, headers: HeaderMap)
     let Some(api) = status.0.api.get() else { return starting_response() };
     let PublicServices { metastore, topology, .. } = api;
     let topology = topology.borrow().clone();
-    let cluster_status = match cluster::fetch_status(metastore.clone()).await {
+    let cluster_status = match fetch_status(metastore.clone()).await {
         Ok(cluster_status) => cluster_status,
         Err(error) => return (error.http_status(), format!("{error}\n")).into_response(),
     };
@@ -175,16 +208,19 @@ async fn cluster_status(State(status): State<ProcessStatus>, headers: HeaderMap)
         let page = cluster::page(&topology, &cluster_status);
         return ([(header::CONTENT_TYPE, "text/html; charset=utf-8")], page).into_response();
     }
-    let body = cluster::json(&topology, &cluster_status).to_string();
-    ([(header::CONTENT_TYPE, "application/json")], body).into_response()
+    json_response(&cluster::report(&topology, &cluster_status))
 }
 
 /// What each tenant has in the bucket, as `clew tenant list --json` prints it.
 async fn tenants(State(status): State<ProcessStatus>) -> Response {
     let Some(api) = status.0.api.get() else { return starting_response() };
-    match tenant::all_json(api.metastore.clone()).await {
-        Ok(body) => ([(header::CONTENT_TYPE, "application/json")], body).into_response(),
-        Err(error) => (StatusCode::SERVICE_UNAVAILABLE, format!("{error}\n")).into_response(),
+    match fetch_usage(&api.metastore, status.0.clock.clone(), None).await {
+        Ok(usages) => {
+            ([(header::CONTENT_TYPE, "application/json")], usage_list_json(&usages)).into_response()
+        }
+        Err(error) => {
+            (StatusCode::SERVICE_UNAVAILABLE, format!("metastore: {error}\n")).into_response()
+        }
     }
 }
 

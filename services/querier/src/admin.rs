@@ -4,19 +4,21 @@ mod deletions;
 mod sampling;
 mod slos;
 
-use std::sync::Arc;
-
-use axum::Router;
 use axum::routing::any;
+use clew_access::{DELETE, OPERATE, READ, Route};
+use clew_api::ApiQuery as _;
+use clew_api::slos::SlosQuery;
 
-use crate::state::QuerierState;
+use crate::http::query::handle;
+use crate::routes::ApiRoute;
 
 /// The handlers check the method.
-pub(crate) fn routes() -> Router<Arc<QuerierState>> {
-    Router::new()
-        .route("/api/deletions", any(deletions::handle_deletions))
-        .route("/api/tenant", any(deletions::remove_tenant))
-        .route("/api/sampling", any(sampling::handle_sampling))
-        .route("/api/slos", any(slos::list_slos))
-        .route("/api/slos/{name}", any(slos::handle_slo))
+pub(crate) fn routes() -> Vec<ApiRoute> {
+    vec![
+        Route::new("/api/deletions", DELETE, any(deletions::handle_deletions)).readable(),
+        Route::new("/api/tenant", DELETE, any(deletions::remove_tenant)),
+        Route::new("/api/sampling", OPERATE, any(sampling::handle_sampling)).readable(),
+        Route::new(SlosQuery::PATH, READ, any(handle::<SlosQuery>)),
+        Route::new("/api/slos/{name}", OPERATE, any(slos::handle_slo)).readable(),
+    ]
 }

@@ -8,10 +8,10 @@ mod response;
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::{Path, Request, State};
 use axum::response::Response;
 use axum::routing::any;
+use clew_access::{READ, Route};
 use clew_coordinator::queries::budgeted::{BudgetedState, reserve};
 use clew_coordinator::queries::promql::{PromqlResult, SloProvider as _};
 use clew_coordinator::{MissingSources, promql_error};
@@ -27,6 +27,7 @@ use self::request::PrometheusRequest;
 use self::response::{PrometheusResponse, ResponseData, error_response};
 use crate::http::admission::try_run_limited;
 use crate::http::error::ApiError;
+use crate::routes::ApiRoute;
 use crate::state::QuerierState;
 
 /// The version of Prometheus whose API this implements. Grafana uses it to decide how to request
@@ -70,31 +71,32 @@ impl PrometheusEndpoint {
 }
 
 /// The routes below the prefix of Tempo's API.
-pub(crate) fn routes() -> Router<Arc<QuerierState>> {
+pub(crate) fn routes() -> Vec<ApiRoute> {
     let calls = [
-        ("query", PrometheusEndpoint::Query),
-        ("query_range", PrometheusEndpoint::QueryRange),
-        ("query_exemplars", PrometheusEndpoint::Exemplars),
-        ("series", PrometheusEndpoint::Series),
-        ("labels", PrometheusEndpoint::Labels),
-        ("metadata", PrometheusEndpoint::Metadata),
-        ("rules", PrometheusEndpoint::Rules),
-        ("alerts", PrometheusEndpoint::Alerts),
-        ("format_query", PrometheusEndpoint::FormatQuery),
-        ("status/buildinfo", PrometheusEndpoint::BuildInfo),
+        ("/prometheus/api/v1/query", PrometheusEndpoint::Query),
+        ("/prometheus/api/v1/query_range", PrometheusEndpoint::QueryRange),
+        ("/prometheus/api/v1/query_exemplars", PrometheusEndpoint::Exemplars),
+        ("/prometheus/api/v1/series", PrometheusEndpoint::Series),
+        ("/prometheus/api/v1/labels", PrometheusEndpoint::Labels),
+        ("/prometheus/api/v1/metadata", PrometheusEndpoint::Metadata),
+        ("/prometheus/api/v1/rules", PrometheusEndpoint::Rules),
+        ("/prometheus/api/v1/alerts", PrometheusEndpoint::Alerts),
+        ("/prometheus/api/v1/format_query", PrometheusEndpoint::FormatQuery),
+        ("/prometheus/api/v1/status/buildinfo", PrometheusEndpoint::BuildInfo),
     ];
     let values = |State(api): State<Arc<QuerierState>>,
                   Path(name): Path<String>,
                   request: Request| async move {
         respond(&api, PrometheusEndpoint::Values(name), request).await
     };
-    let router = Router::new().route("/prometheus/api/v1/label/{name}/values", any(values));
-    calls.into_iter().fold(router, |router, (path, call)| {
+    let mut routes = vec![Route::new("/prometheus/api/v1/label/{name}/values", READ, any(values))];
+    for (path, call) in calls {
         let handler = |State(api): State<Arc<QuerierState>>, request: Request| async move {
             respond(&api, call, request).await
         };
-        router.route(&format!("/prometheus/api/v1/{path}"), any(handler))
-    })
+        routes.push(Route::new(path, READ, any(handler)));
+    }
+    routes
 }
 
 async fn respond(api: &Arc<QuerierState>, call: PrometheusEndpoint, request: Request) -> Response {
@@ -117,9 +119,11 @@ async fn execute(
 ) -> Result<PrometheusResponse, ApiError> {
     match call {
         PrometheusEndpoint::Query => {
-            evaluate(api, request, request.instant(api.coordinator.now_millis())?).await
+            evaluate(api, request, request.instant(api.deps.clock.now_unix())?).await
         }
-        PrometheusEndpoint::QueryRange => evaluate(api, request, request.steps()?).await,
+        PrometheusEndpoint::QueryRange => {
+            evaluate(api, request, request.steps(api.deps.clock.now_unix())?).await
+        }
         PrometheusEndpoint::Exemplars => exemplars::query_exemplars(api, request).await,
         PrometheusEndpoint::Series if request.selectors()?.is_empty() => {
             Err(ApiError::bad_request("invalid match[]: expected at least one selector"))
@@ -180,7 +184,7 @@ async fn list(
         objectives.iter().try_for_each(|objective| listing.add_objective(objective, budget))
     };
     let (mut listing, ()) = listing.run(&api.coordinator, add_objectives).await?;
-    let (start, end) = request.range(api.coordinator.now_millis())?;
+    let (start, end) = request.range(api.deps.clock.now_unix())?;
     let mut wanted = listing.state.required_rollups(start, end, api.coordinator.now_millis());
     request.check_range(&wanted)?;
     let mut missing = MissingSources::default();

@@ -3,16 +3,12 @@
 use std::sync::Arc;
 
 use axum::Router;
-use axum::middleware::from_fn_with_state;
-use axum::routing::any;
 use clew_coordinator::{
     DamageReporter, LeafService, QueryCoordinator, ReadRouter, RollupCheckpointer, RollupMerger,
 };
 use clew_net::rpc::Channel;
 use clew_proto::query::v1::block_service_server::BlockServiceServer;
-use clew_proto::tempopb::streaming_querier_server::{
-    SERVICE_NAME as STREAMING, StreamingQuerierServer,
-};
+use clew_proto::tempopb::streaming_querier_server::StreamingQuerierServer;
 use clew_query::{DiskCache, DiskCacheOptions};
 use clew_ruler::Ruler;
 use clew_ruler::http_client::HttpClient;
@@ -22,14 +18,12 @@ use parking_lot::Mutex;
 use tower_http::compression::CompressionLayer;
 
 use crate::config::{DiskCacheConfig, QuerierBuildError, QuerierConfig};
-use crate::http::body::receive_body;
 use crate::http::limiter::QueryLimiter;
 use crate::jaeger::JaegerUi;
 use crate::limits::TenantQueryLimits;
 use crate::metrics::QuerierMetrics;
 use crate::state::{QuerierState, VersionInfo};
 use crate::tempo::grpc::StreamingService;
-use crate::{admin, diagnose, errors, export, prometheus, tempo, ui};
 
 /// What a querier needs apart from [`Deps`].
 pub struct QuerierDeps {
@@ -115,23 +109,7 @@ impl Querier {
     /// The Tempo-compatible API below the configured prefix, and its streaming form over HTTP/2 at
     /// its own path.
     pub fn router(&self) -> Router {
-        let path = format!("/{STREAMING}/{{*method}}");
-        let prefix = &self.api.config.http_api_prefix;
-        let routes = tempo::routes()
-            .merge(prometheus::routes())
-            .merge(admin::routes())
-            .route("/api/changes", any(crate::changes::changes))
-            .route("/api/diagnose", any(diagnose::diagnose))
-            .route("/api/errors", any(errors::errors))
-            .route("/api/export", any(export::export))
-            .with_state(Arc::clone(&self.api));
-        let routes = crate::mcp::add_route(routes, &self.api)
-            .route_layer(from_fn_with_state(Arc::clone(&self.api), receive_body));
-        let routes = if prefix.is_empty() { routes } else { Router::new().nest(prefix, routes) };
-        routes
-            .merge(ui::router(prefix))
-            .layer(CompressionLayer::new())
-            .route_service(&path, self.server())
+        crate::routes::router(&self.api)
     }
 
     /// Jaeger's query API, for a port of its own. Without `ui`, the pages of Jaeger's UI redirect

@@ -1,11 +1,18 @@
 //! The web UI: a page with its files, built from `services/web`. It uses this API like any other
 //! client.
 
+use std::sync::Arc;
+
 use axum::Router;
 use axum::extract::Path;
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::routing::get;
+use clew_access::AccessRequirement::SignIn;
+use clew_access::Route;
 use http::{StatusCode, header};
+
+use crate::routes::ApiRoute;
+use crate::state::QuerierState;
 
 /// The page refers to the files in a directory that is named after a hash of their content.
 const PAGE: &str = include_str!("../../web/dist/index.html");
@@ -19,11 +26,16 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; \
     require-trusted-types-for 'script'; trusted-types 'none'";
 
-/// The routes of the UI. Its page is at `prefix` followed by a slash.
-pub(crate) fn router(prefix: &str) -> Router {
-    let files = Router::new()
-        .route(&format!("{prefix}/"), get(page))
-        .route(&format!("{prefix}/ui/{{build}}/{{file}}"), get(file));
+/// Browsers ask for credentials when they load the page, and send them from then on.
+pub(crate) fn routes() -> Vec<ApiRoute> {
+    vec![Route::new("/", SignIn, get(page)), Route::new("/ui/{build}/{file}", SignIn, get(file))]
+}
+
+/// The page is at `prefix` followed by a slash.
+pub(crate) fn router(prefix: &str) -> Router<Arc<QuerierState>> {
+    let files = routes().into_iter().fold(Router::new(), |router, route| {
+        router.route(&format!("{prefix}{}", route.access.path), route.handler)
+    });
     let Some((_, last)) = prefix.rsplit_once('/') else { return files };
     // Redirects are relative, because a proxy may add another prefix.
     let (from_top, from_prefix) = (format!("{}/", &prefix[1..]), format!("{last}/"));

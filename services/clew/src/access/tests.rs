@@ -8,6 +8,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use axum::body::Body;
+use axum::http::Method;
+use axum::middleware::map_request;
 use clew_access::{ApiToken, CredentialEntry, JwtConfig, Permission};
 use clew_catalog::SharedTopology;
 use clew_net::rpc::{Channel, ChannelPool, Dialer};
@@ -20,126 +22,7 @@ use tower::ServiceExt as _;
 
 use self::sign_on::{MockProvider, TokenSigner};
 use super::*;
-use crate::status::ProcessStatus;
-
-const EXPORT: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
-
-/// What each route needs. A new route needs an entry here and in `clew_access::RouteTable`.
-const REQUIREMENTS: &[(AccessRequirement, PortKind, &[&str])] = &[
-    (AccessRequirement::Nothing, PortKind::Api, &["/ready", "/status/version"]),
-    (AccessRequirement::SignIn, PortKind::Api, &["/", "/ui/{build}/{file}", "/api/session"]),
-    // `/` is what answers all other paths.
-    (AccessRequirement::Tenant(Permission::Write), PortKind::Otlp, &["/", "/v1/traces", EXPORT]),
-    (
-        AccessRequirement::Tenant(Permission::Write),
-        PortKind::JaegerCollector,
-        &["/", "/api/traces", "/jaeger.api_v2.CollectorService/PostSpans"],
-    ),
-    (AccessRequirement::Tenant(Permission::Write), PortKind::Api, &["/v1/traces", "/api/import"]),
-    (
-        AccessRequirement::Tenant(Permission::Delete),
-        PortKind::Api,
-        &["/api/deletions", "/api/tenant"],
-    ),
-    (
-        AccessRequirement::Tenant(Permission::Operate),
-        PortKind::Api,
-        &["/api/sampling", "/api/slos/{name}"],
-    ),
-    (AccessRequirement::Tenant(Permission::Write), PortKind::Zipkin, &["/api/v2/spans"]),
-    (
-        AccessRequirement::Tenant(Permission::Read),
-        PortKind::Zipkin,
-        &[
-            "/",
-            "/api/v2/autocompleteKeys",
-            "/api/v2/autocompleteValues",
-            "/api/v2/dependencies",
-            "/api/v2/remoteServices",
-            "/api/v2/services",
-            "/api/v2/spans",
-            "/api/v2/trace/{id}",
-            "/api/v2/traceMany",
-            "/api/v2/traces",
-        ],
-    ),
-    (AccessRequirement::Cluster(Permission::Operate), PortKind::Api, &["/flush"]),
-    (
-        AccessRequirement::Tenant(Permission::Read),
-        PortKind::JaegerQuery,
-        &[
-            "/",
-            "/api/archive/{id}",
-            "/api/dependencies",
-            "/api/metrics/calls",
-            "/api/metrics/errors",
-            "/api/metrics/latencies",
-            "/api/metrics/minstep",
-            "/api/operations",
-            "/api/services",
-            "/api/services/{*rest}",
-            "/api/traces",
-            "/api/traces/{id}",
-            "/api/v3/dependencies",
-            "/api/v3/operations",
-            "/api/v3/services",
-            "/api/v3/trace-summaries",
-            "/api/v3/traces",
-            "/api/v3/traces/{id}",
-            "/{*page}",
-        ],
-    ),
-    (
-        AccessRequirement::Cluster(Permission::Monitor),
-        PortKind::Api,
-        &[
-            "/metrics",
-            "/status",
-            "/status/cluster",
-            "/status/config",
-            "/status/services",
-            "/status/tenants",
-        ],
-    ),
-    (
-        AccessRequirement::Tenant(Permission::Read),
-        PortKind::Api,
-        &[
-            "/api/changes",
-            "/api/diagnose",
-            "/api/errors",
-            "/api/export",
-            "/api/echo",
-            "/api/mcp",
-            "/api/metrics/query",
-            "/api/metrics/query_range",
-            "/api/openapi.yaml",
-            "/api/search",
-            "/api/search/tag/{*rest}",
-            "/api/search/tags",
-            "/api/slos",
-            "/api/status/buildinfo",
-            "/api/traces/{id}",
-            "/api/v2/search/tag/{*rest}",
-            "/api/v2/search/tags",
-            "/api/v2/traces/diff",
-            "/api/v2/traces/{id}",
-            "/api/v2/traces/{id}/outline",
-            "/prometheus/api/v1/alerts",
-            "/prometheus/api/v1/format_query",
-            "/prometheus/api/v1/label/{name}/values",
-            "/prometheus/api/v1/labels",
-            "/prometheus/api/v1/metadata",
-            "/prometheus/api/v1/query",
-            "/prometheus/api/v1/query_exemplars",
-            "/prometheus/api/v1/query_range",
-            "/prometheus/api/v1/rules",
-            "/prometheus/api/v1/series",
-            "/prometheus/api/v1/status/buildinfo",
-            "/tempopb.StreamingQuerier/{*method}",
-        ],
-    ),
-];
+use crate::status::{ProcessStatus, route_access};
 
 /// The paths of a router, which only its debug output shows.
 fn paths(port: PortKind, router: &Router) -> BTreeSet<(PortKind, String)> {
@@ -169,7 +52,7 @@ fn served_routes() -> BTreeSet<(PortKind, String)> {
         http_client: None,
     };
     let querier = config.querier.clone().build(deps.clone(), parts).unwrap();
-    let status = ProcessStatus::new(&config, deps.metrics);
+    let status = ProcessStatus::new(&config, &deps);
     let mut all = paths(PortKind::Otlp, &distributor.router());
     all.extend(paths(PortKind::JaegerCollector, &distributor.jaeger_router()));
     all.extend(paths(PortKind::Api, &querier.router()));
@@ -180,12 +63,39 @@ fn served_routes() -> BTreeSet<(PortKind, String)> {
     all
 }
 
+fn requirement(port: PortKind, method: &Method, path: &str) -> AccessRequirement {
+    port.requirement(&RouteTable::new(route_access(), "", false), method, path).unwrap()
+}
+
+/// The file shows a reviewer when a permission changes, and `test_all_routes.py` walks its routes.
 #[tokio::test]
-async fn every_route_has_an_entry_in_the_table() {
-    let listed = REQUIREMENTS
-        .iter()
-        .flat_map(|(_, port, paths)| paths.iter().map(|path| (*port, (*path).to_owned())));
-    assert_eq!(served_routes(), listed.collect());
+async fn the_golden_file_has_every_route() {
+    let line = |(port, path): (PortKind, String)| {
+        let [get, post] =
+            [Method::GET, Method::POST].map(|method| requirement(port, &method, &path));
+        format!("{port:?} {path} GET={get:?} POST={post:?}\n")
+    };
+    let served: String = served_routes().into_iter().map(line).collect();
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/routes.txt");
+    if std::env::var_os("CLEW_UPDATE_GOLDEN").is_some() {
+        std::fs::write(&file, &served).unwrap();
+    }
+    assert_eq!(
+        served,
+        std::fs::read_to_string(file).unwrap(),
+        "set CLEW_UPDATE_GOLDEN=1 to accept this"
+    );
+}
+
+#[test]
+fn openapi_describes_every_route_of_the_api_port() {
+    let lines = include_str!("../../../../docs/reference/openapi.yaml").lines();
+    let described = lines
+        .filter(|line| line.starts_with("  /"))
+        .map(|line| line.trim().trim_end_matches(':').to_owned());
+    let over_http = route_access().filter(|route| !route.path.starts_with("/tempopb."));
+    let declared = over_http.map(|route| route.path.replace("{*rest}", "{tag}/values"));
+    assert_eq!(described.collect::<BTreeSet<_>>(), declared.collect());
 }
 
 /// An entry of the access file, whose name and token derive from `number`.
@@ -198,7 +108,7 @@ fn entry(number: u8, rights: &[Permission], tenant: &str, expires: Option<&str>)
         tenants: vec![tenant.to_owned()],
         expires: expires.map(str::to_owned),
     };
-    clew_tools::access_file::format_entry(&entry).unwrap()
+    clew_wiring::access_file::format_entry(&entry).unwrap()
 }
 
 fn access(file: &Path, more: impl FnOnce(&mut Config)) -> AccessControl {
@@ -238,7 +148,11 @@ async fn every_route_enforces_its_permission() {
     let signer = TokenSigner::new("first");
     std::fs::write(&keys, signer.keys()).unwrap();
     let [wrong, expired, foreign, lacking, right] = [9, 1, 2, 3, 4].map(bearer);
-    for (requirement, port, paths) in REQUIREMENTS {
+    let routes = served_routes();
+    for ((port, path), method) in
+        routes.iter().flat_map(|route| [(route, Method::GET), (route, Method::POST)])
+    {
+        let requirement = &requirement(*port, &method, path);
         let (AccessRequirement::Tenant(wanted) | AccessRequirement::Cluster(wanted)) = requirement
         else {
             continue;
@@ -260,21 +174,18 @@ async fn every_route_enforces_its_permission() {
             let keys = keys.display().to_string();
             config.access.jwt = JwtConfig { keys, ..sign_on::settings() };
         };
-        let mut router = access(&file, with_provider).guard(*port, reached);
-        if (*port, *wanted) == (PortKind::Zipkin, Permission::Read) {
-            // On this port, the method decides.
-            router = router.layer(axum::middleware::map_request(async |mut request: Request| {
-                *request.method_mut() = axum::http::Method::GET;
-                request
-            }));
-        }
+        let set_method = map_request(move |mut request: Request| {
+            *request.method_mut() = method.clone();
+            async { request }
+        });
+        let router = access(&file, with_provider).guard(*port, reached).layer(set_method);
         let jwt = |rights: &[Permission], claim: &str, value: Value| {
             signer.token(json!({"clew_rights": rights, "clew_tenants": ["a"], claim: value}))
         };
         // What is about the whole cluster is not limited to a tenant.
         let of_foreign =
             if matches!(requirement, AccessRequirement::Cluster(_)) { 200 } else { 403 };
-        for (path, grpc) in paths.iter().flat_map(|path| [(path, false), (path, true)]) {
+        for grpc in [false, true] {
             for (token, expected) in [
                 (None, 401),
                 (Some(&wrong), 401),
