@@ -238,11 +238,6 @@ impl<S> RaftGroup<S> {
         self.member.elect().await
     }
 
-    /// Enables or disables the heartbeats that this replica sends as leader.
-    pub fn set_heartbeats(&self, on: bool) {
-        self.member.raft.runtime_config().heartbeat(on);
-    }
-
     /// The current status of this replica.
     pub fn status(&self) -> GroupStatus {
         self.member.status()

@@ -282,11 +282,6 @@ impl Query {
     pub fn hint(&self, name: &str) -> Option<&Static> {
         self.hints.iter().rev().find(|hint| &*hint.name == name).map(|hint| &hint.value)
     }
-
-    /// Whether the query asks for time series.
-    pub const fn is_metrics(&self) -> bool {
-        matches!(self.body, QueryBody::Metrics(_))
-    }
 }
 
 impl Pipeline {

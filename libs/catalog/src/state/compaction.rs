@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::{TenantId, inject_bug};
-use clew_ring::ShardId;
 
 use super::members::limit_error;
 use super::{CatalogState, CompactionJob, DeadObject, FailureCount, remove_block};
@@ -349,11 +348,6 @@ impl CatalogState {
                 .tenants
                 .iter()
                 .any(|block| self.quarantined.contains_key(&(block.tenant.clone(), object.key)))
-    }
-
-    /// The shard of the job, if it runs.
-    pub fn job_shard(&self, job: JobId) -> Option<ShardId> {
-        Some(self.jobs.get(&job)?.shard)
     }
 }
 

@@ -1,6 +1,8 @@
 //! The parser and the formatter of timestamps for flags, files and request parameters.
 
-use chrono::{DateTime, Datelike, Timelike};
+use std::time::Duration;
+
+use chrono::DateTime;
 
 use super::UnixNanos;
 use super::duration::scale_decimal;
@@ -56,17 +58,28 @@ fn parse_rfc3339(text: &str) -> Option<u128> {
 
 /// Formats a time as in RFC 3339, in UTC and whole seconds.
 pub fn format_rfc3339(at: UnixNanos) -> String {
-    // Every `UnixNanos` is within chrono's range, so the default is never used.
-    let seconds = i64::try_from(at.as_seconds()).ok();
-    let time = seconds.and_then(|seconds| DateTime::from_timestamp(seconds, 0)).unwrap_or_default();
-    let (year, month, day) = (time.year(), time.month(), time.day());
-    let (hour, minute, second) = (time.hour(), time.minute(), time.second());
-    format!("{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}Z")
+    format_rfc3339_with(at, Duration::from_secs(1))
+}
+
+/// The same, rounded down to `precision`. The fraction has as few groups of three digits as it needs.
+pub fn format_rfc3339_with(at: UnixNanos, precision: Duration) -> String {
+    let precision = u64::try_from(precision.as_nanos()).unwrap_or(u64::MAX).max(1);
+    // Every `UnixNanos` is within chrono's range.
+    let time = DateTime::UNIX_EPOCH + Duration::from_nanos(at.0 - at.0 % precision);
+    format!("{time:?}")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn times_are_formatted_with_their_precision() {
+        let format = |at, nanos| format_rfc3339_with(UnixNanos(at), Duration::from_nanos(nanos));
+        assert_eq!(format(u64::MAX, 1), "2554-07-21T23:34:33.709551615Z");
+        assert_eq!(format(u64::MAX, 1_000_000), "2554-07-21T23:34:33.709Z");
+        assert_eq!(format(999_999, 1_000_000), "1970-01-01T00:00:00Z");
+    }
 
     #[test]
     fn one_time_has_many_spellings() {

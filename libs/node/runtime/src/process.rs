@@ -102,11 +102,6 @@ impl Process {
         self.0.state.lock().panicked.clone()
     }
 
-    /// Whether it has ended.
-    pub fn is_ended(&self) -> bool {
-        self.0.state.lock().ended
-    }
-
     /// Ends all of its tasks where they are, and does not return before they are gone.
     pub async fn kill(&self) {
         let tasks = {

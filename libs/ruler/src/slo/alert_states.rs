@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use clew_model::UnixNanos;
+use clew_model::time::format_rfc3339;
 use serde_json::{Value, json};
 
 /// Alertmanager resolves an alert that was not repeated for this long.
@@ -65,8 +66,8 @@ impl AlertStates {
             let mut alert = json!({
                 "labels": labels,
                 "annotations": state.annotations,
-                "startsAt": rfc3339(state.starts_at.as_seconds()),
-                "endsAt": rfc3339(state.resolved_at.map_or(expiry, UnixNanos::as_seconds)),
+                "startsAt": format_rfc3339(state.starts_at),
+                "endsAt": format_rfc3339(state.resolved_at.unwrap_or(UnixNanos::from_seconds(expiry))),
             });
             if let Some(link) = state.annotations.get("diagnosis") {
                 alert["generatorURL"] = link.clone();
@@ -75,11 +76,6 @@ impl AlertStates {
         };
         self.0.iter().map(alert).collect()
     }
-}
-
-pub(super) fn rfc3339(seconds: u64) -> String {
-    let seconds = i64::try_from(seconds).unwrap_or(i64::MAX);
-    prost_types::Timestamp { seconds, nanos: 0 }.to_string()
 }
 
 #[cfg(test)]

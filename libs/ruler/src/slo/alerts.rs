@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_coordinator::SearchProgress;
 use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_model::time::format_rfc3339;
 use clew_model::{TenantId, UnixNanos};
 use clew_runtime::{ServiceError, StopToken};
 use clew_slo::{Slo, WINDOWS};
@@ -15,7 +16,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::alert_rules::{ABSENT_ALERT, absent_alert};
-use super::alert_states::{AlertLabels, AlertStates, rfc3339};
+use super::alert_states::{AlertLabels, AlertStates};
 use super::notifier::{AlertNotification, AlertmanagerClient};
 use super::{SloStatus, SloStatuses};
 use crate::http_client::HttpClient;
@@ -149,7 +150,8 @@ impl AlertEvaluator {
         let (own, summary) = absent_alert(&status.slo);
         let labels = self.labels(tenant, &status.slo, ABSENT_ALERT, own.get("severity"));
         let annotations = if is_complete {
-            let since = rfc3339(u64::from(status.absent_since?) * 60);
+            let since =
+                format_rfc3339(UnixNanos::from_seconds(u64::from(status.absent_since?) * 60));
             json!({"summary": summary, "description": format!("There was no request since {since}.")})
         } else {
             self.states.get(tenant)?.firing(&labels)?.clone()

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use clew_coordinator::MissingSources;
 use clew_model::TenantId;
+use clew_model::time::{UnixNanos, format_rfc3339};
 use clew_promql::{EvalGrid, Labels, PromqlValue, SeriesRow};
 use clew_ruler::{SEVERITIES, SloStatus, absent_alert, alert_labels};
 use clew_slo::Slo;
@@ -77,7 +78,7 @@ fn alert_json(
         "labels": LabelsJson(labels),
         "annotations": {"summary": summary},
         "state": "firing",
-        "activeAt": prost_types::Timestamp { seconds, nanos: 0 }.to_string(),
+        "activeAt": format_rfc3339(UnixNanos::from_seconds(seconds.try_into().unwrap_or(0))),
         "value": value.to_string(),
     });
     if api.config.multitenancy_enabled {
