@@ -1,8 +1,9 @@
 //! Jaeger's formats: whatever is translated is valid OTLP, and can be translated back.
 
 use bytes::Bytes;
-use clew_jaeger::{JaegerError, JaegerTrace, OtlpRequest};
+use clew_jaeger::{JaegerError, JaegerTrace};
 use clew_model::Trace;
+use clew_model::otlp::writer::OtlpRequest;
 use clew_model::otlp::{ScanLimits, regroup, scan};
 use clew_model::wire::put_bytes_field;
 

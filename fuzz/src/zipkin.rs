@@ -1,6 +1,7 @@
 //! Zipkin's JSON and protobuf.
 
-use clew_zipkin::{OtlpRequest, ZipkinError, json_to_otlp, protobuf_to_otlp};
+use clew_model::otlp::writer::OtlpRequest;
+use clew_zipkin::{ZipkinError, json_to_otlp, protobuf_to_otlp};
 
 use crate::seeds::from_texts;
 

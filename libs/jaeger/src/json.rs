@@ -8,13 +8,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use clew_model::TraceId;
 use clew_model::otlp::RejectReason;
+use clew_model::otlp::writer::OtlpRequest;
 use serde_json::Value;
 
 use crate::JaegerError;
 use crate::model::{
     DecodedLog, DecodedProcess, DecodedReference, DecodedSpan, DecodedTag, ReferenceType, TagValue,
 };
-use crate::to_otlp::{OtlpBuilder, OtlpRequest};
+use crate::to_otlp::OtlpBuilder;
 
 /// Why a span is left out.
 type SpanRejection = (RejectReason, &'static str);

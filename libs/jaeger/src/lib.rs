@@ -29,4 +29,3 @@ pub use self::model::ReferenceType;
 pub use self::protobuf::protobuf_to_otlp;
 pub use self::tags::{NO_SERVICE_NAME, parse_span_kind, span_kind_name};
 pub use self::thrift::{datagram_to_otlp, thrift_to_otlp};
-pub use self::to_otlp::OtlpRequest;

@@ -2,6 +2,7 @@
 
 use clew_model::otlp::RejectReason;
 use clew_model::otlp::view::messages;
+use clew_model::otlp::writer::OtlpRequest;
 use clew_model::wire::ProtobufReader;
 
 use crate::JaegerError;
@@ -9,7 +10,7 @@ use crate::model::{
     DecodedLog, DecodedProcess, DecodedReference, DecodedSpan, DecodedTag, PartCounter,
     ReferenceType, TagValue,
 };
-use crate::to_otlp::{OtlpBuilder, OtlpRequest};
+use crate::to_otlp::OtlpBuilder;
 
 /// Translates a `PostSpansRequest`. The process of a span takes precedence over that of its batch.
 ///

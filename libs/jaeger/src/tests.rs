@@ -8,6 +8,7 @@ use ::thrift::protocol::{
 use bytes::Bytes;
 use clew_model::Trace;
 use clew_model::otlp::view::{kind, status};
+use clew_model::otlp::writer::OtlpRequest;
 use clew_model::otlp::{RejectReason, SpanView};
 use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use serde_json::{Value, json};

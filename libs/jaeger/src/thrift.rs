@@ -4,6 +4,8 @@
 
 mod reader;
 
+use clew_model::otlp::writer::OtlpRequest;
+
 use self::reader::ThriftType::{self, Binary, Bool, Double, I32, I64, InlineBool, List, Struct};
 use self::reader::{ThriftProtocol, ThriftReader};
 use crate::JaegerError;
@@ -11,7 +13,7 @@ use crate::model::{
     DecodedLog, DecodedProcess, DecodedReference, DecodedSpan, DecodedTag, PartCounter,
     ReferenceType, TagValue,
 };
-use crate::to_otlp::{OtlpBuilder, OtlpRequest};
+use crate::to_otlp::OtlpBuilder;
 
 /// Translates a `Batch` in the binary protocol, as clients send it over HTTP.
 ///

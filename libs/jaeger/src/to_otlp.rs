@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
+use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::{LINK_TO_PARENT, LINK_TYPE, status};
-use clew_model::otlp::{RejectReason, Rejections};
-use clew_model::trace::SERVICE_NAME;
-use clew_model::translated::jaeger::SCHEMA_URL;
-use clew_model::wire::{
-    begin_message, bytes_field_len, end_message, put_bytes_field, put_fixed32_field,
-    put_fixed64_field, put_len_header, put_varint_field,
+use clew_model::otlp::writer::{
+    EncodeValue, OtlpRequest, RawString, SpanList, SpanWriter, encode_resource, encode_scope,
+    put_resource_spans,
 };
+use clew_model::otlp::{RejectReason, Rejections};
+use clew_model::semconv::SERVICE_NAME;
+use clew_model::translated::jaeger::SCHEMA_URL;
 
 use crate::model::{
     DecodedLog, DecodedProcess, DecodedReference, DecodedSpan, DecodedTag, ReferenceType, TagValue,
@@ -19,15 +20,6 @@ use crate::{JaegerError, tags};
 /// An upper bound for the field headers around a resource or a scope, and their entry in a map.
 const GROUP_OVERHEAD: usize = 32;
 
-/// The result of a translation.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct OtlpRequest {
-    /// An encoded `ExportTraceServiceRequest`.
-    pub bytes: Vec<u8>,
-    /// The spans that were left out, such as for an invalid ID.
-    pub rejected: Rejections,
-}
-
 /// A process that was added to an [`OtlpBuilder`].
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct ProcessIndex(usize);
@@ -35,8 +27,8 @@ pub(crate) struct ProcessIndex(usize);
 pub(crate) struct OtlpBuilder {
     /// By encoded `Resource`.
     processes: BTreeMap<Vec<u8>, ProcessIndex>,
-    /// For each process, the fields `spans` by encoded `InstrumentationScope`.
-    scopes: Vec<BTreeMap<Vec<u8>, Vec<u8>>>,
+    /// For each process, the spans by encoded `InstrumentationScope`.
+    scopes: Vec<BTreeMap<Vec<u8>, SpanList>>,
     rejected: Rejections,
     bytes: usize,
     bytes_max: usize,
@@ -53,7 +45,7 @@ impl OtlpBuilder {
         &mut self,
         process: &DecodedProcess<'_>,
     ) -> Result<ProcessIndex, JaegerError> {
-        let resource = encode_resource(process);
+        let resource = encode_process(process);
         if let Some(index) = self.processes.get(&resource) {
             return Ok(*index);
         }
@@ -78,13 +70,14 @@ impl OtlpBuilder {
             }
         };
         let fields = SpanFields::from_tags(&span.tags);
-        let scope = fields.encode_scope();
+        let scope = encode_scope(fields.scope_name, fields.scope_version);
         let is_new = !self.scopes[process.0].contains_key(&scope);
         let scope_bytes = if is_new { scope.len() + SCHEMA_URL.len() + GROUP_OVERHEAD } else { 0 };
-        let out = self.scopes[process.0].entry(scope).or_default();
-        let before = out.len();
-        put_message(out, 2, |out| put_span(out, span, &fields, start, end));
-        let span_bytes = out.len() - before;
+        let spans = self.scopes[process.0].entry(scope).or_default();
+        let span_bytes =
+            spans.push(span.trace_id.to_be_bytes(), span.span_id.to_be_bytes(), |out| {
+                put_span(out, span, &fields, start, end);
+            });
         self.grow(scope_bytes + span_bytes)
     }
 
@@ -104,20 +97,9 @@ impl OtlpBuilder {
         let mut bytes = Vec::with_capacity(self.bytes);
         for (resource, index) in self.processes {
             let scopes = std::mem::take(&mut self.scopes[index.0]);
-            if scopes.is_empty() {
-                continue;
+            if !scopes.is_empty() {
+                put_resource_spans(&mut bytes, &resource, scopes, SCHEMA_URL);
             }
-            put_message(&mut bytes, 1, |out| {
-                put_bytes_field(out, 1, &resource);
-                for (scope, spans) in scopes {
-                    let envelope =
-                        bytes_field_len(1, scope.len()) + bytes_field_len(3, SCHEMA_URL.len());
-                    put_len_header(out, 2, envelope + spans.len());
-                    put_bytes_field(out, 1, &scope);
-                    out.extend_from_slice(&spans);
-                    put_bytes_field(out, 3, SCHEMA_URL.as_bytes());
-                }
-            });
         }
         OtlpRequest { bytes, rejected: self.rejected }
     }
@@ -204,68 +186,47 @@ impl<'a> SpanFields<'a> {
         }
         true
     }
-
-    fn encode_scope(&self) -> Vec<u8> {
-        let mut scope = Vec::new();
-        put_text(&mut scope, 1, self.scope_name);
-        put_text(&mut scope, 2, self.scope_version);
-        scope
-    }
 }
 
-fn encode_resource(process: &DecodedProcess<'_>) -> Vec<u8> {
-    let mut out = Vec::new();
+fn encode_process(process: &DecodedProcess<'_>) -> Vec<u8> {
     let name = process.service_name;
     let has_name = !name.is_empty() && name != tags::NO_SERVICE_NAME.as_bytes();
-    if has_name {
-        put_attribute(&mut out, 1, SERVICE_NAME.as_bytes(), &TagValue::String(name.into()));
-    }
-    for DecodedTag { key, value } in &process.tags {
+    let others = process.tags.iter().filter_map(|DecodedTag { key, value }| {
         if !has_name || *key != SERVICE_NAME.as_bytes() {
-            put_attribute(&mut out, 1, key, value);
-        } else if value.as_string() != Some(name) {
-            put_attribute(&mut out, 1, tags::SHADOWED_SERVICE_NAME.as_bytes(), value);
+            return Some((*key, value));
         }
-    }
-    out
+        (value.as_string() != Some(name)).then_some((tags::SHADOWED_SERVICE_NAME.as_bytes(), value))
+    });
+    let service = TagValue::String(name.into());
+    encode_resource(
+        has_name.then_some((SERVICE_NAME.as_bytes(), &service)).into_iter().chain(others),
+    )
 }
 
 fn put_span(
-    out: &mut Vec<u8>,
+    out: &mut SpanWriter,
     span: &DecodedSpan<'_>,
     fields: &SpanFields<'_>,
     start: u64,
     end: u64,
 ) {
-    put_bytes_field(out, 1, &span.trace_id.to_be_bytes());
-    put_bytes_field(out, 2, &span.span_id.to_be_bytes());
-    put_text(out, 3, fields.trace_state);
     let parent = find_parent(span);
-    if let Some(parent) = parent {
-        put_bytes_field(out, 4, &parent.to_be_bytes());
-    }
-    put_text(out, 5, span.operation_name);
-    put_number(out, 6, fields.kind.unsigned_abs());
-    put_fixed64_field(out, 7, start);
-    put_fixed64_field(out, 8, end);
-    for tag in &fields.attributes {
-        put_attribute(out, 9, tag.key, &tag.value);
-    }
+    out.trace_state(fields.trace_state)
+        .parent(parent.unwrap_or(0).to_be_bytes())
+        .name(span.operation_name)
+        .kind(fields.kind)
+        .times(start, end)
+        .attributes(fields.attributes.iter().map(|tag| (tag.key, &tag.value)));
     for log in &span.logs {
-        put_message(out, 11, |out| put_event(out, log));
+        put_event(out, log);
     }
     put_links(out, span, parent);
-    for ((_, number), count) in tags::DROPPED_COUNTS.into_iter().zip(fields.dropped_counts) {
-        put_number(out, number, count);
-    }
+    out.dropped_counts(fields.dropped_counts);
     if fields.status_code != status::UNSET || !fields.status_message.is_empty() {
-        put_message(out, 15, |out| {
-            put_text(out, 2, fields.status_message);
-            put_number(out, 3, fields.status_code.unsigned_abs());
-        });
+        out.status(fields.status_code, fields.status_message);
     }
     if span.flags & u64::from(tags::SAMPLED_FLAG) != 0 {
-        put_fixed32_field(out, 16, tags::SAMPLED_FLAG);
+        out.flags(tags::SAMPLED_FLAG);
     }
 }
 
@@ -287,7 +248,7 @@ fn find_parent(span: &DecodedSpan<'_>) -> Option<u64> {
 }
 
 /// Every reference becomes a link, unless the parent's ID says all that it does.
-fn put_links(out: &mut Vec<u8>, span: &DecodedSpan<'_>, parent: Option<u64>) {
+fn put_links(out: &mut SpanWriter, span: &DecodedSpan<'_>, parent: Option<u64>) {
     let is_to_parent = |reference: &DecodedReference| {
         reference.trace_id == span.trace_id && Some(reference.span_id) == parent
     };
@@ -303,60 +264,41 @@ fn put_links(out: &mut Vec<u8>, span: &DecodedSpan<'_>, parent: Option<u64>) {
             ReferenceType::ChildOf => LINK_TO_PARENT,
             ReferenceType::FollowsFrom => tags::FOLLOWS_FROM,
         };
-        put_message(out, 13, |out| {
-            put_bytes_field(out, 1, &reference.trace_id.to_be_bytes());
-            put_bytes_field(out, 2, &reference.span_id.to_be_bytes());
-            let ref_type = TagValue::String(ref_type.as_bytes().into());
-            put_attribute(out, 4, LINK_TYPE.as_bytes(), &ref_type);
-        });
+        out.link(
+            reference.trace_id.to_be_bytes(),
+            reference.span_id.to_be_bytes(),
+            [(LINK_TYPE, ref_type)],
+        );
     }
 }
 
 /// The field `event` becomes the name. Without one, `message` does, and also stays an attribute.
-fn put_event(out: &mut Vec<u8>, log: &DecodedLog<'_>) {
+fn put_event(out: &mut SpanWriter, log: &DecodedLog<'_>) {
     let find = |key: &str| {
         let at = log.fields.iter().position(|field| field.key == key.as_bytes())?;
         Some((at, log.fields[at].value.as_string().filter(|text| !text.is_empty())?))
     };
     let (event, message) = (find(tags::EVENT), find(tags::MESSAGE));
-    put_fixed64_field(out, 1, u64::try_from(log.time_nanos.max(0)).unwrap_or(u64::MAX));
-    put_text(out, 2, event.or(message).map_or(&[], |(_, name)| name));
+    let time = u64::try_from(log.time_nanos.max(0)).unwrap_or(u64::MAX);
+    let name = event.or(message).map(|(_, name)| name).unwrap_or_default();
     // A name that equals the message would not tell that there was a field `event`.
     let absorbed = event.filter(|(_, name)| message.is_none_or(|(_, text)| text != *name));
-    for (at, field) in log.fields.iter().enumerate() {
-        if absorbed.is_none_or(|(event_at, _)| event_at != at) {
-            put_attribute(out, 3, field.key, &field.value);
+    let kept = log
+        .fields
+        .iter()
+        .enumerate()
+        .filter(|(at, _)| absorbed.is_none_or(|(event_at, _)| event_at != *at));
+    out.event(time, name, kept.map(|(_, field)| (field.key, &field.value)));
+}
+
+impl EncodeValue for TagValue<'_> {
+    fn encode_value(&self, out: &mut Vec<u8>) {
+        match self {
+            TagValue::String(text) => RawString(text).encode_value(out),
+            TagValue::Bool(truth) => AnyValueView::Bool(*truth).encode_value(out),
+            TagValue::Int(number) => AnyValueView::Int(*number).encode_value(out),
+            TagValue::Double(number) => AnyValueView::Double(*number).encode_value(out),
+            TagValue::Binary(bytes) => AnyValueView::Bytes(bytes).encode_value(out),
         }
-    }
-}
-
-fn put_attribute(out: &mut Vec<u8>, number: u32, key: &[u8], value: &TagValue<'_>) {
-    put_message(out, number, |out| {
-        put_bytes_field(out, 1, key);
-        put_message(out, 2, |out| match value {
-            TagValue::String(text) => put_bytes_field(out, 1, text),
-            TagValue::Bool(value) => put_varint_field(out, 2, u64::from(*value)),
-            TagValue::Int(value) => put_varint_field(out, 3, value.cast_unsigned()),
-            TagValue::Double(value) => put_fixed64_field(out, 4, value.to_bits()),
-            TagValue::Binary(bytes) => put_bytes_field(out, 7, bytes),
-        });
-    });
-}
-
-fn put_message(out: &mut Vec<u8>, number: u32, put_fields: impl FnOnce(&mut Vec<u8>)) {
-    let start = begin_message(out, number);
-    put_fields(out);
-    end_message(out, start);
-}
-
-fn put_text(out: &mut Vec<u8>, number: u32, text: &[u8]) {
-    if !text.is_empty() {
-        put_bytes_field(out, number, text);
-    }
-}
-
-fn put_number(out: &mut Vec<u8>, number: u32, value: u32) {
-    if value != 0 {
-        put_varint_field(out, number, value.into());
     }
 }

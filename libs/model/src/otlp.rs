@@ -9,6 +9,7 @@ pub mod sampled;
 pub mod to_json;
 pub mod to_protobuf;
 pub mod view;
+pub mod writer;
 
 pub(crate) mod envelope;
 mod ignored;

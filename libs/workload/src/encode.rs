@@ -1,113 +1,51 @@
 //! OTLP protobuf of generated spans, written straight from the generator's own types.
 
-use clew_model::{TraceId, wire};
+use clew_model::TraceId;
+use clew_model::otlp::AnyValueView;
+use clew_model::otlp::writer::{EncodeValue, SpanWriter};
 
-use super::span::{
-    GeneratedAttribute, GeneratedEvent, GeneratedLink, GeneratedSpan, GeneratedValue,
-};
+use super::span::{GeneratedSpan, GeneratedValue};
 
-/// Appends a `KeyValue` as field `number`.
-pub fn put_attribute(out: &mut Vec<u8>, number: u32, key: &str, value: &GeneratedValue<'_>) {
-    let value_len = value_len(value);
-    let length = wire::bytes_field_len(1, key.len()) + wire::bytes_field_len(2, value_len);
-    wire::put_len_header(out, number, length);
-    wire::put_bytes_field(out, 1, key.as_bytes());
-    wire::put_len_header(out, 2, value_len);
-    put_value(out, value);
-}
+/// The flag of W3C's trace context.
+const SAMPLED: u32 = 1;
 
-#[allow(clippy::cast_sign_loss, reason = "int64 is sent as its bit pattern")]
-fn value_len(value: &GeneratedValue<'_>) -> usize {
-    match value {
-        GeneratedValue::Text(text) => wire::bytes_field_len(1, text.len()),
-        GeneratedValue::Bool(_) => 2,
-        GeneratedValue::Int(number) => 1 + wire::varint_len(*number as u64),
-        GeneratedValue::Double(_) => 9,
-        GeneratedValue::Texts(texts) => wire::bytes_field_len(5, array_len(texts)),
-    }
-}
-
-fn array_len(texts: &[&str]) -> usize {
-    texts.iter().map(|text| wire::bytes_field_len(1, wire::bytes_field_len(1, text.len()))).sum()
-}
-
-#[allow(clippy::cast_sign_loss, reason = "int64 is sent as its bit pattern")]
-fn put_value(out: &mut Vec<u8>, value: &GeneratedValue<'_>) {
-    match value {
-        GeneratedValue::Text(text) => wire::put_bytes_field(out, 1, text.as_bytes()),
-        GeneratedValue::Bool(flag) => wire::put_varint_field(out, 2, u64::from(*flag)),
-        GeneratedValue::Int(number) => wire::put_varint_field(out, 3, *number as u64),
-        GeneratedValue::Double(number) => wire::put_fixed64_field(out, 4, number.to_bits()),
-        GeneratedValue::Texts(texts) => {
-            wire::put_len_header(out, 5, array_len(texts));
-            for text in *texts {
-                wire::put_len_header(out, 1, wire::bytes_field_len(1, text.len()));
-                wire::put_bytes_field(out, 1, text.as_bytes());
-            }
+impl EncodeValue for GeneratedValue<'_> {
+    fn encode_value(&self, out: &mut Vec<u8>) {
+        match self {
+            GeneratedValue::Text(text) => text.encode_value(out),
+            GeneratedValue::Bool(truth) => AnyValueView::Bool(*truth).encode_value(out),
+            GeneratedValue::Int(number) => AnyValueView::Int(*number).encode_value(out),
+            GeneratedValue::Double(number) => AnyValueView::Double(*number).encode_value(out),
+            GeneratedValue::Texts(texts) => texts.encode_value(out),
         }
     }
 }
 
-fn put_attributes(out: &mut Vec<u8>, number: u32, attributes: &[GeneratedAttribute<'_>]) {
-    for (key, value) in attributes {
-        put_attribute(out, number, key, value);
-    }
-}
-
 /// Appends the content of a `Span`.
-#[allow(clippy::cast_sign_loss, reason = "kinds and codes are small positive numbers")]
 pub fn put_span(out: &mut Vec<u8>, trace: TraceId, span: &GeneratedSpan<'_>) {
-    wire::put_bytes_field(out, 1, &trace.0);
-    wire::put_bytes_field(out, 2, &span.span_id.0);
-    if let Some(parent) = span.parent {
-        wire::put_bytes_field(out, 4, &parent.0);
-    }
-    wire::put_bytes_field(out, 5, span.name.as_bytes());
-    wire::put_varint_field(out, 6, span.kind as u64);
-    wire::put_fixed64_field(out, 7, span.start);
-    wire::put_fixed64_field(out, 8, span.end);
-    put_attributes(out, 9, &span.attributes);
-    let mut part = Vec::new();
+    let mut writer = SpanWriter::after(std::mem::take(out), trace.0, span.span_id.0);
+    writer
+        .parent(span.parent.map_or([0; 8], |parent| parent.0))
+        .name(span.name.as_bytes())
+        .kind(span.kind)
+        .times(span.start, span.end)
+        .attributes(&span.attributes);
     for event in &span.events {
-        part.clear();
-        put_event(&mut part, event);
-        wire::put_bytes_field(out, 11, &part);
+        writer.event(event.time, event.name, &event.attributes);
     }
     for link in &span.links {
-        part.clear();
-        put_link(&mut part, link);
-        wire::put_bytes_field(out, 13, &part);
+        writer.link(link.trace_id.0, link.span_id.0, &link.attributes);
     }
-    part.clear();
-    if !span.status_message.is_empty() {
-        wire::put_bytes_field(&mut part, 2, span.status_message.as_bytes());
-    }
-    if span.status != 0 {
-        wire::put_varint_field(&mut part, 3, span.status as u64);
-    }
-    wire::put_bytes_field(out, 15, &part);
-    // W3C trace flags: sampled.
-    wire::put_fixed32_field(out, 16, 1);
-}
-
-fn put_event(out: &mut Vec<u8>, event: &GeneratedEvent<'_>) {
-    wire::put_fixed64_field(out, 1, event.time);
-    wire::put_bytes_field(out, 2, event.name.as_bytes());
-    put_attributes(out, 3, &event.attributes);
-}
-
-fn put_link(out: &mut Vec<u8>, link: &GeneratedLink<'_>) {
-    wire::put_bytes_field(out, 1, &link.trace_id.0);
-    wire::put_bytes_field(out, 2, &link.span_id.0);
-    put_attributes(out, 4, &link.attributes);
+    *out = writer.status(span.status, span.status_message.as_bytes()).flags(SAMPLED).finish();
 }
 
 #[cfg(test)]
 mod tests {
     use clew_model::SpanId;
-    use clew_model::otlp::{AnyValueView, SpanView};
+    use clew_model::otlp::SpanView;
 
     use super::*;
+    use crate::span::{GeneratedEvent, GeneratedLink};
 
     #[test]
     fn a_span_reads_back_as_written() {

@@ -18,7 +18,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 pub use self::attributes::user_name;
-pub use self::encode::{put_attribute, put_span};
+pub use self::encode::put_span;
 pub use self::fault::{BAD_VERSION, FaultKind, InjectedFault, SLOW_TENANT};
 pub use self::production::{
     CollectorRequest, PodExport, ProductionTraffic, QUEUE_WAIT_NANOS_MAX, SimulatedCollector,

@@ -1,9 +1,8 @@
 //! The simulated system: services with their routes, databases and instances, and the call graph.
 //! It depends only on the seed and the number of services.
 
-use clew_model::wire;
+use clew_model::otlp::writer::{encode_resource, encode_scope};
 
-use super::encode;
 use super::rng::WorkloadRng;
 use super::span::{GeneratedAttribute, GeneratedValue};
 use super::vocabulary::{LANGUAGES, NAMESPACES, NOUNS, REGIONS, ROLES, ZONES};
@@ -175,7 +174,7 @@ impl ServiceTopology {
         let mut attributes = first.attributes.clone();
         attributes.retain(|(name, _)| *name != key);
         attributes.push((key, value));
-        let bytes = resource_bytes(&attributes);
+        let bytes = encode_resource(&attributes);
         let resource = InstanceResource {
             service: first.service,
             attributes,
@@ -355,21 +354,12 @@ fn make_resource(
         #[allow(clippy::cast_possible_wrap, reason = "a small number")]
         attributes.push(("process.pid", GeneratedValue::Int(rng.between(1, 40_000) as i64)));
     }
-    let bytes = resource_bytes(&attributes);
+    let bytes = encode_resource(&attributes);
     // One instance in ten has a clock that is off by up to 5 ms.
     #[allow(clippy::cast_possible_wrap, reason = "at most ten million")]
     let off = rng.below(10_000_001) as i64 - 5_000_000;
     let clock_skew = if rng.chance(100) { off } else { 0 };
     InstanceResource { service: index, attributes, bytes, clock_skew }
-}
-
-/// The encoded `Resource` with these attributes.
-fn resource_bytes(attributes: &[GeneratedAttribute<'_>]) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    for (key, value) in attributes {
-        encode::put_attribute(&mut bytes, 1, key, value);
-    }
-    bytes
 }
 
 /// A version 4 UUID.
@@ -388,10 +378,7 @@ pub(crate) fn uuid(rng: &mut WorkloadRng) -> String {
 /// The encoded `InstrumentationScope` at `position`.
 pub(crate) fn scope_bytes(position: usize) -> Vec<u8> {
     let (name, version) = ServiceTopology::scope(position);
-    let mut bytes = Vec::new();
-    wire::put_bytes_field(&mut bytes, 1, name.as_bytes());
-    wire::put_bytes_field(&mut bytes, 2, version.as_bytes());
-    bytes
+    encode_scope(name, version)
 }
 
 #[cfg(test)]

@@ -9,7 +9,8 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use clew_model::id::to_hex;
 use clew_model::otlp::view::{ScopeView, kind, resource_attributes, status};
 use clew_model::otlp::{AnyValueView, KeyValueView, SpanView, plain_json};
-use clew_model::trace::{SERVICE_NAME, SpanRecord, unshared_ids};
+use clew_model::semconv::SERVICE_NAME;
+use clew_model::trace::{SpanRecord, unshared_ids};
 use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
 

@@ -6,13 +6,14 @@ use std::fmt::{self, Formatter};
 use std::marker::PhantomData;
 
 use clew_model::otlp::json::quoted_excerpt;
+use clew_model::otlp::writer::OtlpRequest;
 use clew_model::utf8;
 use serde::de::value::MapAccessDeserializer;
 use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
 use crate::span::{PARTS_MAX, ZipkinAnnotation, ZipkinSpan};
-use crate::to_otlp::{OtlpRequest, RequestBuilder, ZipkinError};
+use crate::to_otlp::{RequestBuilder, ZipkinError};
 
 /// The longest message about malformed JSON, which may quote the input.
 const MESSAGE_CHARS_MAX: usize = 300;

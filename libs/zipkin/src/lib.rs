@@ -17,7 +17,7 @@ mod to_otlp;
 pub use from_otlp::write_trace_json;
 pub use json::json_to_otlp;
 pub use protobuf::protobuf_to_otlp;
-pub use to_otlp::{OtlpRequest, ZipkinError};
+pub use to_otlp::ZipkinError;
 
 #[cfg(test)]
 mod tests;

@@ -3,11 +3,12 @@
 use std::net::{Ipv4Addr, Ipv6Addr};
 
 use clew_model::id::to_hex;
+use clew_model::otlp::writer::OtlpRequest;
 use clew_model::utf8;
 use clew_model::wire::{ProtobufField, ProtobufReader, WireError};
 
 use crate::span::{KINDS, PARTS_MAX, ZipkinAnnotation, ZipkinEndpoint, ZipkinSpan};
-use crate::to_otlp::{OtlpRequest, RequestBuilder, ZipkinError};
+use crate::to_otlp::{RequestBuilder, ZipkinError};
 
 /// Translates an encoded `ListOfSpans`.
 ///

@@ -4,31 +4,21 @@ use std::collections::BTreeMap;
 
 use clew_model::TraceId;
 use clew_model::otlp::view::{kind, status};
-use clew_model::otlp::{RejectReason, Rejections};
-use clew_model::trace::SERVICE_NAME;
-use clew_model::translated::zipkin::SCHEMA_URL;
-use clew_model::wire::{
-    WireError, begin_message, end_message, put_bytes_field, put_fixed64_field, put_varint_field,
+use clew_model::otlp::writer::{
+    OtlpRequest, SpanList, SpanWriter, encode_resource, encode_scope, put_resource_spans,
 };
+use clew_model::otlp::{RejectReason, Rejections};
+use clew_model::semconv::SERVICE_NAME;
+use clew_model::translated::zipkin::SCHEMA_URL;
+use clew_model::wire::WireError;
 use serde_json::Value;
 
 use crate::annotation::parse_event;
 use crate::keys::{self, EndpointKeys};
 use crate::span::{KINDS, PARTS_MAX, ZipkinAnnotation, ZipkinEndpoint, ZipkinSpan};
 
-const SPAN_ATTRIBUTES: u32 = 9;
-
 /// An upper bound of the tags and lengths around a resource and a scope.
 const GROUP_OVERHEAD_BYTES: usize = 128;
-
-/// The result of a translation.
-#[derive(Debug)]
-pub struct OtlpRequest {
-    /// An encoded `ExportTraceServiceRequest`.
-    pub bytes: Vec<u8>,
-    /// The spans that are left out.
-    pub rejected: Rejections,
-}
 
 /// Why a list of spans cannot be translated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -54,8 +44,7 @@ struct SpanOrigin {
 }
 
 pub(crate) struct RequestBuilder {
-    /// The encoded `spans` fields of each `ScopeSpans`.
-    groups: BTreeMap<SpanOrigin, Vec<u8>>,
+    groups: BTreeMap<SpanOrigin, SpanList>,
     rejected: Rejections,
     bytes: usize,
     bytes_max: usize,
@@ -89,34 +78,22 @@ impl RequestBuilder {
             let SpanOrigin { service, scope_name, scope_version } = origin;
             self.bytes +=
                 GROUP_OVERHEAD_BYTES + service.len() + scope_name.len() + scope_version.len();
-            Vec::new()
+            SpanList::default()
         });
-        let before = out.len();
         // With room to spare, so that the buffer does not double right after a huge text.
         let text_bytes = span.text_bytes();
         out.reserve(text_bytes + text_bytes / 16);
-        put_message(out, 2, |out| put_span(out, &ids, span));
-        self.bytes += out.len() - before;
+        self.bytes +=
+            out.push(ids.trace.0, ids.span.to_be_bytes(), |out| put_span(out, ids.parent, span));
         if self.is_too_large() { Err(ZipkinError::TooLarge) } else { Ok(()) }
     }
 
     pub(crate) fn finish(self) -> OtlpRequest {
         let mut bytes = Vec::with_capacity(self.bytes);
         for (origin, spans) in self.groups {
-            put_message(&mut bytes, 1, |out| {
-                if !origin.service.is_empty() {
-                    let service = Value::String(origin.service);
-                    put_message(out, 1, |out| put_attribute(out, 1, SERVICE_NAME, &service));
-                }
-                put_message(out, 2, |out| {
-                    put_message(out, 1, |out| {
-                        put_text(out, 1, &origin.scope_name);
-                        put_text(out, 2, &origin.scope_version);
-                    });
-                    out.extend_from_slice(&spans);
-                    put_text(out, 3, SCHEMA_URL);
-                });
-            });
+            let service = (!origin.service.is_empty()).then_some((SERVICE_NAME, origin.service));
+            let scope = encode_scope(origin.scope_name, origin.scope_version);
+            put_resource_spans(&mut bytes, &encode_resource(service), [(scope, spans)], SCHEMA_URL);
         }
         OtlpRequest { bytes, rejected: self.rejected }
     }
@@ -167,30 +144,24 @@ fn take_origin(span: &mut ZipkinSpan) -> SpanOrigin {
     }
 }
 
-fn put_span(out: &mut Vec<u8>, ids: &SpanIds, mut span: ZipkinSpan) {
-    put_bytes_field(out, 1, &ids.trace.0);
-    put_bytes_field(out, 2, &ids.span.to_be_bytes());
-    if ids.parent != 0 {
-        put_bytes_field(out, 4, &ids.parent.to_be_bytes());
-    }
-    put_text(out, 5, span.name.as_deref().unwrap_or_default());
+fn put_span(out: &mut SpanWriter, parent: u64, mut span: ZipkinSpan) {
+    out.parent(parent.to_be_bytes()).name(span.name.as_deref().unwrap_or_default());
     let named = span.kind.as_deref().unwrap_or_default();
     let known = KINDS.iter().find(|(name, _)| name.eq_ignore_ascii_case(named));
-    put_varint_field(out, 6, known.map_or(kind::INTERNAL, |kind| kind.1).unsigned_abs().into());
+    out.kind(known.map_or(kind::INTERNAL, |kind| kind.1));
     // Without any time, no search would find the span.
     let times = span.annotations.iter().map(|annotation| annotation.timestamp);
     let start = match span.timestamp {
         0 => times.filter(|time| *time != 0).min().unwrap_or(0),
         start => start,
     };
-    put_fixed64_field(out, 7, to_nanos(start));
     // An end without a start would put the span into 1970.
     let end = if start == 0 { 0 } else { start.saturating_add(span.duration) };
-    put_fixed64_field(out, 8, to_nanos(end));
+    out.times(to_nanos(start), to_nanos(end));
     if span.timestamp == 0 && (start, span.duration) != (0, 0) {
         span.tags.remove(keys::DURATION);
         let micros = i64::try_from(span.duration).unwrap_or(i64::MAX);
-        put_attribute(out, SPAN_ATTRIBUTES, keys::DURATION, &micros.into());
+        out.attribute(keys::DURATION, Value::from(micros));
     }
     let (code, message) = take_status(&mut span.tags);
     let mut remote = span.remote_endpoint.unwrap_or_default();
@@ -201,20 +172,16 @@ fn put_span(out: &mut Vec<u8>, ids: &SpanIds, mut span: ZipkinSpan) {
     for (key, flag) in [(keys::SHARED, span.shared), (keys::DEBUG, span.debug)] {
         if flag == Some(true) {
             span.tags.remove(key);
-            put_attribute(out, SPAN_ATTRIBUTES, key, &Value::Bool(true));
+            out.attribute(key, Value::Bool(true));
         }
     }
-    for (key, value) in span.tags {
-        put_attribute(out, SPAN_ATTRIBUTES, &key, &Value::String(value));
-    }
-    for annotation in span.annotations {
-        put_message(out, 11, |out| put_event(out, annotation));
+    out.attributes(span.tags);
+    for ZipkinAnnotation { timestamp, value } in span.annotations {
+        let (name, attributes) = parse_event(&value).unwrap_or((value, serde_json::Map::new()));
+        out.event(to_nanos(timestamp), name, attributes);
     }
     if code != status::UNSET {
-        put_message(out, 15, |out| {
-            put_text(out, 2, &message);
-            put_varint_field(out, 3, code.unsigned_abs().into());
-        });
+        out.status(code, message);
     }
 }
 
@@ -232,7 +199,7 @@ fn take_status(tags: &mut BTreeMap<String, String>) -> (i32, String) {
 }
 
 fn put_endpoint(
-    out: &mut Vec<u8>,
+    out: &mut SpanWriter,
     tags: &BTreeMap<String, String>,
     keys: &EndpointKeys,
     ZipkinEndpoint { ipv4, ipv6, port, .. }: ZipkinEndpoint,
@@ -244,64 +211,19 @@ fn put_endpoint(
 }
 
 fn put_endpoint_field(
-    out: &mut Vec<u8>,
+    out: &mut SpanWriter,
     tags: &BTreeMap<String, String>,
     key: &str,
     value: Option<Value>,
 ) {
     if tags.contains_key(key) {
         let value = value.unwrap_or_else(|| "".into());
-        put_attribute(out, SPAN_ATTRIBUTES, &keys::displaced(key), &value);
+        out.attribute(keys::displaced(key), value);
     } else if let Some(value) = value.filter(|value| value != "") {
-        put_attribute(out, SPAN_ATTRIBUTES, key, &value);
-    }
-}
-
-fn put_event(out: &mut Vec<u8>, ZipkinAnnotation { timestamp, value }: ZipkinAnnotation) {
-    put_fixed64_field(out, 1, to_nanos(timestamp));
-    let (name, attributes) = parse_event(&value).unwrap_or((value, serde_json::Map::new()));
-    put_text(out, 2, &name);
-    for (key, value) in &attributes {
-        put_attribute(out, 3, key, value);
+        out.attribute(key, value);
     }
 }
 
 fn to_nanos(micros: u64) -> u64 {
     micros.saturating_mul(1_000)
-}
-
-/// Writes a `KeyValue`.
-fn put_attribute(out: &mut Vec<u8>, number: u32, key: &str, value: &Value) {
-    put_message(out, number, |out| {
-        put_text(out, 1, key);
-        put_value(out, 2, value);
-    });
-}
-
-fn put_value(out: &mut Vec<u8>, number: u32, value: &Value) {
-    put_message(out, number, |out| match (value, value.as_i64(), value.as_f64()) {
-        (Value::String(text), ..) => put_bytes_field(out, 1, text.as_bytes()),
-        (Value::Bool(flag), ..) => put_varint_field(out, 2, u64::from(*flag)),
-        (_, Some(integer), _) => put_varint_field(out, 3, integer.cast_unsigned()),
-        (_, _, Some(float)) => put_fixed64_field(out, 4, float.to_bits()),
-        (Value::Array(elements), ..) => put_message(out, 5, |out| {
-            elements.iter().for_each(|element| put_value(out, 1, element));
-        }),
-        (Value::Object(members), ..) => put_message(out, 6, |out| {
-            members.iter().for_each(|(key, member)| put_attribute(out, 1, key, member));
-        }),
-        _ => {}
-    });
-}
-
-fn put_text(out: &mut Vec<u8>, number: u32, text: &str) {
-    if !text.is_empty() {
-        put_bytes_field(out, number, text.as_bytes());
-    }
-}
-
-fn put_message(out: &mut Vec<u8>, number: u32, put_fields: impl FnOnce(&mut Vec<u8>)) {
-    let start = begin_message(out, number);
-    put_fields(out);
-    end_message(out, start);
 }

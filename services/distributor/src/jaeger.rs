@@ -8,9 +8,10 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::post;
 use bytes::Bytes;
-use clew_jaeger::{JaegerError, OtlpRequest, datagram_to_otlp, protobuf_to_otlp, thrift_to_otlp};
+use clew_jaeger::{JaegerError, datagram_to_otlp, protobuf_to_otlp, thrift_to_otlp};
 use clew_model::TenantId;
 use clew_model::otlp::Rejections;
+use clew_model::otlp::writer::OtlpRequest;
 use http::HeaderMap;
 use http::header::CONTENT_TYPE;
 

@@ -7,7 +7,8 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::post;
 use clew_model::otlp::Rejections;
-use clew_zipkin::{OtlpRequest, ZipkinError, json_to_otlp, protobuf_to_otlp};
+use clew_model::otlp::writer::OtlpRequest;
+use clew_zipkin::{ZipkinError, json_to_otlp, protobuf_to_otlp};
 
 use crate::Distributor;
 use crate::context::IngestContext;

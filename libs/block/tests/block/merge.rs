@@ -12,6 +12,7 @@ use proptest::prelude::*;
 
 use crate::naive::merged;
 use crate::round_trip::{OPTIONS, meta, open, slice};
+use crate::spans::message;
 use crate::spans::{Batch, batches, traces_data};
 
 /// Pages that hold several traces.
@@ -189,12 +190,6 @@ proptest! {
         let MergeOutcome { written, .. } = merge_with(&[written], |_| true, &options(wide_in));
         prop_assert!(written == write_with(&traces, &split, &options(wide_in)), "the blocks differ");
     }
-}
-
-fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
-    let mut out = Vec::new();
-    put(&mut out);
-    out
 }
 
 /// A span with every field that OTLP has, in its usual form.

@@ -7,7 +7,7 @@ use clew_block::{
     Block, BlockSearcher, IndexPart, OpenIndexPart, PartCache, RowColumns, SpanTable, StepGrid,
     TablePrefix, write_block,
 };
-use clew_model::wire::{put_bytes_field, put_fixed64_field};
+use clew_model::otlp::writer::{NO_ATTRIBUTES, SpanWriter, encode_request};
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
 use clew_traceql::value::Static;
 use proptest::prelude::*;
@@ -101,26 +101,14 @@ proptest! {
     }
 }
 
-fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
-    let mut out = Vec::new();
-    put(&mut out);
-    out
-}
-
 /// A trace of one span, with links to others.
 fn linking_trace(trace: u8, to: &[u8]) -> Bytes {
-    let span = message(|out| {
-        put_bytes_field(out, 1, &[trace; 16]);
-        put_bytes_field(out, 2, &[trace; 8]);
-        put_fixed64_field(out, 7, 5);
-        put_fixed64_field(out, 8, 9);
-        for linked in to {
-            put_bytes_field(out, 13, &message(|out| put_bytes_field(out, 1, &[*linked; 16])));
-        }
-    });
-    let spans = message(|out| put_bytes_field(out, 2, &span));
-    let resource = message(|out| put_bytes_field(out, 2, &spans));
-    Bytes::from(message(|out| put_bytes_field(out, 1, &resource)))
+    let mut span = SpanWriter::new([trace; 16], [trace; 8]);
+    span.times(5, 9);
+    for linked in to {
+        span.link([*linked; 16], [*linked; 8], NO_ATTRIBUTES);
+    }
+    encode_request(&[], [span.finish()]).into()
 }
 
 #[test]

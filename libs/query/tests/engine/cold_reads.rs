@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use clew_block::{BlockOptions, SpanTable, TablePrefix, write_block};
-use clew_model::wire::{put_bytes_field, put_fixed64_field};
+use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_proto::query::v1::{Inspected, MetricsRequest, SearchRequest};
 use clew_query::{
     BlockCache, BlockLocation, BlockReader, MetricsPlan, QueryEngine, QueryLimits, SearchPlan,
@@ -38,37 +38,21 @@ fn request_id(n: u64) -> String {
     digits(n, 14)
 }
 
-fn put_text(out: &mut Vec<u8>, field: u32, key: &str, text: &str) {
-    let (mut pair, mut value) = (Vec::new(), Vec::new());
-    put_bytes_field(&mut value, 1, text.as_bytes());
-    put_bytes_field(&mut pair, 1, key.as_bytes());
-    put_bytes_field(&mut pair, 2, &value);
-    put_bytes_field(out, field, &pair);
-}
-
 /// Span number `n` starts at `n + 1`.
 fn span(n: u64) -> Vec<u8> {
-    let mut span = Vec::new();
     let id = u128::from((n / TRACE_SPANS + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
-    put_bytes_field(&mut span, 1, &id.to_be_bytes());
-    put_bytes_field(&mut span, 2, &(n + 1).to_be_bytes());
-    put_bytes_field(&mut span, 5, if n.is_multiple_of(10_000) { b"seldom" } else { b"often" });
-    put_fixed64_field(&mut span, 7, n + 1);
-    put_fixed64_field(&mut span, 8, n + 1);
-    put_text(&mut span, 9, "request.id", &request_id(n));
+    let mut span = SpanWriter::new(id.to_be_bytes(), (n + 1).to_be_bytes());
+    span.name(if n.is_multiple_of(10_000) { "seldom" } else { "often" })
+        .times(n + 1, n + 1)
+        .attribute("request.id", request_id(n));
     if n.is_multiple_of(100) {
-        let mut event = Vec::new();
-        put_text(&mut event, 3, "stack", &format!("{} order {n}.", "at Frame ".repeat(40)));
-        put_bytes_field(&mut span, 11, &event);
+        span.event(n + 1, "", [("stack", format!("{} order {n}.", "at Frame ".repeat(40)))]);
     }
-    span
+    span.finish()
 }
 
 fn block(spans: Range<u64>) -> Vec<u8> {
-    let (mut scope, mut resource, mut request) = (Vec::new(), Vec::new(), Vec::new());
-    spans.for_each(|n| put_bytes_field(&mut scope, 2, &span(n)));
-    put_bytes_field(&mut resource, 2, &scope);
-    put_bytes_field(&mut request, 1, &resource);
+    let request = encode_request(&[], spans.map(span));
     let mut table = SpanTable::new(1);
     table.push(&request.into()).unwrap();
     let options = BlockOptions { page_bytes: 64 << 10, rollup: None, ..BlockOptions::default() };

@@ -2,7 +2,7 @@
 
 use clew_block::{BlockOptions, SpanTable, TablePrefix, write_block};
 use clew_model::TraceId;
-use clew_model::wire::{put_bytes_field, put_fixed64_field};
+use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
 use clew_query::{BlockCache, BlockReader, BlockSource, SpanSource};
 use clew_runtime::Deps;
 use clew_storage::Bucket;
@@ -16,15 +16,8 @@ const BLOCKS: u64 = 8;
 /// The resources of all pods take more than this.
 const RESOURCE_BYTES: u64 = PODS * 2_000;
 
-fn field(number: u32, bytes: &[u8]) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_bytes_field(&mut out, number, bytes);
-    out
-}
-
 fn resource(pod: u64) -> Vec<u8> {
-    let value = field(1, format!("{pod:x>2000}").as_bytes());
-    field(1, &[field(1, b"k8s.pod.name"), field(2, &value)].concat())
+    encode_resource([("k8s.pod.name", format!("{pod:x>2000}"))])
 }
 
 fn trace_id(pod: u64) -> TraceId {
@@ -35,11 +28,9 @@ fn trace_id(pod: u64) -> TraceId {
 async fn blocks(cache: &BlockCache) -> Vec<BlockSource> {
     let mut table = SpanTable::new(3);
     for pod in 1..=PODS {
-        let mut span = [field(1, &trace_id(pod).0), field(2, &[1; 8]), field(5, b"get")].concat();
-        put_fixed64_field(&mut span, 7, 1_000);
-        put_fixed64_field(&mut span, 8, 2_000);
-        let spans = [field(1, &resource(pod)), field(2, &field(2, &span))].concat();
-        table.push(&field(1, &spans).into()).unwrap();
+        let span =
+            SpanWriter::new(trace_id(pod).0, [1; 8]).name("get").times(1_000, 2_000).finish();
+        table.push(&encode_request(&resource(pod), [span]).into()).unwrap();
     }
     table.mark_split(0);
     let rows = TablePrefix { table: &table, rows_max: table.row_count() };

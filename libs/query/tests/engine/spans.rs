@@ -1,7 +1,8 @@
 //! Small random traces as plain values, and encoded as OTLP.
 
 use bytes::Bytes;
-use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
+use clew_model::otlp::AnyValueView;
+use clew_model::otlp::writer::{EncodeValue, SpanWriter, encode_request, encode_resource};
 use proptest::prelude::*;
 
 /// Attribute values.
@@ -149,78 +150,26 @@ pub fn traces() -> impl Strategy<Value = Vec<TraceModel>> {
     })
 }
 
-fn any_value(value: &AttributeValue) -> Vec<u8> {
-    let mut raw = Vec::new();
-    match value {
-        AttributeValue::Text(text) => put_bytes_field(&mut raw, 1, text.as_bytes()),
-        AttributeValue::Truth(truth) => put_varint_field(&mut raw, 2, u64::from(*truth)),
-        AttributeValue::Int(number) => put_varint_field(&mut raw, 3, number.cast_unsigned()),
-        AttributeValue::Texts(texts) => {
-            let mut array = Vec::new();
-            for text in texts {
-                put_bytes_field(&mut array, 1, &any_value(&AttributeValue::Text(text.clone())));
-            }
-            put_bytes_field(&mut raw, 5, &array);
-        }
-    }
-    raw
-}
-
-fn put_attribute(out: &mut Vec<u8>, field: u32, key: &str, value: &AttributeValue) {
-    let mut pair = Vec::new();
-    put_bytes_field(&mut pair, 1, key.as_bytes());
-    put_bytes_field(&mut pair, 2, &any_value(value));
-    put_bytes_field(out, field, &pair);
-}
-
 /// One span of a trace as a separate `TracesData`.
 pub fn encode(trace: &TraceModel, span: &SpanModel) -> Bytes {
-    let mut raw = Vec::new();
-    put_bytes_field(&mut raw, 1, &[trace.id; 16]);
-    put_bytes_field(&mut raw, 2, &[span.id; 8]);
+    let mut out = SpanWriter::new([trace.id; 16], [span.id; 8]);
     if span.weight > 0 {
-        let state = format!("other=x,ot=rv:0;th:{}", if span.weight == 2 { "8" } else { "c" });
-        put_bytes_field(&mut raw, 3, state.as_bytes());
+        out.trace_state(format!("other=x,ot=rv:0;th:{}", if span.weight == 2 { "8" } else { "c" }));
     }
-    if span.parent != 0 {
-        put_bytes_field(&mut raw, 4, &[span.parent; 8]);
-    }
-    put_bytes_field(&mut raw, 5, span.name.as_bytes());
-    put_varint_field(&mut raw, 6, u64::from(span.kind));
-    put_fixed64_field(&mut raw, 7, span.start);
-    put_fixed64_field(&mut raw, 8, span.start + span.duration);
-    for (key, value) in [("a", &span.a), ("b", &span.b)] {
-        if let Some(value) = value {
-            put_attribute(&mut raw, 9, key, value);
-        }
-    }
+    out.parent([span.parent; 8])
+        .name(span.name.as_bytes())
+        .kind(span.kind.into())
+        .times(span.start, span.start + span.duration)
+        .attributes(span.a.iter().map(|a| ("a", a)))
+        .attributes(span.b.iter().map(|b| ("b", b)));
     for event in &span.events {
-        let mut message = Vec::new();
-        put_bytes_field(&mut message, 2, event.name.as_bytes());
-        if let Some(e) = &event.e {
-            put_attribute(&mut message, 3, "e", &AttributeValue::Text(e.clone()));
-        }
-        put_bytes_field(&mut raw, 11, &message);
+        out.event(0, event.name.as_bytes(), event.e.iter().map(|e| ("e", e)));
     }
-    let mut status = Vec::new();
-    put_varint_field(&mut status, 3, u64::from(span.status));
-    put_bytes_field(&mut raw, 15, &status);
-
-    let mut resource = Vec::new();
-    if let Some(service) = &span.resource.service {
-        put_attribute(&mut resource, 1, "service.name", &AttributeValue::Text(service.clone()));
-    }
-    if let Some(a) = &span.resource.a {
-        put_attribute(&mut resource, 1, "a", a);
-    }
-    let mut scope_spans = Vec::new();
-    put_bytes_field(&mut scope_spans, 2, &raw);
-    let mut resource_spans = Vec::new();
-    put_bytes_field(&mut resource_spans, 1, &resource);
-    put_bytes_field(&mut resource_spans, 2, &scope_spans);
-    let mut traces_data = Vec::new();
-    put_bytes_field(&mut traces_data, 1, &resource_spans);
-    Bytes::from(traces_data)
+    out.status(span.status.into(), "");
+    let mut resource =
+        encode_resource(span.resource.service.iter().map(|name| ("service.name", name)));
+    resource.extend(encode_resource(span.resource.a.iter().map(|a| ("a", a))));
+    encode_request(&resource, [out.finish()]).into()
 }
 
 /// A span that no query may see.
@@ -239,5 +188,16 @@ pub fn later_span() -> SpanModel {
         resource: Resource { service: Some("later".to_owned()), a: None },
         events: Vec::new(),
         weight: 0,
+    }
+}
+
+impl EncodeValue for AttributeValue {
+    fn encode_value(&self, out: &mut Vec<u8>) {
+        match self {
+            AttributeValue::Text(text) => text.encode_value(out),
+            AttributeValue::Truth(truth) => AnyValueView::Bool(*truth).encode_value(out),
+            AttributeValue::Int(number) => AnyValueView::Int(*number).encode_value(out),
+            AttributeValue::Texts(texts) => texts.encode_value(out),
+        }
     }
 }

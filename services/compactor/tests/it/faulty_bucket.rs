@@ -13,7 +13,8 @@ use clew_block::{
 };
 use clew_catalog::*;
 use clew_compactor::{CompactorConfig, CompactorDeps};
-use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
+use clew_model::otlp::view::kind;
+use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_model::{TenantId, UnixNanos};
 use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1 as proto;
@@ -198,28 +199,15 @@ pub(crate) struct Fixture {
     pub(crate) feature_level: FeatureLevel,
 }
 
-pub(crate) fn message(put: impl FnOnce(&mut Vec<u8>)) -> Vec<u8> {
-    let mut out = Vec::new();
-    put(&mut out);
-    out
-}
-
 fn traces_data(spans: &[(u8, u64)], now: UnixNanos) -> Bytes {
-    let scope = message(|out| {
-        for (trace, id) in spans {
-            let span = message(|out| {
-                put_bytes_field(out, 1, &[*trace; 16]);
-                put_bytes_field(out, 2, &id.to_be_bytes());
-                put_bytes_field(out, 5, b"op");
-                put_varint_field(out, 6, 1);
-                put_fixed64_field(out, 7, now.0);
-                put_fixed64_field(out, 8, now.0 + 1);
-            });
-            put_bytes_field(out, 2, &span);
-        }
+    let spans = spans.iter().map(|(trace, id)| {
+        SpanWriter::new([*trace; 16], id.to_be_bytes())
+            .name("op")
+            .kind(kind::INTERNAL)
+            .times(now.0, now.0 + 1)
+            .finish()
     });
-    let resource = message(|out| put_bytes_field(out, 2, &scope));
-    Bytes::from(message(|out| put_bytes_field(out, 1, &resource)))
+    encode_request(&[], spans).into()
 }
 
 impl Fixture {

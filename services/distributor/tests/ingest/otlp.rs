@@ -4,6 +4,7 @@ use std::io::Write;
 
 use bytes::Bytes;
 use clew_model::TraceId;
+use clew_model::otlp::writer::{encode_request, encode_resource};
 use clew_model::wire::{ProtobufReader, put_bytes_field, put_len_header, put_varint_field};
 use serde_json::{Value, json};
 
@@ -36,28 +37,12 @@ pub(crate) fn request(spans: &[Vec<u8>]) -> Bytes {
 
 /// The same with an encoded resource.
 pub(crate) fn request_with_resource(resource: &[u8], spans: &[Vec<u8>]) -> Bytes {
-    let mut scope_spans = Vec::new();
-    for span in spans {
-        put_bytes_field(&mut scope_spans, 2, span);
-    }
-    let mut resource_spans = Vec::new();
-    put_bytes_field(&mut resource_spans, 1, resource);
-    put_bytes_field(&mut resource_spans, 2, &scope_spans);
-    let mut out = Vec::new();
-    put_bytes_field(&mut out, 1, &resource_spans);
-    out.into()
+    encode_request(resource, spans).into()
 }
 
 /// An encoded resource with one attribute.
 pub(crate) fn resource(key: &str, value: &str) -> Vec<u8> {
-    let mut any = Vec::new();
-    put_bytes_field(&mut any, 1, value.as_bytes());
-    let mut pair = Vec::new();
-    put_bytes_field(&mut pair, 1, key.as_bytes());
-    put_bytes_field(&mut pair, 2, &any);
-    let mut out = Vec::new();
-    put_bytes_field(&mut out, 1, &pair);
-    out
+    encode_resource([(key, value)])
 }
 
 /// A span with an attribute of `depth` arrays inside each other.

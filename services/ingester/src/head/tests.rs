@@ -1,7 +1,7 @@
 //! The head holds every entry once, whatever is sealed, flushed or read meanwhile.
 
 use clew_model::TraceId;
-use clew_model::wire::{put_bytes_field, put_fixed64_field};
+use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_proto::shard::v1::{Batch, LogEntry};
 use clew_raft::ReplicaId;
 use clew_runtime::MetricsRegistry;
@@ -13,25 +13,12 @@ use crate::metrics::IngesterMetrics;
 use crate::replay::flushed_trace_entries;
 
 fn span(trace: u8, span: u8) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_bytes_field(&mut out, 1, &[trace; 16]);
-    put_bytes_field(&mut out, 2, &[span; 8]);
-    put_bytes_field(&mut out, 5, b"name");
-    put_fixed64_field(&mut out, 7, 1_000);
-    put_fixed64_field(&mut out, 8, 2_000);
-    out
+    SpanWriter::new([trace; 16], [span; 8]).name("name").times(1_000, 2_000).finish()
 }
 
 /// An entry with one batch of spans (trace, span).
 fn entry(index: u64, tenant: &str, spans: &[(u8, u8)]) -> CommittedEntry {
-    let mut scope = Vec::new();
-    for (trace_id, span_id) in spans {
-        put_bytes_field(&mut scope, 2, &span(*trace_id, *span_id));
-    }
-    let mut resource = Vec::new();
-    put_bytes_field(&mut resource, 2, &scope);
-    let mut traces = Vec::new();
-    put_bytes_field(&mut traces, 1, &resource);
+    let traces = encode_request(&[], spans.iter().map(|(trace, id)| span(*trace, *id)));
     let batch = Batch {
         tenant: tenant.to_owned(),
         raw_bytes: traces.len() as u64,

@@ -5,19 +5,13 @@ mod entry;
 
 use bytes::Bytes;
 use clew_ingester::read_entry;
-use clew_model::wire::put_bytes_field;
+use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_proto::shard::v1::{Batch, LogEntry};
 use proptest::prelude::*;
 use prost::Message;
 
 fn good_entry() -> Vec<u8> {
-    let mut span = Vec::new();
-    put_bytes_field(&mut span, 1, &[7; 16]);
-    put_bytes_field(&mut span, 2, &[8; 8]);
-    let (mut scope, mut resource, mut traces) = (Vec::new(), Vec::new(), Vec::new());
-    put_bytes_field(&mut scope, 2, &span);
-    put_bytes_field(&mut resource, 2, &scope);
-    put_bytes_field(&mut traces, 1, &resource);
+    let traces = encode_request(&[], [SpanWriter::new([7; 16], [8; 8]).finish()]);
     let batch = Batch {
         tenant: "a".to_owned(),
         raw_bytes: traces.len() as u64,

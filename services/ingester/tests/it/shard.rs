@@ -14,7 +14,7 @@ use clew_catalog::{
     NodeId, ObjectMeta, RoleSet, ShardId, SharedTopology, plan_placements,
 };
 use clew_ingester::{Ingester, IngesterConfig, IngesterDeps};
-use clew_model::wire::{put_bytes_field, put_fixed64_field};
+use clew_model::otlp::writer::{SpanWriter, encode_request};
 use clew_model::{TenantId, Trace, UnixNanos};
 use clew_net::rpc::{Channel, ChannelPool};
 use clew_proto::metastore::v1::metastore_service_server::{
@@ -248,20 +248,13 @@ impl RunningIngester {
 }
 
 fn batch(tenant: &str, spans: &[(u8, u8)]) -> Batch {
-    let mut scope = Vec::new();
-    for (trace, span) in spans {
-        let mut out = Vec::new();
-        put_bytes_field(&mut out, 1, &[*trace; 16]);
-        put_bytes_field(&mut out, 2, &[*span; 8]);
-        put_bytes_field(&mut out, 5, format!("op-{span}").as_bytes());
-        put_fixed64_field(&mut out, 7, 1_000 + u64::from(*span));
-        put_fixed64_field(&mut out, 8, 2_000);
-        put_bytes_field(&mut scope, 2, &out);
-    }
-    let mut resource = Vec::new();
-    put_bytes_field(&mut resource, 2, &scope);
-    let mut traces = Vec::new();
-    put_bytes_field(&mut traces, 1, &resource);
+    let encode = |(trace, span): &(u8, u8)| {
+        SpanWriter::new([*trace; 16], [*span; 8])
+            .name(format!("op-{span}"))
+            .times(1_000 + u64::from(*span), 2_000)
+            .finish()
+    };
+    let traces = encode_request(&[], spans.iter().map(encode));
     Batch {
         tenant: tenant.to_owned(),
         raw_bytes: traces.len() as u64,

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use clew_model::TraceId;
-use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
+use clew_model::otlp::AnyValueView;
+use clew_model::otlp::writer::{EncodeValue, SpanWriter, encode_request, encode_resource};
 
 /// A second in nanoseconds.
 pub(crate) const SECOND: u64 = 1_000_000_000;
@@ -84,72 +85,38 @@ pub(crate) fn child(parent: &TestSpan, number: u64) -> TestSpan {
 
 /// The spans as an encoded TracesData, a resource for each.
 pub(crate) fn encode(spans: &[TestSpan]) -> Bytes {
-    let mut out = Vec::new();
-    for span in spans {
-        let mut resource = Vec::new();
-        put_bytes_field(&mut resource, 1, &attribute("service.name", &Value::Text(span.service)));
-        for (key, value) in &span.resource {
-            put_bytes_field(&mut resource, 1, &attribute(key, value));
-        }
-        let mut scope_spans = Vec::new();
-        put_bytes_field(&mut scope_spans, 2, &span_bytes(span));
-        let mut resource_spans = Vec::new();
-        put_bytes_field(&mut resource_spans, 1, &resource);
-        put_bytes_field(&mut resource_spans, 2, &scope_spans);
-        put_bytes_field(&mut out, 1, &resource_spans);
-    }
-    Bytes::from(out)
+    let request = |span: &TestSpan| {
+        let mut resource = encode_resource([("service.name", span.service)]);
+        resource.extend(encode_resource(&span.resource));
+        encode_request(&resource, [span_bytes(span)])
+    };
+    spans.iter().flat_map(request).collect()
 }
 
 fn span_bytes(span: &TestSpan) -> Vec<u8> {
-    let mut out = Vec::new();
-    put_bytes_field(&mut out, 1, &trace_id(span.trace).0);
-    put_bytes_field(&mut out, 2, &span.id.to_be_bytes());
-    if span.parent != 0 {
-        put_bytes_field(&mut out, 4, &span.parent.to_be_bytes());
-    }
-    put_bytes_field(&mut out, 5, span.name.as_bytes());
-    put_varint_field(&mut out, 6, span.kind);
-    put_fixed64_field(&mut out, 7, span.start);
-    put_fixed64_field(&mut out, 8, span.end);
-    for (key, value) in &span.attributes {
-        put_bytes_field(&mut out, 9, &attribute(key, value));
-    }
+    let mut out = SpanWriter::new(trace_id(span.trace).0, span.id.to_be_bytes());
+    out.parent(span.parent.to_be_bytes())
+        .name(span.name.as_bytes())
+        .kind(span.kind.try_into().unwrap())
+        .times(span.start, span.end)
+        .attributes(&span.attributes);
     for (at, attributes) in (1..).zip(&span.events) {
-        let mut event = Vec::new();
-        put_fixed64_field(&mut event, 1, span.start + at * 1_500_000);
-        for (key, value) in attributes {
-            put_bytes_field(&mut event, 3, &attribute(key, value));
-        }
-        put_bytes_field(&mut out, 11, &event);
+        out.event(span.start + at * 1_500_000, "", attributes);
     }
     if span.status != 0 {
-        let mut status = Vec::new();
-        put_varint_field(&mut status, 3, span.status);
-        put_bytes_field(&mut out, 15, &status);
+        out.status(span.status.try_into().unwrap(), "");
     }
-    out
+    out.finish()
 }
 
-fn attribute(key: &str, value: &Value) -> Vec<u8> {
-    let mut any = Vec::new();
-    match value {
-        Value::Text(text) => put_bytes_field(&mut any, 1, text.as_bytes()),
-        Value::Int(number) => put_varint_field(&mut any, 3, number.cast_unsigned()),
-        Value::Double(number) => put_fixed64_field(&mut any, 4, number.to_bits()),
-        Value::Bytes(bytes) => put_bytes_field(&mut any, 7, bytes),
-        Value::Array(texts) => {
-            let mut array = Vec::new();
-            for text in *texts {
-                let mut element = Vec::new();
-                put_bytes_field(&mut element, 1, text.as_bytes());
-                put_bytes_field(&mut array, 1, &element);
-            }
-            put_bytes_field(&mut any, 5, &array);
+impl EncodeValue for Value {
+    fn encode_value(&self, out: &mut Vec<u8>) {
+        match self {
+            Value::Text(text) => text.encode_value(out),
+            Value::Int(number) => AnyValueView::Int(*number).encode_value(out),
+            Value::Double(number) => AnyValueView::Double(*number).encode_value(out),
+            Value::Bytes(bytes) => AnyValueView::Bytes(bytes).encode_value(out),
+            Value::Array(texts) => texts.encode_value(out),
         }
     }
-    let mut pair = Vec::new();
-    put_bytes_field(&mut pair, 1, key.as_bytes());
-    put_bytes_field(&mut pair, 2, &any);
-    pair
 }

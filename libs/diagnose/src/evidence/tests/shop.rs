@@ -2,9 +2,11 @@
 
 use std::sync::Arc;
 
+use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::kind;
+use clew_model::otlp::view::status;
+use clew_model::otlp::writer::{SpanWriter, encode_resource};
 use clew_model::trace::{ResourceRecord, SpanRecord};
-use clew_model::wire::{put_bytes_field, put_fixed64_field, put_varint_field};
 use clew_model::{Trace, TraceId};
 
 /// A seeded xorshift generator.
@@ -51,19 +53,10 @@ pub(super) struct Request {
 pub(super) const REGIONS: [&str; 3] = ["eu", "us", "ap"];
 
 /// Encodes attributes. Values that look like numbers or booleans get that type.
-fn put_attributes(out: &mut Vec<u8>, field: u32, attributes: &[(&str, String)]) {
-    for (key, text) in attributes {
-        let (mut pair, mut value) = (Vec::new(), Vec::new());
-        match (text.parse::<bool>(), text.parse::<u64>()) {
-            (Ok(truth), _) => value.extend([0x10, truth.into()]),
-            (_, Ok(0)) => value.extend([0x18, 0]),
-            (_, Ok(number)) => put_varint_field(&mut value, 3, number),
-            _ => put_bytes_field(&mut value, 1, text.as_bytes()),
-        }
-        put_bytes_field(&mut pair, 1, key.as_bytes());
-        put_bytes_field(&mut pair, 2, &value);
-        put_bytes_field(out, field, &pair);
-    }
+fn with_type<'a>((key, text): &'a (&str, String)) -> (&'a str, AnyValueView<'a>) {
+    let typed =
+        text.parse().map(AnyValueView::Bool).or_else(|_| text.parse().map(AnyValueView::Int));
+    (key, typed.unwrap_or(AnyValueView::String(text)))
 }
 
 #[derive(Default)]
@@ -80,26 +73,23 @@ struct Span<'a> {
 
 impl Span<'_> {
     fn encode(&self, trace: TraceId, dice: &mut SeededRng) -> Vec<u8> {
-        let mut out = Vec::new();
-        put_bytes_field(&mut out, 1, &trace.0);
-        put_bytes_field(&mut out, 2, &self.id.to_be_bytes());
-        put_bytes_field(&mut out, 4, &(self.id - 1).min(3).to_be_bytes());
-        put_bytes_field(&mut out, 5, self.name.as_bytes());
-        put_varint_field(&mut out, 6, self.kind.cast_unsigned().into());
-        put_fixed64_field(&mut out, 7, self.period.0 * 1_000);
-        put_fixed64_field(&mut out, 8, self.period.1 * 1_000);
-        put_attributes(&mut out, 9, &self.attributes);
+        let mut out = SpanWriter::new(trace.0, self.id.to_be_bytes());
+        out.parent((self.id - 1).min(3).to_be_bytes())
+            .name(self.name.as_bytes())
+            .kind(self.kind)
+            .times(self.period.0 * 1_000, self.period.1 * 1_000)
+            .attributes(self.attributes.iter().map(with_type));
         if let Some(exception) = self.exception {
             let message = format!("order {} is broken", dice.below(100_000));
-            let mut event = Vec::new();
-            put_bytes_field(&mut event, 2, b"exception");
-            let pairs = [("exception.type", exception.to_owned()), ("exception.message", message)];
-            put_attributes(&mut event, 3, &pairs);
-            put_bytes_field(&mut out, 11, &event);
-            put_attributes(&mut out, 9, &[("http.status_code", "500".to_owned())]);
-            put_bytes_field(&mut out, 15, &[0x18, 2]);
+            out.event(
+                0,
+                "exception",
+                [("exception.type", exception), ("exception.message", &message)],
+            )
+            .attribute("http.status_code", AnyValueView::Int(500))
+            .status(status::ERROR, "");
         }
-        out
+        out.finish()
     }
 }
 
@@ -189,8 +179,7 @@ impl Request {
         ];
         spans.extend(steps);
         let resource = |attributes: &[(&str, String)]| {
-            let mut bytes = Vec::new();
-            put_attributes(&mut bytes, 1, attributes);
+            let bytes = encode_resource(attributes.iter().map(with_type));
             Arc::new(ResourceRecord { bytes: bytes.into(), ..ResourceRecord::default() })
         };
         let web = resource(&[("service.name", "web".into())]);

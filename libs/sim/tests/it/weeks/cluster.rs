@@ -10,7 +10,7 @@ use clew_block::{
 };
 use clew_catalog::*;
 use clew_metastore::ViewReply;
-use clew_model::wire::{put_bytes_field, put_fixed64_field};
+use clew_model::otlp::writer::{SpanWriter, encode_request, encode_resource};
 use clew_model::{TenantId, TraceId, UnixNanos};
 use clew_proto::metastore::v1::metastore_service_server::MetastoreService;
 use clew_proto::metastore::v1::{ApplyRequest, ApplyResponse, ViewRequest, ViewResponse};
@@ -57,35 +57,20 @@ impl BlockTraces {
     }
 }
 
-/// A `Resource` with a service name.
-fn resource_bytes(service: &str) -> Vec<u8> {
-    let (mut value, mut attribute, mut resource) = (Vec::new(), Vec::new(), Vec::new());
-    put_bytes_field(&mut value, 1, service.as_bytes());
-    put_bytes_field(&mut attribute, 1, b"service.name");
-    put_bytes_field(&mut attribute, 2, &value);
-    put_bytes_field(&mut resource, 1, &attribute);
-    resource
-}
-
 fn block_bytes(
     key: ObjectKey,
     traces: &BlockTraces,
     span: u64,
     at: u64,
 ) -> (Vec<u8>, Vec<TenantBlock>) {
-    let (mut scope, mut resource, mut data) = (Vec::new(), Vec::new(), Vec::new());
-    for id in traces.ids() {
-        let mut fields = Vec::new();
-        put_bytes_field(&mut fields, 1, &id.0);
-        put_bytes_field(&mut fields, 2, &span.to_be_bytes());
-        put_bytes_field(&mut fields, 5, format!("op-{id}").as_bytes());
-        put_fixed64_field(&mut fields, 7, at - SECOND);
-        put_fixed64_field(&mut fields, 8, at);
-        put_bytes_field(&mut scope, 2, &fields);
-    }
-    put_bytes_field(&mut resource, 1, &resource_bytes(&format!("service-{}", span % 10)));
-    put_bytes_field(&mut resource, 2, &scope);
-    put_bytes_field(&mut data, 1, &resource);
+    let encode = |id: &TraceId| {
+        SpanWriter::new(id.0, span.to_be_bytes())
+            .name(format!("op-{id}"))
+            .times(at - SECOND, at)
+            .finish()
+    };
+    let resource = encode_resource([("service.name", format!("service-{}", span % 10))]);
+    let data = encode_request(&resource, traces.ids().map(encode));
     let mut table = SpanTable::new(1);
     table.push(&Bytes::from(data)).unwrap();
     if let Some(id) = traces.continued {
