@@ -222,5 +222,19 @@ async fn load(
     wait_for_summed_blocks(&client, &deps.clock).await?;
     wait_for_compaction(&client, 0, &deps.clock).await?;
     wait_for_summed_blocks(&client, &deps.clock).await?;
+    wait_until_idle(&server, deps).await?;
     Ok(LoadedServer { server, client, counts })
+}
+
+/// Work in the background, such as merging the rollups of an hour, would count as that of queries.
+async fn wait_until_idle(server: &LocalServer, deps: &Deps) -> Result<(), LoadtestError> {
+    const PERIOD: Duration = Duration::from_secs(5);
+    for _ in 0..REQUEST_TIMEOUT.as_secs() / PERIOD.as_secs() {
+        let before = server.process().thread_times()?;
+        deps.clock.sleep(PERIOD).await;
+        if server.process().thread_times()?.since(&before) < PERIOD / 20 {
+            return Ok(());
+        }
+    }
+    Err(LoadtestError::Server("it stays busy without requests".to_owned()))
 }
