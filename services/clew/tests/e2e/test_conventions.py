@@ -99,7 +99,7 @@ def test_error_groups_read_older_names_and_their_queries_find_the_spans(server):
     assert Ledger(server).send(request(spans, "shop"))
     window = {"start": end - 300, "end": end}
     groups = get(server, "/api/errors", **window)["groups"]
-    assert {(group["exceptionType"], group["peer"], group["message"]) for group in groups} == {
+    assert {(group["exception_type"], group["peer"], group["message"]) for group in groups} == {
         ("Declined", "payments", "no funds"), ("UNAVAILABLE", "bank", "")}
     for group in groups:
         assert len(get(server, "/api/search", q=group["query"], **window)["traces"]) == 1
