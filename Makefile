@@ -152,6 +152,7 @@ generate: test-system build ## Write the generated files: API types and schemas;
 	@.ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt
 	$(DEPLOY_VENV)/bin/python packaging/metadata.py
 	CLEW_GENERATE=1 .ci/cargo test --locked --quiet -p clew-api generate::
+	CLEW_UPDATE_GOLDEN=1 .ci/cargo test $(DEV_BUILD) --quiet --bin clew the_golden_file_has_every_route
 	$(DEPLOY_VENV)/bin/python docs/reference.py $(CLEW)
 	$(DEPLOY_VENV)/bin/python helm/generate.py
 	$(DEPLOY_VENV)/bin/python helm/monitoring/rules.py

@@ -80,11 +80,7 @@ async fn the_golden_file_has_every_route() {
     if std::env::var_os("CLEW_UPDATE_GOLDEN").is_some() {
         std::fs::write(&file, &served).unwrap();
     }
-    assert_eq!(
-        served,
-        std::fs::read_to_string(file).unwrap(),
-        "set CLEW_UPDATE_GOLDEN=1 to accept this"
-    );
+    assert_eq!(served, std::fs::read_to_string(file).unwrap(), "run `make generate`");
 }
 
 #[test]
