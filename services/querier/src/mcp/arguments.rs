@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use clew_api::params::{DEFAULT_LOOKBACK, TimeExpr, TimeRangeParams};
+use clew_api::params::{DEFAULT_LOOKBACK, TimeExpr, TimeRange, TimeRangeParams, format_time};
 use clew_model::time::{format_rfc3339, parse_duration};
 use clew_model::{SpanId, TraceId, UnixNanos};
 use serde_json::{Map, Value, json};
@@ -29,26 +29,35 @@ const SECOND: u64 = 1_000_000_000;
 /// Smaller numbers are durations without a unit, and larger ones typos.
 const PLAUSIBLE_SECONDS: std::ops::Range<u64> = 100_000_000..1 << 32;
 
-/// A time range in Unix seconds.
+/// A time range, widened to Unix seconds for reports and links.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct TimeWindow {
     pub(super) start: u64,
     pub(super) end: u64,
+    /// What queries get, because the rounded range could exceed a limit that this one does not.
+    pub(super) exact: TimeRange,
 }
 
 impl TimeWindow {
     /// The whole minutes that the window overlaps.
     pub(super) const fn whole_minutes(self) -> TimeWindow {
-        TimeWindow { start: self.start / 60 * 60, end: self.end.div_ceil(60) * 60 }
+        let (start, end) = (self.start / 60 * 60, self.end.div_ceil(60) * 60);
+        let exact =
+            TimeRange { start: UnixNanos::from_seconds(start), end: UnixNanos::from_seconds(end) };
+        TimeWindow { start, end, exact }
     }
 
     pub(super) fn range(self) -> TimeRangeParams {
-        let at = |seconds| Some(TimeExpr::At(UnixNanos::from_seconds(seconds)));
-        TimeRangeParams { start: at(self.start), end: at(self.end), since: None }
+        let TimeRange { start, end } = self.exact;
+        TimeRangeParams {
+            start: Some(TimeExpr::At(start)),
+            end: Some(TimeExpr::At(end)),
+            since: None,
+        }
     }
 
     pub(super) fn parameters(self) -> Vec<(&'static str, String)> {
-        vec![("start", self.start.to_string()), ("end", self.end.to_string())]
+        vec![("start", format_time(self.exact.start)), ("end", format_time(self.exact.end))]
     }
 
     pub(super) fn to_json(self) -> Value {
@@ -135,25 +144,20 @@ impl ToolArguments {
         nanos.map(Some).ok_or_else(|| invalid(name, text, "use a unit, as in 500ms, 2s or 5m"))
     }
 
-    /// Now, rounded up, so that a window of whole seconds is no longer than the range requested.
-    fn next_second(&self) -> UnixNanos {
-        UnixNanos::from_seconds(self.now.0.div_ceil(SECOND))
-    }
-
     /// From `start` to `end`. By default, the last hour.
     pub(super) fn window(&self) -> Result<TimeWindow, ApiError> {
         let range =
             TimeRangeParams { start: self.time("start")?, end: self.time("end")?, since: None };
-        let range = range.resolve(self.next_second(), DEFAULT_LOOKBACK);
+        let range = range.resolve(self.now, DEFAULT_LOOKBACK);
         let (start, end) = (range.start.as_seconds(), range.end.0.div_ceil(SECOND));
-        if start >= end {
+        if range.start >= range.end {
             let [start, end, now] = [start, end, self.now.as_seconds()].map(format_seconds);
             return Err(ApiError::bad_request(format!(
                 "start ({start}) must be before end ({end}). A duration such as 15m counts back \
                  from now, which is {now}"
             )));
         }
-        Ok(TimeWindow { start, end })
+        Ok(TimeWindow { start, end, exact: range })
     }
 
     pub(super) fn time(&self, name: &str) -> Result<Option<TimeExpr>, ApiError> {

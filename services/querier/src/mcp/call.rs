@@ -82,7 +82,7 @@ impl ToolCall {
         parameters: &[(&str, String)],
     ) -> String {
         let mut all = parameters.to_vec();
-        if let Some(TimeWindow { start, end }) = window {
+        if let Some(TimeWindow { start, end, .. }) = window {
             all.extend([("from", start.to_string()), ("to", end.to_string())]);
         }
         if self.api.config.multitenancy_enabled {

@@ -21,7 +21,7 @@ pub(super) async fn query_metrics(call: &ToolCall) -> Result<ToolReport, ApiErro
     let (window, scope) = (call.arguments.window()?, call.forward(&["query"]));
     let mut parameters = [scope.clone(), window.parameters()].concat();
     let step = call.arguments.duration_nanos("step")?.map(|nanos| nanos.div_ceil(1_000_000_000));
-    let step_min = (window.end - window.start).div_ceil(STEPS_MAX);
+    let step_min = window.exact.length().as_secs().div_ceil(STEPS_MAX).max(1);
     let route = match step {
         None => "metrics_instant",
         Some(seconds) if seconds < step_min => {
