@@ -8,6 +8,7 @@ use clew_block::{
     Block, BlockOptions, BlockSearcher, IndexPart, LookupResult, SectionKind, SpanTable,
     TablePrefix, write_block,
 };
+use clew_model::semconv::CountingRules;
 use clew_traceql::RegexPattern;
 use clew_traceql::plan::{AttributeScope, FieldCondition, ScopedField, ValuePredicate};
 use proptest::prelude::*;
@@ -235,7 +236,8 @@ fn damage_to_the_text_index_is_noticed() {
 /// A new version of tantivy may write other bytes. Then keep this block, and add another.
 #[test]
 fn the_stored_text_index_is_read_and_written_alike() {
-    let written = flush(&table(0..9), &options(true));
+    let rollup = options(true).rollup.map(|rollup| rollup.with_rules(CountingRules::V1));
+    let written = flush(&table(0..9), &BlockOptions { rollup, ..options(true) });
     if written != GOLDEN {
         let path = concat!(env!("CARGO_TARGET_TMPDIR"), "/v2-text-index.block");
         std::fs::write(path, &written).unwrap();

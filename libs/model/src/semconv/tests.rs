@@ -1,3 +1,5 @@
+//! Every name in the tables is read, and earlier ones have priority.
+
 use CountingRules::{V0, V1, V2};
 use PeerKind::{Database, Host, Queue};
 

@@ -175,7 +175,7 @@ fn old_blocks_are_not_opened_when_new_ones_have_enough() {
             (source.selects.load(Ordering::Relaxed), source.fetched.load(Ordering::Relaxed))
         };
         assert_eq!((counts(&sources[0]), sources[0].reads()), ((0, 0), 0));
-        assert_eq!(counts(&sources[1]), (1, 16));
+        assert_eq!(counts(&sources[1]), (1, 3));
         // The tail, the trace table, all parts of the index together, and pages with their columns.
         assert_eq!(outcome.response.inspected.unwrap().reads, 4);
 
