@@ -1,167 +1,210 @@
-"""The names, filters and health of services and their peers."""
+"""The service graph shows the real system, and the settings of `span_metrics` shape its series."""
 
+import json
 import random
 import time
+from collections.abc import Callable, Iterator
+from typing import Any
 
 import pytest
+from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
+from harness import Clew, http
 from ledger import Ledger, request, span
+from test_compaction import FAST, blocks, command, wait_for
 
-MILLISECOND = 1_000_000
-INTERNAL, SERVER, CLIENT, PRODUCER, CONSUMER = 1, 2, 3, 4, 5
-HOSTILE = '" || true || .a = "\\ (.*\n'
-NAMES = ["shop", "stock", "7", "", 7, "amq.gen-1", HOSTILE, "ü(" * 120]
-COMMON = ["service.peer.name", "peer.service", "server.address", "net.peer.name"]
-DATABASE = ["db.namespace", "db.name", "db.system.name", "db.system"]
-QUEUE = [
-    "messaging.destination.template", "messaging.destination.name", "messaging.source.name",
-    "messaging.destination", "message_bus.destination", "messaging.system",
-]
+SERVER, CLIENT, PRODUCER, CONSUMER = 2, 3, 4, 5
+SECOND = 10**9
+GRAPH = "traces_service_graph_request"
+CALLS = "traces_spanmetrics_calls_total"
+
+Start = Callable[..., Clew]
 
 
-class Hour:
-    """Spans in the last 60 whole minutes, and queries about them."""
+class Sender:
+    """Sends spans that started some minutes ago, so that their minute is complete."""
 
-    def __init__(self, server):
-        self.server, self.ledger = server, Ledger(server)
-        self.end = int(time.time()) // 60 * 60
-        self.spans = {}
+    def __init__(self, server: Clew) -> None:
+        self.ledger, self.random = Ledger(server), random.Random(1)
+        self.start = (int(time.time()) // 60 * 60 - 290) * SECOND
 
-    def add(self, service, parent=None, *, minute=30, after_ms=0, ms=10, resource=(), **fields):
-        ids = self.ledger.random
-        start = parent.start_time_unix_nano if parent else (self.end - 3_599 + minute * 60) * 1_000 * MILLISECOND
-        added = span(parent.trace_id if parent else ids.randbytes(16), ids.randbytes(8),
-                     parent.span_id if parent else b"", start=start + after_ms * MILLISECOND,
-                     duration=ms * MILLISECOND, **fields)
-        self.spans.setdefault((service, resource), []).append(added)
-        return added
+    def span(self, kind: int, parent: Span | None = None, after: int = 0, **fields: Any) -> Span:
+        trace_id, parent_id = (parent.trace_id, parent.span_id) if parent else (self.random.randbytes(16), b"")
+        return span(trace_id, self.random.randbytes(8), parent_id, kind=kind, start=self.start + after, **fields)
 
-    def send(self):
-        for (service, resource), spans in self.spans.items():
-            assert self.ledger.send(request(spans, service, **dict(resource)))
-
-    def get(self, path, **parameters):
-        answer = self.server.get(path, start=self.end - 3_600, end=self.end, **parameters)
-        assert answer.status == 200, answer
-        assert "status" not in answer.json(), answer.json()["message"]
-        return answer.json()
-
-    def assert_filters_find_what_was_counted(self, entries):
-        assert entries
-        for entry in entries:
-            query = f"{{ {entry['filter']} }} | sum_over_time(duration)"
-            seconds = sum(series["value"] for series in self.get("/api/metrics/query", q=query)["series"])
-            assert seconds * 1_000 == pytest.approx(entry["requests"] * entry["mean_ms"], abs=0.01), entry
+    def send(self, service: str, spans: list[Span], **resource: Any) -> None:
+        assert self.ledger.send(request(spans, service, **resource))
 
 
-def by_id(nodes, field):
-    return {f"{node['kind']} {node['name']}": node[field] for node in nodes}
+def increase(server: Clew, metric: str, *labels: str) -> dict[tuple[str, ...], float]:
+    query = f"sum by ({', '.join(labels)}) (increase({metric}[1h]))"
+    response = server.get("/prometheus/api/v1/query", query=query).json()
+    assert response["status"] == "success" and "warnings" not in response, response
+    return {tuple(series["metric"].get(label, "") for label in labels): round(float(series["value"][1]), 3)
+            for series in response["data"]["result"]}
 
 
-@pytest.mark.parametrize("prefers_address", [False, True])
-def test_a_filter_finds_the_spans_that_rollups_counted(server, clew, prefers_address):
-    """Every span has another duration, so their sum tells which were found."""
-    hour = Hour(clew("span_metrics.prefer_peer_address=true") if prefers_address else server)
-    dice = random.Random(1)
-    for ms in range(1, 1_500):
-        keys = COMMON + dice.choice([[], DATABASE, DATABASE, QUEUE, QUEUE, DATABASE + QUEUE])
-        # Rollups cannot tell a queue or a host from a service of the same name.
-        attributes = {key: dice.choice(NAMES if key in DATABASE else NAMES[1:]) for key in keys if dice.random() < 0.3}
-        attributes["messaging.temp_destination"] = dice.choice([True, "true", *[False] * 8])
-        service = dice.choice(["shop", f"service {HOSTILE}"])
-        hour.add(service, ms=ms, kind=dice.choice([CLIENT, CLIENT, PRODUCER, CONSUMER, INTERNAL]), **attributes)
-    hour.send()
-    if prefers_address:
-        hour.server.flush()
-    graph = hour.get("/api/service-graph")
-    assert {"database shop", "database 7", "queue (temporary)", f"host {HOSTILE}"} <= set(by_id(graph["nodes"], "unit"))
-    hour.assert_filters_find_what_was_counted(graph["nodes"] + graph["edges"])
+def edges(server: Clew) -> dict[tuple[str, ...], float]:
+    return increase(server, f"{GRAPH}_total", "client", "server", "connection_type")
 
 
-def test_messages_go_through_their_queue(server):
-    hour = Hour(server)
-    # One queue has the name of a service.
-    queues = dict(zip(QUEUE, ["shop", "b", "c", "d", "e", "_INBOX.1"], strict=True))
-    for at, (key, name) in enumerate(queues.items()):
-        sent = hour.add("shop", hour.add("shop"), kind=PRODUCER, ms=1 + at, **{key: name})
-        for consumer in ("mail", "audit"):
-            hour.add(consumer, sent, kind=CONSUMER, ms=20 + at, status=2, **{key: name})
-    hour.add("mail", hour.add("web", kind=CLIENT, peer__service="mail"), ms=3)
-    hour.add("web", kind=CLIENT, ms=900, status=2, peer__service="mail")
-    hour.send()
-
-    def edges(graph):
-        return {(edge["from"]["name"], edge["to"]["kind"], edge["to"]["name"]): (edge["requests"], edge["failures"])
-                for edge in graph["edges"]}
-
-    graph = hour.get("/api/service-graph")
-    names = ["shop", "b", "c", "d", "e", "(temporary)"]
-    assert edges(graph) == {
-        ("web", "service", "mail"): (2, 1),
-        **{("shop", "queue", name): (1, 0) for name in names},
-        **{(name, "service", consumer): (1, 1) for name in names for consumer in ("mail", "audit")},
-    }
-    hour.assert_filters_find_what_was_counted(graph["nodes"] + graph["edges"])
-    for node in graph["nodes"]:
-        identity = {"kind": node["kind"], "name": node["name"]}
-        alone = hour.get("/api/service-graph", **identity)
-        assert alone["nodes"] == [node]
-        assert alone["edges"] == [edge for edge in graph["edges"] if identity in (edge["from"], edge["to"])]
+def fresh_and_flushed(server: Clew) -> Iterator[str]:
+    yield "fresh"
+    server.flush()
+    yield "flushed"
 
 
-def test_the_list_and_the_graph_agree_on_health(server):
-    hour = Hour(server)
-    for at in range(240):
-        minute = at // 4
-        is_late = minute >= 45
-        hour.add("failing", minute=minute, status=2 * (at % 4 == 0))
-        hour.add("stray", minute=minute, status=2 * (at < 4))
-        hour.add("slower", minute=minute, ms=200 if is_late else 20)
-        hour.add("outlier", minute=minute, ms=50_000 if at == 230 else 20)
-        hour.add("job", minute=minute, kind=CLIENT, ms=50 if is_late else 2, db__system="redis")
-        sent = hour.add("job", minute=minute, kind=PRODUCER, ms=100, messaging__destination__name="mail")
-        received = hour.add("worker", minute=minute, after_ms=9_000 if is_late else 200, kind=CONSUMER,
-                            messaging__destination__name="mail")
-        received.links.add(trace_id=sent.trace_id, span_id=sent.span_id)
-    hour.send()
-    services = hour.get("/api/service-health")["services"]
-    assert [(each["name"], each["health"]) for each in services] == [
-        ("failing", "failing"), ("slower", "slower"),
-        *((name, "healthy") for name in ("job", "outlier", "stray", "worker")),
+def test_databases_and_queues_get_names_that_tell_them_apart(server: Clew) -> None:
+    sender = Sender(server)
+    root = sender.span(SERVER)
+    redis = {"db.system": "redis", "db.namespace": "0"}
+    postgres = {"db.system": "postgresql", "server.address": "pg-1"}
+    calls: list[dict[str, Any]] = [
+        {**redis, "server.address": "cache-a"},
+        {**redis, "net.peer.name": "cache-b"},
+        {**postgres, "db.namespace": "orders"},
+        {**postgres, "db.namespace": "orders", "peer.service": "orders-db"},
+        {**postgres, "db.namespace": "stock"},
+        {"service.peer.name": "bank", "peer.service": "old", "server.address": "bank.example"},
     ]
-    assert services[1]["slowdown"] == pytest.approx({"before_ms": 20, "after_ms": 200}, rel=0.01)
-    assert [services[1]["p50_ms"], services[1]["p99_ms"]] == pytest.approx([20, 200], rel=0.01)
-    unhealthy = [node for node in hour.get("/api/service-graph")["nodes"] if node["health"] != "healthy"]
-    assert by_id(unhealthy, "health") == {
-        "service failing": "failing", "service slower": "slower", "service worker": "lagging",
-        "database redis": "slower",
-    }
-
-
-def test_environments_operations_and_weights(server):
-    hour = Hour(server)
-    old, new = ("deployment.environment", "test"), ("deployment.environment.name", "live")
-    hour.add("shop", resource=(old,), ms=1)
-    hour.add("shop", resource=(old, new), name="pay", ms=500, status=2)
-    hour.add("shop", resource=(new,), name="list", ms=30).trace_state = "ot=th:f"
-    hour.add("shop", resource=(new,), name="render", kind=INTERNAL)
-    hour.add("other", resource=(new,))
-    hour.send()
-    live = hour.get("/api/service-health", service="shop", environment="live")
-    assert live["environments"] == ["live", "test"]
-    assert [(each["name"], each["requests"], each["failures"]) for each in live["services"] + live["operations"]] == [
-        ("shop", 17, 1), ("list", 16, 0), ("pay", 1, 1),
+    messages: list[dict[str, Any]] = [
+        {"messaging.destination.name": "user.7", "messaging.destination.template": "user.{id}"},
+        {"messaging.destination.name": "user.8", "messaging.destination.template": "user.{id}"},
+        {"messaging.destination.name": "reply-7", "messaging.destination.temporary": True},
+        {"messaging.destination.name": "amq.gen-Xa2"},
     ]
-    test = hour.get("/api/service-health", environment="test")
-    hour.assert_filters_find_what_was_counted(live["services"] + test["services"])
+    search = sender.span(CLIENT, root, db__system="elasticsearch")
+    transport = sender.span(CLIENT, search, server__address="es-1")
+    sender.send("orders", [
+        root, search, transport,
+        *(sender.span(CLIENT, root, **attributes) for attributes in calls),
+        *(sender.span(PRODUCER, root, **attributes) for attributes in messages),
+    ])
+    databases = ("cache-a", "cache-b", "pg-1", "orders-db", "stock", "elasticsearch")
+    expected = {
+        ("user", "orders", "virtual_node"): 1,
+        ("orders", "bank", "virtual_node"): 1,
+        ("orders", "user.{id}", "messaging_system"): 2,
+        ("orders", "(temporary)", "messaging_system"): 2,
+        **{("orders", name, "database"): 1 for name in databases},
+    }
+    for state in fresh_and_flushed(server):
+        assert edges(server) == expected, state
 
 
-@pytest.mark.parametrize(("path", "parameters", "message"), [
-    ("/api/service-graph", {"kind": "table"}, "use service, database, queue or host"),
-    ("/api/service-graph", {"start": "soon"}, "invalid start"),
-    ("/api/service-health", {"environment": "x" * 300}, "more than 256 bytes"),
+def test_consumers_are_connected_to_their_producer_or_their_queue(server: Clew) -> None:
+    sender = Sender(server)
+    mails, invoices = ({"messaging.destination.name": name} for name in ("mails", "invoices"))
+    parent = sender.span(PRODUCER, duration=SECOND, **mails)
+    linked = sender.span(PRODUCER, **invoices)
+    consumer = sender.span(CONSUMER, after=SECOND, **invoices)
+    consumer.links.add(trace_id=linked.trace_id, span_id=linked.span_id)
+    sender.send("shop", [parent, linked])
+    sender.send("mailer", [sender.span(CONSUMER, parent, after=4 * SECOND, **mails)])
+    sender.send("billing", [consumer])
+    pairs = [("shop", "mailer"), ("shop", "invoices"), ("invoices", "billing")]
+    waited = f'{GRAPH}_messaging_system_seconds_sum{{server="mailer"}}'
+    for state in fresh_and_flushed(server):
+        assert edges(server) == {(*pair, "messaging_system"): 1 for pair in pairs}, state
+        assert increase(server, waited, "client") == {("shop",): 3}, state
+
+
+def test_the_wait_across_a_link_is_estimated_from_a_sample(server: Clew) -> None:
+    sender, queue = Sender(server), {"messaging.destination.name": "invoices"}
+    producers = [sender.span(PRODUCER, duration=SECOND, **queue) for _ in range(400)]
+    consumers = [sender.span(CONSUMER, after=8 * SECOND, **queue) for _ in producers]
+    for producer, consumer in zip(producers, consumers, strict=True):
+        consumer.links.add(trace_id=producer.trace_id, span_id=producer.span_id)
+    sender.send("shop", producers)
+    sender.send("billing", consumers)
+    for state in fresh_and_flushed(server):
+        for suffix, selector, expected in [("count", "", 400), ("sum", '{server="billing"}', 400 * 7)]:
+            query = f"increase({GRAPH}_messaging_system_seconds_{suffix}{selector}[1h])"
+            response = server.get("/prometheus/api/v1/query", query=query).json()
+            [series] = response["data"]["result"]
+            assert (series["metric"]["client"], series["metric"]["server"]) == ("invoices", "billing"), state
+            assert float(series["value"][1]) == pytest.approx(expected), state
+            assert "is an estimate" in response["warnings"][0], state
+
+
+def test_a_service_with_too_many_names_loses_only_its_own(server: Clew) -> None:
+    sender = Sender(server)
+    words = ["".join(sender.random.choices("ghijklmnopqrstuvwxyz", k=8)) for _ in range(1_500)]
+    sender.send("noisy", [sender.span(SERVER, name=name) for name in [*words, *["GET /"] * 9]])
+    sender.send("shop", [sender.span(SERVER, name=f"GET /item/{number}") for number in range(1_200)])
+    sender.send("quiet", [sender.span(SERVER, name="GET /item/1")])
+    for state in fresh_and_flushed(server):
+        assert increase(server, CALLS, "service") == {("noisy",): 1_509, ("shop",): 1_200, ("quiet",): 1}, state
+        assert increase(server, f'{CALLS}{{service="quiet"}}', "span_name") == {("GET /item/1",): 1}, state
+        response = server.get("/prometheus/api/v1/query", query=f"sum by (span_name) (increase({CALLS}[1h]))").json()
+        names = {series["metric"]["span_name"]: round(float(series["value"][1]))
+                 for series in response["data"]["result"]}
+        assert (names["GET /"], names["GET /item/*"], sum(names.values())) == (9, 1_200, 2_710), state
+        replaced, dropped = response["warnings"]
+        assert 'in "shop":' in replaced and 'in "noisy":' in dropped, state
+
+
+@pytest.mark.parametrize(("setting", "expected"), [
+    ("span_metrics.prefer_peer_address=true", {("user", "shop", "virtual_node"): 1, ("shop", "pg-1", "database"): 1}),
+    # Nodes of the previous release must be able to read what is written.
+    ("metastore.feature_level_max=4", {("shop", "stock", "database"): 1}),
 ])
-def test_invalid_parameters_are_refused(server, path, parameters, message):
-    answer = server.get(path, **parameters)
-    assert answer.status == 400
-    assert message in answer.text
+def test_flushed_edges_follow_the_settings_and_the_feature_level(clew: Start, setting: str, expected: Any) -> None:
+    server = clew(setting)
+    sender = Sender(server)
+    root = sender.span(SERVER)
+    sender.send("shop", [root, sender.span(CLIENT, root, db__name="stock", server__address="pg-1")])
+    server.flush()
+    assert edges(server) == expected
+
+
+def test_dimensions_and_buckets_outlive_the_spans(clew: Start) -> None:
+    server = clew(*FAST, "compactor.window=1s", "span_metrics.dimensions=http.route,cloud.region",
+                  "span_metrics.histogram_buckets=0.5,1m", "span_metrics.service_graph_histogram_buckets=30s")
+    sender = Sender(server)
+    slow = sender.span(SERVER, duration=40 * SECOND, http__route="/cart")
+    sender.send("shop", [slow, sender.span(SERVER, http__route="/cart"), sender.span(SERVER)], cloud__region="eu")
+    sender.send("shop", [sender.span(SERVER, http__route="/pay")], cloud__region="us")
+    expected = {("/cart", "eu"): 2, ("", "eu"): 1, ("/pay", "us"): 1}
+    for state in fresh_and_flushed(server):
+        assert increase(server, CALLS, "http_route", "cloud_region") == expected, state
+        assert increase(server, f"{GRAPH}_total", "http_route", "cloud_region") == expected, state
+        assert increase(server, "traces_spanmetrics_latency_bucket", "le") == {("0.5",): 3, ("60",): 4, ("+Inf",): 4}
+        assert increase(server, f"{GRAPH}_server_seconds_bucket", "le") == {("30",): 3, ("+Inf",): 4}
+    assert command(server, "tenant", "set", "single-tenant", "--retention", "1s").returncode == 0
+    wait_for(lambda: {block["spans"] for block in blocks(server)} == {0}, "only rollups are left")
+    query = f"sum by (http_route, cloud_region) (increase({CALLS}[3h]))"
+    result = server.get("/prometheus/api/v1/query", query=query).json()["data"]["result"]
+    assert {(series["metric"].get("http_route", ""), series["metric"]["cloud_region"]): round(float(series["value"][1]))
+            for series in result} == expected
+
+
+@pytest.mark.parametrize(("rule", "block_spans"), [("none", 1_000_000), ("50%", 1_000_000), ("50%", 40), ("50%", 1)])
+def test_traceql_metrics_from_rollups_count_the_traces_that_sampling_dropped(
+        clew: Start, rule: str, block_spans: int) -> None:
+    # With one span per block, the last block of the merge has none.
+    count = 201 if block_spans > 1 else 15
+    server = clew(*FAST, "ingester.trace_horizon=2s",
+                  "compactor.sampling.traces_per_hour_min=0", f"compactor.block_spans_max={block_spans}")
+    sender = Sender(server)
+    # Only merged blocks are sampled.
+    for _ in range(3):
+        sender.send("shop", [sender.span(SERVER) for _ in range(count // 3)])
+        server.flush()
+    rules = json.dumps({"rules": [f"keep {rule} after 4s"]}).encode()
+    assert http("PUT", f"{server.url}/api/sampling", body=rules).status == 200
+    wait_for(lambda: len(server.found_ids("{}", limit=count)) < count, "traces are dropped")
+    minute = sender.start // SECOND // 60 * 60
+    response = server.get("/api/metrics/query_range", q="{} | count_over_time() by (name) with(exemplars=false)",
+                          step=60, start=minute - 600, end=minute + 600).json()
+    assert sum(float(sample.get("value", 0)) for series in response["series"] for sample in series["samples"]) == count
+    assert increase(server, CALLS, "service") == {("shop",): count}
+
+
+@pytest.mark.own_server
+def test_fsck_leaves_merged_rollups_alone(server: Clew) -> None:
+    cached = server.data / "bucket" / "merged-rollups" / "other-tenant" / "1"
+    cached.parent.mkdir(parents=True)
+    cached.write_bytes(b"cached")
+    checked = command(server, "fsck", "--verify", "--repair", "--data-dir", str(server.data))
+    assert checked.returncode == 0 and "0 foreign" in checked.stdout, checked
