@@ -188,14 +188,12 @@ fn normalize_levels(filter: &str) -> String {
 }
 
 /// The filter of `log_level`. openraft logs every step of an election as INFO, and every node that
-/// does not respond as ERROR, many times a second; `clew_raft` logs what matters of this. To see
-/// the messages of openraft, ask for them by name.
+/// does not respond as ERROR, many times a second; `clew_raft` logs what matters of this. rmcp logs
+/// a client that leaves as ERROR. To see the messages of either, ask for them by name.
 fn log_filter(level: &str) -> Result<EnvFilter, tracing_subscriber::filter::ParseError> {
     let level = normalize_levels(level);
-    if level.contains("openraft") {
-        return EnvFilter::try_new(&level);
-    }
-    EnvFilter::try_new(format!("{level},openraft=off"))
+    let unnamed = ["openraft", "rmcp"].into_iter().filter(|name| !level.contains(name));
+    EnvFilter::try_new(unnamed.fold(level.clone(), |filter, name| format!("{filter},{name}=off")))
 }
 
 fn tracer_provider(
