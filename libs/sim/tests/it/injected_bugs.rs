@@ -25,12 +25,11 @@ fn cheapest_options(name: &str) -> &'static str {
         "no_lease" | "former_home_unmarked" => "--layout separate --seconds 5 --from 2",
         "members_of_now" | "no_compare_and_set" => "--layout separate --from 2",
         // These need no faults, and are checked at the end.
-        "merged_rollup_of_deleted" | "merged_rollup_without_heads" => {
-            "--layout single --seconds 20"
-        }
-        "checkpoint_of_deleted" | "rollup_of_deleted" | "skeletons_overlap" => {
-            "--layout single --seconds 20 --from 2"
-        }
+        "merged_rollup_without_heads" => "--layout single --seconds 20",
+        "checkpoint_of_deleted"
+        | "merged_rollup_of_deleted"
+        | "rollup_of_deleted"
+        | "skeletons_overlap" => "--layout single --seconds 20 --from 2",
         "slo_forgets" => "--layout single --seconds 20 --from 5",
         "thinned_is_whole" | "sample_parts" | "parts_within_horizon" => "--layout single",
         "restore_without_pause" | "turns_in_order" => "--layout separate --seconds 5",
