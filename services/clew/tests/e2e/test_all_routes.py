@@ -33,7 +33,8 @@ ROUTES = [(port, path) for kind, path, *_ in LINES for port in PORTS[kind]]
 # These read no spans, or have a test of their own below.
 NO_QUERIES = {"/", "/{*page}", "/api/archive/{id}", "/api/echo", "/api/openapi.yaml", "/api/status/buildinfo",
               "/api/sampling", "/api/slos/{name}", "/tempopb.StreamingQuerier/{*method}"}
-QUERIES = [(PORTS[kind][0], path) for kind, path, get, _ in LINES if get == "GET=Tenant(Read)" and path not in NO_QUERIES]
+QUERIES = [(PORTS[kind][0], path) for kind, path, get, _ in LINES
+           if get == "GET=Tenant(Read)" and path not in NO_QUERIES]
 SELECT = "{} | select(instrumentation:name)"
 SERIES = "traces_spanmetrics_calls_total"
 API_PARAMETERS = {
@@ -99,7 +100,8 @@ def send(server, route, method, tenant, body=b"", **headers):
         media_type = "application/grpc"
     elif port in PORTS["JaegerCollector"]:
         media_type = "application/x-thrift"
-    headers = {"host": "clew", "x_scope_orgid": tenant, "content_type": media_type, "content_length": len(body)} | headers
+    headers = {"host": "clew", "x_scope_orgid": tenant, "content_type": media_type,
+               "content_length": len(body)} | headers
     lines = [f"{method} {target(port, path)} HTTP/1.1", *(f"{k.replace('_', '-')}: {v}" for k, v in headers.items())]
     # A server may refuse a body before it has all of it.
     with contextlib.suppress(ConnectionError):
@@ -161,7 +163,8 @@ def test_amplifying_data_over_grpc(server):
     request = b"\x42" + bytes([len(SELECT)]) + SELECT.encode() + b"\x48\x64"
     options = [("grpc.max_receive_message_length", 2 * QUERY_BYTES_MAX)]
     with bounded_memory(server), grpc.insecure_channel(f"127.0.0.1:{server.http_port}", options) as channel:
-        messages = channel.unary_stream("/tempopb.StreamingQuerier/Search")(request, metadata=[("x-scope-orgid", "huge")])
+        search = channel.unary_stream("/tempopb.StreamingQuerier/Search")
+        messages = search(request, metadata=[("x-scope-orgid", "huge")])
         assert 100 * len(LONG) < max(map(len, messages))
 
 

@@ -55,7 +55,8 @@ def test_counts_stay_exact_if_split_traces_exceed_the_limits_of_rollups(clew):
 
     def send(traces, **span):
         request = {"resourceSpans": [
-            {"resource": {"attributes": attributes(**{"service.name": f"s{n % 1000}", "service.version": f"v{n % 1000}"})},
+            {"resource": {"attributes": attributes(**{"service.name": f"s{n % 1000}",
+                                                      "service.version": f"v{n % 1000}"})},
              "scopeSpans": [{"spans": [{"traceId": f"{n:032x}", "name": "work", "startTimeUnixNano": start,
                                         "endTimeUnixNano": start + 1000, **span}]}]} for n in traces]}
         assert http("POST", server.otlp_http, dump(request), {"Content-Type": "application/json"}).status == 200
