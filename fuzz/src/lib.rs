@@ -10,6 +10,7 @@ mod catalog;
 mod import;
 mod ingester;
 mod jaeger;
+mod logs;
 mod otlp;
 mod promql;
 mod rollup;
@@ -44,6 +45,7 @@ pub static TARGETS: &[FuzzTarget] = &[
     target("log_entry", ingester::log_entry, seeds::log_entries),
     target("traceql", |data| traceql::check_text(&String::from_utf8_lossy(data)), seeds::traceql),
     target("promql", promql::check, promql::seeds),
+    target("otlp_logs", logs::check, logs::seeds),
     target("zipkin_json", zipkin::check_json, zipkin::json_seeds),
     target("zipkin_protobuf", zipkin::check_protobuf, zipkin::protobuf_seeds),
     target("yaml", yaml::check, yaml::seeds),

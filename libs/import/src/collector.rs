@@ -5,6 +5,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use clew_model::TimeInterval;
+use clew_model::otlp::Signal;
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
 use clew_model::otlp::{RejectReason, Rejections, ScanLimits, SpanView, repair_utf8, scan};
 use clew_model::wire::put_bytes_field;
@@ -88,7 +89,7 @@ impl<'a> SpanCollector<'a> {
             }
         };
         self.skip_rejected(&scanned.rejected);
-        if let Some(warning) = scanned.ignored.warning() {
+        if let Some(warning) = scanned.ignored.warning(Signal::Traces) {
             self.skip("unknown_fields", 0, warning);
         }
         if !scanned.spans.is_empty() && !self.report.formats.contains(&format) {

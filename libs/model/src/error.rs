@@ -77,7 +77,7 @@ impl std::fmt::Display for ErrorKind {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ModelError {
     /// The outer messages of a request do not parse, so that its spans cannot even be counted.
-    #[error("the request is not a valid OTLP trace message: {0}")]
+    #[error("the request is not a valid OTLP message: {0}")]
     Request(#[source] WireError),
     /// The request is not OTLP/JSON.
     #[error("the request is not valid OTLP JSON: {message} at line {line} column {column}")]
@@ -89,8 +89,8 @@ pub enum ModelError {
         /// Column in that line, counted from 1; 0 when unknown.
         column: usize,
     },
-    /// The request parses, but is not OTLP traces.
-    #[error("the request has no OTLP spans: {0}")]
+    /// The request parses, but is not the expected signal of OTLP.
+    #[error("the request has no OTLP data for this route: {0}")]
     OtherFormat(String),
     /// The request has more bytes than allowed.
     #[error("the request is too large: {bytes} bytes, the limit is {bytes_max}")]

@@ -3,6 +3,7 @@
 //! regrouping of requests, and the two JSON forms.
 
 pub mod json;
+mod nested;
 pub mod plain_json;
 pub mod request;
 pub mod sampled;
@@ -14,6 +15,7 @@ pub mod writer;
 pub(crate) mod envelope;
 mod ignored;
 mod schema;
+mod signal;
 
 pub use ignored::IgnoredFields;
 pub use json::{json_copy_len, json_to_protobuf, transcode_json};
@@ -22,6 +24,7 @@ pub use request::{
     unwrap_trace_response,
 };
 pub use sampled::{round_weight, sender_weight, weight_from_trace_state};
+pub use signal::Signal;
 pub use to_json::{
     IdStyle, any_value_to_json, stream_resource_spans_json, write_resource_spans_json_as,
 };

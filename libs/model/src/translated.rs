@@ -24,6 +24,14 @@ pub mod otel {
     pub const LIBRARY_VERSION: &str = "otel.library.version";
 }
 
+/// OTLP's log records, as [carriers](crate::logs).
+pub mod logs {
+    /// The logging library's name of the severity, if it differs from the level.
+    pub const SEVERITY_TEXT: &str = "log.severity_text";
+    /// Precedes the name of an attribute that a field of the record has taken, such as `message`.
+    pub const DISPLACED_PREFIX: &str = "log.attribute.";
+}
+
 /// Zipkin's API v2.
 pub mod zipkin {
     pub const SCHEMA_URL: &str = "urn:clew:schema:zipkin";

@@ -3,7 +3,7 @@
 
 use clew_model::otlp::view::messages;
 use clew_model::semconv::SERVICE_NAME;
-use clew_model::translated::{jaeger, otel, zipkin};
+use clew_model::translated::{jaeger, logs, otel, zipkin};
 
 use crate::rule::RedactionAction;
 
@@ -29,6 +29,9 @@ impl SpanProtocol {
 pub(crate) fn original_name(name: &str) -> Option<&str> {
     if name == jaeger::SHADOWED_SERVICE_NAME {
         return Some(SERVICE_NAME);
+    }
+    if let Some(original) = name.strip_prefix(logs::DISPLACED_PREFIX) {
+        return Some(original);
     }
     let rest = name.strip_prefix(zipkin::DISPLACED_PREFIX)?;
     let of_endpoint = [zipkin::LOCAL, zipkin::REMOTE].into_iter().find_map(|keys| {

@@ -23,6 +23,7 @@ const LAYERS: [&[&str]; 12] = [
         "clew-traceql",
         "clew-workload",
         "clew-zipkin",
+        "clew-logs",
         FEATURES,
     ],
     &["clew-config", "clew-rollup"],
@@ -76,6 +77,7 @@ const PURE: [&str; 17] = [
     "clew-sampling",
     "clew-slo",
     "clew-zipkin",
+    "clew-logs",
     "clew-import",
 ];
 const IMPURE: [&str; 9] = [

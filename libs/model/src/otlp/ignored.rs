@@ -5,6 +5,8 @@
 
 use std::fmt::Display;
 
+use super::Signal;
+
 /// The maximum number of fields in a warning.
 const FIELDS_MAX: usize = 4;
 
@@ -29,11 +31,14 @@ impl IgnoredFields {
     }
 
     /// The warning for `partial_success`, if any fields were ignored.
-    pub fn warning(&self) -> Option<String> {
+    pub fn warning(&self, signal: Signal) -> Option<String> {
+        let place = match signal {
+            Signal::Traces => "spans in resourceSpans[].scopeSpans[].spans[]",
+            Signal::Logs => "records in resourceLogs[].scopeLogs[].logRecords[]",
+        };
         (!self.0.is_empty()).then(|| {
             format!(
-                "unknown fields were ignored, and nothing in them is stored: {}. OTLP has its spans \
-                 in resourceSpans[].scopeSpans[].spans[]",
+                "unknown fields were ignored, and nothing in them is stored: {}. OTLP has its {place}",
                 self.0.join(", ")
             )
         })

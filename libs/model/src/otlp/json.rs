@@ -20,8 +20,8 @@ use serde::de::{Deserializer as _, IgnoredAny};
 
 use self::message::TranscodeOutput;
 use self::request::{JsonEnvelope, RequestSeed};
-use super::IgnoredFields;
 use super::request::ScanLimits;
+use super::{IgnoredFields, Signal};
 use crate::ModelError;
 
 pub use self::encoding::json_copy_len;
@@ -30,14 +30,15 @@ pub use self::text::quoted_excerpt;
 /// The longest error message; parser messages may quote the input.
 const MESSAGE_BYTES_MAX: usize = 300;
 
-/// Rewrites an OTLP/JSON `ExportTraceServiceRequest` as protobuf bytes. Checking the spans is left
+/// Rewrites an OTLP/JSON export request as protobuf bytes. Checking the spans is left
 /// to [`super::request::scan`]. Also returns the unknown fields that may have had spans.
 ///
 /// # Errors
 /// [`ModelError::TooLarge`]; [`ModelError::Json`] with line and column when the body is not JSON or
 /// a known field has a value of another type; [`ModelError::OtherFormat`] for a well-known format
-/// that is not OTLP traces.
+/// that is not this signal.
 pub fn transcode_json(
+    signal: Signal,
     body: &[u8],
     limits: &ScanLimits,
 ) -> Result<(Vec<u8>, IgnoredFields), ModelError> {
@@ -47,8 +48,11 @@ pub fn transcode_json(
     }
     let body = encoding::as_utf8(body, limits)?;
     // Protobuf is shorter than the JSON of the same data.
-    let mut out =
-        TranscodeOutput { bytes: Vec::with_capacity(body.len() / 2), ..TranscodeOutput::default() };
+    let mut out = TranscodeOutput {
+        signal,
+        bytes: Vec::with_capacity(body.len() / 2),
+        ..TranscodeOutput::default()
+    };
     match transcode_requests(&body, &mut out).map_err(|error| json_error(&error))? {
         JsonEnvelope::Other(advice) => Err(ModelError::OtherFormat(advice.to_owned())),
         JsonEnvelope::Otlp | JsonEnvelope::Unknown => Ok((out.bytes, out.ignored)),
@@ -75,12 +79,12 @@ fn transcode_requests(body: &[u8], out: &mut TranscodeOutput) -> serde_json::Res
     Ok(format)
 }
 
-/// Like [`transcode_json`], without the ignored fields.
+/// Like [`transcode_json`] for traces, without the ignored fields.
 ///
 /// # Errors
 /// Those of [`transcode_json`].
 pub fn json_to_protobuf(body: &[u8], limits: &ScanLimits) -> Result<Vec<u8>, ModelError> {
-    transcode_json(body, limits).map(|(protobuf, _)| protobuf)
+    transcode_json(Signal::Traces, body, limits).map(|(protobuf, _)| protobuf)
 }
 
 fn json_error(error: &serde_json::Error) -> ModelError {

@@ -1,4 +1,4 @@
-//! The OTLP trace messages as tables, so that the checker of requests, the JSON reader and the
+//! The OTLP messages as tables, so that the checker of requests, the JSON reader and the
 //! JSON writer agree on field numbers, names and types.
 //!
 //! Source: `opentelemetry-proto` 1.x. Field tables are in the order of field numbers, which is also
@@ -22,7 +22,7 @@ impl MessageDef {
     /// The field with that number, and its position in the table.
     #[inline]
     pub(crate) fn field(&self, number: u32) -> Option<(usize, &'static FieldDef)> {
-        // Numbers are dense from 1 in all messages but one, so the guess is nearly always right.
+        // Numbers are dense from 1 in most messages, so the guess is nearly always right.
         let guess = (number as usize).wrapping_sub(1);
         match self.fields.get(guess) {
             Some(field) if field.number == number => Some((guess, field)),
@@ -153,6 +153,47 @@ pub(crate) static SCOPE_SPANS: MessageDef = message(
         singular_field(1, "scope", "scope", Message(&SCOPE)),
         repeated_field(2, "spans", "spans", Message(&SPAN)),
         singular_field(3, "schema_url", "schemaUrl", Text),
+    ],
+);
+
+/// `LogsData`, which has the same form as `ExportLogsServiceRequest`.
+pub(crate) static LOGS_DATA: MessageDef = message(
+    "LogsData",
+    &[repeated_field(1, "resource_logs", "resourceLogs", Message(&RESOURCE_LOGS))],
+);
+
+pub(crate) static RESOURCE_LOGS: MessageDef = message(
+    "ResourceLogs",
+    &[
+        singular_field(1, "resource", "resource", Message(&RESOURCE)),
+        repeated_field(2, "scope_logs", "scopeLogs", Message(&SCOPE_LOGS)),
+        singular_field(3, "schema_url", "schemaUrl", Text),
+    ],
+);
+
+pub(crate) static SCOPE_LOGS: MessageDef = message(
+    "ScopeLogs",
+    &[
+        singular_field(1, "scope", "scope", Message(&SCOPE)),
+        repeated_field(2, "log_records", "logRecords", Message(&LOG_RECORD)),
+        singular_field(3, "schema_url", "schemaUrl", Text),
+    ],
+);
+
+pub(crate) static LOG_RECORD: MessageDef = message(
+    "LogRecord",
+    &[
+        singular_field(1, "time_unix_nano", "timeUnixNano", Fixed64),
+        singular_field(2, "severity_number", "severityNumber", Enum(SEVERITY_NUMBERS)),
+        singular_field(3, "severity_text", "severityText", Text),
+        singular_field(5, "body", "body", Message(&ANY_VALUE)),
+        repeated_field(6, "attributes", "attributes", Message(&KEY_VALUE)),
+        singular_field(7, "dropped_attributes_count", "droppedAttributesCount", Uint32),
+        singular_field(8, "flags", "flags", Fixed32),
+        singular_field(9, "trace_id", "traceId", TraceId),
+        singular_field(10, "span_id", "spanId", SpanId),
+        singular_field(11, "observed_time_unix_nano", "observedTimeUnixNano", Fixed64),
+        singular_field(12, "event_name", "eventName", Text),
     ],
 );
 
@@ -290,6 +331,34 @@ static SPAN_KINDS: &[(&str, i32)] = &[
 static STATUS_CODES: &[(&str, i32)] =
     &[("STATUS_CODE_UNSET", 0), ("STATUS_CODE_OK", 1), ("STATUS_CODE_ERROR", 2)];
 
+static SEVERITY_NUMBERS: &[(&str, i32)] = &[
+    ("SEVERITY_NUMBER_UNSPECIFIED", 0),
+    ("SEVERITY_NUMBER_TRACE", 1),
+    ("SEVERITY_NUMBER_TRACE2", 2),
+    ("SEVERITY_NUMBER_TRACE3", 3),
+    ("SEVERITY_NUMBER_TRACE4", 4),
+    ("SEVERITY_NUMBER_DEBUG", 5),
+    ("SEVERITY_NUMBER_DEBUG2", 6),
+    ("SEVERITY_NUMBER_DEBUG3", 7),
+    ("SEVERITY_NUMBER_DEBUG4", 8),
+    ("SEVERITY_NUMBER_INFO", 9),
+    ("SEVERITY_NUMBER_INFO2", 10),
+    ("SEVERITY_NUMBER_INFO3", 11),
+    ("SEVERITY_NUMBER_INFO4", 12),
+    ("SEVERITY_NUMBER_WARN", 13),
+    ("SEVERITY_NUMBER_WARN2", 14),
+    ("SEVERITY_NUMBER_WARN3", 15),
+    ("SEVERITY_NUMBER_WARN4", 16),
+    ("SEVERITY_NUMBER_ERROR", 17),
+    ("SEVERITY_NUMBER_ERROR2", 18),
+    ("SEVERITY_NUMBER_ERROR3", 19),
+    ("SEVERITY_NUMBER_ERROR4", 20),
+    ("SEVERITY_NUMBER_FATAL", 21),
+    ("SEVERITY_NUMBER_FATAL2", 22),
+    ("SEVERITY_NUMBER_FATAL3", 23),
+    ("SEVERITY_NUMBER_FATAL4", 24),
+];
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -317,6 +386,10 @@ mod tests {
             &TRACES_DATA,
             &RESOURCE_SPANS,
             &SCOPE_SPANS,
+            &LOGS_DATA,
+            &RESOURCE_LOGS,
+            &SCOPE_LOGS,
+            &LOG_RECORD,
             &RESOURCE,
             &ENTITY_REF,
             &SCOPE,

@@ -294,7 +294,11 @@ impl EncodeValue for Value {
     }
 }
 
-fn put_attributes(out: &mut Vec<u8>, number: u32, all: impl IntoIterator<Item: KeyValuePair>) {
+pub(crate) fn put_attributes(
+    out: &mut Vec<u8>,
+    number: u32,
+    all: impl IntoIterator<Item: KeyValuePair>,
+) {
     for attribute in all {
         let (key, value) = attribute.parts();
         put_message(out, number, |out| {

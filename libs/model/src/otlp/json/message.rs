@@ -7,15 +7,19 @@ use serde::de::{DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess,
 use super::number::NumberSeed;
 use super::presence::FieldPresence;
 use super::text::{BytesSeed, JsonKey, KeySeed, StringFieldFormat, quoted_excerpt};
-use crate::otlp::IgnoredFields;
-use crate::otlp::schema::{FieldDef, FieldKind, MessageDef, RESOURCE_SPANS, SCOPE_SPANS, SPAN};
+use crate::otlp::schema::{
+    FieldDef, FieldKind, LOG_RECORD, MessageDef, RESOURCE_LOGS, RESOURCE_SPANS, SCOPE_LOGS,
+    SCOPE_SPANS, SPAN,
+};
+use crate::otlp::{IgnoredFields, Signal};
 use crate::wire::{begin_message, end_message, put_bytes_field};
 
 #[derive(Default)]
 pub(super) struct TranscodeOutput {
+    pub(super) signal: Signal,
     pub(super) bytes: Vec<u8>,
-    /// Number of spans in `bytes`.
-    pub(super) spans: u64,
+    /// Number of spans or log records in `bytes`.
+    pub(super) items: u64,
     pub(super) ignored: IgnoredFields,
 }
 
@@ -46,8 +50,8 @@ impl<'de> Visitor<'de> for MessageSeed<'_> {
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<(), A::Error> {
         let is = |def: &MessageDef| std::ptr::eq(self.def, def);
-        let (spans_before, mut unknown) = (self.out.spans, None);
-        self.out.spans += u64::from(is(&SPAN));
+        let (items_before, mut unknown) = (self.out.items, None);
+        self.out.items += u64::from(is(&SPAN) || is(&LOG_RECORD));
         while let Some(key) = map.next_key_seed(KeySeed { def: self.def })? {
             match key {
                 JsonKey::Unknown(name) => {
@@ -68,8 +72,8 @@ impl<'de> Visitor<'de> for MessageSeed<'_> {
             }
         }
         if let Some(name) = unknown
-            && (is(&RESOURCE_SPANS) || is(&SCOPE_SPANS))
-            && self.out.spans == spans_before
+            && [&RESOURCE_SPANS, &SCOPE_SPANS, &RESOURCE_LOGS, &SCOPE_LOGS].into_iter().any(is)
+            && self.out.items == items_before
         {
             self.out.ignored.add(self.def.name, format_args!("{name:?}"));
         }

@@ -6,24 +6,26 @@ use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, Seq
 
 use super::message::{RepeatedSeed, TranscodeOutput};
 use super::text::{JsonKey, KeySeed, quoted_excerpt};
-use crate::otlp::schema::TRACES_DATA;
+use crate::otlp::Signal;
+use crate::otlp::schema::{LOGS_DATA, MessageDef, TRACES_DATA};
 
 /// The fields in which query APIs return OTLP: version 2 of Tempo's, and version 3 of Jaeger's.
 const WRAPPERS: [&str; 2] = ["trace", "result"];
 
 /// Fields by which other formats are recognised, each with what to do instead.
-const OTHER_FORMATS: [(&str, &str); 5] = [
+const OTHER_FORMATS: [(&str, &str); 6] = [
     ("data", "it looks like Jaeger's JSON: convert it to OTLP"),
     ("traces", "it looks like the result of a search: send the traces themselves"),
-    ("resourceLogs", "it has logs, and this server only stores traces"),
-    ("resourceMetrics", "it has metrics, and this server only stores traces"),
-    ("resourceProfiles", "it has profiles, and this server only stores traces"),
+    ("resourceSpans", "it has spans: send them to /v1/traces"),
+    ("resourceLogs", "it has logs: send them to /v1/logs"),
+    ("resourceMetrics", "it has metrics, and this server only stores traces and their logs"),
+    ("resourceProfiles", "it has profiles, and this server only stores traces and their logs"),
 ];
 
 /// The detected format of a top-level object.
 #[derive(Clone, Copy)]
 pub(super) enum JsonEnvelope {
-    /// It has `resourceSpans`, even if they are empty.
+    /// It has the resources of the expected signal, even if they are empty.
     Otlp,
     /// Another format, with advice for the sender.
     Other(&'static str),
@@ -36,11 +38,20 @@ pub(super) struct RequestSeed<'o> {
     pub(super) out: &'o mut TranscodeOutput,
 }
 
+impl RequestSeed<'_> {
+    fn def(&self) -> &'static MessageDef {
+        match self.out.signal {
+            Signal::Traces => &TRACES_DATA,
+            Signal::Logs => &LOGS_DATA,
+        }
+    }
+}
+
 impl<'de> Visitor<'de> for RequestSeed<'_> {
     type Value = JsonEnvelope;
 
     fn expecting(&self, f: &mut Formatter<'_>) -> fmt::Result {
-        f.write_str("an object with resourceSpans")
+        write!(f, "an object with {}", self.def().fields[0].json)
     }
 
     fn visit_str<E: Error>(self, text: &str) -> Result<Self::Value, E> {
@@ -48,10 +59,11 @@ impl<'de> Visitor<'de> for RequestSeed<'_> {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<JsonEnvelope, A::Error> {
+        let def = self.def();
         let RequestSeed { out } = self;
-        let (spans_before, mut is_otlp) = (out.spans, false);
+        let (items_before, mut is_otlp) = (out.items, false);
         let (mut unknown, mut other) = (None, None);
-        while let Some(key) = map.next_key_seed(KeySeed { def: &TRACES_DATA })? {
+        while let Some(key) = map.next_key_seed(KeySeed { def })? {
             match key {
                 JsonKey::Known(field) => {
                     map.next_value_seed(RepeatedSeed { field, out })?;
@@ -72,10 +84,10 @@ impl<'de> Visitor<'de> for RequestSeed<'_> {
                 }
             }
         }
-        let unknown = unknown.as_deref().filter(|_| out.spans == spans_before);
+        let unknown = unknown.as_deref().filter(|_| out.items == items_before);
         // These hold data, so they deserve a warning even next to spans.
         if let Some(name) = other.map(|(name, _)| *name).or(unknown) {
-            out.ignored.add(TRACES_DATA.name, format_args!("{name:?}"));
+            out.ignored.add(def.name, format_args!("{name:?}"));
         }
         Ok(match other {
             _ if is_otlp => JsonEnvelope::Otlp,

@@ -2,7 +2,9 @@
 
 use std::fmt::{Display, Write as _};
 
-/// Why a span was not accepted.
+use crate::otlp::Signal;
+
+/// Why a span or a log record was not accepted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum RejectReason {
     /// The trace ID is not 16 bytes, or zero.
@@ -21,11 +23,15 @@ pub enum RejectReason {
     NotUtf8,
     /// These bytes are not a span, resource or scope.
     Malformed,
+    /// A log record belongs to no trace.
+    NoTraceId,
+    /// A log record is below the minimum severity.
+    LowSeverity,
 }
 
 impl RejectReason {
     /// Every reason, in declaration order.
-    pub const ALL: [RejectReason; 8] = [
+    pub const ALL: [RejectReason; 10] = [
         RejectReason::InvalidTraceId,
         RejectReason::InvalidSpanId,
         RejectReason::InvalidLink,
@@ -34,6 +40,8 @@ impl RejectReason {
         RejectReason::TooLarge,
         RejectReason::NotUtf8,
         RejectReason::Malformed,
+        RejectReason::NoTraceId,
+        RejectReason::LowSeverity,
     ];
 
     /// The stable lower-case name, used as a metric label.
@@ -47,6 +55,8 @@ impl RejectReason {
             RejectReason::TooLarge => "span_too_large",
             RejectReason::NotUtf8 => "not_utf8",
             RejectReason::Malformed => "malformed_span",
+            RejectReason::NoTraceId => "no_trace_id",
+            RejectReason::LowSeverity => "low_severity",
         }
     }
 }
@@ -105,10 +115,15 @@ impl Rejections {
 
     /// One line for a `partial_success` message; empty when nothing was rejected.
     pub fn message(&self) -> String {
+        self.message_about(Signal::Traces)
+    }
+
+    /// The same for the items of any signal.
+    pub fn message_about(&self, signal: Signal) -> String {
         let mut text = String::new();
         for (reason, spans, example) in self.iter() {
             let separator = if text.is_empty() { "" } else { "; " };
-            let noun = if spans == 1 { "span" } else { "spans" };
+            let noun = signal.noun(spans);
             // Writing to a string does not fail.
             let _ = write!(text, "{separator}{spans} {noun} rejected, {reason}: {example}");
         }

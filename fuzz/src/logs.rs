@@ -1,0 +1,31 @@
+//! OTLP logs, in JSON and protobuf.
+
+use clew_logs::{Severity, TranslationOptions, translate, translated_len_max};
+use clew_model::UnixNanos;
+use clew_model::otlp::{RejectReason, ScanLimits, Signal, scan, transcode_json};
+
+pub(crate) fn check(data: &[u8]) {
+    let request = from_json(data).unwrap_or_else(|| data.to_vec());
+    let bytes_max = translated_len_max(&request);
+    let options =
+        TranslationOptions { severity_min: Severity::LOWEST, received: UnixNanos(1), bytes_max };
+    let Ok(translated) = translate(&request, options) else { return };
+    let Some(mut translated) = translated else { panic!("the bound is too low") };
+    translated.keys.assign_ids(&mut translated.carriers);
+    crate::otlp::otlp_scan(&translated.carriers);
+    if let Ok(scanned) = scan(&translated.carriers.into(), &ScanLimits::default()) {
+        assert_eq!(scanned.rejected.count_for(RejectReason::InvalidSpanId), 0);
+    }
+}
+
+fn from_json(json: &[u8]) -> Option<Vec<u8>> {
+    transcode_json(Signal::Logs, json, &ScanLimits::default()).ok().map(|(protobuf, _)| protobuf)
+}
+
+pub(crate) fn seeds() -> Vec<Vec<u8>> {
+    let json = br#"{"resourceLogs":[{"scopeLogs":[{"scope":{"name":"shop"},"logRecords":[{},
+        {"traceId":"0102030405060708090a0b0c0d0e0f10","spanId":"0102030405060708",
+        "severityText":"warning","body":{"stringValue":"declined"},"attributes":[{"key":"level"},
+        {"key":"exception.type"},{"key":"log.record.uid","value":{"stringValue":"1"}}]}]}]}]}"#;
+    from_json(json).into_iter().chain([json.to_vec()]).collect()
+}

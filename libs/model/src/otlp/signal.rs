@@ -1,0 +1,21 @@
+//! The signals of OTLP that are stored.
+
+/// What an OTLP request has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Signal {
+    #[default]
+    Traces,
+    Logs,
+}
+
+impl Signal {
+    /// The noun for `count` of its items.
+    pub const fn noun(self, count: u64) -> &'static str {
+        match (self, count) {
+            (Signal::Traces, 1) => "span",
+            (Signal::Traces, _) => "spans",
+            (Signal::Logs, 1) => "log record",
+            (Signal::Logs, _) => "log records",
+        }
+    }
+}
