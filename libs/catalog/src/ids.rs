@@ -2,9 +2,30 @@
 
 use clew_model::id::{from_hex, to_hex};
 
+use crate::feature::FeatureLevel;
+
 /// The ID of a cluster, chosen at random when it is created.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ClusterId(pub [u8; 16]);
+
+impl ClusterId {
+    /// Comes before the feature level, which is the last byte.
+    const LEVEL_TAG: [u8; 4] = *b"clew";
+
+    /// A new ID that records the highest feature level of its creator, as a UUID records its
+    /// version. Defaults that only new installations get depend on it. Unlike a field of the
+    /// catalog, it exists before the level is raised, and survives the loss of the catalog.
+    pub fn generate(mut random: [u8; 16], level: FeatureLevel) -> ClusterId {
+        random[11..15].copy_from_slice(&ClusterId::LEVEL_TAG);
+        random[15] = u8::try_from(level.0).unwrap_or(u8::MAX);
+        ClusterId(random)
+    }
+
+    /// The level for which the cluster was created. Releases before level 6 did not record it.
+    pub fn initial_level(self) -> Option<FeatureLevel> {
+        (self.0[11..15] == ClusterId::LEVEL_TAG).then_some(FeatureLevel(self.0[15].into()))
+    }
+}
 
 /// The ID of a data directory: random, and stored in the directory on first use.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]

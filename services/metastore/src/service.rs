@@ -97,13 +97,14 @@ impl Metastore {
         id[..8].copy_from_slice(&self.0.deps.rng.next_u64().to_be_bytes());
         id[8..].copy_from_slice(&self.0.deps.rng.next_u64().to_be_bytes());
         let shard_count = self.0.shard_count;
-        let command = CreateCluster { cluster: ClusterId(id), shard_count }.into_command();
+        let cluster = ClusterId::generate(id, self.0.level_max());
+        let command = CreateCluster { cluster, shard_count }.into_command();
         let encoded = Bytes::from(command.encode(self.0.deps.clock.now_unix()));
         let applied = self.0.deps.clock.timeout(self.0.timeout, self.0.apply(encoded, false)).await;
         let (_, outcome) = applied.unwrap_or(Err(MetastoreError::NoLeader))?;
         match CreateCluster::response(outcome)? {
             ClusterOutcome::Created => {
-                tracing::info!(cluster = %ClusterId(id), shards = shard_count, "cluster created");
+                tracing::info!(%cluster, shards = shard_count, "cluster created");
                 Ok(())
             }
             // Another member was first: its cluster is ours.
