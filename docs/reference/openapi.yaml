@@ -82,6 +82,51 @@ paths:
       responses:
         "200": {description: The CORS headers say whether the origin may send spans.}
 
+  /v1/logs:
+    description: Served on the OTLP ports. On the API port, this path answers 404 with the addresses of these ports.
+    servers:
+      - {url: "http://localhost:4318", description: An OTLP port}
+      - {url: "http://localhost:4317", description: "The other OTLP port, which accepts HTTP as well"}
+    post:
+      operationId: exportLogs
+      summary: Store log records
+      tags: [Ingest]
+      x-permission: write
+      description: A successful response means that the log records are on disk. It is safe to repeat a request.
+      parameters:
+        - $ref: "#/components/parameters/Tenant"
+        - name: Content-Encoding
+          in: header
+          schema: {enum: [identity, gzip, zstd, deflate, zlib, snappy, x-snappy-framed, lz4]}
+      requestBody:
+        required: true
+        content:
+          application/json: {schema: {type: object, properties: {resourceLogs: {type: array, items: {type: object}}}}}
+          application/x-protobuf: {}
+      responses:
+        "200":
+          description: All log records are stored, except those that `partialSuccess` counts.
+          content:
+            application/json: {schema: {$ref: "#/components/schemas/ExportResponse"}}
+            application/x-protobuf: {}
+        "400": {$ref: "#/components/responses/OtlpError", description: The body is not valid OTLP. Do not retry.}
+        "401": {$ref: "#/components/responses/OtlpError", description: The credentials or the tenant are missing or invalid.}
+        "403": {$ref: "#/components/responses/OtlpError", description: The credentials lack the permission or the tenant.}
+        "404": {$ref: "#/components/responses/OtlpError", description: Logs are turned off (`distributor.logs.enabled`).}
+        "413": {$ref: "#/components/responses/OtlpError", description: "The body is too large, as sent or after decompression."}
+        "415": {$ref: "#/components/responses/OtlpError", description: The content type or compression is not supported.}
+        "429": {$ref: "#/components/responses/OtlpError", description: A rate or memory limit was reached. Retry after the given delay.}
+        "503": {$ref: "#/components/responses/OtlpError", description: "A shard is unavailable, or the body arrived too slowly. Retry after the given delay."}
+        default: {$ref: "#/components/responses/OtlpError"}
+    options:
+      operationId: preflightExportLogs
+      summary: CORS preflight for the origins in `distributor.cors_origins`
+      tags: [Ingest]
+      x-permission: none
+      security: []
+      responses:
+        "200": {description: The CORS headers say whether the origin may send log records.}
+
   /api/traces/{id}:
     get:
       operationId: getTraceV1
@@ -1784,7 +1829,7 @@ components:
     ExportResponse:
       type: object
       properties:
-        partialSuccess: {type: object, properties: {rejectedSpans: {$ref: "#/components/schemas/Int64"}, errorMessage: {type: string}}}
+        partialSuccess: {type: object, properties: {rejectedSpans: {$ref: "#/components/schemas/Int64"}, rejectedLogRecords: {$ref: "#/components/schemas/Int64"}, errorMessage: {type: string}}}
 
     TraceV1:
       type: object

@@ -1,8 +1,8 @@
 {{- $root := . -}}
 {{- range $what, $to := dict
-      "otlpHttp" (dict "role" "distributor" "port" 4318 "kind" "HTTPRoute" "path" "/v1/traces" "type" "Exact")
+      "otlpHttp" (dict "role" "distributor" "port" 4318 "kind" "HTTPRoute" "paths" (list "/v1/traces" "/v1/logs") "type" "Exact")
       "otlpGrpc" (dict "role" "distributor" "port" 4317 "kind" "GRPCRoute")
-      "query" (dict "role" "querier" "port" 3200 "kind" "HTTPRoute" "path" "/api" "type" "PathPrefix") }}
+      "query" (dict "role" "querier" "port" 3200 "kind" "HTTPRoute" "paths" (list "/api") "type" "PathPrefix") }}
 {{- $route := index $root.Values.gateway $what }}
 {{- $role := ternary "single" $to.role (eq $root.Values.mode "single") }}
 {{- if $route.enabled }}
@@ -20,8 +20,11 @@ spec:
     - matches:
         {{- if eq $to.kind "GRPCRoute" }}
         - method: {service: opentelemetry.proto.collector.trace.v1.TraceService, method: Export}
+        - method: {service: opentelemetry.proto.collector.logs.v1.LogsService, method: Export}
         {{- else }}
-        - path: {type: {{ $to.type }}, value: {{ $to.path }}}
+        {{- range $to.paths }}
+        - path: {type: {{ $to.type }}, value: {{ . }}}
+        {{- end }}
         {{- end }}
       backendRefs:
         - {name: {{ include "clew.roleName" (dict "root" $root "role" $role) }}, port: {{ $to.port }}}

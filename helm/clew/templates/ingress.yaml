@@ -1,7 +1,7 @@
 {{- $root := . -}}
 {{- range $what, $to := dict
-      "otlp" (dict "role" "distributor" "port" "otlp-http" "path" "/v1/traces" "type" "Exact")
-      "query" (dict "role" "querier" "port" "http" "path" "/api" "type" "Prefix") }}
+      "otlp" (dict "role" "distributor" "port" "otlp-http" "paths" (list "/v1/traces" "/v1/logs") "type" "Exact")
+      "query" (dict "role" "querier" "port" "http" "paths" (list "/api") "type" "Prefix") }}
 {{- $ingress := index $root.Values.ingress $what }}
 {{- $role := ternary "single" $to.role (eq $root.Values.mode "single") }}
 {{- if $ingress.enabled }}
@@ -22,12 +22,14 @@ spec:
     - host: {{ . | quote }}
       http:
         paths:
-          - path: {{ $to.path }}
+          {{- range $to.paths }}
+          - path: {{ . }}
             pathType: {{ $to.type }}
             backend:
               service:
                 name: {{ include "clew.roleName" (dict "root" $root "role" $role) }}
                 port: {name: {{ $to.port }}}
+          {{- end }}
     {{- end }}
 {{- end }}
 {{- end }}

@@ -109,6 +109,7 @@ fn routes() -> Vec<(MountPoint, Route<MethodRouter<ProcessStatus>>)> {
         (Root, Route::new("/status/version", Nothing, get(version))),
         (Root, Route::new("/flush", Cluster(Permission::Operate), post(flush))),
         (Root, Route::new("/v1/traces", WRITE, any(misdirected_otlp))),
+        (Root, Route::new("/v1/logs", WRITE, any(misdirected_otlp))),
         (Prefix, Route::new("/api/session", SignIn, get(session))),
         (Prefix, Route::new("/api/import", WRITE, post(import))),
     ]

@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::inject_bug;
+use clew_net::http_server::ConnectionId;
 use clew_runtime::Clock;
 use parking_lot::Mutex;
 use prometheus::IntGauge;
@@ -113,9 +114,11 @@ impl AdmissionController {
         if used.uploads.len() >= requests_max && !used.uploads.evict_stalled(now) {
             return Err(self.busy("requests", requests_max as u64));
         }
+        let connection = sender.connection;
         let (upload, eviction) = used.uploads.begin(sender, now);
         let permit = AdmissionPermit {
             admission: self.clone(),
+            connection,
             upload: Some(upload),
             bytes: 0,
             peak_bytes: 0,
@@ -135,8 +138,13 @@ impl AdmissionController {
         self.check_queue(&mut used)?;
         used.requests += 1;
         drop(used);
-        let mut permit =
-            AdmissionPermit { admission: self.clone(), upload: None, bytes: 0, peak_bytes: 0 };
+        let mut permit = AdmissionPermit {
+            admission: self.clone(),
+            connection: None,
+            upload: None,
+            bytes: 0,
+            peak_bytes: 0,
+        };
         permit.grow(bytes)?;
         Ok(permit)
     }
@@ -195,6 +203,8 @@ impl AdmissionController {
 /// A request's share of the limits; released when dropped.
 pub(crate) struct AdmissionPermit {
     admission: Arc<AdmissionController>,
+    /// The connection that the request was admitted on, unless it came without one.
+    pub(crate) connection: Option<ConnectionId>,
     /// `Some` while the body is still arriving.
     upload: Option<UploadId>,
     bytes: u64,

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use clew_model::otlp::ScannedRequest;
+use clew_model::otlp::{ScannedRequest, Signal};
 use clew_model::{ErrorKind, TenantId, UnixNanos};
 use clew_proto::shard::v1::shard_service_client::ShardServiceClient;
 use clew_proto::shard::v1::{AppendFailure, AppendRequest, append_outcome};
@@ -33,6 +33,7 @@ const CALL_BYTES_MAX: usize = 16 << 20;
 /// A request that has passed all checks.
 pub(crate) struct AcceptedRequest {
     pub(crate) tenant: TenantId,
+    pub(crate) signal: Signal,
     pub(crate) received: UnixNanos,
     /// The body, resources and scopes. Its spans are in the parts.
     pub(crate) scan: ScannedRequest,
@@ -116,7 +117,8 @@ impl PartOutcomes {
     }
 }
 
-/// Appends requests of one tenant, in a task of its own, so that none depends on another's.
+/// Appends requests of one tenant and signal, in a task of its own, so that none depends on
+/// another's.
 pub(crate) fn start_append(ingest: &Arc<IngestContext>, requests: Vec<PendingRequest>) {
     if requests.len() > 1 {
         ingest.metrics.combined_requests.inc_by(requests.len() as u64);

@@ -6,6 +6,7 @@
 //! requests wait for each other in a group, which becomes one batch per shard ([`TenantQueue`] says
 //! for how long).
 
+mod connections;
 mod queue;
 
 use std::collections::HashMap;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::TenantId;
+use clew_net::http_server::ConnectionId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -66,11 +68,13 @@ impl RequestCombiner {
 pub(crate) struct ActiveRequest<'a> {
     ingest: &'a IngestContext,
     shared: Arc<SharedQueue>,
+    connection: Option<ConnectionId>,
 }
 
 impl Drop for ActiveRequest<'_> {
     fn drop(&mut self) {
-        self.shared.queue.lock().finish_request(self.ingest.deps.clock.monotonic());
+        let now = self.ingest.deps.clock.monotonic();
+        self.shared.queue.lock().finish_request(self.connection, now);
         self.shared.changed.notify_one();
     }
 }
@@ -94,9 +98,14 @@ impl IngestContext {
             start_append(self, vec![pending]);
             return None;
         }
-        let shared = self.combiner.find_queue(&pending.request.tenant, linger_max, now);
+        let shared = self.pipeline(pending.request.signal).combiner.find_queue(
+            &pending.request.tenant,
+            linger_max,
+            now,
+        );
+        let connection = pending.request.permit.lock().connection;
         let mut queue = shared.queue.lock();
-        queue.push(pending, &size, deadline, now);
+        queue.push(pending, &size, connection, deadline, now);
         let due = queue.take_due(now);
         let needs_timer = due.is_none() && !std::mem::replace(&mut queue.has_timer, true);
         drop(queue);
@@ -107,7 +116,7 @@ impl IngestContext {
             self.deps.tasks.spawn(run_timer(self.clone(), shared.clone()));
         }
         shared.changed.notify_one();
-        Some(ActiveRequest { ingest: self, shared })
+        Some(ActiveRequest { ingest: self, shared, connection })
     }
 }
 

@@ -1,6 +1,7 @@
 //! Settings of the distributor, with their defaults and validation.
 
 use clew_config::Secret;
+use clew_logs::Severity;
 use clew_model::otlp::ScanLimits;
 use clew_model::otlp::request::VALUE_DEPTH_MAX;
 use clew_redaction::{RedactionRuleError, RedactionRuleSet};
@@ -71,6 +72,70 @@ pub struct DistributorConfig {
     pub cors_origins: Vec<String>,
     /// What is removed from spans before they are stored.
     pub redaction: RedactionConfig,
+    /// The log records of traces.
+    pub logs: LogsConfig,
+}
+
+/// The log records of traces. They count towards none of the rates and none of the memory of spans.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct LogsConfig {
+    /// Whether OTLP [logs](../guides/logs.md) are accepted. Unset: they are in a new cluster, but
+    /// not in one that was created before 0.3.0, whose redaction rules were written for spans.
+    #[serde(deserialize_with = "clew_config::deserialize_optional_bool")]
+    pub enabled: Option<bool>,
+    /// The lowest severity that is kept: `trace`, `debug`, `info`, `warn`, `error` or `fatal`.
+    /// Records without a severity are always kept.
+    pub severity_min: String,
+    /// Decompressed bytes of logs per second that a tenant may send to this process. 0: no limit.
+    pub tenant_rate_bytes: ByteSize,
+    /// Decompressed bytes of logs that a tenant may send at once, above its rate.
+    pub tenant_burst_bytes: ByteSize,
+    /// Maximum memory used by requests with logs. One request may be a sixth as large.
+    pub bytes_in_flight_max: ByteSize,
+}
+
+impl Default for LogsConfig {
+    fn default() -> LogsConfig {
+        LogsConfig {
+            enabled: None,
+            severity_min: "trace".to_owned(),
+            tenant_rate_bytes: ByteSize::mebi(16),
+            tenant_burst_bytes: ByteSize::mebi(64),
+            bytes_in_flight_max: ByteSize::mebi(96),
+        }
+    }
+}
+
+impl LogsConfig {
+    pub(crate) fn parse_severity_min(&self) -> Result<Severity, DistributorBuildError> {
+        Severity::from_name(self.severity_min.as_bytes()).ok_or_else(|| {
+            DistributorBuildError::Setting {
+                key: "logs.severity_min",
+                allowed: "use trace, debug, info, warn, error or fatal".to_owned(),
+                given: self.severity_min.clone(),
+            }
+        })
+    }
+
+    /// Leaves room for the copies that translation, redaction and packing make of a request.
+    pub(crate) fn request_bytes_max(&self) -> usize {
+        self.bytes_in_flight_max.as_usize() / 6
+    }
+
+    fn validate(&self) -> Result<(), DistributorBuildError> {
+        self.parse_severity_min()?;
+        let (rate, burst) = (self.tenant_rate_bytes, self.tenant_burst_bytes);
+        let allowed = "use 1 byte or more when logs.tenant_rate_bytes is set";
+        check(rate.0 == 0 || burst.0 > 0, "logs.tenant_burst_bytes", &allowed, &burst)?;
+        let memory = self.bytes_in_flight_max;
+        check(
+            memory >= ByteSize::mebi(48),
+            "logs.bytes_in_flight_max",
+            &"use 48MiB or more",
+            &memory,
+        )
+    }
 }
 
 /// What is removed from spans before they are stored.
@@ -121,6 +186,7 @@ impl Default for DistributorConfig {
             retry_after: HumanDuration::seconds(1),
             cors_origins: vec!["*".to_owned()],
             redaction: RedactionConfig::default(),
+            logs: LogsConfig::default(),
         }
     }
 }
@@ -199,6 +265,7 @@ impl DistributorConfig {
             check(!span.0.is_zero(), key, &"use more than 0s", &span)?;
         }
         self.redaction.rules()?;
+        self.logs.validate()?;
         self.cors_origins.iter().try_for_each(|origin| {
             let fits = origin.is_ascii()
                 && !origin.contains(|c: char| c.is_ascii_control() || c == ' ' || c == ',')

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use clew_logs::Severity;
 use clew_model::otlp::request::ScannedSpan;
-use clew_model::otlp::{ScanLimits, ScannedRequest};
+use clew_model::otlp::{ScanLimits, ScannedRequest, Signal};
 use clew_runtime::Deps;
 
 use crate::admission::AdmissionController;
@@ -26,17 +27,32 @@ pub(crate) struct IngestContext {
     pub(crate) multitenancy_enabled: bool,
     pub(crate) deps: Deps,
     pub(crate) router: Arc<dyn WriteRouter>,
-    pub(crate) admission: Arc<AdmissionController>,
     pub(crate) metrics: IngestMetrics,
-    pub(crate) byte_rates: RateLimiter,
     pub(crate) span_rates: RateLimiter,
     pub(crate) redaction: RedactionSource,
-    pub(crate) scan_limits: ScanLimits,
     pub(crate) rings: RingCache,
+    pub(crate) severity_min: Severity,
+    pub(crate) traces: SignalPipeline,
+    pub(crate) logs: SignalPipeline,
+}
+
+/// The limits and queues of one signal. They are separate, so that logs never displace spans.
+pub(crate) struct SignalPipeline {
+    pub(crate) admission: Arc<AdmissionController>,
+    pub(crate) body_bytes_max: usize,
+    pub(crate) scan_limits: ScanLimits,
+    pub(crate) byte_rates: RateLimiter,
     pub(crate) combiner: RequestCombiner,
 }
 
 impl IngestContext {
+    pub(crate) fn pipeline(&self, signal: Signal) -> &SignalPipeline {
+        match signal {
+            Signal::Traces => &self.traces,
+            Signal::Logs => &self.logs,
+        }
+    }
+
     /// Divides spans by shard; see [`plan::partition_by_shard`].
     pub(crate) fn partition_by_shard(
         &self,
@@ -82,8 +98,8 @@ impl IngestContext {
     }
 
     /// The limits for a body with `framing` extra bytes.
-    pub(crate) fn body_limits(&self, framing: usize) -> BodyLimits {
-        let bytes_max = self.config.body_bytes_max.as_usize().saturating_add(framing);
+    pub(crate) fn body_limits(&self, signal: Signal, framing: usize) -> BodyLimits {
+        let bytes_max = self.pipeline(signal).body_bytes_max.saturating_add(framing);
         BodyLimits {
             bytes_max,
             timeout: self.config.body_timeout.0,

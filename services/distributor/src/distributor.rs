@@ -10,13 +10,14 @@ use axum::response::Response;
 use axum::routing::post;
 use bytes::Bytes;
 use clew_model::TenantId;
+use clew_model::otlp::Signal;
 use clew_runtime::{Deps, ServiceError, StopToken};
 
 use crate::admission::{AdmissionController, AdmissionLimits};
 use crate::combine::RequestCombiner;
 use crate::config::{DistributorBuildError, DistributorConfig};
 use crate::content_encoding::ContentEncoding;
-use crate::context::IngestContext;
+use crate::context::{IngestContext, SignalPipeline};
 use crate::error::PushError;
 use crate::http::{self, cors};
 use crate::metrics::IngestMetrics;
@@ -60,26 +61,44 @@ impl DistributorConfig {
     ) -> Result<Distributor, DistributorBuildError> {
         self.validate()?;
         let metrics = IngestMetrics::new(&deps.metrics);
-        let limits = AdmissionLimits {
-            requests_max: self.requests_in_flight_max,
-            bytes_max: self.bytes_in_flight_max.0,
-            wait_max: self.queue_wait_max.0,
-            retry_after: self.retry_after.0,
+        let pipeline = |bytes_max, request_bytes_max: usize, unit, gauge| {
+            let limits = AdmissionLimits {
+                requests_max: self.requests_in_flight_max,
+                bytes_max,
+                wait_max: self.queue_wait_max.0,
+                retry_after: self.retry_after.0,
+            };
+            let mut scan_limits = self.scan_limits();
+            scan_limits.request_bytes_max = scan_limits.request_bytes_max.min(request_bytes_max);
+            SignalPipeline {
+                admission: AdmissionController::new(limits, deps.clock.clone(), gauge),
+                body_bytes_max: self.body_bytes_max.as_usize().min(request_bytes_max),
+                scan_limits,
+                byte_rates: RateLimiter::new(unit),
+                combiner: RequestCombiner::default(),
+            }
         };
-        let admission =
-            AdmissionController::new(limits, deps.clock.clone(), metrics.inflight_bytes.clone());
         let ingest = IngestContext {
             redaction: RedactionSource::new(&self.redaction, &deps.metrics)?,
-            scan_limits: self.scan_limits(),
+            severity_min: self.logs.parse_severity_min()?,
+            traces: pipeline(
+                self.bytes_in_flight_max.0,
+                usize::MAX,
+                RateUnit::Bytes,
+                metrics.inflight_bytes.clone(),
+            ),
+            logs: pipeline(
+                self.logs.bytes_in_flight_max.0,
+                self.logs.request_bytes_max(),
+                RateUnit::LogBytes,
+                metrics.log_inflight_bytes.clone(),
+            ),
             multitenancy_enabled: parts.multitenancy_enabled,
             deps,
             router: parts.router,
-            admission,
             metrics,
-            byte_rates: RateLimiter::new(RateUnit::Bytes),
             span_rates: RateLimiter::new(RateUnit::Spans),
             rings: RingCache::default(),
-            combiner: RequestCombiner::default(),
             config: self,
         };
         Ok(Distributor { ingest: Arc::new(ingest) })
@@ -105,18 +124,29 @@ impl Distributor {
     /// type, because senders often confuse the ports.
     pub fn router(&self) -> AxumRouter {
         let cors = cors::layer(&self.ingest.config.cors_origins);
-        AxumRouter::new()
-            .route(http::PATH, post(http::export).fallback(misdirected::refuse_method).layer(cors))
-            .route(grpc::PATH, post(export_if_grpc))
-            .fallback(misdirected::refuse)
-            .with_state(self.ingest.clone())
+        let mut router = AxumRouter::new();
+        for signal in [Signal::Traces, Signal::Logs] {
+            let over_http = post(move |ingest, request| http::export(signal, ingest, request));
+            let over_grpc = post(move |ingest, request| export_if_grpc(signal, ingest, request));
+            router = router
+                .route(
+                    http::path(signal),
+                    over_http.fallback(misdirected::refuse_method).layer(cors.clone()),
+                )
+                .route(grpc::path(signal), over_grpc);
+        }
+        router.fallback(misdirected::refuse).with_state(self.ingest.clone())
     }
 }
 
 /// Handles the path of the gRPC call, where any other content type is misdirected.
-async fn export_if_grpc(ingest: State<Arc<IngestContext>>, request: Request) -> Response {
+async fn export_if_grpc(
+    signal: Signal,
+    ingest: State<Arc<IngestContext>>,
+    request: Request,
+) -> Response {
     if request.headers().get(CONTENT_TYPE).is_some_and(grpc::is_grpc) {
-        grpc::export(ingest, request).await
+        grpc::export(signal, ingest, request).await
     } else {
         misdirected::refuse(ingest, request).await
     }
@@ -137,22 +167,38 @@ impl DistributorHandle {
         body: Bytes,
         deadline: Option<Duration>,
     ) -> Result<PushOutcome, ServiceError> {
-        let pushed = self.accept(tenant, body, deadline).await;
-        pushed.map_err(|refusal| {
-            self.ingest.metrics.record_refused(Some(tenant), refusal.reason());
-            ServiceError::from(refusal)
-        })
+        self.accept(Signal::Traces, tenant, body, deadline).await
+    }
+
+    /// Like [`DistributorHandle::push`], for an encoded `ExportLogsServiceRequest`.
+    ///
+    /// # Errors
+    /// The same, and `Invalid` if logs are turned off.
+    pub async fn push_logs(
+        &self,
+        tenant: &TenantId,
+        body: Bytes,
+        deadline: Option<Duration>,
+    ) -> Result<PushOutcome, ServiceError> {
+        self.accept(Signal::Logs, tenant, body, deadline).await
     }
 
     async fn accept(
         &self,
+        signal: Signal,
         tenant: &TenantId,
         raw: Bytes,
         deadline: Option<Duration>,
-    ) -> Result<PushOutcome, PushError> {
-        let permit = self.ingest.admission.admit_complete(raw.len())?;
-        let (tenant, coding, format) =
-            (tenant.clone(), ContentEncoding::Identity, BodyFormat::Protobuf);
-        self.ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, permit }).await
+    ) -> Result<PushOutcome, ServiceError> {
+        let push = async {
+            let permit = self.ingest.admission(signal)?.admit_complete(raw.len())?;
+            let (tenant, coding, format) =
+                (tenant.clone(), ContentEncoding::Identity, BodyFormat::Protobuf(signal));
+            self.ingest.ingest(PushRequest { tenant, raw, coding, format, deadline, permit }).await
+        };
+        push.await.map_err(|refusal: PushError| {
+            self.ingest.metrics.record_refused_export(signal, Some(tenant), &refusal);
+            ServiceError::from(refusal)
+        })
     }
 }

@@ -75,13 +75,19 @@ pub(crate) enum PushError {
     /// The body is of another content type.
     #[error("unsupported content type {0}: use application/x-protobuf or application/json")]
     UnknownType(String),
-    /// Not traces but another signal of OTLP.
-    #[error("this server only stores traces: send {0} elsewhere")]
+    /// A signal of OTLP that is never stored.
+    #[error("this server only stores traces and their logs: send {0} elsewhere")]
     OtherSignal(&'static str),
+    /// Logs are turned off.
+    #[error(
+        "this server only stores traces: to keep their logs, check the redaction rules and set \
+         distributor.logs.enabled=true"
+    )]
+    LogsDisabled,
     /// The request is not for an OTLP route.
     #[error(
-        "this port only accepts OTLP traces, over gRPC or HTTP (POST /v1/traces): send queries to \
-         the API port, 3200 by default"
+        "this port only accepts OTLP, over gRPC or HTTP (POST /v1/traces or /v1/logs): send \
+         queries to the API port, 3200 by default"
     )]
     NotOtlp,
     /// The request is not for a route of Jaeger's collector.
@@ -97,7 +103,7 @@ pub(crate) enum PushError {
     #[error("unsupported content type {0}: use application/x-thrift")]
     NotThrift(String),
     /// The method is not POST.
-    #[error("send spans with POST /v1/traces")]
+    #[error("send spans with POST /v1/traces, and logs with POST /v1/logs")]
     NotPost,
     /// A limit on requests or bytes in flight is reached.
     #[error("too many {what} in progress, try again later: the limit is {max}")]
@@ -151,6 +157,7 @@ impl PushError {
             | PushError::Coding { .. }
             | PushError::ZstdWindow { .. }
             | PushError::OtherSignal(_)
+            | PushError::LogsDisabled
             | PushError::NotOtlp
             | PushError::NotJaeger
             | PushError::NotZipkin
@@ -187,7 +194,7 @@ impl PushError {
             PushError::ZstdWindow { .. } => "zstd_window",
             PushError::SlowBody { .. } => "slow_body",
             PushError::Evicted { .. } => "body_given_up",
-            PushError::OtherSignal(_) => "other_signal",
+            PushError::OtherSignal(_) | PushError::LogsDisabled => "other_signal",
             PushError::NotOtlp | PushError::NotPost => "not_otlp",
             PushError::NotJaeger => "not_jaeger",
             PushError::NotZipkin => "not_zipkin",
@@ -195,7 +202,9 @@ impl PushError {
             PushError::UnknownCoding(_) => "unknown_compression",
             PushError::UnknownType(_) | PushError::NotThrift(_) => "unknown_content_type",
             PushError::Busy { .. } => "busy",
-            PushError::RateLimited { unit: RateUnit::Bytes, .. } => "rate_limited",
+            PushError::RateLimited { unit: RateUnit::Bytes | RateUnit::LogBytes, .. } => {
+                "rate_limited"
+            }
             PushError::RateLimited { unit: RateUnit::Spans, .. } => "span_rate_limited",
             PushError::Overloaded { .. } => "shard_overloaded",
             PushError::Unavailable { reason, .. } => reason,
@@ -227,6 +236,7 @@ impl PushError {
                 StatusCode::UNSUPPORTED_MEDIA_TYPE
             }
             PushError::OtherSignal(_)
+            | PushError::LogsDisabled
             | PushError::NotOtlp
             | PushError::NotJaeger
             | PushError::NotZipkin => StatusCode::NOT_FOUND,
@@ -242,6 +252,7 @@ impl PushError {
             PushError::Tenant(TenantError::Missing) => Code::Unauthenticated,
             PushError::UnknownCoding(_)
             | PushError::OtherSignal(_)
+            | PushError::LogsDisabled
             | PushError::NotOtlp
             | PushError::NotJaeger
             | PushError::NotZipkin => Code::Unimplemented,
@@ -297,6 +308,7 @@ mod tests {
             PushError::SlowBody { retry_after },
             PushError::Evicted { retry_after },
             PushError::OtherSignal("metrics"),
+            PushError::LogsDisabled,
             PushError::NotOtlp,
             PushError::NotJaeger,
             PushError::NotZipkin,

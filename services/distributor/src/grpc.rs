@@ -1,4 +1,4 @@
-//! OTLP/gRPC: the unary call `TraceService/Export`.
+//! OTLP/gRPC: the unary calls `TraceService/Export` and `LogsService/Export`.
 //!
 //! The framing is decoded here rather than by tonic. So the message stays in the bytes in which it
 //! arrived, and decompression is limited, counted, and off the async threads. (Protocol:
@@ -12,6 +12,7 @@ use axum::body::Body;
 use axum::extract::State;
 use bytes::{BufMut, Bytes, BytesMut};
 use clew_model::TenantId;
+use clew_model::otlp::Signal;
 use clew_runtime::error::retry_info_details;
 use http::header::CONTENT_TYPE;
 use http::{HeaderMap, HeaderValue, Request, Response};
@@ -26,8 +27,12 @@ use crate::push::{BodyFormat, PushOutcome, PushRequest};
 use crate::uploads::UploadSender;
 use crate::{response, tenant};
 
-/// The path of the call.
-pub(crate) const PATH: &str = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+pub(crate) const fn path(signal: Signal) -> &'static str {
+    match signal {
+        Signal::Traces => "/opentelemetry.proto.collector.trace.v1.TraceService/Export",
+        Signal::Logs => "/opentelemetry.proto.collector.logs.v1.LogsService/Export",
+    }
+}
 
 /// Bytes before a message: whether it is compressed, and its length.
 const FRAMING: usize = 5;
@@ -35,12 +40,18 @@ const FRAMING: usize = 5;
 const GRPC: HeaderValue = HeaderValue::from_static("application/grpc");
 const ACCEPTED: HeaderValue = HeaderValue::from_static(ContentEncoding::OFFERED_GRPC);
 
-/// Handles `TraceService/Export`. The content type must be gRPC.
+/// Handles `Export`. The content type must be gRPC.
 pub(crate) async fn export(
+    signal: Signal,
     State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
 ) -> Response<Body> {
-    receive(&ingest, request, "grpc", BodyFormat::Protobuf, response::success_protobuf).await
+    let protocol = match signal {
+        Signal::Traces => "grpc",
+        Signal::Logs => "grpc_logs",
+    };
+    receive(&ingest, request, protocol, BodyFormat::Protobuf(signal), response::success_protobuf)
+        .await
 }
 
 /// Ingests the message of a unary call, and counts the call.
@@ -88,7 +99,7 @@ async fn accept_request(
         Err(error) => Err(PushError::Tenant(error)),
     };
     if let Err(refusal) = &taken {
-        ingest.metrics.record_refused(known.as_ref(), refusal.reason());
+        ingest.metrics.record_refused_export(format.signal(), known.as_ref(), refusal);
     }
     taken
 }
@@ -105,9 +116,10 @@ async fn push_for_tenant(
         None => ContentEncoding::Identity,
     };
     let (head, body) = request.into_parts();
-    let (mut permit, eviction) =
-        ingest.admission.admit_upload(UploadSender::from_extensions(&tenant, &head.extensions))?;
-    let (clock, limits) = (&ingest.deps.clock, ingest.body_limits(FRAMING));
+    let (mut permit, eviction) = ingest
+        .admission(format.signal())?
+        .admit_upload(UploadSender::from_extensions(&tenant, &head.extensions))?;
+    let (clock, limits) = (&ingest.deps.clock, ingest.body_limits(format.signal(), FRAMING));
     let mut upload = IncomingBody::new(&head, body);
     let reading = upload.read(limits, clock, &mut permit, eviction);
     let framed = match deadline {

@@ -1,5 +1,4 @@
-//! OTLP/HTTP: `POST /v1/traces` in protobuf or JSON, with the response in the encoding of the
-//! request.
+//! OTLP/HTTP: exports in protobuf or JSON, with the response in the encoding of the request.
 
 pub(crate) mod cors;
 
@@ -9,6 +8,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::extract::State;
 use clew_model::TenantId;
+use clew_model::otlp::Signal;
 use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, RETRY_AFTER};
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Request, Response, StatusCode};
@@ -21,21 +21,27 @@ use crate::push::{BodyFormat, PushOutcome, PushRequest};
 use crate::uploads::UploadSender;
 use crate::{response, tenant};
 
-/// The path of the OTLP/HTTP trace endpoint.
-pub(crate) const PATH: &str = "/v1/traces";
+pub(crate) const fn path(signal: Signal) -> &'static str {
+    match signal {
+        Signal::Traces => "/v1/traces",
+        Signal::Logs => "/v1/logs",
+    }
+}
 
 /// The longest content type shown to the client, in bytes.
 pub(crate) const TYPE_BYTES_MAX: usize = 128;
 
-/// Handles `POST /v1/traces`.
+/// Handles a POST to [`path`].
 pub(crate) async fn export(
+    signal: Signal,
     State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
 ) -> Response<Body> {
-    let format = parse_content_type(request.headers());
+    let format = parse_content_type(signal, request.headers());
     let known = format.as_ref().ok().copied();
     let protocol = match known {
-        Some(BodyFormat::Json) => "http_json",
+        _ if signal == Signal::Logs => "http_logs",
+        Some(BodyFormat::Json(_)) => "http_json",
         Some(_) => "http_protobuf",
         None => "http",
     };
@@ -83,7 +89,7 @@ async fn accept_request(
         Err(error) => Err(PushError::Tenant(error)),
     };
     if let Err(refusal) = &taken {
-        ingest.metrics.record_refused(known.as_ref(), refusal.reason());
+        ingest.metrics.record_refused_export(format.signal(), known.as_ref(), refusal);
     }
     taken
 }
@@ -96,22 +102,26 @@ async fn push_for_tenant(
     upload: &mut IncomingBody,
 ) -> Result<PushOutcome, PushError> {
     let coding = parse_content_encoding(&head.headers)?;
-    let (mut permit, eviction) =
-        ingest.admission.admit_upload(UploadSender::from_extensions(&tenant, &head.extensions))?;
-    let (clock, limits) = (&ingest.deps.clock, ingest.body_limits(0));
+    let (mut permit, eviction) = ingest
+        .admission(format.signal())?
+        .admit_upload(UploadSender::from_extensions(&tenant, &head.extensions))?;
+    let (clock, limits) = (&ingest.deps.clock, ingest.body_limits(format.signal(), 0));
     let raw = upload.read(limits, clock, &mut permit, eviction).await?;
     ingest.ingest(PushRequest { tenant, raw, coding, format, deadline: None, permit }).await
 }
 
 /// The format that the content type names; parameters such as a charset do not matter.
-pub(crate) fn parse_content_type(headers: &HeaderMap) -> Result<BodyFormat, PushError> {
+pub(crate) fn parse_content_type(
+    signal: Signal,
+    headers: &HeaderMap,
+) -> Result<BodyFormat, PushError> {
     let text = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or("none");
     let media_type = text.split(';').next().unwrap_or_default().trim();
     let is = |known: &str| media_type.eq_ignore_ascii_case(known);
     if is("application/x-protobuf") || is("application/protobuf") {
-        Ok(BodyFormat::Protobuf)
+        Ok(BodyFormat::Protobuf(signal))
     } else if is("application/json") || is("application/x-ndjson") || is("application/jsonl") {
-        Ok(BodyFormat::Json)
+        Ok(BodyFormat::Json(signal))
     } else {
         Err(PushError::UnknownType(shorten(text.to_owned(), TYPE_BYTES_MAX)))
     }
@@ -129,7 +139,7 @@ fn parse_content_encoding(headers: &HeaderMap) -> Result<ContentEncoding, PushEr
 
 fn success(format: Option<BodyFormat>, outcome: &PushOutcome) -> Response<Body> {
     let (content_type, body) = match format {
-        Some(BodyFormat::Json) => (JSON, response::success_json(outcome).to_string().into()),
+        Some(BodyFormat::Json(_)) => (JSON, response::success_json(outcome).to_string().into()),
         _ => (PROTOBUF, response::success_protobuf(outcome)),
     };
     respond(StatusCode::OK, content_type, body)
@@ -138,8 +148,8 @@ fn success(format: Option<BodyFormat>, outcome: &PushOutcome) -> Response<Body> 
 /// A refusal in the encoding of the request, or as plain text where that is not known.
 pub(crate) fn error_response(format: Option<BodyFormat>, refusal: &PushError) -> Response<Body> {
     let (content_type, body) = match format {
-        Some(BodyFormat::Protobuf) => (PROTOBUF, response::status_protobuf(refusal)),
-        Some(BodyFormat::Json) => (JSON, response::status_json(refusal).to_string().into()),
+        Some(BodyFormat::Protobuf(_)) => (PROTOBUF, response::status_protobuf(refusal)),
+        Some(BodyFormat::Json(_)) => (JSON, response::status_json(refusal).to_string().into()),
         Some(BodyFormat::Translated(_)) | None => (TEXT, format!("{}\n", refusal.message()).into()),
     };
     with_hints(respond(refusal.http_status(), content_type, body), refusal)
@@ -194,11 +204,14 @@ mod tests {
         let format = |value: &'static str| {
             let mut headers = HeaderMap::new();
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(value));
-            parse_content_type(&headers)
+            parse_content_type(Signal::Traces, &headers)
         };
-        assert_eq!(format("Application/JSON; charset=utf-8"), Ok(BodyFormat::Json));
-        assert_eq!(format("application/x-protobuf"), Ok(BodyFormat::Protobuf));
+        assert_eq!(format("Application/JSON; charset=utf-8"), Ok(BodyFormat::Json(Signal::Traces)));
+        assert_eq!(format("application/x-protobuf"), Ok(BodyFormat::Protobuf(Signal::Traces)));
         assert!(matches!(format("text/plain"), Err(PushError::UnknownType(_))));
-        assert!(matches!(parse_content_type(&HeaderMap::new()), Err(PushError::UnknownType(_))));
+        assert!(matches!(
+            parse_content_type(Signal::Traces, &HeaderMap::new()),
+            Err(PushError::UnknownType(_))
+        ));
     }
 }

@@ -64,7 +64,7 @@ impl DistributorHandle {
     ) -> Option<impl Future<Output = ()> + Send + use<>> {
         let (ingest, tenant) = (self.ingest.clone(), tenant.clone());
         let started = ingest.deps.clock.monotonic();
-        let admitted = ingest.admission.admit_complete(raw.len());
+        let admitted = ingest.traces.admission.admit_complete(raw.len());
         let permit = admitted
             .inspect_err(|refusal| record_datagram(&ingest, &tenant, started, Some(refusal)))
             .ok()?;

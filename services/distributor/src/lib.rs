@@ -1,4 +1,4 @@
-//! The distributor accepts OTLP traces over gRPC and HTTP, checks and limits them, divides them by
+//! The distributor accepts OTLP over gRPC and HTTP, checks and limits them, divides them by
 //! trace among the shards, and acknowledges what is durable.
 //!
 //! - [`DistributorConfig::build`] makes a [`Distributor`]; its router serves OTLP, its
@@ -14,6 +14,7 @@
 //! - Concurrent requests of a tenant share batches, but each has its own outcome.
 //! - Bodies, decompressed bytes, nesting, spans, requests and bytes in progress are limited. A
 //!   request that does not fit now is refused at once with a retry hint, never queued.
+//! - Log records take the same path, with memory and rate limits of their own.
 //! - Requests are not traced: Clew's own spans would multiply here.
 
 mod admission;
@@ -31,6 +32,7 @@ mod error;
 mod grpc;
 mod http;
 mod jaeger;
+mod logs;
 mod metrics;
 mod misdirected;
 mod pack;
@@ -47,7 +49,7 @@ mod translate;
 mod uploads;
 mod zipkin;
 
-pub use config::{DistributorBuildError, DistributorConfig, RedactionConfig};
+pub use config::{DistributorBuildError, DistributorConfig, LogsConfig, RedactionConfig};
 pub use distributor::{Distributor, DistributorDeps, DistributorHandle};
 pub use push::PushOutcome;
 pub use rate::TenantRates;

@@ -6,11 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use clew_model::TenantId;
+use clew_model::otlp::{Rejections, Signal};
 use clew_redaction::RedactionCounts;
 use parking_lot::{Mutex, RwLock};
 use prometheus::{HistogramVec, IntCounter, IntCounterVec, IntGauge};
 
 use crate::attributes::HeavyAttributes;
+use crate::error::PushError;
 
 /// Tenants with a label of their own; later ones are counted together.
 const TENANTS_MAX: usize = 1_000;
@@ -26,6 +28,10 @@ pub(crate) struct IngestMetrics {
     spans_rejected: IntCounterVec,
     requests_refused: IntCounterVec,
     redacted: IntCounterVec,
+    log_records_received: IntCounterVec,
+    log_bytes_received: IntCounterVec,
+    log_records_rejected: IntCounterVec,
+    log_requests_refused: IntCounterVec,
     tenants: RwLock<HashMap<TenantId, Arc<TenantMetrics>>>,
     others: Arc<TenantMetrics>,
     /// Requests answered, by protocol and by HTTP status or gRPC code.
@@ -34,6 +40,7 @@ pub(crate) struct IngestMetrics {
     request_seconds: HistogramVec,
     /// Bytes of memory held by requests.
     pub(crate) inflight_bytes: IntGauge,
+    pub(crate) log_inflight_bytes: IntGauge,
     /// Batches that a shard did not acknowledge, by reason.
     pub(crate) append_failures: IntCounterVec,
     /// Batches sent to a shard that is not the home of their traces.
@@ -93,6 +100,30 @@ impl IngestMetrics {
                 "clew_distributor_requests_refused_total",
                 "Refused requests, by reason.",
                 &["tenant", "reason"],
+            ),
+            log_records_received: metrics.counters(
+                "clew_distributor_log_records_received_total",
+                "Received log records, whether accepted or rejected.",
+                &["tenant"],
+            ),
+            log_bytes_received: metrics.counters(
+                "clew_distributor_log_bytes_received_total",
+                "Received bytes of OTLP logs, after decompression.",
+                &["tenant"],
+            ),
+            log_records_rejected: metrics.counters(
+                "clew_distributor_log_records_rejected_total",
+                "Log records that were rejected for good, by reason.",
+                &["tenant", "reason"],
+            ),
+            log_requests_refused: metrics.counters(
+                "clew_distributor_log_requests_refused_total",
+                "Refused requests with logs, by reason.",
+                &["tenant", "reason"],
+            ),
+            log_inflight_bytes: metrics.gauge(
+                "clew_distributor_log_inflight_bytes",
+                "Memory used by requests with logs in progress.",
             ),
             redacted: metrics.counters(
                 "clew_distributor_redacted_total",
@@ -173,6 +204,37 @@ impl IngestMetrics {
     pub(crate) fn record_request(&self, protocol: &str, code: &str, elapsed: Duration) {
         self.requests.with_label_values(&[protocol, code]).inc();
         self.request_seconds.with_label_values(&[protocol]).observe(elapsed.as_secs_f64());
+    }
+
+    pub(crate) fn record_logs(
+        &self,
+        tenant: &TenantId,
+        bytes: u64,
+        records: u64,
+        rejected: &Rejections,
+    ) {
+        let tenant = self.tenant(tenant);
+        let tenant = tenant.label.as_str();
+        self.log_bytes_received.with_label_values(&[tenant]).inc_by(bytes);
+        self.log_records_received.with_label_values(&[tenant]).inc_by(records);
+        for (reason, records, _) in rejected.iter() {
+            self.log_records_rejected.with_label_values(&[tenant, reason.as_str()]).inc_by(records);
+        }
+    }
+
+    /// Refused logs are counted apart, so that they do not fire the alerts for spans. While logs
+    /// are turned off, they count like any other signal that is not stored.
+    pub(crate) fn record_refused_export(
+        &self,
+        signal: Signal,
+        tenant: Option<&TenantId>,
+        refusal: &PushError,
+    ) {
+        if signal == Signal::Traces || *refusal == PushError::LogsDisabled {
+            return self.record_refused(tenant, refusal.reason());
+        }
+        let tenant = tenant.map_or_else(|| self.others.clone(), |tenant| self.tenant(tenant));
+        self.log_requests_refused.with_label_values(&[&tenant.label, refusal.reason()]).inc();
     }
 
     /// Counts a refused request, with its tenant if that is known.

@@ -1,4 +1,4 @@
-//! Requests that are not OTLP traces: other signals, protocols or paths. They are refused in a form
+//! Requests that match no route: other signals, protocols or paths. They are refused in a form
 //! that their sender understands, with a hint where to send them, so that nobody takes the mistake
 //! for a success.
 
@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use axum::body::Body;
 use axum::extract::State;
+use clew_model::otlp::Signal;
 use http::header::CONTENT_TYPE;
 use http::{Request, Response};
 
@@ -16,7 +17,7 @@ use crate::grpc;
 use crate::http::{error_response, parse_content_type};
 
 /// The signals of OTLP that are not stored, as paths name them.
-const OTHER_SIGNALS: [&str; 3] = ["metrics", "logs", "profiles"];
+const OTHER_SIGNALS: [&str; 2] = ["metrics", "profiles"];
 
 /// Refuses a request that matches no route of an OTLP port.
 pub(crate) async fn refuse(
@@ -27,7 +28,7 @@ pub(crate) async fn refuse(
     reject(&ingest, request, &refusal).await
 }
 
-/// Refuses a request to the path for spans with another method than POST.
+/// Refuses a request to a path for exports with another method than POST.
 pub(crate) async fn refuse_method(
     State(ingest): State<Arc<IngestContext>>,
     request: Request<Body>,
@@ -44,7 +45,7 @@ async fn reject(
     ingest.metrics.record_refused(None, refusal.reason());
     let response = match head.headers.get(CONTENT_TYPE) {
         Some(content_type) if grpc::is_grpc(content_type) => grpc::error_response(refusal),
-        _ => error_response(parse_content_type(&head.headers).ok(), refusal),
+        _ => error_response(parse_content_type(Signal::Traces, &head.headers).ok(), refusal),
     };
     IncomingBody::new(&head, body).drain(&ingest.deps.clock).await;
     ingest.metrics.requests.with_label_values(&["other", response.status().as_str()]).inc();
@@ -69,9 +70,8 @@ mod tests {
     fn other_signals_are_told_by_their_paths() {
         for (path, signal) in [
             ("/v1/metrics", Some("metrics")),
-            ("/v1/logs", Some("logs")),
             ("/v1development/profiles", Some("profiles")),
-            ("/opentelemetry.proto.collector.logs.v1.LogsService/Export", Some("logs")),
+            ("/opentelemetry.proto.collector.metrics.v1.MetricsService/Export", Some("metrics")),
             ("/", None),
             ("/api/v2/spans", None),
             ("/v1/metricsx", None),

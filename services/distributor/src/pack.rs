@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_model::otlp::ScannedRequest;
 use clew_model::otlp::request::ScannedSpan;
+use clew_model::otlp::{ScannedRequest, Signal};
 use clew_model::wire::{bytes_field_len, put_bytes_field, put_len_header};
 use clew_proto::shard::v1::{Batch, ShardBatch};
 use hashbrown::HashMap;
@@ -169,6 +169,7 @@ fn make_batch(
         traces,
         generation: planned.key.generation,
         fallback: planned.key.fallback,
+        logs: first.signal == Signal::Logs,
     };
     Ok((batch, reservation))
 }

@@ -7,18 +7,18 @@ use std::time::Duration;
 use bytes::Bytes;
 use clew_model::otlp::request::repair_exceeds;
 use clew_model::otlp::{
-    IgnoredFields, RejectReason, Rejections, ScannedRequest, json_copy_len, repair_utf8, scan,
-    transcode_json, unwrap_trace_response,
+    IgnoredFields, RejectReason, Rejections, ScanLimits, ScannedRequest, Signal, json_copy_len,
+    repair_utf8, scan, transcode_json, unwrap_trace_response,
 };
 use clew_model::{TenantId, UnixNanos};
-use clew_redaction::{GROWTH_MAX, TenantRedactionRules};
+use clew_redaction::GROWTH_MAX;
 use clew_runtime::CpuPhase;
 use parking_lot::Mutex;
 
 use crate::admission::AdmissionPermit;
 use crate::append::AcceptedRequest;
 use crate::content_encoding::ContentEncoding;
-use crate::context::IngestContext;
+use crate::context::{IngestContext, SignalPipeline};
 use crate::deliver::Delivery;
 use crate::error::PushError;
 use crate::plan::NoWritableShard;
@@ -35,17 +35,17 @@ pub(crate) const REPAIRED_FORM: &str = "with its invalid UTF-8 replaced";
 /// The result of an accepted request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PushOutcome {
-    /// Spans that are durable now.
+    pub signal: Signal,
+    /// Spans or log records that are durable now.
     pub accepted: u64,
-    /// Spans that can never be stored, by reason.
+    /// Those that can never be stored, by reason.
     pub rejected: Rejections,
     /// Unknown fields that may have had spans.
     pub ignored: IgnoredFields,
 }
 
 impl PushOutcome {
-    /// All spans of the request.
-    fn spans(&self) -> u64 {
+    fn total(&self) -> u64 {
         self.accepted + self.rejected.total()
     }
 }
@@ -53,10 +53,19 @@ impl PushOutcome {
 /// The encoding of a body after decompression.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BodyFormat {
-    Protobuf,
-    Json,
+    Protobuf(Signal),
+    Json(Signal),
     /// Another protocol than OTLP.
     Translated(SpanTranslator),
+}
+
+impl BodyFormat {
+    pub(crate) fn signal(self) -> Signal {
+        match self {
+            BodyFormat::Protobuf(signal) | BodyFormat::Json(signal) => signal,
+            BodyFormat::Translated(_) => Signal::Traces,
+        }
+    }
 }
 
 /// A request, independent of its protocol.
@@ -140,68 +149,79 @@ impl IngestContext {
         let _cpu = self.deps.cpu.measure(CpuPhase::Receive);
         let PushRequest { tenant, raw, coding, format, mut permit, deadline } = incoming;
         let received = self.deps.clock.now_unix();
-        let body = coding.decode(raw, self.scan_limits.request_bytes_max, &mut permit)?;
+        let signal = format.signal();
+        let SignalPipeline { scan_limits: limits, byte_rates, .. } = self.pipeline(signal);
+        let body = coding.decode(raw, limits.request_bytes_max, &mut permit)?;
         let mut untranslated = Rejections::default();
         let (body, mut ignored) = match format {
-            BodyFormat::Protobuf => (unwrap_trace_response(body), IgnoredFields::default()),
-            BodyFormat::Json => self.rewrite_json(&body, &mut permit)?,
+            BodyFormat::Protobuf(Signal::Traces) => {
+                (unwrap_trace_response(body), IgnoredFields::default())
+            }
+            BodyFormat::Protobuf(Signal::Logs) => (body, IgnoredFields::default()),
+            BodyFormat::Json(_) => rewrite_json(signal, &body, limits, &mut permit)?,
             BodyFormat::Translated(translator) => {
-                let bytes_max = self.scan_limits.request_bytes_max;
-                let (otlp, rejected) = translator.rewrite(body, bytes_max, &mut permit)?;
+                let (otlp, rejected) =
+                    translator.rewrite(body, limits.request_bytes_max, &mut permit)?;
                 untranslated = rejected;
                 (otlp, IgnoredFields::default())
             }
         };
         let (rates, received_bytes) = (self.router.rates(&tenant), body.len() as u64);
         let now = self.deps.clock.monotonic();
-        self.byte_rates.take(&tenant, rates.bytes(&self.config), received_bytes, now)?;
-        let redaction = self.redaction.current();
-        let body = match redaction.for_tenant(&tenant) {
-            None => body,
-            Some(rules) => self.redact(&tenant, rules, body, &mut permit)?,
+        byte_rates.take(&tenant, rates.bytes(signal, &self.config), received_bytes, now)?;
+        let body = match signal {
+            Signal::Traces => self.redact(&tenant, body, limits, &mut permit)?,
+            Signal::Logs => {
+                let (carriers, rejected) =
+                    self.translate_logs(&tenant, body, received, &mut permit)?;
+                untranslated = rejected;
+                carriers
+            }
         };
-        let mut scan = self.scan(body, &mut permit)?;
+        let mut scan = scan_repaired(body, limits, &mut permit)?;
         for (reason, spans, example) in untranslated.iter() {
             (0..spans).for_each(|_| scan.rejected.add(reason, &example));
         }
         ignored.merge(std::mem::take(&mut scan.ignored));
         let outcome = PushOutcome {
+            signal,
             accepted: scan.spans.len() as u64,
             rejected: std::mem::take(&mut scan.rejected),
             ignored,
         };
-        self.limit_spans(&tenant, rates, received_bytes, &outcome)?;
-        self.count(&tenant, received_bytes, &scan, &outcome);
+        match signal {
+            Signal::Traces => {
+                self.limit_spans(&tenant, rates, received_bytes, &outcome)?;
+                self.count(&tenant, received_bytes, &scan, &outcome);
+            }
+            Signal::Logs => {
+                self.metrics.record_logs(
+                    &tenant,
+                    received_bytes,
+                    outcome.total(),
+                    &outcome.rejected,
+                );
+            }
+        }
         let delivery = match outcome.accepted {
             0 => None,
-            _ => Some(self.plan_delivery(tenant, received, deadline, scan, permit)?),
+            _ => Some(self.plan_delivery(tenant, signal, received, deadline, scan, permit)?),
         };
         Ok(PreparedPush { outcome, delivery })
     }
 
-    fn rewrite_json(
-        &self,
-        json: &Bytes,
-        permit: &mut AdmissionPermit,
-    ) -> Result<(Bytes, IgnoredFields), PushError> {
-        // Protobuf is shorter than the JSON of the same data.
-        let needed = json.len() + json_copy_len(json, &self.scan_limits);
-        permit.grow(needed)?;
-        let (protobuf, ignored) = transcode_json(json, &self.scan_limits)?;
-        permit.shrink((json.len() + needed).saturating_sub(protobuf.len()));
-        Ok((protobuf.into(), ignored))
-    }
-
     /// Applies the tenant's redaction rules.
-    fn redact(
+    pub(crate) fn redact(
         &self,
         tenant: &TenantId,
-        rules: &TenantRedactionRules,
         body: Bytes,
+        limits: &ScanLimits,
         permit: &mut AdmissionPermit,
     ) -> Result<Bytes, PushError> {
+        let redaction = self.redaction.current();
+        let Some(rules) = redaction.for_tenant(tenant) else { return Ok(body) };
         // Rules look at repaired copies of texts.
-        self.check_repaired_size(&body)?;
+        check_repaired_size(&body, limits)?;
         let longest = GROWTH_MAX * body.len();
         permit.grow(longest)?;
         let Some(redacted) = rules.apply(&body) else {
@@ -213,31 +233,6 @@ impl IngestContext {
         Ok(redacted.body.into())
     }
 
-    /// Scans the body for spans. If one has invalid UTF-8, which is rare, the body is repaired and
-    /// scanned again.
-    fn scan(&self, body: Bytes, permit: &mut AdmissionPermit) -> Result<ScannedRequest, PushError> {
-        let scanned = scan(&body, &self.scan_limits)?;
-        if scanned.rejected.count_for(RejectReason::NotUtf8) == 0 {
-            return Ok(scanned);
-        }
-        drop(scanned);
-        self.check_repaired_size(&body)?;
-        let longest = 3 * body.len();
-        permit.grow(longest)?;
-        let repaired = Bytes::from(repair_utf8(&body));
-        permit.shrink((body.len() + longest).saturating_sub(repaired.len()));
-        drop(body);
-        Ok(scan(&repaired, &self.scan_limits)?)
-    }
-
-    fn check_repaired_size(&self, body: &[u8]) -> Result<(), PushError> {
-        let bytes_max = self.scan_limits.request_bytes_max;
-        if repair_exceeds(body, bytes_max) {
-            return Err(PushError::TooLarge { form: REPAIRED_FORM, bytes_max });
-        }
-        Ok(())
-    }
-
     fn limit_spans(
         &self,
         tenant: &TenantId,
@@ -245,7 +240,7 @@ impl IngestContext {
         bytes: u64,
         outcome: &PushOutcome,
     ) -> Result<(), PushError> {
-        let (spans, spans_max) = (outcome.spans(), self.config.spans_max);
+        let (spans, spans_max) = (outcome.total(), self.config.spans_max);
         if spans > spans_max as u64 {
             return Err(PushError::TooManySpans { spans, spans_max });
         }
@@ -253,7 +248,7 @@ impl IngestContext {
         let taken = self.span_rates.take(tenant, rates.spans(&self.config), spans, now);
         if taken.is_err() {
             // Otherwise the byte limit could refuse a client that retries at the time it was told.
-            self.byte_rates.refund(tenant, bytes);
+            self.traces.byte_rates.refund(tenant, bytes);
         }
         taken
     }
@@ -261,13 +256,13 @@ impl IngestContext {
     fn count(&self, tenant: &TenantId, bytes: u64, scan: &ScannedRequest, outcome: &PushOutcome) {
         let metrics = self.metrics.tenant(tenant);
         metrics.bytes_received.inc_by(bytes);
-        metrics.spans_received.inc_by(outcome.spans());
+        metrics.spans_received.inc_by(outcome.total());
         metrics.attributes.lock().count(scan);
         for (reason, spans, example) in outcome.rejected.iter() {
             self.metrics.record_rejected(&metrics, reason.as_str(), spans);
             tracing::debug!(%tenant, %reason, spans, example, "rejected spans");
         }
-        if let Some(warning) = outcome.ignored.warning() {
+        if let Some(warning) = outcome.ignored.warning(outcome.signal) {
             tracing::debug!(%tenant, warning, "ignored fields");
         }
     }
@@ -275,6 +270,7 @@ impl IngestContext {
     fn plan_delivery(
         &self,
         tenant: TenantId,
+        signal: Signal,
         received: UnixNanos,
         deadline: Option<Duration>,
         mut scan: ScannedRequest,
@@ -298,7 +294,51 @@ impl IngestContext {
         self.check_size(&parts)?;
         let generation = candidates.generation();
         let (is_settling, permit) = (self.router.is_settling(generation), Mutex::new(permit));
-        let request = AcceptedRequest { tenant, received, scan, generation, is_settling, permit };
+        let request =
+            AcceptedRequest { tenant, signal, received, scan, generation, is_settling, permit };
         Ok(Delivery { request: Arc::new(request), deadline, candidates, parts })
     }
+}
+
+fn rewrite_json(
+    signal: Signal,
+    json: &Bytes,
+    limits: &ScanLimits,
+    permit: &mut AdmissionPermit,
+) -> Result<(Bytes, IgnoredFields), PushError> {
+    // Protobuf is shorter than the JSON of the same data.
+    let needed = json.len() + json_copy_len(json, limits);
+    permit.grow(needed)?;
+    let (protobuf, ignored) = transcode_json(signal, json, limits)?;
+    permit.shrink((json.len() + needed).saturating_sub(protobuf.len()));
+    Ok((protobuf.into(), ignored))
+}
+
+/// Scans the body for spans. If one has invalid UTF-8, which is rare, the body is repaired and
+/// scanned again.
+fn scan_repaired(
+    body: Bytes,
+    limits: &ScanLimits,
+    permit: &mut AdmissionPermit,
+) -> Result<ScannedRequest, PushError> {
+    let scanned = scan(&body, limits)?;
+    if scanned.rejected.count_for(RejectReason::NotUtf8) == 0 {
+        return Ok(scanned);
+    }
+    drop(scanned);
+    check_repaired_size(&body, limits)?;
+    let longest = 3 * body.len();
+    permit.grow(longest)?;
+    let repaired = Bytes::from(repair_utf8(&body));
+    permit.shrink((body.len() + longest).saturating_sub(repaired.len()));
+    drop(body);
+    Ok(scan(&repaired, limits)?)
+}
+
+fn check_repaired_size(body: &[u8], limits: &ScanLimits) -> Result<(), PushError> {
+    let bytes_max = limits.request_bytes_max;
+    if repair_exceeds(body, bytes_max) {
+        return Err(PushError::TooLarge { form: REPAIRED_FORM, bytes_max });
+    }
+    Ok(())
 }

@@ -11,6 +11,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use clew_model::TenantId;
+use clew_model::otlp::Signal;
 use parking_lot::Mutex;
 
 use crate::config::DistributorConfig;
@@ -37,11 +38,17 @@ pub struct TenantRates {
 }
 
 impl TenantRates {
-    /// The tenant's limit on bytes.
-    pub(crate) fn bytes(&self, config: &DistributorConfig) -> RateAllowance {
-        RateAllowance {
-            rate: self.rate_bytes.unwrap_or(config.tenant_rate_bytes.0),
-            burst: self.burst_bytes.unwrap_or(config.tenant_burst_bytes.0),
+    /// The tenant's limit on bytes. Its overrides only apply to spans.
+    pub(crate) fn bytes(&self, signal: Signal, config: &DistributorConfig) -> RateAllowance {
+        match signal {
+            Signal::Traces => RateAllowance {
+                rate: self.rate_bytes.unwrap_or(config.tenant_rate_bytes.0),
+                burst: self.burst_bytes.unwrap_or(config.tenant_burst_bytes.0),
+            },
+            Signal::Logs => RateAllowance {
+                rate: config.logs.tenant_rate_bytes.0,
+                burst: config.logs.tenant_burst_bytes.0,
+            },
         }
     }
 

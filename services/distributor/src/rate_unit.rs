@@ -5,6 +5,7 @@
 pub(crate) enum RateUnit {
     Bytes,
     Spans,
+    LogBytes,
 }
 
 impl std::fmt::Display for RateUnit {
@@ -12,6 +13,7 @@ impl std::fmt::Display for RateUnit {
         f.write_str(match self {
             RateUnit::Bytes => "bytes",
             RateUnit::Spans => "spans",
+            RateUnit::LogBytes => "log bytes",
         })
     }
 }

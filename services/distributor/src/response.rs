@@ -1,6 +1,7 @@
 //! The bodies of responses: `ExportTraceServiceResponse` (opentelemetry-proto,
 //! `collector/trace/v1/trace_service.proto`) and `google.rpc.Status`, in both encodings.
 
+use clew_model::otlp::Signal;
 use clew_model::wire::{put_bytes_field, put_varint_field};
 use clew_runtime::error::retry_info_details;
 use serde_json::{Value, json};
@@ -29,13 +30,19 @@ pub(crate) fn success_protobuf(outcome: &PushOutcome) -> Vec<u8> {
 pub(crate) fn success_json(outcome: &PushOutcome) -> Value {
     let Some(message) = message(outcome) else { return json!({}) };
     let rejected = outcome.rejected.total().to_string();
-    json!({ "partialSuccess": { "rejectedSpans": rejected, "errorMessage": message } })
+    let field = match outcome.signal {
+        Signal::Traces => "rejectedSpans",
+        Signal::Logs => "rejectedLogRecords",
+    };
+    json!({ "partialSuccess": { field: rejected, "errorMessage": message } })
 }
 
 /// What the client should know about an accepted request.
 pub(crate) fn message(outcome: &PushOutcome) -> Option<String> {
-    let rejected = (!outcome.rejected.is_empty()).then(|| outcome.rejected.message());
-    let parts: Vec<String> = rejected.into_iter().chain(outcome.ignored.warning()).collect();
+    let rejected =
+        (!outcome.rejected.is_empty()).then(|| outcome.rejected.message_about(outcome.signal));
+    let parts: Vec<String> =
+        rejected.into_iter().chain(outcome.ignored.warning(outcome.signal)).collect();
     (!parts.is_empty()).then(|| shorten(parts.join("; "), MESSAGE_BYTES_MAX))
 }
 

@@ -43,6 +43,16 @@ pub trait WriteRouter: Send + Sync + 'static {
         let _ = tenant;
         TenantRates::default()
     }
+
+    /// Whether all nodes can store log records.
+    fn supports_logs(&self) -> bool {
+        true
+    }
+
+    /// Whether the cluster was created by a release that refused logs.
+    fn predates_logs(&self) -> bool {
+        false
+    }
 }
 
 /// A map and leaders that do not change: one process that leads every shard itself.

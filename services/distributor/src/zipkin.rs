@@ -7,6 +7,7 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::post;
 use clew_model::otlp::Rejections;
+use clew_model::otlp::Signal;
 use clew_model::otlp::writer::OtlpRequest;
 use clew_zipkin::{ZipkinError, json_to_otlp, protobuf_to_otlp};
 
@@ -43,7 +44,10 @@ impl Distributor {
 
 /// Like Zipkin, this takes any other content type for JSON, such as the default of `curl -d`.
 async fn post_spans(State(ingest): State<Arc<IngestContext>>, request: Request) -> Response {
-    let is_protobuf = parse_content_type(request.headers()) == Ok(BodyFormat::Protobuf);
+    let is_protobuf = matches!(
+        parse_content_type(Signal::Traces, request.headers()),
+        Ok(BodyFormat::Protobuf(_))
+    );
     accept_http(&ingest, request, Ok(if is_protobuf { PROTOBUF } else { JSON })).await
 }
 

@@ -132,6 +132,15 @@ impl clew_distributor::WriteRouter for ClusterRouter {
         now.saturating_sub(first_used) < self.horizon + Generation::SWITCH_MAX
     }
 
+    fn supports_logs(&self) -> bool {
+        self.topology.borrow().feature_level >= FeatureLevel::LOGS
+    }
+
+    fn predates_logs(&self) -> bool {
+        let cluster = self.topology.borrow().cluster;
+        cluster.is_some_and(|id| id.initial_level().is_none_or(|level| level < FeatureLevel::LOGS))
+    }
+
     fn rates(&self, tenant: &TenantId) -> clew_distributor::TenantRates {
         let limits = self.topology.borrow().tenant_limits(tenant);
         clew_distributor::TenantRates {

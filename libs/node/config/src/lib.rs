@@ -113,6 +113,21 @@ where
     Option::deserialize(given).map_err(serde::de::Error::custom)
 }
 
+/// Reads a switch that has no default, and so arrives as text.
+///
+/// # Errors
+/// If it is neither true nor false.
+pub fn deserialize_optional_bool<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Option<bool>, D::Error> {
+    let given = match Value::deserialize(deserializer)? {
+        Value::String(text) if text.trim().is_empty() => Value::Null,
+        Value::String(text) => yaml::as_bool(&text).map_or(Value::String(text), Value::Bool),
+        other => other,
+    };
+    Option::deserialize(given).map_err(serde::de::Error::custom)
+}
+
 /// Reads a word of a fixed list in any letter case; for `#[serde(deserialize_with = …)]`.
 ///
 /// # Errors

@@ -176,7 +176,7 @@ def test_json_responses_match_their_schemas(server, name, values, field):
 
 
 @pytest.mark.parametrize("name", ["echo", "getReadiness", "getProcessMetrics", "getVersion", "getConfig",
-                                  "getServices", "getUi", "preflightExport"])
+                                  "getServices", "getUi", "preflightExport", "preflightExportLogs"])
 def test_other_responses_have_their_content_types(server, name):
     check(server, name)
 
@@ -208,6 +208,7 @@ def test_errors_are_described(server):
     check(server, "exportTraces", headers={"Content-Type": "text/csv"}, status=415)
     invalid = {**trace(1)[0], "traceId": "0" * 32}
     assert check(server, "exportTraces", body=export([*trace(1), invalid]))["partialSuccess"]
+    assert check(server, "exportLogs", body={"resourceLogs": [{"scopeLogs": [{"logRecords": [{}]}]}]})["partialSuccess"]
 
 
 def test_changes_match_their_schemas(start):

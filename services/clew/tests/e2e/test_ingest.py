@@ -403,7 +403,7 @@ def test_what_is_no_otlp_is_told_what_belongs_where(server, path, port):
     assert server.metric("clew_distributor_requests_refused_total") == before + 2
 
 
-@pytest.mark.parametrize("signal", ["metrics", "logs"])
+@pytest.mark.parametrize("signal", ["metrics", "profiles"])
 def test_other_signals_are_refused_in_their_form(server, signal):
     url = server.otlp_http.replace("traces", signal)
     answer = http("POST", url, b"{}", JSON)

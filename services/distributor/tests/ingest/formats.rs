@@ -151,7 +151,7 @@ async fn another_protobuf_message_is_refused() {
     let (cluster, body) = (Cluster::single(), field(1, &zipkin));
     let response = cluster.post_protobuf(body.clone()).await;
     assert_eq!(response.status, StatusCode::BAD_REQUEST);
-    assert!(status(&response.body).1.contains("no OTLP spans"));
+    assert!(status(&response.body).1.contains("no OTLP data"));
     assert_eq!(call_grpc(&cluster, &body).await.grpc_status().code(), Code::InvalidArgument);
 }
 

@@ -150,7 +150,7 @@ async fn misdirected_requests_get_a_hint() {
     assert_eq!(response.status, StatusCode::METHOD_NOT_ALLOWED);
     assert_eq!(response.header("allow"), Some("POST"));
     assert!(response.text().contains("POST /v1/traces"));
-    for signal in ["metrics", "logs"] {
+    for signal in ["metrics", "profiles"] {
         let path = format!("/v1/{signal}");
         let response = cluster.send(request_to("POST", &path, JSON.1)).await;
         assert_eq!(
@@ -204,7 +204,7 @@ async fn browsers_may_send_from_the_allowed_origins() {
     assert_eq!(refused.status, StatusCode::UNSUPPORTED_MEDIA_TYPE);
     assert_eq!(allows(&refused), allowed);
     // Other routes have no CORS headers.
-    let mut elsewhere = request_to("POST", "/v1/logs", JSON.1);
+    let mut elsewhere = request_to("POST", "/v1/metrics", JSON.1);
     elsewhere.headers_mut().insert("origin", origin.parse().unwrap());
     assert_eq!(allows(&cluster.send(elsewhere).await), (None, None));
 
