@@ -19,7 +19,7 @@ use crate::index::BlockSearcher;
 use crate::lookup::row_values::{
     ValueRowsVisitor, ValueVisitor, sender_weights, visit_every_value, visit_with_events,
 };
-use crate::lookup::source::IndexSource;
+use crate::lookup::source::{IndexSource, RecordKind};
 use crate::memtable::{SpanTable, TableView};
 use crate::rowset::row_set::{RowSet, contiguous_entries};
 use crate::term::{KeyScope, SENDER_WEIGHT};
@@ -120,6 +120,26 @@ pub trait RowColumns {
         visit: &mut ValueVisitor<'_>,
     ) -> Result<RowSet, BlockError>;
 
+    /// Visits what rollups need of the rare texts of a span attribute, with ascending rows. Returns
+    /// the rows that [`RowColumns::values`] does not know, and that are settled by this. Only span
+    /// tables support it.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    fn rare_peer_texts(
+        &self,
+        _name: &str,
+        _visit: &mut dyn FnMut(&str, &[u32]),
+    ) -> Result<RowSet, BlockError> {
+        Ok(RowSet::new())
+    }
+
+    /// Visits the encoded instrumentation scopes with their rows.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    fn visit_scopes(&self, visit: &mut dyn FnMut(&[u8], RowSet)) -> Result<(), BlockError>;
+
     /// The names of the attributes that spans have.
     fn attribute_names(&self) -> Vec<Arc<str>>;
 
@@ -158,6 +178,19 @@ fn attribute_names(source: &impl IndexSource) -> Vec<Arc<str>> {
         }
     });
     names
+}
+
+fn visit_scopes(
+    source: &impl IndexSource,
+    visit: &mut dyn FnMut(&[u8], RowSet),
+) -> Result<(), BlockError> {
+    for ordinal in 0..source.record_count(RecordKind::Scope) {
+        visit(
+            source.record_message(RecordKind::Scope, ordinal),
+            source.record_rows(RecordKind::Scope, ordinal)?,
+        );
+    }
+    Ok(())
 }
 
 fn is_weighted(source: &impl IndexSource, attribute: Option<&str>) -> bool {
@@ -353,6 +386,10 @@ impl RowColumns for &BlockSearcher {
         attribute_names(*self)
     }
 
+    fn visit_scopes(&self, visit: &mut dyn FnMut(&[u8], RowSet)) -> Result<(), BlockError> {
+        visit_scopes(*self, visit)
+    }
+
     fn require_narrow(&self, grid: &StepGrid, resources: bool, durations: bool) {
         let parts = self.parts();
         if parts.has_narrow_columns && StartSecondsColumn::grid_in_seconds(grid).is_some() {
@@ -501,6 +538,27 @@ impl RowColumns for TableView<'_> {
 
     fn attribute_names(&self) -> Vec<Arc<str>> {
         attribute_names(self)
+    }
+
+    fn visit_scopes(&self, visit: &mut dyn FnMut(&[u8], RowSet)) -> Result<(), BlockError> {
+        visit_scopes(self, visit)
+    }
+
+    fn rare_peer_texts(
+        &self,
+        name: &str,
+        visit: &mut dyn FnMut(&str, &[u32]),
+    ) -> Result<RowSet, BlockError> {
+        let terms = self.table().terms();
+        let Some(ordinal) = terms.find_key(KeyScope::Span, name.as_bytes()) else {
+            return Ok(RowSet::new());
+        };
+        let key = &terms.keys()[ordinal as usize];
+        let Some(texts) = key.peer_texts.as_ref().filter(|_| !key.repeated) else {
+            return Ok(RowSet::new());
+        };
+        texts.below(self.row_limit()).for_each(|(text, rows)| visit(text, rows));
+        self.rare_text_rows(ordinal)
     }
 
     fn visit_every_value(

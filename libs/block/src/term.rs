@@ -6,6 +6,7 @@
 //! gets a hash, so a lookup of such text yields candidates only.
 
 pub(crate) mod extract;
+mod peer_texts;
 pub(crate) mod store;
 
 use clew_model::otlp::AnyValueView;
@@ -115,6 +116,12 @@ pub(crate) mod intrinsic {
 /// The key of the sampling weight from a span's trace state, as a double. Unlike the keys of
 /// [`intrinsic`], it may be absent from a table.
 pub(crate) const SENDER_WEIGHT: &str = "senderWeight";
+
+/// The key of the texts in maps and inner arrays, of whichever attribute. It may be absent too.
+pub(crate) const NESTED_TEXT: &str = "nestedText";
+
+/// The key that spans with more than one event have.
+pub(crate) const SEVERAL_EVENTS: &str = "severalEvents";
 
 /// The bytes of one value, borrowed where they exist.
 #[derive(Debug, Clone, Copy)]

@@ -5,22 +5,32 @@
 //! priority. Rollups, error groups, diagnoses, outlines and generated TraceQL all follow these
 //! tables, so a further name is one more line.
 
+mod address;
 mod error;
 mod peer;
+mod purpose;
 mod resource;
 mod rules;
 
+pub use address::{LOCAL_HOSTS, split_authority};
 pub use error::{
-    EXCEPTION_EVENTS, ErrorField, ErrorRole, ErrorValue, SpanError, spellings_of_type,
+    CONNECTION_STEP_NAMES, EXCEPTION_EVENTS, ErrorDescription, ErrorField, ErrorFingerprint,
+    ErrorRole, ErrorSource, ErrorValue, LogRecordDigest, SpanError, SpanErrorDigest,
+    StoredErrorType, TraceFailure, message_headline, message_template, spellings_of_type,
+    truncate_name,
 };
 pub use peer::{
     PEER_ATTRIBUTES, PeerAttribute, PeerAttributes, PeerKind, PeerName, PeerNaming, PeerRole,
-    SEND_OPERATIONS, TEMPORARY_PREFIXES, TEMPORARY_QUEUE, URL_ATTRIBUTES, peer_attribute_position,
+    RABBITMQ, TEMPORARY_PREFIXES, TEMPORARY_QUEUE, peer_attribute_position, rabbitmq_destination,
     url_authority,
+};
+pub use purpose::{
+    CALL_STEP_NAMES, CONNECT_WORDS, MESSAGING_OPERATIONS, QUERY_PART_NAMES, SpanPurpose,
+    is_connect_name, is_health_check, is_http_method, names_endpoint,
 };
 pub use resource::{
     ENVIRONMENT_ATTRIBUTES, HOST_ATTRIBUTES, ResourceAttributes, SERVICE_NAME, SERVICE_NAMESPACE,
-    SERVICE_VERSION, VERSION_ATTRIBUTES, VersionAttribute,
+    SERVICE_VERSION, VERSION_ATTRIBUTES, VersionAttribute, version,
 };
 pub use rules::CountingRules;
 

@@ -188,7 +188,10 @@ pub(crate) const fn metrics_for_series(series: &RollupSeries) -> &'static [Metri
         RollupSeries::Call { side: CallSide::Queue, .. } => QUEUED,
         // This sum mixes the durations of both sides, so only its counts have a meaning.
         RollupSeries::Other(SeriesFamily::Calls) => SERVED.split_at(2).0,
-        RollupSeries::Request(_)
+        RollupSeries::Call { .. }
+        | RollupSeries::Request { .. }
+        | RollupSeries::Failure(_)
+        | RollupSeries::Peer { .. }
         | RollupSeries::Own { .. }
         | RollupSeries::Gap { .. }
         | RollupSeries::Other(_) => &[],

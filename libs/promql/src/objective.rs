@@ -256,7 +256,7 @@ mod tests {
     /// The values of a query after ten minutes with 90 good and 10 bad requests each.
     fn values(query: &str) -> Vec<(String, f64)> {
         let mut rollup = Rollup::default();
-        let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
+        let service = ServiceIdentity::named("shop");
         let series = RollupSeries::Operation {
             service,
             name: "x".into(),

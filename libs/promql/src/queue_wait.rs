@@ -1,8 +1,9 @@
 //! Estimates how long messages wait if their producers are in other traces, which rollups cannot
 //! know. A sample gives the distribution, and the rollups give the number of messages.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::ops::Range;
+use std::sync::Arc;
 
 use clew_rollup::{CallSide, ConnectionType, RollupSeries, SeriesStats, ServiceIdentity};
 
@@ -30,9 +31,21 @@ impl QueueWaitSample {
         nanos: u64,
     ) {
         self.messages += 1;
+        // A series only has an environment if that was selected.
+        let environments = BTreeSet::from([Arc::default(), Arc::clone(&consumer.environment)]);
         for queue in queue_names {
-            let by_consumer = self.by_queue.entry(queue).or_default();
-            by_consumer.entry(consumer.clone()).or_default().push((time, nanos));
+            for environment in &environments {
+                let [queue, consumer] = [&queue, consumer].map(|of| ServiceIdentity {
+                    environment: Arc::clone(environment),
+                    ..of.clone()
+                });
+                self.by_queue
+                    .entry(queue)
+                    .or_default()
+                    .entry(consumer)
+                    .or_default()
+                    .push((time, nanos));
+            }
         }
     }
 

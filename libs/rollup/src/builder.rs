@@ -3,7 +3,14 @@
 //! Names are numbers here, so the name of a service with a million spans is hashed only once.
 
 pub(crate) mod attributes;
+mod calls;
 pub(crate) mod dimension_cache;
+pub(crate) mod failures;
+mod messages;
+mod names;
+mod origins;
+mod requests;
+pub(crate) mod roles;
 mod trace;
 mod walker;
 
@@ -11,22 +18,25 @@ use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use clew_model::log_buckets::integer_bucket;
+use clew_model::semconv::CountingRules;
 
 use self::dimension_cache::DimensionCache;
+use self::names::NameCategory;
 use self::walker::{RequestClassId, TraceWalker};
 use crate::buckets::{duration_bucket, from_legacy_bucket};
 use crate::families::SeriesFamily;
 use crate::histogram::DurationHistogram;
+use crate::identity::{RequestKind, qualifier, split_qualifier};
 use crate::ids::without_ids;
 use crate::interner::Interner;
 use crate::keys::{SeriesKey, SeriesShape};
 use crate::minute::{Minute, to_minute};
 use crate::options::RollupOptions;
+use crate::projection::NameCache;
 use crate::rollup::Rollup;
 use crate::selection::{RollupSelection, ServiceSet};
 use crate::series::{
     CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, SeriesTiming, TEXT_BYTES_MAX,
-    USER_SERVICE,
 };
 use crate::span::{RollupSpan, ServiceId, StringId};
 use crate::stats::SeriesStats;
@@ -59,18 +69,30 @@ pub(crate) enum InternedSeries {
         dimensions: StringId,
         timing: SeriesTiming,
     },
-    Request(RequestClassId),
+    Request {
+        class: RequestClassId,
+        weight: StringId,
+    },
     Own {
         class: RequestClassId,
         service: ServiceId,
         operation: StringId,
+        weight: StringId,
     },
     Gap {
         class: RequestClassId,
         client: ServiceId,
         server: ServiceId,
         operation: StringId,
+        weight: StringId,
     },
+    Peer {
+        client: ServiceId,
+        server: ServiceId,
+        address: StringId,
+    },
+    /// The number of its key.
+    Failure(u32),
 }
 
 /// This runs several times for every span, and one write is quicker than one for each field.
@@ -90,13 +112,17 @@ impl Hash for InternedSeries {
                 dimensions.0,
                 u32::from_le_bytes([connection as u8, side as u8, timing as u8, 0xf1]),
             ],
-            InternedSeries::Request(class) => [class.0, 0, 0, u32::MAX - 2],
-            InternedSeries::Own { class, service, operation } => {
-                [class.0, service.0, operation.0, u32::MAX - 3]
+            InternedSeries::Request { class, weight } => [class.0, weight.0, 0, u32::MAX - 2],
+            InternedSeries::Own { class, service, operation, weight } => {
+                [class.0, service.0, operation.0, !weight.0]
             }
-            InternedSeries::Gap { class, client, server, operation } => {
-                [class.0, client.0, server.0, operation.0]
+            InternedSeries::Gap { class, client, server, operation, weight } => {
+                [class.0, client.0 ^ weight.0.rotate_left(16), server.0, operation.0]
             }
+            InternedSeries::Peer { client, server, address } => {
+                [client.0, server.0, address.0, u32::MAX - 3]
+            }
+            InternedSeries::Failure(key) => [key, 0, 0, u32::MAX - 4],
         };
         state.write_u128(fields.into_iter().fold(0, |all, field| all << 32 | u128::from(field)));
     }
@@ -107,7 +133,9 @@ impl InternedSeries {
         match self {
             InternedSeries::Operation { .. } => SeriesFamily::Operations,
             InternedSeries::Call { .. } => SeriesFamily::Calls,
-            InternedSeries::Request(_) => SeriesFamily::Requests,
+            InternedSeries::Peer { .. } => SeriesFamily::Peers,
+            InternedSeries::Failure(_) => SeriesFamily::Failures,
+            InternedSeries::Request { .. } => SeriesFamily::Requests,
             InternedSeries::Own { .. } => SeriesFamily::OwnTimes,
             InternedSeries::Gap { .. } => SeriesFamily::Gaps,
         }
@@ -131,14 +159,16 @@ pub struct RollupBuilder {
     selection: RollupSelection,
     pub(crate) options: RollupOptions,
     pub(crate) texts: Interner<Arc<str>>,
+    /// Their names and [qualifiers](qualifier).
     pub(crate) services: Interner<(StringId, StringId)>,
-    /// Caches the services that have no namespace, indexed by name number.
-    plain_services: Vec<Option<ServiceId>>,
+    /// For the qualifier of a service, that of its peers.
+    peer_qualifiers: NameCache<u32>,
+    name_category: NameCache<NameCategory>,
     /// Whether each service is selected. Empty if all are.
     selected: Vec<bool>,
-    user: Option<ServiceId>,
     dimensions: DimensionCache,
-    classes: Interner<(StringId, StringId)>,
+    classes: Interner<(ServiceId, StringId, RequestKind)>,
+    failure_keys: Interner<SeriesKey>,
     /// Numbers the cells.
     cell_keys: Interner<(Minute, InternedSeries)>,
     cells: Vec<SeriesMinute>,
@@ -146,6 +176,8 @@ pub struct RollupBuilder {
     waiting: Vec<(u32, u16)>,
     /// The number of the current trace.
     pub(crate) trace: u64,
+    /// The rules by which the current trace counts.
+    trace_rules: CountingRules,
     pub(crate) walk: TraceWalker,
 }
 
@@ -155,23 +187,25 @@ impl RollupBuilder {
             selection,
             options: RollupOptions::DEFAULT,
             selected: Vec::new(),
-            user: None,
             dimensions: DimensionCache::default(),
             texts: Interner::default(),
             services: Interner::default(),
-            plain_services: Vec::new(),
+            peer_qualifiers: NameCache::default(),
+            name_category: NameCache::default(),
             classes: Interner::default(),
+            failure_keys: Interner::default(),
             cell_keys: Interner::default(),
             cells: Vec::new(),
             waiting: Vec::new(),
             trace: 0,
+            trace_rules: CountingRules::LATEST,
             walk: TraceWalker::default(),
         }
     }
 
     #[must_use]
     pub fn with_options(self, options: RollupOptions) -> RollupBuilder {
-        RollupBuilder { options, ..self }
+        RollupBuilder { trace_rules: options.rules, options, ..self }
     }
 
     /// The number for the name of a span.
@@ -196,7 +230,13 @@ impl RollupBuilder {
     }
 
     pub fn service(&mut self, name: &str, namespace: &str) -> ServiceId {
-        let names = (self.intern_text(name), self.intern_text(namespace));
+        self.service_in(name, namespace, "")
+    }
+
+    pub fn service_in(&mut self, name: &str, namespace: &str, environment: &str) -> ServiceId {
+        let environment = if self.options.rules >= CountingRules::V2 { environment } else { "" };
+        let qualifier = qualifier(truncate_text(namespace), truncate_text(environment));
+        let names = (self.intern_text(name), self.intern_whole(&qualifier));
         self.intern_service(names)
     }
 
@@ -208,21 +248,14 @@ impl RollupBuilder {
         ServiceId(number)
     }
 
-    fn user_service(&mut self) -> ServiceId {
-        let user = self.user.unwrap_or_else(|| self.service(USER_SERVICE, ""));
-        *self.user.insert(user)
-    }
-
-    /// The number for a service without a namespace.
-    pub(crate) fn service_named(&mut self, name: StringId) -> ServiceId {
-        let at = name.0 as usize;
-        if let Some(Some(known)) = self.plain_services.get(at) {
-            return *known;
-        }
-        let names = (name, self.intern_text(""));
-        self.plain_services.resize(self.plain_services.len().max(at + 1), None);
-        let service = self.intern_service(names);
-        *self.plain_services[at].insert(service)
+    /// The number for something without spans, in the environment of the service that it talks to.
+    fn peer_service(&mut self, name: StringId, neighbour: ServiceId) -> ServiceId {
+        let own = self.service_names(neighbour).1.0;
+        let of_peer = self.peer_qualifiers.get(own, || {
+            let of_peer = Arc::from(qualifier("", split_qualifier(&self.texts[own]).1));
+            self.texts.intern(of_peer)
+        });
+        self.intern_service((name, StringId(of_peer)))
     }
 
     pub fn len(&self) -> usize {
@@ -240,6 +273,7 @@ impl RollupBuilder {
         let mut rollup = Rollup { without_ids: self.options.replace_ids, ..Rollup::default() };
         let keys = cell_keys.iter().map(|(_, series)| self.key(*series));
         let numbers = rollup.keys.import(self.texts.all(), keys);
+        self.failure_keys = Interner::default();
         for (((minute, series), number), SeriesMinute { mut stats, .. }) in
             cell_keys.into_iter().zip(numbers).zip(std::mem::take(&mut self.cells))
         {
@@ -394,22 +428,11 @@ impl RollupBuilder {
         }
     }
 
-    pub(crate) fn class(&mut self, service: ServiceId, operation: StringId) -> RequestClassId {
-        let name = self.service_names(service).0;
-        RequestClassId(self.classes.intern((name, operation)))
-    }
-
-    /// The class of requests whose root is missing.
-    pub(crate) fn no_class(&mut self) -> RequestClassId {
-        let nothing = self.intern_text("");
-        RequestClassId(self.classes.intern((nothing, nothing)))
-    }
-
     pub(crate) fn resolve_text(&self, number: StringId) -> &Arc<str> {
         &self.texts[number.0]
     }
 
-    /// The name and the namespace of a service.
+    /// The name and the qualifier of a service.
     pub(crate) fn service_names(&self, service: ServiceId) -> (StringId, StringId) {
         self.services[service.0]
     }
@@ -419,9 +442,19 @@ impl RollupBuilder {
             let pairs = pairs.iter().flat_map(|(first, second)| [*first, *second]);
             SeriesKey::new(shape, pairs.chain(last).map(|name| name.0))
         };
-        let (of, class) =
-            (|service| self.service_names(service), |of: RequestClassId| self.classes[of.0]);
+        let of = |service| self.service_names(service);
+        let of_request = |shape: fn(RequestKind) -> SeriesShape,
+                          class: RequestClassId,
+                          own: &[StringId],
+                          weight| {
+            let (service, operation, kind) = self.classes[class.0];
+            let (name, qualifier) = of(service);
+            let names =
+                [name, operation].into_iter().chain(own.iter().copied()).chain([qualifier, weight]);
+            SeriesKey::new(shape(kind), names.map(|name| name.0))
+        };
         match series {
+            InternedSeries::Failure(key) => self.failure_keys[key],
             InternedSeries::Operation { service, name, kind, status, dimensions, timing } => {
                 let shape = SeriesShape::Operation {
                     kind,
@@ -440,12 +473,24 @@ impl RollupBuilder {
                 &[of(client), of(server)],
                 Some(dimensions),
             ),
-            InternedSeries::Request(request) => key(SeriesShape::Request, &[class(request)], None),
-            InternedSeries::Own { class: request, service, operation } => {
-                key(SeriesShape::Own, &[class(request), of(service)], Some(operation))
+            InternedSeries::Request { class, weight } => {
+                of_request(SeriesShape::Request, class, &[], weight)
             }
-            InternedSeries::Gap { class: request, client, server, operation } => {
-                key(SeriesShape::Gap, &[class(request), of(client), of(server)], Some(operation))
+            InternedSeries::Own { class, service, operation, weight } => {
+                let (name, qualifier) = of(service);
+                of_request(SeriesShape::Own, class, &[name, qualifier, operation], weight)
+            }
+            InternedSeries::Gap { class, client, server, operation, weight } => {
+                let (client, server) = (of(client), of(server));
+                of_request(
+                    SeriesShape::Gap,
+                    class,
+                    &[client.0, client.1, server.0, server.1, operation],
+                    weight,
+                )
+            }
+            InternedSeries::Peer { client, server, address } => {
+                key(SeriesShape::Peer, &[of(client), of(server)], Some(address))
             }
         }
     }

@@ -10,12 +10,14 @@ use std::sync::Arc;
 use hashbrown::{HashMap, HashSet};
 
 use crate::dimensions;
-use crate::families::SeriesFamily::{self, Calls, Gaps, Operations, OwnTimes, Requests};
+use crate::families::SeriesFamily::{
+    self, Calls, Failures, Gaps, Operations, OwnTimes, Peers, Requests,
+};
 use crate::ids::replace_ids_in;
-use crate::keys::{SeriesKey, SeriesNames, SeriesShape};
-use crate::projection::{overflow_name, without_names};
+use crate::keys::{NAMES_MAX, SeriesKey, SeriesNames, SeriesShape};
+use crate::projection::{empty_name, overflow_name, without_names};
 use crate::rollup::Rollup;
-use crate::series::{CallSide, NamePrecision, SeriesTiming};
+use crate::series::{CallSide, NamePrecision, OVERFLOW_NAME, SeriesTiming};
 
 /// How many distinct values a rollup keeps, over all of its minutes.
 #[derive(Debug, Clone, Copy)]
@@ -54,7 +56,7 @@ pub struct ServiceOverflow {
 }
 
 /// Some names of a series. Unused entries are zero.
-type NameTuple = [u32; 7];
+type NameTuple = [u32; NAMES_MAX];
 
 /// Whether a limit is for each service, or for all together.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,8 +75,54 @@ fn operation_names(family: SeriesFamily) -> impl Fn(&SeriesKey) -> NameTuple + C
     names_at(match family {
         Operations => &[2],
         Requests => &[1],
+        OwnTimes => &[0, 1, 4],
+        Peers => &[4],
+        Failures => &[4, 5, 6],
         _ => &[0, 1, 4, 6],
     })
+}
+
+/// Upper bounds for each family, from one pass without hashing. Nearly always, they show that no
+/// limit is reached.
+#[derive(Default)]
+struct SeriesCensus {
+    total: [usize; SeriesFamily::ALL.len()],
+    /// The most series of one service.
+    per_service: [usize; SeriesFamily::ALL.len()],
+    /// Distinct dimensions.
+    dimensions: [usize; SeriesFamily::ALL.len()],
+    /// Whether some operations have lost their names, while other series still have theirs.
+    has_reduced_names: bool,
+}
+
+impl SeriesCensus {
+    fn new(rollup: &Rollup) -> SeriesCensus {
+        let (mut census, names) = (SeriesCensus::default(), rollup.keys.names());
+        let mut by_name = vec![[(0u32, false); SeriesFamily::ALL.len()]; names.len()];
+        let (mut is_reduced, mut has_names) = (false, false);
+        for key in rollup.keys.all() {
+            let (family, Some(service)) = (key.shape.family() as usize, key.service()) else {
+                continue;
+            };
+            let (series, _) = &mut by_name[service as usize][family];
+            *series += 1;
+            census.total[family] += 1;
+            census.per_service[family] = census.per_service[family].max(*series as usize);
+            if let Some(at) = key.shape.dimensions() {
+                let (_, is_seen) = &mut by_name[key.names[at] as usize][family];
+                census.dimensions[family] += usize::from(!std::mem::replace(is_seen, true));
+            }
+            is_reduced |= has_reduced_name(key);
+            let is_named =
+                |(at, _): &(usize, usize)| *names[key.names[*at] as usize] != *OVERFLOW_NAME;
+            has_names = has_names || key.shape.operations().iter().any(is_named);
+        }
+        SeriesCensus { has_reduced_names: is_reduced && has_names, ..census }
+    }
+}
+
+fn has_reduced_name(key: &SeriesKey) -> bool {
+    matches!(key.shape, SeriesShape::Operation { precision, .. } if precision != NamePrecision::Exact)
 }
 
 impl Rollup {
@@ -85,15 +133,32 @@ impl Rollup {
 
     pub fn limit_cardinality_to(&mut self, limits: &CardinalityLimits) {
         use LimitScope::{Family, Service};
-        let named = [Operations, Requests, OwnTimes, Gaps];
-        self.replace_ids_where_needed(limits.names_per_service);
+        let census = SeriesCensus::new(self);
+        let is_crowded =
+            |family: SeriesFamily, limit: usize| census.per_service[family as usize] > limit;
+        let named = [Operations, Requests, OwnTimes, Gaps, Peers, Failures].into_iter();
+        let named =
+            Vec::from_iter(named.filter(|family| is_crowded(*family, limits.names_per_service)));
+        if census.has_reduced_names || !named.is_empty() {
+            self.replace_ids_where_needed(limits.names_per_service);
+        }
         for family in named {
             let value = operation_names(family);
             self.limit(family, Service, limits.names_per_service, value, |key, names| {
                 Some(without_names(key, names))
             });
         }
-        for (family, position) in [(Operations, &[3]), (Calls, &[4])] {
+        for (family, position) in [
+            (Operations, &[3]),
+            (Calls, &[4]),
+            (Requests, &[3]),
+            (OwnTimes, &[6]),
+            (Gaps, &[8]),
+            (Failures, &[8]),
+        ] {
+            if census.dimensions[family as usize] <= limits.dimensions_per_service {
+                continue;
+            }
             // The results of the first step need room in the second.
             for (reduce, factor) in
                 [dimensions::essential, dimensions::unknown].into_iter().zip([1, 2])
@@ -104,37 +169,49 @@ impl Rollup {
                 });
             }
         }
-        self.limit(Calls, Service, limits.services, names_at(&[2, 3]), |key, names| {
-            Some(without_server(key, names))
-        });
+        if is_crowded(Calls, limits.services) {
+            self.limit(Calls, Service, limits.services, names_at(&[2, 3]), |key, names| {
+                Some(without_server(key, names))
+            });
+        }
+        // Failures lose the classes of their requests before their fingerprints.
+        if census.total[Failures as usize] > limits.diagnosis_series {
+            let degrade = |key, names: &mut _| Some(without_failure_class(key, names));
+            self.limit(Failures, Family, limits.diagnosis_series / 2, |key| key.names, degrade);
+        }
         for family in SeriesFamily::ALL {
             let limit = if matches!(family, Operations | Calls) {
                 limits.series
             } else {
                 limits.diagnosis_series
             };
-            self.limit(
-                family,
-                Family,
-                limit,
-                |key| key.names,
-                |key, names| Some(without_details(key, names)),
-            );
+            let series = census.total[family as usize];
+            if series > limit {
+                self.limit(
+                    family,
+                    Family,
+                    limit,
+                    |key| key.names,
+                    |key, names| Some(without_details(key, names)),
+                );
+            }
             let (limit, positions): (usize, &[usize]) = match family {
                 Operations => (limits.services, &[0, 1]),
                 Requests => (limits.services, &[0]),
-                OwnTimes => (limits.services, &[2, 3]),
-                Calls => (limits.edges, &[0, 1, 2, 3]),
+                OwnTimes | Failures => (limits.services, &[2, 3]),
+                Calls | Peers => (limits.edges, &[0, 1, 2, 3]),
                 Gaps => (limits.edges, &[2, 3, 4, 5]),
             };
-            self.limit(family, Family, limit, names_at(positions), |key, _| to_family_sum(key));
+            if series > limit {
+                self.limit(family, Family, limit, names_at(positions), |key, _| to_family_sum(key));
+            }
         }
     }
 
     /// Replaces IDs in the names of services that have too many, or had too many in some part of this
     /// rollup. The latter keeps the names of a sum consistent.
     fn replace_ids_where_needed(&mut self, names_max: usize) {
-        let is_reduced = |key: &&SeriesKey| matches!(key.shape, SeriesShape::Operation { precision, .. } if precision != NamePrecision::Exact);
+        let is_reduced = |key: &&SeriesKey| has_reduced_name(key);
         let mut services: HashSet<u32> =
             self.keys.all().iter().filter(is_reduced).filter_map(SeriesKey::service).collect();
         let crowded = |family| {
@@ -144,14 +221,19 @@ impl Rollup {
             [Operations, Requests].into_iter().flat_map(|family| crowded(family).into_keys()),
         );
         // Visits and gaps also have the names of requests, whose service may be in another partition.
-        let downstream: HashSet<u32> =
-            [OwnTimes, Gaps].into_iter().flat_map(|family| crowded(family).into_keys()).collect();
+        let downstream: HashSet<u32> = [OwnTimes, Gaps, Failures]
+            .into_iter()
+            .flat_map(|family| crowded(family).into_keys())
+            .collect();
         if self.without_ids || services.is_empty() && downstream.is_empty() {
             return;
         }
         self.remap(|key, names| {
-            let is_downstream = matches!(key.shape, SeriesShape::Own | SeriesShape::Gap)
-                && key.service().is_some_and(|service| downstream.contains(&service));
+            let is_downstream =
+                matches!(
+                    key.shape,
+                    SeriesShape::Own(_) | SeriesShape::Gap(_) | SeriesShape::Failure(_)
+                ) && key.service().is_some_and(|service| downstream.contains(&service));
             Some(replace_ids_in(key, names, |service| is_downstream || services.contains(&service)))
         });
     }
@@ -286,6 +368,14 @@ pub(crate) fn without_details(key: SeriesKey, names: &mut SeriesNames) -> Series
     without_dimensions(without_names(key, names), names)
 }
 
+fn without_failure_class(mut key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
+    if let SeriesShape::Failure(_) = key.shape {
+        key.names[..2].fill(overflow_name(names));
+        key.names[7] = empty_name(names);
+    }
+    key
+}
+
 fn without_server(mut key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
     if key.server().is_some() {
         (key.names[2], key.names[3]) = (overflow_name(names), names.intern(Arc::default()));
@@ -296,6 +386,7 @@ fn without_server(mut key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
 /// The sum of a family has every span once, and every call once per side.
 fn to_family_sum(key: SeriesKey) -> Option<SeriesKey> {
     match key.shape {
+        SeriesShape::Call { side, .. } if side.is_by_queue() => None,
         SeriesShape::Call { side: CallSide::Queue, .. }
         | SeriesShape::Call { timing: SeriesTiming::AtEnd, .. }
         | SeriesShape::Operation { timing: SeriesTiming::AtEnd, .. } => None,
@@ -309,11 +400,12 @@ pub(crate) fn coarser_keys(key: SeriesKey, names: &mut SeriesNames) -> Vec<Serie
     for (_, service) in key.shape.operations() {
         by_name.push(replace_ids_in(key, names, |name| name == key.names[*service]));
     }
-    by_name.extend([
-        replace_ids_in(key, names, |_| true),
-        without_names(key, names),
-        without_server(key, names),
-    ]);
+    let without_ids = replace_ids_in(key, names, |_| true);
+    by_name.push(without_ids);
+    if let SeriesShape::Failure(_) = key.shape {
+        by_name.extend([key, without_ids].map(|key| without_failure_class(key, names)));
+    }
+    by_name.extend([without_names(key, names), without_server(key, names)]);
     by_name.dedup();
     let mut keys = Vec::new();
     for key in by_name {

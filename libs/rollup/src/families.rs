@@ -13,16 +13,33 @@ pub enum SeriesFamily {
     OwnTimes,
     /// [`crate::RollupSeries::Gap`].
     Gaps,
+    /// [`crate::RollupSeries::Peer`].
+    Peers,
+    /// [`crate::RollupSeries::Failure`].
+    Failures,
 }
 
 impl SeriesFamily {
-    pub const ALL: [SeriesFamily; 5] = [
+    pub const ALL: [SeriesFamily; 7] = [
         SeriesFamily::Operations,
         SeriesFamily::Calls,
         SeriesFamily::Requests,
         SeriesFamily::OwnTimes,
         SeriesFamily::Gaps,
+        SeriesFamily::Peers,
+        SeriesFamily::Failures,
     ];
+
+    /// Whether its series are added up if [names](crate::RollupSelection::names) are not selected.
+    pub(crate) const fn has_totals(self) -> bool {
+        matches!(
+            self,
+            SeriesFamily::Operations
+                | SeriesFamily::Requests
+                | SeriesFamily::OwnTimes
+                | SeriesFamily::Gaps
+        )
+    }
 
     /// The family's number in storage and messages.
     pub(crate) const fn number(self) -> u8 {
@@ -32,6 +49,8 @@ impl SeriesFamily {
             SeriesFamily::Requests => 2,
             SeriesFamily::OwnTimes => 3,
             SeriesFamily::Gaps => 4,
+            SeriesFamily::Peers => 5,
+            SeriesFamily::Failures => 6,
         }
     }
 }
@@ -41,13 +60,18 @@ impl SeriesFamily {
 pub struct FamilySet(u32);
 
 impl FamilySet {
-    pub const ALL: FamilySet = FamilySet(0b1_1111);
+    pub const ALL: FamilySet = FamilySet((1 << SeriesFamily::ALL.len()) - 1);
 
     pub const NONE: FamilySet = FamilySet(0);
 
     #[must_use]
     pub const fn without(self, family: SeriesFamily) -> FamilySet {
         FamilySet(self.0 & !(1 << family.number()))
+    }
+
+    #[must_use]
+    pub const fn with(self, family: SeriesFamily) -> FamilySet {
+        FamilySet(self.0 | 1 << family.number())
     }
 
     pub fn from_slice(families: &[SeriesFamily]) -> FamilySet {

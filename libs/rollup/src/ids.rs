@@ -98,6 +98,7 @@ mod tests {
                 parent,
                 peer,
                 dimensions: None,
+                traits: Default::default(),
             };
             builder.add_trace(&[span]);
         }

@@ -1,16 +1,22 @@
-//! Series as numbers. A rollup has thousands of series with up to seven names each, but few
+//! Series as numbers. A rollup has thousands of series with up to nine names each, but few
 //! distinct names. So rollups are added without hashing or copying the names of each series.
 
 use std::hash::{Hash, Hasher};
 use std::sync::{Arc, OnceLock};
 
+use hashbrown::HashMap;
+
 use crate::dimensions::Dimensions;
+use crate::failures::{FailureSeries, error_name, split_error_name};
 use crate::families::SeriesFamily;
+use crate::identity::{RequestClass, RequestKind, ServiceIdentity};
 use crate::interner::Interner;
 use crate::series::{
-    CallSide, ConnectionType, NamePrecision, RequestClass, RollupSeries, SeriesDetail,
-    SeriesTiming, ServiceIdentity,
+    CallSide, ConnectionType, NamePrecision, RollupSeries, SeriesDetail, SeriesTiming,
 };
+
+/// The most names that a series has.
+pub(crate) const NAMES_MAX: usize = 9;
 
 /// The strings of a rollup.
 pub(crate) type SeriesNames = Interner<Arc<str>>;
@@ -20,9 +26,11 @@ pub(crate) type SeriesNames = Interner<Arc<str>>;
 pub(crate) enum SeriesShape {
     Operation { kind: u8, status: u8, precision: NamePrecision, timing: SeriesTiming },
     Call { connection: ConnectionType, side: CallSide, timing: SeriesTiming },
-    Request,
-    Own,
-    Gap,
+    Request(RequestKind),
+    Own(RequestKind),
+    Gap(RequestKind),
+    Peer,
+    Failure(RequestKind),
     Other(SeriesFamily),
 }
 
@@ -31,9 +39,11 @@ impl SeriesShape {
         match self {
             SeriesShape::Operation { .. } => SeriesFamily::Operations,
             SeriesShape::Call { .. } => SeriesFamily::Calls,
-            SeriesShape::Request => SeriesFamily::Requests,
-            SeriesShape::Own => SeriesFamily::OwnTimes,
-            SeriesShape::Gap => SeriesFamily::Gaps,
+            SeriesShape::Request(_) => SeriesFamily::Requests,
+            SeriesShape::Own(_) => SeriesFamily::OwnTimes,
+            SeriesShape::Gap(_) => SeriesFamily::Gaps,
+            SeriesShape::Peer => SeriesFamily::Peers,
+            SeriesShape::Failure(_) => SeriesFamily::Failures,
             SeriesShape::Other(family) => family,
         }
     }
@@ -48,6 +58,9 @@ impl SeriesShape {
             SeriesShape::Call { connection, side, timing } => {
                 u32::from_le_bytes([connection as u8, side as u8, timing as u8, 1])
             }
+            SeriesShape::Request(kind) | SeriesShape::Own(kind) | SeriesShape::Gap(kind) => {
+                kind as u32
+            }
             _ => 0,
         }
     }
@@ -56,10 +69,10 @@ impl SeriesShape {
     const fn count_names(self) -> usize {
         match self {
             SeriesShape::Operation { .. } => 4,
-            SeriesShape::Call { .. } => 5,
-            SeriesShape::Request => 2,
-            SeriesShape::Own => 5,
-            SeriesShape::Gap => 7,
+            SeriesShape::Call { .. } | SeriesShape::Peer => 5,
+            SeriesShape::Request(_) => 4,
+            SeriesShape::Own(_) => 7,
+            SeriesShape::Gap(_) | SeriesShape::Failure(_) => 9,
             SeriesShape::Other(_) => 0,
         }
     }
@@ -69,10 +82,10 @@ impl SeriesShape {
     pub(crate) const fn operations(self) -> &'static [(usize, usize)] {
         match self {
             SeriesShape::Operation { .. } => &[(2, 0)],
-            SeriesShape::Request => &[(1, 0)],
-            SeriesShape::Own => &[(1, 0), (4, 2)],
-            SeriesShape::Gap => &[(1, 0), (6, 2), (6, 4)],
-            SeriesShape::Call { .. } | SeriesShape::Other(_) => &[],
+            SeriesShape::Request(_) => &[(1, 0)],
+            SeriesShape::Own(_) | SeriesShape::Failure(_) => &[(1, 0), (4, 2)],
+            SeriesShape::Gap(_) => &[(1, 0), (6, 2), (6, 4)],
+            SeriesShape::Call { .. } | SeriesShape::Peer | SeriesShape::Other(_) => &[],
         }
     }
 
@@ -80,9 +93,49 @@ impl SeriesShape {
     #[inline]
     pub(crate) const fn dimensions(self) -> Option<usize> {
         match self {
-            SeriesShape::Operation { .. } | SeriesShape::Call { .. } => {
-                Some(self.count_names() - 1)
-            }
+            SeriesShape::Peer | SeriesShape::Other(_) => None,
+            _ => Some(self.count_names() - 1),
+        }
+    }
+
+    /// The positions of the [qualifiers](crate::identity::qualifier) of its service, or of both
+    /// ends.
+    #[inline]
+    pub(crate) const fn qualifiers(self) -> &'static [usize] {
+        match self {
+            SeriesShape::Operation { .. } => &[1],
+            SeriesShape::Call { .. } | SeriesShape::Peer => &[1, 3],
+            SeriesShape::Request(_) => &[2],
+            SeriesShape::Own(_) | SeriesShape::Failure(_) => &[3],
+            SeriesShape::Gap(_) => &[3, 5],
+            SeriesShape::Other(_) => &[],
+        }
+    }
+
+    #[inline]
+    pub(crate) const fn request_kind(self) -> Option<RequestKind> {
+        match self {
+            SeriesShape::Request(kind)
+            | SeriesShape::Own(kind)
+            | SeriesShape::Gap(kind)
+            | SeriesShape::Failure(kind) => Some(kind),
+            _ => None,
+        }
+    }
+
+    /// The position of the qualifier of the request's service. It comes just before the dimensions,
+    /// because [unclassified](RequestKind::Unclassified) series are stored without both.
+    #[inline]
+    pub(crate) fn class_qualifier(self) -> Option<usize> {
+        self.request_kind().map(|_| self.count_names() - 2)
+    }
+
+    /// The positions of the names of the client and the server. Their qualifiers follow them.
+    #[inline]
+    pub(crate) const fn edge(self) -> Option<(usize, usize)> {
+        match self {
+            SeriesShape::Call { .. } => Some((0, 2)),
+            SeriesShape::Gap(_) => Some((2, 4)),
             _ => None,
         }
     }
@@ -93,14 +146,15 @@ impl SeriesShape {
 pub(crate) struct SeriesKey {
     pub(crate) shape: SeriesShape,
     /// Unused entries are zero.
-    pub(crate) names: [u32; 7],
+    pub(crate) names: [u32; NAMES_MAX],
 }
 
 impl Hash for SeriesKey {
     #[inline]
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let [a, b, c, d, e, f, g] = self.names;
-        for four in [[a, b, c, d], [e, f, g, self.shape.number()]] {
+        let [a, b, c, d, e, f, g, h, i] = self.names;
+        state.write_u64(u64::from(i) << 32 | u64::from(self.shape.number()));
+        for four in [[a, b, c, d], [e, f, g, h]] {
             state.write_u128(four.into_iter().rfold(0, |all, one| all << 32 | u128::from(one)));
         }
     }
@@ -142,7 +196,9 @@ impl SeriesKey {
     pub(crate) const fn service(&self) -> Option<u32> {
         match self.shape {
             SeriesShape::Other(_) => None,
-            SeriesShape::Own | SeriesShape::Gap => Some(self.names[2]),
+            SeriesShape::Own(_) | SeriesShape::Gap(_) | SeriesShape::Failure(_) => {
+                Some(self.names[2])
+            }
             _ => Some(self.names[0]),
         }
     }
@@ -174,46 +230,80 @@ impl SeriesKey {
                 let SeriesDetail { ref dimensions, precision, timing } = *detail;
                 key(
                     SeriesShape::Operation { kind, status, precision, timing },
-                    &[&service.name, &service.namespace, name, &dimensions.0],
+                    &[&service.name, &service.qualifier(), name, &dimensions.0],
                 )
             }
             &RollupSeries::Call { ref client, ref server, connection, side, ref detail } => key(
                 SeriesShape::Call { connection, side, timing: detail.timing },
                 &[
                     &client.name,
-                    &client.namespace,
+                    &client.qualifier(),
                     &server.name,
-                    &server.namespace,
+                    &server.qualifier(),
                     &detail.dimensions.0,
                 ],
             ),
-            RollupSeries::Request(class) => {
-                key(SeriesShape::Request, &[&class.service, &class.operation])
-            }
-            RollupSeries::Own { class, service, operation } => key(
-                SeriesShape::Own,
-                &[&class.service, &class.operation, &service.name, &service.namespace, operation],
+            RollupSeries::Request { class, dimensions } => key(
+                SeriesShape::Request(class.kind),
+                &[&class.service.name, &class.operation, &class.service.qualifier(), &dimensions.0],
             ),
-            RollupSeries::Gap { class, client, server, operation } => key(
-                SeriesShape::Gap,
+            RollupSeries::Own { class, service, operation, dimensions } => key(
+                SeriesShape::Own(class.kind),
                 &[
-                    &class.service,
+                    &class.service.name,
+                    &class.operation,
+                    &service.name,
+                    &service.qualifier(),
+                    operation,
+                    &class.service.qualifier(),
+                    &dimensions.0,
+                ],
+            ),
+            RollupSeries::Gap { class, client, server, operation, dimensions } => key(
+                SeriesShape::Gap(class.kind),
+                &[
+                    &class.service.name,
                     &class.operation,
                     &client.name,
-                    &client.namespace,
+                    &client.qualifier(),
                     &server.name,
-                    &server.namespace,
+                    &server.qualifier(),
                     operation,
+                    &class.service.qualifier(),
+                    &dimensions.0,
+                ],
+            ),
+            RollupSeries::Peer { client, server, address } => key(
+                SeriesShape::Peer,
+                &[&client.name, &client.qualifier(), &server.name, &server.qualifier(), address],
+            ),
+            RollupSeries::Failure(series) => key(
+                SeriesShape::Failure(series.class.kind),
+                &[
+                    &series.class.service.name,
+                    &series.class.operation,
+                    &series.service.name,
+                    &series.service.qualifier(),
+                    &series.operation,
+                    &series.peer,
+                    &error_name(series.fingerprint, &series.version).into(),
+                    &series.class.service.qualifier(),
+                    &series.dimensions.0,
                 ],
             ),
             RollupSeries::Other(family) => key(SeriesShape::Other(*family), &[]),
         }
     }
 
-    fn series(&self, names: &Interner<Arc<str>>) -> RollupSeries {
+    fn series(&self, names: &SeriesNames, services: &mut ServiceCache) -> RollupSeries {
         let name = |at: usize| Arc::clone(&names[self.names[at]]);
-        let service = |at: usize| ServiceIdentity { name: name(at), namespace: name(at + 1) };
-        let class = || RequestClass { service: name(0), operation: name(1) };
+        let mut qualified = |at: usize, qualifier: usize| {
+            services.get(names.all(), self.names[at], self.names[qualifier])
+        };
+        let of_class = self.shape.class_qualifier().map(|at| qualified(0, at));
+        let mut service = |at: usize| qualified(at, at + 1);
+        let class =
+            |kind| RequestClass { service: of_class.unwrap_or_default(), operation: name(1), kind };
         match self.shape {
             SeriesShape::Operation { kind, status, precision, timing } => {
                 let detail = SeriesDetail { dimensions: Dimensions(name(3)), precision, timing };
@@ -233,16 +323,82 @@ impl SeriesKey {
                     detail,
                 }
             }
-            SeriesShape::Request => RollupSeries::Request(class()),
-            SeriesShape::Own => {
-                RollupSeries::Own { class: class(), service: service(2), operation: name(4) }
+            SeriesShape::Request(kind) => {
+                RollupSeries::Request { class: class(kind), dimensions: Dimensions(name(3)) }
             }
-            SeriesShape::Gap => {
-                let (client, server) = (service(2), service(4));
-                RollupSeries::Gap { class: class(), client, server, operation: name(6) }
+            SeriesShape::Own(kind) => RollupSeries::Own {
+                class: class(kind),
+                service: service(2),
+                operation: name(4),
+                dimensions: Dimensions(name(6)),
+            },
+            SeriesShape::Gap(kind) => RollupSeries::Gap {
+                class: class(kind),
+                client: service(2),
+                server: service(4),
+                operation: name(6),
+                dimensions: Dimensions(name(8)),
+            },
+            SeriesShape::Peer => {
+                RollupSeries::Peer { client: service(0), server: service(2), address: name(4) }
             }
+            SeriesShape::Failure(_) => RollupSeries::Failure(Box::new(self.failure_series(names))),
             SeriesShape::Other(family) => RollupSeries::Other(family),
         }
+    }
+
+    /// Whether two series of failures are equal but for their fingerprints and versions.
+    pub(crate) fn differs_only_in_error(&self, other: &SeriesKey) -> bool {
+        self.shape == other.shape
+            && self.names[..6] == other.names[..6]
+            && self.names[7..] == other.names[7..]
+    }
+
+    pub(crate) fn failure_series(&self, names: &SeriesNames) -> FailureSeries {
+        let [
+            entry,
+            entry_name,
+            service,
+            qualifier,
+            operation,
+            peer,
+            error,
+            entry_qualifier,
+            weight,
+        ] = self.names.map(|name| &names[name]);
+        let (fingerprint, version) = split_error_name(error);
+        FailureSeries {
+            class: RequestClass {
+                service: ServiceIdentity::from_qualified(entry, entry_qualifier),
+                operation: Arc::clone(entry_name),
+                kind: self.shape.request_kind().unwrap_or_default(),
+            },
+            service: ServiceIdentity::from_qualified(service, qualifier),
+            operation: Arc::clone(operation),
+            peer: Arc::clone(peer),
+            fingerprint,
+            version: version.into(),
+            dimensions: Dimensions(Arc::clone(weight)),
+        }
+    }
+}
+
+/// Lets all services with one qualifier share the strings of its parts.
+#[derive(Default)]
+pub(crate) struct ServiceCache(HashMap<u32, ServiceIdentity>);
+
+impl ServiceCache {
+    pub(crate) fn get(&mut self, names: &[Arc<str>], name: u32, qualifier: u32) -> ServiceIdentity {
+        let name = &names[name as usize];
+        let known = self
+            .0
+            .entry(qualifier)
+            .or_insert_with(|| ServiceIdentity::from_qualified(name, &names[qualifier as usize]));
+        ServiceIdentity::new(
+            Arc::clone(name),
+            Arc::clone(&known.namespace),
+            Arc::clone(&known.environment),
+        )
     }
 }
 
@@ -271,7 +427,10 @@ impl SeriesKeys {
     }
 
     pub(crate) fn series(&self) -> &[RollupSeries] {
-        self.series.get_or_init(|| self.all().iter().map(|key| key.series(&self.names)).collect())
+        self.series.get_or_init(|| {
+            let mut services = ServiceCache::default();
+            self.all().iter().map(|key| key.series(&self.names, &mut services)).collect()
+        })
     }
 
     /// The number of a series, which is added if necessary.

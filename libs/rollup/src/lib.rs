@@ -19,14 +19,19 @@ mod cardinality;
 mod cells;
 mod codec;
 mod dimensions;
+mod earlier_rules;
+mod exemplars;
+mod failures;
 mod families;
 mod filter;
 mod histogram;
+mod identity;
 mod ids;
 mod interner;
 mod keys;
 mod minute;
 mod options;
+mod peers;
 mod projection;
 mod rollup;
 mod selection;
@@ -40,24 +45,30 @@ mod subtract;
 pub use buckets::effective_threshold;
 pub use builder::attributes::{AttributeColumns, RollupField, RollupResource};
 pub use builder::dimension_cache::InternedValue;
+pub use builder::failures::FailureOrigin;
+pub use builder::roles::TraceRoles;
 pub use builder::{RollupBuilder, truncate_text};
 pub use cardinality::{CardinalityLimits, ServiceOverflow};
 pub use codec::input::RollupDecodeError;
 pub use dimensions::{DEFAULT_DIMENSIONS, DIMENSIONS_MAX, Dimensions};
+pub use exemplars::{FailureExemplar, FailureExemplars};
+pub use failures::{FailureSeries, TraceErrors};
 pub use families::{FamilySet, SeriesFamily};
 pub use filter::{MatchCount, RollupFilter};
 pub use histogram::DurationHistogram;
+pub use identity::{RequestClass, RequestKind, ServiceIdentity, ServiceScope};
 pub use ids::{id_pattern, without_ids};
 pub use interner::Interner;
 pub use minute::{MINUTE_NANOS, Minute, to_minute};
 pub use options::{RollupFormat, RollupOptions};
+pub use peers::PeerDirectory;
 pub use rollup::Rollup;
 pub use selection::{RollupSelection, ServiceSet, SpanClock, service_hash};
 pub use series::{
-    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, OVERFLOW_NAME, RequestClass,
-    RollupSeries, SeriesDetail, SeriesTiming, ServiceIdentity, TEXT_BYTES_MAX, USER_SERVICE,
+    CallSide, ConnectionType, LONG_SPAN_NANOS, NamePrecision, OVERFLOW_NAME, RollupSeries,
+    SeriesDetail, SeriesTiming, TEXT_BYTES_MAX, USER_SERVICE,
 };
-pub use span::{RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
+pub use span::{RollupParent, RollupSpan, ServiceId, SpanTraits, StringId, UninstrumentedPeer};
 pub use span_trees::{LinkedSpan, SpanTrees};
 pub use stats::SeriesStats;
 pub use store::chunk::{decode_chunks, verify_chunks};

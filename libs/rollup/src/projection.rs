@@ -3,22 +3,40 @@
 
 use std::sync::Arc;
 
-use hashbrown::HashMap;
-
 use crate::dimensions;
+use crate::identity::split_qualifier;
 use crate::keys::{SeriesKey, SeriesNames, SeriesShape};
 use crate::selection::{RollupSelection, SpanClock};
 use crate::series::{NamePrecision, OVERFLOW_NAME, SeriesTiming};
 
 pub(crate) struct Projection<'a> {
     selection: &'a RollupSelection,
-    /// What remains of dimensions, by the numbers of their strings.
-    dimensions: HashMap<u32, u32>,
+    dimensions: NameCache<u32>,
+    namespaces: NameCache<u32>,
+    services: NameCache<bool>,
+    servers: NameCache<bool>,
+    /// The numbers of [`OVERFLOW_NAME`] and of the empty name.
+    placeholders: Option<(u32, u32)>,
+}
+
+/// Remembers what follows from a name, by its number. There are far fewer names than series.
+#[derive(Debug, Default)]
+pub(crate) struct NameCache<T>(Vec<Option<T>>);
+
+impl<T: Copy> NameCache<T> {
+    #[inline]
+    pub(crate) fn get(&mut self, name: u32, compute: impl FnOnce() -> T) -> T {
+        if self.0.len() <= name as usize {
+            self.0.resize(name as usize + 1, None);
+        }
+        *self.0[name as usize].get_or_insert_with(compute)
+    }
 }
 
 impl Projection<'_> {
     pub(crate) fn new(selection: &RollupSelection) -> Projection<'_> {
-        Projection { selection, dimensions: HashMap::new() }
+        let (dimensions, namespaces, services, servers) = Default::default();
+        Projection { selection, dimensions, namespaces, services, servers, placeholders: None }
     }
 
     pub(crate) fn apply(
@@ -29,8 +47,11 @@ impl Projection<'_> {
         let RollupSelection { families, services, servers, clock, weights, .. } = self.selection;
         let is_selected = match key.service() {
             Some(service) => {
-                services.contains(&names[service])
-                    && key.server().is_none_or(|server| servers.contains(&names[server]))
+                let server = key.shape.edge().map(|(_, server)| key.names[server]);
+                self.services.get(service, || services.contains(&names[service]))
+                    && server.is_none_or(|server| {
+                        self.servers.get(server, || servers.contains(&names[server]))
+                    })
             }
             None => services.includes_overflow() && servers.includes_overflow(),
         };
@@ -47,15 +68,30 @@ impl Projection<'_> {
                 _ => SeriesTiming::Once,
             };
         }
-        if !self.selection.names && matches!(key.shape, SeriesShape::Operation { .. }) {
-            key = without_names(key, names);
+        if !self.selection.names && key.shape.family().has_totals() {
+            let placeholders =
+                self.placeholders.get_or_insert_with(|| (overflow_name(names), empty_name(names)));
+            key = replace_names(key, *placeholders);
+        }
+        if !self.selection.environments {
+            for at in key.shape.qualifiers().iter().copied().chain(key.shape.class_qualifier()) {
+                let qualifier = key.names[at];
+                key.names[at] =
+                    self.namespaces.get(qualifier, || match split_qualifier(&names[qualifier]) {
+                        (_, "") => qualifier,
+                        (namespace, _) => {
+                            let namespace = Arc::from(namespace);
+                            names.intern(namespace)
+                        }
+                    });
+            }
         }
         let selected = self.selection.dimensions.as_deref();
         if let Some(at) = key.shape.dimensions()
             && (selected.is_some() || !weights)
         {
             let all = key.names[at];
-            key.names[at] = *self.dimensions.entry(all).or_insert_with(|| {
+            key.names[at] = self.dimensions.get(all, || {
                 let is_kept = |name: &str| {
                     selected.is_none_or(|kept| kept.iter().any(|kept| **kept == *name))
                 };
@@ -68,12 +104,22 @@ impl Projection<'_> {
 
 /// Replaces the operations of a series with [`OVERFLOW_NAME`], and for visits and gaps also the class
 /// of their request.
-pub(crate) fn without_names(mut key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
-    let overflow = overflow_name(names);
+pub(crate) fn without_names(key: SeriesKey, names: &mut SeriesNames) -> SeriesKey {
+    replace_names(key, (overflow_name(names), empty_name(names)))
+}
+
+#[inline]
+fn replace_names(mut key: SeriesKey, (overflow, empty): (u32, u32)) -> SeriesKey {
     key.shape.operations().iter().for_each(|(operation, _)| key.names[*operation] = overflow);
     match &mut key.shape {
         SeriesShape::Operation { precision, .. } => *precision = NamePrecision::Overflow,
-        SeriesShape::Own | SeriesShape::Gap => key.names[0] = overflow,
+        SeriesShape::Own(_) => (key.names[0], key.names[5]) = (overflow, empty),
+        SeriesShape::Gap(_) => (key.names[0], key.names[7]) = (overflow, empty),
+        SeriesShape::Failure(_) => {
+            key.names[0] = overflow;
+            key.names[5..8].fill(empty);
+        }
+        SeriesShape::Peer => key.names[4] = overflow,
         _ => {}
     }
     key
@@ -81,4 +127,8 @@ pub(crate) fn without_names(mut key: SeriesKey, names: &mut SeriesNames) -> Seri
 
 pub(crate) fn overflow_name(names: &mut SeriesNames) -> u32 {
     names.find(OVERFLOW_NAME).unwrap_or_else(|| names.add(Arc::from(OVERFLOW_NAME)))
+}
+
+pub(crate) fn empty_name(names: &mut SeriesNames) -> u32 {
+    names.intern(Arc::default())
 }

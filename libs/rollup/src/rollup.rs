@@ -5,10 +5,11 @@ use std::collections::{BTreeMap, HashMap};
 
 use crate::cells::SeriesCells;
 use crate::families::SeriesFamily;
+use crate::identity::{ServiceScope, split_qualifier};
 use crate::ids::replace_ids_in;
 use crate::keys::{SeriesKey, SeriesKeys, SeriesNames};
 use crate::minute::Minute;
-use crate::projection::Projection;
+use crate::projection::{NameCache, Projection};
 use crate::selection::RollupSelection;
 use crate::series::RollupSeries;
 use crate::stats::SeriesStats;
@@ -95,6 +96,17 @@ impl Rollup {
         self.remap(|key, names| projection.apply(key, names));
     }
 
+    /// Keeps the series whose service, or either end of whose edge, may be in a scope.
+    pub fn retain_scope(&mut self, scope: &ServiceScope) {
+        let mut admitted = NameCache::default();
+        self.remap(|key, names| {
+            let mut qualifiers = key.shape.qualifiers().iter().map(|at| key.names[*at]);
+            let is_inside = qualifiers
+                .any(|name| admitted.get(name, || scope.admits(split_qualifier(&names[name]))));
+            (is_inside || key.service().is_none()).then_some(key)
+        });
+    }
+
     /// The cells of a family, by ascending minute.
     pub(crate) fn family_cells(
         &self,
@@ -127,6 +139,13 @@ impl Rollup {
         self.remap(|_, names| {
             Some(SeriesKey::from_series(&renamed.next()?, |name| names.intern(name.clone())))
         });
+    }
+
+    /// Removes the references to spans, once these are gone.
+    pub fn remove_exemplars(&mut self) {
+        for stats in self.minutes.values_mut().flat_map(SeriesCells::all_stats_mut) {
+            stats.exemplars = crate::FailureExemplars::default();
+        }
     }
 
     /// Number of pairs of a series and a minute.

@@ -3,11 +3,12 @@
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
-use clew_model::semconv::ENVIRONMENT_ATTRIBUTES;
+use clew_model::semconv::{CountingRules, ENVIRONMENT_ATTRIBUTES};
 use clew_model::wire::put_varint;
 
 use crate::codec::input::{RollupDecodeError, RollupInput, put_texts, read_texts, reader};
 use crate::families::FamilySet;
+use crate::identity::ServiceScope;
 use crate::minute::Minute;
 
 /// Some services, by `service.name`.
@@ -116,19 +117,24 @@ pub struct RollupSelection {
     /// The families whose histograms are needed, which are most of the work. In the others, all
     /// durations are in the lowest bucket, but their sums are right.
     pub histograms: FamilySet,
-    /// The service of operations and visits, the client of calls and gaps, and the root service of
-    /// requests.
+    /// The service of operations and visits, the client of calls and gaps, and the service that
+    /// names a request.
     pub services: ServiceSet,
-    /// The server of calls.
+    /// The server of calls and gaps.
     pub servers: ServiceSet,
     /// Whether the names of operations are needed. Otherwise, a service has one series per kind and
-    /// status, whose name is an [overflow](crate::NamePrecision::Overflow).
+    /// status, whose name is an [overflow](crate::NamePrecision::Overflow). Requests, visits and gaps are
+    /// added up by service or edge, and by the kind of their request.
     pub names: bool,
     /// The attributes that stay dimensions, or `None` for all.
     pub dimensions: Option<Vec<Arc<str>>>,
     /// Whether the senders' sampling weights stay a dimension.
     pub weights: bool,
     pub clock: SpanClock,
+    /// Whether services keep their environment.
+    pub environments: bool,
+    /// See [`RollupSelection::in_scope`]. Only the root of a query applies it.
+    pub scope: Option<ServiceScope>,
 }
 
 impl RollupSelection {
@@ -152,8 +158,18 @@ impl RollupSelection {
             names: true,
             dimensions,
             weights: is_stored,
+            environments: is_stored,
+            scope: None,
             clock: if is_stored { SpanClock::Both } else { SpanClock::Start },
         }
+    }
+
+    /// Selects services as Clew's own pages and tools see them: in their environments, with
+    /// weights, and with unanswered calls at the [service that usually
+    /// answers](crate::PeerDirectory). An edge is in the scope if either end is.
+    #[must_use]
+    pub fn in_scope(self, scope: &ServiceScope) -> RollupSelection {
+        RollupSelection { environments: true, weights: true, scope: Some(scope.clone()), ..self }
     }
 
     /// The first of the combined minutes, or `None` if the minute does not count.
@@ -162,6 +178,11 @@ impl RollupSelection {
         // A division is slow, and this runs several times for every span.
         let first = || if self.step <= 1 { minute } else { minute - minute % self.step };
         self.minutes.contains(&minute).then(first)
+    }
+
+    /// Whether failures are counted. Then a trace with a failed span must be read with its log records.
+    pub fn counts_failures(&self, options: &crate::RollupOptions) -> bool {
+        self.families.contains(crate::SeriesFamily::Failures) && options.rules >= CountingRules::V2
     }
 
     /// Whether a span counts the same whatever else its trace contains.
@@ -202,6 +223,7 @@ impl RollupSelection {
         put_texts(&mut out, self.dimensions.as_deref().unwrap_or_default());
         self.services.put(&mut out);
         self.servers.put(&mut out);
+        out.extend(self.environments.then_some(1));
         out
     }
 
@@ -217,6 +239,7 @@ impl RollupSelection {
         (self.names, self.weights) = (names != 0, weights != 0);
         self.dimensions = Some(read_texts(input)?).filter(|_| has_dimensions != 0);
         (self.services, self.servers) = (ServiceSet::read(input)?, ServiceSet::read(input)?);
+        self.environments = input.remaining() > 0 && input.u8()? != 0;
         Ok(())
     }
 }

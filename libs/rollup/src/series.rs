@@ -5,7 +5,9 @@ use std::sync::Arc;
 use clew_model::semconv::PeerKind;
 
 use crate::dimensions::Dimensions;
+use crate::failures::FailureSeries;
 use crate::families::SeriesFamily;
+use crate::identity::{RequestClass, ServiceIdentity};
 
 /// Names are truncated to this many bytes, as in indexes.
 pub const TEXT_BYTES_MAX: usize = 256;
@@ -19,25 +21,6 @@ pub const USER_SERVICE: &str = "user";
 /// Spans and calls that take longer are counted at their start and at their end.
 pub const LONG_SPAN_NANOS: u64 = crate::minute::MINUTE_NANOS;
 
-/// A service, identified by attributes of its resource.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct ServiceIdentity {
-    /// `service.name`.
-    pub name: Arc<str>,
-    /// `service.namespace`, or empty if there is none.
-    pub namespace: Arc<str>,
-}
-
-/// Requests of one kind, which enter the system through the same operation. Both names are empty if
-/// the root span is missing.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct RequestClass {
-    /// The service of the root span.
-    pub service: Arc<str>,
-    /// The name of the root span.
-    pub operation: Arc<str>,
-}
-
 /// How two services are connected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub enum ConnectionType {
@@ -47,7 +30,7 @@ pub enum ConnectionType {
     Messaging,
     /// A service calls a database.
     Database,
-    /// The server is not instrumented, and only known from the client's span.
+    /// The server has sent no span, and is only known from the client's.
     Virtual,
 }
 
@@ -88,11 +71,33 @@ pub enum CallSide {
     /// Neither: the time from the end of a producer's span to the start of its consumer's. It counts
     /// when the consumer starts.
     Queue,
+    /// Messages from a service to a queue. This side and the following ones count messages a second time,
+    /// by their queue, even if they are calls from a producer to a consumer.
+    Sent,
+    /// Messages from a queue to a service.
+    Consumed,
+    /// [`CallSide::Queue`], from a queue to a service.
+    Waited,
+    /// The calls between these ends that `Sent` or `Consumed` has, without durations.
+    ViaQueue,
 }
 
 impl CallSide {
     /// In the order of their numbers in storage and messages.
-    pub(crate) const ALL: [CallSide; 3] = [CallSide::Client, CallSide::Server, CallSide::Queue];
+    pub(crate) const ALL: [CallSide; 7] = [
+        CallSide::Client,
+        CallSide::Server,
+        CallSide::Queue,
+        CallSide::Sent,
+        CallSide::Consumed,
+        CallSide::Waited,
+        CallSide::ViaQueue,
+    ];
+
+    /// Whether it repeats messages that other sides have.
+    pub const fn is_by_queue(self) -> bool {
+        !matches!(self, CallSide::Client | CallSide::Server | CallSide::Queue)
+    }
 }
 
 /// How the name of an operation relates to the names of its spans.
@@ -162,7 +167,11 @@ pub enum RollupSeries {
         detail: SeriesDetail,
     },
     /// Whole requests, from the start to the end of their root span.
-    Request(RequestClass),
+    Request {
+        class: RequestClass,
+        /// Only the sampling weight, as for visits and gaps.
+        dimensions: Dimensions,
+    },
     /// Visits to a service during requests, with the time spent in the service itself: from the
     /// start to the end of its entry span, without the time during which any of its calls was open.
     /// A visit failed if its entry span did although none of its calls did.
@@ -171,6 +180,7 @@ pub enum RollupSeries {
         service: ServiceIdentity,
         /// The name of the entry span.
         operation: Arc<str>,
+        dimensions: Dimensions,
     },
     /// The part of a call that is not spent in the called service: network, queues, connections. A
     /// gap failed if the client's span did although the server's did not. If the server is not
@@ -182,18 +192,46 @@ pub enum RollupSeries {
         server: ServiceIdentity,
         /// The name of the server's span or, if there is none, of the client's.
         operation: Arc<str>,
+        dimensions: Dimensions,
     },
+    /// The calls to an address that a service answered, without their durations. They
+    /// [tell](crate::PeerDirectory) whom the unanswered ones were meant for.
+    Peer {
+        client: ServiceIdentity,
+        server: ServiceIdentity,
+        /// The name that the server would have without its span.
+        address: Arc<str>,
+    },
+    /// Failures, in the span where they began. They have exemplars, but no durations.
+    Failure(Box<FailureSeries>),
     /// The sum of all series of a family whose services or edges exceeded the
     /// [limits](crate::CardinalityLimits).
     Other(SeriesFamily),
 }
 
 impl RollupSeries {
+    /// How many events each one stands for because its sender samples, or `None` if that is
+    /// unknown.
+    pub fn weight(&self) -> Option<f64> {
+        match self {
+            RollupSeries::Operation { detail, .. } | RollupSeries::Call { detail, .. } => {
+                detail.dimensions.weight()
+            }
+            RollupSeries::Request { dimensions, .. }
+            | RollupSeries::Own { dimensions, .. }
+            | RollupSeries::Gap { dimensions, .. } => dimensions.weight(),
+            RollupSeries::Failure(series) => series.dimensions.weight(),
+            RollupSeries::Peer { .. } | RollupSeries::Other(_) => None,
+        }
+    }
+
     pub const fn family(&self) -> SeriesFamily {
         match self {
             RollupSeries::Operation { .. } => SeriesFamily::Operations,
             RollupSeries::Call { .. } => SeriesFamily::Calls,
-            RollupSeries::Request(_) => SeriesFamily::Requests,
+            RollupSeries::Peer { .. } => SeriesFamily::Peers,
+            RollupSeries::Failure(_) => SeriesFamily::Failures,
+            RollupSeries::Request { .. } => SeriesFamily::Requests,
             RollupSeries::Own { .. } => SeriesFamily::OwnTimes,
             RollupSeries::Gap { .. } => SeriesFamily::Gaps,
             RollupSeries::Other(family) => *family,

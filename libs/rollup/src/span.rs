@@ -1,6 +1,7 @@
 //! What rollups need to know of a span.
 
 use clew_model::otlp::view::{kind, status};
+use clew_model::semconv::SpanPurpose;
 
 use crate::series::ConnectionType;
 
@@ -12,7 +13,7 @@ pub struct StringId(pub(crate) u32);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ServiceId(pub(crate) u32);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum RollupParent {
     /// The span has no parent.
     Root,
@@ -27,6 +28,17 @@ pub enum RollupParent {
 pub struct UninstrumentedPeer {
     pub connection: ConnectionType,
     pub name: StringId,
+}
+
+/// What the rules from V2 on know of a span in addition.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SpanTraits {
+    pub purpose: SpanPurpose,
+    /// For a call to a database, the hash of the name of its instrumentation scope. 0 if that has
+    /// none.
+    pub library: u32,
+    /// The route of a server span.
+    pub route: Option<StringId>,
 }
 
 /// The properties of a span that rollups depend on.
@@ -48,6 +60,7 @@ pub struct RollupSpan {
     /// The server of a span that [calls](RollupSpan::is_call) one, or the queue of a consumer.
     pub peer: Option<UninstrumentedPeer>,
     pub dimensions: Option<StringId>,
+    pub traits: SpanTraits,
 }
 
 impl RollupSpan {
@@ -57,8 +70,16 @@ impl RollupSpan {
     }
 
     /// Whether spans of a kind, as a number of OTLP, can have a [peer](RollupSpan::peer).
-    pub const fn kind_has_peer(kind: u32) -> bool {
+    pub(crate) const fn kind_has_peer(kind: u32) -> bool {
         kind == CLIENT as u32 || kind == PRODUCER as u32 || kind == CONSUMER as u32
+    }
+
+    pub(crate) fn has_connection(&self, connection: ConnectionType) -> bool {
+        self.peer.is_some_and(|peer| peer.connection == connection)
+    }
+
+    pub(crate) fn calls_database(&self) -> bool {
+        self.is_call() && self.has_connection(ConnectionType::Database)
     }
 
     pub(crate) const fn failed(&self) -> bool {
@@ -76,6 +97,19 @@ impl RollupSpan {
     }
 }
 
+/// No search for an ancestor goes further. This also ends cycles.
+const ANCESTORS_MAX: usize = 64;
+
+/// The positions of the spans above one, from its parent on.
+pub(crate) fn ancestors(spans: &[RollupSpan], at: usize) -> impl Iterator<Item = usize> {
+    let parent = move |at: &usize| match spans[*at].parent {
+        RollupParent::Span(parent) => Some(parent as usize).filter(|at| *at < spans.len()),
+        RollupParent::Root | RollupParent::Missing => None,
+    };
+    std::iter::successors(parent(&at), parent).take(ANCESTORS_MAX)
+}
+
+pub(crate) const INTERNAL: u8 = number(kind::INTERNAL);
 pub(crate) const SERVER: u8 = number(kind::SERVER);
 pub(crate) const CLIENT: u8 = number(kind::CLIENT);
 pub(crate) const PRODUCER: u8 = number(kind::PRODUCER);

@@ -13,7 +13,8 @@ use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 
 use crate::builder::RollupBuilder;
-use crate::span::{RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
+use crate::identity::split_qualifier;
+use crate::span::{RollupParent, RollupSpan, ServiceId, SpanTraits, StringId, UninstrumentedPeer};
 
 /// A span with the IDs that connect it to spans elsewhere.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,6 +76,12 @@ impl SpanTrees {
     /// The IDs of the traces, in the order in which they were given.
     pub fn ids(&self) -> impl Iterator<Item = &TraceId> {
         self.traces.iter().map(|trace| &trace.id)
+    }
+
+    /// The IDs of the traces with a failed span.
+    pub fn failed_ids(&self) -> impl Iterator<Item = &TraceId> {
+        let has_failed = |trace: &&SpanTreeFragment| trace.spans.iter().any(|of| of.span.failed());
+        self.traces.iter().filter(has_failed).map(|trace| &trace.id)
     }
 
     /// The traces that `is_selected`, given their IDs, starts and ends. `None` if there are none.
@@ -141,7 +148,11 @@ impl RollupBuilder {
                         .iter()
                         .map(|tree| tree.names.rules)
                         .fold(CountingRules::V0, Ord::max);
-                    self.add_trace_by_rules(spans, rules.min(self.options.rules));
+                    if rules >= CountingRules::V2 && self.needs_errors(spans) {
+                        unjoined.push(of_trace[0].id);
+                    } else {
+                        self.add_trace_by_rules(spans, rules.min(self.options.rules));
+                    }
                 }
                 None => unjoined.push(of_trace[0].id),
             }
@@ -173,7 +184,12 @@ impl NameRemapping {
             false => texts.clone(),
         };
         let services = source.services.iter();
-        let services = services.map(|(name, of)| builder.service(text(name), text(of))).collect();
+        let services = services
+            .map(|(name, of)| {
+                let (namespace, environment) = split_qualifier(text(of));
+                builder.service_in(text(name), namespace, environment)
+            })
+            .collect();
         NameRemapping { texts, operations, services, rules: source.rules }
     }
 
@@ -186,6 +202,10 @@ impl NameRemapping {
                 .peer
                 .map(|peer| UninstrumentedPeer { name: self.texts[peer.name.0 as usize], ..peer }),
             dimensions: span.dimensions.map(|dimensions| self.texts[dimensions.0 as usize]),
+            traits: SpanTraits {
+                route: span.traits.route.map(|route| self.texts[route.0 as usize]),
+                ..span.traits
+            },
             parent: match span.parent {
                 RollupParent::Span(at) => RollupParent::Span(at.saturating_add(first)),
                 other => other,

@@ -116,7 +116,7 @@ mod tests {
             for minute in part.start.max(until - 1_440)..part.end {
                 let failed = if until - minute <= minutes { bad } else { 0 };
                 for (status, count) in [(0, 60 - failed), (2, failed)] {
-                    let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
+                    let service = ServiceIdentity::named("shop");
                     let series = RollupSeries::Operation {
                         service,
                         name: "x".into(),

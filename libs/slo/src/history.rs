@@ -264,7 +264,7 @@ mod tests {
         let mut rollup = Rollup::default();
         for (minute, (total, bad)) in traffic.range(part.start..part.end) {
             for (status, count) in [(0, total - bad), (2, *bad)] {
-                let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
+                let service = ServiceIdentity::named("shop");
                 let series = RollupSeries::Operation {
                     service,
                     name: "x".into(),

@@ -51,6 +51,12 @@ pub fn service_equals(name: &str) -> String {
     equals(SERVICE_FIELD, name)
 }
 
+/// An empty name selects the spans without a namespace.
+pub fn namespace_equals(name: &str) -> String {
+    let absent = name.is_empty().then(|| format!("{NAMESPACE_FIELD} = nil"));
+    any_of(absent.into_iter().chain([equals(NAMESPACE_FIELD, name)]))
+}
+
 /// The fields that name the environment, by priority.
 pub fn environment_fields() -> Vec<String> {
     ENVIRONMENT_ATTRIBUTES.iter().map(|name| format!("resource.{name}")).collect()
@@ -66,6 +72,16 @@ pub fn environment_equals(name: &str) -> String {
 pub fn peer_fields(roles: &[PeerRole], rules: CountingRules) -> Vec<String> {
     let names = roles.iter().flat_map(|role| role.attributes(rules));
     names.map(|name| format!("span.{name}")).collect()
+}
+
+/// The port of a URL, if it has one, for [`url_has_host`].
+pub const ANY_PORT: &str = "(:[0-9]+)?";
+
+/// A URL has this host, followed by what the regular expression `port` matches.
+pub fn url_has_host(field: &str, host: &str, port: &str) -> String {
+    let pattern =
+        format!(r"(?s)([^/?#]*://)?([^/?#]*@)?\[?{}\]?{port}([/?#].*)?", escape_regex(host));
+    format!("{field} =~ {}", Static::string(&pattern))
 }
 
 /// A regular expression that matches exactly `text`.

@@ -146,7 +146,7 @@ fn service_metrics(
 
 /// The edge to a database, a cache or an external service.
 fn peer_edge(client: usize, span: &GeneratedSpan<'_>) -> CountedSeries {
-    let keys = ["db.name", "db.system", "server.address"];
+    let keys = ["db.name", "server.address"];
     let server = match keys.iter().find_map(|key| span.attribute(key)) {
         Some(GeneratedValue::Text(name)) => name.to_string(),
         _ => String::new(),

@@ -5,15 +5,21 @@
 
 use clew_api::services::{NodeKind, ServiceNodeId, TrafficUnit};
 use clew_model::semconv::PeerRole::{
-    self, Address, Database, DatabaseSystem, MessagingSystem, Queue, QueueTemplate, Service,
-    TemporaryFlag,
+    self, Address, Database, DatabaseSystem, MessagingOperation, MessagingSystem, Port, Queue,
+    QueueTemplate, RpcService, Service, SocketAddress, SocketPort, Statement, TemporaryFlag, Url,
 };
-use clew_model::semconv::{SEND_OPERATIONS, TEMPORARY_PREFIXES, TEMPORARY_QUEUE};
+use clew_model::semconv::{
+    CONNECT_WORDS, CountingRules, LOCAL_HOSTS, MESSAGING_OPERATIONS, QUERY_PART_NAMES, RABBITMQ,
+    SpanPurpose, TEMPORARY_PREFIXES, TEMPORARY_QUEUE, split_authority,
+};
 use clew_rollup::{RollupOptions, TEXT_BYTES_MAX};
 use clew_traceql::Static;
 use clew_traceql::conditions::{
-    ENTRY_SPANS, SERVICE_FIELD, all_of, any_of, equals, escape_regex, peer_fields,
+    ANY_PORT, ENTRY_SPANS, NAMESPACE_FIELD, SERVICE_FIELD, all_of, any_of, equals, escape_regex,
+    lacks, peer_fields, url_has_host,
 };
+
+use super::directory::ServiceDirectory;
 
 const CALL_SPANS: &str = "(kind = client || kind = producer)";
 pub(super) const CONSUMER_SPANS: &str = "kind = consumer";
@@ -23,6 +29,10 @@ const MESSAGING_ROLES: &[PeerRole] = &PeerRole::QUEUE_NAMES;
 
 /// Rollups cut a name between two characters, which have up to four bytes.
 const TRUNCATED_BYTES_MIN: usize = TEXT_BYTES_MAX - 3;
+
+/// A client may call each instance of a service by its own address, and a query has a limited
+/// length.
+const ADDRESSES_MAX: usize = 4;
 
 /// Only a string that is not empty is a name.
 fn has_name(field: &str) -> String {
@@ -60,14 +70,22 @@ pub(super) fn service_filter(name: &str, unit: TrafficUnit) -> String {
     all_of([in_service(name)].into_iter().chain(requests))
 }
 
-/// Some libraries send messages in client spans, but also receive them in those.
+/// A span says that its messaging operation is one of these.
+fn has_purpose(purposes: &[SpanPurpose]) -> String {
+    let listed = MESSAGING_OPERATIONS.iter().filter(|(purpose, _)| purposes.contains(purpose));
+    let pattern = Vec::from_iter(listed.flat_map(|(_, names)| *names).copied()).join("|");
+    let fields = peer_fields(&[MessagingOperation], CountingRules::LATEST);
+    any_of(fields.iter().map(|field| matches(field, &pattern)))
+}
+
+fn matches(field: &str, pattern: &str) -> String {
+    format!("{field} =~ {}", Static::string(pattern))
+}
+
+/// Some libraries send messages in client spans, but also receive and settle them in those.
 pub(super) fn sending_spans() -> String {
-    let field = |attribute: &str| format!("span.{attribute}");
-    let mut fields = Vec::from_iter(SEND_OPERATIONS.iter().map(|(attribute, _)| field(attribute)));
-    fields.dedup();
-    let sends = SEND_OPERATIONS.iter().map(|(attribute, value)| equals(&field(attribute), value));
-    let client = all_of(["kind = client".to_owned(), any_of(sends.chain([has_no_name(&fields)]))]);
-    any_of(["kind = producer".to_owned(), client])
+    let others = has_purpose(&[SpanPurpose::Receive, SpanPurpose::Process, SpanPurpose::Auxiliary]);
+    any_of(["kind = producer".to_owned(), all_of(["kind = client".to_owned(), not(&others)])])
 }
 
 /// Where some spans have the name of their queue.
@@ -85,43 +103,79 @@ impl PeerFilters {
     /// The spans by which a node is judged.
     pub(super) fn node(
         &self,
-        ServiceNodeId { kind, name }: &ServiceNodeId,
+        ServiceNodeId { kind, name, .. }: &ServiceNodeId,
         unit: TrafficUnit,
     ) -> String {
         match kind {
             NodeKind::Service => service_filter(name, unit),
-            NodeKind::Database => all_of([CALL_SPANS.to_owned(), self.database(name)]),
+            NodeKind::Database => all_of(
+                [CALL_SPANS.to_owned(), self.database(name)].into_iter().chain(self.is_query()),
+            ),
             NodeKind::Host => self.host_calls(name),
             NodeKind::Queue if unit == TrafficUnit::MessagesConsumed => self.consumers(name),
-            NodeKind::Queue => all_of([sending_spans(), self.queue(name)]),
+            NodeKind::Queue => {
+                all_of([sending_spans(), self.queue(name)].into_iter().chain(self.is_message()))
+            }
         }
     }
 
     pub(super) fn consumers(&self, queue: &str) -> String {
-        all_of([CONSUMER_SPANS.to_owned(), self.queue(queue)])
+        let in_client_spans =
+            self.has_v2_rules().then(|| has_purpose(&[SpanPurpose::Receive, SpanPurpose::Process]));
+        all_of([
+            any_of([CONSUMER_SPANS.to_owned()].into_iter().chain(in_client_spans)),
+            self.queue(queue),
+        ])
     }
 
-    /// One span of each call: the server's if there is one.
-    pub(super) fn edge(
+    fn has_v2_rules(&self) -> bool {
+        self.0.rules >= CountingRules::V2
+    }
+
+    /// Leaves out the commands to a broker that name neither a destination nor an operation.
+    fn is_message(&self) -> Option<String> {
+        let is_named = self.has_any(&[Queue, QueueTemplate, Service, MessagingOperation]);
+        self.has_v2_rules().then(|| any_of(["kind = producer".to_owned(), is_named]))
+    }
+
+    /// Leaves out the spans that only accompany a query. No condition on one span can tell that a
+    /// sibling repeats it.
+    fn is_query(&self) -> Option<String> {
+        let parts =
+            Vec::from_iter(QUERY_PART_NAMES.iter().map(|name| escape_regex(name))).join("|");
+        let names = format!("([^ /]*[.-])?(?i:{})|{parts}", CONNECT_WORDS.join("|"));
+        let empty = self.fields(&[Statement]).into_iter().map(|field| equals(&field, ""));
+        let accompanies = any_of(empty.chain([matches("name", &names)]));
+        self.has_v2_rules().then(|| any_of([not(&accompanies), "status = error".to_owned()]))
+    }
+
+    /// One span of each call: the server's if there is one. `addresses` are those to which unanswered
+    /// calls went.
+    pub(super) fn edge_with_addresses(
         &self,
         from: &ServiceNodeId,
         to: &ServiceNodeId,
-        has_unanswered: bool,
+        addresses: impl IntoIterator<Item = impl AsRef<str>>,
+        directory: &ServiceDirectory,
     ) -> String {
+        let spans_of = |id: &ServiceNodeId| directory.restrict(in_service(&id.name), &id.scope);
         if from.kind == NodeKind::Queue {
-            return all_of([in_service(&to.name), self.consumers(&from.name)]);
+            return all_of([spans_of(to), self.consumers(&from.name)]);
         }
         if to.kind != NodeKind::Service {
-            return all_of([in_service(&from.name), self.node(to, TrafficUnit::Calls)]);
+            return all_of([spans_of(from), self.node(to, TrafficUnit::Calls)]);
         }
-        let answered = all_of([
-            in_service(&to.name),
-            is_named(&format!("parent.{SERVICE_FIELD}"), &from.name),
-        ]);
-        let unanswered = has_unanswered.then(|| {
+        let answered = all_of(
+            [spans_of(to), is_named(&format!("parent.{SERVICE_FIELD}"), &from.name)]
+                .into_iter()
+                .chain(directory.has_namespaces.then(|| {
+                    is_named(&format!("parent.{NAMESPACE_FIELD}"), &from.scope.namespace)
+                })),
+        );
+        let unanswered = addresses.into_iter().take(ADDRESSES_MAX).map(|address| {
             all_of([
-                in_service(&from.name),
-                self.host_calls(&to.name),
+                spans_of(from),
+                self.host_calls(address.as_ref()),
                 "span:childCount = 0".to_owned(),
             ])
         });
@@ -131,9 +185,63 @@ impl PeerFilters {
     fn host_calls(&self, name: &str) -> String {
         all_of([
             CALL_SPANS.to_owned(),
-            self.first_is(&[Service, Address], name, None),
+            self.first_is(&[Service], name, Some(self.host(name))),
             self.has_none(&[DATABASE_ROLES, MESSAGING_ROLES].concat()),
         ])
+    }
+
+    /// The address, or else the URL, or else the RPC service gives this name.
+    fn host(&self, name: &str) -> String {
+        if !self.has_v2_rules() {
+            return self.first_is(&[Address], name, None);
+        }
+        let (host, port) = split_authority(name);
+        let is_local = LOCAL_HOSTS.contains(&host);
+        let of_url =
+            self.first_matches(&[Url], Some(self.first_is(&[RpcService], name, None)), |field| {
+                match port {
+                    _ if !is_local => url_has_host(field, name, ANY_PORT),
+                    Some(port) => url_has_host(field, host, &format!(":{}", escape_regex(port))),
+                    None => url_has_host(field, host, ""),
+                }
+            });
+        self.first_matches(&[Address], Some(of_url), |field| match is_local {
+            true => all_of([equals(field, host), self.has_port(&[Port], port)]),
+            false => is_named(field, name),
+        })
+    }
+
+    fn has_port(&self, roles: &[PeerRole], port: Option<&str>) -> String {
+        let fields = self.fields(roles);
+        match port.and_then(|port| port.parse::<u16>().ok()) {
+            Some(port) => {
+                any_of(fields.iter().flat_map(|field| {
+                    [format!("{field} = {port}"), equals(field, &port.to_string())]
+                }))
+            }
+            None => lacks(&fields),
+        }
+    }
+
+    /// The host of a database gives this name or, if there is none, the first of the other roles.
+    fn database_host(&self, name: &str, otherwise: &[PeerRole]) -> String {
+        let hosts = [Address, SocketAddress];
+        let as_sent = self.first_is(&[&hosts, otherwise].concat(), name, None);
+        let (system, port) = split_authority(name);
+        let local = (self.has_v2_rules() && port.is_some()).then(|| {
+            all_of([
+                if LOCAL_HOSTS.contains(&system) {
+                    self.has_none(&[DatabaseSystem])
+                } else {
+                    self.first_is(&[DatabaseSystem], system, None)
+                },
+                self.has_port(&[Port, SocketPort], port),
+                self.first_matches(&hosts, None, |field| {
+                    matches(field, &LOCAL_HOSTS.map(escape_regex).join("|"))
+                }),
+            ])
+        });
+        any_of(local.into_iter().chain([as_sent]))
     }
 
     fn database(&self, name: &str) -> String {
@@ -144,7 +252,7 @@ impl PeerFilters {
         let mut cases = Vec::new();
         if self.0.prefers_address {
             cases.push(all_of([
-                self.first_is(&[Address, Database, DatabaseSystem], name, None),
+                self.database_host(name, &[Database, DatabaseSystem]),
                 not(&is_vague),
             ]));
         } else {
@@ -154,14 +262,14 @@ impl PeerFilters {
                     .push(all_of([self.first_is(&[Database], name, None), not(&in_service(name))]));
             }
             cases.push(all_of([
-                self.first_is(&[DatabaseSystem], name, None),
+                match self.has_v2_rules() {
+                    true => self.database_host(name, &[DatabaseSystem]),
+                    false => self.first_is(&[DatabaseSystem], name, None),
+                },
                 self.has_none(&[Database]),
             ]));
         }
-        cases.push(all_of([
-            self.first_is(&[Address, DatabaseSystem, Database], name, None),
-            is_vague,
-        ]));
+        cases.push(all_of([self.database_host(name, &[DatabaseSystem, Database]), is_vague]));
         all_of([self.first_is(&[Service], name, Some(any_of(cases))), self.has_any(DATABASE_ROLES)])
     }
 
@@ -173,6 +281,15 @@ impl PeerFilters {
             _ if TEMPORARY_PREFIXES.iter().any(|prefix| name.starts_with(prefix)) => None,
             _ => Some(all_of([destination, not(&self.has_temporary_flag())])),
         };
+        let with_queue = (self.has_v2_rules() && name.matches(':').count() == 1).then(|| {
+            all_of([
+                self.first_matches(&[Queue], None, |field| {
+                    starts_with(field, &[&format!("{name}:")])
+                }),
+                self.first_is(&[MessagingSystem], RABBITMQ, None),
+            ])
+        });
+        let otherwise = Some(any_of(otherwise.into_iter().chain(with_queue)));
         all_of([self.first_is(&[Service, QueueTemplate], name, otherwise), self.is_messaging()])
     }
 

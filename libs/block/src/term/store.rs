@@ -11,14 +11,18 @@
 
 use hashbrown::HashTable;
 
-use clew_model::semconv::peer_attribute_position;
+use clew_model::otlp::AnyValueView;
+use clew_model::semconv::{PEER_ATTRIBUTES, peer_attribute_position};
 
+use super::peer_texts::RarePeerTexts;
 use crate::encoding::codec::to_u32;
 use crate::encoding::compare::bytes_equal;
 use crate::encoding::hash::hash64;
 use crate::error::BlockError;
 use crate::index::link_hash;
-use crate::term::{KeyScope, TermBytes, code, intrinsic, long_string};
+use crate::term::{
+    KeyScope, NESTED_TEXT, SEVERAL_EVENTS, TermBytes, code, intrinsic, long_string, text_term,
+};
 use crate::text::{KeyTemplates, TemplateBudget};
 
 /// Position of a key in its store.
@@ -49,7 +53,7 @@ pub(crate) struct KeyEntry {
     pub(crate) scope: KeyScope,
     offset: u32,
     length: u32,
-    /// A span had this key more than once, so some indexed values may not count.
+    /// A span or an event had this key twice, so some indexed values may not count.
     pub(crate) repeated: bool,
     /// All its values are interned: rollups need them.
     interns_all_values: bool,
@@ -70,6 +74,8 @@ pub(crate) struct KeyEntry {
     pub(crate) rare_floats: RareValues,
     /// The templates of its rare and long texts, if it has any.
     pub(crate) templates: Option<Box<KeyTemplates>>,
+    /// For a key that rollups read although its values may be rare.
+    pub(crate) peer_texts: Option<Box<RarePeerTexts>>,
 }
 
 /// Values that are not interned, each with its row. Rows ascend; a row may have several.
@@ -178,6 +184,7 @@ pub(crate) struct TermStore {
     term_index: HashTable<(u32, TermOrdinal)>,
     listed_rows: usize,
     rare_values: usize,
+    peer_text_bytes: usize,
     /// Rows with links, and the hash of each linked trace ID.
     links: RareValues,
     template_budget: TemplateBudget,
@@ -208,6 +215,7 @@ impl TermStore {
             term_index: HashTable::new(),
             listed_rows: 0,
             rare_values: 0,
+            peer_text_bytes: 0,
             links: RareValues::default(),
             template_budget: TemplateBudget::default(),
         };
@@ -245,11 +253,15 @@ impl TermStore {
         }
         let ordinal = to_u32(self.keys.len());
         // Under any rules, because the feature level may rise before a head is flushed.
-        let names_peers = peer_attribute_position(name).is_some();
+        let peer = peer_attribute_position(name)
+            .filter(|_| scope == KeyScope::Span)
+            .map(|at| PEER_ATTRIBUTES[at]);
+        let fallback = peer.filter(|attribute| attribute.role.is_fallback());
         self.keys.push(KeyEntry {
             scope,
             interns_all_values: scope == KeyScope::Intrinsic
-                || (scope == KeyScope::Span && names_peers),
+                || (peer.is_some() && fallback.is_none()),
+            peer_texts: fallback.map(|attribute| Box::new(RarePeerTexts::new(attribute))),
             offset: to_u32(self.key_bytes.len()),
             length: to_u32(name.len()),
             repeated: false,
@@ -295,6 +307,9 @@ impl TermStore {
         let entry = &mut self.keys[key as usize];
         if entry.last_row == row {
             entry.repeated |= entry.scope == KeyScope::Span;
+            if key == intrinsic::EVENT_NAME {
+                self.mark_several_events(row);
+            }
             return;
         }
         if entry.rows == 0 {
@@ -302,6 +317,25 @@ impl TermStore {
         }
         entry.last_row = row;
         entry.rows += 1;
+    }
+
+    #[inline(never)]
+    fn mark_several_events(&mut self, row: u32) {
+        let key = self.intern_key(KeyScope::Intrinsic, SEVERAL_EVENTS.as_bytes());
+        self.add_scalar(key, (code::BOOL, TermBytes::Byte(1)), row);
+    }
+
+    /// Notes that an event has this key twice.
+    pub(crate) fn mark_repeated(&mut self, key: KeyOrdinal) {
+        self.keys[key as usize].repeated = true;
+    }
+
+    /// Indexes the texts in the maps and inner arrays of a value.
+    pub(crate) fn add_nested_texts(&mut self, value: &AnyValueView<'_>, row: u32) {
+        value.visit_nested_texts(&mut |text| {
+            let key = self.intern_key(KeyScope::Intrinsic, NESTED_TEXT.as_bytes());
+            self.add_scalar(key, text_term(text.as_bytes()), row);
+        });
     }
 
     /// Adds `row` to the rows of a term. Rows come in ascending order; a row counts once. Returns
@@ -400,6 +434,9 @@ impl TermStore {
         if entry.is_rare() && entry.add_rare(code, value, row) {
             self.rare_values += 1;
             if code == code::STRING {
+                if let Some(texts) = &mut entry.peer_texts {
+                    self.peer_text_bytes += texts.add(value, row);
+                }
                 let templates = entry.templates.get_or_insert_default();
                 templates.add_rare(value, self.seed, &mut self.template_budget);
             }
@@ -476,7 +513,7 @@ impl TermStore {
             + (self.term_index.capacity() + self.key_index.capacity()) * 10
             // Lists double as they grow; each term is also in its key's list.
             + self.listed_rows * 6
-            + self.terms.len() * 6
+            + self.terms.len() * 6 + self.peer_text_bytes
             + self.rare_values * 24 + self.links.rows.len() * 18 + self.template_budget.used_bytes()
     }
 }

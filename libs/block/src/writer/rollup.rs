@@ -2,13 +2,16 @@
 //! index, so that no span is read again.
 
 use bytes::Bytes;
-use clew_model::trace::ResourceRecord;
+use clew_model::SpanId;
+use clew_model::trace::{ResourceRecord, ScopeRecord};
 use clew_rollup::{
     AttributeColumns, LinkedSpan, Rollup, RollupBuilder, RollupField, RollupOptions, RollupParent,
-    RollupResource, RollupSelection, RollupSpan, RollupWriter, ServiceSet, SpanTrees, StringId,
+    RollupResource, RollupSelection, RollupSpan, RollupWriter, ServiceSet, SpanTraits, SpanTrees,
+    StringId,
 };
 use clew_traceql::Static;
 
+use super::errors::BlockErrors;
 use crate::columns::{ColumnChunk, ColumnRow, ParentLocation, UnpackedRows};
 use crate::error::BlockError;
 use crate::format::records::RecordInterner;
@@ -60,8 +63,10 @@ impl EncodedRollup {
 pub(super) struct BlockRollupInput<'a> {
     pub(super) stores: &'a [MappedTermStore<'a>],
     pub(super) resources: &'a RecordInterner<ResourceRecord>,
+    pub(super) scopes: &'a RecordInterner<ScopeRecord>,
     pub(super) traces: &'a [TraceTableInput],
     pub(super) pages: &'a [PageEntry],
+    pub(super) errors: &'a BlockErrors,
     /// The section of columns.
     pub(super) columns: &'a Bytes,
 }
@@ -148,16 +153,28 @@ impl BlockRollupInput<'_> {
         let mut builder = RollupBuilder::new(selection).with_options(options.clone());
         let rows = self.read_rows(&mut builder);
         let (mut sum, mut traces, mut fits) = (Rollup::default(), 0, true);
-        self.visit_traces(&rows, &mut builder, 0..self.traces.len(), |builder, _, spans, _| {
-            builder.add_trace(spans);
-            traces += 1;
-            if builder.len() > BUILDER_CELLS_MAX {
-                sum.merge(builder.take());
-                sum.limit_cardinality();
-                fits = sum.cell_count() <= CELLS_MAX;
-            }
-            fits
-        })?;
+        self.visit_traces(
+            &rows,
+            &mut builder,
+            0..self.traces.len(),
+            |builder, trace, spans, ids| {
+                match (trace.errors > 0).then(|| self.errors.get(trace.id)).flatten() {
+                    Some(errors) => {
+                        let ids =
+                            Vec::from_iter(ids.iter().map(|(id, _)| SpanId(id.to_be_bytes())));
+                        builder.add_failed_trace(spans, &ids, errors);
+                    }
+                    None => builder.add_trace(spans),
+                }
+                traces += 1;
+                if builder.len() > BUILDER_CELLS_MAX {
+                    sum.merge(builder.take());
+                    sum.limit_cardinality();
+                    fits = sum.cell_count() <= CELLS_MAX;
+                }
+                fits
+            },
+        )?;
         if !fits {
             return Ok(Err(traces));
         }
@@ -262,7 +279,17 @@ impl BlockRollupInput<'_> {
                     term_rows(store, *term).for_each(|row| names[row] = name);
                 }
             }
-            fields.iter().for_each(|field| read_field(store, field, builder, &mut attributes));
+            fields
+                .iter()
+                .for_each(|field| read_field(store, field, &names, builder, &mut attributes));
+        }
+        if builder.reads_traits() {
+            for scope in self.scopes.entries() {
+                attributes.set_scope(
+                    &scope.record.bytes,
+                    scope.rows(u32::MAX).iter().map(|row| *row as usize),
+                );
+            }
         }
         RowValues { resources, names, attributes }
     }
@@ -294,6 +321,7 @@ impl RowValues {
             },
             peer: None,
             dimensions: None,
+            traits: SpanTraits::default(),
         };
         builder.complete_span(&mut span, resource, &self.attributes, row as usize);
         span
@@ -307,6 +335,7 @@ fn find_key<'a>(store: &MappedTermStore<'a>, scope: KeyScope, name: &str) -> Opt
 fn read_field(
     store: &MappedTermStore<'_>,
     field: &RollupField,
+    names: &[StringId],
     builder: &mut RollupBuilder,
     attributes: &mut AttributeColumns,
 ) {
@@ -315,7 +344,21 @@ fn read_field(
         None => find_key(store, KeyScope::Intrinsic, SENDER_WEIGHT),
     };
     let Some(key) = key else { return };
+    let is_fallback = key.peer_texts.is_some();
+    for (text, rows) in key.peer_texts.iter().flat_map(|texts| texts.below(store.rows_max)) {
+        let rows = rows.iter().filter_map(|row| store.block_row(*row)).map(|row| row as usize);
+        if rows.clone().any(|row| attributes.needs(field, row, names[row]))
+            && let Some(value) = builder.attribute_value(field, Some(&Static::string(text)))
+        {
+            rows.for_each(|row| attributes.set(field, row, value, builder));
+        }
+    }
     for term in &key.terms {
+        if is_fallback
+            && !term_rows(store, *term).any(|row| attributes.needs(field, row, names[row]))
+        {
+            continue;
+        }
         let entry = store.terms.term(*term);
         let text = term_text(store.terms, *term).map(Static::string);
         let value = text.or_else(|| scalar(entry.code, store.terms.value(entry)));
@@ -323,13 +366,15 @@ fn read_field(
             term_rows(store, *term).for_each(|row| attributes.set(field, row, value, builder));
         }
     }
-    // A weight attribute may have so many values that they are not terms.
+    // A weight or a port may have so many values that they are not terms.
     for (code, rare) in [(code::INT, &key.rare_ints), (code::FLOAT, &key.rare_floats)] {
         for (row, number) in rare.rows.iter().zip(&rare.values) {
             let row = store.block_row(*row).filter(|_| *row < store.rows_max);
-            let value =
-                builder.attribute_value(field, scalar(code, &number.to_be_bytes()).as_ref());
-            if let Some((row, value)) = row.zip(value) {
+            if let Some(row) =
+                row.filter(|row| attributes.needs(field, *row as usize, names[*row as usize]))
+                && let Some(value) =
+                    builder.attribute_value(field, scalar(code, &number.to_be_bytes()).as_ref())
+            {
                 attributes.set(field, row as usize, value, builder);
             }
         }

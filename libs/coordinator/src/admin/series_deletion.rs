@@ -7,14 +7,16 @@
 use std::collections::BTreeSet;
 
 use clew_catalog::{DeleteSeries, FeatureLevel};
-use clew_model::semconv::PEER_ATTRIBUTES;
+use clew_model::semconv::{PEER_ATTRIBUTES, PeerRole};
 use clew_model::{ErrorKind, TenantId, TraceId};
 use clew_query::DeletedNames;
 use clew_rollup::{
     DEFAULT_DIMENSIONS, FamilySet, RollupOptions, RollupSelection, RollupSeries, TEXT_BYTES_MAX,
 };
 use clew_runtime::ServiceError;
-use clew_traceql::conditions::{NAMESPACE_FIELD, SERVICE_FIELD, equals, escape_regex};
+use clew_traceql::conditions::{
+    ANY_PORT, NAMESPACE_FIELD, SERVICE_FIELD, equals, escape_regex, url_has_host,
+};
 use clew_traceql::{FieldRef, Static};
 
 use super::deletion::{BATCH_TRACES, DeletionResult, RESPONSE_IDS_MAX, require_complete};
@@ -106,6 +108,7 @@ impl QueryCoordinator {
             step: 24 * 60,
             histograms: FamilySet::NONE,
             dimensions: None,
+            environments: true,
             ..RollupSelection::ALL
         };
         let found = self.rollups(std::slice::from_ref(tenant), &all_series).await?;
@@ -164,8 +167,14 @@ fn query_for_name(name: &str, options: &RollupOptions) -> String {
         condition(SERVICE_FIELD, false),
         condition(NAMESPACE_FIELD, false),
     ];
-    conditions
-        .extend(PEER_ATTRIBUTES.iter().map(|of| condition(&format!("span.{}", of.name), false)));
+    for attribute in PEER_ATTRIBUTES {
+        let field = format!("span.{}", attribute.name);
+        match attribute.role {
+            PeerRole::Url => conditions.push(url_has_host(&field, name, ANY_PORT)),
+            role if role.is_name() => conditions.push(condition(&field, false)),
+            _ => {}
+        }
+    }
     let dimensions =
         DEFAULT_DIMENSIONS.into_iter().chain(options.dimensions.iter().map(|key| &**key));
     conditions.extend(

@@ -16,11 +16,12 @@ use clew_runtime::{ServiceError, StopToken};
 
 use super::fingerprint::{PeriodInputs, period_inputs};
 use super::period::{DAY, HOUR, RollupPeriod};
-use super::reader::MERGED_FAMILIES;
+use super::reader::{merged_families, merged_totals};
 use super::store::MergedRollupKey;
 use super::writer::{merge_error, require_complete, select_all};
 use crate::coordinator::QueryCoordinator;
 use crate::partial::missing::MissingSources;
+use crate::queries::rollups::TenantRollups;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::timeout::with_timeout;
 
@@ -189,7 +190,7 @@ impl QueryCoordinator {
         let (period, mut snapshot) = (key.period, self.snapshot(tenant, None).await?);
         let selection = RollupSelection {
             step: period.steps()[0],
-            families: FamilySet::from_slice(&MERGED_FAMILIES),
+            families: merged_families(options),
             ..select_all(period.minutes(), options)
         };
         let plan = RollupPlan::new(selection).with_options(options.clone());
@@ -203,13 +204,32 @@ impl QueryCoordinator {
         snapshot.cuts.clear();
         snapshot.head_split_ids.clear();
         let snapshot = &snapshot;
-        let read = |plan| async move {
-            let mut missing = MissingSources::default();
-            let step = self.read_rollups(snapshot, &plan, true, &mut missing).await?;
-            Ok(PartialRollup {
-                rollup: require_complete(step, &missing)?.rollup,
-                ..PartialRollup::default()
-            })
+        let read = |plan: RollupPlan| async move {
+            let (mut selections, families) =
+                (vec![plan.selection().clone()], merged_totals(options));
+            // The pass that orders calls by their server needs nothing else.
+            if families != FamilySet::NONE && plan.selection().families == merged_families(options)
+            {
+                selections.push(RollupSelection {
+                    families,
+                    names: false,
+                    ..plan.selection().clone()
+                });
+            }
+            let (mut sum, mut reservations) = (PartialRollup::default(), Vec::new());
+            for selection in selections {
+                let (plan, mut missing) =
+                    (plan.with_selection(selection), MissingSources::default());
+                let step = self.read_rollups(snapshot, &plan, true, &mut missing).await?;
+                let TenantRollups { rollup, reservation, .. } = require_complete(step, &missing)?;
+                reservations.push(reservation);
+                let add = move || {
+                    sum.rollup.merge(rollup);
+                    sum
+                };
+                sum = self.compute(add).await?;
+            }
+            Ok(sum)
         };
         let sum = self
             .encode_sum(tenant, &plan, &period.steps(), &mut 1, &|plan| Box::pin(read(plan)))

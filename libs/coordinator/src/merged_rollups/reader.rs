@@ -3,8 +3,11 @@
 use std::ops::Range;
 
 use clew_model::inject_bug;
+use clew_model::semconv::CountingRules;
 use clew_query::{RollupPlan, RollupSum};
-use clew_rollup::{FamilySet, MINUTE_NANOS, Minute, RollupSelection, SeriesFamily, decode_chunks};
+use clew_rollup::{
+    FamilySet, MINUTE_NANOS, Minute, RollupOptions, RollupSelection, SeriesFamily, decode_chunks,
+};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 use futures::stream::{self, StreamExt};
@@ -18,9 +21,21 @@ use crate::fanout::leaf_query::RollupLeafQuery;
 use crate::fanout::run::ReadStep;
 use crate::snapshot::tenant::TenantSnapshot;
 
-/// The families in merged rollups. The others are only read for short ranges.
-pub(crate) const MERGED_FAMILIES: [SeriesFamily; 2] =
-    [SeriesFamily::Operations, SeriesFamily::Calls];
+/// The families that merged rollups have in full.
+pub(crate) fn merged_families(options: &RollupOptions) -> FamilySet {
+    match options.rules >= CountingRules::V2 {
+        true => FamilySet::ALL.without(SeriesFamily::OwnTimes).without(SeriesFamily::Gaps),
+        false => FamilySet::from_slice(&[SeriesFamily::Operations, SeriesFamily::Calls]),
+    }
+}
+
+/// Those that they have without names. The details are only read for some services or short ranges.
+pub(crate) fn merged_totals(options: &RollupOptions) -> FamilySet {
+    match options.rules >= CountingRules::V2 {
+        true => FamilySet::from_slice(&[SeriesFamily::OwnTimes, SeriesFamily::Gaps]),
+        false => FamilySet::NONE,
+    }
+}
 
 /// Number of ranges of one merged rollup that are read concurrently.
 const READS_AT_ONCE: usize = 4;
@@ -86,7 +101,11 @@ impl QueryCoordinator {
         let blocks = snapshot.select_blocks(range, |_| true);
         let block_bytes: u64 = blocks.iter().map(|block| block.block.length).sum();
         let bytes_min = self.config.merge_rollups_above.0;
-        let has_details = selection.families.iter().all(|family| MERGED_FAMILIES.contains(&family))
+        let is_merged = |family| {
+            merged_families(options).contains(family)
+                || !selection.names && merged_totals(options).contains(family)
+        };
+        let has_details = selection.families.iter().all(is_merged)
             && selection.dimensions.iter().flatten().all(|name| options.has_dimension(name));
         if options.is_legacy() || !has_details || bytes_min == 0 || block_bytes < bytes_min {
             return Vec::new();

@@ -141,7 +141,7 @@ impl QueryCoordinator {
     ) -> Result<Option<SumWriter>, ServiceError> {
         let new = |steps| RollupWriter::new(plan.options().clone(), steps).map_err(merge_error);
         let mut writer = SumWriter {
-            added: new(steps)?.with_all_tables(),
+            added: new(steps)?.with_all_tables().with_names_in(plan.selection().families),
             retracted: new(&[1])?,
             minutes: None,
             cells_max: 0,

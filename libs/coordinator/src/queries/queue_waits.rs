@@ -1,7 +1,6 @@
 //! Estimates how long the messages of linked consumers wait, from a sample of a whole time range.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use clew_model::{TenantId, UnixNanos};
 use clew_promql::QueueWaitSample;
@@ -44,8 +43,12 @@ impl QueryCoordinator {
         let mut sample = QueueWaitSample::default();
         for SampledMessage { edge: names, consumed, lag_nanos, .. } in sampler.take(range).await? {
             let time = i64::try_from(consumed.consumed_at / 1_000_000).unwrap_or(i64::MAX);
-            let queue = |name| ServiceIdentity { name, namespace: Arc::default() };
-            sample.add(names.into_iter().map(queue), &consumed.consumer, time, lag_nanos);
+            sample.add(
+                names.into_iter().map(ServiceIdentity::named),
+                &consumed.consumer,
+                time,
+                lag_nanos,
+            );
         }
         Ok(sample)
     }

@@ -1,7 +1,9 @@
 //! Computes rollups. Whole hours and days come from merged rollups, and recent minutes from a
 //! checkpoint, where these are up to date. The other minutes come from blocks and heads.
 
+mod detached_logs;
 mod scan;
+mod scoped;
 mod split_traces;
 
 use async_trait::async_trait;
@@ -9,7 +11,7 @@ use clew_model::TenantId;
 use clew_promql::halve_selection;
 use clew_proto::query::v1::Inspected;
 use clew_query::{RollupPlan, RollupSum, SplitSet};
-use clew_rollup::{Rollup, RollupSelection};
+use clew_rollup::{PeerDirectory, Rollup, RollupSelection};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
@@ -25,6 +27,8 @@ use crate::snapshot::tenant::TenantSnapshot;
 #[derive(Debug)]
 pub struct TenantRollups {
     pub rollup: Rollup,
+    /// Empty unless calls or gaps were selected [in a scope](RollupSelection::in_scope).
+    pub peers: PeerDirectory,
     /// What was read from blocks and heads.
     pub(crate) inspected: Inspected,
     pub reservation: MemoryReservation,
@@ -60,10 +64,22 @@ impl QueryCoordinator {
         tenants: &[TenantId],
         selection: &RollupSelection,
     ) -> Result<PartialResult<TenantRollups>, ServiceError> {
+        match &selection.scope {
+            Some(scope) => Box::pin(self.scoped_rollups(tenants, selection, scope)).await,
+            None => self.rollups_as_counted(tenants, selection).await,
+        }
+    }
+
+    async fn rollups_as_counted(
+        &self,
+        tenants: &[TenantId],
+        selection: &RollupSelection,
+    ) -> Result<PartialResult<TenantRollups>, ServiceError> {
         let plan = RollupPlan::new(selection.clone()).with_options(self.rollup_options());
         let (mut of_tenants, missing) = self.run(tenants, &plan).await?;
         let mut value = of_tenants.pop().unwrap_or_else(|| TenantRollups {
             rollup: Rollup::default(),
+            peers: PeerDirectory::default(),
             inspected: Inspected::default(),
             reservation: memory_budget::new_reservation(),
         });
@@ -139,6 +155,11 @@ impl QueryCoordinator {
         };
         let rollup = self.compute(finish).await?;
         reservation.set(rollup.bytes() as u64).await?;
-        Ok(ReadStep::Done(TenantRollups { rollup, inspected: cost.inspected, reservation }))
+        Ok(ReadStep::Done(TenantRollups {
+            rollup,
+            peers: PeerDirectory::default(),
+            inspected: cost.inspected,
+            reservation,
+        }))
     }
 }

@@ -1,17 +1,22 @@
 //! Names the servers and queues that have no spans of their own, from the attributes of the spans
 //! that use them.
 
+use std::borrow::Cow;
+
 use PeerRole::{
-    Address, Database, DatabaseSystem, MessagingSystem, Queue, QueueTemplate, Service,
-    TemporaryFlag,
+    Address, BatchSize, Database, DatabaseSystem, MessagingOperation, MessagingSystem, Path, Port,
+    Queue, QueueTemplate, Route, RpcService, Service, SocketAddress, SocketPort, Statement,
+    TemporaryFlag, Url,
 };
 
-use super::AttributeList;
 use super::CountingRules::{self, V0, V1, V2};
+use super::address::{LOCAL_HOSTS, authority, indexed_prefix, join_authority, split_authority};
+use super::purpose::{is_catch_all, is_health_check};
 use crate::otlp::{AnyValueView, SpanView};
 
-/// The span attributes that describe a peer. Within a role, earlier ones have priority. A new line
-/// names rules that are not released yet.
+/// The span attributes that say where a call goes. Within a role, earlier ones have priority. A
+/// role comes after those that [make it unnecessary](PeerRole::is_needed). A new line names rules
+/// that are not released yet.
 pub const PEER_ATTRIBUTES: &[PeerAttribute] = &[
     attribute("service.peer.name", Service, V1),
     attribute("peer.service", Service, V0),
@@ -30,15 +35,33 @@ pub const PEER_ATTRIBUTES: &[PeerAttribute] = &[
     attribute("messaging.destination.temporary", TemporaryFlag, V1),
     attribute("messaging.destination.anonymous", TemporaryFlag, V1),
     attribute("messaging.temp_destination", TemporaryFlag, V1),
+    attribute("server.port", Port, V2),
+    attribute("net.peer.port", Port, V2),
+    attribute("url.full", Url, V2),
+    attribute("http.url", Url, V2),
+    attribute("http.host", Url, V2),
+    attribute("rpc.service", RpcService, V2),
+    attribute("network.peer.address", SocketAddress, V2),
+    attribute("net.sock.peer.addr", SocketAddress, V2),
+    attribute("net.peer.ip", SocketAddress, V2),
+    attribute("network.peer.port", SocketPort, V2),
+    attribute("net.sock.peer.port", SocketPort, V2),
+    attribute("messaging.operation.type", MessagingOperation, V2),
+    attribute("messaging.operation", MessagingOperation, V2),
+    attribute("messaging.operation.name", MessagingOperation, V2),
+    attribute("messaging.batch.message_count", BatchSize, V2),
+    attribute("db.query.text", Statement, V2),
+    attribute("db.statement", Statement, V2),
+    attribute("http.route", Route, V2),
+    attribute("url.path", Path, V2),
+    attribute("http.target", Path, V2),
 ];
 
-/// These tell where a call went that has no peer. They have too many values for rollups.
-pub const URL_ATTRIBUTES: &[&str] =
-    &["url.full", "http.url", "http.host", "network.peer.address", "net.peer.ip"];
+/// The system whose consumers append their queue to the destination `exchange:key`.
+pub const RABBITMQ: &str = "rabbitmq";
 
-/// The attributes, with their values, by which a client span says that it sends a message.
-pub const SEND_OPERATIONS: &[(&str, &str)] =
-    &[("messaging.operation.type", "send"), ("messaging.operation", "publish")];
+/// Stands for the paths of all health checks.
+const HEALTH_CHECK_PATH: &str = "/health";
 
 /// The name of all temporary queues, as in the semantic conventions.
 pub const TEMPORARY_QUEUE: &str = "(temporary)";
@@ -67,21 +90,69 @@ pub enum PeerRole {
     Address,
     /// A boolean: the queue is temporary.
     TemporaryFlag,
+    Port,
+    /// Only its host and port count.
+    Url,
+    RpcService,
+    /// The IP address of the connection. Some drivers of databases tell nothing else.
+    SocketAddress,
+    SocketPort,
+    MessagingOperation,
+    BatchSize,
+    /// It only counts if it is empty, which is how a pool tests a connection.
+    Statement,
+    Route,
+    /// It only counts if it is that of a health check.
+    Path,
 }
 
 impl PeerRole {
     /// The roles that name a queue, the most specific first.
     pub const QUEUE_NAMES: [PeerRole; 3] = [QueueTemplate, Queue, MessagingSystem];
 
-    const COUNT: usize = TemporaryFlag as usize + 1;
+    const COUNT: usize = Path as usize + 1;
 
     /// The names of the attributes that have this role under some rules, by priority.
     pub fn attributes(self, rules: CountingRules) -> impl Iterator<Item = &'static str> + Clone {
         self.positions(rules).map(|at| PEER_ATTRIBUTES[at].name)
     }
 
+    /// Whether its value can be the name of a peer.
+    pub const fn is_name(self) -> bool {
+        matches!(
+            self,
+            Service
+                | Database
+                | DatabaseSystem
+                | QueueTemplate
+                | Queue
+                | MessagingSystem
+                | Address
+                | RpcService
+                | SocketAddress
+        )
+    }
+
+    /// Whether it is only read for some spans, because nearly every span may have another value. An
+    /// index need not keep these values, but only their [text](PeerAttribute::text).
+    pub const fn is_fallback(self) -> bool {
+        matches!(self, Url | SocketAddress | SocketPort | Statement | Path)
+    }
+
+    /// Whether it can matter for a span, given which other roles that span has.
     #[inline]
-    fn positions(self, rules: CountingRules) -> PositionSet {
+    pub fn is_needed(self, has: impl Fn(PeerRole) -> bool) -> bool {
+        match self {
+            Url => !has(Address),
+            SocketAddress | SocketPort => !has(Address) && (has(DatabaseSystem) || has(Database)),
+            Path => !has(Route),
+            _ => true,
+        }
+    }
+
+    /// The same as [`PeerRole::attributes`], as positions in [`PEER_ATTRIBUTES`].
+    #[inline]
+    pub fn positions(self, rules: CountingRules) -> impl Iterator<Item = usize> + Clone {
         INDEX.by_role[rules as usize][self as usize]
     }
 }
@@ -99,16 +170,28 @@ const fn attribute(name: &'static str, role: PeerRole, since: CountingRules) -> 
 }
 
 impl PeerAttribute {
-    /// The text that a value of this attribute stands for, or `None` if it says nothing.
-    pub fn text<'a>(&self, value: AnyValueView<'a>) -> Option<&'a str> {
-        match (self.role, value) {
+    /// The text that a value of this attribute stands for, or `None` if it says nothing. The text of a
+    /// [fallback](PeerRole::is_fallback) stands for itself.
+    pub fn text<'a>(&self, value: AnyValueView<'a>) -> Option<Cow<'a, str>> {
+        let text = match (self.role, value) {
             (TemporaryFlag, AnyValueView::Bool(true) | AnyValueView::String("true")) => {
-                Some(TEMPORARY_QUEUE)
+                TEMPORARY_QUEUE
             }
-            (TemporaryFlag, _) => None,
-            (_, AnyValueView::String(text)) if !text.is_empty() => Some(text),
-            _ => None,
-        }
+            (TemporaryFlag, _) => return None,
+            (Port | SocketPort | BatchSize, AnyValueView::Int(number)) => {
+                return Some(number.to_string().into());
+            }
+            (Statement, AnyValueView::String("")) => "",
+            (Statement, _) => return None,
+            (Url, AnyValueView::String(url)) => authority(url)?,
+            (Path, AnyValueView::String(path)) => {
+                is_health_check(indexed_prefix(path)).then_some(HEALTH_CHECK_PATH)?
+            }
+            (Route, AnyValueView::String(route)) if is_catch_all(route) => return None,
+            (_, AnyValueView::String(text)) if !text.is_empty() => text,
+            _ => return None,
+        };
+        Some(text.into())
     }
 }
 
@@ -169,11 +252,13 @@ pub enum PeerKind {
 }
 
 /// Where the name of a peer comes from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum PeerName {
     /// The value of the attribute at this position in [`PEER_ATTRIBUTES`].
     Attribute(usize),
     TemporaryQueue,
+    /// Made from parts of values.
+    Derived(String),
 }
 
 /// How peers get their names.
@@ -206,39 +291,84 @@ impl PeerNaming {
             // Redis numbers its databases, and many services have a database of the same name.
             let is_vague =
                 |name: &str| name == service || name.bytes().all(|byte| byte.is_ascii_digit());
+            let host = || self.host(&value, PeerKind::Database);
+            let named = |at: Option<usize>| at.map(PeerName::Attribute);
             let name = match database.and_then(&value) {
-                Some(name) if is_vague(name) => first(Address).or(system).or(database),
-                _ if self.prefers_address => first(Address).or(database).or(system),
-                _ => database.or(system),
+                Some(name) if is_vague(name) => host().or_else(|| named(system.or(database))),
+                None if self.rules >= V2 => host().or_else(|| named(system)),
+                _ if self.prefers_address => host().or_else(|| named(database.or(system))),
+                _ => named(database.or(system)),
             };
-            (PeerKind::Database, name.map(PeerName::Attribute))
+            (PeerKind::Database, name)
         } else if let Some(queue) = queue() {
             let is_generated =
                 |name: &str| TEMPORARY_PREFIXES.iter().any(|start| name.starts_with(start));
             let is_temporary = PEER_ATTRIBUTES[queue].role != QueueTemplate
                 && (first(TemporaryFlag).is_some() || value(queue).is_some_and(is_generated));
-            let name =
-                if is_temporary { PeerName::TemporaryQueue } else { PeerName::Attribute(queue) };
+            let is_rabbitmq = self.rules >= V2
+                && PEER_ATTRIBUTES[queue].role == Queue
+                && first(MessagingSystem).and_then(&value) == Some(RABBITMQ);
+            let name = match value(queue).filter(|_| is_rabbitmq).and_then(rabbitmq_destination) {
+                Some(destination) => PeerName::Derived(destination.to_owned()),
+                None if is_temporary => PeerName::TemporaryQueue,
+                None => PeerName::Attribute(queue),
+            };
             (PeerKind::Queue, Some(name))
         } else {
-            (PeerKind::Host, first(Address).map(PeerName::Attribute))
+            let host = self.host(&value, PeerKind::Host);
+            (PeerKind::Host, host.or_else(|| first(RpcService).map(PeerName::Attribute)))
         };
         Some((kind, first(Service).map(PeerName::Attribute).or(name)?))
     }
+
+    /// Names a peer after its host. A database on the caller's machine is named like `redis:6379`,
+    /// however its clients spell that machine.
+    #[inline]
+    fn host<'a>(
+        self,
+        value: &impl Fn(usize) -> Option<&'a str>,
+        kind: PeerKind,
+    ) -> Option<PeerName> {
+        let first =
+            |role: PeerRole| role.positions(self.rules).find_map(|at| Some((at, value(at)?)));
+        let fallback = if kind == PeerKind::Database { SocketAddress } else { Url };
+        let (at, text) = first(Address).or_else(|| first(fallback))?;
+        let role = PEER_ATTRIBUTES[at].role;
+        let (host, port_of_url) = if role == Url { split_authority(text) } else { (text, None) };
+        let port = || match role {
+            Url => port_of_url,
+            SocketAddress => Some(first(SocketPort).or_else(|| first(Port))?.1),
+            _ => Some(first(Port)?.1),
+        };
+        Some(match LOCAL_HOSTS.contains(&host).then(port).flatten() {
+            Some(port) => {
+                let label = first(DatabaseSystem).map_or(host, |(_, system)| system);
+                PeerName::Derived(join_authority(label, port))
+            }
+            None if host.len() == text.len() => PeerName::Attribute(at),
+            None => PeerName::Derived(host.to_owned()),
+        })
+    }
+}
+
+/// The producer's `exchange:key` in a consumer's `exchange:key:queue`.
+pub fn rabbitmq_destination(name: &str) -> Option<&str> {
+    let (end, _) = indexed_prefix(name).match_indices(':').nth(1)?;
+    Some(&name[..end])
 }
 
 /// The values that a span has for the [`PEER_ATTRIBUTES`].
 #[derive(Debug, Clone)]
-pub struct PeerAttributes<'a>([Option<&'a str>; PEER_ATTRIBUTES.len()]);
+pub struct PeerAttributes<'a>([Option<Cow<'a, str>>; PEER_ATTRIBUTES.len()]);
 
 impl<'a> PeerAttributes<'a> {
     /// Of several values of a key, the smallest counts, because an index does not know their order.
     pub fn read(span: &SpanView<'a>) -> PeerAttributes<'a> {
-        let mut values = [None; PEER_ATTRIBUTES.len()];
+        let mut values = [const { None }; PEER_ATTRIBUTES.len()];
         for pair in span.attributes().map_while(Result::ok) {
             if let Some(at) = peer_attribute_position(pair.key.as_bytes()) {
                 let text = PEER_ATTRIBUTES[at].text(pair.value);
-                values[at] = text.into_iter().chain(values[at]).min();
+                values[at] = text.into_iter().chain(values[at].take()).min();
             }
         }
         PeerAttributes(values)
@@ -246,14 +376,23 @@ impl<'a> PeerAttributes<'a> {
 
     /// The values of the attributes with a role, by priority.
     pub fn values(&self, role: PeerRole) -> impl Iterator<Item = &'a str> {
-        role.positions(CountingRules::LATEST).filter_map(|at| self.0[at])
+        role.positions(CountingRules::LATEST).filter_map(|at| self.string(at))
+    }
+
+    /// The value at a position, unless it is a number.
+    fn string(&self, at: usize) -> Option<&'a str> {
+        match self.0[at] {
+            Some(Cow::Borrowed(text)) => Some(text),
+            _ => None,
+        }
     }
 
     /// The peer as the service map has it, if the span belongs to `service`.
-    pub fn peer(&self, service: &str, naming: PeerNaming) -> Option<(PeerKind, &'a str)> {
-        match naming.choose(|at| self.0[at], service)? {
-            (kind, PeerName::Attribute(at)) => Some((kind, self.0[at]?)),
-            (kind, PeerName::TemporaryQueue) => Some((kind, TEMPORARY_QUEUE)),
+    pub fn peer(&self, service: &str, naming: PeerNaming) -> Option<(PeerKind, Cow<'a, str>)> {
+        match naming.choose(|at| self.0[at].as_deref(), service)? {
+            (kind, PeerName::Attribute(at)) => Some((kind, self.0[at].clone()?)),
+            (kind, PeerName::Derived(name)) => Some((kind, name.into())),
+            (kind, PeerName::TemporaryQueue) => Some((kind, TEMPORARY_QUEUE.into())),
         }
     }
 
@@ -262,15 +401,15 @@ impl<'a> PeerAttributes<'a> {
     pub fn queue(&self, producer: Option<&Self>) -> Option<(&'a str, Option<&'static str>)> {
         let roles = PeerRole::QUEUE_NAMES.into_iter();
         let mut positions = roles.flat_map(|role| role.positions(CountingRules::LATEST));
-        let name = positions.clone().find_map(|at| self.0[at].or_else(|| producer?.0[at]))?;
-        let own = positions.find(|at| self.0[*at] == Some(name));
+        let name =
+            positions.clone().find_map(|at| self.string(at).or_else(|| producer?.string(at)))?;
+        let own = positions.find(|at| self.string(*at) == Some(name));
         Some((name, own.map(|at| PEER_ATTRIBUTES[at].name)))
     }
 }
 
-/// The host and port in the [`URL_ATTRIBUTES`] of a span, without credentials.
+/// The host and port in the URL of a span, without credentials, or else the address of its socket.
 pub fn url_authority<'a>(span: &SpanView<'a>) -> Option<&'a str> {
-    let url = AttributeList::new(span.attributes()).first_string(URL_ATTRIBUTES)?;
-    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
-    rest.split(['/', '?', '#']).next()?.rsplit('@').next().filter(|host| !host.is_empty())
+    let attributes = PeerAttributes::read(span);
+    attributes.values(Url).chain(attributes.values(SocketAddress)).next()
 }

@@ -1,8 +1,8 @@
 //! What a resource says about a service: its name, environment, version and host.
 
 use super::{AttributeList, to_text};
-use crate::otlp::AnyValueView;
 use crate::otlp::view::{array_elements, resource_attributes};
+use crate::otlp::{AnyValueView, SpanView};
 
 pub const SERVICE_NAME: &str = "service.name";
 pub const SERVICE_NAMESPACE: &str = "service.namespace";
@@ -13,11 +13,16 @@ pub const SERVICE_VERSION: &str = "service.version";
 pub const ENVIRONMENT_ATTRIBUTES: [&str; 2] =
     ["deployment.environment.name", "deployment.environment"];
 
+const ISTIO_REVISION: &str = "istio.canonical_revision";
+
 pub const VERSION_ATTRIBUTES: &[VersionAttribute] = &[
     VersionAttribute::SERVICE_VERSION,
     VersionAttribute::Plain("container.image.tag"),
     VersionAttribute::Plain("container.image.tags"),
     VersionAttribute::Image("container.image.name"),
+    VersionAttribute::Plain(ISTIO_REVISION),
+    VersionAttribute::SpanTag(SERVICE_VERSION),
+    VersionAttribute::SpanTag(ISTIO_REVISION),
 ];
 
 /// The attributes that tell the clock of a resource from others, the most readable first.
@@ -31,13 +36,15 @@ pub const HOST_ATTRIBUTES: &[&str] = &[
     "ip",
 ];
 
-/// A resource attribute that tells the version of a service.
+/// An attribute that tells the version of a service.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum VersionAttribute {
     /// Its value is the version, or a list of tags.
     Plain(&'static str),
     /// Its value names an image, whose tag is the version.
     Image(&'static str),
+    /// It is on the span instead of the resource, which Zipkin's format does not have.
+    SpanTag(&'static str),
 }
 
 impl VersionAttribute {
@@ -45,13 +52,18 @@ impl VersionAttribute {
 
     /// The name without its scope.
     pub const fn name(self) -> &'static str {
-        let (VersionAttribute::Plain(name) | VersionAttribute::Image(name)) = self;
+        let (VersionAttribute::Plain(name)
+        | VersionAttribute::Image(name)
+        | VersionAttribute::SpanTag(name)) = self;
         name
     }
 
     /// The name in TraceQL.
     pub fn field(self) -> String {
-        format!("resource.{}", self.name())
+        match self {
+            VersionAttribute::SpanTag(name) => format!("span.{name}"),
+            _ => format!("resource.{}", self.name()),
+        }
     }
 
     /// The version in a value of this attribute, which is given as its elements.
@@ -60,7 +72,7 @@ impl VersionAttribute {
         let precision = |tag: &str| (tag.contains(|c: char| c.is_ascii_digit()), tag.len());
         let value = elements.iter().map(AsRef::as_ref).max_by_key(|tag| (precision(tag), *tag))?;
         let version = match self {
-            VersionAttribute::Plain(_) => value,
+            VersionAttribute::Plain(_) | VersionAttribute::SpanTag(_) => value,
             // In `registry:5000/shop/cart:2.3@sha256:…`, the other colons do not start a tag.
             VersionAttribute::Image(_) => {
                 value.split('@').next()?.rsplit('/').next()?.split_once(':')?.1
@@ -104,8 +116,14 @@ impl<'a> ResourceAttributes<'a> {
     }
 
     pub fn version(&self) -> Option<String> {
+        self.version_with(&AttributeList::default())
+    }
+
+    fn version_with(&self, tags: &AttributeList<'a>) -> Option<String> {
         VERSION_ATTRIBUTES.iter().find_map(|attribute| {
-            let elements = match self.get(attribute.name())? {
+            let list =
+                if matches!(attribute, VersionAttribute::SpanTag(_)) { tags } else { &self.0 };
+            let elements = match list.get(attribute.name())? {
                 AnyValueView::Array(array) => {
                     array_elements(array).map_while(Result::ok).filter_map(to_text).collect()
                 }
@@ -114,4 +132,9 @@ impl<'a> ResourceAttributes<'a> {
             attribute.parse_version(&elements).map(str::to_owned)
         })
     }
+}
+
+/// The version of the service that reported a span.
+pub fn version<'a>(resource: &ResourceAttributes<'a>, span: &SpanView<'a>) -> Option<String> {
+    resource.version_with(&AttributeList::new(span.attributes()))
 }

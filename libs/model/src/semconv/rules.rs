@@ -11,7 +11,8 @@ pub enum CountingRules {
     V0 = 0,
     /// Adds these, and gives peers their most specific name.
     V1 = 1,
-    /// Queues are also named by the attributes of older conventions.
+    /// Services have an environment, and all series a weight. Routes name requests, more attributes
+    /// name peers, and spans that only accompany a query or a message are no calls.
     V2 = 2,
 }
 

@@ -22,7 +22,7 @@ fn span(attributes: &str) -> SpanWriter {
 fn peer(attributes: &str, naming: PeerNaming) -> Option<(PeerKind, String)> {
     let bytes = span(attributes).finish();
     let found = PeerAttributes::read(&SpanView::parse(&bytes).unwrap()).peer("orders", naming);
-    found.map(|(kind, name)| (kind, name.to_owned()))
+    found.map(|(kind, name)| (kind, name.into_owned()))
 }
 
 const fn under(rules: CountingRules) -> PeerNaming {
@@ -35,6 +35,16 @@ fn every_peer_attribute_counts_from_its_rules_on() {
         assert_eq!(peer_attribute_position(name.as_bytes()), Some(at));
         let (attributes, expected) = match role {
             PeerRole::TemporaryFlag => (format!("messaging.system=q {name}=true"), TEMPORARY_QUEUE),
+            PeerRole::Port => (format!("server.address=localhost {name}=1"), "localhost:1"),
+            PeerRole::SocketAddress => (format!("db.system=redis {name}=x"), "x"),
+            PeerRole::SocketPort => {
+                (format!("db.system=redis net.peer.ip=::1 {name}=1"), "redis:1")
+            }
+            PeerRole::MessagingOperation
+            | PeerRole::BatchSize
+            | PeerRole::Statement
+            | PeerRole::Route
+            | PeerRole::Path => continue,
             _ => (format!("{name}=x"), "x"),
         };
         for rules in CountingRules::ALL {
@@ -74,7 +84,7 @@ fn peers_get_the_most_specific_name() {
         ("db.name=orders server.address=pg-1", Database, "pg-1"),
         ("db.name=orders server.address=pg-1 peer.service=orders-db", Database, "orders-db"),
         ("db.name=stock server.address=pg-1", Database, "stock"),
-        ("db.system.name=mongodb server.address=m-1", Database, "mongodb"),
+        ("db.system.name=mongodb", Database, "mongodb"),
         ("peer.service=old service.peer.name=new server.address=host", Host, "new"),
         ("net.peer.name=b net.peer.name=a net.peer.name=", Host, "a"),
         ("messaging.destination.name=u.7 messaging.destination.template=u.*", Queue, "u.*"),
@@ -86,6 +96,53 @@ fn peers_get_the_most_specific_name() {
         }
     }
     assert_eq!(peer("http.method=GET", PeerNaming::default()), None);
+}
+
+#[test]
+fn new_names_wait_for_their_rules() {
+    let cut_off = format!("http.url=http://me:{}@shop/", "x".repeat(300));
+    for (attributes, before, after) in [
+        ("http.url=https://me:secret@pay.example:8443/a?b=c@d", "", "pay.example"),
+        ("http.url=http://[::1]:81/", "", "[::1]:81"),
+        ("http.url=/login?next=http://shop/", "", ""),
+        (cut_off.as_str(), "", ""),
+        ("rpc.service=shop.Stock", "", "shop.Stock"),
+        ("rpc.service=shop.Stock server.address=stock server.port=1", "stock", "stock"),
+        ("server.address=127.0.0.1 server.port=81", "127.0.0.1", "127.0.0.1:81"),
+        ("db.system=redis net.peer.name=cache-a", "redis", "cache-a"),
+        ("db.system=redis net.peer.name=localhost net.peer.port=6380", "redis", "redis:6380"),
+        ("messaging.system=rabbitmq messaging.destination.name=a:b:c", "a:b:c", "a:b"),
+        ("messaging.system=aws.sns messaging.destination.name=a:b:c", "a:b:c", "a:b:c"),
+    ] {
+        let name = |rules| peer(attributes, under(rules)).map(|peer| peer.1).unwrap_or_default();
+        assert_eq!([V1, V2].map(name), [before, after], "{attributes}");
+    }
+}
+
+#[test]
+fn health_checks_are_told_from_similar_endpoints() {
+    for name in [
+        "GET /health",
+        "/cart/healthz?full",
+        "/actuator/health/liveness",
+        "/health/live",
+        "GET /metrics",
+        "/grpc.health.v1.Health/Check",
+    ] {
+        assert!(is_health_check(name), "{name}");
+    }
+    for name in [
+        "GET /",
+        "POST /orders/{id}/ready",
+        "/health/plans",
+        "/live",
+        "/api/metrics",
+        "shop.Stock/Check",
+        "ping",
+        "",
+    ] {
+        assert!(!is_health_check(name), "{name}");
+    }
 }
 
 #[test]
@@ -157,8 +214,15 @@ fn the_last_event_with_an_exception_counts() {
 fn every_attribute_of_the_other_tables_is_read() {
     for attribute in VERSION_ATTRIBUTES {
         let value = if matches!(attribute, VersionAttribute::Image(_)) { "cart:2" } else { "2" };
-        let resource = encode_resource([(attribute.name(), value)]);
-        assert_eq!(ResourceAttributes::read(&resource).version().as_deref(), Some("2"));
+        let (of_resource, of_span) = match attribute {
+            VersionAttribute::SpanTag(name) => ("other", *name),
+            _ => (attribute.name(), "other"),
+        };
+        let (resource, bytes) =
+            (encode_resource([(of_resource, value)]), span(&format!("{of_span}=2")).finish());
+        let found =
+            version(&ResourceAttributes::read(&resource), &SpanView::parse(&bytes).unwrap());
+        assert_eq!(found.as_deref(), Some("2"));
     }
     for name in ENVIRONMENT_ATTRIBUTES {
         let resource = encode_resource([(name, "prod")]);
@@ -171,7 +235,7 @@ fn every_attribute_of_the_other_tables_is_read() {
         let bytes = span(&format!("{name}=/cart")).finish();
         assert_eq!(route(&SpanView::parse(&bytes).unwrap()), Some("/cart"));
     }
-    for name in URL_ATTRIBUTES {
+    for name in PeerRole::Url.attributes(V2) {
         let bytes = span(&format!("{name}=https://me:secret@shop:8/a@b")).finish();
         assert_eq!(url_authority(&SpanView::parse(&bytes).unwrap()), Some("shop:8"));
     }

@@ -5,7 +5,7 @@ use clew_rollup::{CallSide, SeriesDetail};
 use super::*;
 
 fn service(name: &str, namespace: &str) -> ServiceIdentity {
-    ServiceIdentity { name: name.into(), namespace: namespace.into() }
+    ServiceIdentity::new(name, namespace, "")
 }
 
 fn operation(detail: SeriesDetail) -> RollupSeries {

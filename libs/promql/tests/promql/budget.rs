@@ -18,7 +18,7 @@ fn rollup() -> Rollup {
     let mut rollup = Rollup::default();
     for (minute, operation) in (9_990..10_000).flat_map(|minute| (1..=20).map(move |n| (minute, n)))
     {
-        let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
+        let service = ServiceIdentity::named("shop");
         let series = RollupSeries::Operation {
             service,
             name: operation.to_string().into(),

@@ -21,7 +21,7 @@ const CALLS: &str = "traces_spanmetrics_calls_total";
 const WAITS: &str = "traces_service_graph_request_messaging_system_seconds";
 
 fn service(name: &str) -> ServiceIdentity {
-    ServiceIdentity { name: name.into(), namespace: "".into() }
+    ServiceIdentity::named(name)
 }
 
 fn operation(service_name: &str, name: &str, detail: SeriesDetail) -> RollupSeries {

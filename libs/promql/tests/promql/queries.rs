@@ -12,7 +12,7 @@ const MINUTE: i64 = 60_000;
 const LIMITS: PromqlLimits = PromqlLimits { series_max: 100, values_max: 100_000 };
 
 fn service(name: &str) -> ServiceIdentity {
-    ServiceIdentity { name: name.into(), namespace: "".into() }
+    ServiceIdentity::named(name)
 }
 
 fn operation(service_name: &str, name: &str, status: u8) -> RollupSeries {

@@ -77,9 +77,11 @@ impl DeletedNames {
         let service = |of: &ServiceIdentity| ServiceIdentity {
             name: text(&of.name),
             namespace: text(&of.namespace),
+            environment: text(&of.environment),
         };
         let class = |of: &RequestClass| RequestClass {
-            service: text(&of.service),
+            service: service(&of.service),
+            kind: of.kind,
             operation: operation(&of.operation),
         };
         let detail = |of: &SeriesDetail| SeriesDetail {
@@ -107,20 +109,42 @@ impl DeletedNames {
                     side: *side,
                 }
             }
-            RollupSeries::Request(of) => RollupSeries::Request(class(of)),
-            RollupSeries::Own { class: of, service: visited, operation: name } => {
+            RollupSeries::Failure(of) => {
+                RollupSeries::Failure(Box::new(clew_rollup::FailureSeries {
+                    class: class(&of.class),
+                    service: service(&of.service),
+                    operation: operation(&of.operation),
+                    peer: text(&of.peer),
+                    fingerprint: of.fingerprint,
+                    version: text(&of.version),
+                    dimensions: of.dimensions.clone(),
+                }))
+            }
+            RollupSeries::Peer { client, server, address } => RollupSeries::Peer {
+                client: service(client),
+                server: service(server),
+                address: text(address),
+            },
+            RollupSeries::Request { class: of, dimensions } => {
+                RollupSeries::Request { class: class(of), dimensions: dimensions.clone() }
+            }
+            RollupSeries::Own { class: of, service: visited, operation: name, dimensions } => {
                 RollupSeries::Own {
                     class: class(of),
                     service: service(visited),
+                    dimensions: dimensions.clone(),
                     operation: operation(name),
                 }
             }
-            RollupSeries::Gap { class: of, client, server, operation: name } => RollupSeries::Gap {
-                class: class(of),
-                client: service(client),
-                server: service(server),
-                operation: operation(name),
-            },
+            RollupSeries::Gap { class: of, client, server, operation: name, dimensions } => {
+                RollupSeries::Gap {
+                    dimensions: dimensions.clone(),
+                    class: class(of),
+                    client: service(client),
+                    server: service(server),
+                    operation: operation(name),
+                }
+            }
             RollupSeries::Other(family) => RollupSeries::Other(*family),
         }
     }
@@ -137,8 +161,12 @@ mod tests {
         let mut rollup = Rollup::default();
         for name in names {
             let name: Arc<str> = Arc::from(*name);
-            let service = || ServiceIdentity { name: name.clone(), namespace: name.clone() };
-            let class = || RequestClass { service: name.clone(), operation: name.clone() };
+            let service = || ServiceIdentity::new(&*name, &*name, &*name);
+            let class = || RequestClass {
+                service: service(),
+                operation: name.clone(),
+                ..RequestClass::default()
+            };
             let (connection, side) = (ConnectionType::Database, CallSide::Client);
             for series in [
                 RollupSeries::Operation {
@@ -155,10 +183,23 @@ mod tests {
                     side,
                     detail: SeriesDetail::default(),
                 },
-                RollupSeries::Request(class()),
-                RollupSeries::Own { class: class(), service: service(), operation: name.clone() },
+                RollupSeries::Failure(Box::new(clew_rollup::FailureSeries {
+                    service: service(),
+                    operation: name.clone(),
+                    peer: name.clone(),
+                    ..Default::default()
+                })),
+                RollupSeries::Peer { client: service(), server: service(), address: name.clone() },
+                RollupSeries::Request { class: class(), dimensions: Default::default() },
+                RollupSeries::Own {
+                    class: class(),
+                    dimensions: Default::default(),
+                    service: service(),
+                    operation: name.clone(),
+                },
                 RollupSeries::Gap {
                     class: class(),
+                    dimensions: Default::default(),
                     client: service(),
                     server: service(),
                     operation: name.clone(),
@@ -182,14 +223,18 @@ mod tests {
         assert!(stores_an_address(&rollup));
         let erased = deleted(&["kim@example.org", "jo@example.org"]).erase(rollup, false);
         assert_eq!(erased, rollup_of(&[DELETED_NAME, DELETED_NAME, "shop"]));
-        assert_eq!(SeriesFamily::ALL.map(|family| erased.count(family)), [3; 5]);
+        assert_eq!(
+            SeriesFamily::ALL.map(|family| erased.count(family)),
+            [3; SeriesFamily::ALL.len()]
+        );
         assert!(!stores_an_address(&erased));
     }
 
     #[test]
     fn a_name_is_found_in_the_form_in_which_users_see_it() {
         let request = |name: &str| {
-            RollupSeries::Request(RequestClass { service: "shop".into(), operation: name.into() })
+            let class = RequestClass { operation: name.into(), ..RequestClass::default() };
+            RollupSeries::Request { class, dimensions: Default::default() }
         };
         let starred = deleted(&["GET /jo/*"]);
         assert!(starred.matches(&request("GET /jo/8123"), true));

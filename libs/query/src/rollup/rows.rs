@@ -7,10 +7,10 @@ use clew_model::TraceId;
 use clew_model::semconv::SERVICE_NAME;
 use clew_rollup::{
     AttributeColumns, FamilySet, Rollup, RollupBuilder, RollupParent, RollupResource,
-    RollupSelection, RollupSpan, SeriesFamily, ServiceSet, StringId, TEXT_BYTES_MAX,
+    RollupSelection, RollupSpan, SeriesFamily, ServiceSet, SpanTraits, StringId, TEXT_BYTES_MAX,
 };
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
-use clew_traceql::value::Static;
+use clew_traceql::value::{SpanStatus, Static};
 
 use super::plan::RollupPlan;
 use super::spans::to_rollup_parent;
@@ -51,6 +51,9 @@ pub(crate) fn roll_up(index: &impl RowIndex, plan: &RollupPlan) -> Result<IndexR
     }
     let counted = match plan.selection().is_span_local() {
         true => count_operations(index, plan, &traces)?,
+        false if plan.selection().families.without(SeriesFamily::Failures) == FamilySet::NONE => {
+            find_failed_traces(index, plan, &traces)?
+        }
         false => count(index, plan, &traces)?,
     };
     Ok(IndexRollup { split, ..counted })
@@ -95,6 +98,21 @@ fn count_operations(
     }
     drain(&mut builder, &mut found.rollup);
     Ok(found)
+}
+
+/// Leaves the traces undecided in which a selected service has a failed span. Others have no failures.
+fn find_failed_traces(
+    index: &impl RowIndex,
+    plan: &RollupPlan,
+    traces: &[u32],
+) -> Result<IndexRollup, BlockError> {
+    let field = ScopedField::Intrinsic(Intrinsic::Status);
+    let test = ValuePredicate::Equals(Static::Status(SpanStatus::Error));
+    let mut rows = index.lookup(&FieldCondition { field, test })?.rows;
+    rows.intersect(&service_rows(index, &plan.selection().services)?);
+    let mut failed = index.traces_with_rows(&rows);
+    failed.intersect(&RowSet::from_ascending(traces));
+    Ok(IndexRollup { undecided: failed.to_vec(), ..IndexRollup::default() })
 }
 
 /// A superset of the rows of some services.
@@ -150,6 +168,10 @@ fn count(
         spans.extend(
             (0..of_trace.count()).filter_map(|at| values.span(&mut builder, of_trace.as_ref(), at)),
         );
+        if builder.needs_errors(&spans) {
+            found.undecided.push(trace);
+            continue;
+        }
         found.spans += spans.len();
         builder.add_trace(&spans);
         if builder.len() > BUILDER_CELLS_MAX {
@@ -250,13 +272,25 @@ impl RollupColumns {
         all: &RowSet,
         builder: &mut RollupBuilder,
     ) -> Result<(), BlockError> {
-        let has_peer = |(row, kind): (&u32, &u32)| RollupSpan::kind_has_peer(*kind).then_some(*row);
-        let with_peer = RowSet::from_ascending(&Vec::from_iter(
-            self.rows.iter().zip(&self.kinds).filter_map(has_peer),
-        ));
         let (positions, attributes) = (&self.positions, &mut self.attributes);
+        // Most roles are read for the same rows: those that can have a peer.
+        let mut row_sets: Vec<(_, RowSet)> = Vec::new();
         for field in builder.fields() {
-            let within = if field.names_peer() { &with_peer } else { all };
+            let group = field
+                .role()
+                .map(|role| (role.is_fallback() || role.is_of_server()).then_some(role));
+            if group.is_some() && row_sets.iter().all(|(known, _)| *known != group) {
+                let spans = self.rows.iter().zip(&self.kinds).enumerate();
+                let needed = spans.filter(|(at, (_, kind))| {
+                    field.applies_to(**kind) && attributes.needs(&field, *at, self.names[*at])
+                });
+                row_sets.push((
+                    group,
+                    RowSet::from_ascending(&Vec::from_iter(needed.map(|(_, (row, _))| *row))),
+                ));
+            }
+            let within =
+                row_sets.iter().find(|(known, _)| *known == group).map_or(all, |(_, rows)| rows);
             if within.is_empty() {
                 continue;
             }
@@ -270,17 +304,30 @@ impl RollupColumns {
             match &field.attribute {
                 Some(name) => {
                     let attribute = ScopedField::Attribute(AttributeScope::Span, name.clone());
-                    self.unknown.union_with(&columns.values(
-                        &attribute,
-                        Some(within),
-                        &mut visit,
-                    )?);
+                    let mut unknown = columns.values(&attribute, Some(within), &mut visit)?;
+                    if field.names_peer() && !unknown.is_empty() {
+                        unknown.subtract(&columns.rare_peer_texts(name, &mut |text, rows| {
+                            visit(&Static::string(text), ValueRows::List(rows));
+                        })?);
+                    }
+                    self.unknown.union_with(&unknown);
                 }
                 None if columns.has_sender_weights(None) => {
                     columns.sender_weights(Some(within), &mut visit)?
                 }
                 None => {}
             }
+        }
+        if let Some((_, with_peer)) =
+            row_sets.first().filter(|(_, rows)| builder.reads_traits() && !rows.is_empty())
+        {
+            columns.visit_scopes(&mut |scope, mut rows| {
+                rows.intersect(with_peer);
+                attributes.set_scope(
+                    scope,
+                    rows.to_vec().into_iter().filter_map(|row| position_in(positions, row)),
+                );
+            })?;
         }
         Ok(())
     }
@@ -317,6 +364,7 @@ impl RollupColumns {
             parent,
             peer: None,
             dimensions: None,
+            traits: SpanTraits::default(),
         };
         builder.complete_span(&mut span, resource, &self.attributes, at);
         Some(span)

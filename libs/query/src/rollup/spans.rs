@@ -8,9 +8,12 @@ use clew_model::Trace;
 use clew_model::otlp::weight_from_trace_state;
 use clew_model::semconv::peer_attribute_position;
 use clew_model::wire::WireError;
-use clew_rollup::{AttributeColumns, RollupBuilder, RollupField, RollupParent, RollupSpan};
+use clew_rollup::{
+    AttributeColumns, RollupBuilder, RollupField, RollupParent, RollupSpan, SpanTraits,
+};
 use clew_traceql::{AttributeScope, Static};
 
+use super::failures::read_errors;
 use crate::eval::structure;
 use crate::eval::trace_view::{SpanRef, TraceView, span_values};
 
@@ -19,9 +22,27 @@ use crate::eval::trace_view::{SpanRef, TraceView, span_values};
 /// # Errors
 /// [`WireError`] if its bytes are damaged.
 pub fn count_trace(trace: &Trace, builder: &mut RollupBuilder) -> Result<(), WireError> {
+    count_trace_with_logs(trace, None, builder)
+}
+
+/// The same with the carriers of its log records, which may name its failures.
+///
+/// # Errors
+/// [`WireError`] if its bytes are damaged.
+pub fn count_trace_with_logs(
+    trace: &Trace,
+    carriers: Option<&Trace>,
+    builder: &mut RollupBuilder,
+) -> Result<(), WireError> {
     let view = TraceView::new(trace)?;
     let spans = rollup_spans(trace, &view, builder);
-    builder.add_trace(&spans);
+    if builder.needs_errors(&spans) {
+        let (ids, mut errors) = read_errors(trace, &view);
+        carriers.into_iter().for_each(|carriers| errors.add_carriers(carriers));
+        builder.add_failed_trace(&spans, &ids, &errors);
+    } else {
+        builder.add_trace(&spans);
+    }
     view.check()
 }
 
@@ -52,8 +73,12 @@ pub(super) fn rollup_spans(
             parent: to_rollup_parent(view.structure().span_parent(at)),
             peer: None,
             dimensions: None,
+            traits: SpanTraits::default(),
         };
         read_attributes(&values, at, &fields, &mut attributes, builder);
+        if span.is_call() {
+            attributes.set_scope(&record.scope.bytes, [at]);
+        }
         builder.complete_span(&mut span, resource, &attributes, at);
         spans.push(span);
     }

@@ -1,8 +1,12 @@
 //! Where a span ran, and what it called.
 
+use std::borrow::Cow;
+
 use clew_model::otlp::SpanView;
 use clew_model::otlp::view::kind;
-use clew_model::semconv::{PeerAttributes, PeerNaming, ResourceAttributes, url_authority};
+use clew_model::semconv::{
+    PeerAttributes, PeerKind, PeerNaming, PeerRole, ResourceAttributes, url_authority,
+};
 use clew_model::trace::ResourceRecord;
 use clew_rollup::truncate_text;
 
@@ -16,6 +20,13 @@ pub(super) fn span_peer<'a>(span: &SpanView<'a>, service: &str) -> Option<&'a st
     if ![kind::CLIENT, kind::PRODUCER, kind::CONSUMER].contains(&span.kind) {
         return None;
     }
-    let peer = PeerAttributes::read(span).peer(service, PeerNaming::default());
-    peer.map(|(_, name)| name).or_else(|| url_authority(span)).map(truncate_text)
+    // Unlike a node of the map, one span can show the port, and the destination as it was sent.
+    let attributes = PeerAttributes::read(span);
+    let name = match attributes.peer(service, PeerNaming::default()) {
+        Some((_, Cow::Borrowed(name))) => Some(name),
+        Some((PeerKind::Queue, _)) => attributes.values(PeerRole::Queue).next(),
+        Some((PeerKind::Database, _)) => attributes.values(PeerRole::DatabaseSystem).next(),
+        _ => url_authority(span).or_else(|| attributes.values(PeerRole::Address).next()),
+    };
+    name.map(truncate_text)
 }

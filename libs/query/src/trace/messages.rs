@@ -62,11 +62,7 @@ impl<'a> MessagingSpans<'a> {
         let spans = trace.spans.iter().filter_map(|record| {
             let span = SpanView::parse(&record.bytes).ok()?;
             let service = services.entry(Arc::as_ptr(&record.resource)).or_insert_with(|| {
-                let resource = ResourceAttributes::read(&record.resource.bytes);
-                ServiceIdentity {
-                    name: to_name(resource.service()),
-                    namespace: to_name(resource.namespace()),
-                }
+                ServiceIdentity::from_resource(&ResourceAttributes::read(&record.resource.bytes))
             });
             Some((span.span()?, (span, service.clone())))
         });
@@ -131,7 +127,7 @@ fn queue_nodes(
     let rules = CountingRules::ALL.into_iter().rev().filter(is_possible);
     let peers = rules.filter_map(|rules| attributes.peer(service, PeerNaming { rules, ..naming }));
     let queues = peers.filter(|(kind, _)| *kind == PeerKind::Queue);
-    let mut names = Vec::from_iter(queues.map(|(_, name)| to_name(name)));
+    let mut names = Vec::from_iter(queues.map(|(_, name)| to_name(&name)));
     names.dedup();
     names
 }

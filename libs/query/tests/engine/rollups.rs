@@ -15,9 +15,9 @@ use clew_query::{
     TableSource, count_span_trees,
 };
 use clew_rollup::{
-    CallSide, ConnectionType, FamilySet, MINUTE_NANOS, RequestClass, Rollup, RollupOptions,
-    RollupSelection, RollupSeries, SeriesDetail, SeriesFamily, ServiceIdentity, ServiceSet,
-    USER_SERVICE, to_minute,
+    CallSide, ConnectionType, FamilySet, MINUTE_NANOS, RequestClass, RequestKind, Rollup,
+    RollupOptions, RollupSelection, RollupSeries, SeriesDetail, SeriesFamily, ServiceIdentity,
+    ServiceSet, USER_SERVICE, to_minute,
 };
 use clew_runtime::Deps;
 use clew_storage::Bucket;
@@ -49,7 +49,7 @@ const CONSUMER: u8 = 5;
 
 fn service(span: &SpanModel) -> ServiceIdentity {
     let name = span.resource.service.as_deref().unwrap_or_default();
-    ServiceIdentity { name: Arc::from(name), namespace: Arc::from("") }
+    ServiceIdentity::named(name)
 }
 
 fn call_series(
@@ -110,8 +110,19 @@ impl Plain<'_> {
     }
 
     fn class(&self, span: &SpanModel) -> RequestClass {
+        let has_work = |root: &SpanModel| {
+            self.0.spans.iter().any(|span| {
+                let top = self.above(span).and_then(|above| Some(above.last()?.id));
+                top == Some(root.id) && [SERVER, PRODUCER, CONSUMER].contains(&span.kind)
+            })
+        };
         let class = |root: &SpanModel| RequestClass {
-            service: service(root).name,
+            service: service(root),
+            kind: if root.kind == CLIENT && !has_work(root) {
+                RequestKind::Polling
+            } else {
+                RequestKind::User
+            },
             operation: Arc::from(root.name.as_str()),
         };
         let top = *self.above(span).unwrap().last().unwrap_or(&span);
@@ -120,8 +131,7 @@ impl Plain<'_> {
         }
         let roots = self.0.spans.iter().filter(|span| span.parent == 0);
         let first = roots.map(|root| (root.start, class(root))).min();
-        let nothing = || RequestClass { service: Arc::from(""), operation: Arc::from("") };
-        first.map_or_else(nothing, |(_, class)| class)
+        first.map_or_else(RequestClass::default, |(_, class)| class)
     }
 
     /// The entry spans that a span called.
@@ -174,14 +184,13 @@ impl Plain<'_> {
             if span.parent == 0 {
                 count(
                     span.start,
-                    RollupSeries::Request(class.clone()),
+                    RollupSeries::Request { class: class.clone(), dimensions: Default::default() },
                     span.duration,
                     failed(span),
                 );
             }
             if span.parent == 0 && span.kind == SERVER {
-                let user =
-                    ServiceIdentity { name: Arc::from(USER_SERVICE), namespace: Arc::from("") };
+                let user = ServiceIdentity::named(USER_SERVICE);
                 for side in [CallSide::Client, CallSide::Server] {
                     let series = call_series(user.clone(), span, ConnectionType::Virtual, side);
                     count(span.start, series, span.duration, failed(span));
@@ -196,7 +205,12 @@ impl Plain<'_> {
                 let own = (0..span.duration / SECOND).filter(is_own).count() as u64 * SECOND;
                 let fault = failed(span) && !self.is_callee_failed(span);
                 let service = service(span);
-                let series = RollupSeries::Own { class: class.clone(), service, operation };
+                let series = RollupSeries::Own {
+                    class: class.clone(),
+                    service,
+                    operation,
+                    dimensions: Default::default(),
+                };
                 count(span.start, series, own, fault);
             }
             self.count_calls(span, &class, count);
@@ -232,6 +246,7 @@ impl Plain<'_> {
                     client: service(client),
                     server: service(server),
                     operation: Arc::from(server.name.as_str()),
+                    dimensions: Default::default(),
                 };
                 let gap = client.duration.saturating_sub(waited) / servers.len() as u64;
                 count(client.start, series, gap, failed(client) && !failed(server));
@@ -246,8 +261,9 @@ impl Plain<'_> {
             let series = RollupSeries::Gap {
                 class: class.clone(),
                 client: service(client),
-                server: ServiceIdentity { name: Arc::from(""), namespace: Arc::from("") },
+                server: ServiceIdentity::named(""),
                 operation: Arc::from(client.name.as_str()),
+                dimensions: Default::default(),
             };
             count(client.start, series, client.duration, failed(client));
         }
@@ -286,7 +302,7 @@ fn expected(layout: &Layout, wanted: &RollupSelection) -> Rollup {
                 RollupSeries::Call { client, .. } | RollupSeries::Gap { client, .. } => {
                     &client.name
                 }
-                RollupSeries::Request(class) => &class.service,
+                RollupSeries::Request { class, .. } => &class.service.name,
                 other => panic!("{other:?}"),
             };
             let is_selected =
@@ -324,6 +340,28 @@ proptest! {
         let limits = if small_steps { tight() } else { QueryLimits::default() };
         let found = run(async { World::build(&layout, limits).await.rollup(&wanted).await });
         prop_assert_eq!(shown(&found), shown(&expected(&layout, &wanted)));
+    }
+
+    #[test]
+    fn failures_count_as_in_whole_traces_wherever_these_lie(
+        layout in layouts().prop_map(spread),
+        is_alone: bool,
+    ) {
+        let failures = FamilySet::NONE.with(clew_rollup::SeriesFamily::Failures);
+        let families = if is_alone { failures } else { FamilySet::ALL };
+        let wanted = RollupSelection { families, ..RollupSelection::ALL };
+        let mut whole = clew_rollup::RollupBuilder::new(wanted.clone());
+        for trace in &layout.traces {
+            let mut table = SpanTable::new(7);
+            for span in &trace.spans {
+                table.push(&encode(trace, span)).unwrap();
+            }
+            if let Some(trace) = clew_model::Trace::merge(table.fetch(0, u32::MAX)) {
+                clew_query::count_trace(&trace, &mut whole).unwrap();
+            }
+        }
+        let world = async { World::build(&layout, QueryLimits::default()).await.rollup(&wanted).await };
+        prop_assert_eq!(shown(&run(world)), shown(&whole.take()));
     }
 }
 

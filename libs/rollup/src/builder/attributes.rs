@@ -6,9 +6,11 @@
 
 use std::sync::Arc;
 
+use clew_model::otlp::view::ScopeView;
 use clew_model::otlp::{AnyValueView, sender_weight};
 use clew_model::semconv::{
-    CountingRules, PEER_ATTRIBUTES, PeerName, ResourceAttributes, TEMPORARY_QUEUE,
+    CountingRules, PEER_ATTRIBUTES, PeerName, PeerRole, ResourceAttributes, SpanPurpose,
+    TEMPORARY_QUEUE,
 };
 use clew_traceql::{AttributeScope, Static};
 
@@ -16,7 +18,10 @@ use super::RollupBuilder;
 use super::dimension_cache::{DimensionCache, InternedValue};
 use crate::dimensions::{self, DEFAULT_DIMENSIONS, encode_value, put_entry, put_weight};
 use crate::families::SeriesFamily;
-use crate::span::{RollupSpan, ServiceId, StringId, UninstrumentedPeer};
+use crate::ids::without_ids;
+use crate::selection::service_hash;
+use crate::series::ConnectionType;
+use crate::span::{CLIENT, RollupSpan, SERVER, ServiceId, StringId, UninstrumentedPeer};
 
 /// The columns after those for peers. The dimensions come last.
 const TRACE_STATE_WEIGHT: usize = PEER_ATTRIBUTES.len();
@@ -32,9 +37,24 @@ pub struct RollupField {
 }
 
 impl RollupField {
-    /// Whether it only matters for spans that [can have a peer](RollupSpan::kind_has_peer).
+    /// Whether it is one of the [`PEER_ATTRIBUTES`].
     pub const fn names_peer(&self) -> bool {
         self.column < TRACE_STATE_WEIGHT
+    }
+
+    /// Its role, if it is one of the [`PEER_ATTRIBUTES`].
+    #[inline]
+    pub fn role(&self) -> Option<PeerRole> {
+        PEER_ATTRIBUTES.get(self.column).map(|attribute| attribute.role)
+    }
+
+    /// Whether it matters for spans of a kind, as a number of OTLP.
+    #[inline]
+    pub fn applies_to(&self, kind: u32) -> bool {
+        self.role().is_none_or(|role| match role.is_of_server() {
+            true => kind == u32::from(SERVER),
+            false => RollupSpan::kind_has_peer(kind),
+        })
     }
 }
 
@@ -44,11 +64,50 @@ pub struct AttributeColumns {
     spans: usize,
     /// Empty for fields that no span has.
     columns: Vec<Vec<InternedValue>>,
+    /// See [`SpanTraits::library`](crate::SpanTraits::library).
+    libraries: Vec<u32>,
 }
 
 impl AttributeColumns {
     pub const fn new(spans: usize) -> AttributeColumns {
-        AttributeColumns { spans, columns: Vec::new() }
+        AttributeColumns { spans, columns: Vec::new(), libraries: Vec::new() }
+    }
+
+    /// Whether a field can matter for a span of this name, once the fields before it are set.
+    /// Setting it anyway does no harm.
+    #[inline]
+    pub fn needs(&self, field: &RollupField, span: usize, name: StringId) -> bool {
+        let has = |role| self.first(role, CountingRules::LATEST, span).is_some();
+        match field.role() {
+            Some(PeerRole::Statement) => self.is_named_after_database(span, name),
+            role => role.is_none_or(|role| role.is_needed(has)),
+        }
+    }
+
+    /// The conventions give a span this name if its statement has no command.
+    #[inline]
+    fn is_named_after_database(&self, span: usize, name: StringId) -> bool {
+        self.first(PeerRole::Database, CountingRules::LATEST, span) == Some(name)
+    }
+
+    /// Records the encoded instrumentation scope of some spans.
+    pub fn set_scope(&mut self, scope: &[u8], spans: impl IntoIterator<Item = usize>) {
+        let name = ScopeView::parse(scope).map_or("", |scope| scope.name);
+        if name.is_empty() {
+            return;
+        }
+        let library = service_hash(name);
+        self.libraries.resize(self.spans, 0);
+        for span in spans {
+            if let Some(cell) = self.libraries.get_mut(span) {
+                *cell = library;
+            }
+        }
+    }
+
+    #[inline]
+    fn first(&self, role: PeerRole, rules: CountingRules, span: usize) -> Option<StringId> {
+        role.positions(rules).find_map(|column| self.get(column, span).text())
     }
 
     /// Records a value. Of several strings for a peer or weight, the smallest counts.
@@ -95,7 +154,10 @@ impl RollupBuilder {
     pub fn fields(&self) -> Vec<RollupField> {
         let field = |column, name: &str| RollupField { column, attribute: Some(name.into()) };
         let mut fields = Vec::new();
-        if self.is_selected(SeriesFamily::Calls) || self.is_selected(SeriesFamily::Gaps) {
+        if self.is_selected(SeriesFamily::Calls)
+            || self.is_selected(SeriesFamily::Gaps)
+            || self.reads_traits()
+        {
             // Span trees store the values of all fields, and those of V0 always had the fields of V1.
             let rules = self.options.rules.max(CountingRules::V1);
             let read = PEER_ATTRIBUTES.iter().enumerate().filter(|(_, of)| of.since <= rules);
@@ -109,6 +171,12 @@ impl RollupBuilder {
         }
         fields.extend(self.span_dimensions().map(|(column, name)| field(column, name)));
         fields
+    }
+
+    /// Whether spans get [traits](RollupSpan::traits), for which their
+    /// [scopes](AttributeColumns::set_scope) are needed.
+    pub fn reads_traits(&self) -> bool {
+        self.options.rules >= CountingRules::V2 && !self.selection.is_span_local()
     }
 
     fn is_selected_dimension(&self, name: &str) -> bool {
@@ -141,11 +209,14 @@ impl RollupBuilder {
                 self.intern_whole(&weight(*number))
             }
             (TRACE_STATE_WEIGHT.., _) => return None,
+            (column, Some(Static::Int(number))) => {
+                self.intern_text(&PEER_ATTRIBUTES[column].text(AnyValueView::Int(*number))?)
+            }
             (column, Some(Static::Bool(truth))) => {
-                self.intern_text(PEER_ATTRIBUTES[column].text(AnyValueView::Bool(*truth))?)
+                self.intern_text(&PEER_ATTRIBUTES[column].text(AnyValueView::Bool(*truth))?)
             }
             (column, Some(Static::String(text))) => {
-                self.intern_text(PEER_ATTRIBUTES[column].text(AnyValueView::String(text))?)
+                self.intern_text(&PEER_ATTRIBUTES[column].text(AnyValueView::String(text))?)
             }
             _ => return None,
         };
@@ -155,7 +226,8 @@ impl RollupBuilder {
     /// Reads an encoded resource. If a key is repeated, the first one counts.
     pub fn resource(&mut self, message: &[u8]) -> RollupResource {
         let resource = ResourceAttributes::read(message);
-        let service = self.service(resource.service(), resource.namespace());
+        let environment = resource.environment().unwrap_or_default();
+        let service = self.service_in(resource.service(), resource.namespace(), environment);
         if self.options.is_legacy() {
             return RollupResource { service, dimensions: None };
         }
@@ -186,7 +258,7 @@ impl RollupBuilder {
         }
     }
 
-    /// Sets the peer and the dimensions of the span with this number in `attributes`.
+    /// Sets the peer, the traits and the dimensions of the span with this number in `attributes`.
     #[inline]
     pub fn complete_span(
         &mut self,
@@ -202,10 +274,45 @@ impl RollupBuilder {
         if has_peer && !attributes.columns.is_empty() {
             span.peer = self.peer(span.service, attributes, number);
         }
+        if self.options.rules >= CountingRules::V2 && !attributes.columns.is_empty() {
+            self.set_traits(span, attributes, number);
+        }
         span.dimensions = resource.dimensions.map(|(own, plain)| match attributes.columns.len() {
             ..=TRACE_STATE_WEIGHT => plain,
             _ => self.cached_dimensions(own, attributes, number),
         });
+    }
+
+    #[inline]
+    fn set_traits(&self, span: &mut RollupSpan, attributes: &AttributeColumns, number: usize) {
+        let (rules, traits) = (self.options.rules, &mut span.traits);
+        match span.peer.map(|peer| peer.connection) {
+            Some(ConnectionType::Database) => {
+                traits.library = attributes.libraries.get(number).copied().unwrap_or(0);
+                // The result must be the same whether or not IDs in the name were replaced.
+                let has_no_ids = |name: &str| !name.contains('*') && without_ids(name) == name;
+                if attributes.is_named_after_database(number, span.name)
+                    && attributes.first(PeerRole::Statement, rules, number).is_some()
+                    && has_no_ids(self.resolve_text(span.name))
+                {
+                    traits.purpose = SpanPurpose::Validation;
+                }
+            }
+            Some(ConnectionType::Messaging) => {
+                let text =
+                    |column| Some(&**self.resolve_text(attributes.get(column, number).text()?));
+                traits.purpose = SpanPurpose::from_messaging(text, span.kind == CLIENT, rules);
+            }
+            None if span.kind == SERVER => {
+                traits.route = attributes.first(PeerRole::Route, rules, number);
+                if traits.route.is_none()
+                    && attributes.first(PeerRole::Path, rules, number).is_some()
+                {
+                    traits.purpose = SpanPurpose::HealthCheck;
+                }
+            }
+            _ => {}
+        }
     }
 
     fn peer(
@@ -220,6 +327,7 @@ impl RollupBuilder {
         let (kind, name) = self.options.peer_naming().choose(text, service)?;
         let name = match name {
             PeerName::Attribute(column) => value(column)?,
+            PeerName::Derived(name) => self.intern_text(&name),
             PeerName::TemporaryQueue => self.intern_text(TEMPORARY_QUEUE),
         };
         Some(UninstrumentedPeer { connection: kind.into(), name })
@@ -281,17 +389,26 @@ impl RollupBuilder {
         })
     }
 
-    /// Only SLOs use weights, and they do not count calls.
     #[inline]
     pub(super) fn call_dimensions(&mut self, span: &RollupSpan) -> StringId {
-        let weighted = self.operation_dimensions(span);
-        let at = weighted.0 as usize;
-        if let Some(Some(known)) = self.dimensions.unweighted.get(at) {
-            return *known;
+        let all = self.operation_dimensions(span);
+        if self.trace_rules >= CountingRules::V2 {
+            return all;
         }
-        let unweighted = dimensions::retain(self.resolve_text(weighted), |_| true, false);
-        let (unweighted, cache) = (self.intern_whole(&unweighted), &mut self.dimensions.unweighted);
-        cache.resize(cache.len().max(at + 1), None);
-        *cache[at].insert(unweighted)
+        StringId(self.dimensions.unweighted.get(all.0, || {
+            let unweighted = dimensions::retain(&self.texts[all.0], |_| true, false);
+            self.texts.intern(unweighted.into())
+        }))
+    }
+
+    /// The dimensions of requests, visits and gaps.
+    #[inline]
+    pub(super) fn weight_dimension(&mut self, span: &RollupSpan) -> StringId {
+        let dimensions = span.dimensions.filter(|_| self.trace_rules >= CountingRules::V2);
+        let all = self.operation_dimensions(&RollupSpan { dimensions, ..*span });
+        StringId(self.dimensions.weights.get(all.0, || {
+            let weight = dimensions::retain(&self.texts[all.0], |_| false, true);
+            self.texts.intern(weight.into())
+        }))
     }
 }

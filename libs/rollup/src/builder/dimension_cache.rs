@@ -2,6 +2,7 @@
 
 use hashbrown::HashMap;
 
+use crate::projection::NameCache;
 use crate::span::StringId;
 
 /// The value of a [`RollupField`](crate::RollupField), as far as it matters.
@@ -24,6 +25,8 @@ pub(super) struct DimensionCache {
     pub(super) of_spans: HashMap<Vec<InternedValue>, StringId>,
     pub(super) key: Vec<InternedValue>,
     /// For each interned set of dimensions, the same set without its sampling weight.
-    pub(super) unweighted: Vec<Option<StringId>>,
+    pub(super) unweighted: NameCache<u32>,
+    /// The same with only the weight.
+    pub(super) weights: NameCache<u32>,
     pub(super) empty: Option<StringId>,
 }

@@ -4,24 +4,16 @@
 //! that it makes. Own time is computed per visit and not per span, because gateways report the
 //! handler's span and that of the outgoing call as overlapping siblings.
 
-use clew_model::semconv::CountingRules;
+use clew_model::semconv::{CountingRules, SpanPurpose};
 
 use super::walker::{
     ASTRAY, CALL_BELOW, CONSUMER_BELOW, CallerState, DISTINCT_CALL_BELOW, ON_PATH, RequestClassId,
     SpanVisit, TraceWalker, UNSEEN,
 };
 use super::{InternedSeries, RollupBuilder};
-use crate::families::SeriesFamily;
-use crate::series::ConnectionType;
-use crate::span::{CONSUMER, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId, StringId};
-
-fn has_connection(span: &RollupSpan, connection: ConnectionType) -> bool {
-    span.peer.is_some_and(|peer| peer.connection == connection)
-}
-
-fn calls_database(span: &RollupSpan) -> bool {
-    span.is_call() && has_connection(span, ConnectionType::Database)
-}
+use crate::families::{FamilySet, SeriesFamily};
+use crate::series::{CallSide, ConnectionType, USER_SERVICE};
+use crate::span::{CONSUMER, PRODUCER, RollupParent, RollupSpan, SERVER, ServiceId};
 
 impl RollupBuilder {
     /// Counts a whole trace. The spans may be in any order, but there must be no duplicates.
@@ -41,32 +33,29 @@ impl RollupBuilder {
         if self.is_selected(SeriesFamily::Operations) {
             spans.iter().for_each(|span| self.count_operation(span));
         }
-        let more = [
-            SeriesFamily::Calls,
-            SeriesFamily::Requests,
-            SeriesFamily::OwnTimes,
-            SeriesFamily::Gaps,
-        ];
-        if !more.into_iter().any(|family| self.is_selected(family)) {
+        if self.selection.families.without(SeriesFamily::Operations) == FamilySet::NONE {
             return;
         }
         let mut walk = std::mem::take(&mut self.walk);
-        walk.rules = rules;
-        self.find_visits(spans, &mut walk);
+        self.trace_rules = rules;
+        let orphans = self.classify_requests(spans, &mut walk.roots);
+        let mut normalized = std::mem::take(&mut walk.normalized);
+        self.normalize(spans, &mut normalized);
+        let spans = &normalized.spans;
+        RollupBuilder::find_visits(spans, orphans, &mut walk);
         self.count_calls(spans, &mut walk);
         self.count_gaps(spans, &walk);
         self.count_own_times(spans, &mut walk);
-        self.walk = walk;
+        self.walk = TraceWalker { normalized, ..walk };
     }
 
     /// Finds the visit of every span, by walking up to the first span whose visit is known.
-    fn find_visits(&mut self, spans: &[RollupSpan], walk: &mut TraceWalker) {
+    fn find_visits(spans: &[RollupSpan], orphans: RequestClassId, walk: &mut TraceWalker) {
         walk.visits.clear();
         walk.visit_of.clear();
         walk.visit_of.resize(spans.len(), UNSEEN);
         walk.callers.clear();
         walk.callers.resize(spans.len(), CallerState::default());
-        let orphans = self.main_class(spans);
         for first in 0..spans.len() {
             let (mut at, mut above) = (first, None);
             loop {
@@ -93,10 +82,8 @@ impl RollupBuilder {
             while let Some(at) = walk.path.pop() {
                 walk.visit_of[at] = match above {
                     None => {
-                        let class = match spans[at].parent {
-                            RollupParent::Root => self.class(spans[at].service, spans[at].name),
-                            _ => orphans,
-                        };
+                        let root = walk.roots.binary_search_by_key(&at, |(root, _)| *root);
+                        let class = root.map_or(orphans, |root| walk.roots[root].1);
                         begin_visit(&mut walk.visits, at, class)
                     }
                     Some(above) => match walk.visit(above) {
@@ -112,27 +99,10 @@ impl RollupBuilder {
                     walk.callers[above].in_database_call
                         && walk.visit_of[above] == walk.visit_of[at]
                 });
-                walk.callers[at].in_database_call = inherits || calls_database(&spans[at]);
+                walk.callers[at].in_database_call = inherits || spans[at].calls_database();
                 above = Some(at);
             }
         }
-    }
-
-    /// The class of spans that no root leads to: that of the trace's first root.
-    fn main_class(&mut self, spans: &[RollupSpan]) -> RequestClassId {
-        let roots = spans.iter().filter(|span| span.parent == RollupParent::Root);
-        let order = |a: &&RollupSpan, b: &&RollupSpan| {
-            a.start.cmp(&b.start).then_with(|| self.root_names(a).cmp(&self.root_names(b)))
-        };
-        let first = roots.min_by(order).copied();
-        match first {
-            Some(root) => self.class(root.service, root.name),
-            None => self.no_class(),
-        }
-    }
-
-    fn root_names(&self, root: &RollupSpan) -> (&str, &str) {
-        (self.resolve_text(self.service_names(root.service).0), self.resolve_text(root.name))
     }
 
     /// Counts requests and calls, and records how long visits waited.
@@ -144,11 +114,15 @@ impl RollupBuilder {
             match span.parent {
                 RollupParent::Root => {
                     if self.is_selected(SeriesFamily::Requests) {
-                        let series = InternedSeries::Request(walk.visits[visit as usize].class);
-                        self.count(span.start, span.service, series, span.nanos, span.failed(), 0);
+                        let class = walk.visits[visit as usize].class;
+                        let series =
+                            InternedSeries::Request { class, weight: self.weight_dimension(span) };
+                        let (service, ..) = self.classes[class.0];
+                        self.count(span.start, service, series, span.nanos, span.failed(), 0);
                     }
-                    if span.kind == SERVER && walk.rules >= CountingRules::V1 {
-                        let user = self.user_service();
+                    if span.kind == SERVER && self.trace_rules >= CountingRules::V1 {
+                        let name = self.intern_text(USER_SERVICE);
+                        let user = self.peer_service(name, span.service);
                         self.count_call((user, span.service), ConnectionType::Virtual, span, span);
                     }
                 }
@@ -156,13 +130,13 @@ impl RollupBuilder {
                     self.count_served_call(spans, caller as usize, at, walk);
                 }
                 RollupParent::Span(above) if !is_entry && span.is_call() => {
-                    let distinct = if calls_database(span) { DISTINCT_CALL_BELOW } else { 0 };
+                    let distinct = if span.calls_database() { DISTINCT_CALL_BELOW } else { 0 };
                     walk.mark_ancestors(spans, above as usize, CALL_BELOW | distinct);
                 }
                 RollupParent::Span(above)
                     if !is_entry
                         && span.kind == CONSUMER
-                        && has_connection(span, ConnectionType::Messaging) =>
+                        && span.has_connection(ConnectionType::Messaging) =>
                 {
                     walk.mark_ancestors(spans, above as usize, CONSUMER_BELOW);
                 }
@@ -204,8 +178,23 @@ impl RollupBuilder {
         let connection =
             if is_message { ConnectionType::Messaging } else { ConnectionType::Direct };
         self.count_call((client.service, served.service), connection, call, served);
-        if client.kind == PRODUCER && walk.rules >= CountingRules::V1 {
+        if is_message {
+            self.count_delivery(client, served, walk.callers[caller].servers == 1);
+        }
+        if client.kind == PRODUCER && self.trace_rules >= CountingRules::V1 {
             self.count_queue_time(client, served);
+        }
+        if let Some(peer) = client.peer.filter(|peer| peer.connection == ConnectionType::Virtual)
+            && !is_message
+            && self.trace_rules >= CountingRules::V2
+            && self.is_selected(SeriesFamily::Peers)
+        {
+            let series = InternedSeries::Peer {
+                client: client.service,
+                server: served.service,
+                address: peer.name,
+            };
+            self.count(client.start, client.service, series, 0, false, 0);
         }
     }
 
@@ -228,11 +217,11 @@ impl RollupBuilder {
                 let gap = client.nanos.saturating_sub(served) / u64::from(servers.max(1));
                 let failed = client.failed() && !span.failed();
                 let class = walk.visits[visit as usize].class;
-                self.count_gap(client, class, span.service, span.name, gap, failed);
+                self.count_gap(client, class, span.service, span, gap, failed);
             }
             let CallerState { servers, below, in_database_call, .. } = walk.callers[at];
             if let Some(queue) =
-                span.peer.filter(|_| span.kind == CONSUMER && walk.rules >= CountingRules::V1)
+                span.peer.filter(|_| span.kind == CONSUMER && self.trace_rules >= CountingRules::V1)
             {
                 // If the producer is in this trace, the message was counted as a call from it.
                 let entry = &spans[entry];
@@ -242,25 +231,31 @@ impl RollupBuilder {
                     && !has_producer
                     && below & CONSUMER_BELOW == 0
                 {
-                    let between = (self.service_named(queue.name), span.service);
+                    let between = (self.peer_service(queue.name, span.service), span.service);
                     self.count_call(between, ConnectionType::Messaging, span, span);
+                    self.count_unpaired_message(between, CallSide::Consumed, span);
                 }
             }
             // Of nested spans for one call, the innermost counts. But the HTTP request by which a
             // driver reaches its database is part of the call to the database.
-            let stands_for_call = match in_database_call && walk.rules >= CountingRules::V1 {
-                true => calls_database(span) && below & DISTINCT_CALL_BELOW == 0,
+            let stands_for_call = match in_database_call && self.trace_rules >= CountingRules::V1 {
+                true => span.calls_database() && below & DISTINCT_CALL_BELOW == 0,
                 false => below & CALL_BELOW == 0,
             };
             if span.is_call() && servers == 0 && stands_for_call {
-                let peer = span.peer.map(|peer| (peer, self.service_named(peer.name)));
-                if let Some((peer, server)) = peer {
+                let name = span.peer.map_or_else(|| self.intern_text(""), |peer| peer.name);
+                let server = self.peer_service(name, span.service);
+                // The time of a part of a query is the database's, but it is no further call.
+                if let Some(peer) = span.peer
+                    && (span.traits.purpose != SpanPurpose::Auxiliary || span.failed())
+                {
                     self.count_call((span.service, server), peer.connection, span, span);
+                    if peer.connection == ConnectionType::Messaging {
+                        self.count_unpaired_message((span.service, server), CallSide::Sent, span);
+                    }
                 }
-                let server = peer.map(|(_, server)| server);
-                let server = server.unwrap_or_else(|| self.service("", ""));
                 let class = walk.visits[visit as usize].class;
-                self.count_gap(span, class, server, span.name, span.nanos, span.failed());
+                self.count_gap(span, class, server, span, span.nanos, span.failed());
             }
         }
     }
@@ -270,12 +265,14 @@ impl RollupBuilder {
         client: &RollupSpan,
         class: RequestClassId,
         server: ServiceId,
-        operation: StringId,
+        served: &RollupSpan,
         nanos: u64,
         failed: bool,
     ) {
         if self.is_selected(SeriesFamily::Gaps) {
-            let series = InternedSeries::Gap { class, client: client.service, server, operation };
+            let (operation, weight) = (served.name, self.weight_dimension(served));
+            let series =
+                InternedSeries::Gap { class, client: client.service, server, operation, weight };
             self.count(client.start, client.service, series, nanos, failed, 0);
         }
     }
@@ -304,6 +301,7 @@ impl RollupBuilder {
                 class: visit.class,
                 service: entry.service,
                 operation: entry.name,
+                weight: self.weight_dimension(entry),
             };
             let failed = entry.failed() && !visit.call_failed;
             self.count(

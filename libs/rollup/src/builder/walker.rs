@@ -1,7 +1,6 @@
 //! What is known about the spans of a trace while it is counted.
 
-use clew_model::semconv::CountingRules;
-
+use super::calls::NormalizedTrace;
 use crate::span::{RollupParent, RollupSpan};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -18,7 +17,9 @@ pub(crate) struct TraceWalker {
     /// When visits waited for calls: the number of the visit, start and end.
     pub(super) waits: Vec<(u32, u64, u64)>,
     pub(super) path: Vec<usize>,
-    pub(super) rules: CountingRules,
+    /// The positions of the roots in ascending order, with the classes of their requests.
+    pub(super) roots: Vec<(usize, RequestClassId)>,
+    pub(super) normalized: NormalizedTrace,
 }
 
 /// Not visited yet.

@@ -19,7 +19,7 @@ fn count(rollup: &mut Rollup, service: &str, name: &str, version: u8, spans: u64
     ];
     let detail =
         SeriesDetail { dimensions: Dimensions::new(values, 1.0), ..SeriesDetail::default() };
-    let service = ServiceIdentity { name: service.into(), namespace: "".into() };
+    let service = ServiceIdentity::named(service);
     let series = RollupSeries::Operation { service, name: name.into(), kind: 2, status: 0, detail };
     (0..spans).for_each(|_| rollup.stats_mut(5, &series).count(10 + u64::from(version), false, 0));
 }

@@ -8,8 +8,10 @@ use super::names::put_series;
 use super::part::{PartEncoding, put_parts};
 use crate::buckets::to_legacy_bucket;
 use crate::families::SeriesFamily;
+use crate::identity::RequestKind;
 use crate::keys::{SeriesKey, SeriesShape};
 use crate::options::RollupFormat;
+use crate::projection::empty_name;
 use crate::rollup::Rollup;
 use crate::selection::RollupSelection;
 use crate::series::{CallSide, NamePrecision};
@@ -62,9 +64,19 @@ impl Rollup {
     fn to_legacy(&self) -> Rollup {
         let mut rollup = self.clone();
         rollup.project(&RollupSelection::ALL);
-        rollup.remap(|mut key, _| {
+        rollup.remap(|mut key, names| {
+            if let Some(at) = key.shape.class_qualifier() {
+                key.names[at] = empty_name(names);
+            }
             match &mut key.shape {
-                SeriesShape::Call { side: CallSide::Queue, .. } => return None,
+                SeriesShape::Call { side, .. } if side.is_by_queue() => return None,
+                SeriesShape::Call { side: CallSide::Queue, .. }
+                | SeriesShape::Peer
+                | SeriesShape::Failure(_)
+                | SeriesShape::Other(SeriesFamily::Peers | SeriesFamily::Failures) => return None,
+                SeriesShape::Request(kind) | SeriesShape::Own(kind) | SeriesShape::Gap(kind) => {
+                    *kind = RequestKind::Unclassified
+                }
                 SeriesShape::Operation { precision: NamePrecision::Exact, .. } => {}
                 SeriesShape::Operation {
                     precision: precision @ NamePrecision::Pattern, ..

@@ -10,18 +10,25 @@ use hashbrown::HashMap;
 
 use super::input::{RollupDecodeError, RollupInput, put_text, read_texts};
 use crate::families::SeriesFamily;
-use crate::keys::{SeriesKey, SeriesShape};
+use crate::identity::RequestKind;
+use crate::keys::{NAMES_MAX, SeriesKey, SeriesShape};
 use crate::options::RollupFormat;
 use crate::series::{CallSide, ConnectionType, NamePrecision, SeriesTiming};
 
 /// Written instead of the number of a family for [`RollupSeries::Other`](crate::RollupSeries::Other).
 const OTHER: u64 = 255;
 
+/// Written instead of the numbers of their families if the request has a kind. Such series have two
+/// more names, followed by that kind.
+const CLASSIFIED_REQUEST: u64 = 66;
+const CLASSIFIED_OWN: u64 = 67;
+const CLASSIFIED_GAP: u64 = 68;
+
 const UNKNOWN: RollupDecodeError = RollupDecodeError("unknown kind of series");
 
 /// A series as numbers: its family, its strings, and the other fields of its shape. The legacy
 /// format lacks the dimensions, the precision and the timing.
-type EncodedSeriesKey = [u64; 9];
+type EncodedSeriesKey = [u64; NAMES_MAX + 2];
 
 /// Appends the strings that `keys` use, and then the series with numbers for their strings, both
 /// sorted. Returns the position of each series.
@@ -56,9 +63,16 @@ pub(super) fn put_series(
 }
 
 fn stored_names(key: &SeriesKey, format: RollupFormat) -> &[u32] {
-    match key.shape.dimensions() {
-        Some(last) if format == RollupFormat::Legacy => &key.names()[..last],
-        _ => key.names(),
+    &key.names()[..first_omitted_name(key.shape, format).unwrap_or(key.names().len())]
+}
+
+/// The position from which names are empty, and not written.
+#[inline]
+fn first_omitted_name(shape: SeriesShape, format: RollupFormat) -> Option<usize> {
+    match shape.request_kind() {
+        Some(RequestKind::Unclassified) => shape.class_qualifier(),
+        Some(_) => None,
+        None => shape.dimensions().filter(|_| format == RollupFormat::Legacy),
     }
 }
 
@@ -76,7 +90,12 @@ fn encode_key(
         SeriesShape::Call { connection, side, timing } => {
             (family, &[connection.number(), side as u64, timing as u64])
         }
-        SeriesShape::Request | SeriesShape::Own | SeriesShape::Gap => (family, &[]),
+        shape if shape.request_kind() == Some(RequestKind::Unclassified) => (family, &[]),
+        SeriesShape::Request(kind) => (CLASSIFIED_REQUEST, &[kind as u64]),
+        SeriesShape::Own(kind) => (CLASSIFIED_OWN, &[kind as u64]),
+        SeriesShape::Gap(kind) => (CLASSIFIED_GAP, &[kind as u64]),
+        SeriesShape::Failure(kind) => (family, &[kind as u64]),
+        SeriesShape::Peer => (family, &[]),
         SeriesShape::Other(_) => (OTHER, &[family]),
     };
     let details =
@@ -119,8 +138,9 @@ pub(super) fn read_series(
         }
         is_sorted &= keys.is_empty() || fields[same] > before[same];
         let (shape, mut highest) = (decode_shape(&fields[..length], is_legacy)?, 0);
+        let omitted = first_omitted_name(shape, format).unwrap_or(NAMES_MAX);
         keys.push(SeriesKey::from_fn(shape, |at| {
-            if is_legacy && shape.dimensions() == Some(at) {
+            if at >= omitted {
                 return u32::try_from(empty).unwrap_or(u32::MAX);
             }
             highest = highest.max(fields[at + 1].saturating_add(1));
@@ -144,10 +164,11 @@ fn has_duplicates<T: Eq + Hash>(items: &[T]) -> bool {
 /// Number of fields of a series, including the first.
 const fn count_fields(kind: u64, is_legacy: bool) -> Result<usize, RollupDecodeError> {
     Ok(match (kind, is_legacy) {
-        (0, true) | (3, _) => 6,
+        (0, true) | (3, _) | (5 | CLASSIFIED_REQUEST, false) => 6,
         (1, true) => 7,
         (0, false) | (4, _) => 8,
-        (1, false) => 9,
+        (1 | CLASSIFIED_OWN, false) => 9,
+        (6 | CLASSIFIED_GAP, false) => 11,
         (2, _) => 3,
         (OTHER, _) => 2,
         _ => return Err(UNKNOWN),
@@ -176,9 +197,16 @@ fn decode_shape(fields: &[u64], is_legacy: bool) -> Result<SeriesShape, RollupDe
             side: pick(&CallSide::ALL, side)?,
             timing: pick(&SeriesTiming::ALL, flags)?,
         },
-        [2, ..] => SeriesShape::Request,
-        [3, ..] => SeriesShape::Own,
-        [4, ..] => SeriesShape::Gap,
+        [2, ..] => SeriesShape::Request(RequestKind::Unclassified),
+        [3, ..] => SeriesShape::Own(RequestKind::Unclassified),
+        [4, ..] => SeriesShape::Gap(RequestKind::Unclassified),
+        [5, ..] => SeriesShape::Peer,
+        [6, .., kind] => SeriesShape::Failure(pick(&RequestKind::CLASSIFIED, kind)?),
+        [CLASSIFIED_REQUEST, .., kind] => {
+            SeriesShape::Request(pick(&RequestKind::CLASSIFIED, kind)?)
+        }
+        [CLASSIFIED_OWN, .., kind] => SeriesShape::Own(pick(&RequestKind::CLASSIFIED, kind)?),
+        [CLASSIFIED_GAP, .., kind] => SeriesShape::Gap(pick(&RequestKind::CLASSIFIED, kind)?),
         [_, family] => SeriesShape::Other(pick(&SeriesFamily::ALL, family)?),
         _ => return Err(UNKNOWN),
     })

@@ -5,8 +5,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::{
-    CallSide, ConnectionType, Dimensions, FamilySet, NamePrecision, RequestClass, RollupSeries,
-    SeriesDetail, SeriesTiming, ServiceIdentity, ServiceSet, SpanClock,
+    CallSide, ConnectionType, Dimensions, FamilySet, NamePrecision, RequestClass, RequestKind,
+    RollupSeries, SeriesDetail, SeriesTiming, ServiceIdentity, ServiceSet, SpanClock,
 };
 
 fn text() -> impl Strategy<Value = Arc<str>> {
@@ -14,11 +14,24 @@ fn text() -> impl Strategy<Value = Arc<str>> {
 }
 
 fn service() -> impl Strategy<Value = ServiceIdentity> {
-    (text(), text()).prop_map(|(name, namespace)| ServiceIdentity { name, namespace })
+    (text(), text(), text()).prop_map(|(name, namespace, environment)| ServiceIdentity {
+        name,
+        namespace,
+        environment,
+    })
 }
 
-fn class() -> impl Strategy<Value = RequestClass> {
-    (text(), text()).prop_map(|(service, operation)| RequestClass { service, operation })
+fn class() -> impl Strategy<Value = (RequestClass, Dimensions)> {
+    let kinds = prop::option::of(prop::sample::select(&RequestKind::CLASSIFIED));
+    (service(), text(), kinds, 1u8..3).prop_map(|(service, operation, kind, weight)| match kind {
+        Some(kind) => {
+            (RequestClass { service, operation, kind }, Dimensions::new([], weight.into()))
+        }
+        None => {
+            let (service, kind) = (ServiceIdentity::named(service.name), RequestKind::Unclassified);
+            (RequestClass { service, operation, kind }, Dimensions::default())
+        }
+    })
 }
 
 fn detail() -> impl Strategy<Value = SeriesDetail> {
@@ -55,13 +68,20 @@ fn series() -> impl Strategy<Value = RollupSeries> {
                 RollupSeries::Call { client, server, connection, side, detail }
             }
         ),
-        class().prop_map(RollupSeries::Request),
-        (class(), service(), text()).prop_map(|(class, service, operation)| {
-            RollupSeries::Own { class, service, operation }
+        class().prop_map(|(class, dimensions)| RollupSeries::Request { class, dimensions }),
+        (service(), service(), text()).prop_map(|(client, server, address)| RollupSeries::Peer {
+            client,
+            server,
+            address
         }),
-        (class(), service(), service(), text()).prop_map(|(class, client, server, operation)| {
-            RollupSeries::Gap { class, client, server, operation }
+        (class(), service(), text()).prop_map(|((class, dimensions), service, operation)| {
+            RollupSeries::Own { class, service, operation, dimensions }
         }),
+        (class(), service(), service(), text()).prop_map(
+            |((class, dimensions), client, server, operation)| {
+                RollupSeries::Gap { class, client, server, operation, dimensions }
+            }
+        ),
         prop::sample::select(SeriesFamily::ALL.to_vec()).prop_map(RollupSeries::Other),
     ]
 }
@@ -97,13 +117,14 @@ prop_compose! {
         step in prop::sample::select(&[1, 60, RollupSelection::WHOLE_RANGE]),
         families in (0u32..64).prop_map(FamilySet::from_bits),
         (services, servers) in (service_sets(), service_sets()),
-        [histograms, names, dimensions, weights]: [bool; 4],
+        [histograms, names, dimensions, weights, environments]: [bool; 5],
         clock in prop::sample::select(&[SpanClock::Start, SpanClock::End, SpanClock::Both]),
     ) -> RollupSelection {
         let histograms = if histograms { families } else { FamilySet::NONE };
         let (minutes, dimensions) = (from * 60..until * 60, dimensions.then(Vec::new));
         RollupSelection {
             minutes, step, families, histograms, services, servers, names, dimensions, weights, clock,
+            environments, scope: None,
         }
     }
 }
@@ -162,10 +183,14 @@ proptest! {
     }
 }
 
+fn request(operation: &str) -> RollupSeries {
+    let class = RequestClass { operation: operation.into(), ..RequestClass::default() };
+    RollupSeries::Request { class, dimensions: Dimensions::default() }
+}
+
 #[test]
 fn some_minutes_are_read_without_the_others() {
-    let series =
-        RollupSeries::Request(RequestClass { service: "shop".into(), operation: "buy".into() });
+    let series = request("buy");
     let of_minutes = |minutes: std::ops::Range<Minute>| {
         let mut rollup = Rollup::default();
         minutes.for_each(|minute| rollup.stats_mut(minute, &series).count(minute.into(), false, 0));
@@ -183,8 +208,7 @@ fn some_minutes_are_read_without_the_others() {
 fn a_histogram_is_repeated_once_at_most() {
     let mut rollup = Rollup::default();
     for operation in ["a", "b", "c"] {
-        let class = RequestClass { service: "shop".into(), operation: operation.into() };
-        rollup.stats_mut(7, &RollupSeries::Request(class)).count(1, false, 0);
+        rollup.stats_mut(7, &request(operation)).count(1, false, 0);
     }
     let mut bytes = rollup.encode();
     assert_eq!(Rollup::decode(&bytes, &RollupSelection::ALL).unwrap(), rollup);

@@ -14,7 +14,7 @@ fn series(service: &str, name: &str, precision: NamePrecision) -> RollupSeries {
         precision,
         ..SeriesDetail::default()
     };
-    let service = ServiceIdentity { name: service.into(), namespace: "".into() };
+    let service = ServiceIdentity::named(service);
     RollupSeries::Operation { service, name: name.into(), kind: 2, status: 0, detail }
 }
 

@@ -21,6 +21,7 @@ fn span_trees(service: &str, spans: &[(u64, u64, u8, u64)]) -> Arc<SpanTrees> {
             start: 100 + id,
             nanos,
             bytes: 1,
+            traits: Default::default(),
             dimensions: Some(names.intern_text("")),
             parent: if parent_id == 0 { RollupParent::Root } else { RollupParent::Missing },
             peer: Some(UninstrumentedPeer {

@@ -2,10 +2,10 @@
 //! preceded by its length. A trace has its ID, the number of its spans, their size in bytes, and
 //! the spans. IDs are plain bytes, all other numbers are varints, and the start of a span is the
 //! difference to the previous one of its trace. From the rules V1 on, each span has its dimensions,
-//! and a prefix tells the rules.
+//! and a prefix tells the rules. From V2 on, its traits follow.
 
 use clew_model::TraceId;
-use clew_model::semconv::CountingRules;
+use clew_model::semconv::{CountingRules, SpanPurpose};
 use clew_model::wire::put_varint;
 
 use super::{LinkedSpan, SpanTreeFragment, SpanTrees};
@@ -14,11 +14,15 @@ use crate::codec::input::{
 };
 use crate::options::decode_rules;
 use crate::series::ConnectionType;
-use crate::span::{RollupParent, RollupSpan, ServiceId, StringId, UninstrumentedPeer};
+use crate::span::{RollupParent, RollupSpan, ServiceId, SpanTraits, StringId, UninstrumentedPeer};
 
 /// Precedes the number of the rules. Without a prefix, the two would be services without strings, so
 /// a reader refuses all rules that it does not know.
 const PREFIX: u8 = 0;
+
+/// Flags that are added to the number of a span's purpose.
+const HAS_LIBRARY: u8 = 0x40;
+const HAS_ROUTE: u8 = 0x80;
 
 impl SpanTrees {
     pub fn encode(&self) -> Vec<u8> {
@@ -42,6 +46,9 @@ impl SpanTrees {
                         &mut body,
                         linked.span.dimensions.map_or(0, |text| u64::from(text.0) + 1),
                     );
+                }
+                if self.rules >= CountingRules::V2 {
+                    put_traits(&mut body, linked.span.traits);
                 }
             }
             out.extend_from_slice(&id.0);
@@ -116,6 +123,7 @@ impl SpanTrees {
     ) -> Result<LinkedSpan, RollupDecodeError> {
         let mut span = RollupSpan {
             dimensions: None,
+            traits: SpanTraits::default(),
             kind: input.u8()?,
             status: input.u8()?,
             service: ServiceId(below(input.varint()?, self.services.len())?),
@@ -143,7 +151,27 @@ impl SpanTrees {
         {
             span.dimensions = Some(StringId(below(text, self.texts.len())?));
         }
+        if self.rules >= CountingRules::V2 {
+            let flags = input.u8()?;
+            let purpose = usize::from(flags & !(HAS_LIBRARY | HAS_ROUTE));
+            span.traits = SpanTraits {
+                purpose: *SpanPurpose::ALL.get(purpose).ok_or(OUT_OF_RANGE)?,
+                library: if flags & HAS_LIBRARY == 0 { 0 } else { input.u32()? },
+                route: if flags & HAS_ROUTE == 0 { None } else { Some(self.read_text(input)?) },
+            };
+        }
         Ok(LinkedSpan { span, id, parent_id })
+    }
+}
+
+fn put_traits(out: &mut Vec<u8>, SpanTraits { purpose, library, route }: SpanTraits) {
+    let flag = |flag: u8, is_set: bool| if is_set { flag } else { 0 };
+    out.push(purpose as u8 | flag(HAS_LIBRARY, library != 0) | flag(HAS_ROUTE, route.is_some()));
+    if library != 0 {
+        out.extend(library.to_le_bytes());
+    }
+    if let Some(route) = route {
+        put_varint(out, route.0.into());
     }
 }
 

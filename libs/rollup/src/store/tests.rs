@@ -54,8 +54,7 @@ fn fleet(services: u64) -> Rollup {
     let mut rollup = Rollup::default();
     for (number, operation) in (0..services).flat_map(|number| (0..10).map(move |at| (number, at)))
     {
-        let service =
-            ServiceIdentity { name: format!("service-{number}").into(), namespace: "".into() };
+        let service = ServiceIdentity::named(format!("service-{number}"));
         let (name, detail) = (format!("GET /{operation}").into(), SeriesDetail::default());
         let series = RollupSeries::Operation { service, name, kind: 2, status: 0, detail };
         for minute in 0..60 {

@@ -8,7 +8,7 @@ use zstd::bulk::Compressor;
 use super::chunk::put_chunk;
 use super::directory::{ChunkEntry, RollupDirectory, RollupTable};
 use crate::codec::RollupCell;
-use crate::families::SeriesFamily;
+use crate::families::{FamilySet, SeriesFamily};
 use crate::histogram::DurationHistogram;
 use crate::minute::Minute;
 use crate::options::RollupOptions;
@@ -35,6 +35,8 @@ pub struct RollupWriter {
     steps: Vec<u32>,
     /// Whether all tables are written, however little they save.
     is_exhaustive: bool,
+    /// The families that are added with their names.
+    named: FamilySet,
     /// Whether each table is stored. The first partition decides that for all.
     is_stored: BTreeMap<RollupTable, bool>,
     chunks: BTreeMap<(RollupTable, Minute), Vec<u8>>,
@@ -69,6 +71,13 @@ impl FamilyExtent {
     }
 }
 
+/// One family without its names.
+fn sum_totals(rollup: &Rollup, family: SeriesFamily) -> Rollup {
+    let (mut totals, families) = (rollup.downsample(family, 1), FamilySet::NONE.with(family));
+    totals.project(&RollupSelection { families, names: false, ..RollupSelection::STORED });
+    totals
+}
+
 impl RollupWriter {
     /// Each of `steps` is a number of minutes that are combined into one. The first is always
     /// written, and longer ones if they make long ranges much quicker to read.
@@ -80,6 +89,7 @@ impl RollupWriter {
             directory: RollupDirectory { options, ..RollupDirectory::default() },
             steps: steps.to_vec(),
             is_exhaustive: false,
+            named: FamilySet::ALL,
             is_stored: BTreeMap::new(),
             chunks: BTreeMap::new(),
             compressor: Compressor::new(ZSTD_LEVEL)?,
@@ -93,6 +103,12 @@ impl RollupWriter {
         RollupWriter { is_exhaustive: true, ..self }
     }
 
+    /// Declares that all other families are added without [names](RollupSelection::names).
+    #[must_use]
+    pub fn with_names_in(self, named: FamilySet) -> RollupWriter {
+        RollupWriter { named, ..self }
+    }
+
     /// Adds the next partition of services, in ascending order.
     ///
     /// # Errors
@@ -102,7 +118,7 @@ impl RollupWriter {
         for family in SeriesFamily::ALL {
             let plain = RollupTable {
                 family,
-                has_names: true,
+                has_names: self.named.contains(family),
                 has_histograms: true,
                 by_server: false,
                 step: 1,
@@ -112,8 +128,7 @@ impl RollupWriter {
                 let table = RollupTable { has_names: false, ..plain };
                 let is_large = rollup.family_cells(family).count() >= TOTALS_CELLS_MIN;
                 if self.may_store(RollupTable { step: self.first_step(), ..table }, is_large) {
-                    let mut totals = rollup.downsample(family, 1);
-                    totals.project(&RollupSelection { names: false, ..RollupSelection::STORED });
+                    let totals = sum_totals(rollup, family);
                     self.add_steps(&totals, table, Some(plain_bytes))?;
                     if self.is_exhaustive {
                         self.add_counts(totals, table)?;
@@ -121,6 +136,9 @@ impl RollupWriter {
                 }
             } else if family == SeriesFamily::Calls && self.is_exhaustive {
                 self.add_counts(rollup.downsample(family, 1), plain)?;
+            } else if family.has_totals() && plain.has_names && self.is_exhaustive {
+                let table = RollupTable { has_names: false, ..plain };
+                self.add_steps(&sum_totals(rollup, family), table, None)?;
             }
         }
         Ok(())

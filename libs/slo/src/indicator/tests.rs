@@ -14,7 +14,7 @@ fn indicator(mut document: Value) -> RollupIndicator {
 
 /// Good, all and unknown requests among ten that take 100 ms to 1 s.
 fn count(document: Value, name: &str, detail: SeriesDetail) -> (f64, f64, u64) {
-    let service = ServiceIdentity { name: "shop".into(), namespace: "".into() };
+    let service = ServiceIdentity::named("shop");
     let series = RollupSeries::Operation { service, name: name.into(), kind: 2, status: 0, detail };
     let mut stats = SeriesStats::default();
     (1..=10).for_each(|at| stats.count(at * 100_000_000, false, 0));

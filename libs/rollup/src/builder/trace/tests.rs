@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use clew_model::otlp::view::kind;
 
 use super::*;
-use crate::series::USER_SERVICE;
 use crate::span::{ERROR, number};
 use crate::{Rollup, RollupSelection, RollupSeries, UninstrumentedPeer};
 
@@ -26,6 +25,7 @@ fn spans(builder: &mut RollupBuilder, rows: &[Row]) -> Vec<RollupSpan> {
         parent: parent.map_or(RollupParent::Root, RollupParent::Span),
         peer: None,
         dimensions: None,
+        traits: Default::default(),
     };
     rows.iter().map(span).collect()
 }
@@ -37,14 +37,16 @@ fn shown(rollup: &Rollup) -> BTreeMap<String, (u64, u64, u64)> {
         RollupSeries::Call { client, server, connection, side, .. } => {
             format!("{} to {} {connection:?} {side:?}", client.name, server.name)
         }
-        RollupSeries::Request(class) => format!("request {}", class.operation),
-        RollupSeries::Own { class, service, operation } => {
+        RollupSeries::Failure(series) => format!("failure in {}", series.operation),
+        RollupSeries::Peer { server, address, .. } => format!("{} at {address}", server.name),
+        RollupSeries::Request { class, .. } => format!("request {}", class.operation),
+        RollupSeries::Own { class, service, operation, .. } => {
             format!("{}: {} in {operation}", class.operation, service.name)
         }
-        RollupSeries::Gap { class, client, server, operation } => {
+        RollupSeries::Gap { class, client, server, operation, .. } => {
             format!("{}: {} to {} {operation}", class.operation, client.name, server.name)
         }
-        RollupSeries::Other(family) => format!("other {family:?}"),
+        other => format!("{other:?}"),
     };
     let minutes = rollup.minutes().flat_map(|(_, series)| series);
     minutes.map(|(s, f)| (named(s), (f.count, f.errors, f.nanos / MILLI))).collect()

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 use super::*;
 
 fn service(name: &str) -> ServiceIdentity {
-    ServiceIdentity { name: name.into(), namespace: "".into() }
+    ServiceIdentity::named(name)
 }
 
 fn operation(name: &str) -> RollupSeries {
