@@ -83,7 +83,7 @@ test-long: test-system ## The same with the long tests, more load, new random ca
 
 # Most tests of the binary wait for it, so the suites run side by side, and so do their tests.
 .PHONY: suites
-suites: test-build python deploy-tools
+suites: test-build python deploy-tools $(if $(THOROUGH),shop-programs)
 	@echo "Each suite prints its results when it ends."
 	@$(MAKE) --no-print-directory --jobs=3 --output-sync=target $(addprefix --assume-old=,$^) unit e2e deploy-test
 
@@ -112,14 +112,25 @@ browser: system
 	@$(STEP) "install a browser" .ci/browser
 
 .PHONY: e2e
-e2e: test-system test-build python browser ## Test the binary with real clients, and with crashes
+e2e: test-system test-build python browser $(if $(THOROUGH),shop-programs) ## Test the binary with real clients, and with crashes
 	$(TESTED) $(STEP) "end-to-end tests" $(PYTHON) $(PYTEST) -n 4 --dist loadgroup services/clew/tests/e2e $(ARGS)
 
 DEPLOY_VENV := $(CACHE)/venv-deploy
 DEPLOY_TOOLS := $(CACHE)/prometheus
 
+.PHONY: shop shop-programs
+shop: python shop-programs ## Run a real shop with real faults against a local Clew (ARGS="healthy:600 dropped-index:180")
+	$(PYTHON) loadtest/shop/recorder.py $(ARGS)
+
+shop-programs: collector
+	@$(STEP) "install the shop" .ci/shop
+
+.PHONY: collector
+collector: ## Build the OpenTelemetry Collector for the long tests (needs Go)
+	@$(STEP) "build the collector" .ci/collector
+
 .PHONY: deploy-tools
-deploy-tools: system
+deploy-tools: system $(if $(THOROUGH),collector)
 	@$(STEP) "install deployment clients" .ci/python $(DEPLOY_VENV) services/clew/tests/deploy/requirements.txt
 	@$(STEP) "install Prometheus" .ci/prometheus $(DEPLOY_TOOLS)
 	@$(STEP) "install Kubernetes" .ci/kubernetes $(CACHE)/kubernetes
