@@ -41,7 +41,12 @@ services:
     image: otel/opentelemetry-collector-contrib:0.140.0
     command: [--config=/etc/otelcol/config.yaml]
     environment: {CLEW_OTLP_ENDPOINT: "clew:4317"}
-    volumes: ["./deploy/collector/agent.yaml:/etc/otelcol/config.yaml:ro"]
+    volumes: ["./deploy/collector/agent.yaml:/etc/otelcol/config.yaml:ro", "collector:/var/lib/otelcol"]
+    # A new volume belongs to root, and the image has no program that could change that.
+    user: "0"
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: [no-new-privileges:true]
     ports: ["127.0.0.1:4317:4317", "127.0.0.1:4318:4318"]
     depends_on: {clew: {condition: service_healthy}}
     restart: unless-stopped
@@ -71,4 +76,5 @@ services:
 
 volumes:
   clew: {}
+  collector: {}
   prometheus: {}

@@ -175,6 +175,7 @@ RULES = [
     ("updateStrategy", {"type": "object"}),
     ("behavior", {"type": "object"}),
     ("collector.config", {"type": "object"}),
+    ("collector.queueVolume", {"type": "object"}),
     ("extraIngress", OBJECTS),
     ("extraEgress", OBJECTS),
     ("otlpFrom", PEERS),

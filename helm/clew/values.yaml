@@ -581,6 +581,9 @@ collector:
   kubernetesAttributes: true
   # -- Its tenant, with `multitenancy`.
   tenant: ""
+  # -- The volume of its queues, which hold 1 GiB each of spans and logs, such as `{hostPath: {path: …}}`.
+  # Empty: an `emptyDir`, which outlasts a crash of the collector, but not its pod.
+  queueVolume: {}
   # -- Overrides parts of the generated collector configuration.
   config: {}
   resources:
@@ -617,7 +620,7 @@ networkPolicy:
   telemetryTo: []
 
 ingress:
-  # Routes OTLP over HTTP (`POST /v1/traces`).
+  # Routes OTLP over HTTP (`POST /v1/traces` and `/v1/logs`).
   otlp: &ingress
     enabled: false
     className: ""

@@ -5,13 +5,19 @@
 {{- $context := dict "root" . "role" "collector" "component" $c }}
 {{- $processors := list "memory_limiter" }}
 {{- if $c.kubernetesAttributes }}{{ $processors = append $processors "k8sattributes" }}{{ end }}
-{{- $processors = append $processors "batch" }}
+{{- $pipeline := dict "receivers" (list "otlp") "processors" $processors "exporters" (list "otlp") }}
+{{- /* deploy/collector/agent.yaml explains the sizes. Each consumer keeps a batch in memory. */}}
+{{- $queue := dict "storage" "file_storage/queue" "sizer" "bytes" "queue_size" 1073741824 "num_consumers" 4
+      "batch" (dict "sizer" "bytes" "min_size" 2097152 "max_size" 20971520 "flush_timeout" "1s") }}
+{{- /* A size in collector.config has the collector's default unit, unless it comes with a sizer. */}}
+{{- if dig "exporters" "otlp" "sending_queue" "queue_size" 0 $c.config }}{{ $_ := set $queue "sizer" "requests" }}{{ end }}
 {{- $exporter := dict
       "endpoint" (printf "%s:4317" (include "clew.otlpHost" .))
       "compression" "zstd"
       "tls" (dict "insecure" true)
-      "sending_queue" (dict "enabled" true "queue_size" 1000)
-      "retry_on_failure" (dict "enabled" true "max_elapsed_time" "10m") }}
+      "sending_queue" $queue
+      "timeout" "30s"
+      "retry_on_failure" (dict "initial_interval" "1s" "max_elapsed_time" "0s") }}
 {{- $tls := include "clew.tls" (dict "root" .) | fromYaml }}
 {{- if .Values.server.tls.existingSecret.name }}{{ $_ := set $exporter "tls" (dict "ca_file" "/etc/clew-server-ca/ca.crt") }}{{ end }}
 {{- if .Values.server.tls.clientSecret.name }}
@@ -22,15 +28,18 @@
 {{- if .Values.access.existingSecret.name }}{{ $_ := set $headers "Authorization" "Bearer ${env:CLEW_TOKEN}" }}{{ end }}
 {{- if $headers }}{{ $_ := set $exporter "headers" $headers }}{{ end }}
 {{- $config := dict
-      "extensions" (dict "health_check" (dict "endpoint" (printf "%s:13133" $any)))
-      "receivers" (dict "otlp" (dict "protocols" (dict "grpc" (dict "endpoint" (printf "%s:4317" $any)) "http" (dict "endpoint" (printf "%s:4318" $any)))))
+      "extensions" (dict
+        "health_check" (dict "endpoint" (printf "%s:13133" $any))
+        "file_storage/queue" (dict "directory" "/var/lib/otelcol/queue"))
+      "receivers" (dict "otlp" (dict "protocols" (dict
+        "grpc" (dict "endpoint" (printf "%s:4317" $any) "max_recv_msg_size_mib" 64)
+        "http" (dict "endpoint" (printf "%s:4318" $any) "max_request_body_size" 67108864))))
       "processors" (dict
-        "memory_limiter" (dict "check_interval" "1s" "limit_percentage" 80 "spike_limit_percentage" 20)
-        "batch" (dict "send_batch_size" 4096 "send_batch_max_size" 8192 "timeout" "1s"))
+        "memory_limiter" (dict "check_interval" "1s" "limit_percentage" 80 "spike_limit_percentage" 20))
       "exporters" (dict "otlp" $exporter)
       "service" (dict
         "extensions" (list "health_check")
-        "pipelines" (dict "traces" (dict "receivers" (list "otlp") "processors" $processors "exporters" (list "otlp")))) }}
+        "pipelines" (dict "traces" $pipeline "logs/clew" (deepCopy $pipeline))) }}
 {{- if $c.kubernetesAttributes }}
 {{- $_ := set $config.processors "k8sattributes" (dict
       "filter" (dict "node_from_env_var" "NODE_NAME")
@@ -39,7 +48,14 @@
         (dict "sources" (list (dict "from" "resource_attribute" "name" "k8s.pod.uid")))
         (dict "sources" (list (dict "from" "connection"))))) }}
 {{- end }}
+{{- /* Pipelines in collector.config may use the batch processor without defining it. */}}
+{{- range dig "service" "pipelines" dict $c.config }}
+{{- if has "batch" (default list (default dict .).processors) }}
+{{- $_ := set $config.processors "batch" (dict "send_batch_size" 4096 "send_batch_max_size" 8192 "timeout" "1s") }}
+{{- end }}
+{{- end }}
 {{- $config = mergeOverwrite $config (deepCopy $c.config) }}
+{{- $_ := set $config.service "extensions" (append $config.service.extensions "file_storage/queue" | uniq) }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
@@ -126,6 +142,12 @@ spec:
           env:
             - name: NODE_NAME
               valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+            {{- /* Garbage is collected before the memory limiter refuses spans, at 60 % of the limit. */}}
+            {{- $memory := include "clew.bytes" (default dict (default dict $c.resources).limits).memory | int64 }}
+            {{- range $c.extraEnv }}{{ if eq .name "GOMEMLIMIT" }}{{ $memory = 0 }}{{ end }}{{ end }}
+            {{- with $memory }}
+            - {name: GOMEMLIMIT, value: {{ div (mul . 58) 100 | quote }}}
+            {{- end }}
             {{- include "clew.tokenEnv" . | nindent 12 }}
             {{- with $c.extraEnv }}
             {{- toYaml . | nindent 12 }}
@@ -140,12 +162,15 @@ spec:
           securityContext: {{- include "clew.containerSecurity" . | nindent 12 }}
           volumeMounts:
             - {name: config, mountPath: /etc/otelcol, readOnly: true}
+            - {name: queue, mountPath: /var/lib/otelcol/queue}
             {{- with $tls.mounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
+        - name: queue
+          {{- toYaml (default (dict "emptyDir" dict) $c.queueVolume) | nindent 10 }}
         {{- with $tls.volumes }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

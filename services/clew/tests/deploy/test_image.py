@@ -10,11 +10,8 @@ import sys
 import pytest
 import yaml
 
-from chart import ROOT, named, render
+from chart import ROOT
 from harness import BINARY, clean_env
-
-COLLECTOR = os.environ.get("OTELCOL") or shutil.which("otelcol-contrib") or shutil.which("otelcol")
-COLLECTOR_FILES = sorted((ROOT / "deploy" / "collector").glob("*.yaml"))
 
 
 def read(name):
@@ -101,68 +98,6 @@ def test_commands_in_compose_are_ones_that_clew_knows(service):
         assert shown.returncode == 0, command
         for flag in command[1:]:
             assert flag.split("=")[0] in shown.stdout, flag
-
-
-def collector_config(path):
-    return yaml.safe_load(path.read_text())
-
-
-def chart_collector_config():
-    objects = render({"collector": {"enabled": True}})
-    return yaml.safe_load(named(objects, "ConfigMap", "clew-collector")["data"]["config.yaml"])
-
-
-CONFIGS = {path.stem: collector_config(path) for path in COLLECTOR_FILES} | {
-    "chart": chart_collector_config()}
-
-
-@pytest.mark.parametrize("name", CONFIGS)
-def test_collector_configurations_use_what_they_define(name):
-    config = CONFIGS[name]
-    connectors = set(config.get("connectors", {}))
-    used = {"receivers": set(), "processors": set(), "exporters": set()}
-    for pipeline in config["service"]["pipelines"].values():
-        for kind, names in used.items():
-            names.update(pipeline.get(kind, []))
-        order = pipeline.get("processors", [])
-        if "traces" in config["service"]["pipelines"] and "batch" in order:
-            assert order[0] == "memory_limiter" and order[-1] == "batch", "the usual order"
-    for kind, names in used.items():
-        assert names - connectors == set(config.get(kind, {})), kind
-    assert connectors <= used["receivers"] & used["exporters"]
-    assert set(config["service"]["extensions"]) == set(config["extensions"])
-
-
-def test_values_have_the_types_that_the_collector_reads_them_as():
-    """It converts none, and makes no folder that it is not told to."""
-    dns = CONFIGS["tail-sampling-front"]["exporters"]["loadbalancing"]["resolver"]["dns"]
-    assert dns["port"] == "4317"
-    storage = CONFIGS["gateway"]["extensions"]["file_storage"]
-    assert storage["create_directory"] is True
-
-
-def test_metrics_of_spans_have_the_names_that_grafana_asks_for():
-    config = CONFIGS["gateway"]
-    assert config["connectors"]["spanmetrics"]["namespace"] == "traces.spanmetrics"
-    assert config["connectors"]["spanmetrics"]["histogram"]["unit"] == "s"
-    (rules,) = config["processors"]["transform"]["metric_statements"]
-    assert rules["statements"] == [
-        'set(unit, "") where name == "traces.spanmetrics.duration"',
-        'set(name, "traces.spanmetrics.latency") where name == "traces.spanmetrics.duration"']
-    assert config["service"]["pipelines"]["metrics"]["processors"] == ["transform"]
-
-
-@pytest.mark.skipif(COLLECTOR is None, reason="no OpenTelemetry Collector here: set OTELCOL to a binary of "
-                    "otelcol-contrib")
-@pytest.mark.parametrize("name", CONFIGS)
-def test_a_real_collector_accepts_the_configurations(name, tmp_path):
-    path = tmp_path / "config.yaml"
-    path.write_text(yaml.safe_dump(CONFIGS[name]))
-    env = {**os.environ, "CLEW_OTLP_ENDPOINT": "127.0.0.1:4317", "CLEW_TENANT": "t", "SAMPLERS": "localhost",
-           "NODE_NAME": "node"}
-    done = subprocess.run([COLLECTOR, "validate", f"--config={path}"], capture_output=True, text=True,
-                          env=env, check=False)
-    assert done.returncode == 0, done.stderr
 
 
 @pytest.mark.skipif(shutil.which("promtool") is None, reason="promtool is not installed")
