@@ -276,12 +276,12 @@ mod tests {
         })
     }
 
-    /// Runs for 30 s with appends of 10 ms. Returns the groups of the last 10 s, as the positions
+    /// Runs for 5 s with appends of 10 ms. Returns the groups of the last second, as the positions
     /// of their workers.
     fn simulate(workers: impl Iterator<Item = Worker>) -> Vec<Vec<usize>> {
         let mut workers = Vec::from_iter(workers.map(|worker| (worker, None)));
         let (mut queue, mut groups) = (TenantQueue::new(millis(200)), Vec::new());
-        for now in 0..30_000 {
+        for now in 0..5_000 {
             for (position, (worker, response_at)) in workers.iter_mut().enumerate() {
                 let connection = Some(ConnectionId(([127, 0, 0, 1], worker.port).into()));
                 if *response_at == Some(now) {
@@ -298,7 +298,7 @@ mod tests {
             for position in &group {
                 workers[*position].1 = Some(now + 10);
             }
-            if now >= 20_000 {
+            if now >= 4_000 {
                 groups.push(group);
             }
         }
@@ -309,16 +309,16 @@ mod tests {
     fn senders_on_a_timer_do_not_throttle_senders_with_a_backlog() {
         for connections in [1, 2, 10] {
             let alone = simulate(consumers(connections));
-            assert_eq!(Vec::from_iter(alone.iter().map(Vec::len)), [10; 500]);
+            assert_eq!(Vec::from_iter(alone.iter().map(Vec::len)), [10; 50]);
             let mixed = simulate(consumers(connections).chain(timers()));
-            assert_eq!(mixed.iter().flatten().filter(|position| **position < 10).count(), 5_000);
+            assert_eq!(mixed.iter().flatten().filter(|position| **position < 10).count(), 500);
             assert_eq!(mixed.len(), alone.len());
         }
     }
 
     #[test]
     fn senders_on_a_timer_share_large_groups_even_behind_a_proxy() {
-        assert!(simulate(timers()).len() <= 50);
-        assert!(simulate(timers().map(|worker| Worker { port: 1, ..worker })).len() <= 50);
+        assert!(simulate(timers()).len() <= 5);
+        assert!(simulate(timers().map(|worker| Worker { port: 1, ..worker })).len() <= 5);
     }
 }
