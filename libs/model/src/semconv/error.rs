@@ -1,11 +1,25 @@
 //! Where a failed span says what went wrong.
 
+mod description;
+mod evidence;
+mod fingerprint;
+mod stack;
+mod template;
+mod terms;
+#[cfg(test)]
+mod tests;
+
 use std::borrow::Cow;
 use std::fmt;
 
 use ErrorRole::{GrpcCode, HttpCode, Message, Stacktrace, StatusCode, Type};
 
+pub use self::description::{ErrorDescription, ErrorSource, StoredErrorType};
+pub use self::evidence::{LogRecordDigest, SpanErrorDigest, TraceFailure};
+pub use self::fingerprint::ErrorFingerprint;
+pub use self::template::{message_headline, message_template, truncate_name};
 use super::{AttributeList, to_text};
+use crate::logs;
 use crate::otlp::{AnyValueView, EventView, SpanView};
 
 /// The attributes that describe an error. Within a role, earlier ones have priority.
@@ -18,6 +32,7 @@ const ERROR_ATTRIBUTES: &[(&str, ErrorRole)] = &[
     ("error.message", Message),
     ("error.msg", Message),
     ("exception.stacktrace", Stacktrace),
+    ("error.stack", Stacktrace),
     ("rpc.grpc.status_code", GrpcCode),
     ("rpc.response.status_code", StatusCode),
     ("db.response.status_code", StatusCode),
@@ -25,11 +40,24 @@ const ERROR_ATTRIBUTES: &[(&str, ErrorRole)] = &[
     ("http.status_code", HttpCode),
 ];
 
+/// The fields of OpenTracing's error log, and the body of a log record. On a span, these names may mean
+/// anything.
+const EVENT_ATTRIBUTES: &[(&str, ErrorRole)] =
+    &[(logs::MESSAGE, Message), ("error.object", Message), ("stack", Stacktrace)];
+
 /// The names of events that record an exception.
 pub const EXCEPTION_EVENTS: &[&str] = &["exception", "error"];
 
-/// Attributes with this prefix record an exception in an event of any name.
-const EXCEPTION_PREFIX: &str = "exception.";
+/// The names of the internal spans in which Node connects for a call. They fail together with it.
+pub const CONNECTION_STEP_NAMES: &[&str] =
+    &["dns.lookup", "ipc.connect", "tcp.connect", "tls.connect"];
+
+/// These attributes record an exception in an event of any name.
+const EXCEPTION_MARKS: &[&str] =
+    &["exception.type", "exception.message", "error.kind", "error.object"];
+
+/// The field of an OpenTracing log that has the name of the event.
+const EVENT_NAME_FIELD: &str = "event";
 
 /// The value of `error.type` if the instrumentation knows no better one.
 const UNKNOWN_TYPE: &str = "_OTHER";
@@ -79,10 +107,13 @@ impl ErrorRole {
     /// The places where a span may have this, by priority.
     pub fn fields(self) -> impl Iterator<Item = ErrorField> {
         let is_in_events = matches!(self, Type | Message | Stacktrace);
-        let of_event = self.attributes().filter(move |_| is_in_events).map(ErrorField::Event);
+        let of_logs = EVENT_ATTRIBUTES.iter().filter(move |(_, role)| *role == self);
+        let of_event =
+            self.attributes().filter(move |_| is_in_events).chain(of_logs.map(|(name, _)| *name));
         of_event
+            .map(ErrorField::Event)
             .chain(self.attributes().map(ErrorField::Span))
-            .chain((self == Message).then_some(ErrorField::StatusMessage))
+            .chain(matches!(self, Message | HttpCode).then_some(ErrorField::StatusMessage))
     }
 }
 
@@ -110,7 +141,7 @@ pub struct ErrorValue<'a> {
     /// What it means, such as `UNAVAILABLE`.
     pub text: Cow<'a, str>,
     pub field: ErrorField,
-    /// What the field has, such as 14: a string or an integer.
+    /// What the field has, such as 14: a string or a number.
     pub stored: AnyValueView<'a>,
 }
 
@@ -121,30 +152,65 @@ impl ErrorValue<'_> {
 }
 
 /// The error of a failed span.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct SpanError<'a> {
-    /// The last event with an exception. Earlier ones were probably handled.
     event: AttributeList<'a>,
+    event_has_exception: bool,
     span: AttributeList<'a>,
     status_message: &'a str,
 }
 
-fn has_exception(event: &EventView<'_>) -> bool {
-    let is_named = EXCEPTION_EVENTS.contains(&event.name);
-    event.attributes().map_while(Result::ok).any(|pair| {
-        (is_named || pair.key.starts_with(EXCEPTION_PREFIX))
-            && Type.attributes().chain(Message.attributes()).any(|name| name == pair.key)
-    })
+impl AttributeList<'_> {
+    /// The severity number of an event, if it is a log record.
+    fn severity(&self) -> Option<i64> {
+        match self.get(logs::SEVERITY_NUMBER)? {
+            AnyValueView::Int(severity) => Some(severity),
+            _ => None,
+        }
+    }
+
+    /// Whether these attributes of an event record an exception.
+    fn has_exception(&self, event_name: &str) -> bool {
+        let is_named = || {
+            let names = [Some(event_name), self.first_string(&[EVENT_NAME_FIELD])];
+            names.iter().flatten().any(|name| EXCEPTION_EVENTS.contains(name))
+        };
+        let is_present =
+            |field| matches!(field, ErrorField::Event(name) if self.get(name).is_some());
+        EXCEPTION_MARKS.iter().any(|name| self.get(name).is_some())
+            || is_named() && Type.fields().chain(Message.fields()).any(is_present)
+    }
 }
 
 impl<'a> SpanError<'a> {
+    /// Of several exceptions, the span's own last one counts, because earlier ones were probably
+    /// handled. Without one, it is the most severe of those that were logged.
     pub fn read(span: &SpanView<'a>) -> SpanError<'a> {
-        let event = span.events().map_while(Result::ok).filter(has_exception).last();
+        SpanError::read_events(span, |_| true)
+    }
+
+    /// Considers only the events that `counts` accepts, given their severity if they are log records.
+    fn read_events(span: &SpanView<'a>, counts: impl Fn(Option<i64>) -> bool) -> SpanError<'a> {
+        let events =
+            span.events().map_while(Result::ok).filter_map(|event| SpanError::from_event(&event));
+        let exception = events
+            .filter(|error| error.event_has_exception && counts(error.event.severity()))
+            .max_by_key(|error| error.event.severity().unwrap_or(i64::MAX));
         SpanError {
-            event: event.map(|event| AttributeList::new(event.attributes())).unwrap_or_default(),
             span: AttributeList::new(span.attributes()),
             status_message: span.status_message,
+            ..exception.unwrap_or_default()
         }
+    }
+
+    /// `None` for a log record that is only shown on a span because its own is missing.
+    fn from_event(view: &EventView<'a>) -> Option<SpanError<'a>> {
+        let event = AttributeList::new(view.attributes());
+        event.get(logs::UNMATCHED_SPAN_ID).is_none().then(|| SpanError {
+            event_has_exception: event.has_exception(view.name),
+            event,
+            ..SpanError::default()
+        })
     }
 
     /// The class of the exception.
@@ -167,11 +233,25 @@ impl<'a> SpanError<'a> {
 
     /// The message of the exception, or else that of the status.
     pub fn message(&self) -> Option<ErrorValue<'a>> {
-        self.values(Message).find(|value| matches!(value.stored, AnyValueView::String(_)))
+        let repeats_code = |value: &ErrorValue<'_>| {
+            value.field == ErrorField::StatusMessage
+                && code_text(value.stored) == self.http_code().map(|code| code.text)
+        };
+        // The body of a record is not the message of its exception.
+        let is_body = |value: &ErrorValue<'_>| {
+            value.field == ErrorField::Event(logs::MESSAGE)
+                && self.event.get("exception.stacktrace").is_some()
+        };
+        self.values(Message).find(|value| {
+            matches!(value.stored, AnyValueView::String(_))
+                && !repeats_code(value)
+                && !is_body(value)
+        })
     }
 
     fn http_code(&self) -> Option<ErrorValue<'a>> {
-        self.values(HttpCode).find(|code| code.text.parse().is_ok_and(|code: u16| code >= 400))
+        self.values(HttpCode)
+            .find(|code| code.text.parse().is_ok_and(|code: u16| (400..600).contains(&code)))
     }
 
     /// A status code other than that of HTTP.
@@ -188,14 +268,32 @@ impl<'a> SpanError<'a> {
     }
 
     fn values(&self, role: ErrorRole) -> impl Iterator<Item = ErrorValue<'a>> {
-        role.fields().filter_map(|field| {
+        role.fields().filter_map(move |field| {
             let stored = match field {
                 ErrorField::Event(name) => self.event.get(name)?,
                 ErrorField::Span(name) => self.span.get(name)?,
                 ErrorField::StatusMessage => AnyValueView::String(self.status_message),
             };
-            Some(ErrorValue { text: to_text(stored)?, field, stored })
+            let text = if matches!(role, Message | Stacktrace) {
+                to_text(stored)
+            } else {
+                code_text(stored)
+            };
+            Some(ErrorValue { text: text?, field, stored })
         })
+    }
+}
+
+/// Some senders write every number as a double, or as a string in quotes of its own.
+fn code_text(value: AnyValueView<'_>) -> Option<Cow<'_, str>> {
+    match value {
+        AnyValueView::Double(number) if number.fract() == 0.0 => Some(number.to_string().into()),
+        AnyValueView::String(text) => {
+            let digits = text.trim_matches(['"', ' ']);
+            let digits = digits.strip_suffix(".0").unwrap_or(digits);
+            if digits.parse::<u32>().is_ok() { Some(digits.into()) } else { to_text(value) }
+        }
+        _ => to_text(value),
     }
 }
 
