@@ -6,6 +6,7 @@
 //! Only `clew_rollup` decides how a trace counts, whether its spans come from an index or are decoded.
 
 mod deleted_names;
+mod failures;
 mod plan;
 mod remote_endpoints;
 mod rows;
@@ -19,11 +20,12 @@ use std::sync::Arc;
 use clew_model::wire::WireError;
 use clew_model::{Trace, TraceId};
 use clew_proto::query::v1::{Inspected, RollupResponse};
-use clew_rollup::{Rollup, RollupFormat, RollupOptions, RollupSelection};
+use clew_rollup::{Rollup, RollupBuilder, RollupFormat, RollupOptions, RollupSelection};
 use clew_runtime::memory_budget;
 use futures::stream::{self, StreamExt};
 
 pub use self::deleted_names::{DELETED_NAME, DeletedNames};
+pub use self::failures::{LocatedFailure, locate_failures, trace_failures};
 pub(crate) use self::plan::decode_rollup_options;
 pub use self::plan::{RollupPlan, encode_rollup_options};
 pub use self::remote_endpoints::{RecountedCalls, recount_calls};
@@ -31,7 +33,7 @@ pub use self::rows::IndexRollup;
 pub(crate) use self::rows::roll_up;
 pub use self::source_trees::{SourceSpanTrees, count_span_trees};
 pub(crate) use self::source_trees::{decoded_span_tree, find_span_trees};
-pub use self::spans::count_trace;
+pub use self::spans::{count_trace, count_trace_with_logs};
 pub use self::sum::RollupSum;
 use crate::QueryError;
 use crate::engine::{
@@ -201,9 +203,15 @@ impl QueryEngine {
         );
         for ordinals in undecided.chunks(self.limits.batch_traces_max.max(1)) {
             let traces = source.fetch(ordinals).await?;
-            reservation.set(traces_bytes(&traces)).await?;
+            let mut logs = Vec::new();
+            if let Some(source) = source.logs().filter(|_| plan.counts_failures()) {
+                let found =
+                    source.find(&Vec::from_iter(traces.iter().map(|trace| trace.id))).await?;
+                logs = source.fetch(&Vec::from_iter(found.into_iter().flatten())).await?;
+            }
+            reservation.set(traces_bytes(&traces) + traces_bytes(&logs)).await?;
             meter.record_decoded(&traces)?;
-            let rollup = self.count_decoded(traces, plan, &source.info().name).await?;
+            let rollup = self.count_decoded(traces, logs.into(), plan, &source.info().name).await?;
             part.merge(PartialRollup { rollup, ..PartialRollup::default() });
         }
         Ok(part)
@@ -218,20 +226,34 @@ impl QueryEngine {
         traces: Vec<Trace>,
         plan: &RollupPlan,
     ) -> Result<PartialRollup, QueryError> {
+        self.rollup_from_traces_with_logs(traces, Arc::default(), plan).await
+    }
+
+    /// The same with the merged carriers of their log records.
+    ///
+    /// # Errors
+    /// [`QueryError`] if a trace is damaged or a limit is exceeded.
+    pub async fn rollup_from_traces_with_logs(
+        &self,
+        traces: Vec<Trace>,
+        logs: Arc<[Trace]>,
+        plan: &RollupPlan,
+    ) -> Result<PartialRollup, QueryError> {
         let mut meter = QueryMeter::new(&self.limits, &[]);
         meter.record_decoded(&traces)?;
-        let rollup = self.count_decoded(traces, plan, &Arc::from("gathered traces")).await?;
+        let rollup = self.count_decoded(traces, logs, plan, &Arc::from("gathered traces")).await?;
         Ok(PartialRollup { rollup, inspected: meter.finish(), ..PartialRollup::default() })
     }
 
     async fn count_decoded(
         &self,
         traces: Vec<Trace>,
+        logs: Arc<[Trace]>,
         plan: &RollupPlan,
         source: &Arc<str>,
     ) -> Result<Rollup, QueryError> {
         let plan = plan.clone();
-        let counted = self.tasks.compute(move || count_traces(&traces, &plan)).await?;
+        let counted = self.tasks.compute(move || count_traces(&traces, &logs, &plan)).await?;
         counted.map_err(|error| QueryError::Damaged {
             source_name: Arc::clone(source),
             reason: error.to_string(),
@@ -239,12 +261,21 @@ impl QueryEngine {
     }
 }
 
-/// Counts whole, merged traces.
-fn count_traces(traces: &[Trace], plan: &RollupPlan) -> Result<Rollup, WireError> {
+/// Adds whole, merged traces. `logs` has the merged carriers of some of them, in any order.
+pub(crate) fn add_traces(
+    traces: &[Trace],
+    logs: &[Trace],
+    builder: &mut RollupBuilder,
+) -> Result<(), WireError> {
+    let logs = BTreeMap::from_iter(logs.iter().map(|carriers| (carriers.id, carriers)));
+    traces
+        .iter()
+        .try_for_each(|trace| count_trace_with_logs(trace, logs.get(&trace.id).copied(), builder))
+}
+
+fn count_traces(traces: &[Trace], logs: &[Trace], plan: &RollupPlan) -> Result<Rollup, WireError> {
     let mut counter = plan.new_builder();
-    for trace in traces {
-        count_trace(trace, &mut counter)?;
-    }
+    add_traces(traces, logs, &mut counter)?;
     let mut rollup = counter.take();
     rollup.limit_cardinality();
     Ok(rollup)

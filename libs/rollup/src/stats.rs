@@ -1,5 +1,6 @@
 //! The stats of a series in one minute.
 
+use crate::exemplars::FailureExemplars;
 use crate::histogram::DurationHistogram;
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -15,6 +16,8 @@ pub struct SeriesStats {
     /// Sum of the durations in nanoseconds.
     pub nanos: u64,
     pub durations: DurationHistogram,
+    /// Only for failures.
+    pub exemplars: FailureExemplars,
 }
 
 impl SeriesStats {
@@ -34,6 +37,7 @@ impl SeriesStats {
 
     pub fn merge(&mut self, other: &SeriesStats) {
         self.durations.merge(&other.durations);
+        self.exemplars.merge(&other.exemplars);
         self.count = self.count.saturating_add(other.count);
         self.errors = self.errors.saturating_add(other.errors);
         self.bytes = self.bytes.saturating_add(other.bytes);
@@ -48,6 +52,7 @@ impl SeriesStats {
         if common == 0 {
             return;
         }
+        self.exemplars.subtract(&part.exemplars);
         let is_all = common >= part.count;
         let share = |sum: u64| {
             let share = u128::from(sum) * u128::from(common) / u128::from(part.count.max(1));

@@ -3,7 +3,10 @@
 use hashbrown::{HashMap, HashSet};
 
 use crate::cardinality::{coarser_keys, without_details, without_dimensions};
+use crate::cells::SeriesCells;
+use crate::keys::{SeriesKey, SeriesShape};
 use crate::rollup::Rollup;
+use crate::stats::SeriesStats;
 
 impl Rollup {
     /// Removes the cells that are the same in both rollups, which leaves their difference as it is.
@@ -14,7 +17,9 @@ impl Rollup {
             let Some(own) = self.minutes.get_mut(minute) else { continue };
             for (series, stats) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
                 let known = same[series as usize].and_then(|same| own.get_mut(same));
-                if let Some(known) = known.filter(|known| **known == *stats) {
+                if let Some(known) = known.filter(|known| **known == *stats)
+                    && known.exemplars.as_slice() == stats.exemplars.as_slice()
+                {
                     (known.count, stats.count) = (0, 0);
                 }
             }
@@ -61,6 +66,7 @@ impl Rollup {
         let mut coarser: HashMap<u32, Vec<u32>> = HashMap::new();
         for (minute, cells) in &mut part.minutes {
             let Some(own) = self.minutes.get_mut(minute) else { continue };
+            let mut renamed = Vec::new();
             for (series, rest) in cells.series().to_vec().into_iter().zip(cells.all_stats_mut()) {
                 if let Some(stats) = same[series as usize].and_then(|same| own.get_mut(same)) {
                     stats.cancel(rest);
@@ -77,10 +83,38 @@ impl Rollup {
                         stats.cancel(rest);
                     }
                 }
+                let key = &keys[series as usize];
+                if rest.count > 0 && matches!(key.shape, SeriesShape::Failure(_)) {
+                    renamed.push((key, rest));
+                }
+            }
+            for (key, rest) in renamed {
+                cancel_at_site(own, self.keys.all(), key, rest);
             }
             own.remove_empty();
             cells.remove_empty();
         }
         self.forget_unused();
+    }
+}
+
+/// A failure has another fingerprint than it was counted with if its log records are no longer at hand.
+/// It is then taken from the failures of the same site, so that totals stay exact.
+fn cancel_at_site(
+    cells: &mut SeriesCells,
+    keys: &[SeriesKey],
+    key: &SeriesKey,
+    rest: &mut SeriesStats,
+) {
+    let of_site =
+        cells.iter().filter(|(series, _)| keys[*series as usize].differs_only_in_error(key));
+    let mut likeliest = Vec::from_iter(of_site.map(|(series, stats)| {
+        let is_example =
+            rest.exemplars.as_slice().iter().any(|of| stats.exemplars.as_slice().contains(of));
+        (is_example, stats.count, series)
+    }));
+    likeliest.sort_unstable();
+    for (.., series) in likeliest.into_iter().rev() {
+        cells.get_mut(series).into_iter().for_each(|stats| stats.cancel(rest));
     }
 }

@@ -2,7 +2,7 @@
 
 use clew_block::BlockError;
 use clew_model::Trace;
-use clew_query::count_trace;
+use clew_query::count_trace_with_logs;
 use clew_rollup::{Rollup, RollupBuilder, RollupOptions, RollupSelection};
 
 /// A builder with more cells than this is emptied, because it does not limit cardinality.
@@ -29,8 +29,12 @@ impl RollupAccumulator {
         self.sum.limit_cardinality();
     }
 
-    pub(crate) fn add_trace(&mut self, trace: &Trace) -> Result<(), BlockError> {
-        count_trace(trace, &mut self.builder)?;
+    pub(crate) fn add_trace(
+        &mut self,
+        trace: &Trace,
+        logs: Option<&Trace>,
+    ) -> Result<(), BlockError> {
+        count_trace_with_logs(trace, logs, &mut self.builder)?;
         if self.builder.len() > BUILDER_CELLS_MAX {
             self.drain_builder();
         }

@@ -58,7 +58,8 @@ pub(crate) async fn keep_rollups(
     };
     let names = deleted_names(spec, tenant);
     let write = move || {
-        let rollup = names.erase(sum.take(), options.replace_ids);
+        let mut rollup = names.erase(sum.take(), options.replace_ids);
+        rollup.remove_exemplars();
         let TimeInterval { start, end } = period;
         (!rollup.is_empty()).then(|| write_rollup(&rollup, options, (start, end), meta))
     };
@@ -85,11 +86,13 @@ async fn add_spans(
             for trace in page.all_traces(block.records())? {
                 match &mut unfinished {
                     Some(start) if start.id == trace.id => start.spans.extend(trace.spans),
-                    other => other.replace(trace).map_or(Ok(()), |whole| sum.add_trace(&whole))?,
+                    other => {
+                        other.replace(trace).map_or(Ok(()), |whole| sum.add_trace(&whole, None))?
+                    }
                 }
             }
             if let Some(whole) = unfinished.take_if(|_| number + 1 == pages) {
-                sum.add_trace(&whole)?;
+                sum.add_trace(&whole, None)?;
             }
             Ok::<_, BlockError>((sum, unfinished))
         };

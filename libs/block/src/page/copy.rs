@@ -12,6 +12,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::otlp::SpanView;
+use clew_model::otlp::view::status;
 use clew_model::wire::{WireError, bytes_field_len};
 
 use self::plan::{NONE, RowCopyPlan};
@@ -100,14 +101,15 @@ impl RowCopier {
             let length = self.read_row(page, shape, &mut is_plain, &mut is_root)?;
             let row = part.rows.start + to_u32(at - rows.start);
             let mut assembled = 0..0;
-            if !is_plain {
+            let columns = self.columns.row(row).ok_or_else(missing_value_error)?;
+            // The rollup needs the error of a failed span.
+            if !is_plain || i32::from(columns.status) == status::ERROR {
                 assembled = self.assemble_span(page, part, row, shape, records)?;
                 let view = SpanView::parse(&self.assembled[assembled.clone()])?;
                 is_root = view.parent().is_none();
             }
             size = size.saturating_add(length);
             self.cursor.row_offset = at + 1;
-            let columns = self.columns.row(row).ok_or_else(missing_value_error)?;
             if has_parent && !matches!(columns.parent, ParentLocation::Row(_)) {
                 return Err(missing_value_error());
             }
@@ -168,6 +170,11 @@ impl RowCopier {
     /// The rows that were read last, for remapping their ordinals to the output block.
     pub(crate) fn rows_mut(&mut self) -> &mut [CopiedRow] {
         &mut self.rows
+    }
+
+    /// The span of a row that has failed, or has an unusual encoding. Empty for other rows.
+    pub(crate) fn assembled_span(&self, row: &CopiedRow) -> &[u8] {
+        &self.assembled[row.assembled.clone()]
     }
 
     fn switch_page(&mut self, page: &Arc<SpanPage>, shapes: &SpanShapes) {

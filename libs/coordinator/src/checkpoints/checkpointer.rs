@@ -237,7 +237,7 @@ impl TenantCheckpoints {
         };
         let count = |of: &TenantSnapshot, range| of.select_blocks(range, |_| true).len();
         let unsummed = previous.as_ref().map_or(manifest.blocks.len(), |of| {
-            count(&of.sources.with_summed(false), RequestRange::ALL)
+            of.sources.with_summed(false).blocks_with_spans_or_logs(RequestRange::ALL).len()
         });
         if unsummed != self.unsummed.0 {
             self.unsummed = (unsummed, now);

@@ -65,7 +65,7 @@ impl QueryScope<'_> {
             max_unix_nanos: of.block.time_bound().0,
         };
         let mut blocks = Vec::from_iter(
-            self.snapshot.select_blocks(self.reach(), |_| true).iter().map(describe),
+            self.snapshot.blocks_with_spans_or_logs(self.reach()).iter().map(describe),
         );
         blocks.sort_unstable_by_key(|block| block.key);
         let watermark = |of: &ShardView| Watermark {
@@ -122,7 +122,7 @@ impl QueryScope<'_> {
             return Ok(None);
         }
         let reach = self.with_range(range).reach();
-        let (mut blocks, mut merged) = (self.snapshot.select_blocks(reach, |_| true), Vec::new());
+        let (mut blocks, mut merged) = (self.snapshot.blocks_with_spans_or_logs(reach), Vec::new());
         // The listed blocks whose spans are still stored, and the end of those that are not.
         let (mut found, mut removed_until) = (BTreeSet::new(), 0);
         for block in &mut blocks {

@@ -162,13 +162,17 @@ impl QueryScope<'_> {
             return Ok(ReadStep::Done(PartialRollup::default()));
         };
         let strays = done!(newer.continued_strays(matched, plan, missing).await?);
-        let sources =
-            matched.sources.with_sources(matched.sources.select_blocks(period, |_| true), |_| true);
+        let sources = matched
+            .sources
+            .with_sources(matched.sources.blocks_with_spans_or_logs(period), |_| true);
         Box::pin(scope.with_snapshot(&sources).roll_up(plan, &strays, missing)).await
     }
 
     /// The period in which other sources may have copies or parts of the spans of the scope.
-    async fn copy_period(self, missing: &mut MissingSources) -> StepResult<Option<RequestRange>> {
+    pub(crate) async fn copy_period(
+        self,
+        missing: &mut MissingSources,
+    ) -> StepResult<Option<RequestRange>> {
         let blocks = self.snapshot.select_blocks(RequestRange::ALL, |_| true);
         // Leaves only tell the period of spans.
         if blocks.iter().any(|block| block.block.spans == 0) {

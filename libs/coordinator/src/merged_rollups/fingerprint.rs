@@ -49,9 +49,17 @@ pub(crate) fn period_inputs(
     let Some((start, end)) = starts.min().zip(ends.max()) else { return inputs };
     // One more minute on both sides, because times are rounded to minutes below.
     let range = time_range(&(start.saturating_sub(1)..end.saturating_add(1))).widened(horizon);
-    for block in &snapshot.select_blocks(range, |_| true) {
+    for block in &snapshot.blocks_with_spans_or_logs(range) {
         let (place, mut block_digest) = (&block.block, None);
-        let near = RequestRange { start: place.min_time, end: place.time_bound() }.widened(horizon);
+        // Late log records may name failures.
+        let (start, end) = match place.logs.as_deref() {
+            Some(logs) if place.has_only_logs() => (logs.min_time, logs.max_time),
+            Some(logs) => {
+                (place.min_time.min(logs.min_time), place.time_bound().max(logs.max_time))
+            }
+            None => (place.min_time, place.time_bound()),
+        };
+        let near = RequestRange { start, end }.widened(horizon);
         for length in [HOUR, DAY] {
             let [first, last] = [near.start, near.end.max(near.start)]
                 .map(|time| RollupPeriod::containing(to_minute(time.0), length));

@@ -65,6 +65,24 @@ fn clip(period: TimeInterval, range: RequestRange) -> TimeInterval {
 }
 
 impl QueryCoordinator {
+    /// Where in `range` spans have expired, according to the catalog.
+    ///
+    /// # Errors
+    /// [`ServiceError`] if the catalog cannot be read.
+    pub async fn expired_spans(
+        &self,
+        tenants: &[TenantId],
+        range: RequestRange,
+        missing: &mut MissingSources,
+    ) -> Result<SpanCoverage, ServiceError> {
+        let mut coverage = SpanCoverage::default();
+        for tenant in tenants {
+            let view = self.views.fresh_view(tenant, missing).await?;
+            coverage.merge(TenantSnapshot::without_heads(&view, tenant).coverage(range));
+        }
+        Ok(SpanCoverage { expired: coverage.expired, ..SpanCoverage::default() })
+    }
+
     /// Where in `range` spans are gone, according to the catalog and the footers of blocks.
     ///
     /// # Errors

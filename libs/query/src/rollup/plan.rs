@@ -1,6 +1,9 @@
 //! What a rollup counts, and for which traces.
 
+use std::sync::{Arc, LazyLock};
+
 use bytes::Bytes;
+use clew_model::semconv::LogRecordDigest;
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::query::v1::RollupRequest;
 use clew_rollup::{
@@ -9,6 +12,7 @@ use clew_rollup::{
 
 use crate::engine::COLUMN_BYTES_PER_SPAN;
 use crate::error::QueryError;
+use crate::logs::LogPlan;
 use crate::select::candidates::TimeRange;
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
 
@@ -116,6 +120,18 @@ impl RollupPlan {
 
     pub const fn options(&self) -> &RollupOptions {
         &self.options
+    }
+
+    /// Whether traces with a failed span have to be decoded, with their log records.
+    pub fn counts_failures(&self) -> bool {
+        self.selection.counts_failures(&self.options)
+    }
+
+    /// The log records that may name a failure, if failures are counted.
+    pub fn log_plan(&self) -> Option<&'static LogPlan> {
+        static PLAN: LazyLock<Option<Arc<LogPlan>>> =
+            LazyLock::new(|| LogPlan::new(&clew_traceql::parse(&LogRecordDigest::filter()).ok()?));
+        self.counts_failures().then(|| PLAN.as_deref()).flatten()
     }
 
     /// About how much memory reading a source takes, for each of its spans.

@@ -16,6 +16,7 @@ use crate::buckets::{
     legacy_midpoint,
 };
 use crate::cells::SeriesCells;
+use crate::exemplars::FailureExemplars;
 use crate::families::SeriesFamily;
 use crate::histogram::DurationHistogram;
 use crate::interner::Interner;
@@ -48,7 +49,8 @@ impl PartEncoding {
             format,
             family,
             step,
-            has_plain_sums: step > 1 || family == SeriesFamily::Calls,
+            has_plain_sums: step > 1
+                || matches!(family, SeriesFamily::Calls | SeriesFamily::Failures),
         }
     }
 }
@@ -83,7 +85,7 @@ struct StatsColumns<'a> {
     series: Vec<u8>,
     counts: Vec<u8>,
     errors: Vec<u8>,
-    /// The bytes of operations, or the [repeated](SeriesStats::repeated) visits and gaps.
+    /// The bytes of operations, the [repeated](SeriesStats::repeated) visits and gaps, or exemplars.
     more: Vec<u8>,
     /// The sum of durations, or its difference from the estimate of the histogram.
     nanos: Vec<u8>,
@@ -141,6 +143,7 @@ impl<'a> StatsColumns<'a> {
             SeriesFamily::OwnTimes | SeriesFamily::Gaps => {
                 put_varint(&mut self.more, stats.repeated)
             }
+            SeriesFamily::Failures => stats.exemplars.put(&mut self.more),
             _ => {}
         }
         let estimate = match encoding.format {
@@ -297,6 +300,7 @@ struct UnpackedPart<'a> {
     errors: Vec<u64>,
     bytes: Vec<u64>,
     repeated: Vec<u64>,
+    exemplars: Vec<FailureExemplars>,
     nanos: Vec<u64>,
     /// `None` if neither they nor their estimates are needed.
     histograms: Option<HistogramReader<'a>>,
@@ -324,6 +328,9 @@ impl<'a> UnpackedPart<'a> {
                 if family == SeriesFamily::Operations { count } else { 0 },
             )?,
             repeated: read_column(&mut input, if has_repeated { count } else { 0 })?,
+            exemplars: (0..if family == SeriesFamily::Failures { count } else { 0 })
+                .map(|_| FailureExemplars::read(&mut input))
+                .collect::<Result<_, _>>()?,
             nanos: read_column(&mut input, count)?,
             histograms: (wants_histograms || !has_plain_sums)
                 .then(|| HistogramReader::new(input, count, part.kind & DISTANCES != 0))
@@ -348,6 +355,9 @@ impl<'a> UnpackedPart<'a> {
         (stats.count, stats.errors) = (count, self.errors[at]);
         stats.bytes = self.bytes.get(at).copied().unwrap_or(0);
         stats.repeated = self.repeated.get(at).copied().unwrap_or(0);
+        if let Some(exemplars) = self.exemplars.get_mut(at) {
+            stats.exemplars = std::mem::take(exemplars);
+        }
         stats.nanos = unzigzag(self.nanos[at]);
         if let Some(histograms) = &mut self.histograms {
             let mut estimate = histograms.read(at, count, &mut stats.durations)?;

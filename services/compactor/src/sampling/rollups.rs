@@ -14,7 +14,7 @@
 
 use clew_block::{BlockError, MergedTrace};
 use clew_model::{TimeInterval, Trace};
-use clew_query::count_trace;
+use clew_query::{count_trace, count_trace_with_logs};
 use clew_rollup::{Rollup, RollupBuilder, RollupOptions, RollupSelection};
 
 use crate::context::{MergeContext, compute};
@@ -29,6 +29,8 @@ pub(crate) struct SampledRollups {
     counted: RollupAccumulator,
     /// For each input; `None` if its rollup is not in `inherited`.
     inputs: Vec<Option<InheritedInput>>,
+    /// For each log block of the merge, the input in which it is nested.
+    log_owners: Vec<usize>,
     period: TimeInterval,
     is_single_block: bool,
 }
@@ -59,7 +61,8 @@ impl SampledRollups {
         inputs: &[InputBlock],
     ) -> Result<SampledRollups, CompactorError> {
         let output_options = context.rollup_options(inputs);
-        let is_single_block = fit_one_block(inputs, context.config);
+        let is_single_block = fit_one_block(inputs, context.config)
+            && fit_one_block(&InputBlock::open_logs(context.bucket, inputs).await?, context.config);
         let (mut inherited, mut inherited_inputs) = (Rollup::default(), Vec::new());
         for input in inputs {
             let is_reusable =
@@ -90,6 +93,7 @@ impl SampledRollups {
             inherited,
             counted: RollupAccumulator::new(RollupSelection::STORED, output_options),
             inputs: inherited_inputs,
+            log_owners: (0..inputs.len()).filter(|at| inputs[*at].entry.logs.is_some()).collect(),
             period: InputBlock::period_of_all(inputs),
             is_single_block,
         })
@@ -106,17 +110,30 @@ impl SampledRollups {
     }
 
     /// Accounts for the next trace of the merge, whether it is kept or dropped.
-    pub(super) fn add_trace(&mut self, merged: &MergedTrace) -> Result<(), BlockError> {
+    pub(super) fn add_trace(
+        &mut self,
+        merged: &MergedTrace,
+        logs: Option<&MergedTrace>,
+    ) -> Result<(), BlockError> {
         let only_input = merged.only_input();
-        if only_input.and_then(|input| self.input(input)).is_some_and(|input| input.is_reusable) {
+        // Records from another input may give its failures other fingerprints.
+        let has_own_logs =
+            logs.is_none_or(|logs| logs.only_input().map(|at| self.log_owners[at]) == only_input);
+        if has_own_logs
+            && only_input.and_then(|input| self.input(input)).is_some_and(|input| input.is_reusable)
+        {
             return Ok(());
         }
-        let trace = merged.trace()?;
-        self.counted.add_trace(&trace)?;
-        let fragments = merged.input_fragments.iter().map(|(input, fragment)| (*input, fragment));
-        for (input, fragment) in fragments.chain(only_input.map(|input| (input, &trace))) {
+        let (trace, carriers) = (merged.trace()?, logs.map(MergedTrace::trace).transpose()?);
+        self.counted.add_trace(&trace, carriers.as_ref())?;
+        for (input, fragment) in fragments(merged, &trace) {
+            let mut records = logs
+                .zip(carriers.as_ref())
+                .into_iter()
+                .flat_map(|(logs, all)| fragments(logs, all));
+            let own = records.find(|(at, _)| self.log_owners[*at] == input).map(|(_, own)| own);
             if let Some(input) = self.input(input) {
-                count_trace(fragment, &mut input.subtrahend)?;
+                count_trace_with_logs(fragment, own, &mut input.subtrahend)?;
             }
         }
         self.subtract_above(BUILDER_CELLS_MAX);
@@ -162,6 +179,15 @@ impl SampledRollups {
             }
         }
     }
+}
+
+/// What each input has of a trace, which is `whole` when decoded.
+fn fragments<'a>(
+    merged: &'a MergedTrace,
+    whole: &'a Trace,
+) -> impl Iterator<Item = (usize, &'a Trace)> {
+    let joined = merged.input_fragments.iter().map(|(input, fragment)| (*input, fragment));
+    joined.chain(merged.only_input().map(|input| (input, whole)))
 }
 
 /// Whether the inputs stay below the limits of a block even if no trace is dropped.

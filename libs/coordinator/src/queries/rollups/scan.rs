@@ -37,7 +37,10 @@ impl QueryScope<'_> {
                     to_minute(slice.start.0)..to_minute(slice.end.0).saturating_add(1),
                 ),
             };
-            let part = done!(self.with_range(slice).evaluate(&plan, at_root, missing).await?);
+            let scope = self.with_range(slice);
+            let detached =
+                done!(Box::pin(scope.traces_with_detached_errors(&plan, missing)).await?);
+            let part = done!(scope.evaluate(&plan, &at_root.union(&detached), missing).await?);
             sum = self.add_rollups(vec![sum, part]).await?;
             reservation.set(sum.bytes()).await?;
         }

@@ -1,6 +1,8 @@
 //! Counts split traces as a whole: from their span trees or, if these are not enough, from their
 //! spans.
 
+use std::sync::Arc;
+
 use clew_model::{Trace, TraceId};
 use clew_query::{PartialRollup, RollupPlan, SplitSet, count_span_trees};
 use clew_runtime::ServiceError;
@@ -14,6 +16,7 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
 use crate::split::fetch::exceeds_fetch_limit;
+use crate::split::logs::LogAttachment;
 
 /// Number of traces whose span trees are requested in one step. This is large, because each step
 /// reads the span names of every source again.
@@ -99,7 +102,8 @@ impl SplitTraceCounter<'_> {
         let mut ids = std::mem::take(&mut sum.split);
         ids.sort_unstable();
         let mut cost = StepCost::new("gather split traces", ids.len());
-        let mut pending = PendingSplitTraces::new(&ids);
+        let mut pending = PendingSplitTraces::new(&ids)
+            .with_logs(plan.counts_failures().then_some(LogAttachment::Apart));
         loop {
             let next =
                 coordinator.next_whole_traces(snapshot, &mut pending, range, last, missing).await?;
@@ -108,7 +112,11 @@ impl SplitTraceCounter<'_> {
                 ReadStep::Done(None) => return Ok(ReadStep::Done(())),
                 ReadStep::Moved => return Ok(ReadStep::Moved),
             };
-            for part in coordinator.roll_up_traces(whole.traces, plan, missing).await? {
+            let (engine, logs) =
+                (coordinator.blocks.engine(), Arc::<[Trace]>::from(whole.carriers));
+            let count =
+                |traces| engine.rollup_from_traces_with_logs(traces, Arc::clone(&logs), plan);
+            for part in count_skipping_damaged(whole.traces, missing, count).await? {
                 cost.add(0, Some(&part.inspected));
                 coordinator.check_cost(&cost.inspected)?;
                 sum.merge(part);

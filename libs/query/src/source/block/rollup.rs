@@ -6,8 +6,8 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use clew_block::{Block, SectionKind};
-use clew_model::{TraceId, inject_bug};
+use clew_block::{Block, BlockSearcher, SectionKind};
+use clew_model::{Trace, TraceId, inject_bug};
 use clew_rollup::{
     DIRECTORY_READ_BYTES, Rollup, RollupDirectory, RollupOptions, RollupSelection, decode_chunks,
     verify_chunks,
@@ -20,9 +20,10 @@ use super::reader::BlockSource;
 use super::reads::ReadPath;
 use super::span_trees::BlockSpanTrees;
 use crate::error::QueryError;
+use crate::memory_size::traces_bytes;
 use crate::metrics::{MetricsPlan, SourceMetrics, aggregate_block_rollup};
-use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, count_trace};
-use crate::select::candidates::CandidateTrace;
+use crate::rollup::{IndexRollup, RollupPlan, RollupSum, SourceSpanTrees, add_traces};
+use crate::select::RowIndex;
 
 /// Number of ranges of one rollup that are read concurrently.
 const READS_AT_ONCE: usize = 4;
@@ -112,12 +113,19 @@ impl BlockSource {
         then: impl FnOnce(Rollup) -> R + Send + 'static,
     ) -> Result<R, QueryError> {
         let options = self.stored_rollup_options(block).await?.unwrap_or_default();
-        let SourceSpanTrees { trees, undecided } = self.read_span_trees(excluded, &options).await?;
-        let is_undecided = |trace: &&CandidateTrace| undecided.binary_search(&trace.id).is_ok();
-        let undecided: Vec<u32> =
-            excluded.indexed.iter().filter(is_undecided).map(|trace| trace.ordinal).collect();
-        let decoded =
-            if undecided.is_empty() { Vec::new() } else { self.fetch_traces(&undecided).await? };
+        let SourceSpanTrees { trees, mut undecided } =
+            self.read_span_trees(excluded, &options).await?;
+        let counts_failures = plan.selection().counts_failures(&options);
+        if counts_failures {
+            undecided.extend(trees.iter().flat_map(|trees| trees.failed_ids()));
+        }
+        let decoded = self.fetch_even_if_deleted(&undecided).await?;
+        let logs = match self.log_source().filter(|_| counts_failures) {
+            Some(logs) => logs.fetch_even_if_deleted(&undecided).await?,
+            None => Vec::new(),
+        };
+        let mut decoded_reservation = memory_budget::new_reservation();
+        decoded_reservation.set(traces_bytes(&decoded) + traces_bytes(&logs)).await?;
         let (stored, mut reservation) = (RollupSum::default(), memory_budget::new_reservation());
         match block.partitioned_rollup_range() {
             Some(section) => {
@@ -157,9 +165,9 @@ impl BlockSource {
                 });
                 // Without limits, which would keep other series than they did in the block.
                 let mut excluded = alike.new_builder();
-                // With one span tree for each trace, nothing can be ambiguous.
+                // With one span tree for each trace, only those with failures are left out.
                 excluded.add_span_trees(&trees, |_| true);
-                decoded.iter().try_for_each(|trace| count_trace(trace, &mut excluded))?;
+                add_traces(&decoded, &logs, &mut excluded)?;
                 rollup.subtract(excluded.take());
             }
             // Only now, because traces are subtracted by their names.
@@ -170,6 +178,19 @@ impl BlockSource {
             Ok(then(rollup))
         })
         .await
+    }
+
+    async fn fetch_even_if_deleted(&self, ids: &[TraceId]) -> Result<Vec<Trace>, QueryError> {
+        if ids.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut ids = ids.to_vec();
+        ids.sort_unstable();
+        let find = move |index: &BlockSearcher| {
+            Ok(Vec::from_iter(ids.iter().filter_map(|id| index.find(id))))
+        };
+        let ordinals = self.look_up(&self.borrow_index().await?, find).await?;
+        Box::pin(self.fetch_traces(&ordinals)).await
     }
 
     /// The directory of the rollup in `section`, and the first bytes of that section.
