@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::params::LimitBounds;
-use crate::{ApiQuery, ComparisonQuery, PartialNotice, SpanReference};
+use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
 
 /// The number of groups in a response.
 pub const GROUPS_LIMIT: LimitBounds = LimitBounds { default: 100, max: 1_000 };
@@ -16,8 +16,12 @@ pub const GROUPS_LIMIT: LimitBounds = LimitBounds { default: 100, max: 1_000 };
 pub struct ErrorsQuery {
     #[serde(flatten)]
     pub comparison: ComparisonQuery,
+    #[serde(flatten)]
+    pub scope: ScopeQuery,
     /// Only failures that began in this service.
     pub service: Option<String>,
+    /// Only failed calls to this database, host or queue.
+    pub peer: Option<String>,
     /// Only failures in traces that match this TraceQL filter.
     pub q: Option<String>,
     /// The maximum number of groups.
@@ -32,7 +36,7 @@ impl ApiQuery for ErrorsQuery {
 
 /// The failures within a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct ErrorsResponse {
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub start: String,
@@ -46,32 +50,47 @@ pub struct ErrorsResponse {
     /// The failures in all groups, including those beyond `limit`.
     pub total: u64,
     pub groups_total: usize,
-    /// Whether some counts are estimates.
+    /// Whether some counts are estimates, because not all failures could be read.
     pub sampled: bool,
+    /// Whether counts use the weights of senders that sample.
+    #[serde(default)]
+    pub estimated: bool,
+    /// What to try instead, if the service, the scope or the tenant has no spans at all.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suggestion: Option<String>,
     /// New and rising groups first, then the most frequent.
     pub groups: Vec<ErrorGroupSummary>,
     #[serde(flatten)]
     pub partial: PartialNotice,
 }
 
-/// Failures that began in the same operation, with the same exception and message.
+/// Failures that began in the same operation, with the same exception, frames and message.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct ErrorGroupSummary {
     /// The same in every response.
     pub id: String,
     pub service: String,
+    #[serde(flatten)]
+    pub scope: ScopeLabels,
     pub operation: String,
     /// Empty if the spans have none.
     pub exception_type: String,
-    /// The first line of the message, with `*` for the parts that vary.
+    /// The start of the message, with `*` for the parts that vary.
     pub message: String,
     /// The message of the first example, up to 1,000 characters.
     pub example_message: String,
+    /// The top frames of the application, the innermost first.
+    #[serde(default)]
+    pub frames: Vec<String>,
+    /// Whether the type and the message are unknown, because no span of the group could be read.
+    #[serde(default)]
+    pub unavailable: bool,
     pub count: u64,
     pub baseline_count: u64,
     /// Whether the counts of this group are estimates.
     pub sampled: bool,
+    /// Not seen for a week or, if the request chose a baseline, not seen in that.
     pub new: bool,
     pub trend: ErrorTrend,
     /// The count in each step, from `start`.
@@ -83,7 +102,7 @@ pub struct ErrorGroupSummary {
     pub last_seen: String,
     /// The ten most frequent.
     pub versions: Vec<VersionCount>,
-    /// The ten most frequent topmost spans above the failures.
+    /// The ten most frequent endpoints of the requests that had the failures.
     pub entry_points: Vec<EntryPointCount>,
     /// The newest failures from up to three traces.
     pub examples: Vec<SpanReference>,
@@ -116,6 +135,8 @@ pub struct VersionCount {
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
 pub struct EntryPointCount {
     pub service: String,
+    #[serde(flatten)]
+    pub scope: ScopeLabels,
     pub operation: String,
     pub count: u64,
 }

@@ -1,19 +1,17 @@
-//! Groups failures by where and how they began, and tells which groups are new.
+//! Turns the failures that rollups count into error groups, and tells which groups are new.
 //!
-//! [`find_origins`] picks the failed spans of a trace that no other span explains. An
-//! [`ErrorGrouper`] counts them by service, operation, exception type and message template, and a
-//! [`ErrorTimeline`] gives each group its [`ErrorTrend`].
+//! An [`ErrorGrouper`] adds up failures by site and fingerprint, and joins the fingerprints that are
+//! variants of one message. An [`ErrorTimeline`] gives each group its [`ErrorTrend`].
+//! `docs/design/errors.md` explains the design.
 
+mod group;
 mod grouper;
-mod origin;
-mod template;
 #[cfg(test)]
 mod tests;
 mod trend;
+mod variants;
 
-pub use self::grouper::{
-    EntryPoint, ErrorGroup, ErrorGrouper, ErrorSite, FailedSpan, FailureExample, GroupStats,
-};
-pub use self::origin::{ParentRelation, SpanOutcome, find_entry_points, find_origins};
-pub use self::template::{message_template, truncate_name};
+pub use self::group::{EntryPoint, ErrorGroup, ErrorSite, GroupStats};
+pub use self::grouper::{ErrorGrouper, ErrorPeriod, FailureCount};
 pub use self::trend::{ErrorTimeline, ErrorTrend};
+pub use self::variants::MessageVariation;

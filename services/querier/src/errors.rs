@@ -1,31 +1,29 @@
 //! `GET /api/errors`: what is failing.
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::Duration;
 
 use clew_analysis::TenantReader;
 use clew_analysis::error_groups::{ErrorsReport, ErrorsRequest, ReportedGroup, group_errors};
+use clew_analysis::services::suggest;
 use clew_api::errors::{
     EntryPointCount, ErrorGroupSummary, ErrorTrend, ErrorsQuery, ErrorsResponse, GROUPS_LIMIT,
     VersionCount,
 };
-use clew_api::{PartialNotice, SpanReference};
+use clew_api::{PartialNotice, ScopeLabels, SpanReference};
 use clew_coordinator::PartialResult;
-use clew_diagnose::errors::{ErrorGroup, FailureExample};
+use clew_diagnose::errors::ErrorGroup;
 use clew_model::time::format_rfc3339_with;
-use clew_model::{SpanId, TenantId, TraceId, UnixNanos};
-use clew_rollup::Minute;
+use clew_model::{TenantId, UnixNanos};
+use clew_rollup::ServiceIdentity;
 
 use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
 use crate::diagnose::encode::time;
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
+use crate::scope::resolve_scope;
 use crate::state::QuerierState;
-
-/// A longer window has steps of several minutes.
-const STEPS_MAX: u32 = 150;
 
 /// Number of versions, and of entry points, that a group lists.
 const BREAKDOWN_MAX: usize = 10;
@@ -37,6 +35,8 @@ impl QueryHandler for ErrorsQuery {
         Ok(ErrorsQuery {
             comparison: parse_comparison(parameters)?,
             service: parameters.get("service").map(str::to_owned),
+            scope: parameters.scope(),
+            peer: parameters.get("peer").map(str::to_owned),
             q: parameters.get("q").map(str::to_owned),
             limit: Some(parameters.limit(GROUPS_LIMIT)?),
         })
@@ -49,16 +49,20 @@ impl QueryHandler for ErrorsQuery {
         let request = ErrorsRequest {
             window,
             baseline,
+            scope: resolve_scope(&self.scope)?,
             service: self.service,
+            peer: self.peer,
             query: validate_filter(self.q, &limits)?,
             limit: self.limit.unwrap_or(GROUPS_LIMIT.default).min(GROUPS_LIMIT.max),
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
         let PartialResult { value, missing } = group_errors(reader, &request).await?;
-        Ok(PartialResult {
-            value: build_response(&value, PartialNotice::new(missing.message())),
-            missing,
-        })
+        let mut response = build_response(&request, &value, PartialNotice::new(missing.message()));
+        if response.groups.is_empty() {
+            let ErrorsRequest { window, service, scope, .. } = request;
+            response.suggestion = suggest(reader, window, service.as_deref(), &scope).await?;
+        }
+        Ok(PartialResult { value: response, missing })
     }
 }
 
@@ -71,9 +75,12 @@ fn round_count(count: f64) -> u64 {
     count.round() as u64
 }
 
-fn build_response(report: &ErrorsReport, partial: PartialNotice) -> ErrorsResponse {
-    let ErrorsReport { window, baseline, .. } = report;
-    let step = (window.end - window.start).div_ceil(STEPS_MAX).max(1);
+fn build_response(
+    request: &ErrorsRequest,
+    report: &ErrorsReport,
+    partial: PartialNotice,
+) -> ErrorsResponse {
+    let ErrorsReport { window, baseline, step, .. } = report;
     ErrorsResponse {
         start: time(window.start),
         end: time(window.end),
@@ -83,13 +90,20 @@ fn build_response(report: &ErrorsReport, partial: PartialNotice) -> ErrorsRespon
         total: round_count(report.total),
         groups_total: report.groups_total,
         sampled: report.is_sampled,
-        groups: report.groups.iter().map(|group| summarize(group, window, step)).collect(),
+        estimated: report.is_weighted,
+        suggestion: None,
+        groups: report.groups.iter().map(|group| summarize(group, request, *step)).collect(),
         partial,
     }
 }
 
-fn summarize(reported: &ReportedGroup, window: &Range<Minute>, step: u32) -> ErrorGroupSummary {
-    let ErrorGroup { site, template, stats, .. } = &reported.group;
+fn labels(service: &ServiceIdentity) -> ScopeLabels {
+    ScopeLabels::new(&service.namespace, &service.environment)
+}
+
+fn summarize(reported: &ReportedGroup, request: &ErrorsRequest, step: u32) -> ErrorGroupSummary {
+    let ErrorGroup { site, stats, .. } = &reported.group;
+    let (window, error) = (&request.window, reported.error());
     let mut series = vec![0.0; window.len().div_ceil(step as usize)];
     for (minute, count) in &stats.minutes {
         series[((minute - window.start) / step) as usize] += count;
@@ -97,23 +111,26 @@ fn summarize(reported: &ReportedGroup, window: &Range<Minute>, step: u32) -> Err
     let versions = most_frequent(&stats.versions)
         .map(|(version, count)| VersionCount { version: version.to_string(), count });
     let entry_points = most_frequent(&stats.entry_points).map(|(entry, count)| EntryPointCount {
-        service: entry.service.to_string(),
+        service: entry.service.name.to_string(),
+        scope: labels(&entry.service),
         operation: entry.operation.to_string(),
         count,
     });
-    let examples =
-        stats.examples.iter().map(|&FailureExample { trace_id, span_id, .. }| SpanReference {
-            trace_id: TraceId(trace_id).to_string(),
-            span_id: SpanId(span_id).to_string(),
-        });
+    let examples = stats.examples.iter().map(|example| SpanReference {
+        trace_id: example.trace_id.to_string(),
+        span_id: example.span_id.to_string(),
+    });
     let (first_seen, last_seen) = stats.seen.unwrap_or_default();
     ErrorGroupSummary {
-        id: format!("{:016x}", reported.id),
-        service: site.service.to_string(),
+        id: format!("{:016x}", reported.id()),
+        service: site.service.name.to_string(),
+        scope: labels(&site.service),
         operation: site.operation.to_string(),
-        exception_type: site.exception_type.as_deref().unwrap_or_default().to_owned(),
-        message: template.clone(),
-        example_message: stats.example_message.clone(),
+        exception_type: error.and_then(|error| error.error_type.clone()).unwrap_or_default(),
+        message: reported.template(),
+        example_message: reported.example().map(|error| error.message.clone()).unwrap_or_default(),
+        frames: error.map(|error| error.frames.clone()).unwrap_or_default(),
+        unavailable: reported.example().is_none(),
         count: round_count(stats.count()),
         baseline_count: round_count(stats.baseline_count),
         sampled: reported.is_sampled,
@@ -125,8 +142,8 @@ fn summarize(reported: &ReportedGroup, window: &Range<Minute>, step: u32) -> Err
         versions: versions.collect(),
         entry_points: entry_points.collect(),
         examples: examples.collect(),
-        query: reported.query.clone(),
-        peer: site.peer.as_deref().map(str::to_owned),
+        query: reported.query(request),
+        peer: (!site.peer.is_empty()).then(|| site.peer.to_string()),
     }
 }
 

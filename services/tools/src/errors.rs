@@ -1,7 +1,7 @@
 //! `clew errors`: requests the groups of failures, and formats them as text.
 
 use clew_api::errors::{ErrorGroupSummary, ErrorTrend, ErrorsQuery, ErrorsResponse};
-use clew_api::variant_name;
+use clew_api::{ESTIMATE_NOTE, variant_name};
 
 use crate::api_client::ui_link;
 use crate::cli::{ComparisonArgs, ErrorsArgs};
@@ -23,6 +23,8 @@ pub async fn run(args: ErrorsArgs) -> Result<String, QueryCommandError> {
     let query = ErrorsQuery {
         comparison: resolve_periods(&args.comparison)?,
         service: args.comparison.service.clone(),
+        scope: args.comparison.scope.to_query(),
+        peer: None,
         q: args.query.clone(),
         limit: Some(args.limit),
     };
@@ -33,7 +35,10 @@ fn format_report(response: &ErrorsResponse, args: &ErrorsArgs) -> String {
     let (groups, groups_total) = (&response.groups, response.groups_total as u64);
     let (start, end) = (response.start.as_str(), response.end.as_str());
     let mut lines = vec![match groups_total {
-        0 => format!("No failures from {start} to {end}."),
+        0 => response
+            .suggestion
+            .clone()
+            .unwrap_or_else(|| format!("No failures from {start} to {end}.")),
         _ => format!(
             "{} in {} from {start} to {end}.",
             format_failures(response.total, response.sampled),
@@ -49,7 +54,10 @@ fn format_report(response: &ErrorsResponse, args: &ErrorsArgs) -> String {
         lines.push(String::new());
         lines.extend((hidden > 0).then(|| format!("{hidden} more not shown; raise --limit.")));
         let filters = [("service", &args.comparison.service), ("q", &args.query)];
+        let scope = args.comparison.scope.to_query();
         let mut parameters = vec![("from", start), ("to", end)];
+        parameters.extend(scope.parameters());
+        lines.extend(response.estimated.then(|| ESTIMATE_NOTE.to_owned()));
         parameters
             .extend(filters.iter().filter_map(|(name, text)| Some((*name, text.as_deref()?))));
         lines.push(format!("In the UI: {}", ui_link(&args.comparison.api, "errors", &parameters)));
@@ -68,6 +76,7 @@ fn format_group(group: &ErrorGroupSummary, args: &ComparisonArgs) -> Vec<String>
     let peer = group.peer.as_ref().filter(|peer| !peer.is_empty());
     let peer = peer.map(|peer| format!(" -> {peer}")).unwrap_or_default();
     let error = match (group.exception_type.as_str(), group.message.as_str()) {
+        _ if group.unavailable => "(its spans are no longer available)".to_owned(),
         ("", "") => "(no exception type or message)".to_owned(),
         (only, "") | ("", only) => only.to_owned(),
         (exception_type, message) => format!("{exception_type}: {message}"),
@@ -81,17 +90,19 @@ fn format_group(group: &ErrorGroupSummary, args: &ComparisonArgs) -> Vec<String>
         ),
         format!("first {}, last {}", group.first_seen, group.last_seen),
     ];
+    details.splice(1..1, group.frames.first().map(|frame| format!("at {frame}")));
     let versions = group.versions.iter().map(|it| format!("{} ({})", it.version, it.count));
     let entries = group
         .entry_points
         .iter()
-        .map(|it| format!("{} {} ({})", it.service, it.operation, it.count));
+        .map(|it| format!("{} {} ({})", it.scope.qualify(&it.service), it.operation, it.count));
     details.extend(format_breakdown("version", versions.collect()));
     details.extend(format_breakdown("through", entries.collect()));
     details.extend(group.examples.first().map(|example| {
         ui_link(&args.api, &format!("trace/{}", example.trace_id), &[("span", &example.span_id)])
     }));
-    let title = format!("{trend:<8} {}  {}{peer}", group.service, group.operation);
+    let title =
+        format!("{trend:<8} {}  {}{peer}", group.scope.describe(&group.service), group.operation);
     std::iter::once(title).chain(details.iter().map(|line| format!("{:8} {line}", ""))).collect()
 }
 

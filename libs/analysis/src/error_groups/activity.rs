@@ -1,98 +1,84 @@
-//! What rollups know before any span is read: when there is data, and which services fail a lot.
+//! When there is data, and which of it is from before rollups counted failures.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use clew_coordinator::MissingSources;
-use clew_model::otlp::view::status;
-use clew_rollup::{FamilySet, Minute, RollupSelection, RollupSeries, SeriesFamily, to_minute};
+use clew_model::semconv::CountingRules;
+use clew_rollup::{
+    FamilySet, Minute, RequestKind, RollupSelection, RollupSeries, SeriesFamily, ServiceSet,
+    to_minute,
+};
 use clew_runtime::ServiceError;
 
-use crate::reader::TenantReader;
+use super::ErrorScan;
 
 /// Longer periods are read in steps of several minutes.
 const STEPS_MAX: u32 = 180;
-
-/// Maximum number of services that are sampled apart from the others. A filter lists them.
-const NOISY_SERVICES_MAX: usize = 50;
 
 #[derive(Debug, Default)]
 pub(super) struct PeriodActivity {
     /// The minutes that have spans, in ascending order.
     pub(super) minutes: Vec<Minute>,
-    /// By service.
-    failed_spans: BTreeMap<String, u64>,
+    /// Covers the minutes in which some failures are not in rollups.
+    pub(super) uncounted: Option<Range<Minute>>,
 }
 
-impl PeriodActivity {
-    pub(super) fn failed_spans(&self) -> u64 {
-        self.failed_spans.values().sum()
-    }
-
-    /// The fewest services without which there are at most `spans_max` failed spans.
-    pub(super) fn noisy_services(&self, spans_max: u64) -> BTreeSet<String> {
-        // No filter on names finds the spans of a service without one.
-        if self.failed_spans.contains_key("") {
-            return BTreeSet::new();
-        }
-        let mut services: Vec<_> = self.failed_spans.iter().collect();
-        let mut rest = self.failed_spans();
-        // A filter cannot name a service whose name was truncated.
-        services.retain(|(name, _)| name.len() < clew_rollup::TEXT_BYTES_MAX / 2);
-        services.sort_by_key(|(_, count)| Reverse(**count));
-        let mut noisy = BTreeSet::new();
-        for (service, count) in services.into_iter().take(NOISY_SERVICES_MAX) {
-            if rest <= spans_max {
-                break;
+impl ErrorScan<'_> {
+    pub(super) async fn read_activity(
+        &mut self,
+        period: &Range<Minute>,
+    ) -> Result<PeriodActivity, ServiceError> {
+        let step_of =
+            |minutes: &Range<Minute>| (minutes.end - minutes.start).div_ceil(STEPS_MAX).max(1);
+        let mut minutes = period.clone();
+        loop {
+            let step = step_of(&minutes);
+            let activity = self.read_activity_by_step(&minutes, step, ServiceSet::All).await?;
+            // If the data fills only a part of the period, shorter steps locate it better.
+            match activity.minutes.first().zip(activity.minutes.last()) {
+                Some((first, last)) if step_of(&(*first..last + 1)) < step => {
+                    minutes = *first..last.saturating_add(2).min(minutes.end);
+                    if step_of(&minutes) == step {
+                        return Ok(activity);
+                    }
+                }
+                _ => return Ok(activity),
             }
-            rest -= count;
-            noisy.insert(service.clone());
         }
-        noisy
     }
-}
 
-pub(super) async fn read_activity(
-    reader: TenantReader<'_>,
-    period: &Range<Minute>,
-    missing: &mut MissingSources,
-) -> Result<PeriodActivity, ServiceError> {
-    let step_of =
-        |minutes: &Range<Minute>| (minutes.end - minutes.start).div_ceil(STEPS_MAX).max(1);
-    let now = to_minute(reader.now().0);
-    let mut minutes = period.clone();
-    loop {
-        let step = step_of(&minutes);
+    /// Every span belongs to a visit, and the totals of visits are the smallest table of which that is true.
+    pub(super) async fn read_activity_by_step(
+        &mut self,
+        minutes: &Range<Minute>,
+        step: u32,
+        services: ServiceSet,
+    ) -> Result<PeriodActivity, ServiceError> {
         let selection = RollupSelection {
             minutes: minutes.clone(),
             step,
-            families: FamilySet::from_slice(&[SeriesFamily::Operations]),
-            histograms: FamilySet::from_slice(&[]),
+            families: FamilySet::from_slice(&[SeriesFamily::OwnTimes]),
+            histograms: FamilySet::NONE,
             names: false,
+            services,
             ..RollupSelection::ALL
         };
-        let read = reader.rollups(&selection).await?;
-        missing.merge(read.missing);
-        let mut activity = PeriodActivity::default();
-        for (first, cells) in read.value.rollup.minutes() {
-            let end = first.saturating_add(step).min(minutes.end).min(now.max(first) + 1);
-            activity.minutes.extend(first.max(minutes.start)..end);
-            for (series, stats) in cells {
-                if let RollupSeries::Operation { service, status: code, .. } = series
-                    && i32::from(*code) == status::ERROR
-                {
-                    *activity.failed_spans.entry(service.name.to_string()).or_default() +=
-                        stats.count;
-                }
+        let read = self.reader.rollups(&selection).await?;
+        self.missing.merge(read.missing);
+        let (now, mut activity) = (to_minute(self.reader.now().0), PeriodActivity::default());
+        let is_earlier = |series: &RollupSeries| matches!(series, RollupSeries::Own { class, .. } if class.kind == RequestKind::Unclassified);
+        for (first, mut cells) in read.value.rollup.minutes() {
+            let (start, end) =
+                (first.max(minutes.start), first.saturating_add(step).min(minutes.end));
+            activity.minutes.extend(start..end.min(now.max(first) + 1));
+            if cells.any(|(series, _)| is_earlier(series)) {
+                // A span may start in a later minute than its visit.
+                activity.uncounted.get_or_insert(start..end).end =
+                    end.saturating_add(1).min(minutes.end);
             }
         }
-        // If the data fills only a part of the period, shorter steps locate it better.
-        match activity.minutes.first().zip(activity.minutes.last()) {
-            Some((first, last)) if step_of(&(*first..last + 1)) < step => {
-                minutes = *first..last + 1
-            }
-            _ => return Ok(activity),
+        if self.reader.rollup_options().rules < CountingRules::V2 {
+            activity.uncounted = Some(minutes.clone());
         }
+        Ok(activity)
     }
 }

@@ -1,13 +1,20 @@
 //! TraceQL filters for failed spans.
 
-use clew_diagnose::errors::{ErrorGroup, truncate_name};
-use clew_model::otlp::AnyValueView;
-use clew_model::semconv::{ErrorField, ErrorRole, ErrorValue, spellings_of_type};
-use clew_rollup::id_pattern;
+use std::collections::BTreeSet;
+
+use clew_diagnose::errors::{ErrorSite, MessageVariation};
+use clew_model::semconv::{
+    ErrorDescription, ErrorField, ErrorRole, ErrorSource, StoredErrorType, message_headline,
+    spellings_of_type,
+};
+use clew_rollup::{OVERFLOW_NAME, ServiceScope, id_pattern};
 use clew_traceql::conditions::{SERVICE_FIELD, all_of, any_of, equals, escape_regex};
 use clew_traceql::{Query, Static};
 
-use super::SamplingStratum;
+use super::ReportedGroup;
+use super::sample::SamplingStratum;
+
+const FAILED: &str = "status = error";
 
 /// A regular expression for a text in which `*` stands for anything.
 fn to_regex(pattern: &str) -> String {
@@ -22,14 +29,18 @@ fn pattern_condition(field: &str, pattern: &str) -> String {
     }
 }
 
-/// The condition that finds a type of error in the form in which a span had it.
-pub(super) fn type_condition(ErrorValue { field, stored, .. }: &ErrorValue<'_>) -> Option<String> {
-    match stored {
-        AnyValueView::String(text) => {
-            Some(pattern_condition(&field.to_string(), &truncate_name(text)))
-        }
-        AnyValueView::Int(number) => Some(format!("{field} = {number}")),
-        _ => None,
+/// The conditions that find a type of error in the form in which a span had it.
+fn type_conditions(error: &ErrorDescription) -> Vec<String> {
+    let Some((field, stored)) = &error.type_field else { return Vec::new() };
+    let condition = |field: ErrorField| match stored {
+        StoredErrorType::Text(text) => pattern_condition(&field.to_string(), text),
+        StoredErrorType::Number(number) => format!("{field} = {number}"),
+    };
+    // Both conventions for HTTP are in wide use, even within a service.
+    let http = ErrorRole::HttpCode.attributes().map(ErrorField::Span);
+    match http.clone().any(|of| of == *field) {
+        true => http.map(condition).collect(),
+        false => vec![condition(*field)],
     }
 }
 
@@ -44,10 +55,11 @@ fn all_type_conditions(error_type: &str) -> Vec<String> {
 }
 
 /// The failed spans of some services.
-pub(super) fn stratum_filter(stratum: &SamplingStratum) -> String {
+pub(super) fn stratum_filter(stratum: &SamplingStratum, scope: &ServiceScope) -> String {
+    let failed = all_of(std::iter::once(FAILED.to_owned()).chain(scope.condition()));
     let services = match stratum {
         SamplingStratum::AllBut(services) if services.is_empty() => {
-            return "{ status = error }".to_owned();
+            return format!("{{ {failed} }}");
         }
         SamplingStratum::AllBut(services) => {
             // Indexes look up ranges but not negations, and it is their candidates that are sampled.
@@ -63,7 +75,7 @@ pub(super) fn stratum_filter(stratum: &SamplingStratum) -> String {
             format!("{SERVICE_FIELD} =~ {}", Static::string(&names.join("|")))
         }
     };
-    format!("{{ status = error && {services} }}")
+    format!("{{ {failed} && {services} }}")
 }
 
 /// Limits a filter to the traces that match `query`.
@@ -77,31 +89,77 @@ pub(super) fn within_traces(filter: String, query: Option<&str>) -> String {
     format!("{filter} && ({plain})")
 }
 
-/// Finds the spans of a group, in the fields in which they were seen to have their error.
-pub(super) fn group_filter(group: &ErrorGroup) -> String {
-    let fields: Vec<ErrorField> = group.stats.message_fields.iter().copied().collect();
-    build_filter(group, group.stats.type_conditions.iter().cloned().collect(), &fields)
+fn service_condition(site: &ErrorSite) -> Option<String> {
+    (!["", OVERFLOW_NAME].contains(&&*site.service.name)).then(|| site.service.condition())
+}
+
+/// The spans of a site that meet a condition.
+pub(super) fn site_filter(site: &ErrorSite, condition: &str) -> String {
+    let name =
+        (&*site.operation != OVERFLOW_NAME).then(|| pattern_condition("name", &site.operation));
+    format!(
+        "{{ {} }}",
+        all_of(service_condition(site).into_iter().chain(name).chain([condition.to_owned()]))
+    )
+}
+
+/// Finds the spans of a group, in the fields in which its examples have their error.
+pub(super) fn group_filter(reported: &ReportedGroup) -> String {
+    let errors = || reported.failures.iter().map(|failure| &failure.error);
+    let fields = errors().filter_map(|error| error.message_field);
+    build_filter(reported, errors().flat_map(type_conditions).collect(), &fields.collect())
 }
 
 /// Finds every span that would belong to a group, whichever conventions it follows.
-pub(super) fn wide_group_filter(group: &ErrorGroup) -> String {
-    let types = group.site.exception_type.as_deref().map(all_type_conditions);
-    let fields = Vec::from_iter(ErrorRole::Message.fields().filter(|_| !group.template.is_empty()));
-    build_filter(group, types.unwrap_or_default(), &fields)
+pub(super) fn wide_group_filter(reported: &ReportedGroup) -> String {
+    let types =
+        reported.error().and_then(|error| error.error_type.as_deref()).map(all_type_conditions);
+    let fields = ErrorRole::Message.fields().filter(|_| !reported.template().is_empty());
+    build_filter(reported, types.into_iter().flatten().collect(), &fields.collect())
 }
 
-fn build_filter(group: &ErrorGroup, types: Vec<String>, message_fields: &[ErrorField]) -> String {
-    let mut conditions = Vec::new();
-    if !group.site.service.is_empty() {
-        conditions.push(pattern_condition(SERVICE_FIELD, &group.site.service));
+fn build_filter(
+    reported: &ReportedGroup,
+    types: BTreeSet<String>,
+    message_fields: &BTreeSet<ErrorField>,
+) -> String {
+    let site = &reported.group.site;
+    let Some(error) = reported.error() else { return site_filter(site, FAILED) };
+    let regex = Static::string(&message_regex(reported, error));
+    let messages = Vec::from_iter(message_fields.iter().map(|field| format!("{field} =~ {regex}")));
+    let (mut of_span, mut of_error) = (vec![FAILED.to_owned()], Vec::new());
+    if !types.is_empty() {
+        let is_logged = error.source == ErrorSource::LoggedException;
+        if is_logged { &mut of_error } else { &mut of_span }.push(any_of(types));
     }
-    conditions.push(pattern_condition("name", &group.site.operation));
-    conditions.push("status = error".to_owned());
-    // The template is that of the first line.
-    let regex = Static::string(&format!(r"\s*{}\s*(\n.*)?", to_regex(&group.template)));
-    let messages = message_fields.iter().map(|field| format!("{field} =~ {regex}")).collect();
-    conditions.extend([types, messages].into_iter().filter(|of| !of.is_empty()).map(any_of));
-    format!("{{ {} }}", all_of(conditions))
+    of_error.extend((!messages.is_empty()).then(|| any_of(messages)));
+    of_error.extend(frame_condition(error));
+    if of_error.is_empty() || !reported.failures.iter().any(|failure| failure.is_logged_elsewhere) {
+        return site_filter(site, &all_of(of_span.into_iter().chain(of_error)));
+    }
+    let logged = all_of(service_condition(site).into_iter().chain(of_error));
+    format!("{} && {{ {logged} }}", site_filter(site, &all_of(of_span)))
+}
+
+fn message_regex(reported: &ReportedGroup, error: &ErrorDescription) -> String {
+    let regex = to_regex(&reported.template());
+    let first_line = error.message.trim_start().lines().next().unwrap_or_default();
+    if message_headline(&error.message) != message_headline(first_line) {
+        return format!(".*{}.*", regex.replace(' ', r"\s+"));
+    }
+    // A generalized template has single spaces.
+    let has_other_spaces = reported.group.variation != MessageVariation::Nothing
+        && (first_line.contains("  ") || first_line.contains('\t'));
+    format!(r"\s*{}\s*(\n.*)?", if has_other_spaces { regex.replace(' ', r"\s+") } else { regex })
+}
+
+/// The stack has the function of the top frame, with any numbers in its name.
+fn frame_condition(error: &ErrorDescription) -> Option<String> {
+    let function =
+        error.frames.first()?.split(" (").next()?.split('*').max_by_key(|part| part.len())?;
+    let words = function.split(|c: char| !c.is_ascii_alphabetic()).filter(|word| !word.is_empty());
+    let regex = format!(".*{}.*", Vec::from_iter(words).join("[^A-Za-z]+"));
+    Some(format!("{} =~ {}", error.stack_field?, Static::string(&regex)))
 }
 
 #[cfg(test)]
@@ -113,7 +171,8 @@ mod tests {
     #[test]
     fn strata_are_selected_without_negations() {
         let services = Arc::new(["a.b".to_owned(), "m".to_owned()].into());
-        let filter = |stratum| stratum_filter(&stratum).replace(SERVICE_FIELD, "s");
+        let filter =
+            |stratum| stratum_filter(&stratum, &ServiceScope::ALL).replace(SERVICE_FIELD, "s");
         assert_eq!(
             filter(SamplingStratum::AllBut(Arc::clone(&services))),
             r#"{ status = error && ((s < "a.b") || (s > "a.b" && s < "m") || (s > "m")) }"#

@@ -1,68 +1,58 @@
-//! Groups, templates and trends of made-up failures.
+//! Groups and trends of made-up failures.
 
 use std::ops::Range;
 
-use clew_rollup::{MINUTE_NANOS, Minute};
+use clew_model::otlp::SpanView;
+use clew_model::otlp::writer::SpanWriter;
+use clew_model::semconv::SpanError;
+use clew_rollup::{FailureSeries, Minute};
 
-use super::ParentRelation::{Consumer, Other, Server};
 use super::*;
 
 const WINDOW: Range<Minute> = 1_000..1_060;
+const BASELINE_START: Minute = 940;
 
-/// A chain of spans, each the child of the one before.
-fn chain(spans: &[(ParentRelation, bool)]) -> Vec<SpanOutcome> {
-    let outcome =
-        |(at, &(role, failed)): (usize, _)| SpanOutcome { parent: at.checked_sub(1), role, failed };
-    spans.iter().enumerate().map(outcome).collect()
+fn series(message: &str) -> FailureSeries {
+    let span = SpanWriter::new([1; 16], [1; 8]).attribute("error.message", message).finish();
+    let error = SpanError::read(&SpanView::parse(&span).unwrap()).describe();
+    FailureSeries { fingerprint: Some(error.fingerprint), ..FailureSeries::default() }
 }
 
-#[test]
-fn a_failure_counts_where_it_began() {
-    let origins = |spans: &[_]| find_origins(&chain(spans));
-    assert_eq!(origins(&[(Server, true), (Other, true), (Server, true), (Other, false)]), [2]);
-    assert_eq!(origins(&[(Server, true), (Other, false), (Other, true)]), [2]);
-    assert_eq!(origins(&[(Server, true), (Other, false), (Server, false), (Other, true)]), [0, 3]);
-    assert_eq!(origins(&[(Server, true), (Other, false), (Consumer, true)]), [0, 2]);
-}
-
-#[test]
-fn cycles_and_deep_traces_end() {
-    let mut cycle = chain(&[(Other, false), (Other, true), (Other, false)]);
-    cycle[0].parent = Some(2);
-    assert_eq!((find_origins(&cycle), find_entry_points(&cycle)), (vec![1], vec![0; 3]));
-    let deep = chain(&vec![(Other, true); 200_000]);
-    assert_eq!(find_origins(&deep), [199_999]);
-    assert_eq!(find_entry_points(&deep), vec![0; 200_000]);
-}
-
-#[test]
-fn values_in_messages_are_masked() {
-    for (message, template) in [
-        ("order 8123 not found", "order * not found"),
-        ("no SKU-7 in 4bf92f35-77b3-4da6-a3ce-929d0e0e4736, deadbeef", "no * in *"),
-        ("dial tcp 10.0.3.7:5432: i/o timeout", "dial tcp *: i/o timeout"),
-        ("connect [fe80::abcd:1]:443 failed", "connect [*]:* failed"),
-        ("expired at 2026-01-31T12:00:00.5+01:00 after 1.5s", "expired at * after *"),
-        ("expired Tue, 3 Feb 2026 10:00:00 GMT", "expired * GMT"),
-        (r#"can't find 'O'Brien' or "a \" b""#, r#"can't find '*' or "*""#),
-        ("GET https://a.example/x?y=z: mail ann.b@example.com.", "GET *: mail *."),
-        ("x509: invalid UTF-8", "x509: invalid UTF-8"),
-        ("订单12345不存在", "订单*不存在"),
-        ("\n boom \r\n\tat Cart.java:12", "boom"),
-        ("", ""),
-    ] {
-        assert_eq!(message_template(message), template);
+fn group(
+    failures: impl IntoIterator<Item = (Minute, FailureSeries)>,
+    weight: f64,
+) -> Vec<ErrorGroup> {
+    let mut grouper = ErrorGrouper::new(WINDOW.start, 1);
+    for (minute, series) in failures {
+        let period = match minute {
+            ..BASELINE_START => ErrorPeriod::History,
+            _ if minute < WINDOW.start => ErrorPeriod::Baseline,
+            _ => ErrorPeriod::Window,
+        };
+        grouper.add(
+            period,
+            FailureCount { series: &series, minute, spans: 1, weight, exemplars: &[] },
+        );
     }
-    assert_eq!(message_template(&"é".repeat(100_000)), "é".repeat(256) + "*");
+    grouper.finish()
 }
 
-fn failure(minute: Minute, message: &str) -> FailedSpan<'_> {
-    let span = FailureExample {
-        start_nanos: u64::from(minute) * MINUTE_NANOS,
-        trace_id: u128::from(minute).to_be_bytes(),
-        span_id: [1; 8],
-    };
-    FailedSpan { message, span, weight: 1.0, ..FailedSpan::default() }
+/// The sizes of the groups of some messages, in ascending order.
+fn sizes(messages: impl IntoIterator<Item = String>) -> Vec<u64> {
+    let groups = group(messages.into_iter().map(|message| (WINDOW.start, series(&message))), 1.0);
+    let mut sizes = Vec::from_iter(groups.iter().map(|group| group.stats.observed));
+    sizes.sort_unstable();
+    sizes
+}
+
+/// The data begins at minute `since`.
+fn timeline(since: Minute) -> ErrorTimeline {
+    ErrorTimeline {
+        window: (since.max(WINDOW.start)..WINDOW.end).collect(),
+        baseline_minutes: WINDOW.start.saturating_sub(since) as usize,
+        step: 1,
+        ..ErrorTimeline::default()
+    }
 }
 
 /// A word without digits that is different for each number.
@@ -72,49 +62,49 @@ fn word(number: u32) -> String {
 
 #[test]
 fn a_word_with_many_variants_is_a_value() {
-    let mut grouper = ErrorGrouper::new(WINDOW);
-    for number in 0..50 {
-        grouper.add(failure(990 + number, &format!("user {} is locked", word(number))));
-        grouper.add(failure(1_001, &format!("card was {}", word(number % 3))));
-    }
-    let groups = grouper.finish();
-    let templates: Vec<&str> = groups.iter().map(|group| group.template.as_str()).collect();
-    assert_eq!(templates, ["card was k", "card was l", "card was m", "user * is locked"]);
-    let stats = &groups[3].stats;
-    assert_eq!((stats.count(), stats.baseline_count, stats.examples.len()), (40.0, 10.0, 3));
-    assert_eq!(stats.example_message, format!("user {} is locked", word(49)));
+    let locked =
+        (0..50).map(|number| (990 + number, series(&format!("user {} is locked", word(number)))));
+    let [locked] = &group(locked, 1.0)[..] else { panic!("there are several groups") };
+    assert_eq!(locked.variation.generalize("user ann is locked"), "user * is locked");
+    assert_eq!((locked.stats.count(), locked.stats.baseline_count), (40.0, 10.0));
+    assert_eq!(sizes((0..9).map(|number| format!("card was {}", word(number % 3)))), [3; 3]);
+    let statuses = [400, 401, 402, 403, 404, 409, 429, 500, 502, 503, 504];
+    assert_eq!(sizes(statuses.map(|status| format!("status code {status}"))), [1; 11]);
+}
+
+#[test]
+fn ids_that_look_like_words_join_the_others() {
+    let of = |ids: &str| sizes(ids.split(' ').map(|id| format!("no cart {id}")));
+    assert_eq!(of("a1 b2 c3 xy zq null null null null"), [4, 5]);
+    assert_eq!(of("a1 b2 null"), [1, 2]);
+}
+
+#[test]
+fn the_same_frames_need_fewer_variants() {
+    let thrown = |message: &str| format!("{message}\n\tat shop.Cart.load(Cart.java:7)");
+    assert_eq!(sizes(["no user ann", "no user bob", "cart is full"].map(thrown)), [1, 2]);
+    assert_eq!(sizes(["reading 'address'", "reading 'coupon'"].map(thrown)), [1, 1]);
+    assert_eq!(sizes((0..12).map(|number| thrown(&format!("{0} {0}", word(number))))), [12]);
 }
 
 #[test]
 fn groups_are_bounded_and_no_failure_is_lost() {
-    let mut grouper = ErrorGrouper::new(WINDOW);
-    for number in 0..300 {
-        grouper.add(failure(1_001, &format!("{0} {0}", word(number))));
-    }
-    for number in 0..11_000 {
-        let site = ErrorSite { service: word(number), ..ErrorSite::default() };
-        grouper.add(FailedSpan { site, ..failure(1_001, "") });
-    }
-    let (ungrouped, groups) = (grouper.ungrouped(), grouper.finish());
-    assert_eq!(groups.len(), 10_000);
-    assert_eq!((groups[0].template.as_str(), groups[0].stats.count()), ("*", 200.0));
-    assert_eq!(groups.iter().map(|group| group.stats.count()).sum::<f64>() + ungrouped, 11_300.0);
+    let of_site = sizes((0..300).map(|number| format!("{0} {0}", word(number))));
+    assert_eq!((of_site.len(), of_site[100]), (101, 200));
+    let (plain, count) = (series(""), grouper::FINGERPRINTS_MAX + 7);
+    let site =
+        |number| (WINDOW.start, FailureSeries { operation: word(number).into(), ..plain.clone() });
+    let mut groups = group((0..).take(count).map(site), 1.0);
+    let sum = groups.pop().unwrap();
+    assert_eq!((groups.len(), sum.key, sum.stats.observed), (count - 7, None, 7));
+    assert!(groups[0].is_incomplete && !timeline(BASELINE_START).is_new(&sum));
 }
 
-/// Returns whether the group is new, and its trend. The data begins at minute `since`.
+/// Returns whether the group is new, and its trend.
 fn judge(since: Minute, weight: f64, per_minute: impl Fn(Minute) -> u32) -> (bool, ErrorTrend) {
-    let mut grouper = ErrorGrouper::new(WINDOW);
-    for minute in since..WINDOW.end {
-        (0..per_minute(minute))
-            .for_each(|_| grouper.add(FailedSpan { weight, ..failure(minute, "") }));
-    }
-    let timeline = ErrorTimeline {
-        window: (since.max(WINDOW.start)..WINDOW.end).collect(),
-        baseline_minutes: WINDOW.start.saturating_sub(since) as usize,
-        is_baseline_chosen: false,
-    };
-    let group = &grouper.finish()[0];
-    (timeline.is_new(group), timeline.rate_trend(group))
+    let minutes = (since..WINDOW.end).flat_map(|minute| vec![minute; per_minute(minute) as usize]);
+    let group = &group(minutes.map(|minute| (minute, series(""))), weight)[0];
+    (timeline(since).is_new(group), timeline(since).rate_trend(group))
 }
 
 #[test]
@@ -140,14 +130,11 @@ fn one_failure_is_only_new_against_a_baseline() {
 }
 
 #[test]
-fn a_rare_group_is_not_new_where_rare_groups_come_and_go() {
-    let mut grouper = ErrorGrouper::new(WINDOW);
-    let rare = [(950, "gone"), (960, "lost"), (1_030, "once")];
-    for (minute, message) in rare.into_iter().chain([(1_010, "often"); 4]) {
-        grouper.add(failure(minute, message));
-    }
-    let timeline =
-        ErrorTimeline { window: WINDOW.collect(), baseline_minutes: 60, is_baseline_chosen: false };
-    let new = grouper.finish().into_iter().filter(|group| timeline.is_new(group));
-    assert_eq!(Vec::from_iter(new.map(|group| group.template)), ["often"]);
+fn a_group_is_not_new_if_it_is_known_or_rare_groups_come_and_go() {
+    let others = [(950, "gone"), (960, "lost"), (1_030, "once"), (100, "known")];
+    let failures = [[(1_010, "often"); 4], [(1_010, "known"); 4], others].concat();
+    let groups =
+        group(failures.into_iter().map(|(minute, message)| (minute, series(message))), 1.0);
+    let new = groups.iter().filter(|group| timeline(BASELINE_START).is_new(group));
+    assert_eq!(Vec::from_iter(new.map(|group| group.key)), [series("often").fingerprint]);
 }

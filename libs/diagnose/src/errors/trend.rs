@@ -5,7 +5,8 @@ use std::ops::Range;
 pub use clew_api::errors::ErrorTrend;
 use clew_rollup::Minute;
 
-use super::grouper::ErrorGroup;
+use super::group::ErrorGroup;
+use crate::stats::poisson_deviance;
 
 /// The evidence that a change of the rate needs: twice the logarithm of the likelihood ratio of two
 /// Poisson rates against one. The best of many minutes is tested, so it is high.
@@ -35,13 +36,17 @@ pub struct ErrorTimeline {
     pub baseline_minutes: usize,
     /// Whether the caller chose the baseline, which then counts however short it is.
     pub is_baseline_chosen: bool,
+    /// The number of those before the baseline, as far as they were read.
+    pub history_minutes: usize,
+    /// The minutes in a step of the groups' counts.
+    pub step: u32,
 }
 
 impl ErrorTimeline {
     /// Whether the baseline has enough data for a group to be new if it is absent there.
     fn has_baseline(&self) -> bool {
         let needed = if self.is_baseline_chosen { 1 } else { self.window.len().div_ceil(2).max(1) };
-        self.baseline_minutes >= needed
+        self.baseline_minutes + self.history_minutes >= needed
     }
 
     fn total_minutes(&self) -> usize {
@@ -61,7 +66,10 @@ impl ErrorTimeline {
     pub fn is_new(&self, group: &ErrorGroup) -> bool {
         let stats = &group.stats;
         let Some((first, _)) = stats.minutes.first_key_value() else { return false };
-        if stats.baseline_count > 0.0 || (group.is_crowded && stats.observed < CROWDED_OBSERVED_MIN)
+        if group.key.is_none()
+            || stats.is_in_history
+            || stats.baseline_count > 0.0
+            || (group.is_crowded && stats.observed < CROWDED_OBSERVED_MIN)
         {
             return false;
         }
@@ -94,7 +102,7 @@ impl ErrorTimeline {
         for (minute, count) in &stats.minutes {
             splits.push((self.minutes_before(*minute), earlier));
             earlier += count;
-            splits.push((self.minutes_before(minute.saturating_add(1)), earlier));
+            splits.push((self.minutes_before(minute.saturating_add(self.step)), earlier));
         }
         let quiet_min = match self.is_baseline_chosen {
             true => self.quiet_minutes_min().min(self.baseline_minutes.max(1)),
@@ -115,8 +123,8 @@ impl ErrorTimeline {
                 continue;
             };
             let mean = total / self.total_minutes() as f64;
-            let term = |n: f64, rate: f64| if n > 0.0 { n * (rate / mean).ln() } else { 0.0 };
-            let evidence = 2.0 * scale * (term(before, rates.0) + term(after, rates.1));
+            let side = |count: f64, minutes: usize| poisson_deviance(count, mean * minutes as f64);
+            let evidence = scale * (side(before, minutes_before) + side(after, minutes_after));
             if evidence > best.0 {
                 best = (evidence, trend);
             }

@@ -240,11 +240,11 @@ def test_the_command_prints_groups_and_links(tenants, shops):
     assert f"{tenants.url}/#/trace/{example['trace_id']}?span={example['span_id']}&tenant=old\n" in text
     assert f"{tenants.url}/#/errors?from=" in text
     assert "4 more not shown" in run("--tenant", "old", "--limit", "1")
-    assert run("--tenant", "nobody").startswith("No failures")
+    assert run("--tenant", "nobody").count("no spans") == 1
 
 
 @pytest.mark.long
-def test_a_flood_is_sampled_and_hides_no_other_service(tenants):
+def test_a_flood_is_sampled_only_under_a_filter_and_hides_no_other_service(tenants):
     shop = Shop(tenants, "flood")
 
     def fail(minute, service, exception):
@@ -265,7 +265,9 @@ def test_a_flood_is_sampled_and_hides_no_other_service(tenants):
     shop.send(shop.spans[:30_000])
     tenants.flush()
     shop.send(shop.spans[30_000:])
-    found = shop.errors()
+    stored = shop.errors()
+    assert (stored["total"], stored["sampled"]) == (22_082, False)
+    found = shop.errors(q="{ status = error }")
     assert found["sampled"] and found["status"] == "PARTIAL" and "1 in 4" in found["message"]
     groups = {group["exception_type"]: group for group in found["groups"]}
     assert (groups["Rare"]["count"], groups["Rare"]["sampled"], groups["Flood"]["sampled"]) == (1, False, True)

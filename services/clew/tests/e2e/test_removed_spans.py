@@ -78,7 +78,9 @@ def test_counts_over_several_thinned_blocks(tenants):
     assert tenant.count(COUNT, first=25) == (0, "")
 
     tenant.send(range(30, 40), 50, fails_every=1, service="other")
-    errors = tenant.get("/api/errors", first=20).json()
+    errors = tenant.get("/api/errors", first=20, headers=STRICT).json()
+    assert [(group["trend"], group["count"]) for group in errors["groups"]] == [("new", 50)]
+    errors = tenant.get("/api/errors", first=20, q="{ name = `op` }").json()
     assert errors["sampled"] and "thinned" in errors["message"]
     assert [group["trend"] for group in errors["groups"]] == ["rising"]
 

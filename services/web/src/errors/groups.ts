@@ -1,5 +1,5 @@
 // What `/api/errors` answers: failures grouped by where they began.
-import { json, seconds } from '../api.ts';
+import { analysis } from '../api.ts';
 import type { ErrorGroupSummary, ErrorsQuery, ErrorsResponse } from '../generated/api.ts';
 import type { Tone } from '../shell/components.tsx';
 import type { Span } from '../time.ts';
@@ -9,7 +9,7 @@ export function loadErrorGroups(
   range: Span,
   signal: AbortSignal,
 ): Promise<ErrorsResponse> {
-  return json('api/errors', { ...filter, ...seconds(range) }, { signal });
+  return analysis('api/errors', filter, range, signal);
 }
 
 export const TREND_TONES: Record<ErrorGroupSummary['trend'], Tone> = {
@@ -22,6 +22,7 @@ export const TREND_TONES: Record<ErrorGroupSummary['trend'], Tone> = {
 export const isGrowing = ({ trend }: ErrorGroupSummary) => trend === 'new' || trend === 'rising';
 
 /** The exception's class without its package, or else the message. */
-export function titleOf({ exception_type: type, message }: ErrorGroupSummary): string {
+export function titleOf({ exception_type: type, message, unavailable }: ErrorGroupSummary): string {
+  if (unavailable) return 'Error whose spans are no longer available';
   return type?.replace(/^([a-z_]\w*\.)+(?=[A-Z])/, '') || message || 'Error without a message';
 }

@@ -5,10 +5,12 @@ import { Spark } from '../chart/spark.tsx';
 import type { ErrorGroupSummary, ErrorsResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, href, place } from '../route.ts';
+import { environmentOf, scopeOf } from '../scope.ts';
 import { Badge, Card, Fact, PageHeader, ServiceName, Skeleton, Stat } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
-import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import { duration, short } from '../time.ts';
+import { LogsButton } from '../trace/logs-button.tsx';
 import { Since } from '../when.tsx';
 import { isGrowing, loadErrorGroups, TREND_TONES, titleOf } from './groups.ts';
 
@@ -19,27 +21,33 @@ const count = (value: number) => value.toLocaleString('en');
 export function ErrorsPage() {
   const { query } = place.value;
   const range = useRange();
-  const [service, q] = [query.get('service') ?? undefined, query.get('q') ?? undefined];
-  const load = useLoad(JSON.stringify([service, q, range]), signal =>
-    loadErrorGroups({ ...(service && { service }), ...(q && { q }), limit: GROUPS_MAX }, range, signal),
+  const [service, peer, q] = ['service', 'peer', 'q'].map(name => query.get(name));
+  const load = useLoad(JSON.stringify([service, peer, q, range]), signal =>
+    loadErrorGroups(
+      { ...(service && { service }), ...(peer && { peer }), ...(q && { q }), limit: GROUPS_MAX },
+      range,
+      signal,
+    ),
   );
   const subtitle = (
     <>
       Failures {service && <>of {<b>{service}</b>} </>}
+      {peer && <>of calls to {<b>{peer}</b>} </>}
       {q && <>that match {<code>{q}</code>} </>}grouped by where they began
     </>
   );
   return (
     <div class="page">
       <PageHeader title="Errors" subtitle={subtitle}>
-        {(service || q) && (
-          <button type="button" onClick={() => change({ service: undefined, q: undefined })}>
+        {(service || peer || q) && (
+          <button type="button" onClick={() => change({ service: undefined, peer: undefined, q: undefined })}>
             Show all errors
           </button>
         )}
       </PageHeader>
       {load.error && <Failure error={load.error} />}
       <Lacking of={load.value} />
+      <EstimateNotice when={load.value?.estimated} />
       {load.loading && !load.value && (
         <Card>
           <Skeleton lines={6} />
@@ -47,8 +55,8 @@ export function ErrorsPage() {
       )}
       {load.value?.groups.length === 0 && (
         <Card>
-          <Empty title="No errors in this time range">
-            <p class="faint">Spans count here if their status is error.</p>
+          <Empty title={load.value.suggestion ? 'No spans' : 'No errors in this time range'}>
+            <p class="faint">{load.value.suggestion ?? 'Spans count here if their status is error.'}</p>
           </Empty>
         </Card>
       )}
@@ -62,8 +70,8 @@ function Groups({ found }: { found: ErrorsResponse }) {
   const { groups, total, groups_total: groupsTotal } = found;
   const filter = query.get('filter') ?? '';
   const words = filter.toLowerCase().split(/\s+/);
-  const shown = groups.filter(({ service, operation, peer, exception_type, message }) => {
-    const text = [service, operation, peer, exception_type, message].join(' ').toLowerCase();
+  const shown = groups.filter(({ service, operation, peer, exception_type, message, frames }) => {
+    const text = [service, operation, peer, exception_type, message, ...frames].join(' ').toLowerCase();
     return words.every(word => text.includes(word));
   });
   const withTrend = (trend: string) => groups.filter(group => group.trend === trend).length;
@@ -129,10 +137,11 @@ export function GroupSummary({ group, isOpen }: { group: ErrorGroupSummary; isOp
         </span>
         {type && message && <span class="cut">{message}</span>}
         <span class="row faint">
-          <ServiceName name={service} plain />
+          <ServiceName name={service} scope={group} plain />
           <span class="cut">
             {operation}
             {peer && ` → ${peer}`}
+            {group.frames[0] && ` · ${group.frames[0]}`}
           </span>
         </span>
       </span>
@@ -164,19 +173,26 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
         <a class="button" href={href('search', { q: group.query })}>
           All failed spans
         </a>
-        <a class="button" href={href('diagnose', { service, about: 'errors' })}>
+        <a class="button" href={href('diagnose', { service, ...scopeOf(group), about: 'errors' })}>
           Diagnose
         </a>
+        <LogsButton
+          label="External logs"
+          traceId={example?.id}
+          service={service}
+          from={Date.parse(group.first_seen)}
+          to={Date.parse(group.last_seen)}
+        />
       </div>
-      {text && <pre>{text}</pre>}
+      {text && <pre>{[text, ...group.frames].join('\n  at ')}</pre>}
       <FailureChart found={found} series={series} height={170} />
       <dl class="fact-list">
         <Fact label="Where">
-          <ServiceName name={service} /> {group.operation}
+          <ServiceName name={service} scope={group} /> {group.operation}
         </Fact>
         {peer && (
           <Fact label="Calls">
-            <ServiceName name={peer} />
+            <ServiceName name={peer} scope={environmentOf(group)} />
           </Fact>
         )}
         <Fact label="Failures">
@@ -200,8 +216,9 @@ export function GroupDetails({ group, found }: { group: ErrorGroupSummary; found
         {entryPoints.length > 0 && (
           <Fact label="Entry points">
             {entryPoints.map(each => (
-              <div key={`${each.service}|${each.operation}`}>
-                <ServiceName name={each.service} /> {each.operation} <small>× {count(each.count)}</small>
+              <div key={`${each.namespace}|${each.service}|${each.operation}`}>
+                <ServiceName name={each.service} scope={each} /> {each.operation}{' '}
+                <small>× {count(each.count)}</small>
               </div>
             ))}
           </Fact>

@@ -1,0 +1,147 @@
+//! Counts the failures of a period from rollups, and from traces where rollups cannot tell.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_diagnose::errors::{ErrorGrouper, ErrorPeriod, FailureCount};
+use clew_rollup::{
+    FailureSeries, FamilySet, Minute, OVERFLOW_NAME, Rollup, RollupSelection, RollupSeries,
+    SeriesFamily, ServiceIdentity, ServiceSet, truncate_text,
+};
+use clew_runtime::ServiceError;
+
+use super::sample::SamplingStratum;
+use super::{ErrorScan, ErrorsRequest, time_range};
+
+/// How far the counts of a rollup are from numbers of spans.
+#[derive(Debug, Default)]
+struct CountPrecision {
+    is_weighted: bool,
+    /// Whether a limit has removed a weight, or a name that the request selects by.
+    is_uncertain: bool,
+}
+
+impl ErrorScan<'_> {
+    /// Also returns the minutes in which failures would have been found.
+    pub(super) async fn count_period(
+        &mut self,
+        mut grouper: ErrorGrouper,
+        period: ErrorPeriod,
+        minutes: &Range<Minute>,
+    ) -> Result<(ErrorGrouper, Vec<Minute>), ServiceError> {
+        if minutes.is_empty() {
+            return Ok((grouper, Vec::new()));
+        }
+        let expired = self.reader.expired_spans(time_range(minutes), &mut self.missing).await?;
+        expired.report(&mut self.expired);
+        let activity = self.read_activity(minutes).await?;
+        let scanned = match self.request.query {
+            Some(_) => minutes.clone(),
+            None => activity.uncounted.unwrap_or(minutes.end..minutes.end),
+        };
+        let service = self.request.service.as_deref().map(truncate_text);
+        let services = service.map_or(ServiceSet::All, |name| ServiceSet::Named(vec![name.into()]));
+        for stored in [minutes.start..scanned.start, scanned.end..minutes.end] {
+            grouper = self.count_stored(grouper, period, stored, services.clone()).await?;
+        }
+        let mut active = activity.minutes;
+        if !scanned.is_empty() {
+            Box::pin(self.report_removed_failures(&scanned)).await?;
+            // Rollups outlive spans, so they cannot tell whether these failures are known.
+            if period == ErrorPeriod::Window || self.has_match("{}".to_owned(), &scanned).await? {
+                grouper = Box::pin(self.count_traces(grouper, period, &scanned)).await?;
+            } else {
+                active.retain(|minute| !scanned.contains(minute));
+            }
+        }
+        Ok((grouper, active))
+    }
+
+    pub(super) async fn count_stored(
+        &mut self,
+        mut grouper: ErrorGrouper,
+        period: ErrorPeriod,
+        minutes: Range<Minute>,
+        services: ServiceSet,
+    ) -> Result<ErrorGrouper, ServiceError> {
+        if minutes.is_empty() {
+            return Ok(grouper);
+        }
+        let selection = RollupSelection {
+            minutes,
+            step: if period == ErrorPeriod::Window { 1 } else { RollupSelection::WHOLE_RANGE },
+            families: FamilySet::from_slice(&[SeriesFamily::Failures]),
+            histograms: FamilySet::NONE,
+            services,
+            ..RollupSelection::ALL
+        };
+        let mut pending = vec![selection.in_scope(&self.request.scope)];
+        while let Some((selection, read)) = self.reader.next_rollups(&mut pending).await? {
+            self.missing.merge(read.missing);
+            let (request, rollups) = (self.request.clone(), read.value);
+            let add = move || {
+                (
+                    add_rollup(
+                        &mut grouper,
+                        period,
+                        &rollups.rollup,
+                        selection.minutes.start,
+                        &request,
+                    ),
+                    grouper,
+                )
+            };
+            let precision;
+            (precision, grouper) = self.reader.compute(add).await?;
+            self.reservation.set(grouper.bytes() as u64).await?;
+            if period != ErrorPeriod::History {
+                self.record_precision(&precision);
+            }
+        }
+        Ok(grouper)
+    }
+
+    fn record_precision(&mut self, precision: &CountPrecision) {
+        self.is_weighted |= precision.is_weighted;
+        if precision.is_uncertain {
+            let why = "there are too many kinds to keep their details, so counts may be too low";
+            self.missing.add("cut", "the rarest failures".to_owned(), why);
+            self.sampled.push(SamplingStratum::AllBut(Arc::default()));
+        }
+    }
+}
+
+fn add_rollup(
+    grouper: &mut ErrorGrouper,
+    period: ErrorPeriod,
+    rollup: &Rollup,
+    start: Minute,
+    request: &ErrorsRequest,
+) -> CountPrecision {
+    let nameless = FailureSeries {
+        service: ServiceIdentity::named(OVERFLOW_NAME),
+        ..FailureSeries::default()
+    };
+    let mut precision = CountPrecision::default();
+    for (minute, cells) in rollup.minutes() {
+        for (any, stats) in cells {
+            let series = if let RollupSeries::Failure(series) = any { series } else { &nameless };
+            if !request.selects(series) {
+                precision.is_uncertain |= series.fingerprint.is_none();
+                continue;
+            }
+            let weight = any.weight();
+            precision.is_uncertain |= weight.is_none();
+            precision.is_weighted |= weight.is_some_and(|weight| weight > 1.0);
+            let failures = FailureCount {
+                series,
+                minute: minute.max(start),
+                spans: stats.count,
+                weight: weight.unwrap_or(1.0),
+                exemplars: stats.exemplars.as_slice(),
+            };
+            grouper.add(period, failures);
+        }
+    }
+    precision
+}
