@@ -11,14 +11,17 @@ use clew_diagnose::changes::{
     ChangeTimeline, Dependency, OperationChanges, PresenceChange, ReleaseComparison,
     ServiceOperation, ServiceRelease, ServiceTraffic, VersionTable, find_releases, operation_stats,
 };
+use clew_model::semconv::SERVICE_VERSION;
 use clew_rollup::{
-    DEFAULT_DIMENSIONS, FamilySet, Minute, Rollup, RollupSelection, SeriesFamily, ServiceSet,
+    FamilySet, Minute, Rollup, RollupSelection, SeriesFamily, ServiceIdentity, ServiceScope,
+    ServiceSet,
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
 use self::span_versions::SpanVersionReader;
 use crate::reader::TenantReader;
+use crate::services::suggest;
 
 /// Maximum number of releases in a result, of the operations of each, and of each other kind of change.
 const RELEASES_MAX: usize = 100;
@@ -41,6 +44,14 @@ pub struct ChangesRequest {
     pub baseline: Option<Range<Minute>>,
     /// If set, only this service and its dependencies in both directions count.
     pub service: Option<String>,
+    pub scope: ServiceScope,
+}
+
+impl ChangesRequest {
+    fn selects(&self, service: &ServiceIdentity) -> bool {
+        self.scope.contains(service)
+            && self.service.as_deref().is_none_or(|name| *name == *service.name)
+    }
 }
 
 /// The first entries of a list.
@@ -63,9 +74,12 @@ impl<T> BoundedList<T> {
 pub struct ChangeReport {
     pub timeline: ChangeTimeline,
     pub releases: BoundedList<(ServiceRelease, ReleaseComparison)>,
-    pub services: BoundedList<PresenceChange<Arc<str>>>,
+    pub services: BoundedList<PresenceChange<ServiceIdentity>>,
     pub dependencies: BoundedList<PresenceChange<Dependency>>,
     pub operations: BoundedList<PresenceChange<ServiceOperation>>,
+    /// Whether some figures come from sampling weights.
+    pub is_estimated: bool,
+    pub suggestion: Option<String>,
 }
 
 /// The releases in a window, and what appeared or vanished in it.
@@ -77,66 +91,85 @@ pub async fn find_changes(
     request: &ChangesRequest,
 ) -> Result<PartialResult<ChangeReport>, ServiceError> {
     let timeline = ChangeTimeline::new(request.window.clone(), request.baseline.clone());
-    let mut changes = ChangeReader::new(reader, &timeline);
+    let mut changes = ChangeReader::new(reader, &timeline, &request.scope);
     let only: Option<Arc<str>> = request.service.as_deref().map(Arc::from);
-    let is_selected = |service: &Arc<str>| only.as_ref().is_none_or(|only| only == service);
+    let is_named =
+        |service: &ServiceIdentity| only.as_ref().is_none_or(|only| *only == service.name);
 
     // Even for one service, the traffic of all tells whether it could have been seen.
-    let service = only.clone();
+    let selector = request.clone();
     let count = move |timeline: &ChangeTimeline, rollup: &Rollup| {
-        let versions = VersionTable::from_rollup(timeline, rollup, service.as_deref());
+        let versions =
+            VersionTable::from_rollup(timeline, rollup, |service| selector.selects(service));
         (Arc::new(ServiceTraffic::new(timeline, rollup)), versions)
     };
-    let (traffic, versions) = changes.evaluate(version_selection(ServiceSet::All), count).await?;
+    let all = changes.read(version_selection(ServiceSet::All), &ServiceScope::ALL).await?;
+    let (traffic, versions) = changes.compute(all, count).await?;
     let of_calls = Arc::clone(&traffic);
     let find = move |_: &ChangeTimeline, calls: &Rollup| of_calls.find_dependency_changes(calls);
-    let mut dependencies = changes.evaluate(count_selection(SeriesFamily::Calls), find).await?;
-    dependencies.retain(|change| {
-        is_selected(&change.subject.caller) || is_selected(&change.subject.service)
+    // Requests tell by which rules the calls were counted.
+    let families = FamilySet::from_slice(&[SeriesFamily::Calls, SeriesFamily::Requests]);
+    let calls = RollupSelection { families, ..count_selection(SeriesFamily::Calls) };
+    let mut dependencies = changes.evaluate(calls, find).await?;
+    dependencies.retain(|PresenceChange { subject, .. }| {
+        // Peers have no namespace, so the service that uses them decides.
+        let ends = [&subject.caller, &subject.service];
+        let is_in_scope =
+            |end: &ServiceIdentity| traffic.has_spans(end) && request.scope.contains(end);
+        ends.into_iter().any(is_in_scope)
+            && ends
+                .into_iter()
+                .any(|end| is_named(end) && (is_in_scope(end) || !traffic.has_spans(end)))
     });
     let operations = changes.find_operation_changes(only.as_ref()).await?.finish(&traffic);
-    let services = traffic.changes.iter().filter(|change| is_selected(&change.subject));
+    let services = traffic.changes.iter().filter(|change| request.selects(&change.subject));
 
     let releases = BoundedList::new(changes.find_releases(versions).await?, RELEASES_MAX);
     let entries = changes.compare_releases(releases.entries).await?;
-    let ChangeReader { missing, .. } = changes;
+    let ChangeReader { missing, is_estimated, .. } = changes;
+    let suggestion = match dependencies.is_empty()
+        && !traffic.services().any(|service| request.selects(service))
+    {
+        true => suggest(reader, request.window.clone(), only.as_deref(), &request.scope).await?,
+        false => None,
+    };
     let report = ChangeReport {
         releases: BoundedList { entries, total: releases.total },
         services: BoundedList::new(services.cloned().collect(), CHANGES_MAX),
         dependencies: BoundedList::new(dependencies, CHANGES_MAX),
         operations: BoundedList::new(operations, CHANGES_MAX),
+        is_estimated,
+        suggestion,
         timeline,
     };
     Ok(PartialResult { value: report, missing })
 }
 
-/// Sets the release with which each cause began, if there is one before the minute `end`.
-pub(crate) async fn add_releases(
+/// The releases with which some causes may have begun, up to the minute `end`.
+pub(crate) async fn releases_near(
     reader: TenantReader<'_>,
-    causes: &mut [Cause],
+    causes: &[Cause],
     end: Minute,
     missing: &mut MissingSources,
-) -> Result<(), ServiceError> {
+) -> Result<Vec<ServiceRelease>, ServiceError> {
     let onsets = causes.iter().map(|cause| cause.minutes.start);
-    let Some((first, last)) = onsets.clone().min().zip(onsets.max()) else { return Ok(()) };
+    let Some((first, last)) = onsets.clone().min().zip(onsets.max()) else { return Ok(Vec::new()) };
     let services = Vec::from_iter(causes.iter().filter_map(Cause::responsible_service).cloned());
     let window =
         first.saturating_sub(ONSET_MARGINS.0)..last.saturating_add(ONSET_MARGINS.1).min(end);
     if services.is_empty() || window.is_empty() {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let timeline = ChangeTimeline::new(window, None);
-    let mut changes = ChangeReader::new(reader, &timeline);
+    let scope = ServiceScope::ALL;
+    let mut changes = ChangeReader::new(reader, &timeline, &scope);
     let count = |timeline: &ChangeTimeline, rollup: &Rollup| {
-        VersionTable::from_rollup(timeline, rollup, None)
+        VersionTable::from_rollup(timeline, rollup, |_| true)
     };
     let versions = changes.evaluate(version_selection(ServiceSet::Named(services)), count).await?;
     let releases = changes.find_releases(versions).await?;
-    for cause in causes {
-        cause.release = releases.iter().find(|release| cause.began_with(release)).cloned();
-    }
     missing.merge(changes.missing);
-    Ok(())
+    Ok(releases)
 }
 
 /// The counts of a family, without details.
@@ -149,9 +182,9 @@ fn count_selection(family: SeriesFamily) -> RollupSelection {
     }
 }
 
-/// The counts of spans by environment and version.
+/// The counts of spans by version.
 fn version_selection(services: ServiceSet) -> RollupSelection {
-    let dimensions = Some(DEFAULT_DIMENSIONS.map(Arc::from).to_vec());
+    let dimensions = Some(vec![SERVICE_VERSION.into()]);
     RollupSelection { services, dimensions, ..count_selection(SeriesFamily::Operations) }
 }
 
@@ -159,30 +192,49 @@ fn version_selection(services: ServiceSet) -> RollupSelection {
 struct ChangeReader<'a> {
     reader: TenantReader<'a>,
     timeline: &'a ChangeTimeline,
+    scope: &'a ServiceScope,
     spans: SpanVersionReader<'a>,
+    is_estimated: bool,
     missing: MissingSources,
 }
 
 impl<'a> ChangeReader<'a> {
-    fn new(reader: TenantReader<'a>, timeline: &'a ChangeTimeline) -> ChangeReader<'a> {
-        let spans = SpanVersionReader::new(reader, timeline);
-        ChangeReader { reader, timeline, spans, missing: MissingSources::default() }
+    fn new(
+        reader: TenantReader<'a>,
+        timeline: &'a ChangeTimeline,
+        scope: &'a ServiceScope,
+    ) -> ChangeReader<'a> {
+        let spans = SpanVersionReader::new(reader, timeline, scope);
+        ChangeReader {
+            reader,
+            timeline,
+            scope,
+            spans,
+            is_estimated: false,
+            missing: MissingSources::default(),
+        }
     }
 
     /// Reads the rollups of the whole timeline, with the memory that is reserved for them.
     async fn read(
         &mut self,
         selection: RollupSelection,
+        scope: &ServiceScope,
     ) -> Result<(Vec<Rollup>, Vec<MemoryReservation>), ServiceError> {
         let (mut rollups, mut reservations) = (Vec::new(), Vec::new());
         for minutes in self.timeline.ranges() {
             let selection =
-                RollupSelection { minutes, step: self.timeline.step, ..selection.clone() };
+                RollupSelection { minutes, step: self.timeline.step, ..selection.clone() }
+                    .in_scope(scope);
             let read = self.reader.rollups(&selection).await?;
             self.missing.merge(read.missing);
             if selection.families.iter().any(|family| read.value.rollup.unattributed(family) > 0) {
                 let why = "there are more services or edges than rollups keep";
                 self.missing.add("overflow", "the rarest services".to_owned(), why);
+            }
+            if scope == self.scope {
+                self.is_estimated |=
+                    read.value.rollup.series().iter().any(|series| series.weight() != Some(1.0));
             }
             rollups.push(read.value.rollup);
             reservations.push(read.value.reservation);
@@ -210,7 +262,7 @@ impl<'a> ChangeReader<'a> {
         selection: RollupSelection,
         evaluate: impl FnOnce(&ChangeTimeline, &Rollup) -> T + Send + 'static,
     ) -> Result<T, ServiceError> {
-        let read = self.read(selection).await?;
+        let read = self.read(selection, self.scope).await?;
         self.compute(read, evaluate).await
     }
 
@@ -227,7 +279,7 @@ impl<'a> ChangeReader<'a> {
             };
             let counts = count_selection(SeriesFamily::Operations);
             let can_divide = only.is_none() && count < PARTITIONS_MAX;
-            match self.read(RollupSelection { services, names: true, ..counts }).await {
+            match self.read(RollupSelection { services, names: true, ..counts }, self.scope).await {
                 Err(error) if memory_budget::is_too_large(&error) && can_divide => {
                     pending.extend([(2 * number, 2 * count), (2 * number + 1, 2 * count)]);
                 }
@@ -242,7 +294,7 @@ impl<'a> ChangeReader<'a> {
         }
         for service in &changes.overflowed {
             let why = "there are more names than rollups keep";
-            self.missing.add("overflow", format!("the operations of {service}"), why);
+            self.missing.add("overflow", format!("the operations of {}", service.name), why);
         }
         Ok(changes)
     }
@@ -265,7 +317,7 @@ impl<'a> ChangeReader<'a> {
             releases.into_iter().partition(|release| release.is_in_rollups);
         let mut compared = Vec::new();
         for releases in in_rollups.chunks(SERVICES_AT_ONCE).map(<[ServiceRelease]>::to_vec) {
-            let services = releases.iter().map(|release| Arc::clone(&release.deployment.service));
+            let services = releases.iter().map(|release| Arc::clone(&release.service.name));
             let counts = version_selection(ServiceSet::Named(services.collect()));
             let selection = RollupSelection { names: true, histograms: counts.families, ..counts };
             let compare_all = move |_: &ChangeTimeline, rollup: &Rollup| {

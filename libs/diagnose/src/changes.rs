@@ -20,7 +20,7 @@ pub use presence::{PresenceChange, PresenceTransition};
 pub use releases::{ServiceRelease, find_releases};
 pub use timeline::{ChangeTimeline, StepCounts};
 pub use topology::{Dependency, OperationChanges, ServiceOperation, ServiceTraffic};
-pub use versions::{ServiceDeployment, VersionTable, VersionTraffic};
+pub use versions::{VersionTable, VersionTraffic};
 
 #[cfg(test)]
 mod tests;

@@ -10,16 +10,16 @@ use clew_coordinator::request::metrics::{MetricsRequest, MetricsSampling};
 use clew_coordinator::{MetricsOutput, MissingSources};
 use clew_diagnose::changes::{
     ChangeTimeline, DurationDistribution, OperationStats, ReleaseComparison, RequestCounts,
-    RequestStats, ServiceDeployment, ServiceRelease, StepCounts, VersionTable, VersionTraffic,
+    RequestStats, ServiceRelease, StepCounts, VersionTable, VersionTraffic,
 };
 use clew_model::ErrorKind;
 use clew_model::semconv::{VERSION_ATTRIBUTES, VersionAttribute};
-use clew_rollup::{MINUTE_NANOS, Minute};
+use clew_rollup::{MINUTE_NANOS, Minute, ServiceIdentity, ServiceScope};
 use clew_runtime::ServiceError;
 use clew_traceql::Static;
 use clew_traceql::ast::QueryBody;
 use clew_traceql::conditions::{
-    ENTRY_SPANS, SERVICE_FIELD, any_of, environment_equals, environment_fields, equals,
+    ENTRY_SPANS, NAMESPACE_FIELD, SERVICE_FIELD, all_of, any_of, environment_fields, equals,
     service_equals,
 };
 use clew_traceql::series::StepSeries;
@@ -51,16 +51,18 @@ enum CountingMode {
 pub(super) struct SpanVersionReader<'a> {
     reader: TenantReader<'a>,
     timeline: &'a ChangeTimeline,
-    /// The TraceQL conditions that find the spans of a version of a deployment.
-    conditions: BTreeMap<(ServiceDeployment, Arc<str>), BTreeSet<String>>,
+    scope: &'a ServiceScope,
+    /// The TraceQL conditions that find the spans of a version of a service.
+    conditions: BTreeMap<(ServiceIdentity, Arc<str>), BTreeSet<String>>,
 }
 
 impl<'a> SpanVersionReader<'a> {
     pub(super) const fn new(
         reader: TenantReader<'a>,
         timeline: &'a ChangeTimeline,
+        scope: &'a ServiceScope,
     ) -> SpanVersionReader<'a> {
-        SpanVersionReader { reader, timeline, conditions: BTreeMap::new() }
+        SpanVersionReader { reader, timeline, scope, conditions: BTreeMap::new() }
     }
 
     /// Tries one attribute after the other for the services that still have no version.
@@ -70,7 +72,8 @@ impl<'a> SpanVersionReader<'a> {
             if services.is_empty() {
                 continue;
             }
-            match self.count_versions(attribute, &services, missing).await {
+            match self.count_versions(attribute, &services, table.may_have_weights(), missing).await
+            {
                 Ok(found) => table.fill_in(found),
                 Err(error) => {
                     let source = format!("the versions in {}", attribute.name());
@@ -84,58 +87,105 @@ impl<'a> SpanVersionReader<'a> {
         &mut self,
         attribute: VersionAttribute,
         services: &BTreeSet<Arc<str>>,
+        may_have_weights: bool,
         missing: &mut MissingSources,
-    ) -> Result<BTreeMap<ServiceDeployment, VersionTraffic>, ServiceError> {
+    ) -> Result<BTreeMap<ServiceIdentity, VersionTraffic>, ServiceError> {
         let field = attribute.field();
-        let mut filter = format!("{field} != nil");
-        if services.len() <= NAMED_SERVICES_MAX {
-            let named = any_of(services.iter().map(|name| service_equals(name)));
-            filter += &format!(" && {named}");
-        }
-        let environments = environment_fields();
-        let groups = format!("{SERVICE_FIELD}, {field}, kind, {}", environments.join(", "));
-        let query = format!("{{ {filter} }} | count_over_time() by ({groups})");
-        let (mut found, step) = (BTreeMap::new(), self.timeline.step);
-        for minutes in self.timeline.ranges() {
-            let mut output =
-                self.run(&query, &minutes, step, CountingMode::Stored, missing).await?;
-            // Without weights, thinned steps seem too quiet for the absence of a version to mean anything.
-            if output.coverage.thinned.is_known() {
-                output = self.run(&query, &minutes, step, CountingMode::Weighted, missing).await?;
+        let named = (services.len() <= NAMED_SERVICES_MAX)
+            .then(|| any_of(services.iter().map(|name| service_equals(name))));
+        let filter = all_of(
+            [Some(format!("{field} != nil")), named, self.scope.condition()].into_iter().flatten(),
+        );
+        let groups = format!(
+            "{SERVICE_FIELD}, {NAMESPACE_FIELD}, {field}, {}",
+            environment_fields().join(", ")
+        );
+        let mut found = BTreeMap::new();
+        // A query cannot group by yet another field, so requests are counted by one of their own.
+        for (kinds, are_entry_spans) in [("true", false), (ENTRY_SPANS, true)] {
+            let query = format!("{{ {filter} && {kinds} }} | count_over_time() by ({groups})");
+            for minutes in self.timeline.ranges() {
+                for (series, weight) in
+                    self.count_steps(&query, &minutes, may_have_weights, missing).await?
+                {
+                    let service = service_of(&series);
+                    let Some(value) =
+                        label(&series, &field).filter(|_| services.contains(&service.name))
+                    else {
+                        continue;
+                    };
+                    let Some(version) = self.record_version(attribute, &service, value) else {
+                        continue;
+                    };
+                    let starts = minutes.clone().step_by(self.timeline.step as usize);
+                    let counted = starts.zip(&series.values).filter(|(_, count)| **count >= 1.0);
+                    let counts: StepCounts = counted
+                        .filter_map(|(at, count)| {
+                            Some((self.timeline.step_at(at)?, to_count(*count)))
+                        })
+                        .collect();
+                    let traffic = found
+                        .entry(service)
+                        .or_insert_with(|| VersionTraffic::new(attribute, false));
+                    traffic.add(&version, are_entry_spans, counts, weight);
+                }
             }
-            output.coverage.report(missing);
-            for series in &output.series {
-                let service =
-                    label_text(series, SERVICE_FIELD).filter(|name| services.contains(name));
-                let Some((service, value)) = service.zip(label(series, &field)) else { continue };
-                let elements = match value {
-                    Static::Array(elements) => elements.iter().map(text).collect(),
-                    other => vec![text(other)],
-                };
-                let Some(version) = attribute.parse_version(&elements) else { continue };
-                let environment = environments.iter().find_map(|name| label_text(series, name));
-                let deployment =
-                    ServiceDeployment { service, environment: environment.unwrap_or_default() };
-                let condition = match value {
-                    Static::Array(_) => equals(&field, version),
-                    other => format!("{field} = {other}"),
-                };
-                let key = (deployment.clone(), version.into());
-                self.conditions.entry(key).or_default().insert(condition);
-                let starts = minutes.clone().step_by(step as usize);
-                let counted = starts.zip(&series.values).filter(|(_, count)| **count >= 1.0);
-                let counts: StepCounts = counted
-                    .filter_map(|(at, count)| Some((self.timeline.step_at(at)?, to_count(*count))))
-                    .collect();
-                let kind = label_text(series, "kind");
-                let are_entry_spans = matches!(kind.as_deref(), Some("server" | "consumer"));
-                let traffic = found
-                    .entry(deployment)
-                    .or_insert_with(|| VersionTraffic::new(attribute, false));
-                traffic.add(version, are_entry_spans, counts);
+            if found.is_empty() {
+                break;
             }
         }
         Ok(found)
+    }
+
+    /// The series of a count in the steps of the timeline, each with the mean weight that its values lack.
+    async fn count_steps(
+        &self,
+        query: &str,
+        minutes: &Range<Minute>,
+        may_have_weights: bool,
+        missing: &mut MissingSources,
+    ) -> Result<Vec<(StepSeries, f64)>, ServiceError> {
+        let step = self.timeline.step;
+        let sum =
+            |series: &StepSeries| series.values.iter().filter(|count| !count.is_nan()).sum::<f64>();
+        let mut output = self.run(query, minutes, step, CountingMode::Stored, missing).await?;
+        let mut weighted_sums = BTreeMap::new();
+        // Without weights, thinned steps seem too quiet for the absence of a version to mean anything.
+        if output.coverage.thinned.is_known() {
+            output = self.run(query, minutes, step, CountingMode::Weighted, missing).await?;
+        } else if may_have_weights && !output.series.is_empty() {
+            let weighted = self.run(query, minutes, step, CountingMode::Weighted, missing).await?;
+            weighted_sums
+                .extend(weighted.series.iter().map(|series| (series.labels.clone(), sum(series))));
+        }
+        output.coverage.report(missing);
+        let with_weight = |series: StepSeries| {
+            let weight = weighted_sums
+                .get(&series.labels)
+                .map_or(1.0, |weighted| weighted / sum(&series).max(1.0));
+            (series, weight)
+        };
+        Ok(output.series.into_iter().map(with_weight).collect())
+    }
+
+    /// The version in a value of an attribute. The condition for its spans is kept for the comparison.
+    fn record_version(
+        &mut self,
+        attribute: VersionAttribute,
+        service: &ServiceIdentity,
+        value: &Static,
+    ) -> Option<Arc<str>> {
+        let elements = match value {
+            Static::Array(elements) => elements.iter().map(text).collect(),
+            other => vec![text(other)],
+        };
+        let (field, version) = (attribute.field(), attribute.parse_version(&elements)?);
+        let condition = match value {
+            Static::Array(_) => equals(&field, version),
+            other => format!("{field} = {other}"),
+        };
+        self.conditions.entry((service.clone(), version.into())).or_default().insert(condition);
+        Some(version.into())
     }
 
     /// Compares the versions of a release that [`SpanVersionReader::fill_in`] found.
@@ -149,8 +199,7 @@ impl<'a> SpanVersionReader<'a> {
             match self.operation_stats(release, version, minutes, missing).await {
                 Ok(stats) => *side = stats,
                 Err(error) => {
-                    let source =
-                        format!("the requests of {} {version}", release.deployment.service);
+                    let source = format!("the requests of {} {version}", release.service.name);
                     missing.add("versions", source, error.to_string());
                 }
             }
@@ -173,14 +222,15 @@ impl<'a> SpanVersionReader<'a> {
         let stored = self.run(&query, minutes, whole, CountingMode::Stored, missing).await?;
         // Rules keep failed and slow requests more often than others, which only weights make up for.
         let is_thinned = stored.coverage.thinned.is_known();
-        let mode = if is_thinned { CountingMode::Weighted } else { CountingMode::Stored };
+        let is_sample = is_thinned || release.is_weighted;
+        let mode = if is_sample { CountingMode::Weighted } else { CountingMode::Stored };
         let stored = request_counts(&stored);
-        let counts = match is_thinned {
+        let counts = match is_sample {
             true => request_counts(&self.run(&query, minutes, whole, mode, missing).await?),
             false => stored.clone(),
         };
         for (name, RequestCounts { successes, errors }) in counts {
-            let sample = is_thinned.then(|| stored.get(&name).copied().unwrap_or_default());
+            let sample = is_sample.then(|| stored.get(&name).copied().unwrap_or_default());
             stats.insert(
                 name,
                 RequestStats {
@@ -254,12 +304,11 @@ impl<'a> SpanVersionReader<'a> {
         Ok(())
     }
 
-    /// The condition for the requests that a version of the released deployment handled.
+    /// The condition for the requests that a version of the released service handled.
     fn version_filter(&self, release: &ServiceRelease, version: &str) -> Option<String> {
-        let versions = self.conditions.get(&(release.deployment.clone(), version.into()))?;
+        let versions = self.conditions.get(&(release.service.clone(), version.into()))?;
         let versions = any_of(versions.iter().cloned());
-        let environment = environment_equals(&release.deployment.environment);
-        Some(format!("{} && {versions} && {environment}", request_filter(release)))
+        Some(format!("{} && {versions}", request_filter(release)))
     }
 
     /// Runs a query in steps of so many minutes.
@@ -297,10 +346,21 @@ impl<'a> SpanVersionReader<'a> {
     }
 }
 
-/// The condition for the requests of the released service, in all versions and environments.
+/// The condition for the requests of the released service, in all versions.
 fn request_filter(release: &ServiceRelease) -> String {
-    let service = service_equals(&release.deployment.service);
+    let service = release.service.condition();
     if release.has_entry_spans { format!("{service} && {ENTRY_SPANS}") } else { service }
+}
+
+fn service_of(series: &StepSeries) -> ServiceIdentity {
+    ServiceIdentity {
+        name: label_text(series, SERVICE_FIELD).unwrap_or_default(),
+        namespace: label_text(series, NAMESPACE_FIELD).unwrap_or_default(),
+        environment: environment_fields()
+            .iter()
+            .find_map(|name| label_text(series, name))
+            .unwrap_or_default(),
+    }
 }
 
 /// The result of a count by name and status.

@@ -9,11 +9,13 @@ use std::ops::Range;
 use std::sync::Arc;
 
 pub use clew_api::changes::ReleaseVerdict;
-use clew_rollup::{DurationHistogram, Minute, Rollup, RollupSeries, SeriesStats};
+use clew_model::semconv::SERVICE_VERSION;
+use clew_rollup::{Minute, Rollup, RollupSeries, SeriesStats};
 
 use super::releases::ServiceRelease;
-use super::versions::{environment_and_version, is_entry_kind};
-use crate::change_point::Proportion;
+use super::timeline::weight_of;
+use super::versions::is_entry_kind;
+use crate::stats::{Proportion, poisson_deviance};
 
 /// The accepted probability of each verdict if both versions are the same.
 const SIGNIFICANCE: f64 = 0.005;
@@ -43,11 +45,23 @@ const NANOS_PER_MS: f64 = 1e6;
 pub struct DurationDistribution(Vec<(f64, f64)>);
 
 impl DurationDistribution {
-    fn from_histogram(histogram: &DurationHistogram) -> DurationDistribution {
-        let point = |(low, high, count): (u64, u64, u64)| {
-            (low.midpoint(high) as f64 / NANOS_PER_MS, count as f64)
-        };
-        DurationDistribution(histogram.buckets().map(point).collect())
+    /// From spans with their weights.
+    fn from_weighted<'a>(
+        spans: impl IntoIterator<Item = &'a (SeriesStats, f64)>,
+    ) -> DurationDistribution {
+        let mut points = Vec::from_iter(spans.into_iter().flat_map(|(stats, weight)| {
+            stats.durations.buckets().map(move |(low, high, count)| {
+                (low.midpoint(high) as f64 / NANOS_PER_MS, count as f64 * weight)
+            })
+        }));
+        points.sort_by(|(a, _), (b, _)| a.total_cmp(b));
+        DurationDistribution(points)
+    }
+
+    fn scaled_to(mut self, requests: u64) -> DurationDistribution {
+        let factor = requests as f64 / self.total();
+        self.0.iter_mut().for_each(|(_, count)| *count *= factor);
+        self
     }
 
     /// From the durations of so many requests at evenly spaced quantiles.
@@ -95,6 +109,27 @@ pub struct RequestCounts {
 }
 
 impl RequestStats {
+    /// From the spans that succeeded and those that failed, with their weights.
+    #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a sum of weights")]
+    fn from_weighted(outcomes: [&[(SeriesStats, f64)]; 2]) -> RequestStats {
+        let [successes, errors] =
+            outcomes.map(|spans| spans.iter().map(|(stats, _)| stats.count).sum::<u64>());
+        let [succeeded, failed] = outcomes.map(|spans| {
+            spans.iter().map(|(stats, weight)| stats.count as f64 * weight).sum::<f64>().round()
+                as u64
+        });
+        let all = DurationDistribution::from_weighted(outcomes.into_iter().flatten());
+        RequestStats {
+            requests: succeeded + failed,
+            errors: failed,
+            p50_ms: all.quantile(0.5),
+            p99_ms: all.quantile(0.99),
+            successes: DurationDistribution::from_weighted(outcomes[0]).scaled_to(successes),
+            sample: ((succeeded, failed) != (successes, errors))
+                .then_some(RequestCounts { successes, errors }),
+        }
+    }
+
     fn observed_requests(&self) -> u64 {
         self.sample.map_or(self.requests, |sample| sample.successes + sample.errors)
     }
@@ -118,8 +153,8 @@ impl RequestStats {
 /// The requests of one version by operation.
 pub type OperationStats = BTreeMap<Arc<str>, RequestStats>;
 
-/// The requests of a version of the released deployment in some minutes. `rollup` needs names,
-/// histograms, the environment and the version.
+/// The requests of a version of the released service in some minutes. `rollup` needs names,
+/// histograms, weights and the version.
 pub fn operation_stats(
     rollup: &Rollup,
     release: &ServiceRelease,
@@ -130,35 +165,30 @@ pub fn operation_stats(
         let RollupSeries::Operation { service, name, kind, status, detail } = series else {
             return None;
         };
-        let is_selected = service.name == release.deployment.service
+        let is_selected = *service == release.service
             && (is_entry_kind(*kind) || !release.has_entry_spans)
-            && environment_and_version(detail).is_some_and(|(environment, other)| {
-                environment == release.deployment.environment && *other == *version
-            });
-        is_selected.then_some((name, *status == STATUS_ERROR))
+            && detail.dimensions.label_value(SERVICE_VERSION).as_deref() == Some(version);
+        is_selected.then(|| (name, *status == STATUS_ERROR, weight_of(series).to_bits()))
     }));
-    let mut sums: BTreeMap<&Arc<str>, [SeriesStats; 2]> = BTreeMap::new();
+    let mut sums = BTreeMap::<_, SeriesStats>::new();
     for (_, cells) in rollup.indexed().filter(|(minute, _)| minutes.contains(minute)) {
         for (series, stats) in cells {
-            if let Some((name, has_failed)) = selected[series] {
-                sums.entry(name).or_default()[usize::from(has_failed)].merge(stats);
+            if let Some(key) = selected[series] {
+                sums.entry(key).or_default().merge(stats);
             }
         }
     }
-    let summarize = |(name, [succeeded, failed]): (&Arc<str>, [SeriesStats; 2])| {
-        let all = DurationHistogram::sum([&succeeded.durations, &failed.durations].into_iter());
-        let ms = |quantile| all.quantile(quantile).map(|nanos| nanos as f64 / NANOS_PER_MS);
-        let stats = RequestStats {
-            requests: succeeded.count + failed.count,
-            errors: failed.count,
-            p50_ms: ms(0.5),
-            p99_ms: ms(0.99),
-            successes: DurationDistribution::from_histogram(&succeeded.durations),
-            sample: None,
-        };
-        (Arc::clone(name), stats)
-    };
-    sums.into_iter().map(summarize).collect()
+    let mut by_name = BTreeMap::<Arc<str>, [Vec<_>; 2]>::new();
+    for ((name, has_failed, weight), stats) in sums {
+        by_name.entry(Arc::clone(name)).or_default()[usize::from(has_failed)]
+            .push((stats, f64::from_bits(weight)));
+    }
+    by_name
+        .into_iter()
+        .map(|(name, [succeeded, failed])| {
+            (name, RequestStats::from_weighted([&succeeded, &failed]))
+        })
+        .collect()
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -278,8 +308,8 @@ fn chance_of_excess(strata: &[[Proportion; 2]]) -> f64 {
     if observed[2] - expected[2] < 2.0 {
         return 1.0;
     }
-    let cells = observed.into_iter().zip(expected).filter(|(seen, due)| seen.min(*due) > 0.0);
-    let g = 2.0 * cells.map(|(seen, due): (f64, f64)| seen * (seen / due).ln()).sum::<f64>();
+    let g: f64 =
+        observed.into_iter().zip(expected).map(|(seen, due)| poisson_deviance(seen, due)).sum();
     // The tail of the normal distribution beyond the root of G, which this bounds closely.
     ((-g / 2.0).exp() / (std::f64::consts::TAU * g).sqrt()).min(1.0)
 }

@@ -41,11 +41,13 @@ impl<T> Default for PresenceTests<T> {
 
 impl<T: Clone + Ord> PresenceTests<T> {
     /// Tests the silence before and after a series, given the `traffic` that it is a part of.
+    /// `weight` is the mean sampling weight of its spans.
     pub(super) fn test(
         &mut self,
         timeline: &ChangeTimeline,
         subject: &T,
         counts: &StepCounts,
+        weight: f64,
         traffic: &StepCounts,
     ) {
         self.tested += 1;
@@ -82,7 +84,7 @@ impl<T: Clone + Ord> PresenceTests<T> {
             let chance = by_steps.max(traffic_share.powf(present.count as f64));
             if chance < SIGNIFICANCE {
                 let at = timeline.minutes_of(step.max(window)).start;
-                let per_minute = rate_per_minute(timeline, counts, first_step, last_step);
+                let per_minute = weight * rate_per_minute(timeline, counts, first_step, last_step);
                 let change = PresenceChange { subject: subject.clone(), presence, at, per_minute };
                 self.candidates.push((change, chance));
             }

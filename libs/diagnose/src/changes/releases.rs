@@ -1,16 +1,17 @@
 //! Finds releases: the moments at which a version began to get traffic that others had before.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
 use clew_model::semconv::VersionAttribute;
-use clew_rollup::Minute;
+use clew_rollup::{Minute, ServiceIdentity};
 
 use super::timeline::{
     ChangeTimeline, ObservedTotals, ObservedTraffic, StepCounts, chance_all_inside, observe,
     sum_counts,
 };
-use super::versions::{ServiceDeployment, VersionTable, VersionTraffic};
+use super::versions::{VersionTable, VersionTraffic};
 
 /// The accepted probability that any version was absent by chance.
 const SIGNIFICANCE: f64 = 0.001;
@@ -36,18 +37,23 @@ const SHARE_REQUESTS: u64 = 50;
 /// With this many requests of the old version next to the new one, earlier ones are not compared.
 const CONCURRENT_REQUESTS_MIN: u64 = 100;
 
+/// The first steps of a version, which show whose traffic it takes. Later ones have other releases.
+const TAKEOVER_STEPS: usize = 10;
+
 /// A version that began to serve requests.
 #[derive(Debug, Clone, PartialEq)]
 pub struct ServiceRelease {
-    pub deployment: ServiceDeployment,
+    pub service: ServiceIdentity,
     pub version: Arc<str>,
-    /// The version with the most traffic just before. Empty if the spans had none.
+    /// The version that it replaced. Empty if the spans had none.
     pub previous_version: Arc<str>,
     pub attribute: VersionAttribute,
     /// See [`VersionTraffic::is_in_rollups`].
     pub is_in_rollups: bool,
     /// See [`VersionTraffic::has_entry_spans`].
     pub has_entry_spans: bool,
+    /// See [`VersionTraffic::is_weighted`].
+    pub is_weighted: bool,
     /// Whether the version is older than the one that it replaced.
     pub is_rollback: bool,
     /// From its start until it was last seen, or until it paused before being released again.
@@ -56,7 +62,7 @@ pub struct ServiceRelease {
     pub previous_minutes: Range<Minute>,
     /// When it first served most requests.
     pub majority_since: Option<Minute>,
-    /// Its share of the deployment's latest traffic.
+    /// Its share of the service's latest traffic.
     pub share: f64,
     /// Its share in each step of the window that had traffic.
     pub shares: Vec<Option<f64>>,
@@ -71,12 +77,12 @@ impl ServiceRelease {
 
 /// The releases in the window, newest first.
 pub fn find_releases(timeline: &ChangeTimeline, table: &VersionTable) -> Vec<ServiceRelease> {
-    let several = table.deployments.iter().filter(|(_, traffic)| traffic.versions.len() > 1);
+    let several = table.services.iter().filter(|(_, traffic)| traffic.versions.len() > 1);
     let threshold = SIGNIFICANCE / several.clone().count().max(1) as f64;
     let mut releases = Vec::new();
-    for (deployment, traffic) in several {
+    for (service, traffic) in several {
         let total = sum_counts(traffic.versions.values());
-        let history = DeploymentHistory { timeline, deployment, traffic, total: &total };
+        let history = VersionHistory { timeline, service, traffic };
         for (version, counts) in traffic.versions.iter().filter(|(name, _)| !name.is_empty()) {
             let seen = observe(counts, &total);
             let is_in_window = |at: usize| seen[at].step >= timeline.window_steps().start;
@@ -152,15 +158,43 @@ fn find_promotion(seen: &[ObservedTraffic]) -> Option<Range<usize>> {
     (has_moved && is_enough(&before) && is_enough(&after)).then_some(start..end)
 }
 
-/// The traffic of one deployment.
-struct DeploymentHistory<'a> {
+/// The traffic of one service.
+struct VersionHistory<'a> {
     timeline: &'a ChangeTimeline,
-    deployment: &'a ServiceDeployment,
+    service: &'a ServiceIdentity,
     traffic: &'a VersionTraffic,
-    total: &'a StepCounts,
 }
 
-impl DeploymentHistory<'_> {
+impl VersionHistory<'_> {
+    /// The share of each version in the requests of some steps. Empty if there were none.
+    fn shares(&self, steps: Range<usize>) -> BTreeMap<&Arc<str>, f64> {
+        let requests = self.traffic.weighted.iter().map(|(version, counts)| {
+            (version, counts.range(steps.clone()).fold(0.0, |sum, (_, count)| sum + count))
+        });
+        let total: f64 = requests.clone().map(|(_, count)| count).sum();
+        requests.filter(|_| total > 0.0).map(|(version, count)| (version, count / total)).collect()
+    }
+
+    /// The version that lost the largest part of its share, and about as much as `version` gained. The
+    /// busiest one may be another, which runs beside both.
+    fn predecessor(
+        &self,
+        version: &Arc<str>,
+        before: Range<usize>,
+        after: Range<usize>,
+    ) -> Option<&Arc<str>> {
+        let (before, after) = (self.shares(before), self.shares(after));
+        let gained = after.get(version)? - before.get(version)?;
+        let others = before.into_iter().filter(|(other, share)| *other != version && *share > 0.0);
+        let scored = others.map(|(other, share)| {
+            let lost = share - after[other];
+            let fit =
+                if lost > 0.0 { lost / share * lost.min(gained) / lost.max(gained) } else { 0.0 };
+            (other, fit, share)
+        });
+        scored.max_by(|a, b| a.1.total_cmp(&b.1).then(a.2.total_cmp(&b.2))).map(|(other, ..)| other)
+    }
+
     /// Describes a run of a version, which is a range of `seen`.
     fn release(
         &self,
@@ -168,15 +202,17 @@ impl DeploymentHistory<'_> {
         seen: &[ObservedTraffic],
         run: Range<usize>,
     ) -> Option<ServiceRelease> {
-        let DeploymentHistory { timeline, traffic, .. } = self;
+        let VersionHistory { timeline, traffic, .. } = self;
         let (first, last) = (seen[run.start].step, seen[run.end - 1].step);
         let just_before = seen[recent_start(&seen[..run.start])].step..first;
         let count_in = |counts: &StepCounts, steps: Range<usize>| {
             counts.range(steps).map(|(_, count)| count).sum::<u64>()
         };
-        let others = traffic.versions.iter().filter(|(other, _)| *other != version);
-        let (previous_version, previous) =
-            others.max_by_key(|(_, counts)| count_in(counts, just_before.clone()))?;
+        // The first step began before the release, so it only counts if it is alone.
+        let just_after = seen[(run.start + 1).min(run.end - 1)].step
+            ..seen[(run.start + TAKEOVER_STEPS).min(run.end - 1)].step + 1;
+        let previous_version = self.predecessor(version, just_before, just_after)?;
+        let previous = &traffic.versions[previous_version];
         let minutes = timeline.minutes_of(first).start..timeline.minutes_of(last).end;
         // At the same time, both versions are exposed to the same load and the same faults of others.
         let is_concurrent = count_in(previous, last.saturating_sub(1).max(first + 1)..last + 1) > 0
@@ -193,26 +229,24 @@ impl DeploymentHistory<'_> {
         };
         let majority = seen[run].iter().find(|seen| 2 * seen.count > seen.traffic);
         let counts = &traffic.versions[version];
-        let share_in = |step| {
-            let count = counts.get(&step).copied().unwrap_or(0);
-            self.total.get(&step).map(|total| count as f64 / *total as f64)
-        };
+        let share_in = |steps| self.shares(steps).get(version).copied();
         // Steps before the release say nothing about the share that it has now.
         let since_release = &seen[seen.partition_point(|seen| seen.step < first)..];
         let first_seen = counts.first_key_value().map(|(step, _)| *step)?;
         Some(ServiceRelease {
-            deployment: self.deployment.clone(),
+            service: self.service.clone(),
             version: Arc::clone(version),
             previous_version: Arc::clone(previous_version),
             attribute: traffic.attribute,
             is_in_rollups: traffic.is_in_rollups,
             has_entry_spans: traffic.has_entry_spans,
+            is_weighted: traffic.is_weighted,
             is_rollback: first_seen < previous_first,
             minutes,
             previous_minutes,
             majority_since: majority.map(|seen| timeline.minutes_of(seen.step).start),
-            share: current_share(since_release),
-            shares: timeline.window_steps().map(share_in).collect(),
+            share: share_in(latest_steps(since_release)).unwrap_or(0.0),
+            shares: timeline.window_steps().map(|step| share_in(step..step + 1)).collect(),
         })
     }
 }
@@ -227,8 +261,8 @@ fn recent_start(seen: &[ObservedTraffic]) -> usize {
     seen.iter().rposition(is_enough).unwrap_or(0)
 }
 
-/// The share at the end of a run. Its first step, which began before it, only counts if it is alone.
-fn current_share(seen: &[ObservedTraffic]) -> f64 {
+/// The steps at the end of a run. Its first step, which began before it, only counts if it is alone.
+fn latest_steps(seen: &[ObservedTraffic]) -> Range<usize> {
     let seen = &seen[usize::from(seen.len() > 1)..];
-    ObservedTotals::new(&seen[recent_start(seen)..]).share()
+    seen[recent_start(seen)].step..usize::MAX
 }

@@ -37,7 +37,7 @@ fn noise(seed: u64) -> f64 {
 
 fn presence(series: &[StepCounts], traffic: &StepCounts) -> Vec<(PresenceTransition, u32)> {
     let mut tests = PresenceTests::default();
-    series.iter().for_each(|counts| tests.test(&timeline(), &(), counts, traffic));
+    series.iter().for_each(|counts| tests.test(&timeline(), &(), counts, 1.0, traffic));
     tests.finish().iter().map(|change| (change.presence, change.at - START)).collect()
 }
 
@@ -91,7 +91,7 @@ fn rare_operations_and_jobs_neither_appear_nor_vanish() {
 
 #[test]
 fn messages_that_still_wait_are_no_new_dependency() {
-    let service = |name: &str| ServiceIdentity { name: name.into(), namespace: "".into() };
+    let service = |name: &str| ServiceIdentity::named(name);
     let spans = |name| {
         let (service, detail) = (service(name), SeriesDetail::default());
         RollupSeries::Operation { service, name: "".into(), kind: 2, status: 0, detail }
@@ -123,10 +123,9 @@ fn messages_that_still_wait_are_no_new_dependency() {
 
 fn releases(versions: &[(&str, StepCounts)]) -> Vec<ServiceRelease> {
     let mut traffic = VersionTraffic::new(VersionAttribute::SERVICE_VERSION, true);
-    versions.iter().for_each(|(version, counts)| traffic.add(version, true, counts.clone()));
+    versions.iter().for_each(|(version, counts)| traffic.add(version, true, counts.clone(), 1.0));
     let mut table = VersionTable::default();
-    let deployment = ServiceDeployment { service: "cart".into(), environment: "".into() };
-    table.fill_in(BTreeMap::from([(deployment, traffic)]));
+    table.fill_in(BTreeMap::from([(ServiceIdentity::named("cart"), traffic)]));
     find_releases(&timeline(), &table)
 }
 
@@ -160,6 +159,28 @@ fn releases_canaries_and_rollbacks_are_found() {
         counts(|at| u64::from(at % 5 == 0 && minutes.contains(&at)))
     };
     assert_eq!(described(&[("1", job(0..30)), ("2", job(30..60))]), ["1 to 2 at 30, 1.0"]);
+}
+
+#[test]
+fn the_predecessor_is_the_version_that_was_replaced() {
+    for after in [10, 40, 120] {
+        let beside = [
+            ("1.0", during(0..30, 40)),
+            ("1.1", during(30..60, after)),
+            ("7.0", during(0..60, 400)),
+        ];
+        assert_eq!(&*releases(&beside)[0].previous_version, "1.0", "{after}");
+    }
+    let at_once = [
+        ("1.0", during(0..30, 40)),
+        ("1.1", during(30..60, 40)),
+        ("7.0", during(0..30, 360)),
+        ("7.1", during(30..60, 360)),
+    ];
+    assert_eq!(described(&at_once), ["1.0 to 1.1 at 30, 0.1", "7.0 to 7.1 at 30, 0.9"]);
+    let rolling = counts(|at| if at < 30 { 95 } else { 20 });
+    let after_canary = [("1", rolling), ("2-rc", during(0..30, 5)), ("2", during(30..60, 80))];
+    assert_eq!(described(&after_canary), ["1 to 2 at 30, 0.8"]);
 }
 
 #[test]

@@ -3,21 +3,23 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_rollup::{CallSide, ConnectionType, NamePrecision, Rollup, RollupSeries, without_ids};
+use clew_rollup::{
+    CallSide, ConnectionType, NamePrecision, Rollup, RollupSeries, ServiceIdentity, without_ids,
+};
 
 use super::presence::{PresenceChange, PresenceTests, PresenceTransition};
-use super::timeline::{ChangeTimeline, StepCounts, sum_counts};
+use super::timeline::{ChangeTimeline, StepCounts, mean_weights, sum_counts};
 use super::versions::is_entry_kind;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Dependency {
-    pub caller: Arc<str>,
-    pub service: Arc<str>,
+    pub caller: ServiceIdentity,
+    pub service: ServiceIdentity,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ServiceOperation {
-    pub service: Arc<str>,
+    pub service: ServiceIdentity,
     pub operation: Arc<str>,
 }
 
@@ -25,27 +27,34 @@ pub struct ServiceOperation {
 #[derive(Debug)]
 pub struct ServiceTraffic {
     timeline: ChangeTimeline,
-    by_service: BTreeMap<Arc<str>, StepCounts>,
+    by_service: BTreeMap<ServiceIdentity, StepCounts>,
     total: StepCounts,
-    pub changes: Vec<PresenceChange<Arc<str>>>,
+    pub changes: Vec<PresenceChange<ServiceIdentity>>,
 }
 
 impl ServiceTraffic {
     /// `operations` needs neither names nor histograms.
     pub fn new(timeline: &ChangeTimeline, operations: &Rollup) -> ServiceTraffic {
-        let count = |is_counted: fn(u8) -> bool| {
-            timeline.count_by(operations, |series| match series {
+        let service_of = |is_counted: fn(u8) -> bool| {
+            move |series: &RollupSeries| match series {
                 RollupSeries::Operation { service, kind, .. } if is_counted(*kind) => {
-                    Some(Arc::clone(&service.name))
+                    Some(service.clone())
                 }
                 _ => None,
-            })
+            }
         };
-        let (by_service, entries) = (count(|_| true), count(is_entry_kind));
+        let keys = [service_of(|_| true), service_of(is_entry_kind)];
+        let [by_service, entries] = keys.map(|key| timeline.count_by(operations, key));
+        let [span_weight, entry_weight] = keys.map(|key| mean_weights(operations, key));
         let total = sum_counts(by_service.values());
         let mut tests = PresenceTests::default();
         for (service, counts) in &by_service {
-            tests.test(timeline, service, counts, &total);
+            let weight = if entries.contains_key(service) {
+                entry_weight(service)
+            } else {
+                span_weight(service)
+            };
+            tests.test(timeline, service, counts, weight, &total);
         }
         let mut changes = tests.finish();
         // Any span shows that a service is there, but its rate is that of its requests.
@@ -60,12 +69,20 @@ impl ServiceTraffic {
         ServiceTraffic { timeline: timeline.clone(), by_service, total, changes }
     }
 
+    pub fn services(&self) -> impl Iterator<Item = &ServiceIdentity> {
+        self.by_service.keys()
+    }
+
+    pub fn has_spans(&self, service: &ServiceIdentity) -> bool {
+        self.by_service.contains_key(service)
+    }
+
     /// The services that appeared, and those that vanished.
-    fn changed_services(&self) -> impl Fn(&str, PresenceTransition) -> bool {
+    fn changed_services(&self) -> impl Fn(&ServiceIdentity, PresenceTransition) -> bool {
         let [appeared, vanished] = [PresenceTransition::Appeared, PresenceTransition::Vanished]
             .map(|presence| {
                 let changes = self.changes.iter().filter(|change| change.presence == presence);
-                BTreeSet::from_iter(changes.map(|change| &*change.subject))
+                BTreeSet::from_iter(changes.map(|change| &change.subject))
             });
         move |service, presence| match presence {
             PresenceTransition::Appeared => appeared.contains(service),
@@ -75,20 +92,28 @@ impl ServiceTraffic {
 
     /// The changes among `calls`, without those that follow from a change of either service.
     pub fn find_dependency_changes(&self, calls: &Rollup) -> Vec<PresenceChange<Dependency>> {
-        let dependencies = self.timeline.count_by(calls, |series| match series {
+        let dependency_of = |series: &RollupSeries| match series {
             RollupSeries::Call { client, server, side: CallSide::Client, .. }
                 if !server.name.is_empty() =>
             {
-                Some(Dependency { caller: client.name.clone(), service: server.name.clone() })
+                Some(Dependency { caller: client.clone(), service: server.clone() })
             }
             _ => None,
-        });
+        };
+        let dependencies = self.timeline.count_by(calls, dependency_of);
+        let weight = mean_weights(calls, dependency_of);
         let mut tests = PresenceTests::default();
         for (dependency, counts) in &dependencies {
             // Users and queues have no spans of their own.
             let ends = [&dependency.caller, &dependency.service];
             let traffic = ends.into_iter().find_map(|service| self.by_service.get(service));
-            tests.test(&self.timeline, dependency, counts, traffic.unwrap_or(&self.total));
+            tests.test(
+                &self.timeline,
+                dependency,
+                counts,
+                weight(dependency),
+                traffic.unwrap_or(&self.total),
+            );
         }
         let (mut changes, has_changed) = (tests.finish(), self.changed_services());
         changes.retain(|PresenceChange { subject, presence, .. }| {
@@ -101,10 +126,14 @@ impl ServiceTraffic {
                 side: CallSide::Client,
                 connection: ConnectionType::Messaging,
                 ..
-            } => Some((client.name.clone(), server.name.clone())),
+            } => Some((client.clone(), server.clone())),
             _ => None,
         });
         changes.retain(|change| !self.is_backlog(change, &messages));
+        // New counting rules rename peers, in every block that is written or merged after an upgrade.
+        if let Some(upgrade) = calls.last_minute_of_earlier_rules() {
+            changes.retain(|change| change.at > upgrade.saturating_add(self.timeline.step));
+        }
         changes
     }
 
@@ -113,7 +142,7 @@ impl ServiceTraffic {
     fn is_backlog(
         &self,
         change: &PresenceChange<Dependency>,
-        messages: &BTreeMap<(Arc<str>, Arc<str>), StepCounts>,
+        messages: &BTreeMap<(ServiceIdentity, ServiceIdentity), StepCounts>,
     ) -> bool {
         let Dependency { caller, service: queue } = &change.subject;
         let (PresenceTransition::Appeared, Some(waiting), Some(traffic), Some(step), false) = (
@@ -125,7 +154,7 @@ impl ServiceTraffic {
         ) else {
             return false;
         };
-        let from_caller = messages.range((caller.clone(), Arc::default())..);
+        let from_caller = messages.range((caller.clone(), ServiceIdentity::default())..);
         let consumed = from_caller
             .take_while(|((producer, _), _)| producer == caller)
             .filter(|((_, receiver), _)| self.by_service.contains_key(receiver));
@@ -145,7 +174,7 @@ pub struct OperationChanges {
     tests: PresenceTests<ServiceOperation>,
     /// The services with more names than rollups keep. A name that is missing there may only have
     /// been dropped, so they are not tested.
-    pub overflowed: BTreeSet<Arc<str>>,
+    pub overflowed: BTreeSet<ServiceIdentity>,
 }
 
 impl OperationChanges {
@@ -156,28 +185,27 @@ impl OperationChanges {
             let RollupSeries::Operation { service, detail, .. } = series else { continue };
             match detail.precision {
                 NamePrecision::Exact => false,
-                NamePrecision::Pattern => with_patterns.insert(&service.name),
-                NamePrecision::Overflow => self.overflowed.insert(Arc::clone(&service.name)),
+                NamePrecision::Pattern => with_patterns.insert(service),
+                NamePrecision::Overflow => self.overflowed.insert(service.clone()),
             };
         }
-        let by_operation = timeline.count_by(operations, |series| match series {
-            RollupSeries::Operation { service, name, .. }
-                if !self.overflowed.contains(&service.name) =>
-            {
+        let operation_of = |series: &RollupSeries| match series {
+            RollupSeries::Operation { service, name, .. } if !self.overflowed.contains(service) => {
                 // IDs may have been replaced in only some of the steps.
-                let operation = match with_patterns.contains(&service.name) {
+                let operation = match with_patterns.contains(service) {
                     true => without_ids(name).into(),
                     false => Arc::clone(name),
                 };
-                Some(ServiceOperation { service: Arc::clone(&service.name), operation })
+                Some(ServiceOperation { service: service.clone(), operation })
             }
             _ => None,
-        });
-        let by_operation = Vec::from_iter(by_operation);
+        };
+        let by_operation = Vec::from_iter(timeline.count_by(operations, operation_of));
+        let weight = mean_weights(operations, operation_of);
         for of_service in by_operation.chunk_by(|(a, _), (b, _)| a.service == b.service) {
             let traffic = sum_counts(of_service.iter().map(|(_, counts)| counts));
             for (operation, counts) in of_service {
-                self.tests.test(timeline, operation, counts, &traffic);
+                self.tests.test(timeline, operation, counts, weight(operation), &traffic);
             }
         }
     }

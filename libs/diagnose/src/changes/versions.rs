@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use clew_model::semconv::{ENVIRONMENT_ATTRIBUTES, SERVICE_VERSION, VersionAttribute};
-use clew_rollup::{Rollup, RollupSeries, SeriesDetail};
+use clew_model::semconv::{SERVICE_VERSION, VersionAttribute};
+use clew_rollup::{Rollup, RollupSeries, ServiceIdentity};
 
-use super::timeline::{ChangeTimeline, StepCounts};
+use super::timeline::{ChangeTimeline, StepCounts, weight_of};
 
 /// The numbers of the span kinds `server` and `consumer` in OTLP.
 const ENTRY_KINDS: [u8; 2] = [2, 5];
@@ -15,15 +15,7 @@ pub(super) fn is_entry_kind(kind: u8) -> bool {
     ENTRY_KINDS.contains(&kind)
 }
 
-/// A service in one environment.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct ServiceDeployment {
-    pub service: Arc<str>,
-    /// Empty if its spans name none.
-    pub environment: Arc<str>,
-}
-
-/// The traffic of a deployment by version.
+/// The traffic of a service by version.
 #[derive(Debug, Clone, PartialEq)]
 pub struct VersionTraffic {
     pub attribute: VersionAttribute,
@@ -33,21 +25,38 @@ pub struct VersionTraffic {
     pub has_entry_spans: bool,
     /// Spans without a version count under the empty string.
     pub(super) versions: BTreeMap<Arc<str>, StepCounts>,
+    /// The same with sampling weights.
+    pub(super) weighted: BTreeMap<Arc<str>, BTreeMap<usize, f64>>,
+    /// Whether the two differ.
+    pub is_weighted: bool,
 }
 
 impl VersionTraffic {
-    pub const fn new(attribute: VersionAttribute, is_in_rollups: bool) -> VersionTraffic {
-        let versions = BTreeMap::new();
-        VersionTraffic { attribute, is_in_rollups, has_entry_spans: false, versions }
+    pub fn new(attribute: VersionAttribute, is_in_rollups: bool) -> VersionTraffic {
+        let (versions, weighted) = (BTreeMap::new(), BTreeMap::new());
+        VersionTraffic {
+            attribute,
+            is_in_rollups,
+            has_entry_spans: false,
+            versions,
+            weighted,
+            is_weighted: false,
+        }
     }
 
     /// Adds spans of a version, which are either all server and consumer spans, or none.
-    pub fn add(&mut self, version: &str, are_entry_spans: bool, counts: StepCounts) {
+    pub fn add(&mut self, version: &str, are_entry_spans: bool, counts: StepCounts, weight: f64) {
         if counts.is_empty() || (self.has_entry_spans && !are_entry_spans) {
             return;
         }
         if are_entry_spans && !std::mem::replace(&mut self.has_entry_spans, true) {
             self.versions.clear();
+            self.weighted.clear();
+        }
+        self.is_weighted |= weight != 1.0;
+        let weighted = self.weighted.entry(version.into()).or_default();
+        for (step, count) in &counts {
+            *weighted.entry(*step).or_default() += *count as f64 * weight;
         }
         let sum = self.versions.entry(version.into()).or_default();
         counts.into_iter().for_each(|(step, count)| *sum.entry(step).or_default() += count);
@@ -58,66 +67,68 @@ impl VersionTraffic {
     }
 }
 
-/// The versions of all deployments: from rollups, and from spans where those have none.
+/// The versions of all services: from rollups, and from spans where those have none.
 #[derive(Debug, Default)]
 pub struct VersionTable {
-    pub(super) deployments: BTreeMap<ServiceDeployment, VersionTraffic>,
+    pub(super) services: BTreeMap<ServiceIdentity, VersionTraffic>,
     /// The services with series that do not know their version.
-    unknown: BTreeSet<Arc<str>>,
+    unknown: BTreeSet<ServiceIdentity>,
 }
 
 impl VersionTable {
-    /// `operations` needs the environment and the version as dimensions.
-    pub fn from_rollup(timeline: &ChangeTimeline, operations: &Rollup, only: Option<&str>) -> Self {
+    /// `operations` needs the version as a dimension.
+    pub fn from_rollup(
+        timeline: &ChangeTimeline,
+        operations: &Rollup,
+        is_selected: impl Fn(&ServiceIdentity) -> bool,
+    ) -> Self {
         let counted = timeline.count_by(operations, |series| match series {
-            RollupSeries::Operation { service, kind, detail, .. }
-                if only.is_none_or(|only| *only == *service.name) =>
-            {
-                let labels = environment_and_version(detail);
-                Some((Arc::clone(&service.name), labels, is_entry_kind(*kind)))
+            RollupSeries::Operation { service, kind, detail, .. } if is_selected(service) => {
+                let version = detail.dimensions.label_value(SERVICE_VERSION);
+                Some((service.clone(), version, is_entry_kind(*kind), weight_of(series).to_bits()))
             }
             _ => None,
         });
         let mut table = VersionTable::default();
-        for ((service, labels, are_entry_spans), counts) in counted {
-            let Some((environment, version)) = labels else {
+        for ((service, version, are_entry_spans, weight), counts) in counted {
+            let Some(version) = version else {
                 table.unknown.insert(service);
                 continue;
             };
             let new = || VersionTraffic::new(VersionAttribute::SERVICE_VERSION, true);
-            let traffic = table.deployments.entry(ServiceDeployment { service, environment });
-            traffic.or_insert_with(new).add(&version, are_entry_spans, counts);
+            let traffic = table.services.entry(service).or_insert_with(new);
+            traffic.add(&version, are_entry_spans, counts, f64::from_bits(weight));
         }
         table
     }
 
-    /// The services for which an attribute has to be read from spans.
+    /// The names of the services for which an attribute has to be read from spans.
     pub fn services_to_read(&self, attribute: VersionAttribute) -> BTreeSet<Arc<str>> {
-        let mut services = self.unknown.clone();
-        if attribute != VersionAttribute::SERVICE_VERSION {
-            let lacking = self.deployments.iter().filter(|(_, traffic)| !traffic.has_version());
-            services.extend(lacking.map(|(deployment, _)| Arc::clone(&deployment.service)));
-        }
-        services
+        let is_fallback = attribute != VersionAttribute::SERVICE_VERSION;
+        let lacking =
+            self.services.iter().filter(|(_, traffic)| is_fallback && !traffic.has_version());
+        lacking
+            .map(|(service, _)| service)
+            .chain(&self.unknown)
+            .map(|service| Arc::clone(&service.name))
+            .collect()
     }
 
-    /// Adds what spans say, for the deployments whose versions were unknown or absent.
-    pub fn fill_in(&mut self, from_spans: BTreeMap<ServiceDeployment, VersionTraffic>) {
-        let services = BTreeSet::from_iter(from_spans.keys().map(|key| Arc::clone(&key.service)));
-        for (deployment, traffic) in from_spans {
+    /// Whether some of the spans may have a sampling weight.
+    pub fn may_have_weights(&self) -> bool {
+        !self.unknown.is_empty() || self.services.values().any(|traffic| traffic.is_weighted)
+    }
+
+    /// Adds what spans say, for the services whose versions were unknown or absent.
+    pub fn fill_in(&mut self, from_spans: BTreeMap<ServiceIdentity, VersionTraffic>) {
+        for (service, traffic) in from_spans {
+            self.unknown.remove(&service);
             let is_more_complete = traffic.attribute == VersionAttribute::SERVICE_VERSION;
             if is_more_complete
-                || !self.deployments.get(&deployment).is_some_and(VersionTraffic::has_version)
+                || !self.services.get(&service).is_some_and(VersionTraffic::has_version)
             {
-                self.deployments.insert(deployment, traffic);
+                self.services.insert(service, traffic);
             }
         }
-        self.unknown.retain(|service| !services.contains(service));
     }
-}
-
-/// Each is empty if the spans lack it. `None` if the series does not know them.
-pub(super) fn environment_and_version(detail: &SeriesDetail) -> Option<(Arc<str>, Arc<str>)> {
-    let label = |name| detail.dimensions.label_value(name);
-    label(ENVIRONMENT_ATTRIBUTES[0]).zip(label(SERVICE_VERSION))
 }
