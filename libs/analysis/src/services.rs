@@ -3,15 +3,24 @@
 //! - `traffic` adds up requests, and `health` says when they are failing, slower or lagging.
 //! - `totals` reads the traffic of services and calls from rollups.
 //! - `filters` has the TraceQL conditions for the spans that were counted.
-//! - `list` and `graph` make the responses. `queues` adds what only spans know to the graph.
+//! - `directory` knows which services there are, and `suggestion` which one a wrong name may mean.
+//! - `edges` connects the nodes. `queues` adds what only spans know.
+//! - `list`, `graph` and `history` make the responses.
 
+mod directory;
+mod edges;
 mod filters;
 mod graph;
 mod health;
+mod history;
 mod list;
 mod queues;
+mod suggestion;
 mod totals;
 mod traffic;
 
+pub use directory::{list_scopes, list_services};
 pub use graph::{ServiceGraphRequest, service_graph};
-pub use list::{CallSummary, ServiceHealthRequest, list_calls, list_service_names, service_health};
+pub use history::{ServiceHistoryRequest, service_history};
+pub use list::{CallSummary, ServiceHealthRequest, list_calls, service_health};
+pub use suggestion::suggest;

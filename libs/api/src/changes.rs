@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ApiQuery, ComparisonQuery, PartialNotice};
+use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery};
 
 /// List releases, and what appeared or vanished
 ///
@@ -12,6 +12,8 @@ use crate::{ApiQuery, ComparisonQuery, PartialNotice};
 pub struct ChangesQuery {
     #[serde(flatten)]
     pub comparison: ComparisonQuery,
+    #[serde(flatten)]
+    pub scope: ScopeQuery,
     /// Only this service, and its dependencies in both directions.
     pub service: Option<String>,
 }
@@ -47,6 +49,13 @@ pub struct ChangesResponse {
     #[cfg_attr(test, schemars(length(max = 200)))]
     pub operations: Vec<PresenceEvent>,
     pub operations_total: usize,
+    /// Whether some figures are extrapolated from sampling weights.
+    #[serde(default)]
+    pub estimated: bool,
+    /// Set if the service, namespace, environment or tenant has no spans: what may have been meant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub suggestion: Option<String>,
     #[serde(flatten)]
     pub partial: PartialNotice,
 }
@@ -56,10 +65,13 @@ pub struct ChangesResponse {
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
 pub struct Release {
     pub service: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub namespace: Option<String>,
     /// Empty if the spans name none.
     pub environment: String,
     pub version: String,
-    /// Empty if the spans had no version before.
+    /// The version that it replaced. Empty if the spans had no version before.
     pub previous_version: String,
     /// The attribute with the version, in TraceQL syntax.
     pub attribute: String,
@@ -67,6 +79,12 @@ pub struct Release {
     pub rollback: bool,
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub since: String,
+}
+
+impl Release {
+    pub fn scope(&self) -> ScopeLabels {
+        ScopeLabels::new(self.namespace.as_deref().unwrap_or_default(), &self.environment)
+    }
 }
 
 /// A release, with the new version compared to the old one.
@@ -124,7 +142,11 @@ pub struct PresenceEvent {
     /// Only for dependencies.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub caller: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub caller_namespace: Option<String>,
     pub service: String,
+    #[serde(flatten)]
+    pub scope: ScopeLabels,
     /// Only for operations.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operation: Option<String>,

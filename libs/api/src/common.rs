@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Double, Int64};
 
+/// What commands and tools say about a response that is `estimated`.
+pub const ESTIMATE_NOTE: &str = "The figures are estimates: only a sample of the spans was kept, and each counts with its weight.";
+
 /// The fields with which a response says that it is incomplete.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]

@@ -2,18 +2,20 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::Uint64;
 use crate::params::TimeRangeParams;
+use crate::{ScopeQuery, Uint64};
 
 /// The parameters of a deletion, which is of traces or of series.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(untagged, rename_all_fields = "camelCase")]
 pub enum DeletionForm {
-    /// Either by their IDs, or by TraceQL with an optional `start` and `end`.
+    /// Either by their IDs, or by TraceQL with an optional scope, `start` and `end`.
     Traces {
         #[serde(rename = "traceID")]
         trace_ids: Vec<String>,
         q: Option<String>,
+        #[serde(flatten)]
+        scope: ScopeQuery,
         #[serde(flatten)]
         range: TimeRangeParams,
         dry_run: bool,

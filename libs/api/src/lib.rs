@@ -12,6 +12,7 @@ mod generate;
 pub mod params;
 mod query;
 mod scalar;
+mod scope;
 
 pub mod changes;
 pub mod cluster;
@@ -31,13 +32,15 @@ pub mod tags;
 pub mod trace;
 
 pub use self::common::{
-    AnyValue, ArrayValue, KeyValue, KeyValueList, PartialNotice, PartialStatus, SpanReference,
+    AnyValue, ArrayValue, ESTIMATE_NOTE, KeyValue, KeyValueList, PartialNotice, PartialStatus,
+    SpanReference,
 };
 pub use self::query::{ApiQuery, ComparisonQuery, to_parameters};
 use self::scalar::is_zero;
 pub use self::scalar::{
     Double, HexSpanId, Int64, NumberOrText, Uint64, parse_variant, variant_name,
 };
+pub use self::scope::{ScopeLabels, ScopeQuery};
 
 #[cfg(test)]
 const MODULES: &[fn(&mut generate::ApiDescription)] = &[

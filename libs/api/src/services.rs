@@ -1,10 +1,16 @@
-//! `GET /api/service-health` and `GET /api/service-graph`: the names, filters and health of services
-//! and of what they call.
+//! `GET /api/service-health`, `/api/service-graph`, `/api/service-history` and `/api/scopes`: the names,
+//! filters, figures and health of services and of what they call.
 
 use serde::{Deserialize, Serialize};
 
-use crate::params::TimeRangeParams;
-use crate::{ApiQuery, PartialNotice};
+use crate::params::{LimitBounds, TimeRangeParams};
+use crate::{ApiQuery, PartialNotice, ScopeLabels, ScopeQuery};
+
+/// Maximum number of names in a request for histories.
+pub const HISTORY_NAMES_MAX: usize = 50;
+
+/// The number of steps of a history.
+pub const HISTORY_STEPS: LimitBounds = LimitBounds { default: 90, max: 360 };
 
 /// List services with their requests, errors, latency and health
 ///
@@ -14,10 +20,10 @@ use crate::{ApiQuery, PartialNotice};
 pub struct ServiceHealthQuery {
     #[serde(flatten)]
     pub range: TimeRangeParams,
+    #[serde(flatten)]
+    pub scope: ScopeQuery,
     /// Only this service, with its operations.
     pub service: Option<String>,
-    /// Only the spans of this environment.
-    pub environment: Option<String>,
 }
 
 impl ApiQuery for ServiceHealthQuery {
@@ -36,18 +42,15 @@ pub struct ServiceHealthResponse {
     pub operations: Vec<RequestHealth>,
     /// The values that `environment` can have.
     pub environments: Vec<String>,
-    pub filters: UnitFilters,
+    /// Whether some figures are extrapolated from sampling weights.
+    #[serde(default)]
+    pub estimated: bool,
+    /// Set if the service, namespace, environment or tenant has no spans: what may have been meant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub suggestion: Option<String>,
     #[serde(flatten)]
     pub partial: PartialNotice,
-}
-
-/// For each `unit`, the TraceQL condition for the counted spans of any service.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
-pub struct UnitFilters {
-    pub requests: String,
-    /// Empty if all spans count.
-    pub spans: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -64,6 +67,8 @@ pub struct ServiceHealth {
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
 pub struct RequestHealth {
     pub name: String,
+    #[serde(flatten)]
+    pub scope: ScopeLabels,
     pub unit: TrafficUnit,
     #[serde(flatten)]
     pub traffic: TrafficFigures,
@@ -125,10 +130,14 @@ pub struct LatencyShift {
 pub struct ServiceGraphQuery {
     #[serde(flatten)]
     pub range: TimeRangeParams,
+    #[serde(flatten)]
+    pub scope: ScopeQuery,
     /// Only the nodes of this name, with all their edges.
     pub name: Option<String>,
     /// Only the nodes of this kind, with all their edges.
     pub kind: Option<NodeKind>,
+    /// Adds percentiles and operations. It needs `name`.
+    pub details: Option<bool>,
 }
 
 impl ApiQuery for ServiceGraphQuery {
@@ -144,7 +153,15 @@ pub struct ServiceGraphResponse {
     /// Those with the most failed or slowed requests come first, then the busiest.
     pub nodes: Vec<ServiceNode>,
     /// Failing ones come first, then the busiest. A service's calls to itself are left out.
+    /// One end of an edge may be outside the scope, and is then not among the nodes.
     pub edges: Vec<ServiceEdge>,
+    /// Whether some figures are extrapolated from sampling weights.
+    #[serde(default)]
+    pub estimated: bool,
+    /// Set if the service, namespace, environment or tenant has no spans: what may have been meant.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub suggestion: Option<String>,
     #[serde(flatten)]
     pub partial: PartialNotice,
 }
@@ -159,18 +176,15 @@ pub enum NodeKind {
     Host,
 }
 
-impl NodeKind {
-    pub fn named(self, name: &str) -> ServiceNodeId {
-        ServiceNodeId { kind: self, name: name.to_owned() }
-    }
-}
-
-/// A queue or a database may have the name of a service.
+/// A queue or a database may have the name of a service. It is in the environment of those that use it,
+/// and has no namespace.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
 pub struct ServiceNodeId {
     pub kind: NodeKind,
     pub name: String,
+    #[serde(flatten)]
+    pub scope: ScopeLabels,
 }
 
 /// A service, or a peer as its callers see it.
@@ -182,6 +196,10 @@ pub struct ServiceNode {
     pub unit: TrafficUnit,
     #[serde(flatten)]
     pub traffic: TrafficFigures,
+    /// Only with `details`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub percentiles: Option<LatencyPercentiles>,
     pub health: Health,
     /// The requests from outside the traced system.
     pub entry_requests: f64,
@@ -191,6 +209,10 @@ pub struct ServiceNode {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[cfg_attr(test, ts(optional))]
     pub consumer_filter: Option<String>,
+    /// Only with `details`: its requests by the names of their spans. A queue has none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[cfg_attr(test, ts(as = "Option<_>", optional))]
+    pub operations: Vec<RequestHealth>,
 }
 
 /// Calls from one node to another. Their mean is the server's, if that sends spans.
@@ -201,6 +223,10 @@ pub struct ServiceEdge {
     pub to: ServiceNodeId,
     #[serde(flatten)]
     pub traffic: TrafficFigures,
+    /// Only with `details`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub percentiles: Option<LatencyPercentiles>,
     /// `failing` or `healthy`.
     pub health: Health,
     /// Whether all of the calls are messages.
@@ -209,8 +235,109 @@ pub struct ServiceEdge {
     pub filter: String,
 }
 
+/// Of the whole range, and accurate to 1 %.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct LatencyPercentiles {
+    pub p50_ms: f64,
+    pub p99_ms: f64,
+}
+
+/// Get the requests, errors and latency of some nodes of the service graph over time
+///
+/// The time range is widened to whole minutes.
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct ServiceHistoryQuery {
+    #[serde(flatten)]
+    pub range: TimeRangeParams,
+    #[serde(flatten)]
+    pub scope: ScopeQuery,
+    /// The name of a node. Repeat it for several. By default, all services.
+    #[cfg_attr(test, schemars(length(max = HISTORY_NAMES_MAX)))]
+    pub name: Option<Vec<String>>,
+    /// By default, `service`.
+    pub kind: Option<NodeKind>,
+    /// About how many steps there are at most.
+    #[cfg_attr(test, schemars(range(min = 1, max = HISTORY_STEPS.max), extend("default" = HISTORY_STEPS.default)))]
+    pub steps: Option<usize>,
+}
+
+impl ApiQuery for ServiceHistoryQuery {
+    const PATH: &str = "/api/service-history";
+    type Response = ServiceHistoryResponse;
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ServiceHistoryResponse {
+    /// The start of the first step, and then the end of each, in Unix seconds. The first and the last
+    /// step may be shorter than the others.
+    pub times: Vec<u64>,
+    pub nodes: Vec<NodeHistory>,
+    /// Whether some figures are extrapolated from sampling weights.
+    #[serde(default)]
+    pub estimated: bool,
+    #[serde(flatten)]
+    pub partial: PartialNotice,
+}
+
+/// The figures of a node in each step. Durations are null without requests.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct NodeHistory {
+    #[serde(flatten)]
+    pub id: ServiceNodeId,
+    pub requests: Vec<f64>,
+    pub failures: Vec<f64>,
+    pub p50_ms: Vec<Option<f64>>,
+    pub p99_ms: Vec<Option<f64>>,
+    /// Only queues have any. The busiest come first.
+    pub consumers: Vec<ConsumerLag>,
+}
+
+/// How long messages waited, from the end of the producer's span to the start of the consumer's.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ConsumerLag {
+    #[serde(flatten)]
+    pub id: ServiceNodeId,
+    /// Over the whole range.
+    pub mean_ms: Option<f64>,
+    /// The mean in each step.
+    pub series_ms: Vec<Option<f64>>,
+    /// Whether it is estimated from a sample, as for producers in other traces.
+    pub sampled: bool,
+}
+
+/// List the environments and namespaces that have spans
+#[derive(Debug, Clone, Default, PartialEq, Serialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
+pub struct ScopesQuery {
+    #[serde(flatten)]
+    pub range: TimeRangeParams,
+    #[serde(flatten)]
+    pub scope: ScopeQuery,
+}
+
+impl ApiQuery for ScopesQuery {
+    const PATH: &str = "/api/scopes";
+    type Response = ScopesResponse;
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
+pub struct ScopesResponse {
+    /// Each combination once.
+    pub scopes: Vec<ScopeLabels>,
+    #[serde(flatten)]
+    pub partial: PartialNotice,
+}
+
 #[cfg(test)]
 pub(crate) fn describe(api: &mut crate::generate::ApiDescription) {
     api.query::<ServiceHealthQuery>("listServiceHealth", "Metrics");
     api.query::<ServiceGraphQuery>("getServiceGraph", "Metrics");
+    api.query::<ServiceHistoryQuery>("getServiceHistory", "Metrics");
+    api.query::<ScopesQuery>("listScopes", "Metrics");
 }

@@ -2,12 +2,15 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{ApiQuery, NumberOrText, PartialNotice};
+use crate::{ApiQuery, NumberOrText, PartialNotice, ScopeLabels, ScopeQuery};
 
 /// Get the state of all SLOs
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
-pub struct SlosQuery {}
+pub struct SlosQuery {
+    #[serde(flatten)]
+    pub scope: ScopeQuery,
+}
 
 impl ApiQuery for SlosQuery {
     const PATH: &str = "/api/slos";
@@ -36,6 +39,8 @@ pub struct SlosResponse {
 pub struct SloReport {
     pub name: String,
     pub service: String,
+    #[serde(flatten)]
+    pub scope: ScopeLabels,
     pub description: String,
     /// A ratio.
     pub target: f64,

@@ -7,18 +7,24 @@ use std::time::Duration;
 
 use clew_api::PartialNotice;
 use clew_api::services::{
-    NodeKind, ServiceEdge, ServiceGraphResponse, ServiceNode, ServiceNodeId, TrafficUnit,
+    NodeKind, RequestHealth, ServiceEdge, ServiceGraphResponse, ServiceNode, ServiceNodeId,
+    TrafficUnit,
 };
 use clew_coordinator::{MissingSources, PartialResult, QueryConfig};
-use clew_rollup::{ConnectionType, FamilySet, Minute, SeriesFamily, USER_SERVICE};
+use clew_model::semconv::CountingRules;
+use clew_rollup::SeriesFamily::{Calls, Gaps, Operations, Requests};
+use clew_rollup::{ConnectionType, FamilySet, Minute, RollupSelection, ServiceScope, ServiceSet};
 use clew_runtime::{Clock, ServiceError, memory_budget};
 
+use super::directory::{ServiceDirectory, identity_of, read_counts};
+use super::edges::{NodeSelector, TrafficGraph};
 use super::filters::PeerFilters;
 use super::health::HealthAssessment;
-use super::list::list_service_names;
-use super::queues::{EdgeEnds, MessageCounter, QueueTraffic, add_linked_waits};
-use super::totals::{CallKey, TrafficTotals, elapsed_seconds, select};
-use super::traffic::{RangeTraffic, RequestCounts};
+use super::list::{assess, assess_operations};
+use super::queues::{MessageCounter, QueueTraffic, add_linked_waits};
+use super::suggestion::suggest;
+use super::totals::{TrafficTotals, elapsed_seconds, named, select};
+use super::traffic::{PeriodTraffic, RangeTraffic};
 use crate::TenantReader;
 
 /// Reading spans must not hold back for long what rollups have.
@@ -37,20 +43,14 @@ pub struct ServiceGraphRequest {
     pub name: Option<String>,
     /// Only the nodes of this kind, and their edges.
     pub kind: Option<NodeKind>,
+    pub scope: ServiceScope,
+    /// Whether to add percentiles and operations.
+    pub has_details: bool,
 }
 
 impl ServiceGraphRequest {
-    fn allows(&self, kind: NodeKind) -> bool {
-        self.kind.is_none_or(|wanted| wanted == kind)
-    }
-
-    fn selects(&self, node: &ServiceNodeId) -> bool {
-        self.allows(node.kind) && self.name.as_ref().is_none_or(|name| *name == node.name)
-    }
-
-    /// The name, if it may be that of a queue. Rollups do not know every queue.
-    fn queue(&self) -> Option<&str> {
-        self.name.as_deref().filter(|_| self.allows(NodeKind::Queue))
+    fn selector(&self) -> NodeSelector<'_> {
+        NodeSelector { scope: &self.scope, name: self.name.as_deref(), kind: self.kind }
     }
 }
 
@@ -64,26 +64,23 @@ pub async fn service_graph(
     limits: &QueryConfig,
     clock: &Clock,
 ) -> Result<PartialResult<ServiceGraphResponse>, ServiceError> {
-    let name = request.name.as_deref();
-    let totals = TrafficTotals::new(request.minutes.clone(), None);
-    let operations = select(SeriesFamily::Operations, name);
-    let totals = totals.read(reader, operations.clone()).await?;
-    let mut totals = totals.read_calls(reader, name, FamilySet::ALL).await?;
-    let mut services = BTreeSet::from_iter(totals.services.keys().cloned());
-    if name.is_some() {
-        let all = list_service_names(reader, request.minutes.clone()).await?;
-        services.extend(all.value);
-        totals.missing.merge(all.missing);
-    }
-
-    let mut queues = QueueTraffic::default();
+    let (mut totals, directory) = Box::pin(read_rollups(reader, &request)).await?;
+    let lacks_queues =
+        totals.has_earlier_rules || reader.rollup_options().rules < CountingRules::V2;
+    let mut from_spans = lacks_queues.then(QueueTraffic::default);
     let read_spans = async {
-        let counter = MessageCounter { reader, limits, minutes: request.minutes.clone() };
-        let counted =
-            counter.count(&exchanging_messages(&totals, &services), request.queue()).await?;
-        queues = counted.value;
-        totals.missing.merge(counted.missing);
-        add_linked_waits(reader, &operations.services, &mut totals).await
+        if let Some(queues) = &mut from_spans {
+            let counter = MessageCounter { reader, limits, minutes: request.minutes.clone() };
+            for (scope, services) in exchanging_messages(&totals, &directory, &request) {
+                totals.missing.merge(
+                    counter.count(&scope, &services, request.selector().queue(), queues).await?,
+                );
+            }
+        }
+        if !request.selector().allows(NodeKind::Service) {
+            return Ok(());
+        }
+        add_linked_waits(reader, &named(request.name.as_deref()), &mut totals).await
     };
     let failure = match clock.timeout(SPAN_READ_TIMEOUT, Box::pin(read_spans)).await {
         Some(read) => read.err().map(|error| error.to_string()),
@@ -98,151 +95,162 @@ pub async fn service_graph(
     reservation.set(bytes.min(2 * FILTER_BYTES_MAX) as u64).await?;
     let filters = PeerFilters(reader.rollup_options());
     let seconds = elapsed_seconds(&request.minutes, reader.now());
+    let ServiceGraphRequest { minutes, name, scope, .. } = request.clone();
     let respond = move || {
-        let graph = TrafficGraph::new(&totals, &services, &queues, &request);
-        let mut missing = totals.missing.clone();
-        let nodes = graph.list_nodes(&totals, &filters, &mut missing);
-        let edges = graph.list_edges(&nodes, &filters, &mut missing);
+        let graph = TrafficGraph::new(&totals, &directory, from_spans, request.selector());
+        GraphReport { request, totals, directory, filters, graph }.into_response(seconds)
+    };
+    let mut response = reader.compute(respond).await?;
+    if response.value.nodes.is_empty() {
+        response.value.suggestion = suggest(reader, minutes, name.as_deref(), &scope).await?;
+    }
+    Ok(response)
+}
+
+/// Reads only what the selected kind of node can have.
+async fn read_rollups(
+    reader: TenantReader<'_>,
+    request: &ServiceGraphRequest,
+) -> Result<(TrafficTotals, ServiceDirectory), ServiceError> {
+    let (selector, name) = (request.selector(), request.name.as_deref());
+    let all = read_counts(reader, request.minutes.clone(), &[Operations, Requests]).await?;
+    let directory = ServiceDirectory::new(&all);
+    let mut totals = TrafficTotals::new(request.minutes.clone(), &request.scope);
+    (totals.has_earlier_rules, totals.missing) = (all.has_earlier_rules, all.missing);
+    if name.is_none() || selector.allows(NodeKind::Service) {
+        let own =
+            RollupSelection { names: request.has_details, ..select(&[Operations, Calls], name) };
+        totals = totals.read(reader, own).await?;
+    } else if selector.allows(NodeKind::Queue) {
+        totals = totals.read(reader, select(&[Calls], name)).await?;
+    }
+    let Some(name) = name else { return Ok((totals, directory)) };
+    totals = totals.read_calls_to(reader, name, FamilySet::ALL).await?;
+    let to_peer = totals.calls.keys().filter(|call| {
+        let (_, to) = directory.ends_of(call, &totals.peers);
+        to.name == name
+            && matches!(to.kind, NodeKind::Database | NodeKind::Host)
+            && selector.allows(to.kind)
+    });
+    let callers =
+        Vec::from_iter(BTreeSet::from_iter(to_peer.map(|call| Arc::clone(&call.client.name))));
+    if request.has_details && !callers.is_empty() {
+        // A call to a server without spans is a gap as a whole, and gaps have names.
+        let (services, servers) = (ServiceSet::Named(callers), named(Some(name)));
+        totals = totals
+            .read(
+                reader,
+                RollupSelection { services, servers, names: true, ..select(&[Gaps], None) },
+            )
+            .await?;
+    }
+    Ok((totals, directory))
+}
+
+/// The scopes whose spans have to be counted, each with its services between which rollups have messages
+/// without their queue.
+fn exchanging_messages<'a>(
+    totals: &TrafficTotals,
+    ServiceDirectory { services, .. }: &'a ServiceDirectory,
+    request: &ServiceGraphRequest,
+) -> BTreeMap<ServiceScope, BTreeSet<&'a str>> {
+    let may_use_queue = services
+        .iter()
+        .filter(|service| request.selector().queue().is_some() && request.scope.contains(service));
+    let mut by_scope =
+        BTreeMap::from_iter(may_use_queue.map(|service| (service.scope(), BTreeSet::new())));
+    let messages = totals.calls.keys().filter(|call| call.connection == ConnectionType::Messaging);
+    for end in messages
+        .filter_map(|call| Some([services.get(&call.client)?, services.get(&call.server)?]))
+        .flatten()
+    {
+        by_scope.entry(end.scope()).or_default().insert(&*end.name);
+    }
+    by_scope
+}
+
+/// All that the response is made from.
+struct GraphReport {
+    request: ServiceGraphRequest,
+    totals: TrafficTotals,
+    directory: ServiceDirectory,
+    filters: PeerFilters,
+    graph: TrafficGraph,
+}
+
+impl GraphReport {
+    fn into_response(self, seconds: f64) -> PartialResult<ServiceGraphResponse> {
+        let mut missing = self.totals.missing.clone();
+        let nodes = self.list_nodes(&mut missing);
+        let edges = self.list_edges(&nodes, &mut missing);
+        let services =
+            self.graph.nodes.keys().filter_map(|id| Some(self.own_spans(id)?.1.counts()));
+        let calls = self.graph.edges.values().map(|edge| edge.traffic.counts);
         let value = ServiceGraphResponse {
             seconds,
             nodes,
             edges,
+            estimated: services.chain(calls).any(|counts| counts.is_estimated()),
+            suggestion: None,
             partial: PartialNotice::new(missing.message()),
         };
         PartialResult { value, missing }
-    };
-    reader.compute(respond).await
-}
-
-/// The services between which rollups have messages without their queue.
-fn exchanging_messages<'a>(
-    totals: &'a TrafficTotals,
-    services: &BTreeSet<Arc<str>>,
-) -> BTreeSet<&'a str> {
-    let messages = totals.calls.keys().filter(|call| call.connection == ConnectionType::Messaging);
-    let ends = messages.map(|call| [&*call.client, &*call.server]);
-    ends.filter(|ends| ends.iter().all(|end| services.contains(*end))).flatten().collect()
-}
-
-/// Rollups have only the names of the ends of a call.
-fn ends_of(
-    CallKey { client, server, connection }: &CallKey,
-    services: &BTreeSet<Arc<str>>,
-) -> EdgeEnds {
-    let service_or =
-        |kind, name: &str| if services.contains(name) { NodeKind::Service } else { kind };
-    let (from, to) = match connection {
-        ConnectionType::Direct => (NodeKind::Service, NodeKind::Service),
-        ConnectionType::Database => (NodeKind::Service, NodeKind::Database),
-        // A call that never reached a service names it as if it were a host.
-        ConnectionType::Virtual => (NodeKind::Service, service_or(NodeKind::Host, server)),
-        ConnectionType::Messaging => {
-            (service_or(NodeKind::Queue, client), service_or(NodeKind::Queue, server))
-        }
-    };
-    (from.named(client), to.named(server))
-}
-
-#[derive(Debug, Default)]
-struct NodeTraffic {
-    incoming: RequestCounts,
-    outgoing: RequestCounts,
-    entry_requests: f64,
-    /// The calls that rollups have, if it is a peer.
-    at_clients: RangeTraffic,
-}
-
-#[derive(Debug, Default)]
-struct EdgeTraffic {
-    counts: RequestCounts,
-    /// Whether it has anything but messages.
-    has_requests: bool,
-    /// Whether some calls have no span of the server.
-    has_unanswered: bool,
-}
-
-/// The selected nodes, and their edges.
-#[derive(Debug)]
-struct TrafficGraph {
-    nodes: BTreeMap<ServiceNodeId, NodeTraffic>,
-    edges: BTreeMap<EdgeEnds, EdgeTraffic>,
-}
-
-impl TrafficGraph {
-    fn new(
-        totals: &TrafficTotals,
-        services: &BTreeSet<Arc<str>>,
-        queues: &QueueTraffic,
-        request: &ServiceGraphRequest,
-    ) -> TrafficGraph {
-        let nodes = totals.services.keys().map(|name| NodeKind::Service.named(name));
-        let mut nodes = BTreeMap::from_iter(nodes.map(|id| (id, NodeTraffic::default())));
-        let mut edges = BTreeMap::<EdgeEnds, EdgeTraffic>::new();
-        let mut queue_edges =
-            BTreeMap::from_iter(request.queue().into_iter().flat_map(|name| queues.edges_of(name)));
-        for (call, traffic) in &totals.calls {
-            let (from, to) = ends_of(call, services);
-            let is_virtual = call.connection == ConnectionType::Virtual;
-            if to.kind != NodeKind::Service {
-                nodes.entry(to.clone()).or_default().at_clients.merge(&traffic.at_client);
-            } else if is_virtual && from.name == USER_SERVICE {
-                nodes.entry(to).or_default().entry_requests += traffic.at_server.requests;
-                continue;
-            }
-            let is_message = call.connection == ConnectionType::Messaging;
-            let through_queues =
-                if is_message { queues.edges_between(&from.name, &to.name) } else { Vec::new() };
-            if through_queues.is_empty() && from != to {
-                let edge = edges.entry((from, to)).or_default();
-                edge.counts.add(&traffic.at_server);
-                edge.has_requests |= !is_message;
-                edge.has_unanswered |= is_virtual;
-            }
-            queue_edges.extend(through_queues);
-        }
-        for (ends, counts) in queue_edges {
-            edges.entry(ends).or_default().counts = counts;
-        }
-        edges.retain(|(from, to), _| request.selects(from) || request.selects(to));
-        for ((from, to), edge) in &edges {
-            nodes.entry(from.clone()).or_default().outgoing.add(&edge.counts);
-            nodes.entry(to.clone()).or_default().incoming.add(&edge.counts);
-        }
-        nodes.retain(|id, _| request.selects(id));
-        TrafficGraph { nodes, edges }
     }
 
-    fn list_nodes(
-        &self,
-        totals: &TrafficTotals,
-        filters: &PeerFilters,
-        missing: &mut MissingSources,
-    ) -> Vec<ServiceNode> {
-        let mut assessed = Vec::from_iter(self.nodes.iter().map(|(id, node)| {
-            let (name, is_service) = (id.name.as_str(), id.kind == NodeKind::Service);
-            let own = totals.services.get(name).filter(|_| is_service).map(|spans| spans.judged());
-            let (unit, counts) = match (own, id.kind) {
-                (Some((unit, traffic)), _) => (unit, traffic.counts()),
-                (None, NodeKind::Service) => (TrafficUnit::Requests, RequestCounts::default()),
-                (None, NodeKind::Database | NodeKind::Host) => (TrafficUnit::Calls, node.incoming),
-                (None, NodeKind::Queue) if node.incoming.spans > 0.0 => {
-                    (TrafficUnit::MessagesSent, node.incoming)
+    fn own_spans(&self, id: &ServiceNodeId) -> Option<(TrafficUnit, &RangeTraffic)> {
+        Some(
+            self.totals
+                .services
+                .get(&identity_of(id))
+                .filter(|_| id.kind == NodeKind::Service)?
+                .judged(),
+        )
+    }
+
+    fn list_nodes(&self, missing: &mut MissingSources) -> Vec<ServiceNode> {
+        let GraphReport { request, totals, directory, filters, graph } = self;
+        let mut assessed = Vec::from_iter(graph.nodes.iter().map(|(id, node)| {
+            let own = self.own_spans(id);
+            let (unit, traffic) = match (own, id.kind) {
+                (Some((unit, traffic)), _) => (unit, traffic.whole()),
+                (None, NodeKind::Service) => (TrafficUnit::Requests, PeriodTraffic::default()),
+                (None, NodeKind::Database | NodeKind::Host) => {
+                    (TrafficUnit::Calls, node.incoming.clone())
                 }
-                (None, NodeKind::Queue) => (TrafficUnit::MessagesConsumed, node.outgoing),
+                (None, NodeKind::Queue) if node.incoming.counts.spans > 0.0 => {
+                    (TrafficUnit::MessagesSent, node.incoming.clone())
+                }
+                (None, NodeKind::Queue) => (TrafficUnit::MessagesConsumed, node.outgoing.clone()),
             };
+            // A service that hangs has no failed spans of its own.
+            let mut judged = traffic.counts;
+            judged.add(&node.unanswered);
             let latency = own.map_or(&node.at_clients, |(_, traffic)| traffic);
-            let waits = totals.waits.get(name).filter(|_| is_service);
-            (HealthAssessment::new(&counts, Some(latency), waits), id, node, unit, counts)
+            let waits = totals.waits.get(&identity_of(id)).filter(|_| id.kind == NodeKind::Service);
+            (HealthAssessment::new(&judged, Some(latency), waits), id, node, unit, traffic)
         }));
         assessed.sort_by(|(a, ..), (b, ..)| a.by_concern(b));
-        let nodes = assessed.into_iter().map(|(assessment, id, node, unit, counts)| ServiceNode {
-            id: id.clone(),
-            unit,
-            traffic: counts.figures(),
-            health: assessment.health,
-            entry_requests: node.entry_requests,
-            filter: filters.node(id, unit),
-            consumer_filter: (id.kind == NodeKind::Queue).then(|| filters.consumers(&id.name)),
+        let nodes = assessed.into_iter().map(|(assessment, id, node, unit, traffic)| {
+            let restrict = |filter| match id.kind {
+                NodeKind::Service => directory.restrict(filter, &id.scope),
+                _ => directory.restrict_to(
+                    filter,
+                    request.scope.namespace.as_deref(),
+                    &id.scope.environment,
+                ),
+            };
+            ServiceNode {
+                id: id.clone(),
+                unit,
+                traffic: traffic.counts.figures(),
+                percentiles: request.has_details.then(|| traffic.percentiles()).flatten(),
+                health: assessment.health,
+                entry_requests: node.entry_requests,
+                filter: restrict(filters.node(id, unit)),
+                consumer_filter: (id.kind == NodeKind::Queue)
+                    .then(|| restrict(filters.consumers(&id.name))),
+                operations: self.list_operations(id),
+            }
         });
         let bytes = |node: &ServiceNode| {
             node.filter.len() + node.consumer_filter.as_ref().map_or(0, String::len)
@@ -250,27 +258,53 @@ impl TrafficGraph {
         take_within_limit("nodes", nodes, bytes, missing)
     }
 
+    fn list_operations(&self, id: &ServiceNodeId) -> Vec<RequestHealth> {
+        let node = identity_of(id);
+        match id.kind {
+            NodeKind::Service => assess_operations(&self.totals, |service| *service == node),
+            NodeKind::Queue => Vec::new(),
+            NodeKind::Database | NodeKind::Host => {
+                let mut by_name = BTreeMap::<&str, RangeTraffic>::new();
+                for ((client, peer, name), traffic) in &self.totals.peer_operations {
+                    if *peer == node && self.request.scope.contains(client) {
+                        by_name.entry(name).or_default().merge(traffic);
+                    }
+                }
+                assess(
+                    by_name
+                        .iter()
+                        .map(|(name, traffic)| (&node, *name, (TrafficUnit::Calls, traffic))),
+                )
+            }
+        }
+    }
+
     /// Leaves out the edges of nodes for which the response has no room.
-    fn list_edges(
-        &self,
-        listed: &[ServiceNode],
-        filters: &PeerFilters,
-        missing: &mut MissingSources,
-    ) -> Vec<ServiceEdge> {
+    fn list_edges(&self, listed: &[ServiceNode], missing: &mut MissingSources) -> Vec<ServiceEdge> {
+        let GraphReport { request, totals, directory, filters, graph } = self;
         let listed = BTreeSet::from_iter(listed.iter().map(|node| &node.id));
-        let is_cut = |id: &ServiceNodeId| self.nodes.contains_key(id) && !listed.contains(id);
-        let edges = self.edges.iter().filter(|((from, to), _)| !is_cut(from) && !is_cut(to));
-        let mut assessed = Vec::from_iter(
-            edges.map(|(ends, edge)| (HealthAssessment::new(&edge.counts, None, None), ends, edge)),
-        );
+        let is_cut = |id: &ServiceNodeId| graph.nodes.contains_key(id) && !listed.contains(id);
+        let edges = graph.edges.iter().filter(|((from, to), _)| !is_cut(from) && !is_cut(to));
+        let mut assessed = Vec::from_iter(edges.map(|(ends, edge)| {
+            (HealthAssessment::new(&edge.traffic.counts, None, None), ends, edge)
+        }));
         assessed.sort_by(|(a, ..), (b, ..)| a.by_concern(b));
-        let edges = assessed.into_iter().map(|(assessment, (from, to), edge)| ServiceEdge {
-            from: from.clone(),
-            to: to.clone(),
-            traffic: edge.counts.figures(),
-            health: assessment.health,
-            messaging: !edge.has_requests,
-            filter: filters.edge(from, to, edge.has_unanswered),
+        let edges = assessed.into_iter().map(|(assessment, (from, to), edge)| {
+            let [client, server] = [from, to].map(identity_of);
+            let others =
+                totals.peers.addresses(&client, &server).filter(|address| **address != server.name);
+            let addresses =
+                [&server.name].into_iter().chain(others).filter(|_| edge.has_unanswered);
+            let filter = filters.edge_with_addresses(from, to, addresses, directory);
+            ServiceEdge {
+                from: from.clone(),
+                to: to.clone(),
+                traffic: edge.traffic.counts.figures(),
+                percentiles: request.has_details.then(|| edge.traffic.percentiles()).flatten(),
+                health: assessment.health,
+                messaging: !edge.has_requests,
+                filter,
+            }
         });
         take_within_limit("edges", edges, |edge| edge.filter.len(), missing)
     }

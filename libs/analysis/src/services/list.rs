@@ -1,22 +1,24 @@
 //! Lists of services, of the operations of one, and of calls. They read only rollups.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::Arc;
 
 use clew_api::PartialNotice;
 use clew_api::services::{
-    RequestHealth, ServiceHealth, ServiceHealthResponse, TrafficFigures, UnitFilters,
+    RequestHealth, ServiceHealth, ServiceHealthResponse, TrafficFigures, TrafficUnit,
 };
 use clew_coordinator::PartialResult;
-use clew_model::semconv::ENVIRONMENT_ATTRIBUTES;
-use clew_rollup::{ConnectionType, FamilySet, Minute, SeriesFamily};
+use clew_rollup::{
+    ConnectionType, FamilySet, Minute, RollupSelection, SeriesFamily, ServiceIdentity, ServiceScope,
+};
 use clew_runtime::ServiceError;
-use clew_traceql::conditions::{ENTRY_SPANS, all_of, environment_equals};
 
+use super::directory::{ServiceDirectory, labels_of, read_counts};
 use super::filters::service_filter;
 use super::health::HealthAssessment;
-use super::totals::{CallKey, SpanTraffic, TrafficTotals, elapsed_seconds, select};
+use super::suggestion::suggest;
+use super::totals::{CallKey, TrafficTotals, elapsed_seconds, select};
+use super::traffic::RangeTraffic;
 use crate::TenantReader;
 
 #[derive(Debug, Clone)]
@@ -24,7 +26,7 @@ pub struct ServiceHealthRequest {
     pub minutes: Range<Minute>,
     /// Only this service, with its operations.
     pub service: Option<String>,
-    pub environment: Option<String>,
+    pub scope: ServiceScope,
 }
 
 /// The figures and the health of services.
@@ -35,31 +37,39 @@ pub async fn service_health(
     reader: TenantReader<'_>,
     request: ServiceHealthRequest,
 ) -> Result<PartialResult<ServiceHealthResponse>, ServiceError> {
-    let ServiceHealthRequest { minutes, service, environment } = request;
-    let mut selection = select(SeriesFamily::Operations, service.as_deref());
-    selection.names = service.is_some();
-    selection.add_label(ENVIRONMENT_ATTRIBUTES[0]);
+    let ServiceHealthRequest { minutes, service, scope } = request;
+    let operations = select(&[SeriesFamily::Operations], service.as_deref());
+    let selection = RollupSelection { names: service.is_some(), ..operations };
     let seconds = elapsed_seconds(&minutes, reader.now());
-    let in_environment = environment.as_deref().map(environment_equals);
-    let totals = TrafficTotals::new(minutes, environment).read(reader, selection).await?;
+    let totals = TrafficTotals::new(minutes.clone(), &scope).read(reader, selection).await?;
+    let directory = match scope.environment {
+        Some(_) => ServiceDirectory::new(
+            &read_counts(reader, minutes.clone(), &[SeriesFamily::Operations]).await?,
+        ),
+        None => ServiceDirectory::new(&totals),
+    };
+    let suggestion = match totals.services.keys().any(|service| scope.contains(service)) {
+        true => None,
+        false => suggest(reader, minutes, service.as_deref(), &scope).await?,
+    };
     let respond = move || {
-        let scoped = |filter: String| all_of(in_environment.iter().cloned().chain([filter]));
-        let services = assess(&totals.services);
-        let mut operations = assess(&totals.operations);
-        operations.retain(|operation| services.iter().any(|its| its.unit == operation.unit));
+        let selected = || totals.services.iter().filter(|(service, _)| scope.contains(service));
+        let services =
+            assess(selected().map(|(service, spans)| (service, &*service.name, spans.judged())));
         let with_filter = |summary: RequestHealth| ServiceHealth {
-            filter: scoped(service_filter(&summary.name, summary.unit)),
+            filter: directory.restrict(service_filter(&summary.name, summary.unit), &summary.scope),
             summary,
         };
+        let environments = directory.services.iter().map(|service| service.environment.to_string());
         let value = ServiceHealthResponse {
             seconds,
             services: services.into_iter().map(with_filter).collect(),
-            operations,
-            environments: totals.environments.iter().map(ToString::to_string).collect(),
-            filters: UnitFilters {
-                requests: scoped(ENTRY_SPANS.to_owned()),
-                spans: in_environment.unwrap_or_default(),
-            },
+            operations: assess_operations(&totals, |service| scope.contains(service)),
+            environments: Vec::from_iter(BTreeSet::from_iter(
+                environments.filter(|name| !name.is_empty()),
+            )),
+            estimated: selected().any(|(_, spans)| spans.judged().1.counts().is_estimated()),
+            suggestion,
             partial: PartialNotice::new(totals.missing.message()),
         };
         PartialResult { value, missing: totals.missing }
@@ -67,14 +77,27 @@ pub async fn service_health(
     reader.compute(respond).await
 }
 
-/// Those that need attention come first.
-fn assess(by_name: &BTreeMap<Arc<str>, SpanTraffic>) -> Vec<RequestHealth> {
-    let mut rows = Vec::from_iter(by_name.iter().map(|(name, spans)| {
-        let (unit, traffic) = spans.judged();
+/// The operations by which some services are judged.
+pub(super) fn assess_operations(
+    totals: &TrafficTotals,
+    is_selected: impl Fn(&ServiceIdentity) -> bool,
+) -> Vec<RequestHealth> {
+    let selected = totals.operations.iter().filter(|((service, _), spans)| {
+        is_selected(service) && totals.services[service].judged().0 == spans.judged().0
+    });
+    assess(selected.map(|((service, name), spans)| (service, &**name, spans.judged())))
+}
+
+/// Each row has its service, its name and its requests. Those that need attention come first.
+pub(super) fn assess<'a>(
+    rows: impl Iterator<Item = (&'a ServiceIdentity, &'a str, (TrafficUnit, &'a RangeTraffic))>,
+) -> Vec<RequestHealth> {
+    let mut rows = Vec::from_iter(rows.map(|(service, name, (unit, traffic))| {
         let whole = traffic.whole();
         let assessment = HealthAssessment::new(&whole.counts, Some(traffic), None);
         let row = RequestHealth {
-            name: name.to_string(),
+            name: name.to_owned(),
+            scope: labels_of(service),
             unit,
             traffic: whole.counts.figures(),
             p50_ms: whole.quantile_ms(0.5),
@@ -88,28 +111,15 @@ fn assess(by_name: &BTreeMap<Arc<str>, SpanTraffic>) -> Vec<RequestHealth> {
     rows.into_iter().map(|(_, row)| row).collect()
 }
 
-/// The services that have spans.
-///
-/// # Errors
-/// If a limit is exceeded, or if nothing can be read.
-pub async fn list_service_names(
-    reader: TenantReader<'_>,
-    minutes: Range<Minute>,
-) -> Result<PartialResult<BTreeSet<Arc<str>>>, ServiceError> {
-    let mut selection = select(SeriesFamily::Operations, None);
-    (selection.histograms, selection.weights) = (FamilySet::NONE, false);
-    let totals = TrafficTotals::new(minutes, None).read(reader, selection).await?;
-    Ok(PartialResult { value: totals.services.into_keys().collect(), missing: totals.missing })
-}
-
 /// Calls as the span metrics have them: messages may go from a producer straight to a consumer.
 #[derive(Debug, Clone)]
 pub struct CallSummary {
-    pub client: Arc<str>,
-    pub server: Arc<str>,
+    pub client: ServiceIdentity,
+    pub server: ServiceIdentity,
     pub connection: ConnectionType,
     /// As the client measured it, if that sends spans.
     pub traffic: TrafficFigures,
+    pub is_estimated: bool,
 }
 
 /// All calls, or those from and to a name, in the order of their names.
@@ -120,11 +130,34 @@ pub async fn list_calls(
     reader: TenantReader<'_>,
     minutes: Range<Minute>,
     name: Option<&str>,
+    scope: &ServiceScope,
 ) -> Result<PartialResult<Vec<CallSummary>>, ServiceError> {
-    let totals =
-        TrafficTotals::new(minutes, None).read_calls(reader, name, FamilySet::NONE).await?;
-    let calls = totals.calls.into_iter().map(|(CallKey { client, server, connection }, of)| {
-        CallSummary { client, server, connection, traffic: of.at_client.counts().figures() }
-    });
+    let directory = ServiceDirectory::new(
+        &read_counts(reader, minutes.clone(), &[SeriesFamily::Operations]).await?,
+    );
+    let calls =
+        RollupSelection { histograms: FamilySet::NONE, ..select(&[SeriesFamily::Calls], name) };
+    let mut totals = TrafficTotals::new(minutes, scope).read(reader, calls).await?;
+    if let Some(name) = name {
+        totals = totals.read_calls_to(reader, name, FamilySet::NONE).await?;
+    }
+    // A peer is in the scope of the service at the other end.
+    let selects = |end: &ServiceIdentity, other: &ServiceIdentity| {
+        name.is_none_or(|name| *name == *end.name)
+            && scope.contains(if directory.services.contains(end) { end } else { other })
+    };
+    let calls =
+        totals.calls.into_iter().filter_map(|(CallKey { client, server, connection }, of)| {
+            let counts = of.at_client.counts();
+            let is_listed =
+                counts.spans > 0.0 && (selects(&client, &server) || selects(&server, &client));
+            is_listed.then(|| CallSummary {
+                client,
+                server,
+                connection,
+                traffic: counts.figures(),
+                is_estimated: counts.is_estimated(),
+            })
+        });
     Ok(PartialResult { value: calls.collect(), missing: totals.missing })
 }

@@ -1,22 +1,22 @@
-//! What only spans know about queues. If a producer and its consumer are in one trace, rollups have
-//! a call from one to the other, without the queue. If they are in two, rollups lack the wait.
+//! The messages of queues, and what only spans know about them. Earlier counting rules lack the queue
+//! between a producer and a consumer in one trace. If these are in two, rollups lack the wait.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::Arc;
 
-use clew_api::services::{NodeKind, ServiceNodeId};
+use clew_api::services::NodeKind;
 use clew_coordinator::request::metrics::MetricsParams;
 use clew_coordinator::{MissingSources, PartialResult, QueryConfig};
-use clew_rollup::{Minute, RollupSeries, ServiceSet, truncate_text};
+use clew_rollup::{Minute, RollupSeries, ServiceIdentity, ServiceScope, ServiceSet, truncate_text};
 use clew_runtime::ServiceError;
 use clew_traceql::Static;
 use clew_traceql::conditions::{SERVICE_FIELD, all_of, any_of};
 use futures::future::try_join_all;
 
+use super::directory::{EdgeEnds, node_id};
 use super::filters::{CONSUMER_SPANS, PeerFilters, QueueNameSource, in_service, sending_spans};
 use super::totals::{ConsumedMessages, TrafficTotals, start_of};
-use super::traffic::{RangePart, RequestCounts};
+use super::traffic::{PeriodTraffic, RangePart, RequestCounts};
 use crate::TenantReader;
 
 /// More queues between two services are taken to be temporary ones.
@@ -26,10 +26,9 @@ const QUEUES_PER_PAIR_MAX: usize = 10;
 const SERVICES_LISTED_MAX: usize = 30;
 
 /// Messages by service and queue.
-type MessageCounts = BTreeMap<String, BTreeMap<String, RequestCounts>>;
+type MessageCounts = BTreeMap<ServiceIdentity, BTreeMap<ServiceIdentity, PeriodTraffic>>;
 
-/// The start and the end of an edge.
-pub(super) type EdgeEnds = (ServiceNodeId, ServiceNodeId);
+type QueueEdge<'a> = (EdgeEnds, &'a PeriodTraffic);
 
 #[derive(Debug, Default)]
 pub(super) struct QueueTraffic {
@@ -38,29 +37,61 @@ pub(super) struct QueueTraffic {
 }
 
 impl QueueTraffic {
-    fn sent_edge(&self, service: &str, queue: &str) -> Option<(EdgeEnds, RequestCounts)> {
-        let counts = *self.sent.get(service)?.get(queue)?;
-        Some(((NodeKind::Service.named(service), NodeKind::Queue.named(queue)), counts))
+    pub(super) fn from_rollups(totals: &TrafficTotals) -> QueueTraffic {
+        let mut queues = QueueTraffic::default();
+        for (call, traffic) in &totals.calls {
+            for (side, service, queue, messages) in [
+                (&mut queues.sent, &call.client, &call.server, &traffic.sent),
+                (&mut queues.consumed, &call.server, &call.client, &traffic.consumed),
+            ] {
+                if let Some(messages) = messages {
+                    side.entry(service.clone())
+                        .or_default()
+                        .insert(queue.clone(), messages.whole());
+                }
+            }
+        }
+        queues
     }
 
-    fn consumed_edge(&self, queue: &str, service: &str) -> Option<(EdgeEnds, RequestCounts)> {
-        let counts = *self.consumed.get(service)?.get(queue)?;
-        Some(((NodeKind::Queue.named(queue), NodeKind::Service.named(service)), counts))
+    fn sent_edge(
+        &self,
+        service: &ServiceIdentity,
+        queue: &ServiceIdentity,
+    ) -> Option<QueueEdge<'_>> {
+        let traffic = self.sent.get(service)?.get(queue)?;
+        Some(((node_id(NodeKind::Service, service), node_id(NodeKind::Queue, queue)), traffic))
     }
 
-    /// The edges to and from a queue.
-    pub(super) fn edges_of(&self, queue: &str) -> Vec<(EdgeEnds, RequestCounts)> {
-        let sent = self.sent.keys().filter_map(|service| self.sent_edge(service, queue));
-        sent.chain(self.consumed.keys().filter_map(|service| self.consumed_edge(queue, service)))
-            .collect()
+    fn consumed_edge(
+        &self,
+        queue: &ServiceIdentity,
+        service: &ServiceIdentity,
+    ) -> Option<QueueEdge<'_>> {
+        let traffic = self.consumed.get(service)?.get(queue)?;
+        Some(((node_id(NodeKind::Queue, queue), node_id(NodeKind::Service, service)), traffic))
+    }
+
+    /// The edges to and from the queues with some names.
+    pub(super) fn edges_of(&self, is_selected: impl Fn(&str) -> bool) -> Vec<QueueEdge<'_>> {
+        let mut edges = Vec::new();
+        for (service, queues) in &self.sent {
+            let queues = queues.keys().filter(|queue| is_selected(&queue.name));
+            edges.extend(queues.filter_map(|queue| self.sent_edge(service, queue)));
+        }
+        for (service, queues) in &self.consumed {
+            let queues = queues.keys().filter(|queue| is_selected(&queue.name));
+            edges.extend(queues.filter_map(|queue| self.consumed_edge(queue, service)));
+        }
+        edges
     }
 
     /// The edges that the messages from `client` to `server` in rollups stand for.
     pub(super) fn edges_between(
         &self,
-        client: &str,
-        server: &str,
-    ) -> Vec<(EdgeEnds, RequestCounts)> {
+        client: &ServiceIdentity,
+        server: &ServiceIdentity,
+    ) -> Vec<QueueEdge<'_>> {
         let queues = self.sent.get(client).into_iter().flat_map(BTreeMap::keys);
         let shared = queues.filter_map(|queue| {
             Some([self.consumed_edge(queue, server)?, self.sent_edge(client, queue)?])
@@ -92,12 +123,17 @@ pub(super) struct MessageCounter<'a> {
 }
 
 impl MessageCounter<'_> {
-    /// The messages of some services, and those of a queue.
+    /// Adds the messages of some services, and those of a queue, within one namespace and environment.
+    /// A query cannot group by these, too.
     pub(super) async fn count(
         &self,
+        scope: &ServiceScope,
         services: &BTreeSet<&str>,
         queue: Option<&str>,
-    ) -> Result<PartialResult<QueueTraffic>, ServiceError> {
+        traffic: &mut QueueTraffic,
+    ) -> Result<MissingSources, ServiceError> {
+        let [namespace, environment] = [&scope.namespace, &scope.environment]
+            .map(|label| label.as_deref().unwrap_or_default());
         let filters = PeerFilters(self.reader.rollup_options());
         let mut sources =
             if services.is_empty() { Vec::new() } else { filters.queue_name_sources() };
@@ -111,19 +147,29 @@ impl MessageCounter<'_> {
         sources.extend(
             queue.map(|name| (filters.queue(name), QueueNameSource::Constant(name.to_owned()))),
         );
+        for (condition, _) in &mut sources {
+            *condition = all_of([condition.clone()].into_iter().chain(scope.condition()));
+        }
         let reads = Vec::from_iter(
             sources.iter().map(|(condition, source)| self.count_groups(condition, source)),
         );
-        let (mut traffic, mut missing) = (QueueTraffic::default(), MissingSources::default());
+        let mut missing = MissingSources::default();
         for read in try_join_all(reads).await? {
             missing.merge(read.missing);
             for (group, counts) in read.value {
                 let side =
                     if group.is_consumed { &mut traffic.consumed } else { &mut traffic.sent };
-                side.entry(group.service).or_default().entry(group.queue).or_default().add(&counts);
+                let queues = side
+                    .entry(ServiceIdentity::new(group.service, namespace, environment))
+                    .or_default();
+                queues
+                    .entry(ServiceIdentity::new(group.queue, "", environment))
+                    .or_default()
+                    .counts
+                    .add(&counts);
             }
         }
-        Ok(PartialResult { value: traffic, missing })
+        Ok(missing)
     }
 
     async fn count_groups(
@@ -205,6 +251,10 @@ impl MessageCounter<'_> {
     }
 }
 
+pub(super) fn millis(minutes: &Range<Minute>) -> Range<i64> {
+    i64::from(minutes.start) * 60_000..i64::from(minutes.end) * 60_000
+}
+
 /// Adds the waits of messages whose consumers link to producers in other traces, from a sample.
 pub(super) async fn add_linked_waits(
     reader: TenantReader<'_>,
@@ -214,9 +264,6 @@ pub(super) async fn add_linked_waits(
     if totals.consumed.is_empty() {
         return Ok(());
     }
-    let millis = |minutes: &Range<Minute>| {
-        i64::from(minutes.start) * 60_000..i64::from(minutes.end) * 60_000
-    };
     let sample = reader.queue_waits(consumers, millis(&totals.minutes)).await?;
     for (part, minutes) in RangePart::split(&totals.minutes) {
         for ConsumedMessages { series, counts, .. } in
@@ -227,7 +274,7 @@ pub(super) async fn add_linked_waits(
             {
                 totals
                     .waits
-                    .entry(Arc::clone(&server.name))
+                    .entry(server.clone())
                     .or_default()
                     .part_mut(part)
                     .add_sample(&waits, counts);

@@ -1,6 +1,6 @@
 //! Reads the traffic of services, operations and calls from rollups.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -8,16 +8,20 @@ use clew_api::services::TrafficUnit;
 use clew_coordinator::MissingSources;
 use clew_model::UnixNanos;
 use clew_model::otlp::view::kind;
-use clew_model::semconv::ENVIRONMENT_ATTRIBUTES;
 use clew_rollup::{
-    CallSide, ConnectionType, Dimensions, FamilySet, MINUTE_NANOS, Minute, OVERFLOW_NAME,
-    RollupSelection, RollupSeries, SeriesFamily, SeriesStats, ServiceSet,
+    CallSide, ConnectionType, FamilySet, MINUTE_NANOS, Minute, OVERFLOW_NAME, PeerDirectory,
+    RollupSelection, RollupSeries, SeriesFamily, SeriesStats, ServiceIdentity, ServiceScope,
+    ServiceSet,
 };
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
-use super::traffic::{RangePart, RangeTraffic, RequestCounts};
+use super::traffic::{PeriodTraffic, RangePart, RangeTraffic, RequestCounts};
 use crate::TenantReader;
+
+/// Up to this length, the calls of one name are read by minute. That counts the heads once, and not for
+/// each part of the range.
+const SINGLE_READ_MINUTES_MAX: usize = 90;
 
 /// The spans of a service, or of one of its operations.
 #[derive(Debug, Default)]
@@ -37,17 +41,18 @@ impl SpanTraffic {
     }
 
     fn of_kind(&mut self, span_kind: u8) -> &mut RangeTraffic {
-        match i32::from(span_kind) {
-            kind::SERVER | kind::CONSUMER => &mut self.requests,
-            _ => &mut self.other_spans,
-        }
+        if is_request(span_kind) { &mut self.requests } else { &mut self.other_spans }
     }
+}
+
+pub(super) fn is_request(span_kind: u8) -> bool {
+    matches!(i32::from(span_kind), kind::SERVER | kind::CONSUMER)
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct CallKey {
-    pub(super) client: Arc<str>,
-    pub(super) server: Arc<str>,
+    pub(super) client: ServiceIdentity,
+    pub(super) server: ServiceIdentity,
     pub(super) connection: ConnectionType,
 }
 
@@ -55,7 +60,14 @@ pub(super) struct CallKey {
 pub(super) struct CallTraffic {
     /// It has durations only if the server may be a peer, which has no spans to be judged by.
     pub(super) at_client: RangeTraffic,
-    pub(super) at_server: RequestCounts,
+    /// It has durations only if the calls of one name were read.
+    pub(super) at_server: PeriodTraffic,
+    /// The messages among these calls that are also counted by their queue.
+    pub(super) via_queue: RequestCounts,
+    /// All messages that the client sent, if the server is a queue.
+    pub(super) sent: Option<Box<RangeTraffic>>,
+    /// All messages that the server consumed, if the client is a queue.
+    pub(super) consumed: Option<Box<RangeTraffic>>,
 }
 
 /// Messages that a service consumed in a part of the range.
@@ -69,27 +81,37 @@ pub(super) struct ConsumedMessages {
 #[derive(Debug)]
 pub(super) struct TrafficTotals {
     pub(super) minutes: Range<Minute>,
-    /// The only environment whose services count.
-    environment: Option<String>,
-    pub(super) environments: BTreeSet<Arc<str>>,
-    pub(super) services: BTreeMap<Arc<str>, SpanTraffic>,
-    pub(super) operations: BTreeMap<Arc<str>, SpanTraffic>,
+    /// Has all namespaces, because the name of a host may turn out to be a service in another one.
+    scope: ServiceScope,
+    /// Whether some traces were counted by rules that do not count messages by their queue. This needs
+    /// the family of requests.
+    pub(super) has_earlier_rules: bool,
+    pub(super) peers: PeerDirectory,
+    pub(super) services: BTreeMap<ServiceIdentity, SpanTraffic>,
+    pub(super) operations: BTreeMap<(ServiceIdentity, Arc<str>), SpanTraffic>,
+    /// The calls to peers by their client, their peer and their name.
+    pub(super) peer_operations:
+        BTreeMap<(ServiceIdentity, ServiceIdentity, Arc<str>), RangeTraffic>,
     pub(super) calls: BTreeMap<CallKey, CallTraffic>,
     pub(super) consumed: Vec<ConsumedMessages>,
     /// How long messages waited, by their consumer.
-    pub(super) waits: BTreeMap<Arc<str>, RangeTraffic>,
+    pub(super) waits: BTreeMap<ServiceIdentity, RangeTraffic>,
     pub(super) missing: MissingSources,
     reservation: MemoryReservation,
 }
 
-/// Selects the sums of a family with their histograms, without names of operations.
-pub(super) fn select(family: SeriesFamily, service: Option<&str>) -> RollupSelection {
+pub(super) fn named(name: Option<&str>) -> ServiceSet {
+    name.map_or(ServiceSet::All, |name| ServiceSet::Named(vec![name.into()]))
+}
+
+/// Selects the sums of some families with their histograms, without names of operations.
+pub(super) fn select(families: &[SeriesFamily], service: Option<&str>) -> RollupSelection {
     RollupSelection {
         step: RollupSelection::WHOLE_RANGE,
-        families: FamilySet::from_slice(&[family]),
-        services: service.map_or(ServiceSet::All, |name| ServiceSet::Named(vec![name.into()])),
+        families: FamilySet::from_slice(families),
+        histograms: FamilySet::from_slice(families).without(SeriesFamily::Requests),
+        services: named(service),
         names: false,
-        weights: true,
         ..RollupSelection::ALL
     }
 }
@@ -106,11 +128,13 @@ pub(super) fn elapsed_seconds(minutes: &Range<Minute>, now: UnixNanos) -> f64 {
 }
 
 impl TrafficTotals {
-    pub(super) fn new(minutes: Range<Minute>, environment: Option<String>) -> TrafficTotals {
+    pub(super) fn new(minutes: Range<Minute>, scope: &ServiceScope) -> TrafficTotals {
         TrafficTotals {
             minutes,
-            environment,
-            environments: BTreeSet::new(),
+            scope: ServiceScope { namespace: None, ..scope.clone() },
+            has_earlier_rules: false,
+            peers: PeerDirectory::default(),
+            peer_operations: BTreeMap::new(),
             services: BTreeMap::new(),
             operations: BTreeMap::new(),
             calls: BTreeMap::new(),
@@ -121,28 +145,44 @@ impl TrafficTotals {
         }
     }
 
-    /// Adds the selected series. Without histograms there is nothing to compare, so the range is
-    /// read as one part.
+    /// Adds the selected series. Gaps, and series without histograms, are not compared over time, so
+    /// their range is read as one part.
     pub(super) async fn read(
         mut self,
         reader: TenantReader<'_>,
         selection: RollupSelection,
     ) -> Result<TrafficTotals, ServiceError> {
-        let parts = match selection.histograms == FamilySet::NONE {
-            true => vec![(RangePart::ThirdQuarter, self.minutes.clone())],
-            false => RangePart::split(&self.minutes),
+        let is_whole = selection.histograms == FamilySet::NONE
+            || selection.families.contains(SeriesFamily::Gaps);
+        let is_by_minute = !selection.names
+            && is_of_one_name(&selection)
+            && self.minutes.len() <= SINGLE_READ_MINUTES_MAX;
+        let reads = match (is_whole, is_by_minute) {
+            (true, _) => vec![(self.minutes.clone(), selection.step)],
+            (false, true) => vec![(self.minutes.clone(), 1)],
+            (false, false) => Vec::from_iter(
+                RangePart::split(&self.minutes)
+                    .into_iter()
+                    .map(|(_, minutes)| (minutes, selection.step)),
+            ),
         };
-        for (part, minutes) in parts {
-            let mut pending = vec![RollupSelection { minutes, ..selection.clone() }];
+        for (minutes, step) in reads {
+            let mut pending =
+                vec![RollupSelection { minutes, step, ..selection.clone() }.in_scope(&self.scope)];
             while let Some((selection, read)) = Box::pin(reader.next_rollups(&mut pending)).await? {
                 self.missing.merge(read.missing);
                 let add = move || {
                     // The closure owns the reservation of the rollup, too.
                     let rollups = read.value;
-                    let cells = rollups.rollup.minutes().flat_map(|(_, cells)| cells);
-                    for (series, stats) in cells.filter(|(_, stats)| stats.count > 0) {
-                        self.add(&selection, part, series, stats);
+                    for (minute, cells) in rollups.rollup.minutes() {
+                        let part =
+                            RangePart::at(&self.minutes, minute.max(selection.minutes.start));
+                        for (series, stats) in cells.filter(|(_, stats)| stats.count > 0) {
+                            self.add(&selection, part, series, stats);
+                        }
                     }
+                    self.has_earlier_rules |= rollups.rollup.has_earlier_rules();
+                    self.peers.merge(rollups.peers);
                     self
                 };
                 self = reader.compute(add).await?;
@@ -152,22 +192,23 @@ impl TrafficTotals {
         Ok(self)
     }
 
-    /// Adds all calls, or those from and to a name.
-    pub(super) async fn read_calls(
-        self,
+    /// Adds the calls to a name, after those from it.
+    pub(super) async fn read_calls_to(
+        mut self,
         reader: TenantReader<'_>,
-        name: Option<&str>,
+        name: &str,
         histograms: FamilySet,
     ) -> Result<TrafficTotals, ServiceError> {
-        let calls = RollupSelection { histograms, ..select(SeriesFamily::Calls, name) };
-        let mut totals = self.read(reader, calls.clone()).await?;
-        let Some(name) = name else { return Ok(totals) };
         // Its calls to itself are among the incoming ones, too.
-        totals.calls.retain(|call, _| *call.server != *name);
-        totals.consumed.clear();
-        totals.waits.clear();
-        let servers = calls.services.clone();
-        totals.read(reader, RollupSelection { services: ServiceSet::All, servers, ..calls }).await
+        self.calls.retain(|call, _| *call.server.name != *name);
+        self.consumed.clear();
+        self.waits.clear();
+        let servers = ServiceSet::Named(vec![name.into()]);
+        self.read(
+            reader,
+            RollupSelection { servers, histograms, ..select(&[SeriesFamily::Calls], None) },
+        )
+        .await
     }
 
     fn add(
@@ -177,89 +218,105 @@ impl TrafficTotals {
         series: &RollupSeries,
         stats: &SeriesStats,
     ) {
+        let Some(weight) = weight_of(series, &mut self.missing) else { return };
         match series {
-            RollupSeries::Operation { service, name, kind, detail, .. } => {
-                if !self.admit_environment(&detail.dimensions) {
-                    return;
-                }
-                let weight = self.weight(&detail.dimensions);
-                let service = self.services.entry(Arc::clone(&service.name)).or_default();
-                service.of_kind(*kind).part_mut(part).add(stats, weight);
+            RollupSeries::Operation { service, name, kind, .. } => {
+                let spans = self.services.entry(service.clone()).or_default();
+                spans.of_kind(*kind).part_mut(part).add(stats, weight);
                 if selection.names {
-                    let operation = self.operations.entry(Arc::clone(name)).or_default();
+                    let operation =
+                        self.operations.entry((service.clone(), Arc::clone(name))).or_default();
                     operation.of_kind(*kind).part_mut(part).add(stats, weight);
                 }
             }
-            RollupSeries::Call { client, server, connection, side, detail }
-                if *server.name != *OVERFLOW_NAME =>
-            {
-                let weight = self.weight(&detail.dimensions);
+            RollupSeries::Gap { client, server, operation, .. } => {
+                let key = (client.clone(), server.clone(), Arc::clone(operation));
+                self.peer_operations.entry(key).or_default().part_mut(part).add(stats, weight);
+            }
+            RollupSeries::Call { client, server, connection, side, .. } => {
                 let counts = RequestCounts::new(stats, weight);
-                let (client, server) = (Arc::clone(&client.name), Arc::clone(&server.name));
-                let key = CallKey { client, server, connection: *connection };
+                let key = CallKey {
+                    client: client.clone(),
+                    server: server.clone(),
+                    connection: *connection,
+                };
+                let call = self.calls.entry(key).or_default();
                 match side {
-                    CallSide::Queue => {
-                        self.waits.entry(key.server).or_default().part_mut(part).add(stats, weight)
+                    CallSide::Queue => self
+                        .waits
+                        .entry(server.clone())
+                        .or_default()
+                        .part_mut(part)
+                        .add(stats, weight),
+                    CallSide::Client if *connection == ConnectionType::Direct => {
+                        call.at_client.part_mut(part).counts.add(&counts)
                     }
-                    CallSide::Client => {
-                        let traffic = self.calls.entry(key).or_default().at_client.part_mut(part);
-                        match connection {
-                            ConnectionType::Direct => traffic.counts.add(&counts),
-                            _ => traffic.add(stats, weight),
-                        }
+                    CallSide::Client => call.at_client.part_mut(part).add(stats, weight),
+                    CallSide::Server if is_of_one_name(selection) => {
+                        call.at_server.add(stats, weight)
                     }
-                    CallSide::Server => {
-                        self.calls.entry(key).or_default().at_server.add(&counts);
-                        if *connection == ConnectionType::Messaging {
-                            self.consumed.push(ConsumedMessages {
-                                series: series.clone(),
-                                part,
-                                counts,
-                            });
-                        }
+                    CallSide::Server => call.at_server.counts.add(&counts),
+                    CallSide::Sent => {
+                        call.sent.get_or_insert_default().part_mut(part).add(stats, weight)
                     }
+                    CallSide::Consumed => {
+                        call.consumed.get_or_insert_default().part_mut(part).add(stats, weight)
+                    }
+                    CallSide::ViaQueue => call.via_queue.add(&counts),
+                    CallSide::Waited => {}
+                }
+                if (*side, *connection) == (CallSide::Server, ConnectionType::Messaging) {
+                    self.consumed.push(ConsumedMessages { series: series.clone(), part, counts });
                 }
             }
-            _ => self.report_overflow("services and calls", "the rarest are left out"),
-        }
-    }
-
-    /// Records the environment of a series, and returns whether the series counts.
-    fn admit_environment(&mut self, dimensions: &Dimensions) -> bool {
-        let environment = dimensions.label_value(ENVIRONMENT_ATTRIBUTES[0]);
-        self.environments.extend(environment.clone().filter(|name| !name.is_empty()));
-        match (&self.environment, environment) {
-            (None, _) => true,
-            (Some(wanted), Some(name)) => **wanted == *name,
-            (Some(_), None) => {
-                self.report_overflow("environments", "spans without a known one are left out");
-                false
-            }
-        }
-    }
-
-    fn weight(&mut self, dimensions: &Dimensions) -> f64 {
-        dimensions.weight().unwrap_or_else(|| {
-            self.report_overflow("sampling weights", "some spans count only once");
-            1.0
-        })
-    }
-
-    fn report_overflow(&mut self, what: &str, effect: &str) {
-        if !self.missing.contains(what) {
-            let why = format!("the span metrics do not have all of them, so {effect}");
-            self.missing.add("overflow", what.to_owned(), why);
+            _ => {}
         }
     }
 
     fn bytes(&self) -> usize {
-        let spans = self.services.iter().chain(&self.operations);
+        let services = self.services.iter().map(|(service, of)| (&service.name, of));
+        let spans = services.chain(self.operations.iter().map(|((_, name), of)| (name, of)));
         let spans =
             spans.map(|(name, of)| name.len() + of.requests.bytes() + of.other_spans.bytes());
         let calls = self.calls.iter().map(|(call, of)| {
-            size_of::<(CallKey, RequestCounts)>() + call.server.len() + of.at_client.bytes()
+            let messages: usize = of.sent.iter().chain(&of.consumed).map(|side| side.bytes()).sum();
+            size_of::<(CallKey, RequestCounts)>()
+                + call.server.name.len()
+                + of.at_client.bytes()
+                + of.at_server.bytes()
+                + messages
         });
-        let waits = self.waits.values().map(RangeTraffic::bytes);
-        spans.chain(calls).chain(waits).sum::<usize>() + size_of_val(self.consumed.as_slice())
+        let others =
+            self.waits.values().chain(self.peer_operations.values()).map(RangeTraffic::bytes);
+        spans.chain(calls).chain(others).sum::<usize>()
+            + size_of_val(self.consumed.as_slice())
+            + self.peers.bytes()
     }
+}
+
+fn is_of_one_name(selection: &RollupSelection) -> bool {
+    [&selection.services, &selection.servers].iter().any(|set| matches!(set, ServiceSet::Named(_)))
+}
+
+/// The weight of the spans of a series, or `None` if they do not count. What limits have cost is reported.
+pub(super) fn weight_of(series: &RollupSeries, missing: &mut MissingSources) -> Option<f64> {
+    let mut report = |what: &str, effect: &str| {
+        if !missing.contains(what) {
+            let why = format!("the span metrics do not have all of them, so {effect}");
+            missing.add("overflow", what.to_owned(), why);
+        }
+    };
+    let is_overflow = match series {
+        _ if series.family() == SeriesFamily::Requests => return None,
+        RollupSeries::Call { server, .. } => *server.name == *OVERFLOW_NAME,
+        other => matches!(other, RollupSeries::Other(_)),
+    };
+    if is_overflow {
+        report("services and calls", "the rarest are left out");
+        return None;
+    }
+    series.weight().or_else(|| {
+        report("sampling weights", "some spans count only once");
+        Some(1.0)
+    })
 }

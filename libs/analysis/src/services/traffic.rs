@@ -2,10 +2,13 @@
 
 use std::ops::Range;
 
-use clew_api::services::TrafficFigures;
+use clew_api::services::{LatencyPercentiles, TrafficFigures};
 use clew_rollup::{Minute, SeriesStats};
 
 const NANOS_PER_MILLI: f64 = 1e6;
+
+/// Beyond this many entries, which is more than histograms have buckets, equal ones are combined.
+const DURATIONS_MAX: usize = 4_096;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum RangePart {
@@ -15,6 +18,11 @@ pub(super) enum RangePart {
 }
 
 impl RangePart {
+    pub(super) fn at(minutes: &Range<Minute>, minute: Minute) -> RangePart {
+        let found = RangePart::split(minutes).into_iter().find(|(_, part)| minute < part.end);
+        found.map_or(RangePart::LastQuarter, |(part, _)| part)
+    }
+
     /// The parts of a range that are not empty.
     pub(super) fn split(minutes: &Range<Minute>) -> Vec<(RangePart, Range<Minute>)> {
         let Range { start, end } = *minutes;
@@ -60,6 +68,22 @@ impl RequestCounts {
         self.failed_spans += other.failed_spans;
     }
 
+    /// What is left without `part`, which has no durations.
+    pub(super) fn without(&self, part: &RequestCounts) -> RequestCounts {
+        let requests = (self.requests - part.requests).max(0.0);
+        RequestCounts {
+            requests,
+            failures: (self.failures - part.failures).clamp(0.0, requests),
+            nanos: self.nanos * (requests / self.requests.max(f64::MIN_POSITIVE)),
+            spans: self.spans - part.spans,
+            failed_spans: self.failed_spans - part.failed_spans,
+        }
+    }
+
+    pub(super) fn is_estimated(&self) -> bool {
+        self.requests != self.spans
+    }
+
     pub(super) fn figures(&self) -> TrafficFigures {
         let mean_ms = (self.requests > 0.0).then(|| self.nanos / self.requests / NANOS_PER_MILLI);
         TrafficFigures { requests: self.requests, failures: self.failures, mean_ms }
@@ -80,6 +104,25 @@ impl PeriodTraffic {
         let buckets = stats.durations.buckets();
         self.durations
             .extend(buckets.map(|(low, high, count)| (low.midpoint(high), count as f64 * weight)));
+        if self.durations.len() > DURATIONS_MAX {
+            self.durations.sort_by_key(|(nanos, _)| *nanos);
+            let buckets = self.durations.chunk_by(|(a, _), (b, _)| a == b);
+            self.durations = buckets
+                .map(|same| (same[0].0, same.iter().map(|(_, count)| count).sum()))
+                .collect();
+        }
+    }
+
+    pub(super) fn from_counts(counts: RequestCounts) -> PeriodTraffic {
+        PeriodTraffic { counts, durations: Vec::new() }
+    }
+
+    pub(super) const fn bytes(&self) -> usize {
+        size_of::<PeriodTraffic>() + self.durations.capacity() * size_of::<(u64, f64)>()
+    }
+
+    pub(super) fn percentiles(&self) -> Option<LatencyPercentiles> {
+        Some(LatencyPercentiles { p50_ms: self.quantile_ms(0.5)?, p99_ms: self.quantile_ms(0.99)? })
     }
 
     /// Adds requests of which only a sample has known durations.
@@ -88,7 +131,7 @@ impl PeriodTraffic {
         self.counts.spans += all.spans - sample.count as f64;
     }
 
-    fn merge(&mut self, other: &PeriodTraffic) {
+    pub(super) fn merge(&mut self, other: &PeriodTraffic) {
         self.counts.add(&other.counts);
         self.durations.extend(&other.durations);
     }
@@ -136,8 +179,7 @@ impl RangeTraffic {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        let buckets: usize = self.0.iter().map(|part| part.durations.capacity()).sum();
-        size_of::<RangeTraffic>() + buckets * size_of::<(u64, f64)>()
+        self.0.iter().map(PeriodTraffic::bytes).sum()
     }
 }
 

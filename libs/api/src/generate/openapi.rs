@@ -48,7 +48,7 @@ impl OpenApiParts {
     {
         let mut query = self.inline_schema::<Q>();
         let mut parameters =
-            vec![reference("parameters", "Tenant"), reference("parameters", "AllowPartial")];
+            ["Tenant", "AllowPartial", "MaxAge"].map(|name| reference("parameters", name)).to_vec();
         for (name, schema) in query["properties"].as_object_mut().into_iter().flatten() {
             let required = !remove_null(schema);
             let description = schema.as_object_mut().unwrap().shift_remove("description");
