@@ -1,8 +1,9 @@
 //! Which spans count, as a TraceQL filter.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use clew_rollup::{RollupFilter, id_pattern};
+use clew_rollup::{RollupFilter, ServiceScope, id_pattern};
 use clew_traceql::conditions::{
     ENTRY_SPANS, NAMESPACE_FIELD, any_of, environment_fields, equals, service_equals,
 };
@@ -49,6 +50,14 @@ impl RequestFilter {
         thresholds(&self.expr)
     }
 
+    /// The environment and the namespace to which it is limited.
+    pub fn scope(&self) -> ServiceScope {
+        ServiceScope {
+            environment: required_value(&self.expr, &environment_fields()).cloned(),
+            namespace: required_value(&self.expr, &[NAMESPACE_FIELD.to_owned()]).cloned(),
+        }
+    }
+
     /// The filter as TraceQL.
     pub fn text(&self) -> &str {
         &self.text
@@ -61,6 +70,25 @@ impl RequestFilter {
             None | Some("") => "true",
             Some(inner) => inner,
         }
+    }
+}
+
+/// The text that every matching span has in one of the fields.
+fn required_value<'a>(expr: &'a FieldExpr, fields: &[String]) -> Option<&'a Arc<str>> {
+    match expr {
+        FieldExpr::And(terms) => terms.iter().find_map(|term| required_value(term, fields)),
+        FieldExpr::Or(terms) => {
+            let values = terms.iter().map(|term| required_value(term, fields));
+            values.reduce(|first, other| first.filter(|_| first == other))?
+        }
+        FieldExpr::Compare { op: CompareOp::Eq, left, right } => match (&**left, &**right) {
+            (field, FieldExpr::Literal(Static::String(text)))
+            | (FieldExpr::Literal(Static::String(text)), field) => {
+                fields.contains(&field.to_string()).then_some(text)
+            }
+            _ => None,
+        },
+        _ => None,
     }
 }
 

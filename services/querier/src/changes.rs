@@ -2,22 +2,24 @@
 
 use clew_analysis::TenantReader;
 use clew_analysis::changes::{ChangeReport, ChangesRequest, RELEASE_OPERATIONS_MAX, find_changes};
-use clew_api::PartialNotice;
 use clew_api::changes::{
     ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, PresenceEvent, Release,
     VersionStats,
 };
+use clew_api::{PartialNotice, ScopeLabels};
 use clew_coordinator::PartialResult;
 use clew_diagnose::changes::{
     OperationComparison, PresenceChange, ReleaseComparison, RequestStats, ServiceRelease,
 };
 use clew_model::TenantId;
+use clew_rollup::ServiceIdentity;
 
 use crate::comparison::{ComparedPeriods, parse_comparison};
 use crate::diagnose::encode::{self, time};
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
+use crate::scope::resolve_scope;
 use crate::state::QuerierState;
 
 impl QueryHandler for ChangesQuery {
@@ -26,6 +28,7 @@ impl QueryHandler for ChangesQuery {
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
         Ok(ChangesQuery {
             comparison: parse_comparison(parameters)?,
+            scope: parameters.scope(),
             service: parameters.get("service").map(str::to_owned),
         })
     }
@@ -34,7 +37,12 @@ impl QueryHandler for ChangesQuery {
         let limits = api.limits.for_tenants(tenants);
         let ComparedPeriods { window, baseline } =
             ComparedPeriods::resolve(self.comparison, &limits, api.deps.clock.now_unix())?;
-        let request = ChangesRequest { window, baseline, service: self.service };
+        let request = ChangesRequest {
+            window,
+            baseline,
+            service: self.service,
+            scope: resolve_scope(&self.scope)?,
+        };
         let reader = TenantReader::new(&api.coordinator, tenants);
         let PartialResult { value, missing } = find_changes(reader, &request).await?;
         Ok(PartialResult {
@@ -45,11 +53,20 @@ impl QueryHandler for ChangesQuery {
 }
 
 fn build_response(report: &ChangeReport, partial: PartialNotice) -> ChangesResponse {
-    let ChangeReport { timeline, releases, services, dependencies, operations } = report;
+    let ChangeReport {
+        timeline,
+        releases,
+        services,
+        dependencies,
+        operations,
+        is_estimated,
+        suggestion,
+    } = report;
     let service_events =
         services.entries.iter().map(|change| presence_event(change, &change.subject));
     let dependency_events = dependencies.entries.iter().map(|change| PresenceEvent {
-        caller: Some(change.subject.caller.to_string()),
+        caller: Some(change.subject.caller.name.to_string()),
+        caller_namespace: namespace_of(&change.subject.caller),
         ..presence_event(change, &change.subject.service)
     });
     let operation_events = operations.entries.iter().map(|change| PresenceEvent {
@@ -70,6 +87,8 @@ fn build_response(report: &ChangeReport, partial: PartialNotice) -> ChangesRespo
         dependencies_total: dependencies.total,
         operations: operation_events.collect(),
         operations_total: operations.total,
+        estimated: *is_estimated,
+        suggestion: suggestion.clone(),
         partial,
     }
 }
@@ -77,8 +96,9 @@ fn build_response(report: &ChangeReport, partial: PartialNotice) -> ChangesRespo
 /// What identifies a release, here and in a diagnosis.
 pub(crate) fn describe_release(release: &ServiceRelease) -> Release {
     Release {
-        service: release.deployment.service.to_string(),
-        environment: release.deployment.environment.to_string(),
+        service: release.service.name.to_string(),
+        namespace: namespace_of(&release.service),
+        environment: release.service.environment.to_string(),
         version: release.version.to_string(),
         previous_version: release.previous_version.to_string(),
         attribute: release.attribute.field(),
@@ -113,15 +133,21 @@ fn compared_release(
     }
 }
 
-fn presence_event<T>(change: &PresenceChange<T>, service: &str) -> PresenceEvent {
+fn presence_event<T>(change: &PresenceChange<T>, service: &ServiceIdentity) -> PresenceEvent {
     PresenceEvent {
         caller: None,
-        service: service.to_owned(),
+        caller_namespace: None,
+        service: service.name.to_string(),
+        scope: ScopeLabels::new(&service.namespace, &service.environment),
         operation: None,
         change: change.presence,
         at: time(change.at),
         per_minute: rounded(change.per_minute),
     }
+}
+
+fn namespace_of(service: &ServiceIdentity) -> Option<String> {
+    (!service.namespace.is_empty()).then(|| service.namespace.to_string())
 }
 
 fn rounded(number: f64) -> f64 {

@@ -35,9 +35,11 @@ use crate::state::QuerierState;
 use crate::tempo::params::{parse_search, parse_search_range};
 
 /// Other parameters are refused, because ignoring a filter or a limit would export too much.
-const PARAMETERS: [&str; 12] = [
+const PARAMETERS: [&str; 14] = [
     "q",
     "query",
+    "environment",
+    "namespace",
     "start",
     "end",
     "since",

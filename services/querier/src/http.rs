@@ -10,4 +10,5 @@ pub(crate) mod query;
 pub(crate) mod query_string;
 pub(crate) mod reserved_body;
 pub(crate) mod response;
+pub(crate) mod results_cache;
 pub(crate) mod tenant;

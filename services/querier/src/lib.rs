@@ -27,6 +27,7 @@ mod metrics;
 mod prometheus;
 mod querier;
 mod routes;
+mod scope;
 mod services;
 mod state;
 mod tempo;

@@ -19,6 +19,7 @@ use tower_http::compression::CompressionLayer;
 
 use crate::config::{DiskCacheConfig, QuerierBuildError, QuerierConfig};
 use crate::http::limiter::QueryLimiter;
+use crate::http::results_cache::ResultsCache;
 use crate::jaeger::JaegerUi;
 use crate::limits::TenantQueryLimits;
 use crate::metrics::QuerierMetrics;
@@ -83,6 +84,7 @@ impl QuerierConfig {
             version,
             limiter,
             limits,
+            results: ResultsCache::default(),
             ruler,
         });
         let background = BackgroundTasks { http_client, reporter, disk };

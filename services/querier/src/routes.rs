@@ -11,7 +11,7 @@ use clew_api::ApiQuery as _;
 use clew_api::changes::ChangesQuery;
 use clew_api::diagnose::DiagnoseQuery;
 use clew_api::errors::ErrorsQuery;
-use clew_api::services::{ServiceGraphQuery, ServiceHealthQuery};
+use clew_api::services::{ScopesQuery, ServiceGraphQuery, ServiceHealthQuery, ServiceHistoryQuery};
 use tower::ServiceExt as _;
 use tower_http::compression::CompressionLayer;
 
@@ -32,6 +32,8 @@ fn http_routes() -> impl Iterator<Item = ApiRoute> {
         Route::new("/api/export", READ, any(export::export)),
         Route::new(ServiceGraphQuery::PATH, READ, any(handle::<ServiceGraphQuery>)),
         Route::new(ServiceHealthQuery::PATH, READ, any(handle::<ServiceHealthQuery>)),
+        Route::new(ServiceHistoryQuery::PATH, READ, any(handle::<ServiceHistoryQuery>)),
+        Route::new(ScopesQuery::PATH, READ, any(handle::<ScopesQuery>)),
         // Its tools only read.
         Route::new("/api/mcp", READ, any(mcp::respond)),
     ];

@@ -1,22 +1,27 @@
-//! `GET /api/service-health` and `GET /api/service-graph`.
+//! `GET /api/service-health`, `/api/service-graph`, `/api/service-history` and `/api/scopes`.
 
 use std::ops::Range;
 
 use clew_analysis::TenantReader;
 use clew_analysis::services::{
-    ServiceGraphRequest, ServiceHealthRequest, service_graph, service_health,
+    ServiceGraphRequest, ServiceHealthRequest, ServiceHistoryRequest, list_scopes, service_graph,
+    service_health, service_history,
 };
 use clew_api::params::{DEFAULT_LOOKBACK, ParamError, TimeRange, TimeRangeParams};
 use clew_api::parse_variant;
-use clew_api::services::{ServiceGraphQuery, ServiceHealthQuery};
+use clew_api::services::{
+    HISTORY_NAMES_MAX, HISTORY_STEPS, NodeKind, ScopesQuery, ServiceGraphQuery, ServiceHealthQuery,
+    ServiceHistoryQuery,
+};
 use clew_coordinator::request::metrics::check_range;
 use clew_model::TenantId;
-use clew_rollup::{Minute, TEXT_BYTES_MAX, truncate_text};
+use clew_rollup::{Minute, truncate_text};
 
 use crate::comparison::overlapped_minutes;
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
+use crate::scope::resolve_scope;
 use crate::state::QuerierState;
 
 impl QueryHandler for ServiceHealthQuery {
@@ -26,20 +31,15 @@ impl QueryHandler for ServiceHealthQuery {
         Ok(ServiceHealthQuery {
             range: parameters.time_range()?,
             service: parameters.get("service").map(str::to_owned),
-            environment: parameters.get("environment").map(str::to_owned),
+            scope: parameters.scope(),
         })
     }
 
     async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<Self::Response> {
-        if self.environment.as_ref().is_some_and(|name| name.len() > TEXT_BYTES_MAX) {
-            return Err(ApiError::bad_request(format!(
-                "invalid environment: it has more than {TEXT_BYTES_MAX} bytes"
-            )));
-        }
         let request = ServiceHealthRequest {
             minutes: resolve_minutes(self.range, api, tenants)?,
             service: self.service.as_deref().map(stored_name),
-            environment: self.environment,
+            scope: resolve_scope(&self.scope)?,
         };
         Ok(service_health(TenantReader::new(&api.coordinator, tenants), request).await?)
     }
@@ -49,28 +49,90 @@ impl QueryHandler for ServiceGraphQuery {
     const ROUTE: &str = "service_graph";
 
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
-        let parse_kind = |name: &str, text: &str| {
-            parse_variant(text).ok_or_else(|| {
-                ParamError::invalid(name, text, "use service, database, queue or host")
-            })
-        };
+        let details = parameters.flag("details")?;
+        // Details need a name, so there an empty one is that of the spans without a service.
+        let name =
+            parameters.iter().find(|(key, name)| *key == "name" && (details || !name.is_empty()));
         Ok(ServiceGraphQuery {
             range: parameters.time_range()?,
-            name: parameters.get("name").map(str::to_owned),
+            name: name.map(|(_, name)| name.to_owned()),
             kind: parameters.parse_with("kind", parse_kind)?,
+            scope: parameters.scope(),
+            details: Some(details),
         })
     }
 
     async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<Self::Response> {
+        let has_details = self.details == Some(true);
+        if has_details && self.name.is_none() {
+            return Err(ApiError::bad_request("details can only be used with a name"));
+        }
         let request = ServiceGraphRequest {
             minutes: resolve_minutes(self.range, api, tenants)?,
             name: self.name.as_deref().map(stored_name),
             kind: self.kind,
+            scope: resolve_scope(&self.scope)?,
+            has_details,
         };
         let reader = TenantReader::new(&api.coordinator, tenants);
         let limits = api.limits.for_tenants(tenants);
         Ok(service_graph(reader, request, &limits, &api.deps.clock).await?)
     }
+}
+
+impl QueryHandler for ServiceHistoryQuery {
+    const ROUTE: &str = "service_history";
+
+    fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
+        let names = parameters.iter().filter(|(parameter, _)| *parameter == "name");
+        Ok(ServiceHistoryQuery {
+            range: parameters.time_range()?,
+            scope: parameters.scope(),
+            name: Some(names.map(|(_, name)| name.to_owned()).collect()),
+            kind: parameters.parse_with("kind", parse_kind)?,
+            steps: parameters.integer("steps", 1..=HISTORY_STEPS.max)?,
+        })
+    }
+
+    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<Self::Response> {
+        let minutes = resolve_minutes(self.range, api, tenants)?;
+        let (names, kind) = (self.name.unwrap_or_default(), self.kind.unwrap_or(NodeKind::Service));
+        if names.len() > HISTORY_NAMES_MAX {
+            return Err(ApiError::bad_request(format!(
+                "too many names: at most {HISTORY_NAMES_MAX} at a time"
+            )));
+        }
+        if names.is_empty() && kind != NodeKind::Service {
+            return Err(ApiError::bad_request("a database, queue or host needs a name"));
+        }
+        let request = ServiceHistoryRequest {
+            minutes,
+            scope: resolve_scope(&self.scope)?,
+            names: names.iter().map(|name| stored_name(name).into()).collect(),
+            kind,
+            steps_max: self.steps.unwrap_or(HISTORY_STEPS.default).clamp(1, HISTORY_STEPS.max),
+        };
+        Ok(service_history(TenantReader::new(&api.coordinator, tenants), request).await?)
+    }
+}
+
+impl QueryHandler for ScopesQuery {
+    const ROUTE: &str = "scopes";
+
+    fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
+        Ok(ScopesQuery { range: parameters.time_range()?, scope: parameters.scope() })
+    }
+
+    async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<Self::Response> {
+        let (minutes, scope) =
+            (resolve_minutes(self.range, api, tenants)?, resolve_scope(&self.scope)?);
+        Ok(list_scopes(TenantReader::new(&api.coordinator, tenants), minutes, &scope).await?)
+    }
+}
+
+fn parse_kind(name: &str, text: &str) -> Result<NodeKind, ParamError> {
+    parse_variant(text)
+        .ok_or_else(|| ParamError::invalid(name, text, "use service, database, queue or host"))
 }
 
 /// A link from a span has the whole name, of which rollups have only the start.

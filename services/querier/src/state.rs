@@ -10,6 +10,7 @@ use clew_runtime::Deps;
 use crate::config::QuerierConfig;
 use crate::http::limiter::QueryLimiter;
 use crate::http::response::with_partial_header;
+use crate::http::results_cache::ResultsCache;
 use crate::limits::TenantQueryLimits;
 use crate::metrics::QuerierMetrics;
 
@@ -30,6 +31,7 @@ pub(crate) struct QuerierState {
     pub(crate) version: VersionInfo,
     pub(crate) limiter: QueryLimiter,
     pub(crate) limits: TenantQueryLimits,
+    pub(crate) results: ResultsCache,
     pub(crate) ruler: Arc<Ruler>,
 }
 

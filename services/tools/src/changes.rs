@@ -1,9 +1,10 @@
 //! `clew changes`: requests the releases and other changes of a window, and formats them as text.
 
 use clew_api::changes::{
-    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, ReleaseVerdict, VersionStats,
+    ChangesQuery, ChangesResponse, ComparedOperation, ComparedRelease, Release, ReleaseVerdict,
+    VersionStats,
 };
-use clew_api::variant_name;
+use clew_api::{ESTIMATE_NOTE, ScopeLabels, variant_name};
 use clew_status::table::format_table;
 use reqwest::Url;
 
@@ -21,10 +22,19 @@ const OPERATIONS_MAX: usize = 5;
 /// # Errors
 /// A message for users.
 pub async fn run(args: ComparisonArgs) -> Result<String, QueryCommandError> {
-    let query = ChangesQuery { comparison: resolve_periods(&args)?, service: args.service.clone() };
+    let query = ChangesQuery {
+        comparison: resolve_periods(&args)?,
+        scope: args.scope.to_query(),
+        service: args.service.clone(),
+    };
     let format = |response: &ChangesResponse| {
         let range = [("from", response.start.as_str()), ("to", response.end.as_str())];
-        let link = |service: &str| ui_link(&args.api, &service_page(service), &range);
+        let link = |release: &Release| {
+            let scope = release.scope().to_query();
+            let mut parameters = range.to_vec();
+            parameters.extend(scope.parameters());
+            ui_link(&args.api, &service_page(&release.service), &parameters)
+        };
         format_changes(response, &link)
     };
     fetch_report(&args, &query, format).await
@@ -39,7 +49,7 @@ fn service_page(service: &str) -> String {
     url.path().trim_start_matches('/').to_owned()
 }
 
-fn format_changes(response: &ChangesResponse, link: &dyn Fn(&str) -> String) -> String {
+fn format_changes(response: &ChangesResponse, link: &dyn Fn(&Release) -> String) -> String {
     let mut sections = Vec::from_iter(response.releases.iter().map(|it| format_release(it, link)));
     let (mut rows, mut notes) = (Vec::new(), String::new());
     for (list, noun) in [
@@ -48,10 +58,15 @@ fn format_changes(response: &ChangesResponse, link: &dyn Fn(&str) -> String) -> 
         (&response.operations, "operation"),
     ] {
         for event in list {
+            let service = event.scope.describe(&event.service);
             let name = match (&event.caller, &event.operation) {
-                (Some(caller), _) => format!("{caller} -> {}", event.service),
-                (_, Some(operation)) => format!("{}: {operation}", event.service),
-                _ => event.service.clone(),
+                (Some(caller), _) => {
+                    let scope =
+                        ScopeLabels::new(event.caller_namespace.as_deref().unwrap_or_default(), "");
+                    format!("{} -> {service}", scope.qualify(caller))
+                }
+                (_, Some(operation)) => format!("{service}: {operation}"),
+                _ => service,
             };
             let (change, rate) = (variant_name(event.change), format!("{:.1}", event.per_minute));
             rows.push([change, noun.to_owned(), escape(&name), escape(&event.at), rate]);
@@ -60,6 +75,7 @@ fn format_changes(response: &ChangesResponse, link: &dyn Fn(&str) -> String) -> 
     if !rows.is_empty() {
         sections.push(format_table(["change", "of", "name", "at", "per minute"], &rows));
     }
+    sections.extend(response.suggestion.as_deref().map(|text| format!("{}\n", escape(text))));
     if sections.is_empty() {
         let (start, end) = (escape(&response.start), escape(&response.end));
         sections.push(format!("No changes were found from {start} to {end}.\n"));
@@ -74,6 +90,9 @@ fn format_changes(response: &ChangesResponse, link: &dyn Fn(&str) -> String) -> 
             notes += &format!("Only {shown} of {total} {list} are shown; choose a --service.\n");
         }
     }
+    if response.estimated {
+        notes += &format!("{ESTIMATE_NOTE}\n");
+    }
     if let Some(message) = response.partial.missing() {
         notes += &format!("PARTIAL: {}\n", escape(message));
     }
@@ -81,14 +100,10 @@ fn format_changes(response: &ChangesResponse, link: &dyn Fn(&str) -> String) -> 
     sections.join("\n")
 }
 
-fn format_release(compared: &ComparedRelease, link: &dyn Fn(&str) -> String) -> String {
+fn format_release(compared: &ComparedRelease, link: &dyn Fn(&Release) -> String) -> String {
     let ComparedRelease { release, operations, .. } = compared;
     let what = if release.rollback { "Rollback" } else { "Release" };
-    let mut service = escape(&release.service);
-    let environment = escape(&release.environment);
-    if !environment.is_empty() {
-        service += &format!(" in {environment}");
-    }
+    let service = escape(&release.scope().describe(&release.service));
     let previous = Some(escape(&release.previous_version)).filter(|version| !version.is_empty());
     let verdict = match compared.verdict {
         ReleaseVerdict::Same => "no clear difference".to_owned(),
@@ -110,7 +125,7 @@ fn format_release(compared: &ComparedRelease, link: &dyn Fn(&str) -> String) -> 
     if let more @ 1.. = compared.operations_total.saturating_sub(rows.len()) {
         out += &format!("  and {more} more\n");
     }
-    format!("{out}  {}\n", link(&release.service))
+    format!("{out}  {}\n", link(release))
 }
 
 fn operation_row(compared: &ComparedOperation) -> [String; 5] {
@@ -175,6 +190,6 @@ Only 1 of 300 dependencies are shown; choose a --service.
 PARTIAL: shard 1: gone
 ";
         let response = serde_json::from_value(response).unwrap();
-        assert_eq!(format_changes(&response, &service_page), expected);
+        assert_eq!(format_changes(&response, &|release| service_page(&release.service)), expected);
     }
 }

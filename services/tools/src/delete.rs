@@ -21,7 +21,8 @@ const FORM_IGNORED: &str = "use a query (q) or trace IDs (traceID)";
 
 /// Runs `clew delete` and returns what to print.
 pub async fn run(delete: DeleteArgs) -> Result<String, QueryCommandError> {
-    let DeleteArgs { api, trace_ids, query, range, series, with_traces, dry_run, list } = delete;
+    let DeleteArgs { api, trace_ids, query, scope, range, series, with_traces, dry_run, list } =
+        delete;
     let range = range.resolve(Clock::system().now_unix(), QueryCommandError::Invalid)?;
     if list {
         let client = ApiClient::new(&api)?;
@@ -41,8 +42,11 @@ pub async fn run(delete: DeleteArgs) -> Result<String, QueryCommandError> {
     }
     let [start, end] = [range.bounds.start, range.bounds.end].map(|time| time.map(TimeExpr::At));
     let range = TimeRangeParams { start, end, since: None };
-    let response =
-        post_deletion(&api, &DeletionForm::Traces { trace_ids, q: query, range, dry_run }).await?;
+    let response = post_deletion(
+        &api,
+        &DeletionForm::Traces { trace_ids, q: query, scope: scope.to_query(), range, dry_run },
+    )
+    .await?;
     let mut text = describe_traces(&response, dry_run);
     if by_id {
         text.push_str(

@@ -32,6 +32,7 @@ pub async fn run(args: ExplainArgs) -> Result<String, QueryCommandError> {
     let client = ApiClient::new(&args.api)?;
     let mut parameters =
         vec![("explain".to_owned(), "true".to_owned()), ("q".to_owned(), args.query.clone())];
+    parameters.extend(clew_api::to_parameters(&args.scope.to_query()));
     let (explanation, found, partial) = if is_metrics_query(&args.query) == Some(true) {
         parameters.extend(range.parameters());
         let request = client.request(Method::GET, "/api/metrics/query_range", &parameters);

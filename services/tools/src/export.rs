@@ -122,8 +122,10 @@ async fn download(
     mut write: impl FnMut(&[u8]) -> Result<(), String>,
 ) -> Result<u64, String> {
     let (client, range) = (ApiClient::new(&args.api)?, range.parameters());
+    let scope = clew_api::to_parameters(&args.scope.to_query());
     let mut parameters = export_parameters(args, format);
-    parameters.extend(range.iter().map(|(name, time)| (name.as_str(), time.as_str())));
+    parameters
+        .extend(range.iter().chain(&scope).map(|(name, text)| (name.as_str(), text.as_str())));
     let request = client.request(Method::GET, "/api/export", &parameters);
     let mut response = request.send().await.map_err(|error| causes(&error))?;
     RequiredPort::API.check(response.headers()).map_err(|error| client.with_address(&error))?;

@@ -1,10 +1,10 @@
 //! `clew slo check`: tells a pipeline whether an SLO has enough error budget left.
 
-use clew_api::ApiQuery as _;
 use clew_api::slos::{SloReport, SlosQuery, SlosResponse};
+use clew_api::{ApiQuery as _, ScopeQuery, to_parameters};
 use reqwest::Method;
 
-use crate::api_client::{ApiClient, NO_PARAMETERS};
+use crate::api_client::ApiClient;
 use crate::cli::{SloArgs, SloCheckArgs, SloCommand};
 use crate::terminal::escape;
 
@@ -27,8 +27,8 @@ pub async fn run(
     SloArgs { command: SloCommand::Check(args) }: SloArgs,
 ) -> Result<BudgetCheck, String> {
     let client = ApiClient::new(&args.api)?;
-    let response =
-        client.fetch(client.request(Method::GET, SlosQuery::PATH, NO_PARAMETERS)).await?;
+    let parameters = to_parameters(&SlosQuery { scope: args.scope.to_query() });
+    let response = client.fetch(client.request(Method::GET, SlosQuery::PATH, &parameters)).await?;
     check(&response, &args).map_err(|error| escape(&error))
 }
 
@@ -61,11 +61,17 @@ fn check(response: &SlosResponse, args: &SloCheckArgs) -> Result<BudgetCheck, St
     }
     let left = slo.budget_left;
     let is_enough = left + TOLERANCE >= *budget_min;
-    let message = format!(
+    let mut message = format!(
         "{name}: {:.2} % of the error budget is left, {} the minimum of {:.2} %\n",
         left * 100.0,
         if is_enough { "which meets" } else { "less than" },
         budget_min * 100.0
     );
+    // The note says if the SLO also counts requests outside the scope.
+    if let Some(Some(note)) =
+        slo.note.as_ref().filter(|_| args.scope.to_query() != ScopeQuery::default())
+    {
+        message += &format!("Note: {}\n", escape(note));
+    }
     Ok(BudgetCheck { is_enough, message })
 }

@@ -23,6 +23,7 @@ use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
 use crate::http::tenant;
+use crate::scope::restrict_query;
 use crate::state::QuerierState;
 use crate::tempo::params;
 
@@ -50,7 +51,8 @@ pub(crate) async fn handle_deletions(
                 delete_series(&api, &tenant, &SeriesDeletionRequest { names, with_traces, dry_run })
                     .await
             }
-            DeletionForm::Traces { trace_ids, q, range, dry_run } => {
+            DeletionForm::Traces { trace_ids, q, scope, range, dry_run } => {
+                let q = q.map(|query| restrict_query(query, &scope)).transpose()?;
                 let request = resolve_traces(&api, &trace_ids, q, range, dry_run)?;
                 serialize_json(&describe(
                     &api.coordinator.delete(&tenant, &request).await?,
@@ -73,13 +75,33 @@ fn parse_form(parameters: &QueryParams) -> Result<DeletionForm, ApiError> {
         let with_traces = read_flag(parameters, "withTraces")?;
         return Ok(DeletionForm::Series { series, with_traces, dry_run });
     }
-    check_parameter_names(parameters, "traceID", &["q", "start", "end", "dryRun"])?;
+    check_parameter_names(
+        parameters,
+        "traceID",
+        &["q", "start", "end", "dryRun", "environment", "namespace"],
+    )?;
+    check_scope(parameters)?;
     Ok(DeletionForm::Traces {
         trace_ids: values("traceID"),
         q: parameters.get("q").map(str::to_owned),
+        scope: parameters.scope(),
         range: params::parse_ends(parameters)?,
         dry_run,
     })
+}
+
+/// Ignoring a part of the scope would delete too much. An empty one may come from an unset variable.
+fn check_scope(parameters: &QueryParams) -> Result<(), ApiError> {
+    for (name, value) in
+        parameters.iter().filter(|(name, _)| ["environment", "namespace"].contains(name))
+    {
+        if value.is_empty() || parameters.get("q").is_none() {
+            return Err(ApiError::bad_request(format!(
+                "{name} needs a value, and can only be used with a query (q)"
+            )));
+        }
+    }
+    Ok(())
 }
 
 async fn delete_series(

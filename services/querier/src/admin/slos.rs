@@ -1,16 +1,20 @@
 //! `/api/slos`: the current state of all SLOs, and management of those that are set by API.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::Bytes;
 use axum::extract::{Path, State};
 use axum::response::Response;
-use clew_api::PartialNotice;
+use clew_analysis::TenantReader;
+use clew_analysis::services::list_services;
+use clew_api::params::TimeRangeParams;
 use clew_api::slos::{SloFilters, SloReport, SloSource, SloWindow, SlosQuery, SlosResponse};
+use clew_api::{PartialNotice, ScopeLabels};
 use clew_coordinator::PartialResult;
 use clew_model::TenantId;
-use clew_rollup::Minute;
+use clew_rollup::{Minute, ServiceIdentity, ServiceScope};
 use clew_ruler::SloStatus;
 use clew_slo::{RecordedHistory, Slo, WINDOWS};
 use http::{HeaderMap, Method, StatusCode};
@@ -23,19 +27,32 @@ use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
 use crate::http::response::serialize_json;
 use crate::http::tenant::request_tenants;
+use crate::scope::resolve_scope;
+use crate::services::resolve_minutes;
 use crate::state::QuerierState;
 
 impl QueryHandler for SlosQuery {
     const ROUTE: &str = "slos";
 
-    fn parse(_: &QueryParams) -> Result<Self, ApiError> {
-        Ok(SlosQuery {})
+    fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
+        Ok(SlosQuery { scope: parameters.scope() })
     }
 
     async fn run(self, api: &QuerierState, tenants: &[TenantId]) -> QueryOutcome<SlosResponse> {
+        let scope = resolve_scope(&self.scope)?;
         let statuses = api.ruler.slo_statuses(tenants).await?;
+        let mut services = BTreeSet::new();
+        if scope != ServiceScope::ALL && !statuses.slos.is_empty() {
+            let minutes = resolve_minutes(TimeRangeParams::default(), api, tenants)?;
+            services =
+                list_services(TenantReader::new(&api.coordinator, tenants), minutes).await?.value;
+        }
         let value = SlosResponse {
-            slos: statuses.slos.iter().map(build_report).collect(),
+            slos: statuses
+                .slos
+                .iter()
+                .filter_map(|status| report_in_scope(status, &scope, &services))
+                .collect(),
             partial: PartialNotice::new(statuses.missing.message()),
             problem: (!statuses.errors.is_empty()).then(|| statuses.errors.join("; ")),
             warnings: statuses.warnings,
@@ -96,7 +113,33 @@ pub(crate) async fn handle_slo(
     .await
 }
 
-fn build_report(status: &SloStatus) -> SloReport {
+/// `None` if the SLO counts nothing in the scope. Where its filter leaves that open, the `services` with
+/// recent spans tell.
+fn report_in_scope(
+    status: &SloStatus,
+    scope: &ServiceScope,
+    services: &BTreeSet<ServiceIdentity>,
+) -> Option<SloReport> {
+    let (own, name) = (status.slo.total.scope(), status.slo.service.as_str());
+    let labels = [(&own.environment, &scope.environment), (&own.namespace, &scope.namespace)];
+    let is_disjoint =
+        labels.iter().any(|(own, wanted)| own.is_some() && wanted.is_some() && own != wanted);
+    let named =
+        services.range(ServiceIdentity::named(name)..).take_while(|service| *service.name == *name);
+    let (inside, outside): (Vec<&ServiceIdentity>, Vec<_>) =
+        named.filter(|service| own.contains(service)).partition(|service| scope.contains(service));
+    if is_disjoint || (inside.is_empty() && !outside.is_empty()) {
+        return None;
+    }
+    let mut notes = collect_notes(status);
+    notes.extend(outside.first().map(|other| {
+        let other = ScopeLabels::new(&other.namespace, &other.environment).describe(name);
+        format!("it also counts {other}; give it an environment and a namespace")
+    }));
+    Some(build_report(status, &own, &notes))
+}
+
+fn build_report(status: &SloStatus, scope: &ServiceScope, notes: &[String]) -> SloReport {
     let SloStatus { slo, state, since, record, .. } = status;
     let is_uncounted =
         record.as_ref().is_some_and(|record| uncounted_before(slo, record).is_some());
@@ -107,11 +150,14 @@ fn build_report(status: &SloStatus) -> SloReport {
         burn_rate: *rate,
     });
     let threshold = status.effective_threshold.map(Duration::from_nanos);
-    let notes = collect_notes(status);
     let note = (!notes.is_empty()).then(|| notes.join("; "));
     SloReport {
         name: slo.name.clone(),
         service: slo.service.clone(),
+        scope: ScopeLabels::new(
+            scope.namespace.as_deref().unwrap_or_default(),
+            scope.environment.as_deref().unwrap_or_default(),
+        ),
         description: slo.description.clone(),
         target: slo.target,
         window_seconds: slo.window.as_secs(),

@@ -4,15 +4,17 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use axum::response::Response;
+use bytes::Bytes;
 use clew_api::ApiQuery;
 use clew_coordinator::PartialResult;
 use clew_model::TenantId;
-use http::{HeaderMap, Uri};
+use http::{HeaderMap, Uri, header};
 
 use super::admission::run_limited;
 use super::error::ApiError;
 use super::query_string::QueryParams;
-use super::response::serialize_json;
+use super::response::{encoding_error, json};
+use super::results_cache::{CachedResult, ResultKey, parse_max_age};
 use super::tenant::request_tenants;
 use crate::state::QuerierState;
 
@@ -40,11 +42,28 @@ pub(crate) async fn handle<Q: QueryHandler>(
     uri: Uri,
     headers: HeaderMap,
 ) -> Response {
+    let clock = &api.deps.clock;
+    let arrived_at = clock.monotonic();
     run_limited(&api, Q::ROUTE, &headers, async {
         let tenants = request_tenants(&headers, &api.config)?;
-        let query = Q::parse(&QueryParams::parse(uri.query().unwrap_or(""))?)?;
-        let PartialResult { value, missing } = Box::pin(query.run(&api, &tenants)).await?;
-        Ok(api.finish(serialize_json(&value)?, &missing))
+        let parameters = QueryParams::parse(uri.query().unwrap_or(""))?;
+        let (query, max_age) = (Q::parse(&parameters)?, parse_max_age(&parameters)?);
+        let key = ResultKey::new(Q::ROUTE, &tenants, &parameters, clock.now_unix());
+        let run = Box::pin(async {
+            let PartialResult { value, missing } = Box::pin(query.run(&api, &tenants)).await?;
+            let body = serde_json::to_vec(&value).map_err(|error| encoding_error(&error))?;
+            Ok::<_, ApiError>(PartialResult {
+                value: Bytes::from(body.into_boxed_slice()),
+                missing,
+            })
+        });
+        let CachedResult { body, age } =
+            api.results.get_or_run(key, clock, arrived_at, max_age, run).await?;
+        let mut response = json(body.value);
+        if let Some(age) = age {
+            response.headers_mut().insert(header::AGE, age.as_secs().into());
+        }
+        Ok(api.finish(response, &body.missing))
     })
     .await
 }

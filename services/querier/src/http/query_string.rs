@@ -5,6 +5,7 @@ use std::ops::RangeBounds;
 use std::str::FromStr;
 use std::time::Duration;
 
+use clew_api::ScopeQuery;
 use clew_api::params::{self, LimitBounds, ParamError, TimeExpr, TimeRangeParams};
 use percent_encoding::percent_decode;
 
@@ -87,6 +88,13 @@ impl QueryParams {
 
     pub(crate) fn step(&self) -> Result<Option<Duration>, ApiError> {
         self.parse_with("step", params::parse_step)
+    }
+
+    /// `environment` and `namespace`.
+    pub(crate) fn scope(&self) -> ScopeQuery {
+        let [environment, namespace] =
+            ["environment", "namespace"].map(|name| self.get(name).map(str::to_owned));
+        ScopeQuery { environment, namespace }
     }
 
     /// `start`, `end` and `since`. As in Tempo, `since` only counts without `start`.

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use clew_api::ScopeQuery;
 use clew_api::params::{DEFAULT_LOOKBACK, TimeExpr, TimeRange, TimeRangeParams, format_time};
 use clew_model::time::{format_rfc3339, parse_duration};
 use clew_model::{SpanId, TraceId, UnixNanos};
@@ -13,7 +14,7 @@ use super::tools::{ParameterType, ToolDefinition};
 use crate::http::error::ApiError;
 
 /// Names that the HTTP API or other servers use, in lower case and without separators.
-const ALIASES: [(&str, &str); 8] = [
+const ALIASES: [(&str, &str); 10] = [
     ("q", "query"),
     ("traceql", "query"),
     ("since", "start"),
@@ -21,6 +22,8 @@ const ALIASES: [(&str, &str); 8] = [
     ("to", "end"),
     ("until", "end"),
     ("servicename", "service"),
+    ("env", "environment"),
+    ("servicenamespace", "namespace"),
     ("tag", "attribute"),
 ];
 
@@ -128,6 +131,12 @@ impl ToolArguments {
 
     pub(super) fn offset(&self) -> usize {
         self.count("offset").unwrap_or(0)
+    }
+
+    pub(super) fn scope(&self) -> ScopeQuery {
+        let [environment, namespace] =
+            ["environment", "namespace"].map(|name| self.text(name).map(str::to_owned));
+        ScopeQuery { environment, namespace }
     }
 
     /// The TraceQL in `query`. A bare condition gets its braces.

@@ -68,7 +68,9 @@ fn route_parameters(call: &ToolCall) -> Result<QueryParams, ApiError> {
         return Err(ApiError::bad_request(format!("invalid query: {error}")));
     }
     let window = call.arguments.window()?.parameters();
-    Ok(QueryParams::from_pairs([call.forward(&["query"]), window].concat()))
+    Ok(QueryParams::from_pairs(
+        [call.forward(&["query"]), call.scope_parameters(), window].concat(),
+    ))
 }
 
 fn build_report(

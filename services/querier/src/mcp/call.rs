@@ -82,6 +82,7 @@ impl ToolCall {
         parameters: &[(&str, String)],
     ) -> String {
         let mut all = parameters.to_vec();
+        all.extend(self.scope_parameters());
         if let Some(TimeWindow { start, end, .. }) = window {
             all.extend([("from", start.to_string()), ("to", end.to_string())]);
         }
@@ -91,6 +92,10 @@ impl ToolCall {
         }
         let separator = if all.is_empty() { "" } else { "?" };
         format!("{}/#/{page}{separator}{}", self.ui_url, query_string(&all))
+    }
+
+    pub(super) fn scope_parameters(&self) -> Vec<(&'static str, String)> {
+        self.forward(&["environment", "namespace"])
     }
 
     /// Those of these arguments that are set, as parameters of a route or a page.

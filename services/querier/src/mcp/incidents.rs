@@ -3,13 +3,13 @@
 use clew_api::changes::{ChangesQuery, ComparedRelease, PresenceEvent};
 use clew_api::diagnose::{CauseReport, DiagnoseQuery, DiagnoseResponse};
 use clew_api::errors::{ErrorGroupSummary, ErrorsQuery};
-use clew_api::{ComparisonQuery, PartialNotice, parse_variant};
+use clew_api::{ComparisonQuery, ESTIMATE_NOTE, PartialNotice, parse_variant};
 use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::call::ToolCall;
 use super::report::{ReportList, ToolReport, without};
-use super::services::{check_service_name, service_page};
+use super::services::service_page;
 use crate::http::error::ApiError;
 
 /// More groups than this never fit into a report.
@@ -24,6 +24,7 @@ pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
     let scope = call.forward(&["service", "query", "about"]);
     let query = DiagnoseQuery {
         comparison: comparison(call)?,
+        scope: call.arguments.scope(),
         service: service(call),
         q: call.arguments.query(),
         about: call.arguments.text("about").and_then(parse_variant),
@@ -31,6 +32,8 @@ pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
     };
     let (mut found, incomplete) = call.query(query).await?;
     let causes = std::mem::take(&mut found.causes);
+    let suggestion = found.suggestion.take();
+    let estimated = found.estimated.map(|_| clew_api::ESTIMATE_NOTE);
     let cause = |cause: &CauseReport| {
         compact(&CauseReport {
             series: None,
@@ -43,7 +46,7 @@ pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
     let fields = compact(&DiagnoseResponse { series: None, affected: None, partial, ..found });
     let sampled = call.arguments.query().map(|_| "With a query, all counts are those of a sample.");
     let hints = match causes[..] {
-        [] => Vec::from_iter(check_service_name(call).await),
+        [] => Vec::from_iter(suggestion),
         _ => vec![
             "Durations, rates and shares are rounded estimates. Attributes, exceptions and \
              examples come from a sample of traces."
@@ -56,6 +59,7 @@ pub(super) async fn diagnose(call: &ToolCall) -> Result<ToolReport, ApiError> {
         .with_list(ReportList::page("causes", &causes, call.arguments.offset(), cause))
         .with_notes(incomplete)
         .with_notes(sampled)
+        .with_notes(estimated)
         .with_notes(hints))
 }
 
@@ -65,6 +69,8 @@ pub(super) async fn list_error_groups(call: &ToolCall) -> Result<ToolReport, Api
         comparison: comparison(call)?,
         service: service(call),
         q: call.arguments.query(),
+        scope: call.arguments.scope(),
+        peer: None,
         limit: Some(offset.saturating_add(GROUPS_PER_PAGE)),
     };
     let (found, incomplete) = call.query(query).await?;
@@ -85,16 +91,21 @@ pub(super) async fn list_error_groups(call: &ToolCall) -> Result<ToolReport, Api
         .with_list(list.with_total(Some(found.groups_total)).with_advice(NARROW))
         .with_notes(incomplete)
         .with_notes(sampled)
-        .with_notes(if found.groups.is_empty() { check_service_name(call).await } else { None }))
+        .with_notes(found.estimated.then_some(clew_api::ESTIMATE_NOTE))
+        .with_notes(found.suggestion.clone()))
 }
 
 fn group_row(group: &ErrorGroupSummary) -> Value {
     compact(&json!({
         "service": group.service,
+        "namespace": group.scope.namespace,
+        "environment": group.scope.environment,
         "operation": group.operation,
         "exception_type": group.exception_type,
         "message": group.message,
         "example_message": Some(&group.example_message).filter(|text| **text != group.message),
+        "frames": group.frames,
+        "spans_unavailable": group.unavailable.then_some(true),
         "count": group.count,
         "baseline_count": group.baseline_count,
         "sampled": group.sampled,
@@ -109,7 +120,11 @@ fn group_row(group: &ErrorGroupSummary) -> Value {
 }
 
 pub(super) async fn list_changes(call: &ToolCall) -> Result<ToolReport, ApiError> {
-    let query = ChangesQuery { comparison: comparison(call)?, service: service(call) };
+    let query = ChangesQuery {
+        comparison: comparison(call)?,
+        scope: call.arguments.scope(),
+        service: service(call),
+    };
     let (is_overview, offset) = (query.service.is_none(), call.arguments.offset());
     let (found, incomplete) = call.query(query).await?;
     let fields = json!({
@@ -134,9 +149,11 @@ pub(super) async fn list_changes(call: &ToolCall) -> Result<ToolReport, ApiError
         (events("operations", &found.operations), found.operations_total),
     ];
     let link = call.link(&service_page(call, ""), Some(call.arguments.window()?), &[]);
-    let report = ToolReport::new(fields, link).with_notes(incomplete);
+    let report = ToolReport::new(fields, link)
+        .with_notes(incomplete)
+        .with_notes(found.estimated.then_some(ESTIMATE_NOTE));
     let report = match lists.iter().all(|(_, total)| *total == 0) {
-        true => report.with_notes(check_service_name(call).await),
+        true => report.with_notes(found.suggestion),
         false => report.with_notes(["Percentiles, shares and rates are rounded estimates."]),
     };
     Ok(lists.into_iter().fold(report, |report, (list, total)| {

@@ -18,8 +18,8 @@ use crate::tempo::responses::{self, encode_labels};
 const STEPS_MAX: u64 = 120;
 
 pub(super) async fn query_metrics(call: &ToolCall) -> Result<ToolReport, ApiError> {
-    let (window, scope) = (call.arguments.window()?, call.forward(&["query"]));
-    let mut parameters = [scope.clone(), window.parameters()].concat();
+    let (window, filters) = (call.arguments.window()?, call.forward(&["query"]));
+    let mut parameters = [filters.clone(), call.scope_parameters(), window.parameters()].concat();
     let step = call.arguments.duration_nanos("step")?.map(|nanos| nanos.div_ceil(1_000_000_000));
     let step_min = window.exact.length().as_secs().div_ceil(STEPS_MAX).max(1);
     let route = match step {
@@ -76,7 +76,7 @@ pub(super) async fn query_metrics(call: &ToolCall) -> Result<ToolReport, ApiErro
         fields["first_step_ends"] = format_seconds(first).into();
     }
     let list = ReportList::page("series", &series, call.arguments.offset(), row);
-    Ok(ToolReport::new(fields, call.link("search", Some(window), &scope))
+    Ok(ToolReport::new(fields, call.link("search", Some(window), &filters))
         .with_list(list.with_advice("Or narrow the filter."))
         .with_notes(incomplete)
         .with_notes([

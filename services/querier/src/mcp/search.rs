@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::arguments::{format_seconds, invalid};
 use super::call::{ToolCall, check_size};
 use super::report::{ReportList, ToolReport, millis, without};
-use super::services::check_service_name;
+use super::services::suggest_names;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::tempo::handlers::parse_search_request;
@@ -39,13 +39,18 @@ pub(super) async fn search_traces(call: &ToolCall) -> Result<ToolReport, ApiErro
         max => (offset + limit + 1).min(max as usize),
     };
     let query = build_query(call)?;
-    let mut scope = vec![("q", query.clone())];
+    let mut filters = vec![("q", query.clone())];
     match call.arguments.text("sort") {
-        Some("slowest") => scope.push(("sort", "duration".to_owned())),
-        Some("most_spans") => scope.push(("sort", "spans".to_owned())),
+        Some("slowest") => filters.push(("sort", "duration".to_owned())),
+        Some("most_spans") => filters.push(("sort", "spans".to_owned())),
         _ => {}
     }
-    let parameters = [scope.clone(), window.parameters(), vec![("limit", requested.to_string())]];
+    let parameters = [
+        filters.clone(),
+        call.scope_parameters(),
+        window.parameters(),
+        vec![("limit", requested.to_string())],
+    ];
     let ToolCall { api, tenants, partial, .. } = call;
     let search = async {
         let request =
@@ -61,10 +66,10 @@ pub(super) async fn search_traces(call: &ToolCall) -> Result<ToolReport, ApiErro
         .with_advice("Pass the start and end of this result, so that the list does not move.");
     let mut fields = window.to_json();
     fields["query"] = query.into();
-    Ok(ToolReport::new(fields, call.link("search", Some(window), &scope))
+    Ok(ToolReport::new(fields, call.link("search", Some(window), &filters))
         .with_list(list)
         .with_notes(incomplete)
-        .with_notes(if traces.is_empty() { check_service_name(call).await } else { None }))
+        .with_notes(if traces.is_empty() { suggest_names(call).await } else { None }))
 }
 
 fn build_query(call: &ToolCall) -> Result<String, ApiError> {

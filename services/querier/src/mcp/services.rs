@@ -1,15 +1,13 @@
 //! The tools that read span metrics: `service_health` and `dependencies`.
 
-use std::cmp::Reverse;
-use std::collections::BTreeSet;
-
 use clew_analysis::TenantReader;
-use clew_analysis::services::{CallSummary, list_calls, list_service_names};
+use clew_analysis::services::{CallSummary, list_calls, suggest};
 use clew_api::services::{
     Health, RequestHealth, ServiceGraphQuery, ServiceHealthQuery, TrafficFigures,
 };
 use clew_api::slos::{SloReport, SloWindow, SlosQuery};
-use clew_api::variant_name;
+use clew_api::{ESTIMATE_NOTE, variant_name};
+use clew_coordinator::{MissingSources, PartialResult};
 use clew_promql::connection_name;
 use serde_json::json;
 
@@ -17,10 +15,8 @@ use super::call::{ToolCall, escape};
 use super::report::{ReportList, ToolReport, round_number, without};
 use crate::http::error::ApiError;
 use crate::http::query::QueryHandler;
+use crate::scope::resolve_scope;
 use crate::services::resolve_minutes;
-
-/// How many names are suggested for an unknown service.
-const SUGGESTIONS_MAX: usize = 5;
 
 const SLO_WARNINGS_MAX: usize = 3;
 
@@ -29,7 +25,7 @@ pub(super) async fn report_health(call: &ToolCall) -> Result<ToolReport, ApiErro
     let query = ServiceHealthQuery {
         range: window.range(),
         service: service.map(str::to_owned),
-        environment: None,
+        scope: call.arguments.scope(),
     };
     let (found, note) = call.query(query).await?;
     let (list, column, mut entries) = match service {
@@ -50,6 +46,8 @@ pub(super) async fn report_health(call: &ToolCall) -> Result<ToolReport, ApiErro
         let TrafficFigures { requests, failures, mean_ms } = entry.traffic;
         let row = json!({
             column: entry.name,
+            "namespace": entry.scope.namespace,
+            "environment": entry.scope.environment,
             variant_name(entry.unit): round_number(requests),
             "errors": round_number(failures),
             "error_rate": round_number(failures / requests),
@@ -65,14 +63,15 @@ pub(super) async fn report_health(call: &ToolCall) -> Result<ToolReport, ApiErro
         ToolReport::new(window.to_json(), call.link(&service_page(call, ""), Some(window), &[]))
             .with_list(rows.with_advice("Or choose a service, or another sort."))
             .with_notes(note)
-            .with_notes(if entries.is_empty() { check_service_name(call).await } else { None })
+            .with_notes(found.suggestion)
+            .with_notes(found.estimated.then_some(ESTIMATE_NOTE))
             .with_notes(["Rates and means are rounded. p99_ms is accurate to 1 %."]);
     Ok(add_slos(call, report).await)
 }
 
 /// Adds the SLOs, those with alerts first. The rest of the report is of use without them.
 async fn add_slos(call: &ToolCall, report: ToolReport) -> ToolReport {
-    let (found, note) = match call.query(SlosQuery {}).await {
+    let (found, note) = match call.query(SlosQuery { scope: call.arguments.scope() }).await {
         Ok(found) => found,
         Err(error) => return report.with_notes([format!("SLOs are missing: {}", error.message)]),
     };
@@ -103,7 +102,8 @@ pub(super) async fn list_dependencies(call: &ToolCall) -> Result<ToolReport, Api
     let read = async {
         let minutes = resolve_minutes(window.range(), &call.api, &call.tenants)?;
         let reader = TenantReader::new(&call.api.coordinator, &call.tenants);
-        Ok(list_calls(reader, minutes, call.arguments.text("service")).await?)
+        let scope = resolve_scope(&call.arguments.scope())?;
+        Ok(list_calls(reader, minutes, call.arguments.text("service"), &scope).await?)
     };
     let (mut edges, note) = call.run(ServiceGraphQuery::ROUTE, read).await?;
     edges.sort_by(|CallSummary { traffic: a, .. }, CallSummary { traffic: b, .. }| {
@@ -111,8 +111,13 @@ pub(super) async fn list_dependencies(call: &ToolCall) -> Result<ToolReport, Api
     });
     let row = |edge: &CallSummary| {
         let row = json!({
-            "caller": &*edge.client,
-            "callee": &*edge.server,
+            "caller": &*edge.client.name,
+            "caller_namespace": &*edge.client.namespace,
+            "caller_environment": Some(&*edge.client.environment)
+                .filter(|own| **own != *edge.server.environment),
+            "callee": &*edge.server.name,
+            "namespace": &*edge.server.namespace,
+            "environment": &*edge.server.environment,
             "type": connection_name(edge.connection),
             "calls": round_number(edge.traffic.requests),
             "failed": round_number(edge.traffic.failures),
@@ -125,7 +130,8 @@ pub(super) async fn list_dependencies(call: &ToolCall) -> Result<ToolReport, Api
     Ok(ToolReport::new(window.to_json(), call.link(&service_page(call, "map"), Some(window), &[]))
         .with_list(rows.with_advice("Or choose a service."))
         .with_notes(note)
-        .with_notes(if edges.is_empty() { check_service_name(call).await } else { None })
+        .with_notes(if edges.is_empty() { suggest_names(call).await } else { None })
+        .with_notes(edges.iter().any(|edge| edge.is_estimated).then_some(ESTIMATE_NOTE))
         .with_notes(["Means are rounded, and measured by the caller if it sends spans."]))
 }
 
@@ -135,35 +141,14 @@ pub(super) fn service_page(call: &ToolCall, overview: &str) -> String {
     service.map_or_else(|| overview.to_owned(), |name| format!("service/{}", escape(name)))
 }
 
-/// A note if the service in the arguments has no spans. Without it, an empty result for a misspelt
-/// name would look like good news.
-pub(super) async fn check_service_name(call: &ToolCall) -> Option<String> {
-    let service = call.arguments.text("service")?;
+/// A note if the service or the scope in the arguments has no spans.
+pub(super) async fn suggest_names(call: &ToolCall) -> Option<String> {
     let read = async {
         let minutes = resolve_minutes(call.arguments.window()?.range(), &call.api, &call.tenants)?;
-        Ok(list_service_names(TenantReader::new(&call.api.coordinator, &call.tenants), minutes)
-            .await?)
+        let reader = TenantReader::new(&call.api.coordinator, &call.tenants);
+        let scope = resolve_scope(&call.arguments.scope())?;
+        let value = suggest(reader, minutes, call.arguments.text("service"), &scope).await?;
+        Ok(PartialResult { value, missing: MissingSources::default() })
     };
-    let (found, _) = call.run(ServiceHealthQuery::ROUTE, read).await.ok()?;
-    let mut names = Vec::from_iter(found.iter().map(|name| &**name));
-    if names.contains(&service) {
-        return None;
-    }
-    let wanted = bigrams(service);
-    names.sort_by_cached_key(|name| {
-        (Reverse(bigrams(name).intersection(&wanted).count()), name.len())
-    });
-    names.truncate(SUGGESTIONS_MAX);
-    Some(match names.is_empty() {
-        true => "No service has spans in this time range; try an earlier start.".to_owned(),
-        false => format!(
-            "No service of this name has spans in this time range. The most similar are: {}",
-            names.join(", ")
-        ),
-    })
-}
-
-fn bigrams(name: &str) -> BTreeSet<(u8, u8)> {
-    let bytes = || name.bytes().map(|byte| byte.to_ascii_lowercase());
-    bytes().zip(bytes().skip(1)).collect()
+    call.run(ServiceHealthQuery::ROUTE, read).await.ok()?.0
 }

@@ -82,6 +82,9 @@ const BASELINE_START: ToolParameter = optional(
 );
 const BASELINE_END: ToolParameter = optional("baseline_end", Text, "The end of that period.");
 const SERVICE: ToolParameter = optional("service", Text, "The name of a service. Default: all.");
+const ENVIRONMENT: ToolParameter =
+    optional("environment", Text, "Such as production. Default: all.");
+const NAMESPACE: ToolParameter = optional("namespace", Text, "A service.namespace. Default: all.");
 const FILTER: ToolParameter =
     optional("query", Text, "A TraceQL filter, such as { span.http.route = \"/cart\" }.");
 const CONTAINS: ToolParameter =
@@ -112,6 +115,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
                 Choice(&["latency", "errors", "traffic"]),
                 "Default: whatever got worse.",
             ),
+            ENVIRONMENT,
+            NAMESPACE,
             START,
             END,
             BASELINE_START,
@@ -125,14 +130,33 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
         description: "What is failing, and which errors are new? Groups failures by the service, \
             operation, exception and message where they began, with counts, a trend and an \
             example span.",
-        parameters: &[SERVICE, FILTER, START, END, BASELINE_START, BASELINE_END, OFFSET],
+        parameters: &[
+            SERVICE,
+            FILTER,
+            ENVIRONMENT,
+            NAMESPACE,
+            START,
+            END,
+            BASELINE_START,
+            BASELINE_END,
+            OFFSET,
+        ],
         run: |call| incidents::list_error_groups(call).boxed(),
     },
     ToolDefinition {
         name: "changes",
         description: "What changed? Lists releases, each with the new version compared to the old \
             one, and the services, dependencies and operations that appeared or vanished.",
-        parameters: &[SERVICE, START, END, BASELINE_START, BASELINE_END, OFFSET],
+        parameters: &[
+            SERVICE,
+            ENVIRONMENT,
+            NAMESPACE,
+            START,
+            END,
+            BASELINE_START,
+            BASELINE_END,
+            OFFSET,
+        ],
         run: |call| incidents::list_changes(call).boxed(),
     },
     ToolDefinition {
@@ -147,6 +171,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
                 Choice(&["errors", "error_rate", "latency", "requests"]),
                 "The highest come first. Default: errors.",
             ),
+            ENVIRONMENT,
+            NAMESPACE,
             START,
             END,
             OFFSET,
@@ -159,6 +185,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             their counts, failures and mean duration; those with the most failures first.",
         parameters: &[
             optional("service", Text, "Only calls from and to this service, database or queue."),
+            ENVIRONMENT,
+            NAMESPACE,
             START,
             END,
             OFFSET,
@@ -190,6 +218,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             ),
             optional("sort", Choice(&["newest", "slowest", "most_spans"]), "Default: newest."),
             optional("limit", Count, "The number of traces. Default: 10."),
+            ENVIRONMENT,
+            NAMESPACE,
             START,
             END,
             OFFSET,
@@ -209,6 +239,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
                  sum_over_time(span.x), quantile_over_time(duration, .5, .99).",
             ),
             optional("step", Text, "The interval of a time series, such as 5m. At most 120 steps."),
+            ENVIRONMENT,
+            NAMESPACE,
             START,
             END,
             OFFSET,
@@ -219,7 +251,7 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
         name: "attribute_names",
         description: "Lists the attributes that spans have, with their scopes as TraceQL needs \
             them. Use it before you guess a name in a query.",
-        parameters: &[CONTAINS, FILTER, START, END, OFFSET],
+        parameters: &[CONTAINS, FILTER, ENVIRONMENT, NAMESPACE, START, END, OFFSET],
         run: |call| attributes::list_names(call).boxed(),
     },
     ToolDefinition {
@@ -229,6 +261,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
             required("attribute", "For example resource.service.name, span.http.route or name."),
             CONTAINS,
             FILTER,
+            ENVIRONMENT,
+            NAMESPACE,
             START,
             END,
             OFFSET,
@@ -238,8 +272,8 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
     ToolDefinition {
         name: "trace_outline",
         description: "Shows a trace of any size without attributes: the spans where failures \
-            began, those with the most self time (not covered by their children), and the tree \
-            in depth-first order.",
+            began, those with the most self time (not covered by their children), the most severe \
+            logs, and the tree in depth-first order.",
         parameters: &[
             TRACE_ID,
             optional("span_id", Text, "Only this span and those below it."),
@@ -249,6 +283,7 @@ pub(super) static TOOLS: &[ToolDefinition] = &[
                 "The deepest level to show; the top is 0. Default: what fits.",
             ),
             optional("errors_only", Flag, "Lists only failed spans, at any depth."),
+            optional("logs", Flag, "Lists all log records in order, instead of spans."),
             OFFSET,
         ],
         run: |call| outline::outline_trace(call).boxed(),

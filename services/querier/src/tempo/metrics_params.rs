@@ -6,7 +6,7 @@ use clew_coordinator::request::metrics::{MetricsParams, MetricsRequest};
 use clew_model::UnixNanos;
 use clew_proto::tempopb;
 
-use super::params::parse_expression;
+use super::params::parse_scoped_query;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
 use crate::trace_reader::saturating_nanos;
@@ -20,7 +20,7 @@ pub(crate) fn parse_metrics(
 ) -> Result<MetricsRequest, ApiError> {
     let (start, end) = parse_bounds(parameters, now)?;
     let request = MetricsParams {
-        query: parse_expression(parameters, &["q", "query"], limits)?.unwrap_or_default(),
+        query: parse_scoped_query(parameters, limits)?.unwrap_or_default(),
         start: Some(start),
         end: Some(end),
         step: if instant { None } else { parameters.step()?.map(saturating_nanos) },

@@ -20,6 +20,7 @@ use super::paging::{PageParams, is_page_parameter};
 use super::tag_path::TagInPath;
 use crate::http::error::ApiError;
 use crate::http::query_string::QueryParams;
+use crate::scope::{restrict_query, restrict_tag_filter};
 use crate::trace_reader::saturating_nanos;
 
 /// Parameters of a search that are never interpreted as tags.
@@ -116,7 +117,7 @@ pub(crate) fn parse_search(
     limits: &QueryConfig,
     now: UnixNanos,
 ) -> Result<SearchRequest, ApiError> {
-    let query = parse_expression(parameters, &["q", "query"], limits)?;
+    let query = parse_scoped_query(parameters, limits)?;
     let tags = search_tags(parameters, query.is_some())?;
     let is_tag = |name: &str| parameters.get("tags").is_none() && tags.contains_key(name);
     let page = PageParams::parse(parameters, is_tag)?;
@@ -287,7 +288,7 @@ pub(crate) fn parse_tag_names(
 ) -> Result<TagNamesQuery, ApiError> {
     Ok(TagNamesQuery {
         scope: parse_scope(parameters.get("scope").unwrap_or_default())?,
-        query: parse_expression(parameters, &["q"], limits)?.unwrap_or_default(),
+        query: parse_tag_filter(parameters, limits)?,
         range: resolve_range(parse_search_range(parameters)?, now)?,
         limit: parse_lenient_limit(parameters, "limit"),
     })
@@ -302,10 +303,24 @@ pub(crate) fn parse_tag_values(
     Ok(TagValuesQuery {
         tag,
         decoded_again,
-        query: parse_expression(parameters, &["q"], limits)?.unwrap_or_default(),
+        query: parse_tag_filter(parameters, limits)?,
         range: resolve_range(parse_search_range(parameters)?, now)?,
         limit: parse_lenient_limit(parameters, "limit"),
     })
+}
+
+/// The TraceQL of a search or a metrics query, limited to `environment` and `namespace`.
+pub(crate) fn parse_scoped_query(
+    parameters: &QueryParams,
+    limits: &QueryConfig,
+) -> Result<Option<String>, ApiError> {
+    let query = parse_expression(parameters, &["q", "query"], limits)?;
+    query.map(|query| restrict_query(query, &parameters.scope())).transpose()
+}
+
+fn parse_tag_filter(parameters: &QueryParams, limits: &QueryConfig) -> Result<String, ApiError> {
+    let query = parse_expression(parameters, &["q"], limits)?;
+    restrict_tag_filter(query.unwrap_or_default(), &parameters.scope())
 }
 
 /// The first of these parameters that is set, as TraceQL.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
 
-use super::{ApiArgs, CallerArgs, LoginArgs, ServerArgs, TimeRangeArgs, duration};
+use super::{ApiArgs, CallerArgs, LoginArgs, ScopeArgs, ServerArgs, TimeRangeArgs, duration};
 
 /// A query to explain.
 #[derive(Debug, Clone, Args)]
@@ -18,6 +18,8 @@ pub struct ExplainArgs {
     #[arg(long, default_value_t = 20)]
     pub(crate) limit: u32,
     #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
+    #[command(flatten)]
     pub(crate) range: TimeRangeArgs,
 }
 
@@ -28,6 +30,8 @@ pub struct ComparisonArgs {
     /// Only this service; for a diagnosis, its requests and what they lead to
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Option<String>,
+    #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
     #[command(flatten)]
     pub(crate) range: TimeRangeArgs,
     /// Start of a normal time to compare with; default: chosen by the server
@@ -92,6 +96,8 @@ pub(crate) struct SloCheckArgs {
     /// Its service; needed if several have an SLO with this name
     #[arg(long, value_name = "NAME")]
     pub(crate) service: Option<String>,
+    #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
     /// The share of the error budget that must be left, such as 25%
     #[arg(long, value_name = "PERCENT", default_value = "0%", value_parser = percentage)]
     pub(crate) budget_min: f64,
@@ -110,6 +116,7 @@ fn percentage(text: &str) -> Result<f64, &'static str> {
 #[derive(Debug, Args)]
 #[command(after_help = "With --query, a time range selects the traces that overlap it.")]
 #[command(group(ArgGroup::new("range").args(["since", "start", "end"]).multiple(true).requires("query")))]
+#[command(group(ArgGroup::new("scope").args(["environment", "namespace"]).multiple(true).requires("query").conflicts_with_all(["trace_ids", "series", "list"])))]
 pub struct DeleteArgs {
     #[command(flatten)]
     pub(crate) api: ApiArgs,
@@ -119,6 +126,8 @@ pub struct DeleteArgs {
     /// Delete all traces that match this TraceQL query
     #[arg(long, value_name = "QUERY")]
     pub(crate) query: Option<String>,
+    #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
     #[command(flatten)]
     pub(crate) range: TimeRangeArgs,
     /// Delete the series of metrics that have this name of a span, service or server, also where

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Args;
 
-use super::{ApiArgs, TimeRangeArgs};
+use super::{ApiArgs, ScopeArgs, TimeRangeArgs};
 
 /// What to export, and where to.
 #[derive(Debug, Args)]
@@ -18,6 +18,8 @@ pub struct ExportArgs {
     /// parquet, jsonl, csv, otlp-json or otlp-proto; default: by the file's extension, or jsonl
     #[arg(long, value_name = "FORMAT")]
     pub(crate) format: Option<clew_export::ExportFormat>,
+    #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
     #[command(flatten)]
     pub(crate) range: TimeRangeArgs,
     /// Export all spans of the matching traces, and not only the matching spans

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::{Args, value_parser};
 use clew_model::TraceId;
 
-use super::{ApiArgs, TimeRangeArgs, duration, limit};
+use super::{ApiArgs, ScopeArgs, TimeRangeArgs, duration, limit};
 
 const EXIT_CODES: &str = "Exit codes: 0 complete result, 1 failure, 2 invalid command line or \
                           query, 3 partial result";
@@ -17,6 +17,8 @@ pub struct SearchArgs {
     /// The TraceQL query, such as '{ status = error }'
     #[arg(default_value = "{}")]
     pub(crate) query: String,
+    #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
     #[command(flatten)]
     pub(crate) range: TimeRangeArgs,
     /// What to sort traces by; default: start
@@ -60,6 +62,9 @@ pub struct TraceArgs {
     /// Show only this span and those below it
     #[arg(long, value_name = "SPAN_ID")]
     pub(crate) below: Option<String>,
+    /// Leave out the log records
+    #[arg(long, conflicts_with = "json")]
+    pub(crate) no_logs: bool,
     /// Print the whole trace as JSON, with all attributes
     #[arg(long, conflicts_with_all = ["limit", "below"])]
     pub(crate) json: bool,
@@ -73,6 +78,8 @@ pub struct TraceArgs {
 pub struct MetricsArgs {
     /// The TraceQL metrics query, such as '{} | rate() by (resource.service.name)'
     pub(crate) query: String,
+    #[command(flatten)]
+    pub(crate) scope: ScopeArgs,
     #[command(flatten)]
     pub(crate) range: TimeRangeArgs,
     /// Print a value for every step of this length, such as 1m; default: one for the whole range

@@ -41,6 +41,7 @@ pub async fn run(
     let mut parameters =
         vec![("q", Some(metrics.query.clone())), ("step", metrics.step.map(format_duration))];
     parameters.extend(range.iter().map(|(name, time)| (name.as_str(), Some(time.clone()))));
+    parameters.extend(metrics.scope.parameters());
     let path = if is_range { "/api/metrics/query_range" } else { "/api/metrics/query" };
     let client = QueryClient::new(&metrics.api, clock)?;
     let response: Value = client.get(path, &parameters, "computing").await?;

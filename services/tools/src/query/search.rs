@@ -113,6 +113,7 @@ impl SearchPages<'_> {
             .iter()
             .map(|(name, time)| (name.as_str(), Some(time.clone())))
             .chain(own)
+            .chain(search.scope.parameters())
             .collect()
     }
 }

@@ -1,0 +1,149 @@
+//! Shares responses between viewers.
+//!
+//! Equal requests take turns. Each uses the latest response if its query began after the request had
+//! arrived, which keeps P2, or at most `max_age` before that.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use clew_api::params::{DEFAULT_LOOKBACK, ParamError, TimeRange, format_duration, parse_duration};
+use clew_coordinator::PartialResult;
+use clew_model::{TenantId, UnixNanos};
+use clew_rollup::MINUTE_NANOS;
+use clew_runtime::Clock;
+use parking_lot::Mutex;
+
+use super::error::ApiError;
+use super::query_string::QueryParams;
+
+const MAX_AGE_PARAMETER: &str = "max_age";
+const AGE_MAX: Duration = Duration::from_secs(60);
+
+/// Limits on the responses that are kept for later requests.
+const RETAINED_MAX: usize = 1_000;
+const RETAINED_BYTES_MAX: usize = 32 << 20;
+
+/// How old a response the client accepts.
+pub(crate) fn parse_max_age(parameters: &QueryParams) -> Result<Option<Duration>, ApiError> {
+    parameters.parse_with(MAX_AGE_PARAMETER, |name, text| {
+        let age = Some(parse_duration(name, text)?).filter(|age| *age <= AGE_MAX);
+        age.ok_or_else(|| {
+            ParamError::invalid(name, text, &format!("use at most {}", format_duration(AGE_MAX)))
+        })
+    })
+}
+
+/// What makes requests equal, for routes that widen their time range to whole minutes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ResultKey {
+    route: &'static str,
+    tenants: Vec<TenantId>,
+    minutes: [u64; 2],
+    parameters: Vec<(String, String)>,
+}
+
+impl ResultKey {
+    pub(crate) fn new(
+        route: &'static str,
+        tenants: &[TenantId],
+        given: &QueryParams,
+        now: UnixNanos,
+    ) -> ResultKey {
+        let others = given
+            .iter()
+            .filter(|(name, _)| !["start", "end", "since", MAX_AGE_PARAMETER].contains(name));
+        let mut parameters =
+            Vec::from_iter(others.map(|(name, value)| (name.to_owned(), value.to_owned())));
+        // The order of a repeated parameter matters.
+        parameters.sort_by(|(a, _), (b, _)| a.cmp(b));
+        // A route with a time range has refused an invalid one, and the others ignore it.
+        let TimeRange { start, end } =
+            given.time_range().unwrap_or_default().resolve(now, DEFAULT_LOOKBACK);
+        let minutes = [start.0 / MINUTE_NANOS, end.0.div_ceil(MINUTE_NANOS)];
+        ResultKey { route, tenants: tenants.to_vec(), minutes, parameters }
+    }
+
+    fn bytes(&self) -> usize {
+        self.parameters.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>()
+            + size_of_val(self.parameters.as_slice())
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct CachedResult {
+    pub(crate) body: PartialResult<Bytes>,
+    /// The time since its query began, if that was another request's.
+    pub(crate) age: Option<Duration>,
+}
+
+/// The latest response to a request, and when its query began. It is locked while a query runs.
+type ResultSlot = tokio::sync::Mutex<Option<(PartialResult<Bytes>, Duration)>>;
+
+/// Keeps a slot alive after its requests have ended.
+struct RetainedSlot {
+    slot: Arc<ResultSlot>,
+    bytes: usize,
+    expires_at: Duration,
+}
+
+#[derive(Default)]
+pub(crate) struct ResultsCache {
+    slots: Mutex<BTreeMap<ResultKey, Weak<ResultSlot>>>,
+    /// The newest first.
+    retained: Mutex<Vec<RetainedSlot>>,
+}
+
+impl ResultsCache {
+    /// A response whose query began after `arrived_at`, or within `max_age` before. If there is none,
+    /// `query` makes it, and it is kept for later requests if `max_age` is set. Failures are not shared.
+    pub(crate) async fn get_or_run(
+        &self,
+        key: ResultKey,
+        clock: &Clock,
+        arrived_at: Duration,
+        max_age: Option<Duration>,
+        query: impl Future<Output = Result<PartialResult<Bytes>, ApiError>>,
+    ) -> Result<CachedResult, ApiError> {
+        self.retained.lock().retain(|retained| retained.expires_at > arrived_at);
+        let (key_bytes, slot) = (key.bytes(), self.slot(key));
+        let mut latest = slot.lock().await;
+        let now = clock.monotonic();
+        if let Some((body, began_at)) = &*latest
+            && *began_at + max_age.unwrap_or_default() > arrived_at
+        {
+            return Ok(CachedResult {
+                body: body.clone(),
+                age: Some(now.saturating_sub(*began_at)),
+            });
+        }
+        let body = query.await?;
+        *latest = Some((body.clone(), now));
+
+        let mut retained = self.retained.lock();
+        retained.retain(|other| !Arc::ptr_eq(&other.slot, &slot));
+        let bytes = key_bytes + body.value.len();
+        if max_age.is_some() && !body.missing.is_temporary() && bytes <= RETAINED_BYTES_MAX {
+            retained.insert(
+                0,
+                RetainedSlot { slot: Arc::clone(&slot), bytes, expires_at: now + AGE_MAX },
+            );
+            retained.truncate(RETAINED_MAX);
+            let mut total = 0;
+            retained.retain(|each| {
+                total += each.bytes;
+                total <= RETAINED_BYTES_MAX
+            });
+        }
+        Ok(CachedResult { body, age: None })
+    }
+
+    fn slot(&self, key: ResultKey) -> Arc<ResultSlot> {
+        let mut slots = self.slots.lock();
+        slots.retain(|_, slot| slot.strong_count() > 0);
+        let slot = slots.get(&key).and_then(Weak::upgrade).unwrap_or_default();
+        slots.insert(key, Arc::downgrade(&slot));
+        slot
+    }
+}

@@ -1,0 +1,109 @@
+//! The parameters `environment` and `namespace`, and how they limit a TraceQL query.
+
+use std::sync::Arc;
+
+use clew_api::ScopeQuery;
+use clew_rollup::{ServiceScope, TEXT_BYTES_MAX};
+use clew_traceql::ast::{MetricsExpr, Pipeline, PipelineStage, QueryBody, SpansetExpr};
+use clew_traceql::{FieldExpr, Query, tag_filter};
+
+use crate::http::error::ApiError;
+
+pub(crate) fn resolve_scope(query: &ScopeQuery) -> Result<ServiceScope, ApiError> {
+    if let Some((name, _)) = query.parameters().find(|(_, value)| value.len() > TEXT_BYTES_MAX) {
+        let message = format!("invalid {name}: it has more than {TEXT_BYTES_MAX} bytes");
+        return Err(ApiError::bad_request(message));
+    }
+    let label = |value: &str| Arc::<str>::from(if value == ScopeQuery::NONE { "" } else { value });
+    Ok(ServiceScope {
+        environment: query.environment.as_deref().map(label),
+        namespace: query.namespace.as_deref().map(label),
+    })
+}
+
+/// Limits the spans that a query matches to a scope. The spans that they are related to, as `a` in
+/// `{ a } >> { b }`, may be outside of it.
+pub(crate) fn restrict_query(text: String, scope: &ScopeQuery) -> Result<String, ApiError> {
+    let Some(condition) = scope_filter(scope)? else { return Ok(text) };
+    let mut query = parse(&text)?;
+    match &mut query.body {
+        QueryBody::Search(pipeline) => restrict_pipeline(pipeline, &condition),
+        QueryBody::Metrics(expr) => restrict_metrics(expr, &condition),
+    }
+    Ok(query.to_string())
+}
+
+/// The same for the filter of a tag lookup, which may be empty or unfinished.
+pub(crate) fn restrict_tag_filter(text: String, scope: &ScopeQuery) -> Result<String, ApiError> {
+    let Some(condition) = scope_filter(scope)? else { return Ok(text) };
+    Ok(format!("{{ {} }}", FieldExpr::and(tag_filter(&text).into_iter().chain([condition]))))
+}
+
+fn parse(text: &str) -> Result<Query, ApiError> {
+    clew_traceql::parse(text)
+        .map_err(|error| ApiError::bad_request(format!("invalid TraceQL query: {error}")))
+}
+
+fn scope_filter(scope: &ScopeQuery) -> Result<Option<FieldExpr>, ApiError> {
+    let Some(condition) = resolve_scope(scope)?.condition() else { return Ok(None) };
+    Ok(parse(&format!("{{ {condition} }}"))?.as_filter().cloned())
+}
+
+/// The condition applies before the first stage that groups or aggregates. It joins a filter if it can,
+/// because indexes and rollups answer a single filter best.
+fn restrict_pipeline(Pipeline { stages }: &mut Pipeline, condition: &FieldExpr) {
+    let selecting =
+        stages.iter().take_while(|stage| matches!(stage, PipelineStage::Spanset(_))).count();
+    match stages[..selecting].last_mut() {
+        Some(PipelineStage::Spanset(SpansetExpr::Filter(filter))) => {
+            let terms = [filter.clone(), condition.clone()];
+            *filter = FieldExpr::and(terms.into_iter().filter(|term| *term != FieldExpr::TRUE));
+        }
+        _ => {
+            stages.insert(selecting, PipelineStage::Spanset(SpansetExpr::Filter(condition.clone())))
+        }
+    }
+}
+
+fn restrict_metrics(expr: &mut MetricsExpr, condition: &FieldExpr) {
+    match expr {
+        MetricsExpr::Query(query) => restrict_pipeline(&mut query.pipeline, condition),
+        MetricsExpr::Number(_) => {}
+        MetricsExpr::Arithmetic { left, right, .. } => {
+            restrict_metrics(left, condition);
+            restrict_metrics(right, condition);
+        }
+        MetricsExpr::Rank { input, .. }
+        | MetricsExpr::Threshold { input, .. }
+        | MetricsExpr::Count { input } => {
+            restrict_metrics(input, condition);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_scope_applies_to_the_matching_spans() {
+        let scope = ScopeQuery { environment: None, namespace: Some("a\"b".to_owned()) };
+        for (query, expected) in [
+            ("{}", "{ SCOPE }"),
+            ("{ .a || .b } | count() > 1", "{ (.a || .b) && SCOPE } | count() > 1"),
+            ("{ .a } !>> { .b } | by(name)", "{ .a } !>> { .b } | { SCOPE } | by(name)"),
+            (
+                "({ .a } | rate()) / ({} | rate())",
+                "({ .a && SCOPE } | rate()) / ({ SCOPE } | rate())",
+            ),
+            (
+                "{} | rate() | topk(1) with(sample=true)",
+                "{ SCOPE } | rate() | topk(1) with(sample=true)",
+            ),
+        ] {
+            let expected = expected.replace("SCOPE", r#"resource.service.namespace = "a\"b""#);
+            let restricted = restrict_query(query.to_owned(), &scope).unwrap();
+            assert_eq!(parse(&restricted).unwrap(), parse(&expected).unwrap(), "{query}");
+        }
+    }
+}
