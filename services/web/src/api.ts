@@ -1,9 +1,12 @@
 // Requests to the API of the server that this page came from, with the viewer's tenant and credentials.
+
+import { maxAge, requireFreshResults } from './freshness.ts';
 import type { MetricsRangeResponse, SearchResponse } from './generated/api.ts';
 import { tenant } from './route.ts';
+import { scopeQuery } from './scope.ts';
 import type { Span } from './time.ts';
 
-export type Parameters = Record<string, string | number | undefined>;
+export type Parameters = Record<string, string | string[] | number | boolean | undefined>;
 
 /** An answer that is an error. */
 export class Refusal extends Error {
@@ -26,7 +29,7 @@ export function address(path: string, parameters: Parameters = {}): string {
   const url = new URL(path, document.baseURI);
   url.hash = '';
   for (const [key, value] of Object.entries(parameters)) {
-    if (value !== undefined) url.searchParams.set(key, String(value));
+    for (const each of [value ?? []].flat()) url.searchParams.append(key, String(each));
   }
   return url.href;
 }
@@ -66,6 +69,7 @@ export async function request(
     if (options.signal?.aborted) throw error;
     throw new Refusal(0, 'Clew does not answer. Is it running, and is the network up?');
   }
+  if (options.body instanceof Blob) requireFreshResults();
   if (response.ok) return response;
   const text = (await response.text()).trim();
   throw new Refusal(response.status, text || `${response.status} ${response.statusText}`);
@@ -78,6 +82,16 @@ export async function json<T>(path: string, parameters: Parameters = {}, options
 /** A range as the API takes it: whole seconds, all of the range inside. */
 export function seconds(range: Span): { start: number; end: number } {
   return { start: Math.floor(range.from / 1e3), end: Math.ceil(range.to / 1e3) };
+}
+
+/** A route that analyses a range, within the chosen scope. Its result may be shared with other viewers. */
+export function analysis<T>(
+  path: string,
+  parameters: Parameters,
+  range: Span,
+  signal: AbortSignal,
+): Promise<T> {
+  return json(path, { ...scopeQuery(), ...parameters, ...seconds(range), max_age: maxAge() }, { signal });
 }
 
 /** An attribute's value in OTLP's JSON. */
@@ -117,6 +131,6 @@ export function metrics(
   step: number | undefined,
   signal?: AbortSignal,
 ): Promise<MetricsRangeResponse> {
-  const parameters = { q: query, ...seconds(range), step, exemplars: 0 };
+  const parameters = { q: query, ...scopeQuery(), ...seconds(range), step, exemplars: 0 };
   return json('api/metrics/query_range', parameters, { signal });
 }

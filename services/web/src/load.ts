@@ -58,11 +58,11 @@ export function useLoad<T>(
  * Loads everything again at this interval, if there is one. It waits for running requests: a refresh
  * cancels them, so a slow server would never get to answer.
  */
-export function useRefresh(milliseconds: number | undefined) {
+export function useRefresh(milliseconds: number | undefined, refresh: () => void = () => refreshed.value++) {
   useEffect(() => {
     if (milliseconds === undefined) return;
     const timer = setInterval(() => {
-      if (!document.hidden && running.peek() === 0) refreshed.value++;
+      if (!document.hidden && running.peek() === 0) refresh();
     }, milliseconds);
     return () => clearInterval(timer);
   }, [milliseconds]);

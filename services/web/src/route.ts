@@ -1,6 +1,7 @@
 // Where the viewer is. Everything that a page shows follows from the address, so that it can be sent to a
 // colleague. It is in the part behind `#`, which makes the UI work below any path that a proxy puts it.
 import { computed, signal } from '@preact/signals';
+import type { ScopeLabels } from './generated/api.ts';
 import { moment } from './moment.ts';
 import { lastRange, ownTenant, zone } from './settings.ts';
 import type { Span, Written } from './time.ts';
@@ -42,6 +43,20 @@ addEventListener('hashchange', () => {
 /** The tenant whose data is shown: the link's, or the viewer's own. */
 export const tenant = computed(() => place.value.query.get('tenant') ?? ownTenant.value);
 
+/** As an environment or a namespace, it selects the services without one. */
+export const NONE = '<none>';
+
+/** The chosen environment and namespace; empty for all. Older links have `env`. */
+export const environment = computed(
+  () => place.value.query.get('environment') ?? place.value.query.get('env') ?? '',
+);
+export const namespace = computed(() => place.value.query.get('namespace') ?? '');
+
+/** Tells apart the things of one name. Empty without labels. */
+export function scopeKey({ namespace = '', environment = '' }: ScopeLabels): string {
+  return (namespace || environment) && [namespace, environment].map(encodeURIComponent).join('@');
+}
+
 /** The time range in the link, or the one used last. */
 export const written = computed<Written>(() => {
   const { query } = place.value;
@@ -49,11 +64,13 @@ export const written = computed<Written>(() => {
   return { from: query.get('from') ?? from, to: query.get('to') ?? to };
 });
 
-/** The address of a page, with the tenant and time range that are in use. */
+/** The address of a page, with the tenant, scope and time range that are in use. */
 export function href(path: string, query: Query = {}): string {
   const { from, to } = written.value;
   const all = {
     ...query,
+    environment: query.environment ?? environment.value,
+    namespace: query.namespace ?? namespace.value,
     from: query.from ?? from,
     to: query.to ?? to,
     tenant: query.tenant ?? tenant.value,
@@ -63,9 +80,16 @@ export function href(path: string, query: Query = {}): string {
   return `#/${path}?${parameters}`;
 }
 
-/** The page of a service, database, queue or host. */
-export function serviceHref(name: string): string {
-  return href(`service/${encodeURIComponent(name)}`);
+/** The page of a service, database, queue or host. The link leaves the chosen scope if that excludes it. */
+export function serviceHref(name: string, labels?: ScopeLabels, kind?: string): string {
+  const kept = (chosen: string, own: string | undefined) =>
+    labels && chosen === (own || NONE) ? chosen : '';
+  return href(`service/${encodeURIComponent(name)}`, {
+    kind,
+    of: labels && (scopeKey(labels) || undefined),
+    environment: labels && kept(environment.value, labels.environment),
+    namespace: kind ? undefined : kept(namespace.value, labels?.namespace),
+  });
 }
 
 export function go(path: string, query: Query = {}): void {

@@ -1,5 +1,5 @@
 // What `/api/diagnose` answers, and how it is worded.
-import { json, seconds } from '../api.ts';
+import { analysis } from '../api.ts';
 import type {
   CauseImpact,
   CauseReport,
@@ -14,39 +14,48 @@ import { duration, percent, type Span, short } from '../time.ts';
 export type Subject = { [Name in keyof Pick<DiagnoseQuery, 'service' | 'q' | 'about'>]: string | undefined };
 
 export function diagnose(subject: Subject, range: Span, signal: AbortSignal): Promise<DiagnoseResponse> {
-  return json('api/diagnose', { ...subject, ...seconds(range) }, { signal });
+  return analysis('api/diagnose', subject, range, signal);
 }
 
 /** Names a cause in a link. Its place in the list would not do, as that changes with the data. */
-export function causeKey({ kind, service, operation, caller }: CauseReport): string {
-  return [kind, service, operation, caller].filter(Boolean).join('|');
+export function causeKey(cause: CauseReport): string {
+  const { kind, service, operation, caller, namespace, environment, ended, since } = cause;
+  return [kind, service, operation, caller, namespace, environment, ended && since].filter(Boolean).join('|');
 }
 
-/** For each kind of cause, its label and what it says of a service. */
-const KINDS: Record<string, [label: string, predicate: string]> = {
-  own_time: ['Slow', 'got slower'],
-  call: ['Slow calls', 'answers more slowly'],
-  more_calls: ['More calls', 'is called more often'],
-  mix: ['Heavier requests', 'gets heavier requests'],
-  error: ['Failing', 'is failing'],
-  queue: ['Queue lag', 'lags behind its queue'],
-  wait: ['Waiting', 'waits before its calls'],
-  traffic: ['Less traffic', 'lost traffic'],
+const KIND_LABELS: Record<string, string> = {
+  own_time: 'Slow',
+  call: 'Slow calls',
+  more_calls: 'More calls',
+  mix: 'Heavier requests',
+  error: 'Failing',
+  queue: 'Queue lag',
+  wait: 'Waiting',
+  traffic: 'Less traffic',
 };
-const HEADLINE_CAUSES_MAX = 3;
 
-export const kindLabel = ({ kind }: CauseReport) => KINDS[kind]?.[0] ?? kind;
+export const kindLabel = ({ kind, ended }: CauseReport) => (ended ? 'Over' : (KIND_LABELS[kind] ?? kind));
 
-/** The verdict in one line. With causes, the server's repeats their summaries, which are shown below it. */
-export function headline({ causes, verdict }: DiagnoseResponse): string {
-  if (causes.length === 0) return sentence(verdict.charAt(0).toUpperCase() + verdict.slice(1));
-  const all = [...new Set(causes.map(({ service, kind }) => `${service} ${KINDS[kind]?.[1] ?? 'changed'}`))];
-  const clauses = all.slice(0, HEADLINE_CAUSES_MAX);
-  if (all.length > clauses.length) clauses.push(`${all.length - clauses.length} more`);
-  return new Intl.ListFormat('en').format(clauses);
+/** The verdict as a sentence. A name at its beginning keeps its case. */
+export function headline({ causes: [first], verdict, suggestion }: DiagnoseResponse): string {
+  if (suggestion) return suggestion;
+  const names = [first?.service, first?.namespace, first?.caller, first?.operation];
+  const startsWithName = names.some(name => name && verdict.startsWith(name));
+  return sentence(startsWithName ? verdict : verdict.charAt(0).toUpperCase() + verdict.slice(1));
 }
 
-export const toneOf = ({ kind }: CauseReport) => (kind === 'error' || kind === 'traffic' ? 'bad' : 'warn');
+export function toneOf({ kind, ended }: CauseReport) {
+  if (ended) return 'info';
+  return kind === 'error' || kind === 'traffic' ? 'bad' : 'warn';
+}
+
+/** Whose figure it is, which is usually not the service of the cause: `p50 of frontend GET /cart`. */
+export function impactLabel({ figure, service, operation }: CauseImpact): string {
+  return `${figureLabel(figure)} of ${service} ${operation}`.trim();
+}
+
+/** `6 ms → 144 ms`, as measured in the service of the cause. */
+export const formatOwnChange = ({ change }: CauseReport) => change.replace('->', '→').replaceAll(' %', '%');
 
 export function figureLabel(figure: string): string {
   return { error_rate: 'error rate', per_minute: 'requests' }[figure] ?? figure;

@@ -1,10 +1,11 @@
 // What speaks for a cause.
 import type { CauseReport, DistinctiveValue } from '../generated/api.ts';
 import { href, serviceHref } from '../route.ts';
+import { environmentOf } from '../scope.ts';
 import { Fact, ServiceName } from '../shell/components.tsx';
 import { duration, percent, short } from '../time.ts';
 import { Since } from '../when.tsx';
-import { formatShare } from './diagnosis.ts';
+import { formatOwnChange, formatShare } from './diagnosis.ts';
 
 /** The API lists the strongest first; later ones mostly follow from those. */
 const VALUES_MAX = 3;
@@ -16,27 +17,37 @@ export function Evidence({ cause }: { cause: CauseReport }) {
   return (
     <dl class="fact-list">
       <Fact label="Where">
-        <ServiceName name={service} /> {operation}
+        <ServiceName name={service} scope={cause} /> {operation}
       </Fact>
       {caller && (
         <Fact label={queue ? 'Producer' : 'Called by'}>
-          <ServiceName name={caller} />
+          <ServiceName name={caller} scope={environmentOf(cause)} />
         </Fact>
       )}
       {queue && (
         <Fact label="Queue">
-          <a href={serviceHref(queue)}>{queue}</a>
+          <a href={serviceHref(queue, environmentOf(cause), 'queue')}>{queue}</a>
         </Fact>
       )}
       {callee && (
         <Fact label="Waits to call">
-          <ServiceName name={callee} />
+          <ServiceName name={callee} scope={environmentOf(cause)} />
         </Fact>
       )}
-      <Fact label="Change there">{cause.change.replace('->', '→').replaceAll(' %', '%')}</Fact>
+      <Fact label="Change there">{formatOwnChange(cause)}</Fact>
       {cause.since && (
         <Fact label="Since">
           <Since time={cause.since} />
+        </Fact>
+      )}
+      {cause.ended && cause.until && (
+        <Fact label="Ended">
+          <Since time={cause.until} />
+        </Fact>
+      )}
+      {cause.statement && (
+        <Fact label="Statement">
+          <code>{cause.statement}</code>
         </Fact>
       )}
       {release && (
@@ -67,7 +78,8 @@ export function Evidence({ cause }: { cause: CauseReport }) {
         </Fact>
       )}
       {affected && (
-        <Fact label="Affects">
+        <Fact label={affected.failed === undefined ? 'Measured on' : 'Failed'}>
+          {affected.failed !== undefined && `${short(affected.failed)} of `}
           {short(affected.requests)} {queue ? 'messages' : 'requests'} to {affected.service}{' '}
           {affected.operation}
         </Fact>

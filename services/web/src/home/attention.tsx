@@ -1,12 +1,21 @@
 // What is wrong now. Each card loads on its own, so one slow or failing request does not hold back the others.
 import type { ComponentChildren } from 'preact';
 import { Spark } from '../chart/spark.tsx';
-import { causeKey, figureLabel, formatChange, kindLabel, sentence, toneOf } from '../diagnose/diagnosis.ts';
+import {
+  causeKey,
+  figureLabel,
+  formatChange,
+  impactLabel,
+  kindLabel,
+  sentence,
+  toneOf,
+} from '../diagnose/diagnosis.ts';
 import { Verdict } from '../diagnose/verdict.tsx';
 import { isGrowing, loadErrorGroups, TREND_TONES, titleOf } from '../errors/groups.ts';
 import type { CauseReport, ComparedRelease, DiagnoseResponse, SlosResponse } from '../generated/api.ts';
 import { type Loaded, useLoad } from '../load.ts';
-import { href, serviceHref } from '../route.ts';
+import { href, scopeKey, serviceHref } from '../route.ts';
+import { serviceLabel } from '../scope.ts';
 import { badgeOf, loadReleases } from '../service/releases.ts';
 import { Badge, Card, ServiceName, Skeleton, type Tone } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
@@ -53,11 +62,11 @@ function CauseItem({ cause }: { cause: CauseReport }) {
       <a class="item" href={href('diagnose', { cause: causeKey(cause) })}>
         <span class="item-text">
           <span class="row">
-            <ServiceName name={service} plain />
+            <ServiceName name={service} scope={cause} plain />
             <Badge tone={toneOf(cause)}>{kindLabel(cause)}</Badge>
             {since && (
               <small class="nowrap wide">
-                since <Since time={since} />
+                {cause.ended ? 'ended' : 'since'} <Since time={(cause.ended && cause.until) || since} />
               </small>
             )}
           </span>
@@ -71,7 +80,9 @@ function CauseItem({ cause }: { cause: CauseReport }) {
         {affected && (
           <span class="item-figure home-change wide">
             <b>{formatChange(affected)}</b>
-            <small>{figureLabel(affected.figure)}</small>
+            <small title={impactLabel(affected)}>
+              {figureLabel(affected.figure)} at {affected.service}
+            </small>
           </span>
         )}
         <Icon name="right" />
@@ -131,12 +142,19 @@ export function BurningSlos({ load }: { load: Loaded<SlosResponse> }) {
     .map(slo => (
       <Item
         key={`${slo.service}/${slo.name}`}
-        link={href('diagnose', { service: slo.service, from: 'now-1h', to: 'now' })}
+        link={href('diagnose', {
+          service: slo.service,
+          environment: slo.environment,
+          namespace: slo.namespace,
+          from: 'now-1h',
+          to: 'now',
+        })}
         title={slo.name}
         badge={[stateOf(slo).tone, stateOf(slo).text]}
       >
-        {slo.service && `${slo.service} · `}
+        {slo.service && `${serviceLabel(slo.service, slo)} · `}
         {slo.budgetLeft < 0 ? 'budget used up' : `${percent(slo.budgetLeft)} of the budget left`}
+        {slo.note && ` · ${slo.note}`}
       </Item>
     ));
   return (
@@ -153,7 +171,8 @@ export function NewErrors({ range }: { range: Span }) {
       title={titleOf(group)}
       badge={[TREND_TONES[group.trend], group.trend]}
     >
-      {short(group.count)} in {group.service} · {group.operation}
+      {group.sampled && 'about '}
+      {short(group.count)} in {serviceLabel(group.service, group)} · {group.operation}
     </Item>
   ));
   const action = <a href={href('errors')}>All errors</a>;
@@ -166,20 +185,29 @@ export function RecentReleases({ range }: { range: Span }) {
   const load = useLoad(range, signal => loadReleases({}, range, signal));
   const isWorse = ({ verdict }: ComparedRelease) => Number(verdict === 'slower' || verdict === 'more_errors');
   const releases = [...(load.value?.releases ?? [])].sort((a, b) => isWorse(b) - isWorse(a));
-  const items = releases.map(
-    ({ service, environment, version, previous_version: previous, since, verdict }) => (
+  const items = releases.map(release => {
+    const {
+      service,
+      namespace = '',
+      environment,
+      version,
+      previous_version: previous,
+      since,
+      verdict,
+    } = release;
+    return (
       <Item
-        key={[service, environment, version].join('|')}
-        link={serviceHref(service)}
-        title={`${service} ${version}`}
+        key={[service, scopeKey(release), version, since].join('|')}
+        link={serviceHref(service, release)}
+        title={`${serviceLabel(service, { namespace })} ${version}`}
         badge={badgeOf(verdict)}
       >
         <Since time={since} />
         {environment && ` · ${environment}`}
         {previous && ` · was ${previous}`}
       </Item>
-    ),
-  );
+    );
+  });
   return (
     <ListCard title="Recent releases" load={load} items={items} none="No releases in this time range." />
   );

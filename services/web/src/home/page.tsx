@@ -1,10 +1,13 @@
 // The first page: what is wrong now, then all services.
-import { useMemo } from 'preact/hooks';
+
 import { json } from '../api.ts';
 import { diagnose } from '../diagnose/diagnosis.ts';
+import { maxAge, refreshInBackground } from '../freshness.ts';
 import type { SlosResponse } from '../generated/api.ts';
 import { useLoad, useRange, useRefresh } from '../load.ts';
-import { place, written } from '../route.ts';
+import { serviceIdOf } from '../map/graph.ts';
+import { environment, namespace, written } from '../route.ts';
+import { scopeQuery } from '../scope.ts';
 import { Welcome } from '../search/welcome.tsx';
 import { Failure, isAccessProblem } from '../shell/notices.tsx';
 import { Editor } from '../traceql/editor.tsx';
@@ -21,13 +24,14 @@ async function search(text: string): Promise<void> {
 
 export function HomePage() {
   const range = useRange();
-  const environment = place.value.query.get('env') ?? '';
-  const scope = useMemo(() => ({ range, environment }), [range, environment]);
-  const health = useLoad(scope, signal => loadServices(environment ? { environment } : {}, range, signal));
-  const isEmpty = health.value?.services.length === 0 && !health.value.status && !environment;
+  const health = useLoad(range, signal => loadServices(range, signal));
+  const isEmpty =
+    health.value?.services.length === 0 && !health.value.status && !environment.value && !namespace.value;
   const diagnosis = useLoad(isEmpty ? undefined : range, signal => diagnose({}, range, signal));
-  const slos = useLoad('slos', signal => json<SlosResponse>('api/slos', {}, { signal }));
-  useRefresh(written.value.to === 'now' ? REFRESH_EVERY : undefined);
+  const slos = useLoad('slos', signal =>
+    json<SlosResponse>('api/slos', { ...scopeQuery(), max_age: maxAge() }, { signal }),
+  );
+  useRefresh(written.value.to === 'now' ? REFRESH_EVERY : undefined, refreshInBackground);
   if (health.error && isAccessProblem(health.error)) return <Failure error={health.error} />;
   if (isEmpty) return <Welcome />;
   return (
@@ -41,9 +45,9 @@ export function HomePage() {
         <RecentReleases range={range} />
       </div>
       <ServiceList
-        scope={scope}
+        range={range}
         load={health}
-        causes={diagnosis.value?.causes.map(({ service }) => service) ?? []}
+        causes={diagnosis.value?.causes.map(cause => serviceIdOf(cause.service, cause)) ?? []}
       />
       {slos.value && <SloTable found={slos.value} />}
     </div>

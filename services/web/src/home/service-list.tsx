@@ -5,14 +5,17 @@ import { Spark } from '../chart/spark.tsx';
 import type { ServiceHealth, ServiceHealthResponse } from '../generated/api.ts';
 import { type Loaded, useLoad } from '../load.ts';
 import { formatMillis } from '../map/format.ts';
+import { serviceIdOf } from '../map/graph.ts';
 import { change, place } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
+import type { History } from '../service/history.ts';
 import { Badge, Card, ServiceName, Skeleton } from '../shell/components.tsx';
-import { Empty, Failure, Lacking } from '../shell/notices.tsx';
-import { percent, short } from '../time.ts';
-import { loadHistories, type Scope, type ServiceHistory } from './services.ts';
+import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
+import { percent, type Span, short } from '../time.ts';
+import { loadSparklines } from './services.ts';
 
 type ServiceRow = ServiceHealth & {
+  id: string;
   /** Its place among the causes of the diagnosis, from 0. */
   causeRank: number | undefined;
 };
@@ -36,13 +39,13 @@ function causesFirst(a: ServiceRow, b: ServiceRow): number {
 }
 
 interface Props {
-  scope: Scope;
+  range: Span;
   load: Loaded<ServiceHealthResponse>;
-  /** The services that the diagnosis blames, in its order. */
+  /** The IDs of the services that the diagnosis blames, in its order. */
   causes: string[];
 }
 
-export function ServiceList({ scope, load: { value: found, error }, causes }: Props) {
+export function ServiceList({ range, load: { value: found, error }, causes }: Props) {
   const { query } = place.value;
   const [filter, sort] = [query.get('name') ?? '', query.get('sort') ?? ''];
   const services = found?.services;
@@ -50,11 +53,13 @@ export function ServiceList({ scope, load: { value: found, error }, causes }: Pr
   const rows = useMemo(() => {
     const words = filter.toLowerCase().split(/\s+/);
     const all = (services ?? [])
-      .filter(({ name }) => words.every(word => name.toLowerCase().includes(word)))
-      .map(service => ({
-        ...service,
-        causeRank: causes.includes(service.name) ? causes.indexOf(service.name) : undefined,
-      }));
+      .filter(service =>
+        words.every(word => `${service.namespace ?? ''}/${service.name}`.toLowerCase().includes(word)),
+      )
+      .map(service => {
+        const id = serviceIdOf(service.name, service);
+        return { ...service, id, causeRank: causes.includes(id) ? causes.indexOf(id) : undefined };
+      });
     return all.sort(ORDERS.get(sort) ?? causesFirst);
   }, [services, causes.join(), filter, sort]);
 
@@ -63,11 +68,7 @@ export function ServiceList({ scope, load: { value: found, error }, causes }: Pr
   const shown = rows.slice((page - 1) * PAGE_SIZE, page * PAGE_SIZE);
   const shownNames = JSON.stringify(shown.map(({ name }) => name).sort());
   const charted = useMemo(() => shown, [services, shownNames]);
-  const histories = useLoad(
-    charted,
-    async signal => found && loadHistories(charted, found.filters, scope.range, signal),
-    { refresh: false },
-  );
+  const histories = useLoad(charted, signal => loadSparklines(charted, range, signal), { refresh: false });
   const formatRate = rateFormatter(found?.seconds ?? 1, services ?? []);
 
   return (
@@ -77,13 +78,18 @@ export function ServiceList({ scope, load: { value: found, error }, causes }: Pr
         services &&
         `${filter ? `${rows.length.toLocaleString('en')} of ` : ''}${services.length.toLocaleString('en')}`
       }
-      actions={<Filters environment={scope.environment} known={found?.environments ?? []} filter={filter} />}
+      actions={<NameFilter filter={filter} />}
       flush
     >
       {error && <Failure error={error} />}
       <Lacking of={found} />
+      <EstimateNotice when={found?.estimated} />
       {!services && !error && <Skeleton lines={6} />}
-      {services && rows.length === 0 && <Empty title="No service matches" />}
+      {services && rows.length === 0 && (
+        <Empty title="No service matches">
+          {found?.suggestion && <p class="faint">{found.suggestion}</p>}
+        </Empty>
+      )}
       {rows.length > 0 && (
         <table class="home-services">
           <thead>
@@ -98,9 +104,9 @@ export function ServiceList({ scope, load: { value: found, error }, causes }: Pr
           <tbody>
             {shown.map(row => (
               <Row
-                key={row.name}
+                key={row.id}
                 row={row}
-                history={histories.value?.get(row.name)}
+                history={histories.value?.byId.get(row.id)}
                 rate={formatRate(row.requests)}
               />
             ))}
@@ -112,30 +118,15 @@ export function ServiceList({ scope, load: { value: found, error }, causes }: Pr
   );
 }
 
-function Filters({ environment, known, filter }: { environment: string; known: string[]; filter: string }) {
-  const environments = [...new Set([...known, environment])].filter(Boolean);
+function NameFilter({ filter }: { filter: string }) {
   return (
-    <>
-      <input
-        type="search"
-        aria-label="Filter services by name"
-        placeholder="Filter by name"
-        value={filter}
-        onInput={event => change({ name: event.currentTarget.value, page: undefined }, true)}
-      />
-      {environments.length > 0 && (
-        <select
-          aria-label="Environment"
-          value={environment}
-          onChange={event => change({ env: event.currentTarget.value, page: undefined }, true)}
-        >
-          <option value="">All environments</option>
-          {environments.map(name => (
-            <option key={name}>{name}</option>
-          ))}
-        </select>
-      )}
-    </>
+    <input
+      type="search"
+      aria-label="Filter services by name"
+      placeholder="Filter by name"
+      value={filter}
+      onInput={event => change({ name: event.currentTarget.value, page: undefined }, true)}
+    />
   );
 }
 
@@ -177,7 +168,7 @@ function rateFormatter(seconds: number, services: ServiceHealth[]): (requests: n
   return requests => (isBusy ? `${short(requests / seconds)}/s` : `${short((requests / seconds) * 60)}/min`);
 }
 
-function Row(props: { row: ServiceRow; history: ServiceHistory | undefined; rate: string }) {
+function Row(props: { row: ServiceRow; history: History | undefined; rate: string }) {
   const { row, history, rate } = props;
   const { name, requests, failures, slowdown, causeRank } = row;
   const failing = row.health === 'failing';
@@ -186,7 +177,7 @@ function Row(props: { row: ServiceRow; history: ServiceHistory | undefined; rate
     <tr>
       <td>
         <div class="home-service">
-          <ServiceName name={name} />
+          <ServiceName name={name} scope={row} />
           {causeRank !== undefined && <Badge tone="bad">likely cause</Badge>}
           {failing && <Badge tone="bad">failing</Badge>}
           {slowdown && (
@@ -200,14 +191,20 @@ function Row(props: { row: ServiceRow; history: ServiceHistory | undefined; rate
         </div>
       </td>
       <Figure value={rate} title={total}>
-        {history && <Spark values={history.requests} title="Requests over time" />}
+        {history && <Spark values={history.rate} title="Requests over time" />}
       </Figure>
       <Figure
         value={percent(failures / requests)}
         title={`${exactCount(failures)} of ${total} failed`}
         class={failing ? 'bad' : failures === 0 ? 'faint' : ''}
       >
-        {history && <Spark values={history.errorRate} title="Error rate over time" least={0.05} />}
+        {history && (
+          <Spark
+            values={history.errorRate.map(rate => rate || 0)}
+            title="Error rate over time"
+            least={0.05}
+          />
+        )}
       </Figure>
       <td class="wide">{formatMillis(row.p50_ms)}</td>
       <Figure value={formatMillis(row.p99_ms)} title="Of the whole range" class={slowdown ? 'warn' : ''}>

@@ -1,6 +1,7 @@
 // SLOs with what is left of their error budgets, the worst first.
 import type { SloReport, SlosResponse } from '../generated/api.ts';
 import { href } from '../route.ts';
+import { serviceLabel } from '../scope.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { Lacking } from '../shell/notices.tsx';
 import { percent, short } from '../time.ts';
@@ -41,7 +42,7 @@ function Row({ slo }: { slo: SloReport }) {
   return (
     <tr>
       <td title={description}>
-        <b>{name}</b> <span class="faint">{service}</span>
+        <b>{name}</b> <span class="faint">{service && serviceLabel(service, slo)}</span>
         {slo.note && <div class="faint">{slo.note}</div>}
       </td>
       <td>
@@ -58,7 +59,19 @@ function Row({ slo }: { slo: SloReport }) {
       </td>
       <td class="number">{exactly(target)}</td>
       <td class="number nowrap">
-        {service && <a href={href('diagnose', { service, from: 'now-1h', to: 'now' })}>Why?</a>}
+        {service && (
+          <a
+            href={href('diagnose', {
+              service,
+              environment: slo.environment,
+              namespace: slo.namespace,
+              from: 'now-1h',
+              to: 'now',
+            })}
+          >
+            Why?
+          </a>
+        )}
         {service && ' · '}
         <a href={href('search', { q: query.bad })}>Bad requests</a>
       </td>

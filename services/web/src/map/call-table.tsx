@@ -3,7 +3,7 @@ import type { ServiceEdge } from '../generated/api.ts';
 import { href } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
 import { ErrorRate, useRowLimit } from '../service/table.tsx';
-import { formatLatency, formatMillis, formatRate } from './format.ts';
+import { formatMillis, formatRate } from './format.ts';
 import { compareEdges, edgeIdOf, isFailing } from './graph.ts';
 import { NodeName } from './node-name.tsx';
 
@@ -13,10 +13,10 @@ interface Props {
   /** The ends that get a column, with its heading. */
   ends: { from?: string; to?: string };
   /** Adds a column. */
-  p99Of?: ((edge: ServiceEdge) => number) | undefined;
+  hasP99?: boolean;
 }
 
-export function CallTable({ edges, seconds, ends, p99Of }: Props) {
+export function CallTable({ edges, seconds, ends, hasP99 }: Props) {
   const [rows, more] = useRowLimit(edges.toSorted(compareEdges));
   return (
     <>
@@ -28,7 +28,7 @@ export function CallTable({ edges, seconds, ends, p99Of }: Props) {
             <th class="number">Rate</th>
             <th class="number">Errors</th>
             <th class="number">Mean</th>
-            {p99Of && <th class="number wide">p99</th>}
+            {hasP99 && <th class="number wide">p99</th>}
           </tr>
         </thead>
         <tbody>
@@ -46,7 +46,7 @@ export function CallTable({ edges, seconds, ends, p99Of }: Props) {
               )}
               <td class="number">
                 <a
-                  href={href('search', { q: `{ ${edge.filter} }` })}
+                  href={href('search', { q: `{ ${edge.filter} }`, namespace: '' })}
                   title={`${exactCount(edge.requests)} calls. Show their traces`}
                 >
                   {formatRate(edge.requests / seconds)}
@@ -56,7 +56,7 @@ export function CallTable({ edges, seconds, ends, p99Of }: Props) {
                 <ErrorRate of={edge} isFailing={isFailing(edge)} />
               </td>
               <td class="number">{formatMillis(edge.mean_ms)}</td>
-              {p99Of && <td class="number wide">{formatLatency(p99Of(edge))}</td>}
+              {hasP99 && <td class="number wide">{formatMillis(edge.percentiles?.p99_ms)}</td>}
             </tr>
           ))}
         </tbody>

@@ -1,7 +1,9 @@
 // Draws a part of the graph. It is loaded on demand, with the libraries for layout and zoom.
+
 import { useMemo } from 'preact/hooks';
 import { serviceColour } from '../colours.ts';
 import type { ServiceEdge } from '../generated/api.ts';
+import { serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
 import { Icon } from '../shell/icon.tsx';
 import { percent } from '../time.ts';
@@ -123,7 +125,7 @@ export function MapCanvas({ graph, subgraph, selected, onSelect }: Props) {
 }
 
 const describeEdge = (edge: ServiceEdge, seconds: number) =>
-  `${edge.from.name} → ${edge.to.name}: ${describeTraffic(edge, seconds)}`;
+  `${serviceLabel(edge.from.name, edge.from)} → ${serviceLabel(edge.to.name, edge.to)}: ${describeTraffic(edge, seconds)}`;
 
 type EdgeLineProps = PlacedEdge & { seconds: number; weight: number; isDimmed: boolean };
 
@@ -202,8 +204,9 @@ interface NodeBoxProps {
 }
 
 function NodeBox({ node, centre, seconds, hidden, isSelected, isDimmed, onSelect }: NodeBoxProps) {
-  const { kind, name, health } = node;
-  const label = useMemo(() => shorten(name || 'unknown'), [name]);
+  const { kind, health } = node;
+  const name = serviceLabel(node.name, node);
+  const label = useMemo(() => shorten(name), [name]);
   return (
     // biome-ignore lint/a11y/useSemanticElements: SVG has no button element
     <g
@@ -229,7 +232,7 @@ function NodeBox({ node, centre, seconds, hidden, isSelected, isDimmed, onSelect
           width="3"
           height={NODE_HEIGHT - 16}
           rx="1.5"
-          fill={serviceColour(name, dark.value)}
+          fill={serviceColour(node.name, dark.value)}
         />
       )}
       <text class="map-name" x={TEXT_LEFT} y={kind === 'database' ? 22 : 18}>

@@ -1,5 +1,7 @@
 // The selected node, beside the map.
+
 import { href } from '../route.ts';
+import { serviceLabel } from '../scope.ts';
 import { Stat } from '../shell/components.tsx';
 import { Icon } from '../shell/icon.tsx';
 import { percent } from '../time.ts';
@@ -25,7 +27,7 @@ export function NodeDetails({ node, seconds, hiddenNeighbours, onExpand, onClose
       <header>
         <div>
           <small>{KIND_LABELS[kind]}</small> <HealthBadge node={node} />
-          <h2 class="wrap">{name || 'unknown'}</h2>
+          <h2 class="wrap">{serviceLabel(name, node)}</h2>
         </div>
         <button type="button" class="icon" aria-label="Close" onClick={onClose}>
           <Icon name="close" />

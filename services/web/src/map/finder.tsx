@@ -1,5 +1,7 @@
 // Finds a node by its name, also one that the map does not show.
+
 import { useSignal } from '@preact/signals';
+import { serviceLabel } from '../scope.ts';
 import { compareNodes, type Graph, type GraphNode } from './graph.ts';
 import { HealthBadge, NodeName } from './node-name.tsx';
 
@@ -13,7 +15,9 @@ export function NodeFinder({ graph, onPick }: { graph: Graph; onPick: (node: Gra
   const wanted = text.value.trim().toLowerCase();
   const isExact = ({ name }: GraphNode) => Number(name.toLowerCase() === wanted);
   const matches = [...(isOpen.value ? graph.nodes.values() : [])]
-    .filter(({ name }) => wanted.split(/\s+/).every(word => name.toLowerCase().includes(word)))
+    .filter(node =>
+      wanted.split(/\s+/).every(word => serviceLabel(node.name, node).toLowerCase().includes(word)),
+    )
     .sort((a, b) => isExact(b) - isExact(a) || compareNodes(a, b));
   const listed = matches.slice(0, MATCHES_MAX);
   const pick = (node: GraphNode | undefined) => {

@@ -1,15 +1,16 @@
 // The service graph: services, the databases, queues and hosts that they use, and the calls between them.
-import { type Incomplete, json, seconds } from '../api.ts';
+import { analysis, type Incomplete } from '../api.ts';
 import type {
   Health,
   NodeKind,
+  ScopeLabels,
   ServiceEdge,
   ServiceGraphQuery,
   ServiceGraphResponse,
   ServiceNode,
   ServiceNodeId,
 } from '../generated/api.ts';
-import { href, serviceHref } from '../route.ts';
+import { scopeKey, serviceHref } from '../route.ts';
 import type { Span } from '../time.ts';
 
 export const KIND_LABELS: Record<NodeKind, string> = {
@@ -35,20 +36,38 @@ export interface Graph {
   seconds: number;
 }
 
-export const idOf = ({ kind, name }: ServiceNodeId) => `${kind}:${name}`;
+export const idOf = (node: ServiceNodeId) =>
+  `${node.kind}${scopeKey(node) && `/${scopeKey(node)}`}:${node.name}`;
+export const serviceIdOf = (name: string, { namespace = '', environment = '' }: ScopeLabels) =>
+  idOf({ kind: 'service', name, namespace, environment });
 export const edgeIdOf = ({ from, to }: ServiceEdge) => JSON.stringify([idOf(from), idOf(to)]);
 
 export function parseKind(text: string | null): NodeKind | undefined {
   return text !== null && Object.hasOwn(KIND_LABELS, text) ? (text as NodeKind) : undefined;
 }
 
-export function nodeHref({ kind, name }: ServiceNodeId): string {
-  return kind === 'service' ? serviceHref(name) : href(`service/${encodeURIComponent(name)}`, { kind });
+export function nodeHref(node: ServiceNodeId): string {
+  return serviceHref(node.name, node, node.kind === 'service' ? undefined : node.kind);
 }
 
 /** The parameters of the map that shows only a node and its neighbours. */
-export function focusQuery({ kind, name }: ServiceNodeId) {
-  return { service: name, kind: kind === 'service' ? undefined : kind };
+export function focusQuery(node: ServiceNodeId) {
+  return { service: node.name, kind: node.kind === 'service' ? undefined : node.kind, of: scopeKey(node) };
+}
+
+/** The nodes of a name, in the server's order. Without a kind, services come before other things. */
+export function nodesNamed(graph: Graph, name: string, kind: NodeKind | undefined): GraphNode[] {
+  const named = [...graph.nodes.values()].filter(node => node.name === name);
+  const meant = kind ?? KINDS.find(each => named.some(node => node.kind === each));
+  return named.filter(node => node.kind === meant);
+}
+
+/** The one that the parameter `of` names, which may lack the namespace, or else the first. */
+export function chooseNode(nodes: GraphNode[], of: string | null): GraphNode | undefined {
+  const key = of ?? '';
+  return (
+    nodes.find(node => scopeKey(node) === key) ?? nodes.find(node => scopeKey(node).endsWith(key)) ?? nodes[0]
+  );
 }
 
 export const errorRateOf = ({ failures, requests }: Pick<ServiceEdge, 'failures' | 'requests'>) =>
@@ -81,12 +100,8 @@ export async function loadGraph(
   focus: ServiceGraphQuery,
   range: Span,
   signal: AbortSignal,
-): Promise<Graph & Incomplete> {
-  const found = await json<ServiceGraphResponse>(
-    'api/service-graph',
-    { ...focus, ...seconds(range) },
-    { signal },
-  );
+): Promise<Graph & Incomplete & Pick<ServiceGraphResponse, 'estimated' | 'suggestion'>> {
+  const found = await analysis<ServiceGraphResponse>('api/service-graph', focus, range, signal);
   return { ...found, ...buildGraph(found) };
 }
 

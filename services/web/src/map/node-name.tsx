@@ -1,5 +1,7 @@
 // The shape of each kind of node, and a node's name and health outside of the map.
+
 import type { NodeKind, ServiceNodeId } from '../generated/api.ts';
+import { serviceLabel } from '../scope.ts';
 import { Badge, ServiceName } from '../shell/components.tsx';
 import { type GraphNode, KIND_LABELS, nodeHref } from './graph.ts';
 
@@ -47,12 +49,12 @@ export function HealthBadge({ node: { health } }: { node: GraphNode }) {
 
 /** Links to the node's page unless it is `plain`. */
 export function NodeName({ node, plain = false }: { node: ServiceNodeId; plain?: boolean }) {
-  if (node.kind === 'service') return <ServiceName name={node.name} plain={plain} />;
+  if (node.kind === 'service') return <ServiceName name={node.name} scope={node} plain={plain} />;
   const title = `${KIND_LABELS[node.kind]} ${node.name}`;
   const content = (
     <>
       <KindIcon kind={node.kind} />
-      <span>{node.name}</span>
+      <span>{serviceLabel(node.name, node)}</span>
     </>
   );
   return plain ? (

@@ -1,23 +1,26 @@
 // The map: who calls whom, how often, how long it takes and how much of it fails.
+
 import { useMemo } from 'preact/hooks';
 import { useLoad, useRange } from '../load.ts';
 import { change, go, href, place } from '../route.ts';
+import { serviceLabel } from '../scope.ts';
 import { countOf, exactCount } from '../search/metrics.ts';
 import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
 import { lazy } from '../shell/lazy.tsx';
-import { Empty, Failure, Lacking } from '../shell/notices.tsx';
+import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import { CallTable } from './call-table.tsx';
 import { NodeDetails } from './details.tsx';
 import { NodeFinder } from './finder.tsx';
 import {
+  chooseNode,
   focusQuery,
   type Graph,
   type GraphNode,
-  idOf,
   KIND_LABELS,
   KINDS,
   loadGraph,
   neighboursOf,
+  nodesNamed,
   parseKind,
 } from './graph.ts';
 import { KindIcon } from './node-name.tsx';
@@ -46,6 +49,7 @@ export function MapPage() {
       </PageHeader>
       {error && <Failure error={error} />}
       <Lacking of={graph} />
+      <EstimateNotice when={graph?.estimated} />
       {!error && !graph && (
         <Card>
           <Skeleton height={420} />
@@ -54,7 +58,7 @@ export function MapPage() {
       {graph?.nodes.size === 0 && (
         <Card>
           <Empty title="No services in this time range">
-            <p class="faint">Choose a longer time range.</p>
+            <p class="faint">{graph.suggestion}</p>
           </Empty>
         </Card>
       )}
@@ -84,9 +88,7 @@ function Explorer({ graph }: { graph: Graph }) {
   const { query } = place.value;
   const focusName = query.get('service');
   const focusKind = parseKind(query.get('kind'));
-  const focus = (focusKind ? [focusKind] : KINDS)
-    .map(kind => (focusName ? graph.nodes.get(idOf({ kind, name: focusName })) : undefined))
-    .find(Boolean);
+  const focus = focusName ? chooseNode(nodesNamed(graph, focusName, focusKind), query.get('of')) : undefined;
   const expanded = parseExpanded(query.get('expanded'));
   const subgraph = useMemo(
     () => selectSubgraph(graph, focus, expanded),
@@ -150,7 +152,11 @@ function Summary({
     <output class="map-summary">
       {hidden > 0 && (
         <>
-          <b>{focus ? `${focus.name} and its neighbours.` : 'Entry points and what is unhealthy.'}</b>{' '}
+          <b>
+            {focus
+              ? `${serviceLabel(focus.name, focus)} and its neighbours.`
+              : 'Entry points and what is unhealthy.'}
+          </b>{' '}
           {exactCount(hidden)} of {exactCount(graph.nodes.size)} nodes are hidden
           {hiddenUnhealthy > 0 && `, ${exactCount(hiddenUnhealthy)} of them unhealthy`}. Click a node to add
           its neighbours.{' '}

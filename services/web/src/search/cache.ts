@@ -1,8 +1,10 @@
 // Back shows the same results as before, at once: a history entry keeps its time range, and recent
 // responses are kept by their request.
+
 import { useEffect, useMemo } from 'preact/hooks';
 import { type Loaded, useLoad } from '../load.ts';
 import { place, refreshed, span, tenant, written } from '../route.ts';
+import { scopeQuery } from '../scope.ts';
 import { zone } from '../settings.ts';
 import type { Span } from '../time.ts';
 
@@ -26,7 +28,7 @@ export function usePinnedRange(query: string): Span {
 
 /** Equal keys mean that a response can be used again. */
 export function requestKey(request: unknown[]): string {
-  return JSON.stringify([tenant.value, refreshed.value, request]);
+  return JSON.stringify([tenant.value, scopeQuery(), refreshed.value, request]);
 }
 
 export interface Cached<T> extends Loaded<T> {

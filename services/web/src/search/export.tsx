@@ -1,7 +1,9 @@
 // Downloads all spans of a search. A plain link could not send the tenant, nor tell that a file is incomplete.
+
 import { useSignal } from '@preact/signals';
 import { useEffect, useRef } from 'preact/hooks';
 import { request, seconds } from '../api.ts';
+import { scopeQuery } from '../scope.ts';
 import { Icon } from '../shell/icon.tsx';
 import { Popover } from '../shell/popover.tsx';
 import { bytes, type Span } from '../time.ts';
@@ -31,6 +33,7 @@ export function Export({ query, range }: { query: string; range: Span }) {
     try {
       const parameters = {
         q: query || '{}',
+        ...scopeQuery(),
         ...seconds(range),
         format,
         whole_traces: String(wholeTraces.value),

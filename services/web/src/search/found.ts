@@ -1,6 +1,8 @@
 // Traces that a search finds, as they come in.
+
 import { Refusal, request, seconds } from '../api.ts';
 import type { MatchedTrace, SearchErrorEvent, SearchResponse } from '../generated/api.ts';
+import { scopeQuery } from '../scope.ts';
 import type { Span } from '../time.ts';
 import { incompleteOf } from './metrics.ts';
 
@@ -38,7 +40,7 @@ export async function search(
   const head: SearchResponse =
     earlier?.nextCursor && earlier.traces.length < limit ? earlier : { traces: [], metrics: {} };
   const missing = limit - head.traces.length;
-  const parameters = { q: query || '{}', ...seconds(range), limit: missing, spss: 1 };
+  const parameters = { q: query || '{}', ...scopeQuery(), ...seconds(range), limit: missing, spss: 1 };
   const options = { accept: 'text/event-stream', signal: abort };
   const response = await request(
     'api/search',

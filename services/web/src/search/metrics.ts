@@ -1,6 +1,8 @@
 // Requests for metrics, and the text of their values.
+
 import { type Incomplete, json, type KeyValue, seconds } from '../api.ts';
 import type { MetricsInstantResponse, MetricsRangeResponse } from '../generated/api.ts';
+import { scopeQuery } from '../scope.ts';
 import { bytes, duration, percent, type Span, short } from '../time.ts';
 import type { Unit } from '../traceql/metrics.ts';
 import { pipe, splitHints } from '../traceql/syntax.ts';
@@ -9,11 +11,15 @@ const EXEMPLARS = 40;
 
 /** One value for each series, over the whole range. */
 export function queryInstant(q: string, range: Span, signal: AbortSignal) {
-  return json<MetricsInstantResponse>('api/metrics/query', { q, ...seconds(range) }, { signal });
+  return json<MetricsInstantResponse>(
+    'api/metrics/query',
+    { q, ...scopeQuery(), ...seconds(range) },
+    { signal },
+  );
 }
 
 export function queryRange(q: string, range: Span, step: number, signal: AbortSignal) {
-  const parameters = { q, ...seconds(range), step, exemplars: EXEMPLARS };
+  const parameters = { q, ...scopeQuery(), ...seconds(range), step, exemplars: EXEMPLARS };
   return json<MetricsRangeResponse>('api/metrics/query_range', parameters, { signal });
 }
 

@@ -1,15 +1,30 @@
 // Rate, errors and latency per operation, caller or statement.
 import type { ComponentChildren } from 'preact';
-import { useLoad } from '../load.ts';
+import type { ServiceNodeId } from '../generated/api.ts';
 import { formatLatency, formatRate } from '../map/format.ts';
 import { errorRateOf } from '../map/graph.ts';
+import { NodeName } from '../map/node-name.tsx';
 import { change, href, place } from '../route.ts';
 import { exactCount } from '../search/metrics.ts';
-import { Card, ServiceName } from '../shell/components.tsx';
-import type { Span } from '../time.ts';
-import { allOf, SERVICE_FIELD } from '../traceql/compose.ts';
-import { GROUPS_MAX, type Group, loadBreakdown } from './figures.ts';
-import { ErrorRate, LoadState, useRowLimit } from './table.tsx';
+import { Card } from '../shell/components.tsx';
+import { allOf } from '../traceql/compose.ts';
+import { ErrorRate, useRowLimit } from './table.tsx';
+
+export interface Group {
+  key: string;
+  name: string;
+  /** Set if it stands for a service. */
+  node?: ServiceNodeId;
+  /** Selects its spans among those of the table. */
+  condition: string;
+  requests: number;
+  failures: number;
+  /** In seconds; NaN without requests. */
+  p50: number;
+  p99: number;
+  /** Whether its failures are highlighted. */
+  isFailing?: boolean;
+}
 
 const COLUMNS = {
   requests: { title: 'Rate', measure: (group: Group) => group.requests },
@@ -23,33 +38,27 @@ interface Props {
   title: string;
   /** The heading of the first column. In lower case, it is the parameter of the address that keeps the order. */
   heading: string;
-  filter: string;
-  fields: string[];
-  range: Span;
+  hint?: string | false | undefined;
+  filter?: string;
+  groups: Group[];
+  seconds: number;
   rankBy?: 'requests' | 'p99';
   /** Whether names are code, which may take several lines. */
   isCode?: boolean;
-  /** Whether the failures in the row of this name are highlighted. */
-  isFailing: (name: string) => boolean;
+  /** What stands above the rows. */
+  children?: ComponentChildren;
 }
 
 export function BreakdownCard(props: Props) {
-  const { title, heading, filter, fields, range, rankBy = 'requests', isCode, isFailing } = props;
-  const load = useLoad(
-    JSON.stringify([filter, fields, range]),
-    signal => loadBreakdown(filter, fields, rankBy, range, signal),
-    { refresh: false },
-  );
+  const { title, heading, hint, filter = '', seconds, rankBy = 'requests', isCode, children } = props;
   const parameter = heading.toLowerCase();
   const columns = Object.keys(COLUMNS) as Column[];
   const order = columns.find(column => column === place.value.query.get(parameter)) ?? rankBy;
   const { measure } = COLUMNS[order];
-  const groups = (load.value?.groups ?? []).toSorted((a, b) => measure(b) - measure(a));
+  const groups = props.groups.toSorted((a, b) => measure(b) - measure(a));
   const [rows, more] = useRowLimit(groups);
-  const hint = load.value?.isTruncated && `the ${GROUPS_MAX} ${rankBy === 'p99' ? 'slowest' : 'busiest'}`;
-  const seconds = (range.to - range.from) / 1e3;
-  const nameOf = ({ name }: Group, link: string): ComponentChildren => {
-    if (fields[0] === SERVICE_FIELD) return <ServiceName name={name} />;
+  const nameOf = ({ name, node }: Group, link: string): ComponentChildren => {
+    if (node) return <NodeName node={node} />;
     return (
       <a href={link} title={name.slice(0, 2000)} class={isCode ? 'service-code' : 'service-label'}>
         {name.slice(0, 500) || 'unnamed'}
@@ -58,7 +67,7 @@ export function BreakdownCard(props: Props) {
   };
   return (
     <Card title={title} hint={hint} flush>
-      <LoadState load={load} none={groups.length === 0 && 'None in this time range.'} />
+      {children ?? (groups.length === 0 && <p class="faint service-none">None in this time range.</p>)}
       {groups.length > 0 && (
         <table class="service-table">
           <thead>
@@ -92,10 +101,10 @@ export function BreakdownCard(props: Props) {
                   <td class="number">
                     {group.failures > 0 ? (
                       <a href={search('status = error')}>
-                        <ErrorRate of={group} isFailing={isFailing(group.name)} />
+                        <ErrorRate of={group} isFailing={group.isFailing ?? false} />
                       </a>
                     ) : (
-                      <ErrorRate of={group} isFailing={isFailing(group.name)} />
+                      <ErrorRate of={group} isFailing={group.isFailing ?? false} />
                     )}
                   </td>
                   <td class="number wide">{formatLatency(group.p50)}</td>

@@ -4,21 +4,24 @@ import { GroupDetails, GroupSummary } from '../errors/page.tsx';
 import { useLoad } from '../load.ts';
 import { href, place } from '../route.ts';
 import { Card } from '../shell/components.tsx';
-import type { Subject } from './subject.ts';
+import { exactScope, linkScope, type Subject } from './subject.ts';
 import { LoadState, useRowLimit } from './table.tsx';
 
 export function ErrorGroupsCard({ subject }: { subject: Subject }) {
-  const { kind, name, filter, range } = subject;
-  const scope = kind === 'service' ? { service: name } : { q: `{ status = error && ${filter} }` };
+  const { kind, name, range } = subject;
+  const filter = kind === 'service' ? { service: name } : { peer: name };
+  const scope = { ...filter, ...exactScope(subject) };
   const load = useLoad(subject, signal => loadErrorGroups(scope, range, signal), { refresh: false });
   const found = load.value;
-  const groups = (found?.groups ?? []).filter(({ peer }) => kind === 'service' || peer === name);
+  const groups = found?.groups ?? [];
   const [shown, more] = useRowLimit(groups);
   const open = place.value.query.get('group');
   return (
     <Card
       title="Error groups"
-      actions={groups.length > 0 && <a href={href('errors', scope)}>Open in Errors</a>}
+      actions={
+        groups.length > 0 && <a href={href('errors', { ...filter, ...linkScope(subject) })}>Open in Errors</a>
+      }
       flush
     >
       <LoadState load={load} none={groups.length === 0 && 'No error began here in this time range.'} />

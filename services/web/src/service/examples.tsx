@@ -1,13 +1,13 @@
 // Slow and failed spans, each with a link into its trace.
-import { json, seconds } from '../api.ts';
+import { json, seconds, textOf } from '../api.ts';
 import type { SearchResponse } from '../generated/api.ts';
+import { STATEMENT } from '../generated/attributes.ts';
 import { useLoad } from '../load.ts';
 import { href } from '../route.ts';
 import { Card } from '../shell/components.tsx';
 import { duration, type Span } from '../time.ts';
-import { allOf } from '../traceql/compose.ts';
+import { allOf, inScope } from '../traceql/compose.ts';
 import { Since } from '../when.tsx';
-import type { Figures } from './figures.ts';
 import type { Subject } from './subject.ts';
 import { LoadState } from './table.tsx';
 
@@ -15,12 +15,12 @@ const EXAMPLES = 4;
 /** Percentiles are accurate to 1 %, so the span that sets one may be slightly faster. */
 const PERCENTILE_TOLERANCE = 0.98;
 
-export function Examples({ subject: { filter, range }, totals }: { subject: Subject; totals: Figures }) {
-  const slow = `duration >= ${Math.floor((totals.p99 || 0) * PERCENTILE_TOLERANCE * 1e6)}us`;
+export function Examples({ subject: { filter, range, failures, percentiles } }: { subject: Subject }) {
+  const slow = `duration >= ${Math.floor((percentiles?.p99_ms ?? 0) * PERCENTILE_TOLERANCE * 1e3)}us`;
   return (
     <div class="card-grid service-pair">
       <ExampleCard title="Slow examples" hint="at p99 or above" filter={allOf(slow, filter)} range={range} />
-      {totals.failures > 0 && (
+      {failures > 0 && (
         <ExampleCard title="Failed examples" filter={allOf('status = error', filter)} range={range} />
       )}
     </div>
@@ -44,7 +44,12 @@ function ExampleCard({
     signal =>
       json<SearchResponse>(
         'api/search',
-        { q: `${q} | select(name)`, ...seconds(range), limit: EXAMPLES, spss: 1 },
+        {
+          q: `${q} | select(name, ${inScope('span', STATEMENT).join(', ')})`,
+          ...seconds(range),
+          limit: EXAMPLES,
+          spss: 1,
+        },
         { signal },
       ),
     { refresh: false },
@@ -62,7 +67,9 @@ function ExampleCard({
           <li key={trace.traceID}>
             <a class="item" href={href(`trace/${trace.traceID}`, { span: span.spanID })}>
               <span class="item-text">
-                <b class="cut">{span.name}</b>
+                <b class="cut">
+                  {textOf(span.attributes?.find(({ key }) => STATEMENT.includes(key))?.value) || span.name}
+                </b>
                 <span class="cut faint">
                   <Since time={new Date(Number(span.startTimeUnixNano) / 1e6).toISOString()} />
                   {trace.rootTraceName && ` · ${trace.rootServiceName} ${trace.rootTraceName}`}

@@ -1,29 +1,27 @@
 // Rate, errors and latency: each as one figure for the whole range, above its chart.
 import { useMemo } from 'preact/hooks';
-import type { Incomplete } from '../api.ts';
 import { Chart, type Marker } from '../chart/chart.tsx';
-import { type Loaded, useLoad } from '../load.ts';
-import { formatLatency, formatRate } from '../map/format.ts';
+import type { Loaded } from '../load.ts';
+import { formatLatency, formatMillis, formatRate } from '../map/format.ts';
 import { errorRateOf, isFailing } from '../map/graph.ts';
-import { exactCount, FORMATS, incompleteOf } from '../search/metrics.ts';
+import { exactCount, FORMATS } from '../search/metrics.ts';
 import { Card, Skeleton, Stat } from '../shell/components.tsx';
 import { Failure, Lacking } from '../shell/notices.tsx';
 import { percent } from '../time.ts';
-import { type Figures, loadHistory } from './figures.ts';
+import type { Histories } from './history.ts';
 import { countInUnit, type Subject } from './subject.ts';
 
 const CHART_HEIGHT = 150;
 
 interface Props {
   subject: Subject;
-  totals: Loaded<Figures & Incomplete>;
+  histories: Loaded<Histories>;
   markers?: Marker[];
 }
 
-export function Overview({ subject, totals, markers = [] }: Props) {
-  const { filter, range, unit } = subject;
-  const load = useLoad(subject, signal => loadHistory(filter, range, signal), { refresh: false });
-  const [figures, history] = [totals.value, load.value];
+export function Overview({ subject, histories, markers = [] }: Props) {
+  const { requests, failures, percentiles, seconds, unit } = subject;
+  const history = histories.value?.byId.get(subject.id);
   const errorColour = isFailing(subject) ? 'var(--bad)' : 'var(--faint)';
   const lines = useMemo(
     () =>
@@ -37,40 +35,34 @@ export function Overview({ subject, totals, markers = [] }: Props) {
       },
     [history, errorColour],
   );
-  const error = totals.error ?? load.error;
-  if (error) return <Failure error={error} />;
   const chart = (name: 'rate' | 'errors' | 'latency', show: (value: number) => string, least: number) =>
     history && lines ? (
       <Chart times={history.times} lines={lines[name]} height={CHART_HEIGHT} {...{ show, least, markers }} />
     ) : (
-      <Skeleton height={CHART_HEIGHT} />
+      !histories.value && !histories.error && <Skeleton height={CHART_HEIGHT} />
     );
-  const rate = figures && figures.requests / ((range.to - range.from) / 1e3);
   return (
     <>
-      <Lacking of={incompleteOf(figures ?? {}, history ?? {})} />
+      {histories.error && <Failure error={histories.error} />}
+      <Lacking of={histories.value} />
       <div class="card-grid service-overview">
         <Card>
-          <Stat
-            label="Rate"
-            value={rate === undefined ? '…' : formatRate(rate)}
-            hint={figures && countInUnit(figures.requests, unit)}
-          />
+          <Stat label="Rate" value={formatRate(requests / seconds)} hint={countInUnit(requests, unit)} />
           {chart('rate', FORMATS.rate, 0.01)}
         </Card>
         <Card>
           <Stat
             label="Errors"
-            value={figures ? percent(errorRateOf(figures)) : '…'}
-            hint={figures && `${exactCount(figures.failures)} failed`}
+            value={percent(errorRateOf(subject))}
+            hint={`${exactCount(failures)} failed`}
             tone={isFailing(subject) ? 'bad' : 'neutral'}
           />
           {chart('errors', percent, 0.05)}
         </Card>
         <Card>
           <div class="stats">
-            <Stat label="p50" value={figures ? formatLatency(figures.p50) : '…'} hint="median latency" />
-            <Stat label="p99" value={figures ? formatLatency(figures.p99) : '…'} hint="1% take longer" />
+            <Stat label="p50" value={formatMillis(percentiles?.p50_ms)} hint="median latency" />
+            <Stat label="p99" value={formatMillis(percentiles?.p99_ms)} hint="1% take longer" />
           </div>
           {chart('latency', formatLatency, 0.001)}
         </Card>

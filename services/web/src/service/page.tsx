@@ -1,24 +1,36 @@
 // The page of a service, or of a database, queue or host as its callers see it.
+import { useMemo } from 'preact/hooks';
 import type { NodeKind, ServiceEdge } from '../generated/api.ts';
-import { STATEMENT } from '../generated/attributes.ts';
 import { type Loaded, useLoad, useRange } from '../load.ts';
-import { focusQuery, isFailing, KIND_LABELS, parseKind } from '../map/graph.ts';
-import { href, place, setRange } from '../route.ts';
-import { Card, PageHeader, Skeleton } from '../shell/components.tsx';
-import { Empty, Failure, Lacking } from '../shell/notices.tsx';
-import { allOf, equals, inScope, SERVICE_FIELD } from '../traceql/compose.ts';
+import {
+  chooseNode,
+  focusQuery,
+  type GraphNode,
+  idOf,
+  isFailing,
+  KIND_LABELS,
+  loadGraph,
+  nodesNamed,
+  parseKind,
+} from '../map/graph.ts';
+import { change, href, place, scopeKey, setRange } from '../route.ts';
+import { serviceLabel } from '../scope.ts';
+import { Card, PageHeader, Skeleton, Tabs } from '../shell/components.tsx';
+import { Empty, EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
+import { LogsButton } from '../trace/logs-button.tsx';
+import { allOf, equals, SERVICE_FIELD } from '../traceql/compose.ts';
 import { BreakdownCard } from './breakdown.tsx';
 import { ErrorGroupsCard } from './error-groups.tsx';
 import { Examples } from './examples.tsx';
-import { type Figures, loadTotals } from './figures.ts';
+import { type Histories, loadHistories } from './history.ts';
 import { LagCard } from './lag.tsx';
 import { Neighbours } from './neighbours.tsx';
 import { Overview } from './overview.tsx';
 import { ReleaseCard } from './release-card.tsx';
 import { loadReleases } from './releases.ts';
-import { findSubject, type Subject } from './subject.ts';
+import { StatementsCard } from './statements-card.tsx';
+import { exactScope, linkScope, type Subject } from './subject.ts';
 
-const STATEMENT_FIELDS = [...inScope('span', STATEMENT), 'name'];
 const DAY_MS = 864e5;
 
 export function ServicePage() {
@@ -29,24 +41,34 @@ export function ServicePage() {
 
 function NamedPage({ name, kind }: { name: string; kind: NodeKind | undefined }) {
   const range = useRange();
-  const { value: found, error } = useLoad(range, signal => findSubject(name, kind, range, signal));
-  const subject = found?.subject;
+  const { value: found, error } = useLoad(range, async signal => ({
+    ...(await loadGraph({ name, ...(kind && { kind }), details: true }, range, signal)),
+    range,
+  }));
+  const namesakes = found ? nodesNamed(found, name, kind) : [];
+  const node = chooseNode(namesakes, place.value.query.get('of'));
+  const subject = useMemo(
+    () => found && node && { ...node, range: found.range, seconds: found.seconds },
+    [node],
+  );
   return (
     <div class="page">
-      <PageHeader title={name || 'unknown'} subtitle={subject && describe(subject)}>
+      <PageHeader title={serviceLabel(name, subject)} subtitle={subject && describe(subject)}>
         {subject && <Links subject={subject} />}
       </PageHeader>
       {error && <Failure error={error} />}
+      {node && namesakes.length > 1 && <Namesakes nodes={namesakes} selected={node} />}
       <Lacking of={found} />
-      {!error && subject === undefined && (
+      <EstimateNotice when={found?.estimated} />
+      {!error && !found && (
         <Card>
           <Skeleton height={220} />
         </Card>
       )}
-      {subject === null && (
+      {found && !subject && (
         <Card>
           <Empty title="Nothing of this name in this time range">
-            <p class="faint">No service of this name sent spans, and none called it.</p>
+            <p class="faint">{found.suggestion}</p>
             {range.to - range.from < DAY_MS && (
               <button type="button" onClick={() => setRange({ from: 'now-24h', to: 'now' })}>
                 Show the last 24 hours
@@ -55,8 +77,23 @@ function NamedPage({ name, kind }: { name: string; kind: NodeKind | undefined })
           </Empty>
         </Card>
       )}
-      {subject && <Sections key={subject.kind} subject={subject} />}
+      {subject && <Sections key={subject.id} subject={subject} />}
     </div>
+  );
+}
+
+/** Chooses among the things of one name, whose figures are never added up. */
+function Namesakes({ nodes, selected }: { nodes: GraphNode[]; selected: GraphNode }) {
+  const tabs = Object.fromEntries(
+    nodes.map(node => [scopeKey(node), serviceLabel(node.name, node)] as const).sort(),
+  );
+  return (
+    <Tabs
+      label="Others of this name"
+      tabs={tabs}
+      selected={scopeKey(selected)}
+      onSelect={of => change({ of })}
+    />
   );
 }
 
@@ -70,11 +107,15 @@ function describe({ kind, unit }: Subject): string {
 function Links({ subject }: { subject: Subject }) {
   const { kind, name, filter } = subject;
   const spans = kind === 'service' ? equals(SERVICE_FIELD, name) : filter;
+  const scope = linkScope(subject);
   const search = (condition = '', about?: string) =>
-    href('search', { q: `{ ${allOf(condition, spans)} }`, about });
+    href('search', { q: `{ ${allOf(condition, spans)} }`, about, ...scope });
   return (
     <>
-      <a class="button primary" href={href('diagnose', { service: kind === 'queue' ? undefined : name })}>
+      <a
+        class="button primary"
+        href={href('diagnose', { service: kind === 'queue' ? undefined : name, ...scope })}
+      >
         {kind === 'queue' ? 'Diagnose' : 'Why is it slow, or failing?'}
       </a>
       <a class="button" href={search()}>
@@ -89,17 +130,21 @@ function Links({ subject }: { subject: Subject }) {
       <a class="button" href={href('map', focusQuery(subject))}>
         Show on map
       </a>
+      {kind === 'service' && (
+        <LogsButton label="External logs" service={name} from={subject.range.from} to={subject.range.to} />
+      )}
     </>
   );
 }
 
 interface SectionProps {
   subject: Subject;
-  totals: Loaded<Figures>;
+  histories: Loaded<Histories>;
 }
 
 function Sections({ subject }: { subject: Subject }) {
-  const totals = useLoad(subject, signal => loadTotals(subject.filter, subject.range, signal), {
+  const { kind, name, range } = subject;
+  const histories = useLoad(subject, signal => loadHistories({ kind, name: [name] }, range, signal), {
     refresh: false,
   });
   const Specific = {
@@ -107,21 +152,25 @@ function Sections({ subject }: { subject: Subject }) {
     queue: QueueSections,
     database: PeerSections,
     host: PeerSections,
-  }[subject.kind];
+  }[kind];
   return (
     <>
-      <Specific subject={subject} totals={totals} />
+      <Specific subject={subject} histories={histories} />
       <ErrorGroupsCard subject={subject} />
-      {totals.value && <Examples subject={subject} totals={totals.value} />}
+      <Examples subject={subject} />
     </>
   );
 }
 
-function ServiceSections({ subject, totals }: SectionProps) {
-  const { name, filter, range, operations = [] } = subject;
-  const changes = useLoad(subject, signal => loadReleases({ service: name }, range, signal), {
-    refresh: false,
-  });
+function ServiceSections({ subject, histories }: SectionProps) {
+  const { name, range } = subject;
+  const changes = useLoad(
+    subject,
+    signal => loadReleases({ service: name, ...exactScope(subject) }, range, signal),
+    {
+      refresh: false,
+    },
+  );
   const releases = (changes.value?.releases ?? []).filter(({ service }) => service === name);
   const markers = releases.map(({ since, version }) => ({
     time: Date.parse(since) / 1e3,
@@ -130,7 +179,7 @@ function ServiceSections({ subject, totals }: SectionProps) {
   }));
   return (
     <>
-      <Overview subject={subject} totals={totals} markers={markers} />
+      <Overview subject={subject} histories={histories} markers={markers} />
       {changes.error && (
         <Card title="Releases" flush>
           <Failure error={changes.error} />
@@ -138,85 +187,59 @@ function ServiceSections({ subject, totals }: SectionProps) {
       )}
       <Lacking of={changes.value} />
       <ReleaseCard releases={releases} />
-      <BreakdownCard
-        title="Operations"
-        heading="Operation"
-        fields={['name']}
-        isFailing={operation => operations.some(each => each.name === operation && isFailing(each))}
-        {...{ filter, range }}
-      />
+      <OperationsCard subject={subject} />
       <Neighbours subject={subject} />
     </>
   );
 }
 
-/** Tells whether the edge that has a name at this end is failing. */
-function failsAt(end: 'from' | 'to', edges: ServiceEdge[] = []) {
-  return (name: string) => edges.some(edge => edge[end].name === name && isFailing(edge));
+function OperationsCard({ subject: { operations = [], filter, seconds } }: { subject: Subject }) {
+  const groups = operations.map(operation => ({
+    ...operation,
+    key: operation.name,
+    condition: equals('name', operation.name),
+    p50: (operation.p50_ms ?? NaN) / 1e3,
+    p99: (operation.p99_ms ?? NaN) / 1e3,
+    isFailing: isFailing(operation),
+  }));
+  return <BreakdownCard title="Operations" heading="Operation" {...{ filter, groups, seconds }} />;
 }
 
-function PeerSections({ subject, totals }: SectionProps) {
-  const { kind, filter, range } = subject;
+/** The services at one end of the edges of a peer. */
+function EdgesCard({ heading, end, subject }: { heading: string; end: 'from' | 'to'; subject: Subject }) {
+  const groups = (end === 'from' ? subject.incoming : subject.outgoing).map((edge: ServiceEdge) => ({
+    ...edge,
+    key: idOf(edge[end]),
+    name: edge[end].name,
+    node: edge[end],
+    condition: edge.filter,
+    p50: (edge.percentiles?.p50_ms ?? NaN) / 1e3,
+    p99: (edge.percentiles?.p99_ms ?? NaN) / 1e3,
+    isFailing: isFailing(edge),
+  }));
+  return <BreakdownCard title={`${heading}s`} heading={heading} groups={groups} seconds={subject.seconds} />;
+}
+
+function PeerSections({ subject, histories }: SectionProps) {
   return (
     <>
-      <Overview subject={subject} totals={totals} />
-      {kind === 'database' && (
-        <BreakdownCard
-          title="Slowest statements"
-          heading="Statement"
-          fields={STATEMENT_FIELDS}
-          rankBy="p99"
-          isCode
-          isFailing={() => isFailing(subject)}
-          {...{ filter, range }}
-        />
-      )}
-      <BreakdownCard
-        title="Callers"
-        heading="Caller"
-        fields={[SERVICE_FIELD]}
-        isFailing={failsAt('from', subject.incoming)}
-        {...{ filter, range }}
-      />
-      {kind === 'host' && (
-        <BreakdownCard
-          title="Operations"
-          heading="Operation"
-          fields={['name']}
-          isFailing={() => isFailing(subject)}
-          {...{ filter, range }}
-        />
-      )}
+      <Overview subject={subject} histories={histories} />
+      <OperationsCard subject={subject} />
+      {subject.kind === 'database' && <StatementsCard subject={subject} />}
+      <EdgesCard heading="Caller" end="from" subject={subject} />
     </>
   );
 }
 
-function QueueSections({ subject, totals }: SectionProps) {
-  const shared = { fields: [SERVICE_FIELD], range: subject.range };
+function QueueSections({ subject, histories }: SectionProps) {
   return (
     <>
-      <LagCard subject={subject} />
+      <LagCard subject={subject} histories={histories} />
       <div class="card-grid service-pair">
-        {subject.unit === 'messages_sent' && (
-          <BreakdownCard
-            title="Producers"
-            heading="Producer"
-            filter={subject.filter}
-            isFailing={failsAt('from', subject.incoming)}
-            {...shared}
-          />
-        )}
-        {subject.consumer_filter && (
-          <BreakdownCard
-            title="Consumers"
-            heading="Consumer"
-            filter={subject.consumer_filter}
-            isFailing={failsAt('to', subject.outgoing)}
-            {...shared}
-          />
-        )}
+        {subject.unit === 'messages_sent' && <EdgesCard heading="Producer" end="from" subject={subject} />}
+        <EdgesCard heading="Consumer" end="to" subject={subject} />
       </div>
-      <Overview subject={subject} totals={totals} />
+      <Overview subject={subject} histories={histories} />
     </>
   );
 }

@@ -3,6 +3,7 @@ import type { ComparedRelease, VersionStats } from '../generated/api.ts';
 import { formatMillis } from '../map/format.ts';
 import { errorRateOf } from '../map/graph.ts';
 import { change, href, place } from '../route.ts';
+import { scopeOf } from '../scope.ts';
 import { Badge, Card } from '../shell/components.tsx';
 import { percent, short } from '../time.ts';
 import { allOf, equals, SERVICE_FIELD } from '../traceql/compose.ts';
@@ -65,6 +66,7 @@ export function ReleaseCard({ releases }: { releases: ComparedRelease[] }) {
   const search = (operation: string) =>
     href('search', {
       q: `{ ${allOf(equals(SERVICE_FIELD, service), equals(attribute, version), equals('name', operation))} }`,
+      ...scopeOf(release),
     });
   return (
     <Card title={`Release ${labelOf(release)}`} hint={hint} actions={picker} flush>

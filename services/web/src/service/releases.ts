@@ -1,11 +1,11 @@
 // The releases that `/api/changes` reports.
-import { json, seconds } from '../api.ts';
+import { analysis } from '../api.ts';
 import type { ChangesQuery, ChangesResponse, ReleaseVerdict } from '../generated/api.ts';
 import type { Tone } from '../shell/components.tsx';
 import type { Span } from '../time.ts';
 
 export function loadReleases(filter: ChangesQuery, range: Span, signal: AbortSignal) {
-  return json<ChangesResponse>('api/changes', { ...filter, ...seconds(range) }, { signal });
+  return analysis<ChangesResponse>('api/changes', filter, range, signal);
 }
 
 const VERDICT_BADGES: Record<ReleaseVerdict, [Tone, string]> = {

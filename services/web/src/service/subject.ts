@@ -1,17 +1,17 @@
 // What a name stands for: a service, or a database, queue or host that is known from the spans of its callers.
-import type { Incomplete } from '../api.ts';
-import type { NodeKind, RequestHealth, TrafficUnit } from '../generated/api.ts';
-import { loadServices } from '../home/services.ts';
-import { type GraphNode, KINDS, loadGraph } from '../map/graph.ts';
-import { exactCount, incompleteOf } from '../search/metrics.ts';
+import type { TrafficUnit } from '../generated/api.ts';
+import type { GraphNode } from '../map/graph.ts';
+import { NONE } from '../route.ts';
+import { scopeOf } from '../scope.ts';
+import { exactCount } from '../search/metrics.ts';
 import type { Span } from '../time.ts';
 
-export type Subject = Pick<GraphNode, 'kind' | 'name' | 'filter' | 'consumer_filter' | 'unit' | 'health'> &
-  Partial<Pick<GraphNode, 'incoming' | 'outgoing'>> & {
-    operations?: RequestHealth[];
-    /** The range in which it was found. */
-    range: Span;
-  };
+export type Subject = GraphNode & {
+  /** The range in which it was found. */
+  range: Span;
+  /** The length of the period that was counted. */
+  seconds: number;
+};
 
 /** Such as "1 message sent". */
 export function countInUnit(count: number, unit: TrafficUnit): string {
@@ -19,20 +19,12 @@ export function countInUnit(count: number, unit: TrafficUnit): string {
   return `${exactCount(count)} ${Math.round(count) === 1 ? plural.replace(/s\b/, '') : plural}`;
 }
 
-/** Without a kind, a service comes before other things of its name. Null if no span in the range knows the name. */
-export async function findSubject(
-  name: string,
-  kind: NodeKind | undefined,
-  range: Span,
-  signal: AbortSignal,
-): Promise<{ subject: Subject | null } & Incomplete> {
-  if (kind === undefined || kind === 'service') {
-    const { services, operations, ...rest } = await loadServices({ service: name }, range, signal);
-    const service = name ? services[0] : services.find(each => each.name === '');
-    const subject: Subject | null = service ? { ...service, kind: 'service', operations, range } : null;
-    if (subject || kind || !name) return { ...incompleteOf(rest), subject };
-  }
-  const graph = await loadGraph(kind ? { name, kind } : { name }, range, signal);
-  const node = KINDS.map(each => [...graph.nodes.values()].find(found => found.kind === each)).find(Boolean);
-  return { ...incompleteOf(graph), subject: node ? { ...node, range } : null };
+/** The scope of a link to another page about it. */
+export function linkScope(subject: Subject) {
+  return { ...scopeOf(subject), ...(subject.kind !== 'service' && { namespace: undefined }) };
+}
+
+/** The scope of a request about it alone. A peer is seen by the services of the chosen namespace. */
+export function exactScope({ kind, environment, namespace }: Subject) {
+  return { environment: environment || NONE, ...(kind === 'service' && { namespace: namespace || NONE }) };
 }

@@ -1,7 +1,9 @@
 // Building blocks of every page. Their styles are in style/components.css.
 import type { ComponentChildren } from 'preact';
 import { serviceColour } from '../colours.ts';
+import type { ScopeLabels } from '../generated/api.ts';
 import { serviceHref } from '../route.ts';
+import { serviceLabel } from '../scope.ts';
 import { dark } from '../settings.ts';
 
 /** What a colour says: failing, worth a look, healthy, or merely notable. */
@@ -137,19 +139,28 @@ export function Skeleton({ lines = 3, height }: { lines?: number; height?: numbe
 }
 
 /** The name of a service with its colour; it links to the service's page unless it is `plain`. */
-export function ServiceName({ name, plain = false }: { name: string; plain?: boolean }) {
+export function ServiceName({
+  name,
+  scope,
+  plain = false,
+}: {
+  name: string;
+  scope?: ScopeLabels | undefined;
+  plain?: boolean;
+}) {
+  const label = serviceLabel(name, scope);
   const content = (
     <>
       <i style={{ background: serviceColour(name, dark.value) }} />
-      <span>{name || 'unknown'}</span>
+      <span>{label}</span>
     </>
   );
   return plain ? (
-    <span class="service-name" title={name}>
+    <span class="service-name" title={label}>
       {content}
     </span>
   ) : (
-    <a class="service-name" title={name} href={serviceHref(name)}>
+    <a class="service-name" title={label} href={serviceHref(name, scope)}>
       {content}
     </a>
   );

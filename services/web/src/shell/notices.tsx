@@ -51,6 +51,15 @@ export function Lacking({ of }: { of: Incomplete | undefined }) {
   );
 }
 
+export function EstimateNotice({ when }: { when: boolean | undefined }) {
+  if (!when) return null;
+  return (
+    <p class="faint estimate-notice">
+      These figures are estimates: only a sample of the spans was kept, and each counts with its weight.
+    </p>
+  );
+}
+
 export function Empty({ title, children }: { title: string; children?: ComponentChildren }) {
   return (
     <div class="empty">

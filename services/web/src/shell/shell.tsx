@@ -2,9 +2,10 @@
 import { Component, type ComponentChildren, type FunctionComponent } from 'preact';
 import { DropZone } from '../import/drop-zone.tsx';
 import { running } from '../load.ts';
-import { href, place, refreshed, tenant } from '../route.ts';
+import { environment, href, namespace, place, refreshed, tenant } from '../route.ts';
 import { Icon } from './icon.tsx';
 import { RangePicker } from './range.tsx';
+import { ScopePicker } from './scope.tsx';
 import { Settings } from './settings.tsx';
 import { EmptyTenantNotice, TenantPicker } from './tenant.tsx';
 
@@ -15,7 +16,7 @@ export interface Page {
   view: FunctionComponent;
   /** Whether the bar links to it. */
   listed: boolean;
-  /** Whether it shows a time range. */
+  /** Whether it shows a time range, and a scope. */
   ranged: boolean;
 }
 
@@ -42,6 +43,7 @@ export function Shell({ pages }: { pages: Page[] }) {
         </nav>
         <div class="tools">
           <TenantPicker />
+          {page?.ranged && <ScopePicker />}
           {page?.ranged && <RangePicker />}
           {page?.ranged && (
             <button class="icon" type="button" title="Refresh (r)" onClick={() => refreshed.value++}>
@@ -52,8 +54,8 @@ export function Shell({ pages }: { pages: Page[] }) {
         </div>
         <div class={running.value > 0 ? 'progress on' : 'progress'} />
       </header>
-      {/* The key keeps one tenant's data from being shown while another's is loading. */}
-      <main id="main" tabIndex={-1} key={tenant.value}>
+      {/* The key keeps the data of one tenant or scope from being shown while another's is loading. */}
+      <main id="main" tabIndex={-1} key={JSON.stringify([tenant.value, environment.value, namespace.value])}>
         <EmptyTenantNotice />
         <Guard key={place.value.page}>{page ? <page.view /> : <Nowhere />}</Guard>
       </main>

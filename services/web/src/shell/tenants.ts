@@ -16,8 +16,9 @@ export const effectiveTenant = computed(() => {
 });
 
 export function chooseTenant(name: string): void {
+  const isSwitch = tenant.value !== '';
   ownTenant.value = name;
-  change({ tenant: name });
+  change({ tenant: name, ...(isSwitch && { environment: '', namespace: '' }) });
 }
 
 const recent = () => recentTenants.peek().split('|').filter(Boolean);

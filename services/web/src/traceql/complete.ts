@@ -1,8 +1,10 @@
 // Completions with the names and values that the traces have.
+
 import { json } from '../api.ts';
 import type { TagNamesV2, TagValuesV2, TypedValue } from '../generated/api.ts';
 import { ROUTE } from '../generated/attributes.ts';
 import { tenant } from '../route.ts';
+import { scopeQuery } from '../scope.ts';
 import { SERVICE_FIELD } from './compose.ts';
 import { type Context, contextAt } from './context.ts';
 import { fieldName, fieldsOfKey } from './keys.ts';
@@ -122,7 +124,7 @@ export function literal({ type, value }: TypedValue): string {
 /** Values of a field on the spans that `filter` finds. */
 async function valuesOf(field: string, filter: string, abort?: AbortSignal): Promise<TypedValue[]> {
   const path = `api/v2/search/tag/${encodeURIComponent(field)}/values`;
-  const answer = await json<TagValuesV2>(path, { q: filter, limit: 500 }, { signal: abort });
+  const answer = await json<TagValuesV2>(path, { q: filter, ...scopeQuery(), limit: 500 }, { signal: abort });
   return answer.tagValues ?? [];
 }
 

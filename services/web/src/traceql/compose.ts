@@ -3,7 +3,6 @@ import { SERVICE_NAME } from '../generated/attributes.ts';
 import { quote } from './syntax.ts';
 
 export const SERVICE_FIELD = `resource.${SERVICE_NAME}`;
-export const CALLER_FIELD = `parent.${SERVICE_FIELD}`;
 
 export const inScope = (scope: string, attributes: string[]) => attributes.map(name => `${scope}.${name}`);
 export const equals = (field: string, value: string) => `${field} = ${quote(value)}`;

@@ -1,0 +1,39 @@
+// Environments and namespaces: those that the viewer chose, and the names of services in them.
+import { computed, signal } from '@preact/signals';
+import type { ScopeLabels } from './generated/api.ts';
+import { environment, NONE, namespace } from './route.ts';
+
+/** The combinations that have spans in the time range. */
+export const knownScopes = signal<ScopeLabels[]>([]);
+
+const valuesOf = (label: keyof ScopeLabels) =>
+  computed(() => [...new Set(knownScopes.value.map(scope => scope[label] || NONE))].sort());
+export const environments = valuesOf('environment');
+export const namespaces = valuesOf('namespace');
+
+/** The chosen scope, as parameters of a request. */
+export function scopeQuery() {
+  return { environment: environment.value || undefined, namespace: namespace.value || undefined };
+}
+
+/** The parameters of a link that leave out others of the same name, if there may be any. */
+export function scopeOf(labels: ScopeLabels) {
+  return {
+    environment: environments.value.length > 1 ? labels.environment || NONE : undefined,
+    namespace: namespaces.value.length > 1 ? labels.namespace || NONE : undefined,
+  };
+}
+
+/** What is known about the other end of a call. */
+export const environmentOf = ({ environment = '' }: ScopeLabels): ScopeLabels => ({ environment });
+
+/** Such as `shop/api in staging`, without what all services on the page have in common. */
+export function serviceLabel(name: string, labels: ScopeLabels = {}): string {
+  const isTelling = (own: string | undefined, chosen: string, known: string[]) =>
+    own && own !== chosen && known.length > 1;
+  const prefix = isTelling(labels.namespace, namespace.value, namespaces.value) ? `${labels.namespace}/` : '';
+  const suffix = isTelling(labels.environment, environment.value, environments.value)
+    ? ` in ${labels.environment}`
+    : '';
+  return `${prefix}${name || 'unknown'}${suffix}`;
+}

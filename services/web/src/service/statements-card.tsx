@@ -1,0 +1,39 @@
+// The slowest statements of a database.
+import { useLoad } from '../load.ts';
+import { isFailing } from '../map/graph.ts';
+import { change, place } from '../route.ts';
+import { BreakdownCard } from './breakdown.tsx';
+import { GROUPS_MAX, loadStatements } from './statements.ts';
+import { countInUnit, type Subject } from './subject.ts';
+import { LoadState } from './table.tsx';
+
+/** The spans of more calls are only read if the viewer asks for it. */
+const AUTOMATIC_CALLS_MAX = 2_000;
+
+export function StatementsCard({ subject }: { subject: Subject }) {
+  const { filter, range, requests, unit } = subject;
+  const isWanted = requests <= AUTOMATIC_CALLS_MAX || place.value.query.has('statements');
+  const load = useLoad(isWanted ? subject : undefined, signal => loadStatements(filter, range, signal), {
+    refresh: false,
+  });
+  const groups = (load.value?.groups ?? []).map(group => ({ ...group, isFailing: isFailing(subject) }));
+  return (
+    <BreakdownCard
+      title="Slowest statements"
+      heading="Statement"
+      hint={load.value?.isTruncated && `the ${GROUPS_MAX} slowest`}
+      rankBy="p99"
+      isCode
+      seconds={(range.to - range.from) / 1e3}
+      {...{ filter, groups }}
+    >
+      {isWanted ? (
+        <LoadState load={load} none={groups.length === 0 && 'None in this time range.'} />
+      ) : (
+        <button type="button" class="service-more" onClick={() => change({ statements: 'all' }, true)}>
+          Read the statements of {countInUnit(requests, unit)}
+        </button>
+      )}
+    </BreakdownCard>
+  );
+}

@@ -1,0 +1,104 @@
+// Rate, errors and latency of the statements of a database. Rollups lack statements, so these come from spans.
+import { type Incomplete, type KeyValue, textOf } from '../api.ts';
+import type { InstantSeries } from '../generated/api.ts';
+import { STATEMENT } from '../generated/attributes.ts';
+import { incompleteOf, labelOf, queryInstant } from '../search/metrics.ts';
+import type { Span } from '../time.ts';
+import { allOf, anyOf, equals, escapeRegex, inScope } from '../traceql/compose.ts';
+import { quote } from '../traceql/syntax.ts';
+import type { Group } from './breakdown.tsx';
+
+interface Statements extends Incomplete {
+  groups: Group[];
+  /** Whether there may be more groups than these. */
+  isTruncated: boolean;
+}
+
+export const GROUPS_MAX = 100;
+const VALUE_LENGTH_MAX = 200;
+/** Proxies commonly refuse longer addresses than 8 kB. */
+const CONDITIONS_BYTES_MAX = 4000;
+const FIELDS = [...inScope('span', STATEMENT), 'name'];
+const BY = ` by (${FIELDS.join(', ')})`;
+const QUANTILES = 'quantile_over_time(duration, .5, .99)';
+
+const quantileOf = ({ labels }: { labels: KeyValue[] }) => Number(textOf(labelOf(labels, 'p')));
+
+/** A long value, such as a statement, is matched by its start. */
+function conditionOf(field: string, value: string): string {
+  const characters = [...value];
+  if (characters.length <= VALUE_LENGTH_MAX) return equals(field, value);
+  return `${field} =~ ${quote(`(?s)${escapeRegex(characters.slice(0, VALUE_LENGTH_MAX).join(''))}.*`)}`;
+}
+
+function identify({ labels }: InstantSeries): Pick<Group, 'key' | 'name' | 'condition'> {
+  const values = FIELDS.map(field => textOf(labelOf(labels, field)));
+  // If all fields are missing, the server writes `nil` for the first.
+  const at = values.findIndex(value => value !== '' && value !== 'nil');
+  const [field, name = ''] = [FIELDS[at], values[at]];
+  return { key: JSON.stringify(values), name, condition: field ? conditionOf(field, name) : '' };
+}
+
+async function loadGroups(filter: string, range: Span, signal: AbortSignal) {
+  const load = (condition: string, aggregate: string) =>
+    queryInstant(`{ ${allOf(filter, condition)} } | ${aggregate}${BY}`, range, signal);
+  const [requests, failures, quantiles] = await Promise.all([
+    load('', 'count_over_time()'),
+    load('status = error', 'count_over_time()'),
+    load('', QUANTILES),
+  ]);
+  const byKey = (series: InstantSeries[]) =>
+    new Map(series.map(each => [identify(each).key, Number(each.value ?? 0)]));
+  const failed = byKey(failures.series);
+  const [p50, p99] = [0.5, 0.99].map(p => byKey(quantiles.series.filter(each => quantileOf(each) === p)));
+  const groups = requests.series.map((series): Group => {
+    const group = identify(series);
+    return {
+      ...group,
+      requests: Number(series.value ?? 0),
+      failures: failed.get(group.key) ?? 0,
+      p50: p50?.get(group.key) ?? NaN,
+      p99: p99?.get(group.key) ?? NaN,
+    };
+  });
+  return {
+    ...incompleteOf(requests, failures, quantiles),
+    groups: groups.filter(group => group.requests > 0),
+  };
+}
+
+function batchesOf(conditions: string[]): string[][] {
+  const batches: string[][] = [];
+  let bytes = Infinity;
+  for (const condition of new Set(conditions)) {
+    const size = encodeURIComponent(condition).length;
+    if (bytes + size > CONDITIONS_BYTES_MAX) {
+      batches.push([]);
+      bytes = 0;
+    }
+    batches.at(-1)?.push(condition);
+    bytes += size;
+  }
+  return batches;
+}
+
+/** The slowest statements. Those with IDs in them can make millions of groups. */
+export async function loadStatements(filter: string, range: Span, signal: AbortSignal): Promise<Statements> {
+  const top = await queryInstant(
+    `{ ${filter} } | quantile_over_time(duration, .99)${BY} | topk(${GROUPS_MAX})`,
+    range,
+    signal,
+  );
+  if (top.series.length < GROUPS_MAX) {
+    return { ...(await loadGroups(filter, range, signal)), isTruncated: false };
+  }
+  const wanted = top.series.map(series => identify(series)).filter(({ condition }) => condition);
+  const parts = await Promise.all(
+    batchesOf(wanted.map(({ condition }) => condition)).map(batch =>
+      loadGroups(allOf(filter, anyOf(...batch)), range, signal),
+    ),
+  );
+  const found = new Map(parts.flatMap(part => part.groups).map(group => [group.key, group]));
+  const groups = wanted.flatMap(({ key }) => found.get(key) ?? []);
+  return { ...incompleteOf(top, ...parts), groups, isTruncated: true };
+}
