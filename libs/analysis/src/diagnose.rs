@@ -1,168 +1,114 @@
-//! Finds out why requests are slow, or fail. Rollups show what changed. Spans are only read as
-//! evidence.
+//! Reads what a diagnosis needs, in three rounds: the totals of all services, the details of the
+//! suspects, and a sample of traces for each cause. The reads of a round run concurrently.
 
 mod evidence;
-mod exceptions;
 mod queues;
-mod request;
+mod rollups;
 mod sample;
 
-use std::ops::Range;
-
+use clew_coordinator::request::RequestRange;
 use clew_coordinator::{MissingSources, PartialResult};
-use clew_diagnose::{
-    Diagnosis, DiagnosisQuery, RollupCoverage, Symptom, diagnose_with_suspects, rollup_selection,
-};
-use clew_rollup::{Minute, Rollup, SeriesFamily, to_minute};
+pub use clew_diagnose::DiagnosisQuery;
+use clew_diagnose::{Diagnosis, DiagnosisInput, diagnose, find_suspects};
+use clew_model::UnixNanos;
+use clew_rollup::{MINUTE_NANOS, Minute, ServiceSet, to_minute};
 use clew_runtime::ServiceError;
-use clew_runtime::memory_budget::MemoryReservation;
+use futures::FutureExt;
 
-use self::evidence::{EvidenceCollector, time_range};
-use self::exceptions::confirm_suspects;
-use self::queues::QueueInspector;
-pub use self::request::DiagnoseRequest;
-use self::sample::TraceSampler;
-use crate::changes::add_releases;
+use self::queues::QueueSample;
+use self::rollups::{RollupParts, RollupReader};
+use crate::changes::releases_near;
 use crate::reader::TenantReader;
+use crate::services::suggest;
 
-/// By default, the baseline has about this many requests.
-const BASELINE_REQUESTS: u64 = 50_000;
-
-/// Minimum and maximum length of the default baseline, in minutes.
-const BASELINE_MINUTES: (u32, u32) = (20, 60);
-
-/// Longer baselines in minutes, which are tried in turn if there are very few requests.
-const LONG_BASELINES: [u32; 2] = [6 * 60, 24 * 60];
-
-/// The baseline is not extended once it has this many requests.
-const BASELINE_REQUESTS_MIN: u64 = 300;
+#[derive(Debug, Clone, PartialEq)]
+pub struct DiagnoseRequest {
+    pub query: DiagnosisQuery,
+    /// If set, only requests with spans that match this TraceQL filter count.
+    pub filter: Option<String>,
+}
 
 pub async fn run_diagnosis(
     reader: TenantReader<'_>,
-    request: &DiagnoseRequest,
+    DiagnoseRequest { query, filter }: &DiagnoseRequest,
 ) -> Result<PartialResult<Diagnosis>, ServiceError> {
     let mut missing = MissingSources::default();
-    let sampler = |query| TraceSampler::new(reader, query, all_minutes(request));
-    let mut rollups =
-        DiagnosisReader { reader, request, sampler: request.query.as_deref().map(sampler) };
-    let mut reservations = Vec::new();
-    let rollup = rollups.read_window_and_baseline(&mut reservations, &mut missing).await?;
-    let query = DiagnosisQuery {
-        window: request.window.clone(),
-        baseline: request.baseline.clone(),
-        about: request.about,
-        quantile: request.quantile,
-        service: request.service.clone(),
+    let (mut diagnosis, queues) = match filter {
+        None => find_causes(reader, query, &mut missing).boxed().await?,
+        Some(filter) => {
+            let input = sample::read_sample(reader, query, filter, &mut missing).boxed().await?;
+            let query = query.clone();
+            (
+                reader.compute(move || diagnose(&input, &query, &ServiceSet::All)).await?,
+                QueueSample::default(),
+            )
+        }
     };
-    let families =
-        [SeriesFamily::Calls, SeriesFamily::Requests, SeriesFamily::OwnTimes, SeriesFamily::Gaps];
-    if families.into_iter().any(|family| rollup.unattributed(family) > 0) {
-        missing.add(
-            "overflow",
-            "the rarest services".to_owned(),
-            "there are more services or edges than rollups keep",
-        );
+    let (explained, releases) = futures::join!(
+        evidence::explain_all(reader, &diagnosis.causes, &queues).boxed(),
+        releases_near(reader, &diagnosis.causes, query.window.end, &mut missing).boxed(),
+    );
+    missing.merge(explained.missing);
+    diagnosis.causes = explained.value;
+    let releases = releases?;
+    for cause in &mut diagnosis.causes {
+        cause.release = releases.iter().find(|release| cause.began_with(release)).cloned();
     }
-    let coverage = match request.query {
-        Some(_) => RollupCoverage::Sample,
-        None => RollupCoverage::AllUntil(to_minute(reader.now().0)),
-    };
-    let compare = move || {
-        // The window and the baseline must agree on the names in which IDs are replaced.
-        let mut rollup = rollup;
-        rollup.limit_cardinality();
-        // A drop in traffic may follow from any other symptom.
-        let about = query.about.filter(|about| *about != Symptom::Traffic);
-        let found = diagnose_with_suspects(&rollup, &DiagnosisQuery { about, ..query.clone() });
-        (rollup, query, found)
-    };
-    let (rollup, query, (mut diagnosis, suspects)) = reader.compute(compare).await?;
-    // The spans of a filter's sample, or of a distant baseline, are not those of one time range.
-    if request.query.is_none() && request.baseline.is_none() {
-        Box::pin(confirm_suspects(reader, &suspects, &mut diagnosis, &mut missing)).await?;
+    if diagnosis.causes.is_empty()
+        && diagnosis.changed.requests == 0
+        && diagnosis.overview.silence.is_none()
+    {
+        let suggestion =
+            suggest(reader, query.window.clone(), query.service.as_deref(), &query.scope);
+        diagnosis.overview.suggestion = Box::pin(suggestion).await?;
     }
-    let complete = move || {
-        let queues = diagnosis.complete(&rollup, &query, coverage);
-        (rollup, query, diagnosis, queues)
-    };
-    let (rollup, query, mut diagnosis, queues) = reader.compute(complete).await?;
-    let inspector = QueueInspector { reader, query: &query };
-    diagnosis.add_queue_causes(Box::pin(inspector.find_causes(queues, &mut missing)).await?);
-    EvidenceCollector { reader, rollup: &rollup, request }
-        .add_to(&mut diagnosis, &mut missing)
-        .await;
-    let (causes, end) = (&mut diagnosis.causes, request.window.end);
-    Box::pin(add_releases(reader, causes, end, &mut missing)).await?;
     Ok(PartialResult { value: diagnosis, missing })
 }
 
-/// Reads rollups. The memory that they need is reserved in `reservations`.
-struct DiagnosisReader<'a> {
-    reader: TenantReader<'a>,
-    request: &'a DiagnoseRequest,
-    /// Replaces the stored rollups if the request has a filter.
-    sampler: Option<TraceSampler<'a>>,
+/// The first two rounds. The rollups are released before any evidence is read.
+async fn find_causes(
+    reader: TenantReader<'_>,
+    query: &DiagnosisQuery,
+    missing: &mut MissingSources,
+) -> Result<(Diagnosis, QueueSample), ServiceError> {
+    let rollups = RollupReader { reader, query };
+    let RollupParts { parts, peers, mut reservations, missing: unread } =
+        rollups.read_totals().boxed().await?;
+    missing.merge(unread);
+    let segments = Vec::from_iter(
+        parts.iter().filter(|of| !of.rollup.is_empty()).map(|of| of.segment.clone()),
+    );
+    let start = parts.iter().map(|of| of.segment.minutes.start).min().unwrap_or(query.window.start);
+    let now = Some(to_minute(reader.now().0));
+    let (input, owned) =
+        (DiagnosisInput { totals: parts, peers, now, ..DiagnosisInput::default() }, query.clone());
+    let (suspects, mut input, owned) =
+        reader.compute(move || (find_suspects(&input, &owned), input, owned)).await?;
+    let (details, history, failures, queues) = futures::try_join!(
+        rollups.read_details(&segments, &suspects).boxed(),
+        rollups.read_history(start, &suspects.lasting).boxed(),
+        rollups.read_failures(&segments, &suspects).boxed(),
+        QueueSample::read(reader, query, suspects.queues.clone(), missing).boxed(),
+    )?;
+    for (read, parts) in [
+        (details, &mut input.details),
+        (history, &mut input.history),
+        (failures, &mut input.failures),
+    ] {
+        *parts = read.parts;
+        reservations.extend(read.reservations);
+        missing.merge(read.missing);
+    }
+    input.lags.clone_from(&queues.lags);
+    let run = move || {
+        let _reservations = reservations;
+        diagnose(&input, &owned, &suspects.services)
+    };
+    Ok((reader.compute(run).await?, queues))
 }
 
-impl DiagnosisReader<'_> {
-    /// Reads the rollups of the incident and of the baseline.
-    async fn read_window_and_baseline(
-        &mut self,
-        reservations: &mut Vec<MemoryReservation>,
-        missing: &mut MissingSources,
-    ) -> Result<Rollup, ServiceError> {
-        let window = &self.request.window;
-        let mut rollup = self.read_minutes(window.clone(), reservations, missing).await?;
-        if let Some(baseline) = &self.request.baseline {
-            rollup.merge(self.read_minutes(baseline.clone(), reservations, missing).await?);
-            return Ok(rollup);
-        }
-        let (mut read_from, mut requests) = (window.start, 0);
-        for minutes in std::iter::once(baseline_minutes(&rollup)).chain(LONG_BASELINES) {
-            let from = window.start.saturating_sub(minutes);
-            let earlier = self.read_minutes(from..read_from, reservations, missing).await?;
-            requests += earlier.count(SeriesFamily::Requests);
-            rollup.merge(earlier);
-            read_from = from;
-            if requests >= BASELINE_REQUESTS_MIN {
-                break;
-            }
-        }
-        Ok(rollup)
-    }
-
-    async fn read_minutes(
-        &mut self,
-        minutes: Range<Minute>,
-        reservations: &mut Vec<MemoryReservation>,
-        missing: &mut MissingSources,
-    ) -> Result<Rollup, ServiceError> {
-        let DiagnosisReader { reader, request, sampler } = self;
-        if let Some(sampler) = sampler {
-            let range = time_range(minutes.start, minutes.end);
-            reader.span_coverage(range, missing).await?.report(missing);
-            return sampler.sample(minutes, missing).await;
-        }
-        let selection = rollup_selection(minutes, request.service.is_some());
-        let response = reader.rollups(&selection).await?;
-        missing.merge(response.missing);
-        reservations.push(response.value.reservation);
-        Ok(response.value.rollup)
-    }
-}
-
-/// A range that covers the window and every baseline that may be read.
-fn all_minutes(request: &DiagnoseRequest) -> Range<Minute> {
-    let Range { start, end } = request.window;
-    match &request.baseline {
-        Some(baseline) => start.min(baseline.start)..end.max(baseline.end),
-        None => start.saturating_sub(LONG_BASELINES[1])..end,
-    }
-}
-
-/// The length of the baseline in minutes, assuming the same request rate as in the window.
-fn baseline_minutes(window: &Rollup) -> u32 {
-    let per_minute = window.count(SeriesFamily::Requests) / window.indexed().count().max(1) as u64;
-    let minutes = u32::try_from(BASELINE_REQUESTS / per_minute.max(1)).unwrap_or(u32::MAX);
-    minutes.clamp(BASELINE_MINUTES.0, BASELINE_MINUTES.1)
+/// The time range from the start of minute `from` to the start of minute `to`.
+fn time_range(from: Minute, to: Minute) -> RequestRange {
+    let nanos = |minute: Minute| u64::from(minute) * MINUTE_NANOS;
+    RequestRange { start: UnixNanos(nanos(from) + 1), end: UnixNanos(nanos(to)) }
 }

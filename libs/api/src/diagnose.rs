@@ -3,18 +3,20 @@
 use serde::{Deserialize, Serialize};
 
 use crate::changes::Release;
-use crate::{ApiQuery, ComparisonQuery, PartialNotice, SpanReference};
+use crate::{ApiQuery, ComparisonQuery, PartialNotice, ScopeLabels, ScopeQuery, SpanReference};
 
 pub const DEFAULT_QUANTILE: f64 = 0.99;
 
 /// Find out why requests are slow or fail
 ///
-/// The time range and the baseline can each be up to two days long.
+/// A range of more than six hours is compared in steps of several minutes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct DiagnoseQuery {
     #[serde(flatten)]
     pub comparison: ComparisonQuery,
+    #[serde(flatten)]
+    pub scope: ScopeQuery,
     /// Only calls of this service, and what they lead to.
     pub service: Option<String>,
     /// A TraceQL filter for the affected requests, instead of `service`.
@@ -42,12 +44,21 @@ pub struct DiagnoseResponse {
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub end: String,
     pub changed: RequestChange,
-    /// The clearest first. Empty if nothing stands out.
+    /// The most harmful first, and those that are over last. Empty if nothing stands out.
     pub causes: Vec<CauseReport>,
     /// The share of the change that the causes explain.
     pub explained: f64,
     /// The result in one sentence.
     pub verdict: String,
+    /// The one that `verdict` and `changed` are about, if there are several.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub environment: Option<String>,
+    /// What may have been meant, if the service, the scope or the tenant has no spans.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub suggestion: Option<String>,
+    /// True if counts are estimates, because senders sample.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub estimated: Option<bool>,
     /// That of the first cause.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub affected: Option<CauseImpact>,
@@ -113,6 +124,8 @@ pub struct RequestChange {
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS), ts(optional_fields))]
 pub struct CauseReport {
     pub service: String,
+    #[serde(flatten)]
+    pub scope: ScopeLabels,
     pub kind: CauseKind,
     pub operation: String,
     /// The caller if calls are the problem, or the producer of a queue. Otherwise empty.
@@ -125,6 +138,9 @@ pub struct CauseReport {
     #[serde(default)]
     #[cfg_attr(test, schemars(extend("format" = "date-time")))]
     pub until: String,
+    /// True if it ended at `until`, before the end of the time range.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ended: Option<bool>,
     /// This cause and its evidence in one sentence.
     #[serde(default)]
     pub summary: String,
@@ -190,6 +206,12 @@ pub struct CauseReport {
     /// The name of a span within the visit or call that has most of the added time.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slow_span: Option<String>,
+    /// The database query that has most of the added time, calls or failures.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub statement: Option<String>,
+    /// For `call`, true if the added time passes before the service starts on a request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waits_for_server: Option<bool>,
     pub only: Vec<DistinctiveValue>,
     /// Whether the first two values of `only` are needed together.
     #[serde(default)]
@@ -227,6 +249,16 @@ pub enum CauseKind {
     Traffic,
 }
 
+impl CauseKind {
+    pub const fn symptom(self) -> Symptom {
+        match self {
+            CauseKind::Error => Symptom::Errors,
+            CauseKind::Traffic => Symptom::Traffic,
+            _ => Symptom::Latency,
+        }
+    }
+}
+
 /// The requests that suffer most from a cause, and a figure of theirs that moved.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema, ts_rs::TS))]
@@ -240,8 +272,12 @@ pub struct CauseImpact {
     pub unit: CauseUnit,
     pub from: f64,
     pub to: f64,
-    /// Their number while the cause lasted.
+    /// Their number while the cause lasted, including those that went well.
     pub requests: u64,
+    /// For `error_rate`, how many of them failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, ts(optional))]
+    pub failed: Option<u64>,
 }
 
 /// A number that describes requests.

@@ -3,20 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-pub use clew_api::diagnose::CauseKind;
-pub use clew_api::diagnose::CauseUnit;
-pub use clew_api::diagnose::Symptom;
-use clew_rollup::Minute;
+pub use clew_api::diagnose::{CauseKind, CauseUnit, RequestMetric, Symptom};
+use clew_rollup::{Minute, ServiceIdentity};
 
-use crate::affected::{AffectedRequests, RequestMetricSeries};
-use crate::change_point::FaultPeriod;
-use crate::completion::RequestOverview;
 use crate::evidence::SpanEvidence;
-use crate::growth::to_f64;
-use crate::table::DiagnosisTable;
-use crate::timeline::{DiagnosisTimeline, failure_share, split_totals};
-
-const NANOS_PER_MS: f64 = 1e6;
 
 /// How requests changed.
 #[derive(Debug, Clone, PartialEq)]
@@ -34,34 +24,55 @@ pub struct RequestChange {
     pub requests: u64,
 }
 
-impl RequestChange {
-    pub(crate) fn new(
-        table: &DiagnosisTable<'_>,
-        timeline: &DiagnosisTimeline,
-        about: Symptom,
-        quantile: f64,
-        period: &FaultPeriod,
-    ) -> RequestChange {
-        let failures = RequestChange::of_failures(timeline, quantile, period);
-        if about == Symptom::Errors {
-            return failures;
-        }
-        let [before, now] = timeline
-            .durations(table.requests(), period)
-            .map(|durations| Some(to_f64(durations.quantile(quantile)?) / NANOS_PER_MS));
-        RequestChange { about, before, now, ..failures }
-    }
+/// The requests that suffer most from a cause.
+#[derive(Debug, Clone, PartialEq)]
+pub struct AffectedRequests {
+    /// The service in which they enter. If no whole request shows the cause, the cause's service.
+    pub service: Arc<str>,
+    /// Empty for all requests of the service.
+    pub operation: Arc<str>,
+    pub figure: RequestMetric,
+    pub before: f64,
+    pub now: f64,
+    /// Number of these requests while the cause lasted.
+    pub requests: u64,
+    /// How many of them failed, if the figure is their error rate.
+    pub failed: Option<u64>,
+}
 
-    pub(crate) fn of_failures(
-        timeline: &DiagnosisTimeline,
-        quantile: f64,
-        period: &FaultPeriod,
-    ) -> Self {
-        let totals = split_totals(timeline.requests(), period);
-        let [before, now] = totals.map(|all| (all.count > 0).then(|| failure_share(&all).rate()));
-        let (minutes, requests) = (timeline.minutes_of(period), totals[1].count);
-        RequestChange { about: Symptom::Errors, minutes, quantile, before, now, requests }
-    }
+/// A figure over time.
+#[derive(Debug, Clone, PartialEq)]
+pub struct RequestMetricSeries {
+    pub figure: RequestMetric,
+    pub start: Minute,
+    /// Number of minutes per value.
+    pub step: u32,
+    /// `None` where there is no data.
+    pub values: Vec<Option<f64>>,
+    /// The normal value.
+    pub baseline: f64,
+    pub onset: Option<Minute>,
+}
+
+/// What is known about all requests, whatever the causes.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct RequestOverview {
+    /// The minutes that were asked about.
+    pub window: Range<Minute>,
+    /// The one that the verdict and the figures of all requests are about, if there are several.
+    pub environment: Option<Arc<str>>,
+    /// Only if there are no causes, which have their own.
+    pub series: Option<RequestMetricSeries>,
+    /// The minutes at the end of the window, if all traffic has stopped.
+    pub silence: Option<Range<Minute>>,
+    /// A service with a high failure rate that has no onset.
+    pub always_failing: Option<(Arc<str>, f64)>,
+    /// Whether there are no spans at all, neither in the window nor in the baseline.
+    pub is_empty: bool,
+    /// Whether some spans stand for several, because their senders sample.
+    pub is_weighted: bool,
+    /// What may have been meant, if the query names something that has no spans.
+    pub suggestion: Option<String>,
 }
 
 /// Something that made requests slower, or fail.
@@ -69,6 +80,18 @@ impl RequestChange {
 pub struct Cause {
     /// The service that is slow, is called, or fails.
     pub service: Arc<str>,
+    pub namespace: Arc<str>,
+    pub environment: Arc<str>,
+    /// The service and the caller, as far as others may have their names.
+    pub(crate) ambiguous: Vec<ServiceIdentity>,
+    /// Whether such others are in another namespace.
+    pub(crate) shows_namespaces: bool,
+    /// What the caller's spans name instead of the service.
+    pub(crate) addresses: Vec<Arc<str>>,
+    /// Whether it is about calls that the service makes, which do not say where they go.
+    pub(crate) is_server_unknown: bool,
+    /// Whether it was found in health checks or polling, because there is nothing else.
+    pub(crate) is_background: bool,
     /// Whether the service sends spans itself. Databases do not.
     pub is_traced: bool,
     pub kind: CauseKind,
@@ -82,6 +105,10 @@ pub struct Cause {
     pub queue: Arc<str>,
     /// The minutes in which this cause lasted. The first is its onset.
     pub minutes: Range<Minute>,
+    /// Minutes without it, from which normal traces are taken.
+    pub normal_minutes: Range<Minute>,
+    /// Whether it ended before the window did.
+    pub is_over: bool,
     /// Mean time that this adds to a request, or 0 for failures.
     pub ms_per_request: f64,
     /// Share of the total change. Both ends of a slow call may include it.
@@ -98,8 +125,6 @@ pub struct Cause {
     pub each: (f64, f64),
     /// The unit of `each`.
     pub unit: CauseUnit,
-    /// The strength of the evidence. Causes below a threshold are not reported.
-    pub evidence: f64,
     pub found: SpanEvidence,
     /// The release with which this began. The caller fills it in.
     pub release: Option<crate::changes::ServiceRelease>,
@@ -110,6 +135,13 @@ impl Cause {
     pub fn new(kind: CauseKind, service: Arc<str>) -> Cause {
         Cause {
             service,
+            namespace: Arc::default(),
+            environment: Arc::default(),
+            ambiguous: Vec::new(),
+            shows_namespaces: false,
+            addresses: Vec::new(),
+            is_server_unknown: false,
+            is_background: false,
             is_traced: true,
             kind,
             operation: Arc::default(),
@@ -117,6 +149,8 @@ impl Cause {
             callee: Arc::default(),
             queue: Arc::default(),
             minutes: 0..0,
+            normal_minutes: 0..0,
+            is_over: false,
             ms_per_request: 0.0,
             share: 0.0,
             exclusive_ms_per_request: 0.0,
@@ -125,7 +159,6 @@ impl Cause {
             series: None,
             each: (0.0, 0.0),
             unit: CauseUnit::Ms,
-            evidence: 0.0,
             release: None,
             found: SpanEvidence::default(),
         }
@@ -133,18 +166,25 @@ impl Cause {
 
     /// The symptom that this cause explains.
     pub const fn about(&self) -> Symptom {
-        match self.kind {
-            CauseKind::Error => Symptom::Errors,
-            CauseKind::Traffic => Symptom::Traffic,
-            _ => Symptom::Latency,
-        }
+        self.kind.symptom()
+    }
+
+    /// Whether a service with the name of this one, or of its caller, is that very service.
+    pub fn admits(&self, service: &ServiceIdentity) -> bool {
+        self.ambiguous.contains(service) || self.ambiguous.iter().all(|of| of.name != service.name)
+    }
+
+    /// Makes the caller the culprit, once spans show that its calls are not at fault.
+    pub(crate) fn blame_caller(&mut self, namespace: &Arc<str>) {
+        (self.service, self.namespace) = (std::mem::take(&mut self.caller), Arc::clone(namespace));
+        self.is_traced = true;
     }
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub struct Diagnosis {
     pub changed: RequestChange,
-    /// The causes, by descending evidence. May be empty.
+    /// The causes, the most urgent first. May be empty.
     pub causes: Vec<Cause>,
     /// Share of the change that the causes explain.
     pub explained: f64,

@@ -1,4 +1,4 @@
-//! What spans add to a cause that rollups found.
+//! The fourth stage: what spans add to a cause that rollups found.
 //!
 //! 1. The caller fetches an [`EvidenceSample`] of whole traces, and [measures](observe) in each the
 //!    visits or calls that the cause is about.
@@ -15,10 +15,9 @@ mod exceptions;
 mod observation;
 mod query;
 mod sample;
-mod significance;
+mod statements;
 mod table;
 mod tree;
-mod wording;
 
 use std::sync::Arc;
 
@@ -66,6 +65,14 @@ pub struct SpanEvidence {
     pub message: String,
     /// The status message or code of that failure.
     pub status: String,
+    /// Its status code, such as `HTTP 429`.
+    pub code: String,
+    /// Whether a server that sends spans has none for the failed calls.
+    pub is_unanswered: bool,
+    /// The query that has most of the added time, calls or failures.
+    pub statement: String,
+    /// Whether the added time of calls passes before the server's span begins.
+    pub waits_for_server: bool,
     /// The duration after which the failed spans give up, if they time out.
     pub timeout_ms: Option<f64>,
     /// Whether the calls are repeated after they have failed.
@@ -102,6 +109,7 @@ pub fn add_evidence(cause: &mut Cause, sample: &EvidenceSample) {
     let finding = contrast::find_attributes(cause.sampled_kind(), sample, &groups);
     // From here on, only those count that the finding explains. The rest are outliers.
     groups.affected.retain(|observation| finding.covers(observation));
+    statements::name_statement(cause, &mut groups);
     let location = breakdown::locate_added_time(&groups);
     examples::choose_examples(cause, &groups, location.as_ref());
     if cause.found.query.is_empty() || !finding.conditions.is_empty() {
@@ -109,9 +117,11 @@ pub fn add_evidence(cause: &mut Cause, sample: &EvidenceSample) {
     }
     cause.found.combination = finding.is_combination;
     cause.found.only = finding.attributes;
+    let Some(typical) = groups.affected.first() else { return };
     if let Some(location) = location {
-        location.apply_to(cause);
+        location.apply_to(cause, &typical.namespace);
     }
+    exceptions::blame_pool(cause, typical);
 }
 
 #[cfg(test)]

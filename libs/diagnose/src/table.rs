@@ -1,299 +1,236 @@
-//! Rollups rearranged for comparing periods: sums over minutes, with ordinals instead of names.
+//! Rollups rearranged for comparing periods. All stages of a diagnosis read this one table.
 
-use std::collections::BTreeSet;
-use std::ops::Range;
+mod builder;
+mod timeline;
+mod totals;
 
-use clew_rollup::{DurationHistogram, Minute, RequestClass, Rollup, SeriesStats, ServiceIdentity};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use crate::component::{ComponentEndpoints, LatencyComponent, MinuteCell};
-use crate::signals::MinuteSignals;
-use crate::slots::{SeriesSlot, SeriesSlots};
-use crate::sums::{KeyedSums, SeriesTotals, Summand};
-use crate::timeline::DiagnosisTimeline;
-use crate::votes::VoteTotals;
+use clew_rollup::{Minute, ServiceIdentity};
 
-/// The stats of some minutes.
-#[derive(Debug, Clone, Default)]
-pub(crate) struct PeriodStats {
-    /// The [positions](MinuteCell::minute) of the minutes with data, in ascending order.
-    pub(crate) minutes: Vec<u32>,
-    /// Requests by class. If the query is restricted to one service, these are the calls to it.
-    pub(crate) requests: KeyedSums<u32>,
-    /// Number of samples by component and class. Few components need the other stats, so those stay
-    /// in the [cells](DiagnosisTable::times_at).
-    pub(crate) times: KeyedSums<(u32, u32), u64>,
-    /// Whole calls, by client, server, and whether the server's span has arrived. Only for single
-    /// minutes.
-    calls: KeyedSums<(u32, u32, bool)>,
-    /// Whole visits, by service. Only for single minutes.
-    pub(crate) served: KeyedSums<u32>,
-    /// Distinguishes changes from chance.
-    pub(crate) votes: VoteTotals,
+pub(crate) use self::timeline::DiagnosisTimeline;
+pub(crate) use self::totals::{SeriesTotals, StepCell, added_failures, added_ms, durations};
+use crate::input::DiagnosisQuery;
+use crate::stats::FaultPeriod;
+
+/// Where requests spend time and fail: in a service, or on the way to it. Whole spans are not
+/// compared, because a slow service makes all its callers slow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct FaultSite {
+    /// The service that works or is called. If the server of a call is unknown, its client.
+    pub(crate) service: usize,
+    pub(crate) caller: Option<usize>,
+    pub(crate) is_call: bool,
 }
 
-impl PeriodStats {
-    pub(crate) fn merge(&mut self, other: &PeriodStats) {
-        self.minutes.extend(&other.minutes);
-        self.minutes.sort_unstable();
-        self.requests.merge(&other.requests);
-        self.times.merge(&other.times);
-        self.votes.merge(&other.votes);
+impl FaultSite {
+    pub(crate) const fn visits(service: usize) -> FaultSite {
+        FaultSite { service, caller: None, is_call: false }
     }
 
-    /// All calls that a service makes.
-    pub(crate) fn calls_from(&self, client: u32) -> SeriesTotals {
-        let calls = self.calls.entries();
-        let calls = calls[calls.partition_point(|(key, _)| key.0 < client)..].iter();
-        let own = calls.take_while(|(key, _)| key.0 == client).map(|(_, totals)| *totals);
-        own.fold(SeriesTotals::default(), SeriesTotals::plus)
+    pub(crate) const fn calls(caller: usize, service: usize) -> FaultSite {
+        FaultSite { service, caller: Some(caller), is_call: true }
     }
 
-    /// The calls on an edge whose server has, or has not, sent a span.
-    pub(crate) fn calls_on(&self, edge: &ServiceEdge, is_answered: bool) -> SeriesTotals {
-        let calls = edge.caller.and_then(|of| self.calls.get(&(of, edge.service, is_answered)));
-        calls.copied().unwrap_or_default()
-    }
-
-    /// The stats of those cells that belong to this period.
-    fn own_cells<'a>(
-        &self,
-        cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,
-    ) -> impl Iterator<Item = &'a SeriesStats> {
-        let own = cells.into_iter().filter(|cell| self.minutes.binary_search(&cell.minute).is_ok());
-        own.map(|cell| cell.stats)
-    }
-
-    /// The sum of those cells that belong to this period.
-    pub(crate) fn totals<'a>(
-        &self,
-        cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,
-    ) -> SeriesTotals {
-        self.own_cells(cells)
-            .map(SeriesTotals::from_stats)
-            .fold(SeriesTotals::default(), SeriesTotals::plus)
-    }
-
-    /// The merged histogram of those cells that belong to this period.
-    pub(crate) fn durations<'a>(
-        &self,
-        cells: impl IntoIterator<Item = &'a MinuteCell<'a>>,
-    ) -> DurationHistogram {
-        let own = Vec::from_iter(self.own_cells(cells).map(|stats| &stats.durations));
-        DurationHistogram::sum(own.iter().copied())
-    }
-
-    pub(crate) fn sum<'a>(periods: impl IntoIterator<Item = &'a PeriodStats>) -> PeriodStats {
-        let mut sum = PeriodStats::default();
-        periods.into_iter().for_each(|period| sum.merge(period));
-        sum
-    }
-
-    pub(crate) fn all_requests(&self) -> SeriesTotals {
-        self.requests.total()
+    /// The service whose spans measure the site.
+    pub(crate) fn observer(self) -> usize {
+        self.caller.unwrap_or(self.service)
     }
 }
 
-/// The components of one service, or of the calls to it from one caller.
-#[derive(Debug, Clone)]
-pub(crate) struct ServiceEdge {
-    pub(crate) service: u32,
-    pub(crate) caller: Option<u32>,
-    pub(crate) components: Range<u32>,
-}
+/// The cells of each operation, ordered by class.
+pub(crate) type OperationCells<'a> = BTreeMap<Arc<str>, Vec<StepCell<'a>>>;
 
+/// The whole calls from one service to another.
 #[derive(Debug, Default)]
+pub(crate) struct CallCells<'a> {
+    /// As the client measured them, if the server has sent a span.
+    pub(crate) answered: Vec<StepCell<'a>>,
+    pub(crate) unanswered: Vec<StepCell<'a>>,
+    /// As the server measured them.
+    pub(crate) served: Vec<StepCell<'a>>,
+    /// The time that messages waited.
+    pub(crate) lags: Vec<StepCell<'a>>,
+    pub(crate) is_messaging: bool,
+}
+
+impl<'a> CallCells<'a> {
+    pub(crate) fn sent(&self) -> impl Iterator<Item = &StepCell<'a>> {
+        self.answered.iter().chain(&self.unanswered)
+    }
+
+    /// Messages, at the time at which they were consumed.
+    pub(crate) fn consumed(&self) -> &[StepCell<'a>] {
+        if self.lags.is_empty() { &self.served } else { &self.lags }
+    }
+}
+
+/// A service, database, queue or host.
+#[derive(Debug, Default)]
+pub(crate) struct ServiceNode<'a> {
+    pub(crate) identity: ServiceIdentity,
+    /// By the called service.
+    pub(crate) calls: BTreeMap<usize, CallCells<'a>>,
+    pub(crate) callers: BTreeSet<usize>,
+    /// Whether the query is about it.
+    pub(crate) is_selected: bool,
+}
+
+/// The requests of one class.
+#[derive(Debug)]
+pub(crate) struct EntryEndpoint<'a> {
+    pub(crate) service: usize,
+    pub(crate) operation: Arc<str>,
+    pub(crate) requests: Vec<StepCell<'a>>,
+}
+
+/// The requests of one environment that the query is about.
+#[derive(Debug)]
+pub(crate) struct SelectedRequests<'a> {
+    pub(crate) cells: Vec<StepCell<'a>>,
+    pub(crate) by_step: Vec<SeriesTotals>,
+}
+
+/// Services and classes go by their positions. They are sorted, so that results do not depend on
+/// the order of series. Health checks and polling are left out.
+#[derive(Debug)]
 pub(crate) struct DiagnosisTable<'a> {
-    pub(crate) classes: Vec<RequestClass>,
-    pub(crate) components: Vec<LatencyComponent>,
-    /// Sorted.
-    pub(crate) services: Vec<ServiceIdentity>,
-    /// One for each component.
-    pub(crate) endpoints: Vec<ComponentEndpoints>,
-    pub(crate) minutes: Vec<(Minute, PeriodStats)>,
-    /// In the order of their slots.
-    cells: Vec<MinuteCell<'a>>,
-    /// Number of cells of requests, which come first.
-    request_cells: usize,
-    /// Where the cells of each component begin, and where those of the last one end.
-    bounds: Vec<usize>,
-    /// Whether each minute has requests or latency samples.
-    has_data: Vec<bool>,
-    /// All pairs of client and server.
-    dependencies: BTreeSet<(u32, u32)>,
+    pub(crate) query: &'a DiagnosisQuery,
+    pub(crate) timeline: DiagnosisTimeline,
+    pub(crate) services: Vec<ServiceNode<'a>>,
+    pub(crate) classes: Vec<EntryEndpoint<'a>>,
+    pub(crate) sites: BTreeMap<FaultSite, OperationCells<'a>>,
+    /// Has the environment of every service.
+    pub(crate) environments: BTreeMap<Arc<str>, SelectedRequests<'a>>,
+    /// The last minute that was counted by the rules from before an upgrade.
+    pub(crate) upgrade: Option<Minute>,
+    pub(crate) has_weights: bool,
+    /// If nothing else runs, or a filter asks for just that, background work is what matters.
+    pub(crate) has_users: bool,
 }
 
 impl<'a> DiagnosisTable<'a> {
-    /// The table of all requests, or only of one service and everything downstream of it.
-    pub(crate) fn new(rollup: &'a Rollup, service: Option<&str>) -> DiagnosisTable<'a> {
-        let SeriesSlots { by_series, classes, components, services, endpoints } =
-            SeriesSlots::new(rollup.series(), service);
-        let (cells, ranges) = sort_by_slot(rollup, &by_series);
-        let mut table = DiagnosisTable {
-            classes,
-            components,
-            services,
-            endpoints,
-            cells,
-            ..DiagnosisTable::default()
-        };
-        for ((minute, _), at) in rollup.indexed().zip(0..) {
-            table
-                .minutes
-                .push((minute, PeriodStats { minutes: vec![at], ..PeriodStats::default() }));
-        }
-        ranges.into_iter().for_each(|(slot, range)| table.add_series(slot, range));
-        table.has_data = vec![false; table.minutes.len()];
-        let used = &table.cells[..table.bounds.last().copied().unwrap_or(table.request_cells)];
-        used.iter().for_each(|cell| table.has_data[cell.minute as usize] = true);
-        table
+    pub(crate) fn identity(&self, service: usize) -> &ServiceIdentity {
+        &self.services[service].identity
     }
 
-    /// Series must be added in the order of their slots.
-    fn add_series(&mut self, slot: SeriesSlot, range: Range<usize>) {
-        let cells = self.cells[range.clone()].iter();
-        let totals = cells.map(|cell| (cell.minute as usize, SeriesTotals::from_stats(cell.stats)));
-        match slot {
-            SeriesSlot::Request(class) => {
-                totals.for_each(|(at, totals)| self.minutes[at].1.requests.push(class, totals));
-                self.request_cells = range.end;
-            }
-            SeriesSlot::Component { component, .. } => {
-                self.bounds.resize(component as usize + 1, range.start);
-                self.bounds.push(range.end);
-            }
-            SeriesSlot::Call(from, to, is_answered) => {
-                let key = (from, to, is_answered);
-                totals.for_each(|(at, totals)| self.minutes[at].1.calls.push(key, totals));
-                self.dependencies.insert((from, to));
-            }
-            SeriesSlot::Served(service) => {
-                totals.for_each(|(at, totals)| self.minutes[at].1.served.push(service, totals));
-            }
-        }
-    }
-
-    /// Counts the samples of each component, and computes the votes while its cells are still in
-    /// the CPU cache. Only a [short](DiagnosisTimeline::is_short) timeline needs these.
-    pub(crate) fn add_votes(&mut self) {
-        let mut signals = MinuteSignals::new(self.minutes.len());
-        for ((component, endpoints), bounds) in
-            (0..).zip(&self.endpoints).zip(self.bounds.windows(2))
-        {
-            let cells = &self.cells[bounds[0]..bounds[1]];
-            for MinuteCell { class, minute, stats } in cells {
-                self.minutes[*minute as usize].1.times.push((component, *class), stats.count);
-            }
-            signals.add(*endpoints, cells);
-        }
-        for ((_, period), signal) in self.minutes.iter_mut().zip(signals.into_minutes()) {
-            period.votes = signal.into_votes();
-        }
-    }
-
-    pub(crate) fn requests(&self) -> &[MinuteCell<'a>] {
-        &self.cells[..self.request_cells]
-    }
-
-    pub(crate) fn class_requests(&self, class: u32) -> &[MinuteCell<'a>] {
-        of_class(self.requests(), class)
-    }
-
-    /// The cells of a component, ordered by class.
-    pub(crate) fn times_at(&self, component: u32) -> &[MinuteCell<'a>] {
-        self.times_in(component..component + 1)
-    }
-
-    pub(crate) fn times_in(&self, components: Range<u32>) -> &[MinuteCell<'a>] {
-        &self.cells[self.bounds[components.start as usize]..self.bounds[components.end as usize]]
-    }
-
-    /// The cells of a component for one class.
-    pub(crate) fn class_times(&self, component: u32, class: u32) -> &[MinuteCell<'a>] {
-        of_class(self.times_at(component), class)
-    }
-
-    /// The minutes of a range that have data, each with its position.
-    pub(crate) fn minutes_in(&self, range: Range<Minute>) -> impl Iterator<Item = (Minute, usize)> {
-        let all = self.minutes.iter().enumerate().map(|(at, (minute, _))| (*minute, at));
-        all.filter(move |(minute, at)| range.contains(minute) && self.has_data[*at])
-    }
-
-    pub(crate) fn edges(&self) -> impl Iterator<Item = ServiceEdge> {
-        let mut end = 0;
-        self.endpoints.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)).map(move |same| {
-            let start = end;
-            same.iter().for_each(|_| end += 1);
-            ServiceEdge { service: same[0].0, caller: same[0].1, components: start..end }
-        })
-    }
-
-    /// The cells of the visits to a service.
-    pub(crate) fn visits(&self, service: u32) -> impl Iterator<Item = &MinuteCell<'a>> {
-        let first = self.endpoints.partition_point(|(own, ..)| *own < service);
-        let own = self.endpoints[first..].iter().zip(self.bounds[first..].windows(2));
-        own.take_while(move |((own, caller, _), _)| *own == service && caller.is_none())
-            .filter(|((.., is_visit), _)| *is_visit)
-            .flat_map(|(_, bounds)| &self.cells[bounds[0]..bounds[1]])
-    }
-
-    pub(crate) fn callees(&self, service: u32) -> impl Iterator<Item = u32> {
-        self.dependencies.range((service, 0)..=(service, u32::MAX)).map(|(_, server)| *server)
-    }
-
-    /// The whole calls on an edge in each minute.
-    pub(crate) fn call_totals(
-        &self,
-        timeline: &DiagnosisTimeline,
-        edge: &ServiceEdge,
-    ) -> Vec<SeriesTotals> {
-        let both =
-            |stats: &PeriodStats| stats.calls_on(edge, true).plus(stats.calls_on(edge, false));
-        timeline.stats(self).map(both).collect()
+    pub(crate) fn find(&self, identity: &ServiceIdentity) -> Option<usize> {
+        self.services.binary_search_by(|node| node.identity.cmp(identity)).ok()
     }
 
     /// Whether a service sends spans itself.
-    pub(crate) fn is_traced(&self, service: &ServiceIdentity) -> bool {
-        let ordinal = self.services.binary_search(service).ok();
-        let ordinal = ordinal.and_then(|at| u32::try_from(at).ok());
-        ordinal.is_some_and(|service| self.visits(service).next().is_some())
+    pub(crate) fn is_traced(&self, service: usize) -> bool {
+        self.sites.contains_key(&FaultSite::visits(service))
     }
-}
 
-/// `cells` must be ordered by class.
-fn of_class<'a, 'b>(cells: &'a [MinuteCell<'b>], class: u32) -> &'a [MinuteCell<'b>] {
-    &cells[cells.partition_point(|of| of.class < class)
-        ..cells.partition_point(|of| of.class <= class)]
-}
+    /// Whether the query names this very service.
+    pub(crate) fn is_named(&self, service: usize) -> bool {
+        let identity = self.identity(service);
+        self.query.service.as_deref() == Some(&identity.name) && self.query.scope.contains(identity)
+    }
 
-/// Sorts the cells by slot, with a counting sort. Also returns the range of each series, in the
-/// same order.
-fn sort_by_slot<'a>(
-    rollup: &'a Rollup,
-    slots: &[Option<SeriesSlot>],
-) -> (Vec<MinuteCell<'a>>, Vec<(SeriesSlot, Range<usize>)>) {
-    let mut counts = vec![0; slots.len()];
-    rollup.indexed().for_each(|(_, cells)| cells.for_each(|(series, _)| counts[series] += 1));
-    let mut order = Vec::from_iter(slots.iter().zip(0..).filter_map(|(of, at)| Some(((*of)?, at))));
-    order.sort_unstable();
-    // The class of each series that matters, and the position of its next cell.
-    let (mut next, mut total) = (vec![None; slots.len()], 0);
-    let allocate = |(slot, series): (SeriesSlot, usize)| {
-        next[series] = Some((slot.class(), total));
-        total += counts[series];
-        (slot, total - counts[series]..total)
-    };
-    let ranges = order.into_iter().map(allocate).collect();
-    let mut sorted = Vec::new();
-    for ((_, cells), minute) in rollup.indexed().zip(0..) {
-        for (series, stats) in cells {
-            let Some((class, at)) = &mut next[series] else { continue };
-            let cell = MinuteCell { class: *class, minute, stats };
-            if sorted.is_empty() {
-                sorted = vec![cell; total];
-            }
-            sorted[*at] = cell;
-            *at += 1;
+    /// Whether requests to a service are those that the query is about.
+    fn is_entry(&self, service: usize) -> bool {
+        match self.query.service {
+            Some(_) => self.is_named(service),
+            None => self.services[service].is_selected,
         }
     }
-    (sorted, ranges)
+
+    /// The calls from outside to the service or the namespace that the query names.
+    pub(crate) fn entry_calls(&self) -> impl Iterator<Item = FaultSite> {
+        let is_narrow = self.query.service.is_some() || self.query.scope.namespace.is_some();
+        let entries = (0..self.services.len()).filter(move |at| is_narrow && self.is_entry(*at));
+        entries.filter(|at| self.is_traced(*at) || self.is_named(*at)).flat_map(|at| {
+            let callers =
+                self.services[at].callers.iter().filter(|caller| !self.is_entry(**caller));
+            callers.map(move |caller| FaultSite::calls(*caller, at))
+        })
+    }
+
+    /// The sites that the query is about.
+    pub(crate) fn selected_sites(&self) -> impl Iterator<Item = FaultSite> {
+        self.sites.keys().copied().filter(|site| {
+            let is_entry = match self.query.service {
+                Some(_) => self.is_named(site.service),
+                None => self.is_traced(site.service),
+            };
+            self.services[site.service].is_selected
+                && (is_entry || self.services[site.observer()].is_selected)
+        })
+    }
+
+    pub(crate) fn operations(
+        &self,
+        site: FaultSite,
+    ) -> impl Iterator<Item = (&Arc<str>, &Vec<StepCell<'a>>)> {
+        self.sites.get(&site).into_iter().flatten()
+    }
+
+    pub(crate) fn cells(&self, site: FaultSite) -> impl Iterator<Item = &StepCell<'a>> {
+        self.operations(site).flat_map(|(_, cells)| cells)
+    }
+
+    /// The totals of a site in each step.
+    pub(crate) fn site_totals(&self, site: FaultSite) -> Vec<SeriesTotals> {
+        let mut totals = self.timeline.by_step(self.cells(site));
+        // A trace is counted once in each of its cells.
+        for (totals, requests) in totals.iter_mut().zip(&self.requests(site.service).by_step) {
+            if requests.count > 0.0 {
+                totals.traces = totals.traces.min(requests.count);
+            }
+        }
+        totals
+    }
+
+    pub(crate) fn cells_by_class(
+        &self,
+        site: FaultSite,
+    ) -> BTreeMap<Option<u32>, Vec<StepCell<'a>>> {
+        let mut classes = BTreeMap::<_, Vec<_>>::new();
+        self.cells(site).for_each(|cell| classes.entry(cell.class).or_default().push(*cell));
+        classes
+    }
+
+    /// The whole calls of which a site is a part.
+    pub(crate) fn calls(&self, site: FaultSite) -> Option<&CallCells<'a>> {
+        self.services[site.caller?].calls.get(&site.service)
+    }
+
+    /// The whole calls to a service, as it measured them.
+    pub(crate) fn served(&self, service: usize) -> impl Iterator<Item = &StepCell<'a>> {
+        let callers = self.services[service].callers.iter();
+        let calls =
+            callers.filter_map(move |caller| self.calls(FaultSite::calls(*caller, service)));
+        calls.flat_map(|calls| &calls.served)
+    }
+
+    /// The requests in the environment of a service.
+    pub(crate) fn requests(&self, service: usize) -> &SelectedRequests<'a> {
+        &self.environments[&self.identity(service).environment]
+    }
+
+    /// The requests of a class before and during a fault in a service, or all if it has none.
+    pub(crate) fn class_requests(
+        &self,
+        service: usize,
+        class: Option<u32>,
+        period: &FaultPeriod,
+    ) -> [SeriesTotals; 2] {
+        let own = class.map(|class| period.totals(&self.classes[class as usize].requests));
+        own.filter(|[before, now]| before.count > 0.0 && now.count > 0.0)
+            .unwrap_or_else(|| period.sum_steps(&self.requests(service).by_step))
+    }
+
+    /// Some services, and all that they depend on.
+    pub(crate) fn downstream(&self, services: impl IntoIterator<Item = usize>) -> BTreeSet<usize> {
+        let (mut reached, mut next) = (BTreeSet::new(), Vec::from_iter(services));
+        while let Some(service) = next.pop() {
+            if reached.insert(service) {
+                next.extend(self.services[service].calls.keys());
+            }
+        }
+        reached
+    }
 }

@@ -1,11 +1,15 @@
 //! Each kind of fault in a small simulated shop, and traffic without a fault.
 
+use std::ops::Range;
+
 use clew_rollup::{
-    CallSide, ConnectionType, RequestClass, Rollup, RollupSeries, SeriesStats, ServiceIdentity,
+    CallSide, ConnectionType, Dimensions, Minute, RequestClass, RequestKind, Rollup, RollupSeries,
+    SeriesStats, ServiceIdentity,
 };
 
 use super::*;
 
+mod drops;
 mod incidents;
 mod traffic;
 
@@ -14,7 +18,34 @@ const FAULT: Range<Minute> = 1_020..1_024;
 const VISITS: u64 = 40;
 
 fn service(name: &str) -> ServiceIdentity {
-    ServiceIdentity { name: name.into(), namespace: "".into() }
+    ServiceIdentity::named(name)
+}
+
+fn endpoint(name: &str, operation: &str) -> RequestClass {
+    RequestClass { service: service(name), operation: operation.into(), kind: RequestKind::User }
+}
+
+fn request_series(class: RequestClass) -> RollupSeries {
+    RollupSeries::Request { class, dimensions: Dimensions::default() }
+}
+
+fn by_minute(rollup: &Rollup) -> Vec<SegmentRollup> {
+    vec![SegmentRollup {
+        segment: TimeSegment { minutes: 0..Minute::MAX, step: 1 },
+        rollup: rollup.clone(),
+    }]
+}
+
+fn input_of(rollup: &Rollup, query: &DiagnosisQuery) -> DiagnosisInput {
+    DiagnosisInput {
+        totals: by_minute(rollup),
+        now: Some(query.window.end),
+        ..DiagnosisInput::default()
+    }
+}
+
+fn diagnose_rollup(rollup: &Rollup, query: &DiagnosisQuery) -> Diagnosis {
+    diagnose(&input_of(rollup, query), query, &ServiceSet::All)
 }
 
 /// One minute of traffic, for tests to change.
@@ -50,7 +81,7 @@ impl ShopTraffic {
     }
 
     fn count(&self, rollup: &mut Rollup) {
-        let class = RequestClass { service: "web".into(), operation: "buy".into() };
+        let class = endpoint("web", "buy");
         let mut count = |series: RollupSeries, ms: u64, times: u64, errors: u64| {
             let stats: &mut SeriesStats = rollup.stats_mut(self.minute, &series);
             for at in 0..times {
@@ -67,6 +98,7 @@ impl ShopTraffic {
         for (name, ms) in &self.own {
             let errors = self.errors.iter().find(|(failing, _)| failing == name).map_or(0, |f| f.1);
             let series = RollupSeries::Own {
+                dimensions: Dimensions::default(),
                 class: class.clone(),
                 service: service(name),
                 operation: format!("do {name}").into(),
@@ -76,6 +108,7 @@ impl ShopTraffic {
         }
         for (from, to, ms, times) in &self.gaps {
             let series = RollupSeries::Gap {
+                dimensions: Dimensions::default(),
                 class: class.clone(),
                 client: service(from),
                 server: service(to),
@@ -97,9 +130,9 @@ impl ShopTraffic {
             }
         }
         let errors = self.errors.iter().map(|(_, errors)| errors).sum();
-        count(RollupSeries::Request(class), request, VISITS, errors);
-        let search = RequestClass { service: "web".into(), operation: "search".into() };
-        count(RollupSeries::Request(search), 900, self.searches, 0);
+        count(request_series(class), request, VISITS, errors);
+        let search = endpoint("web", "search");
+        count(request_series(search), 900, self.searches, 0);
     }
 }
 
@@ -114,9 +147,8 @@ fn diagnose_window(window: Range<Minute>, change: impl Fn(&mut ShopTraffic)) -> 
         change(&mut shop);
         shop.count(&mut rollup);
     }
-    let query =
-        DiagnosisQuery { window, baseline: None, about: None, quantile: 0.99, service: None };
-    diagnose(&rollup, &query)
+    let query = DiagnosisQuery::new(window);
+    diagnose_rollup(&rollup, &query)
 }
 
 #[track_caller]
@@ -212,7 +244,7 @@ fn the_window_need_not_be_exact() {
 #[test]
 fn the_verdict_reports_missing_data() {
     let verdict = |window| diagnose_window(window, |_| {}).verdict();
-    assert_eq!(verdict(2_000..2_010), "there were no requests in this time");
+    assert!(verdict(2_000..2_010).starts_with("all traffic stopped"));
     assert_eq!(verdict(1_000..1_001), "there were no earlier requests to compare with");
 }
 
@@ -228,9 +260,8 @@ fn a_service_filter_includes_downstream_services() {
     }
     let diagnose_case = |service: &str| {
         let service = Some(service.to_owned());
-        let query =
-            DiagnosisQuery { window: FAULT, baseline: None, about: None, quantile: 0.99, service };
-        diagnose(&rollup, &query)
+        let query = DiagnosisQuery { service, ..DiagnosisQuery::new(FAULT) };
+        diagnose_rollup(&rollup, &query)
     };
     assert!(diagnose_case("cart").causes.is_empty());
     assert_eq!(&*diagnose_case("web").causes[0].service, "mail");

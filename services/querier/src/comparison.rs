@@ -39,15 +39,33 @@ impl ComparedPeriods {
         limits: &QueryConfig,
         now: UnixNanos,
     ) -> Result<ComparedPeriods, ApiError> {
+        ComparedPeriods::resolve_up_to(LENGTH_MAX, query, limits, now)
+    }
+
+    /// For a route that takes longer steps in a longer range.
+    pub(crate) fn resolve_unbounded(
+        query: ComparisonQuery,
+        limits: &QueryConfig,
+        now: UnixNanos,
+    ) -> Result<ComparedPeriods, ApiError> {
+        ComparedPeriods::resolve_up_to(Duration::MAX, query, limits, now)
+    }
+
+    fn resolve_up_to(
+        length_max: Duration,
+        query: ComparisonQuery,
+        limits: &QueryConfig,
+        now: UnixNanos,
+    ) -> Result<ComparedPeriods, ApiError> {
         let TimeRange { start, end } = query.range.resolve(now, DEFAULT_LOOKBACK);
         check_range(start.0, end.0, limits)?;
-        let window = minutes(("start", start.0), ("end", end.0))?;
+        let window = minutes(("start", start.0), ("end", end.0), length_max)?;
         let baseline =
             TimeRangeParams { start: query.baseline_start, end: query.baseline_end, since: None };
         let baseline = match baseline.bounds(now) {
             TimeBounds { start: None, end: None } => None,
             TimeBounds { start: Some(start), end: Some(end) } => {
-                Some(minutes(("baseline_start", start.0), ("baseline_end", end.0))?)
+                Some(minutes(("baseline_start", start.0), ("baseline_end", end.0), length_max)?)
             }
             _ => {
                 return Err(ApiError::bad_request(
@@ -88,11 +106,15 @@ pub(crate) fn overlapped_minutes(
 }
 
 /// The minutes of a window or a baseline.
-fn minutes(start: (&str, u64), end: (&str, u64)) -> Result<Range<Minute>, ApiError> {
+fn minutes(
+    start: (&str, u64),
+    end: (&str, u64),
+    length_max: Duration,
+) -> Result<Range<Minute>, ApiError> {
     let minutes = overlapped_minutes(start, end)?;
     let ((start_name, start), (end_name, end)) = (start, end);
-    if Duration::from_nanos(end - start) > LENGTH_MAX {
-        let hours = LENGTH_MAX.as_secs() / 3_600;
+    if Duration::from_nanos(end - start) > length_max {
+        let hours = length_max.as_secs() / 3_600;
         return Err(ApiError::bad_request(format!(
             "{start_name} and {end_name} are more than {hours} hours apart; choose the time around the \
              change"

@@ -3,7 +3,7 @@
 pub(crate) mod encode;
 
 use clew_analysis::TenantReader;
-use clew_analysis::diagnose::{DiagnoseRequest, run_diagnosis};
+use clew_analysis::diagnose::{DiagnoseRequest, DiagnosisQuery, run_diagnosis};
 use clew_api::diagnose::{DEFAULT_QUANTILE, DiagnoseQuery, DiagnoseResponse, Symptom};
 use clew_api::params::ParamError;
 use clew_api::{PartialNotice, parse_variant};
@@ -15,6 +15,7 @@ use crate::comparison::{ComparedPeriods, parse_comparison, validate_filter};
 use crate::http::error::ApiError;
 use crate::http::query::{QueryHandler, QueryOutcome};
 use crate::http::query_string::QueryParams;
+use crate::scope::resolve_scope;
 use crate::state::QuerierState;
 
 impl QueryHandler for DiagnoseQuery {
@@ -23,6 +24,7 @@ impl QueryHandler for DiagnoseQuery {
     fn parse(parameters: &QueryParams) -> Result<Self, ApiError> {
         Ok(DiagnoseQuery {
             comparison: parse_comparison(parameters)?,
+            scope: parameters.scope(),
             service: parameters.get("service").map(str::to_owned),
             q: parameters.get("q").map(str::to_owned),
             about: parameters.parse_with("about", parse_symptom)?,
@@ -42,20 +44,25 @@ impl QueryHandler for DiagnoseQuery {
 }
 
 fn resolve(
-    DiagnoseQuery { comparison, service, q, about, quantile }: DiagnoseQuery,
+    DiagnoseQuery { comparison, scope, service, q, about, quantile }: DiagnoseQuery,
     limits: &QueryConfig,
     now: UnixNanos,
 ) -> Result<DiagnoseRequest, ApiError> {
-    let ComparedPeriods { window, baseline } = ComparedPeriods::resolve(comparison, limits, now)?;
-    let query = validate_filter(q, limits)?;
-    if service.is_some() && query.is_some() {
+    let ComparedPeriods { window, baseline } =
+        ComparedPeriods::resolve_unbounded(comparison, limits, now)?;
+    let filter = validate_filter(q, limits)?;
+    if service.is_some() && filter.is_some() {
         return Err(ApiError::bad_request(
             "give either service or q; a filter can name a service: \
              q={resource.service.name=\"checkout\"}",
         ));
     }
     let quantile = quantile.unwrap_or(DEFAULT_QUANTILE);
-    Ok(DiagnoseRequest { window, baseline, about, quantile, service, query })
+    let scope = resolve_scope(&scope)?;
+    Ok(DiagnoseRequest {
+        query: DiagnosisQuery { window, baseline, about, quantile, service, scope },
+        filter,
+    })
 }
 
 fn parse_symptom(name: &str, text: &str) -> Result<Symptom, ParamError> {
@@ -82,15 +89,17 @@ mod tests {
 
     #[test]
     fn requests_are_read() {
-        let found = parse("service=cart&start=6000&end=6200&about=errors&quantile=0.5").unwrap();
+        let found =
+            parse("service=cart&start=6000&end=6200&about=errors&quantile=0.5").unwrap().query;
         assert_eq!((found.window, found.baseline), (100..104, None));
         assert_eq!((found.service.as_deref(), found.about), (Some("cart"), Some(Symptom::Errors)));
         assert_eq!(found.quantile, 0.5);
-        let found = parse("start=6000&end=6060&baseline_start=5400&baseline_end=6030").unwrap();
+        let found =
+            parse("start=6000&end=6060&baseline_start=5400&baseline_end=6030").unwrap().query;
         assert_eq!((found.window, found.baseline), (100..101, Some(90..100)));
         let found = parse("since=10m&q={status=error}").unwrap();
-        assert_eq!(found.window, 9_990..10_001);
-        assert_eq!(found.query.as_deref(), Some("{status=error}"));
+        assert_eq!(found.query.window, 9_990..10_001);
+        assert_eq!(found.filter.as_deref(), Some("{status=error}"));
     }
 
     #[test]
@@ -98,7 +107,6 @@ mod tests {
         for (query, part) in [
             ("start=x", "invalid start"),
             ("start=5&end=5", "end must be greater than start"),
-            ("start=1&end=999999", "more than 48 hours apart"),
             ("start=60&end=120&baseline_start=1", "both baseline_start and baseline_end"),
             ("start=600&end=700&baseline_start=9&baseline_end=8", "baseline_end must be later"),
             ("start=600&end=900&baseline_start=660&baseline_end=720", "before the fault"),

@@ -30,6 +30,7 @@ pub async fn run(diagnose: DiagnoseArgs) -> Result<String, QueryCommandError> {
     let DiagnoseArgs { query, about, comparison: args } = diagnose;
     let query = DiagnoseQuery {
         comparison: resolve_periods(&args)?,
+        scope: args.scope.to_query(),
         service: args.service.clone(),
         q: query,
         about: about.as_deref().and_then(parse_variant),
@@ -51,13 +52,13 @@ fn format_diagnosis(
 ) -> String {
     let DiagnoseResponse { start, end, changed, causes, verdict, .. } = response;
     let RequestChange { since, until, requests, .. } = changed;
-    let mut lines = vec![headline(verdict, causes)];
+    let mut lines = vec![response.suggestion.clone().unwrap_or_else(|| headline(verdict, causes))];
     // Older servers do not return the window.
     let (start, end) = if start.is_empty() { (since, until) } else { (start, end) };
     let range = [("from", start.as_str()), ("to", end.as_str())];
     for (number, cause) in (1..).zip(causes) {
-        let (service, kind) = (&cause.service, cause.kind);
-        lines.extend([String::new(), format!("{number}. {service}: {}", kind_label(kind))]);
+        let (service, kind) = (cause.scope.describe(&cause.service), kind_label(cause));
+        lines.extend([String::new(), format!("{number}. {service}: {kind}")]);
         let rows = cause_rows(cause).into_iter().chain(link_rows(cause, &range, link));
         let rows = rows.filter(|(_, text)| !text.is_empty());
         lines.extend(rows.map(|(label, text)| format!("   {label:<10}{text}")));
@@ -69,6 +70,9 @@ fn format_diagnosis(
         let page = link("diagnose", &[scope, &range].concat());
         lines.extend([String::new(), format!("In the browser: {page}")]);
     }
+    if response.estimated == Some(true) {
+        lines.extend([String::new(), clew_api::ESTIMATE_NOTE.to_owned()]);
+    }
     if let Some(message) = response.partial.missing() {
         lines.extend([String::new(), format!("PARTIAL: {message}")]);
     }
@@ -77,10 +81,11 @@ fn format_diagnosis(
 
 /// The verdict as a sentence. A name at its beginning keeps its case.
 fn headline(verdict: &str, causes: &[CauseReport]) -> String {
-    let mut names =
-        causes.iter().flat_map(|cause| [&*cause.service, &*cause.caller, &*cause.operation]);
+    let mut names = causes.iter().flat_map(|cause| {
+        [&*cause.service, &*cause.scope.namespace, &*cause.caller, &*cause.operation]
+    });
     let starts_with = |name: &str| {
-        verdict.strip_prefix(name).is_some_and(|rest| rest.starts_with([' ', ',', '\'']))
+        verdict.strip_prefix(name).is_some_and(|rest| rest.starts_with([' ', ',', '\'', '/']))
     };
     if names.any(starts_with) {
         return format!("{verdict}.");
@@ -90,8 +95,11 @@ fn headline(verdict: &str, causes: &[CauseReport]) -> String {
     format!("{}{}.", first.unwrap_or_default(), characters.as_str())
 }
 
-fn kind_label(kind: CauseKind) -> &'static str {
-    match kind {
+fn kind_label(cause: &CauseReport) -> &'static str {
+    match cause.kind {
+        CauseKind::Error if cause.ended == Some(true) => "failed",
+        CauseKind::Call if cause.waits_for_server == Some(true) => "requests wait for it",
+        CauseKind::Call if cause.statement.is_some() => "slow query",
         CauseKind::OwnTime => "slow itself",
         CauseKind::Call => "slow to reach",
         CauseKind::MoreCalls => "called more often",
@@ -142,8 +150,10 @@ fn cause_rows(cause: &CauseReport) -> Vec<(&'static str, String)> {
     let status = if status == message { "" } else { status };
     let mut rows = vec![
         ("where", join_parts(&place, ", ")),
+        ("statement", cause.statement.clone().unwrap_or_default()),
         ("change", cause.change.clone()),
         ("since", cause.since.clone()),
+        ("ended", if cause.ended == Some(true) { cause.until.clone() } else { String::new() }),
         ("share", format_share(cause).unwrap_or_default()),
         ("affects", cause.affected.as_ref().map(format_affected).unwrap_or_default()),
         ("", cause.series.as_ref().and_then(format_chart).unwrap_or_default()),
@@ -186,7 +196,8 @@ fn format_affected(affected: &CauseImpact) -> String {
     let counted = if affected.figure == RequestMetric::Lag { "messages" } else { "requests" };
     let name = join_parts(&[("", &affected.service), ("", &affected.operation)], " ");
     let [from, to] = [affected.from, affected.to].map(|value| format_value(value, affected.unit));
-    format!("{name}: {figure} {from} -> {to} ({} {counted})", affected.requests)
+    let part = affected.failed.map_or_else(|| "over".to_owned(), |failed| format!("{failed} of"));
+    format!("{name}: {figure} {from} -> {to} ({part} {} {counted})", affected.requests)
 }
 
 /// The last values of a series as bars.
@@ -297,7 +308,7 @@ cart itself got slower; pay fails in Charge.
    change    12 ms -> 104 ms
    since     T
    share     84 % of the added time, 92 ms per request
-   affects   web GET /cart: p50 41 ms -> 1.80 s (70 requests)
+   affects   web GET /cart: p50 41 ms -> 1.80 s (over 70 requests)
              ▁ ▅█ (4 min)
    mostly    span.customer = c7 on the root span (95 points more often than usual)
    slow      #/trace/a1?span=5&from=S&to=E

@@ -10,8 +10,10 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use clew_coordinator::MissingSources;
-use clew_diagnose::{Cause, DiagnosisQuery, LagHistory, QueueEdge, SpanLocation};
-use clew_rollup::{FamilySet, Minute, RollupSelection, SeriesFamily, ServiceSet, to_minute};
+use clew_diagnose::{
+    Cause, CauseKind, CauseUnit, DiagnosisQuery, LagHistory, QueueEdge, SpanLocation,
+};
+use clew_rollup::{Minute, to_minute};
 use clew_runtime::ServiceError;
 
 use self::messages::{EdgeMessage, EdgeSampler, MessageProbe, message_query};
@@ -20,7 +22,7 @@ use crate::reader::TenantReader;
 /// Maximum number of linked edges that are sampled.
 const LINKED_EDGES_MAX: usize = 1_000;
 
-/// Maximum number of edges of either kind that get a closer look.
+/// Maximum number of linked edges that get a closer look.
 const SUSPECTS_MAX: usize = 4;
 
 /// Number of lag probes for consumers that link to their producers: the total, and the minimum and
@@ -42,9 +44,13 @@ const ONSET_PROBES: usize = 8;
 /// Number of traces of each kind in the response.
 const EXAMPLES: usize = 3;
 
-pub(super) struct QueueInspector<'a> {
-    pub(super) reader: TenantReader<'a>,
-    pub(super) query: &'a DiagnosisQuery,
+/// The edges that may lag, and the messages that were read of the linked ones.
+#[derive(Default)]
+pub(super) struct QueueSample {
+    pub(super) edges: Vec<QueueEdge>,
+    /// Of the edges that got a closer look.
+    pub(super) lags: Vec<(QueueEdge, LagHistory)>,
+    messages: Vec<EdgeMessage>,
 }
 
 /// Up to `count` of the minutes of a range in which an edge has messages, evenly spread, including
@@ -68,186 +74,168 @@ fn lag_history(messages: &[EdgeMessage], edge: usize) -> LagHistory {
     history
 }
 
-impl QueueInspector<'_> {
-    /// The causes among `edges`, which are sorted by priority.
-    pub(super) async fn find_causes(
-        &self,
+impl QueueSample {
+    /// `edges` are sorted by priority.
+    pub(super) async fn read(
+        reader: TenantReader<'_>,
+        query: &DiagnosisQuery,
         edges: Vec<QueueEdge>,
         missing: &mut MissingSources,
-    ) -> Result<Vec<Cause>, ServiceError> {
-        let (mut linked, nested): (Vec<_>, Vec<_>) = edges.into_iter().partition(|of| of.is_linked);
-        if linked.len() > LINKED_EDGES_MAX {
+    ) -> Result<QueueSample, ServiceError> {
+        let (mut edges, nested): (Vec<_>, Vec<_>) = edges.into_iter().partition(|of| of.is_linked);
+        if edges.len() > LINKED_EDGES_MAX {
             let why = format!("only the {LINKED_EDGES_MAX} busiest are sampled");
             missing.add("overflow", "the rarest queues".to_owned(), why);
-            linked.truncate(LINKED_EDGES_MAX);
+            edges.truncate(LINKED_EDGES_MAX);
         }
-        let mut causes = self.inspect_nested(&nested, missing).await?;
-        causes.extend(self.inspect_linked(&linked, missing).await?);
-        causes.sort_by(|a, b| b.each.1.total_cmp(&a.each.1));
-        Ok(causes)
-    }
-
-    fn sampler<'a>(&'a self, edges: &'a [QueueEdge]) -> EdgeSampler<'a> {
-        EdgeSampler::new(self.reader, edges)
-    }
-
-    /// The minutes to compare with. Without earlier data, that is the beginning of the window.
-    fn baseline(&self, edge: &QueueEdge) -> Range<Minute> {
-        let Range { start, end } = edge.extent();
-        let early = start + (end - start).div_ceil(4);
-        self.query.baseline.clone().unwrap_or(start..early.max(self.query.window.start).min(end))
-    }
-
-    async fn inspect_nested(
-        &self,
-        edges: &[QueueEdge],
-        missing: &mut MissingSources,
-    ) -> Result<Vec<Cause>, ServiceError> {
-        let extents = edges.iter().map(QueueEdge::extent);
-        let Some(minutes) = extents.reduce(|a, b| a.start.min(b.start)..a.end.max(b.end)) else {
-            return Ok(Vec::new());
-        };
-        // A baseline may be weeks before the window.
-        let ranges = match &self.query.baseline {
-            Some(baseline) => vec![baseline.clone(), self.query.window.clone()],
-            None => vec![minutes],
-        };
-        let consumers = BTreeSet::from_iter(edges.iter().map(|edge| edge.consumer.clone()));
-        let mut histories = vec![LagHistory::default(); edges.len()];
-        for minutes in ranges {
-            let selection = RollupSelection {
-                minutes,
-                families: FamilySet::from_slice(&[SeriesFamily::Calls]),
-                servers: ServiceSet::Named(consumers.iter().cloned().collect()),
-                ..RollupSelection::ALL
-            };
-            let response = self.reader.rollups(&selection).await?;
-            missing.merge(response.missing);
-            let (rollups, edges) = (response.value, edges.to_vec());
-            let add = move || {
-                // The closure owns the reservation of the rollup, too.
-                let rollups = &rollups;
-                LagHistory::add_rollup(&mut histories, &edges, &rollups.rollup);
-                histories
-            };
-            histories = self.reader.compute(add).await?;
-        }
-        let found = edges.iter().zip(&histories).enumerate();
-        let found =
-            found.filter_map(|(at, (edge, of))| Some((at, of.find_cause(edge, self.query, 1)?)));
-        let mut causes = Vec::from_iter(found);
-        causes.truncate(SUSPECTS_MAX);
-        let mut probes = Vec::new();
-        for (at, cause) in &causes {
-            let normal = spread_minutes(&edges[*at], &self.normal_minutes(cause), 2);
-            let minutes = normal.into_iter().chain(spread_minutes(&edges[*at], &cause.minutes, 3));
-            probes.extend(minutes.map(|minute| MessageProbe::new(*at, minute, TRACES.2)));
-        }
-        let messages = self.sampler(edges).sample(probes, missing).await?;
-        Ok(causes.into_iter().map(|(at, cause)| self.describe(cause, at, &messages)).collect())
-    }
-
-    async fn inspect_linked(
-        &self,
-        edges: &[QueueEdge],
-        missing: &mut MissingSources,
-    ) -> Result<Vec<Cause>, ServiceError> {
-        let (query, mut sampler) = (self.query, self.sampler(edges));
-        let mut messages = sampler.sample(self.screening_probes(edges), missing).await?;
+        let mut sampler = EdgeSampler::new(reader, &edges);
+        let mut messages = sampler.sample(screening_probes(query, &edges), missing).await?;
         let suspicion = |at| (lag_history(&messages, at).suspicion(query), at);
         let mut suspects = Vec::from_iter((0..edges.len()).map(suspicion).filter(|of| of.0 > 1.0));
         suspects.sort_by(|a, b| b.0.total_cmp(&a.0));
-        let mut causes = Vec::new();
-        for (_, at) in suspects.into_iter().take(SUSPECTS_MAX) {
-            let (probes, step) = self.close_probes(&edges[at], at);
-            messages.extend(sampler.sample(probes, missing).await?);
-            let history = lag_history(&messages, at);
-            let Some(rough) = history.find_cause(&edges[at], query, step) else { continue };
-            let onset = rough.minutes.start;
-            let unknown = history.minute_before(onset).map_or(onset, |normal| normal + 1)..onset;
-            let minutes = spread_minutes(&edges[at], &unknown, ONSET_PROBES).into_iter();
-            let probes = minutes.map(|minute| MessageProbe::new(at, minute, TRACES.1)).collect();
-            messages.extend(sampler.sample(probes, missing).await?);
-            let cause = lag_history(&messages, at).find_cause(&edges[at], query, step);
-            causes.push(self.describe(cause.unwrap_or(rough), at, &messages));
+        let suspects = Vec::from_iter(suspects.into_iter().take(SUSPECTS_MAX).map(|(_, at)| at));
+        let (probes, steps): (Vec<_>, Vec<_>) =
+            suspects.iter().map(|at| close_probes(query, &edges[*at], *at)).unzip();
+        messages.extend(sampler.sample(probes.concat(), missing).await?);
+        let probes = suspects
+            .iter()
+            .flat_map(|at| onset_probes(query, &edges[*at], *at, &messages))
+            .collect();
+        messages.extend(sampler.sample(probes, missing).await?);
+        let lags = Vec::from_iter(suspects.into_iter().zip(steps).map(|(at, step)| {
+            let mut history = lag_history(&messages, at);
+            history.step = step;
+            (edges[at].clone(), history)
+        }));
+        edges.extend(nested);
+        Ok(QueueSample { edges, lags, messages })
+    }
+
+    /// The position of the edge whose lag a cause is about.
+    pub(super) fn edge_of(&self, cause: &Cause) -> Option<usize> {
+        self.edges.iter().position(|QueueEdge { source, consumer, .. }| {
+            (cause.kind, cause.unit) == (CauseKind::Queue, CauseUnit::Ms)
+                && consumer.name == cause.service
+                && cause.admits(consumer)
+                && [&cause.queue, &cause.caller].contains(&&source.name)
+        })
+    }
+
+    /// Adds the names and the examples that messages give.
+    pub(super) async fn describe(
+        &self,
+        reader: TenantReader<'_>,
+        cause: &mut Cause,
+        at: usize,
+        missing: &mut MissingSources,
+    ) -> Result<(), ServiceError> {
+        let edge = &self.edges[at];
+        if edge.is_linked {
+            add_examples(cause, at, &self.messages);
+            return Ok(());
         }
-        Ok(causes)
+        let minutes = [
+            spread_minutes(edge, &cause.normal_minutes, 2),
+            spread_minutes(edge, &cause.minutes, 3),
+        ]
+        .concat();
+        let probes =
+            minutes.into_iter().map(|minute| MessageProbe::new(at, minute, TRACES.2)).collect();
+        let messages = EdgeSampler::new(reader, &self.edges).sample(probes, missing).await?;
+        add_examples(cause, at, &messages);
+        Ok(())
     }
+}
 
-    /// One probe in the baseline of each edge, and some in the window, including its end.
-    fn screening_probes(&self, edges: &[QueueEdge]) -> Vec<MessageProbe> {
-        let (all, fewest, most) = SCREENING_PROBES;
-        let count = (all / edges.len().max(1)).clamp(fewest, most);
-        let mut probes = Vec::new();
-        for (at, edge) in edges.iter().enumerate() {
-            let mut minutes = spread_minutes(edge, &self.baseline(edge), 2);
-            minutes.truncate(1);
-            minutes.extend(spread_minutes(edge, &self.query.window, count - 1));
-            probes
-                .extend(minutes.into_iter().map(|minute| MessageProbe::new(at, minute, TRACES.0)));
-        }
-        probes
+/// The minutes to compare with. Without earlier data, that is the beginning of the window.
+fn baseline(query: &DiagnosisQuery, edge: &QueueEdge) -> Range<Minute> {
+    let Range { start, end } = edge.extent();
+    let early = start + (end - start).div_ceil(4);
+    query.baseline.clone().unwrap_or(start..early.max(query.window.start).min(end))
+}
+
+/// The probes between the last normal one and the first that is late.
+fn onset_probes(
+    query: &DiagnosisQuery,
+    edge: &QueueEdge,
+    at: usize,
+    messages: &[EdgeMessage],
+) -> Vec<MessageProbe> {
+    let history = lag_history(messages, at);
+    let Some(onset) = history.find_backlog(query).map(|backlog| backlog.minutes.start) else {
+        return Vec::new();
+    };
+    let unknown = history.minute_before(onset).map_or(onset, |normal| normal + 1)..onset;
+    let minutes = spread_minutes(edge, &unknown, ONSET_PROBES).into_iter();
+    minutes.map(|minute| MessageProbe::new(at, minute, TRACES.1)).collect()
+}
+
+/// One probe in the baseline of each edge, and some in the window, including its end.
+fn screening_probes(query: &DiagnosisQuery, edges: &[QueueEdge]) -> Vec<MessageProbe> {
+    let (all, fewest, most) = SCREENING_PROBES;
+    let count = (all / edges.len().max(1)).clamp(fewest, most);
+    let mut probes = Vec::new();
+    for (at, edge) in edges.iter().enumerate() {
+        let mut minutes = spread_minutes(edge, &baseline(query, edge), 2);
+        minutes.truncate(1);
+        minutes.extend(spread_minutes(edge, &query.window, count - 1));
+        probes.extend(minutes.into_iter().map(|minute| MessageProbe::new(at, minute, TRACES.0)));
     }
+    probes
+}
 
-    /// The probes for a closer look, and the number of minutes between most of them.
-    fn close_probes(&self, edge: &QueueEdge, at: usize) -> (Vec<MessageProbe>, u32) {
-        let (window, extent) = (&self.query.window, edge.extent());
-        let shown = window.start.max(extent.start)..window.end.min(extent.end);
-        let step = shown.end.saturating_sub(shown.start).div_ceil(STEPS).max(1);
-        let steps = shown.clone().step_by(step as usize);
-        let steps = steps.map(|start| start..start.saturating_add(step).min(shown.end));
-        let spread = steps.flat_map(|step| spread_minutes(edge, &step, 1));
-        let spread = spread.chain(spread_minutes(edge, &self.baseline(edge), EXTRA_PROBES));
-        let latest = edge.messages.iter().rev().map(|(minute, _)| *minute);
-        let latest = latest.filter(|minute| shown.contains(minute)).take(EXTRA_PROBES);
-        let probes = spread.map(|minute| MessageProbe::new(at, minute, TRACES.1));
-        (probes.chain(latest.map(|minute| MessageProbe::new(at, minute, TRACES.2))).collect(), step)
-    }
+/// The probes for a closer look, and the number of minutes between most of them.
+fn close_probes(query: &DiagnosisQuery, edge: &QueueEdge, at: usize) -> (Vec<MessageProbe>, u32) {
+    let (window, extent) = (&query.window, edge.extent());
+    let shown = window.start.max(extent.start)..window.end.min(extent.end);
+    let step = shown.end.saturating_sub(shown.start).div_ceil(STEPS).max(1);
+    let steps = shown.clone().step_by(step as usize);
+    let steps = steps.map(|start| start..start.saturating_add(step).min(shown.end));
+    let spread = steps.flat_map(|step| spread_minutes(edge, &step, 1));
+    let spread = spread.chain(spread_minutes(edge, &baseline(query, edge), EXTRA_PROBES));
+    let latest = edge.messages.iter().rev().map(|(minute, _)| *minute);
+    let latest = latest.filter(|minute| shown.contains(minute)).take(EXTRA_PROBES);
+    let probes = spread.map(|minute| MessageProbe::new(at, minute, TRACES.1));
+    (probes.chain(latest.map(|minute| MessageProbe::new(at, minute, TRACES.2))).collect(), step)
+}
 
-    fn normal_minutes(&self, cause: &Cause) -> Range<Minute> {
-        self.query.baseline.clone().unwrap_or(0..cause.minutes.start)
-    }
-
-    /// Adds the names and the examples that the sampled messages of an edge give.
-    fn describe(&self, mut cause: Cause, edge: usize, messages: &[EdgeMessage]) -> Cause {
-        let sorted = |minutes: &Range<Minute>| {
-            let is_wanted = |of: &&EdgeMessage| {
-                of.edge == edge && minutes.contains(&to_minute(of.consumed.consumed_at))
-            };
-            let mut sorted = Vec::from_iter(messages.iter().filter(is_wanted));
-            sorted.sort_by_key(|message| (message.lag_nanos, message.consumed.trace_id));
-            sorted
+fn add_examples(cause: &mut Cause, edge: usize, messages: &[EdgeMessage]) {
+    let sorted = |minutes: &Range<Minute>| {
+        let is_wanted = |of: &&EdgeMessage| {
+            of.edge == edge && minutes.contains(&to_minute(of.consumed.consumed_at))
         };
-        let mut late = sorted(&cause.minutes);
-        late.reverse();
-        let Some(worst) = late.first().copied() else { return cause };
-        let is_alike = |of: &&EdgeMessage| of.consumed.queue == worst.consumed.queue;
-        late.retain(|of| is_alike(of) && of.lag_nanos >= worst.lag_nanos / 4);
-        let mut normal = sorted(&self.normal_minutes(&cause));
-        normal.retain(|of| is_alike(of) && of.lag_nanos < worst.lag_nanos / 4);
-        // The median comes first.
-        normal.truncate(normal.len().div_ceil(2));
-        normal.reverse();
-        let trace_ids = |messages: &[&EdgeMessage]| {
-            let mut seen = BTreeSet::new();
-            let ids = messages.iter().map(|message| message.consumed.trace_id);
-            ids.filter(|id| seen.insert(*id)).take(EXAMPLES).collect()
-        };
-        if !worst.consumed.queue.is_empty() {
-            cause.queue = worst.consumed.queue.clone();
-        }
-        cause.caller = worst.producer.clone();
-        cause.operation = worst.consumed.operation.clone();
-        if let Some(affected) = &mut cause.affected {
-            affected.operation = worst.consumed.operation.clone();
-        }
-        let found = &mut cause.found;
-        found.query = message_query(&worst.consumed);
-        found.bad_example = Some(location(worst));
-        found.normal_example = normal.first().map(|message| location(message));
-        (found.slow_traces, found.normal_traces) = (trace_ids(&late), trace_ids(&normal));
-        cause
+        let mut sorted = Vec::from_iter(messages.iter().filter(is_wanted));
+        sorted.sort_by_key(|message| (message.lag_nanos, message.consumed.trace_id));
+        sorted
+    };
+    let mut late = sorted(&cause.minutes);
+    late.reverse();
+    let Some(worst) = late.first().copied() else { return };
+    let is_alike = |of: &&EdgeMessage| of.consumed.queue == worst.consumed.queue;
+    late.retain(|of| is_alike(of) && of.lag_nanos >= worst.lag_nanos / 4);
+    let mut normal = sorted(&cause.normal_minutes);
+    normal.retain(|of| is_alike(of) && of.lag_nanos < worst.lag_nanos / 4);
+    // The median comes first.
+    normal.truncate(normal.len().div_ceil(2));
+    normal.reverse();
+    let trace_ids = |messages: &[&EdgeMessage]| {
+        let mut seen = BTreeSet::new();
+        let ids = messages.iter().map(|message| message.consumed.trace_id);
+        ids.filter(|id| seen.insert(*id)).take(EXAMPLES).collect()
+    };
+    if !worst.consumed.queue.is_empty() {
+        cause.queue = worst.consumed.queue.clone();
     }
+    cause.caller = worst.producer.clone();
+    cause.operation = worst.consumed.operation.clone();
+    if let Some(affected) = &mut cause.affected {
+        affected.operation = worst.consumed.operation.clone();
+    }
+    let found = &mut cause.found;
+    found.query = message_query(&worst.consumed);
+    found.bad_example = Some(location(worst));
+    found.normal_example = normal.first().map(|message| location(message));
+    (found.slow_traces, found.normal_traces) = (trace_ids(&late), trace_ids(&normal));
 }
 
 #[cfg(test)]
@@ -257,8 +245,12 @@ mod tests {
     #[test]
     fn probes_are_spread_over_the_minutes_with_messages() {
         let messages = (10..22).chain([40]).map(|minute| (minute, 5)).collect();
-        let edge =
-            QueueEdge { source: "q".into(), consumer: "c".into(), is_linked: true, messages };
+        let edge = QueueEdge {
+            source: Default::default(),
+            consumer: Default::default(),
+            is_linked: true,
+            messages,
+        };
         assert_eq!(spread_minutes(&edge, &(0..30), 3), [13, 17, 21]);
         assert_eq!(spread_minutes(&edge, &(20..50), 9), [20, 21, 40]);
         assert!(spread_minutes(&edge, &(25..30), 3).is_empty());

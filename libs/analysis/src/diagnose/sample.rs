@@ -6,13 +6,18 @@ use std::ops::Range;
 
 use clew_coordinator::MissingSources;
 use clew_coordinator::request::{RequestRange, SearchRequest};
+use clew_diagnose::{DiagnosisInput, DiagnosisQuery, SegmentRollup, TimeSegment};
 use clew_model::{TraceId, UnixNanos};
 use clew_proto::tempopb::TraceSearchMetadata;
 use clew_query::{PartialRollup, RollupPlan};
-use clew_rollup::{MINUTE_NANOS, Minute, Rollup, RollupOptions, RollupSelection};
+use clew_rollup::{
+    FamilySet, MINUTE_NANOS, Minute, PeerDirectory, Rollup, RollupOptions, RollupSelection,
+    SeriesFamily, ServiceScope,
+};
 use clew_runtime::ServiceError;
 
-use super::evidence::time_range;
+use super::rollups::{BASELINE_MINUTES, BASELINE_REQUESTS_MIN, FAMILIES};
+use super::time_range;
 use crate::reader::TenantReader;
 
 /// Maximum number of parts that the time range is divided into.
@@ -30,9 +35,51 @@ const READS: usize = 8;
 /// How far before and after its known time range to look for the spans of a trace.
 const MARGIN_NANOS: u64 = 60 * MINUTE_NANOS;
 
+/// Counts a sample of the window and of the baseline.
+pub(super) async fn read_sample(
+    reader: TenantReader<'_>,
+    query: &DiagnosisQuery,
+    filter: &str,
+    missing: &mut MissingSources,
+) -> Result<DiagnosisInput, ServiceError> {
+    let Range { start, end } = query.window;
+    let mut baselines = Vec::from_iter(query.baseline.clone());
+    for minutes in BASELINE_MINUTES.into_iter().filter(|_| query.baseline.is_none()) {
+        baselines.push(
+            start.saturating_sub(minutes)..baselines.last().map_or(start, |later| later.start),
+        );
+    }
+    let minutes =
+        baselines.iter().fold(start..end, |all, of| all.start.min(of.start)..all.end.max(of.end));
+    let filter = within_scope(filter, &query.scope);
+    let mut sampler = TraceSampler::new(reader, &filter, minutes.clone());
+    let mut rollup = sampler.sample(start..end, missing).await?;
+    let enough = rollup.count(SeriesFamily::Requests) + BASELINE_REQUESTS_MIN;
+    for baseline in baselines {
+        if rollup.count(SeriesFamily::Requests) < enough {
+            rollup.merge(sampler.sample(baseline, missing).await?);
+        }
+    }
+    let finish = move || {
+        let peers = PeerDirectory::from_rollup(&rollup);
+        peers.resolve(&mut rollup);
+        rollup.limit_cardinality();
+        let totals = vec![SegmentRollup { segment: TimeSegment { minutes, step: 1 }, rollup }];
+        DiagnosisInput { totals, peers, ..DiagnosisInput::default() }
+    };
+    reader.compute(finish).await
+}
+
+/// Keeps traces of other environments from filling the sample. A filter with hints cannot be nested,
+/// and stays as it is: the diagnosis still leaves out what is not in its scope.
+fn within_scope(filter: &str, scope: &ServiceScope) -> String {
+    let nested = scope.condition().map(|condition| format!("({filter}) && ({{ {condition} }})"));
+    nested.filter(|nested| clew_traceql::parse(nested).is_ok()).unwrap_or_else(|| filter.to_owned())
+}
+
 /// Samples the traces of one diagnosis. A long trace is found in every part that it overlaps, but
 /// is read and counted only once, with all of its minutes.
-pub(super) struct TraceSampler<'a> {
+struct TraceSampler<'a> {
     reader: TenantReader<'a>,
     query: &'a str,
     plan: RollupPlan,
@@ -45,12 +92,10 @@ pub(super) struct TraceSampler<'a> {
 
 impl<'a> TraceSampler<'a> {
     /// `minutes` covers all ranges that may be sampled.
-    pub(super) fn new(
-        reader: TenantReader<'a>,
-        query: &'a str,
-        minutes: Range<Minute>,
-    ) -> TraceSampler<'a> {
-        let plan = RollupPlan::new(RollupSelection { minutes, ..RollupSelection::ALL })
+    fn new(reader: TenantReader<'a>, query: &'a str, minutes: Range<Minute>) -> TraceSampler<'a> {
+        let families = FamilySet::from_slice(&FAMILIES).with(SeriesFamily::Peers);
+        let selection = RollupSelection { minutes, families, ..RollupSelection::ALL };
+        let plan = RollupPlan::new(selection.in_scope(&ServiceScope::ALL))
             .with_options(RollupOptions { replace_ids: false, ..reader.rollup_options() });
         TraceSampler {
             reader,
@@ -63,11 +108,15 @@ impl<'a> TraceSampler<'a> {
     }
 
     /// Counts a sample of new matching traces from each part of `minutes`.
-    pub(super) async fn sample(
+    async fn sample(
         &mut self,
         minutes: Range<Minute>,
         missing: &mut MissingSources,
     ) -> Result<Rollup, ServiceError> {
+        self.reader
+            .span_coverage(time_range(minutes.start, minutes.end), missing)
+            .await?
+            .report(missing);
         let size = u32::try_from(minutes.len()).unwrap_or(u32::MAX).div_ceil(PARTS_MAX).max(1);
         // If there are few traces, one search finds them for all parts.
         let limit = TRACES * PARTS_MAX;

@@ -19,7 +19,7 @@ use crate::shard_groups::HOUR_NANOS;
 pub const HAS_LINK: &str = "link:traceID != nil";
 
 /// Number of concurrent searches.
-const SEARCHES_AT_ONCE: usize = 4;
+const SEARCHES_AT_ONCE: usize = 16;
 
 /// Maximum number of messages that are taken from one trace.
 const MESSAGES_PER_TRACE: usize = 8;

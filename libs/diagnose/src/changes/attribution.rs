@@ -33,7 +33,8 @@ impl Cause {
             .only
             .iter()
             .any(|only| only.attribute == field && only.value == *release.version);
-        self.responsible_service() == Some(&release.deployment.service)
+        self.responsible_service() == Some(&release.service.name)
+            && self.admits(&release.service)
             && onset <= release.minutes.end
             && (is_near(start)
                 || release.majority_since.is_some_and(is_taking_over)
@@ -43,7 +44,7 @@ impl Cause {
     /// The words about the release at the end of a sentence, if there is one.
     pub(crate) fn release_clause(&self) -> String {
         let Some(release) = &self.release else { return String::new() };
-        let (service, version) = (&release.deployment.service, &release.version);
+        let (service, version) = (&release.service.name, &release.version);
         match release.is_rollback {
             true => format!("; it began with the rollback of {service} to {version}"),
             false => format!("; it began with the release of {service} {version}"),

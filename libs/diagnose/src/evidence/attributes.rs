@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use clew_model::logs::SEVERITY_NUMBER;
 use clew_model::otlp::view::resource_attributes;
 use clew_model::otlp::{AnyValueView, KeyValueView};
 use clew_model::semconv::{EXCEPTION_EVENTS, SERVICE_NAME};
@@ -52,8 +53,11 @@ const SYMPTOM_WORDS: [&str; 24] = [
 ];
 
 /// These say nothing that the cause or another attribute does not, or follow from the symptom.
-const IGNORED_PREFIXES: [&str; 9] = [
+const IGNORED_PREFIXES: [&str; 12] = [
     SERVICE_NAME,
+    "http.request.body.size",
+    "http.request.size",
+    "http.request_content_length",
     "http.response.body.size",
     "http.response.size",
     "http.response_content_length",
@@ -115,7 +119,9 @@ fn restates_symptom(name: &str) -> bool {
     // The outcome of a look-up in a cache is a cause, whatever its name.
     let is_about_cache = name.contains("cache") && !name.contains("error");
     IGNORED_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-        || (!is_about_cache && words(name).any(|word| SYMPTOM_WORDS.contains(&&*word)))
+        // A client gets another port with each connection.
+|| words(name).any(|word| word == "port")
+|| (!is_about_cache && words(name).any(|word| SYMPTOM_WORDS.contains(&&*word)))
 }
 
 type SharedValues = Vec<Arc<AttributeValue>>;
@@ -198,10 +204,14 @@ impl<'a> AttributeReader<'a> {
         };
         add(AttributeScope::Span, &mut span.view.attributes().map_while(Result::ok));
         let events = span.view.events().map_while(Result::ok);
-        let events = events.filter(|event| !EXCEPTION_EVENTS.contains(&event.name));
+        let events = events.filter(|event| {
+            let is_logged =
+                event.attributes().map_while(Result::ok).any(|pair| pair.key == SEVERITY_NUMBER);
+            !is_logged && !EXCEPTION_EVENTS.contains(&event.name)
+        });
         add(AttributeScope::Event, &mut events.flat_map(|e| e.attributes().map_while(Result::ok)));
         if !is_neighbour {
-            let mut pairs = resource_attributes(span.resource).map_while(Result::ok);
+            let mut pairs = resource_attributes(&span.record.resource.bytes).map_while(Result::ok);
             add(AttributeScope::Resource, &mut pairs);
         }
         self.by_span.insert((at, owner), values.clone());

@@ -14,7 +14,7 @@ use super::observation::SpanObservation;
 use super::sample::SampleGroups;
 use super::tree::SpanTree;
 use crate::diagnosis::{Cause, CauseKind};
-use crate::growth::to_f64;
+use crate::stats::to_f64;
 
 /// Maximum number of places that are kept of a visit, the longest first.
 const SLICES_MAX: usize = 16;
@@ -37,6 +37,8 @@ pub(super) enum TimePlace {
     BeforeFirstCall(Arc<str>),
     /// The same before the other calls.
     BeforeLaterCall(Arc<str>),
+    /// Between the start of a call and that of its server.
+    BeforeServer,
     /// After the last call of a visit, or on the way of a call.
     Elsewhere,
 }
@@ -54,13 +56,15 @@ pub(super) struct TimeSlice {
     callee: Arc<str>,
     /// Whether the place is a gap before a database whose clients pool their connections.
     precedes_database: bool,
+    /// Whether it is a span that gets a connection.
+    is_connect: bool,
 }
 
 #[derive(Default)]
 struct SliceSums(BTreeMap<TimePlace, TimeSlice>);
 
 impl SliceSums {
-    fn add(&mut self, place: TimePlace, nanos: u64, span: SpanId, callee: &str) {
+    fn add(&mut self, place: TimePlace, nanos: u64, span: SpanId, callee: &str) -> &mut TimeSlice {
         let slice = self.0.entry(place.clone()).or_insert_with(|| TimeSlice {
             place,
             nanos: 0,
@@ -68,11 +72,13 @@ impl SliceSums {
             longest: (nanos, span),
             callee: callee.into(),
             precedes_database: false,
+            is_connect: false,
         });
         (slice.nanos, slice.count) = (slice.nanos.saturating_add(nanos), slice.count + 1);
         if nanos > slice.longest.0 {
             (slice.longest, slice.callee) = ((nanos, span), callee.into());
         }
+        slice
     }
 
     fn into_longest(self) -> Vec<TimeSlice> {
@@ -101,7 +107,7 @@ pub(super) fn own_time_slices(tree: &SpanTree<'_>, entry: usize) -> (u64, Vec<Ti
     let callee = |call: Option<usize>| call.map_or("", |call| tree.wait_target(call).0);
     let mut sums = SliceSums::default();
     for span in tree.visit(entry).iter().filter(|at| **at != entry).map(|at| &tree.spans[*at]) {
-        if span.is_call() || !span.children.is_empty() {
+        if span.is_call() || !(span.children.is_empty() || span.is_connect) {
             continue;
         }
         let first = gaps.partition_point(|(_, end, _)| *end <= span.period.start);
@@ -114,7 +120,13 @@ pub(super) fn own_time_slices(tree: &SpanTree<'_>, entry: usize) -> (u64, Vec<Ti
             let overlap = overlap.min(*free);
             (nanos, *free, next) = (nanos + overlap, *free - overlap, *call);
         }
-        sums.add(TimePlace::Span(without_ids(span.name()).into()), nanos, span.id(), callee(next));
+        sums.add(
+            TimePlace::Span(without_ids(span.name()).into()),
+            nanos,
+            span.id(),
+            callee(next),
+        )
+        .is_connect |= span.is_connect;
     }
     for (number, ((_, _, call), free)) in gaps.iter().zip(free).enumerate() {
         let place = match (call, number) {
@@ -161,6 +173,13 @@ pub(super) fn transit_slices(tree: &SpanTree<'_>, call: usize) -> (u64, Vec<Time
         sums.add(place, nanos, step.id(), callee.unwrap_or_default());
         rest -= nanos;
     }
+    if let Some(server) = tree.servers(call).find(is_awaited) {
+        // A difference between the two clocks is the same in normal calls, and cancels out.
+        let lead = tree.spans[server].period.start.saturating_sub(tree.spans[call].period.start);
+        let nanos = lead.saturating_sub(total - rest).min(rest);
+        sums.add(TimePlace::BeforeServer, nanos, tree.spans[call].id(), "");
+        rest -= nanos;
+    }
     sums.add(TimePlace::Elsewhere, rest, tree.spans[call].id(), "");
     (total, sums.into_longest())
 }
@@ -202,7 +221,9 @@ pub(super) enum AddedTime {
     InSpan {
         name: Arc<str>,
         callee: Arc<str>,
+        is_connect: bool,
     },
+    BeforeServer,
     BeforeEachCall(Arc<str>),
     /// The database is called first and only once, so the time may be spent computing or waiting.
     BeforeOnlyCall(Arc<str>),
@@ -221,11 +242,19 @@ pub(super) fn locate_added_time(groups: &SampleGroups<'_>) -> Option<AddedTime> 
     let callee = match place {
         _ if most.per_visit <= 0.0 || !most.is_longer => return None,
         TimePlace::Elsewhere => return None,
+        TimePlace::BeforeServer => {
+            return (most.per_visit >= needed).then_some(AddedTime::BeforeServer);
+        }
         TimePlace::Span(name) => {
             let slices = groups.affected.iter().flat_map(|observation| &observation.slices);
             let longest = slices.filter(|slice| slice.place == *place).max_by_key(|of| of.nanos)?;
             let (name, callee) = (name.clone(), longest.callee.clone());
-            return (most.per_visit >= needed).then_some(AddedTime::InSpan { name, callee });
+            let is_connect = longest.is_connect || acquires_connection(&name);
+            return (most.per_visit >= needed).then_some(AddedTime::InSpan {
+                name,
+                callee,
+                is_connect,
+            });
         }
         TimePlace::BeforeFirstCall(callee) | TimePlace::BeforeLaterCall(callee) => callee,
     };
@@ -277,21 +306,20 @@ impl AddedTime {
         observation.slices.iter().filter(is_here).map(|slice| slice.longest).max().map(|(_, id)| id)
     }
 
-    pub(super) fn apply_to(self, cause: &mut Cause) {
+    /// `namespace` is that of the measured spans.
+    pub(super) fn apply_to(self, cause: &mut Cause, namespace: &Arc<str>) {
         match self {
+            AddedTime::BeforeServer => cause.found.waits_for_server = !cause.caller.is_empty(),
             AddedTime::BeforeOnlyCall(callee) => cause.callee = callee,
             AddedTime::BeforeEachCall(callee) => {
                 (cause.kind, cause.callee) = (CauseKind::Wait, callee)
             }
-            AddedTime::InSpan { name, callee } => {
-                let is_wait = acquires_connection(&name) && !callee.is_empty();
-                // Rollups take every client span for a call, also one that stays in the process.
-                let is_local = is_wait || cause.service.is_empty();
-                if cause.kind == CauseKind::Call && is_local && !cause.caller.is_empty() {
-                    cause.service = std::mem::take(&mut cause.caller);
-                    (cause.kind, cause.is_traced) = (CauseKind::OwnTime, true);
-                }
-                if is_wait {
+            AddedTime::InSpan { name, callee, is_connect } => {
+                if is_connect && !callee.is_empty() {
+                    // Rollups take a client span of a pool that they do not know for a call.
+                    if !cause.caller.is_empty() {
+                        cause.blame_caller(namespace);
+                    }
                     (cause.kind, cause.callee) = (CauseKind::Wait, callee);
                 }
                 cause.found.slow_span = Some(name);

@@ -11,11 +11,11 @@ use super::observation::SpanObservation;
 use super::sample::{
     EvidenceSample, SampleGroups, any_per_request, percentile, share, worst_per_request,
 };
-use super::significance::{ContingencyTable, p_value};
 use super::table::{AttributeAssociation, ContrastTable, ValueColumn};
 use super::{AttributeOwner, DistinguishingAttribute};
 use crate::diagnosis::CauseKind;
-use crate::growth::to_f64;
+use crate::stats::to_f64;
+use crate::stats::{ContingencyTable, p_value};
 
 /// The accepted probability that any of the values of a cause is reported by chance.
 const FALSE_POSITIVE_RATE: f64 = 0.002;

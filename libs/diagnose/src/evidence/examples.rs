@@ -37,7 +37,13 @@ pub(super) fn choose_examples(
     if !normal.iter().any(|each| is_alike(each)) {
         normal.extend(&groups.normal);
     }
-    prefer(&mut normal, is_alike);
+    // An endpoint that is new has nothing to be compared with but the others.
+    if cause.kind == CauseKind::Mix {
+        prefer(&mut normal, is_alike)
+    } else {
+        normal.retain(|each| is_alike(each))
+    }
+    prefer(&mut normal, |each| each.statement.as_deref() == Some(&cause.found.statement));
     prefer(&mut normal, |each| Some(&each.stratum) == stratum);
     prefer(&mut normal, |each| !each.request_failed);
     normal.retain(|each| affected.iter().all(|of| of.location.trace_id != each.location.trace_id));
@@ -97,12 +103,17 @@ fn commonest_stratum<'a>(
     best.map(|(stratum, _)| stratum)
 }
 
-/// A few observations of different requests, starting with the median.
+/// A few observations of different requests, starting with the most typical: the one that is nearest
+/// to the median, both in its own value and in the duration of its request.
 fn around_median<'a>(observations: &[&'a SpanObservation]) -> Vec<&'a SpanObservation> {
     let mut sorted = worst_per_request(observations);
-    sorted.sort_by(|a, b| a.value.total_cmp(&b.value).then(a.searchable.cmp(&b.searchable)));
     let middle = sorted.len() / 2;
-    sorted.rotate_left(middle);
-    sorted.truncate(TRACES);
-    sorted
+    sorted.sort_by(|a, b| a.value.total_cmp(&b.value).then(a.searchable.cmp(&b.searchable)));
+    let mut ranked = Vec::from_iter(sorted.into_iter().enumerate());
+    ranked.sort_by_key(|(_, each)| each.request_nanos);
+    let mut ranked = Vec::from_iter(ranked.into_iter().enumerate());
+    ranked.sort_by_key(|(by_request, (by_value, _))| {
+        by_request.abs_diff(middle).max(by_value.abs_diff(middle))
+    });
+    ranked.into_iter().take(TRACES).map(|(_, (_, each))| each).collect()
 }

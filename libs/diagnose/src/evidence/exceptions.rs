@@ -4,15 +4,18 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use clew_model::SpanId;
-use clew_model::semconv::{ErrorField, ErrorValue, SpanError};
+use clew_model::semconv::{
+    ErrorDescription, ErrorField, ErrorValue, LogRecordDigest, SpanError, SpanErrorDigest,
+    is_connect_name, message_template,
+};
 use clew_rollup::truncate_text;
 
 use super::observation::SpanObservation;
 use super::sample::{EvidenceSample, SampleGroups, percentile, share, worst_per_request};
 use super::tree::SpanTree;
 use crate::diagnosis::{Cause, CauseKind};
-use crate::errors::message_template;
-use crate::growth::to_f64;
+use crate::stats::to_f64;
+use crate::thresholds::{MAJOR_SHARE, NEGLIGIBLE_SHARE};
 
 const TIMEOUT_WORDS: [&str; 4] = ["timeout", "timed out", "timedout", "deadline"];
 
@@ -27,6 +30,25 @@ const TIMEOUTS_MIN: usize = 4;
 /// the others.
 const REPEATED_SHARES: (f64, f64) = (0.4, 0.15);
 
+/// Maximum number of log records of a visit that are read, and that are kept.
+const RECORDS_MAX: (usize, usize) = (200, 12);
+
+/// The log records of the visit of a span, the most telling first.
+pub(super) fn logged_records(
+    tree: &SpanTree<'_>,
+    at: usize,
+) -> Vec<(LogRecordDigest, ErrorDescription)> {
+    let events =
+        tree.visit(at).iter().flat_map(|at| tree.spans[*at].view.events().map_while(Result::ok));
+    let mut records = Vec::from_iter(
+        events.filter_map(|event| LogRecordDigest::describe(&event)).take(RECORDS_MAX.0),
+    );
+    records.sort_by_key(|(digest, _)| std::cmp::Reverse(*digest));
+    records.dedup_by(|a, b| a.1.fingerprint == b.1.fingerprint);
+    records.truncate(RECORDS_MAX.1);
+    records
+}
+
 /// How a span failed. Unknown texts are empty.
 #[derive(Debug, Clone)]
 pub(super) struct SpanFailure {
@@ -37,6 +59,7 @@ pub(super) struct SpanFailure {
     pub(super) span_id: SpanId,
     message: Arc<str>,
     status: Arc<str>,
+    code: Arc<str>,
     nanos: u64,
     is_call: bool,
 }
@@ -57,7 +80,12 @@ impl SpanFailure {
         let text = |value: Option<ErrorValue<'_>>| {
             value.map_or_else(Arc::default, |value| Arc::<str>::from(truncate_text(&value.text)))
         };
-        SpanFailure {
+        let code = error(at).status_code().map(|code| match code.text.parse::<u16>() {
+            Ok(400..600) => ErrorValue { text: format!("HTTP {}", code.text).into(), ..code },
+            _ => code,
+        });
+        let mut failure = SpanFailure {
+            code: text(code),
             exception_field: exception.as_ref().map(|of| of.field).filter(|_| thrower == at),
             exception: text(exception),
             span_id: tree.spans[thrower].id(),
@@ -68,13 +96,22 @@ impl SpanFailure {
             },
             nanos: span.period.nanos(),
             is_call: span.is_call(),
+        };
+        if failure.exception.is_empty()
+            && let Some((digest, record)) = logged_records(tree, at).into_iter().next()
+            && let Some(exception) = record.error_type
+            && SpanErrorDigest::describe(&span.view).0.yields_to(&digest, false)
+        {
+            (failure.exception, failure.message) =
+                (exception.into(), truncate_text(&record.message).into());
         }
+        failure
     }
 
     /// The type, or without one the status, which may have IDs in it.
     fn kind(&self) -> String {
         match &*self.exception {
-            "" => message_template(&self.status),
+            "" => format!("{} {}", self.code, message_template(&self.status)),
             exception => exception.to_owned(),
         }
     }
@@ -157,11 +194,53 @@ pub(super) fn describe_failures<'a>(
     found.exception = typical.exception.to_string();
     found.message = typical.message.to_string();
     found.status = typical.status.to_string();
+    found.code = typical.code.to_string();
+    if found.exception.is_empty() && found.message.is_empty() {
+        found.message = telling_message(&requests, &groups.comparable_normal()).unwrap_or_default();
+    }
+    let unanswered =
+        requests.iter().filter(|of| of.edge.as_ref().is_some_and(|edge| !edge.has_server_span));
+    // A status of HTTP is an answer, if only from a proxy.
+    found.is_unanswered = cause.is_traced
+        && !found.code.starts_with("HTTP")
+        && share(unanswered.count(), requests.len()) >= MAJOR_SHARE;
     found.timeout_ms = timeout_nanos(&described).map(|nanos| nanos / 1e6);
     found.retried = cause.kind == CauseKind::MoreCalls
         || (repeated(&failures) >= REPEATED_SHARES.0
             && repeated(&groups.comparable_normal()) <= REPEATED_SHARES.1);
     groups.affected = failures;
+}
+
+/// The most severe message that failing requests log, and others do not.
+fn telling_message(failed: &[&SpanObservation], normal: &[&SpanObservation]) -> Option<String> {
+    let frequency = |record: &ErrorDescription, group: &[&SpanObservation]| {
+        let with =
+            group.iter().filter(|each| each.logs.iter().any(|own| own.template == record.template));
+        share(with.count(), group.len())
+    };
+    let mut records = failed.iter().flat_map(|each| &each.logs).take(RECORDS_MAX.0);
+    let telling = records.find(|of| {
+        frequency(of, failed) >= MAJOR_SHARE && frequency(of, normal) <= NEGLIGIBLE_SHARE
+    })?;
+    Some(truncate_text(&telling.message).to_owned())
+}
+
+/// A connection that cannot be had counts against the database, unless the pool says that it is full.
+pub(super) fn blame_pool(cause: &mut Cause, typical: &SpanObservation) {
+    let Some(failure) = typical.failure.as_ref().filter(|_| cause.kind == CauseKind::Error) else {
+        return;
+    };
+    let mentions_pool = [&failure.exception, &failure.message, &failure.status]
+        .iter()
+        .any(|text| text.to_lowercase().contains("pool"));
+    if is_connect_name(&cause.operation)
+        && !cause.caller.is_empty()
+        && mentions_pool
+        && failure.mentions_timeout()
+    {
+        cause.callee = Arc::clone(&cause.service);
+        cause.blame_caller(&typical.namespace);
+    }
 }
 
 /// The duration at which spans give up, if most failures have the same.

@@ -6,15 +6,17 @@ use std::sync::Arc;
 
 use clew_model::Trace;
 use clew_model::otlp::view::kind;
+use clew_model::semconv::ErrorDescription;
 use clew_rollup::{OVERFLOW_NAME, RollupOptions, without_ids};
 
 use super::attributes::{AttributeReader, AttributeValue};
 use super::breakdown::{TimeSlice, own_time_slices, transit_slices};
-use super::exceptions::SpanFailure;
+use super::exceptions::{SpanFailure, logged_records};
+use super::statements::read_statement;
 use super::tree::SpanTree;
 use super::{AttributeOwner, SpanLocation};
 use crate::diagnosis::{Cause, CauseKind};
-use crate::growth::to_f64;
+use crate::stats::to_f64;
 
 /// Maximum number of visits or calls that are measured in a trace, and that are kept of these.
 const MEASURED_MAX: usize = 256;
@@ -56,6 +58,11 @@ pub struct SpanObservation {
     /// Whether the root span has arrived.
     pub(super) is_complete: bool,
     pub(super) request_failed: bool,
+    pub(super) request_nanos: u64,
+    pub(super) namespace: Arc<str>,
+    pub(super) statement: Option<Arc<str>>,
+    /// What its visit logged, the most severe first. Only for failures of visits.
+    pub(super) logs: Vec<ErrorDescription>,
     /// Sorted.
     pub(super) attributes: Vec<Arc<AttributeValue>>,
     pub(super) slices: Vec<TimeSlice>,
@@ -81,7 +88,8 @@ impl SpanObservation {
     pub fn memory_bytes(&self) -> u64 {
         let share = |value: &Arc<AttributeValue>| value.bytes() / Arc::strong_count(value) + 16;
         let attributes: usize = self.attributes.iter().map(share).sum();
-        (1024 + attributes + self.slices.len() * 256) as u64
+        let logs: usize = self.logs.iter().map(|record| 512 + record.message.len()).sum();
+        (2048 + attributes + logs + self.slices.len() * 256) as u64
     }
 }
 
@@ -94,7 +102,7 @@ fn is_operation(operation: &str, name: &str) -> bool {
 pub(super) fn is_about_calls(cause: &Cause) -> bool {
     match cause.sampled_kind() {
         CauseKind::Call => true,
-        CauseKind::Error => !cause.caller.is_empty(),
+        CauseKind::Error => !cause.caller.is_empty() || cause.is_server_unknown,
         CauseKind::Traffic => !cause.is_traced,
         _ => false,
     }
@@ -107,10 +115,17 @@ pub fn observe(
     starts: &Range<u64>,
     options: &RollupOptions,
 ) -> Vec<SpanObservation> {
-    let tree = SpanTree::new(trace, options);
+    let tree = SpanTree::new(trace, cause, options);
+    if tree.request.kind.is_background() && !cause.is_background {
+        return Vec::new();
+    }
     let observer = TraceObserver { cause, tree: &tree };
     let mut subjects = observer.subjects();
-    subjects.retain(|at| starts.contains(&tree.spans[*at].period.start));
+    subjects.retain(|at| {
+        let mut ends = tree.servers(*at).chain([*at]);
+        starts.contains(&tree.spans[*at].period.start)
+            && ends.all(|at| cause.admits(&tree.spans[at].identity))
+    });
     let step = subjects.len().div_ceil(MEASURED_MAX).max(1);
     let measure = |at: usize| Some((at, observer.measure(at)?));
     let measured = Vec::from_iter(subjects.into_iter().step_by(step).filter_map(measure));
@@ -145,7 +160,9 @@ impl TraceObserver<'_> {
             let span = &tree.spans[*at];
             match cause.sampled_kind() {
                 CauseKind::MoreCalls => *span.service == *cause.caller,
-                CauseKind::Mix => *span.service == *cause.service && span.view.parent().is_none(),
+                CauseKind::Mix => {
+                    tree.request.service.name == cause.service && span.view.parent().is_none()
+                }
                 _ => *span.service == *cause.service && is_operation(&cause.operation, span.name()),
             }
         };
@@ -162,14 +179,22 @@ impl TraceObserver<'_> {
         let TraceObserver { cause, tree } = *self;
         let calls = (0..tree.spans.len()).filter(|at| tree.spans[*at].is_call());
         let goes_to_service = |at: &usize| *tree.call_target(*at).0 == *cause.service;
+        // A call without an answer goes by the name of its own span.
+        let is_named = |at: &usize| {
+            [tree.call_target(*at).1, tree.spans[*at].name()]
+                .iter()
+                .any(|name| is_operation(&cause.operation, name))
+        };
         if cause.caller.is_empty() {
             let is_outgoing = |at: &usize| *tree.spans[*at].service == *cause.service;
-            return calls.filter(|at| is_outgoing(at) || goes_to_service(at)).collect();
+            return match cause.is_server_unknown {
+                true => calls.filter(|at| is_outgoing(at) && is_named(at)).collect(),
+                false => calls.filter(|at| is_outgoing(at) || goes_to_service(at)).collect(),
+            };
         }
-        let calls = Vec::from_iter(calls.filter(|at| {
-            *tree.spans[*at].service == *cause.caller
-                && is_operation(&cause.operation, tree.call_target(*at).1)
-        }));
+        let calls = Vec::from_iter(
+            calls.filter(|at| *tree.spans[*at].service == *cause.caller && is_named(at)),
+        );
         // Rollups take each shard for a server of its own. Only the others show what is special.
         let servers = BTreeSet::from_iter(calls.iter().map(|at| tree.call_target(*at).0));
         let is_fan_out =
@@ -186,18 +211,25 @@ impl TraceObserver<'_> {
         let TraceObserver { cause, tree } = *self;
         let (span, root) = (&tree.spans[at], &tree.spans[self.root(at)]);
         let edge = is_about_calls(cause).then(|| self.edge(at));
-        let operation = edge.as_ref().map_or(span.name(), |edge| &edge.operation);
+        let operation = edge
+            .as_ref()
+            .filter(|_| cause.kind != CauseKind::Error)
+            .map_or(span.name(), |edge| &edge.operation);
         let mut observation = SpanObservation {
             location: tree.location(at),
             stratum: RequestStratum {
-                root_service: root.service.into(),
-                root_name: without_ids(root.name()).into(),
+                root_service: Arc::clone(&tree.request.service.name),
+                root_name: without_ids(&tree.request.operation).into(),
                 operation: without_ids(operation).into(),
             },
             value: 0.0,
             searchable: span.period.nanos(),
             is_complete: root.view.parent().is_none(),
             request_failed: root.failed(),
+            request_nanos: root.period.nanos(),
+            namespace: Arc::clone(&span.identity.namespace),
+            statement: edge.as_ref().and_then(|_| read_statement(tree, at)),
+            logs: Vec::new(),
             attributes: Vec::new(),
             slices: Vec::new(),
             edge,
@@ -212,7 +244,7 @@ impl TraceObserver<'_> {
             }
             CauseKind::MoreCalls => self.count_calls(at, &mut observation),
             CauseKind::Mix => {
-                observation.value = is_operation(&cause.operation, span.name()).into()
+                observation.value = is_operation(&cause.operation, &tree.request.operation).into()
             }
             CauseKind::Traffic => {
                 observation.value = (cause.is_traced && *span.service != *cause.service).into();
@@ -257,6 +289,11 @@ impl TraceObserver<'_> {
         observation.value = to_f64(calls.len() as u64);
         observation.searchable = calls.iter().filter(is_named).count() as u64;
         observation.edge = calls.iter().find(is_named).map(|at| self.edge(*at));
+        observation.statement = calls
+            .iter()
+            .filter(is_named)
+            .nth(calls.iter().filter(is_named).count() / 2)
+            .and_then(|at| read_statement(tree, *at));
         if let Some(&failed) = calls.iter().find(|at| tree.spans[**at].failed()) {
             observation.failure = Some(SpanFailure::read(tree, failed, tree.servers(failed)));
             observation.is_repeated = self.is_repeated(failed);
@@ -269,6 +306,10 @@ impl TraceObserver<'_> {
         let (span, is_call) = (&tree.spans[at], is_about_calls(self.cause));
         let call = if is_call { Some(at) } else { span.parent };
         observation.is_repeated = call.is_some_and(|call| self.is_repeated(call));
+        if !is_call {
+            observation.logs =
+                logged_records(tree, at).into_iter().map(|(_, record)| record).collect();
+        }
         if !span.failed() {
             return Some(());
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use clew_rollup::{OVERFLOW_NAME, id_pattern};
+use clew_rollup::{OVERFLOW_NAME, RequestClass, ServiceIdentity, id_pattern};
 use clew_traceql::conditions::{any_of, equals, service_equals};
 use clew_traceql::{AttributeScope, Static};
 
@@ -21,21 +21,29 @@ const AFFECTED_PERCENTILE: usize = 10;
 
 const FAILED: &str = "status = error";
 
+fn service_condition(cause: &Cause, name: &str) -> String {
+    let namesakes = cause.ambiguous.iter().filter(|service| *service.name == *name);
+    match Vec::from_iter(namesakes.map(ServiceIdentity::condition)) {
+        conditions if conditions.is_empty() => service_equals(name),
+        conditions => any_of(conditions),
+    }
+}
+
 /// The conditions for the spans of an operation, in which `*` stands for IDs.
-fn operation_conditions(service: &str, operation: &str) -> Vec<String> {
+fn operation_conditions(cause: &Cause, service: &str, operation: &str) -> Vec<String> {
     let name = match id_pattern(operation) {
         _ if matches!(operation, "" | OVERFLOW_NAME) => None,
         Some(pattern) => Some(format!("name =~ {}", Static::string(&pattern))),
         None => Some(equals("name", operation)),
     };
-    let service = (!service.is_empty()).then(|| service_equals(service));
+    let service = (!service.is_empty()).then(|| service_condition(cause, service));
     service.into_iter().chain(name).collect()
 }
 
-fn root_conditions(service: &str, operation: &str) -> Vec<String> {
-    let mut conditions = operation_conditions(service, operation);
-    conditions.push("nestedSetParent < 0".to_owned());
-    conditions
+/// The conditions for the spans that name the requests to an endpoint.
+fn root_conditions(cause: &Cause, service: &str, operation: &str) -> Vec<String> {
+    let name = (!operation.is_empty()).then(|| RequestClass::operation_condition(operation));
+    [service_condition(cause, service)].into_iter().chain(name).collect()
 }
 
 fn to_spanset(conditions: &[String]) -> String {
@@ -60,13 +68,15 @@ impl SpanQuery {
         SpanQuery { span, ..SpanQuery::default() }
     }
 
-    fn for_calls(edge: &CallEdge) -> SpanQuery {
+    fn for_calls(cause: &Cause, edge: &CallEdge) -> SpanQuery {
         match edge.has_server_span {
             true => SpanQuery {
-                server: operation_conditions(&edge.callee, &edge.operation),
-                ..SpanQuery::for_spans(operation_conditions(&edge.caller, ""))
+                server: operation_conditions(cause, &edge.callee, &edge.operation),
+                ..SpanQuery::for_spans(operation_conditions(cause, &edge.caller, ""))
             },
-            false => SpanQuery::for_spans(operation_conditions(&edge.caller, &edge.operation)),
+            false => {
+                SpanQuery::for_spans(operation_conditions(cause, &edge.caller, &edge.operation))
+            }
         }
     }
 
@@ -82,23 +92,26 @@ impl SpanQuery {
         };
         match (cause.sampled_kind(), seen) {
             (CauseKind::Mix, _) => {
-                SpanQuery::for_spans(root_conditions(&edge.callee, &edge.operation))
+                SpanQuery::for_spans(root_conditions(cause, &edge.callee, &edge.operation))
+            }
+            _ if cause.is_server_unknown => {
+                SpanQuery::for_spans(operation_conditions(cause, &cause.service, &cause.operation))
             }
             (CauseKind::Call, Some(seen)) if cause.caller.is_empty() => {
-                SpanQuery::for_calls(&CallEdge { operation: "".into(), ..seen.clone() })
+                SpanQuery::for_calls(cause, &CallEdge { operation: "".into(), ..seen.clone() })
             }
             (CauseKind::Call, None) if cause.caller.is_empty() => {
-                SpanQuery::for_spans(operation_conditions(&cause.service, ""))
+                SpanQuery::for_spans(operation_conditions(cause, &cause.service, ""))
             }
             // A call that is refused has no span of its server, even if that sends spans.
             (CauseKind::Error, None) if is_about_calls(cause) && cause.is_traced => {
-                SpanQuery::for_spans(operation_conditions(&cause.caller, ""))
+                SpanQuery::for_spans(operation_conditions(cause, &cause.caller, ""))
             }
             (kind, _) if kind == CauseKind::MoreCalls || is_about_calls(cause) => {
-                SpanQuery::for_calls(&edge)
+                SpanQuery::for_calls(cause, &edge)
             }
             (kind, _) => {
-                let mut span = operation_conditions(&cause.service, &cause.operation);
+                let mut span = operation_conditions(cause, &cause.service, &cause.operation);
                 span.extend((kind == CauseKind::Queue).then(|| "kind = consumer".to_owned()));
                 SpanQuery::for_spans(span)
             }
@@ -149,8 +162,8 @@ fn searchable_percentile(observations: &[&SpanObservation], percent: usize) -> O
 /// Finds traces with the visits or calls that a cause is about, whether they are affected or not.
 pub fn candidate_query(cause: &Cause) -> String {
     match cause.sampled_kind() {
-        CauseKind::MoreCalls => to_spanset(&operation_conditions(&cause.caller, "")),
-        CauseKind::Mix => to_spanset(&root_conditions(&cause.service, "")),
+        CauseKind::MoreCalls => to_spanset(&operation_conditions(cause, &cause.caller, "")),
+        CauseKind::Mix => to_spanset(&root_conditions(cause, &cause.service, "")),
         _ => SpanQuery::for_cause(cause, &[]).render(),
     }
 }
@@ -165,10 +178,15 @@ pub fn suspect_query(cause: &Cause, sample: &EvidenceSample) -> Option<String> {
             *counts.entry(&observation.stratum).or_insert(0usize) += 1;
         }
         let (stratum, _) = counts.into_iter().max_by_key(|(_, count)| *count)?;
-        return Some(to_spanset(&root_conditions(&stratum.root_service, &stratum.root_name)));
+        return Some(to_spanset(&root_conditions(
+            cause,
+            &stratum.root_service,
+            &stratum.root_name,
+        )));
     }
     let mut seen = SampleGroups::new(cause.sampled_kind(), sample).affected;
-    seen.extend(&sample.now);
+    // Calls that succeed do not show whether the failed ones have a span of their server.
+    seen.extend(sample.now.iter().filter(|_| cause.kind != CauseKind::Error));
     let mut query = SpanQuery::for_cause(cause, &seen);
     let usual = searchable_percentile(&baseline, SUSPECT_PERCENTILE);
     query.restrict(cause.sampled_kind(), usual.map(|usual| usual.saturating_add(1)));
@@ -205,10 +223,12 @@ pub(super) fn affected_query(
             (AttributeOwner::Span, _) | (AttributeOwner::Request, CauseKind::Mix) => true,
             _ => false,
         };
-        let of_service = service_equals(service);
+        let of_service = service_condition(cause, service);
         match [&mut query.span, &mut query.server].into_iter().find(|of| of.contains(&of_service)) {
             Some(conditions) if is_measured => conditions.push(condition),
-            _ => query.others.push([operation_conditions(service, span), vec![condition]].concat()),
+            _ => query
+                .others
+                .push([operation_conditions(cause, service, span), vec![condition]].concat()),
         }
     }
     query.render()

@@ -6,7 +6,7 @@ use clew_model::TraceId;
 
 use super::observation::{RequestStratum, SpanObservation};
 use crate::diagnosis::{Cause, CauseKind};
-use crate::growth::to_f64;
+use crate::stats::to_f64;
 
 /// The quantiles of the baseline, in percent, above which a value may count as affected. The lower
 /// ones are for a slow case that has always existed, such as a cache miss, and became frequent.

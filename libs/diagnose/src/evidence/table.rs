@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::attributes::AttributeValue;
 use super::observation::SpanObservation;
 use super::sample::share;
-use super::significance::{ContingencyTable, p_value};
-use crate::growth::to_f64;
+use crate::stats::to_f64;
+use crate::stats::{ContingencyTable, p_value};
 
 /// A value on fewer requests cannot be significant, so it does not count as tried.
 const REQUESTS_MIN: usize = 3;

@@ -5,11 +5,13 @@ use std::sync::Arc;
 
 use clew_model::otlp::SpanView;
 use clew_model::otlp::view::{kind, status};
-use clew_model::semconv::PeerAttributes;
+use clew_model::semconv::ResourceAttributes;
+use clew_model::trace::SpanRecord;
 use clew_model::{SpanId, TimeInterval, Trace, TraceId};
-use clew_rollup::{RollupOptions, truncate_text};
+use clew_rollup::{RequestClass, RollupOptions, ServiceIdentity, TraceRoles, truncate_text};
 
 use super::SpanLocation;
+use crate::diagnosis::Cause;
 
 /// Maximum number of nested client spans that stand for one call.
 const WRAPPERS_MAX: usize = 4;
@@ -17,22 +19,25 @@ const WRAPPERS_MAX: usize = 4;
 /// A span with its place in the trace. Other spans are given by their positions.
 pub(super) struct SpanNode<'a> {
     pub(super) view: SpanView<'a>,
-    /// The encoded resource.
-    pub(super) resource: &'a [u8],
+    pub(super) record: &'a SpanRecord,
     pub(super) service: &'a str,
+    pub(super) identity: ServiceIdentity,
+    /// Whether it gets a connection.
+    pub(super) is_connect: bool,
+    is_call: bool,
     pub(super) period: TimeInterval,
     pub(super) parent: Option<usize>,
     pub(super) children: Vec<usize>,
     /// The first span of its visit.
     pub(super) entry: usize,
     /// The name that rollups give to the server of a call if it sends no spans.
-    peer: &'a str,
+    peer: Arc<str>,
     id: SpanId,
 }
 
 impl SpanNode<'_> {
     pub(super) const fn is_call(&self) -> bool {
-        matches!(self.view.kind, kind::CLIENT | kind::PRODUCER)
+        self.is_call
     }
 
     pub(super) const fn failed(&self) -> bool {
@@ -50,6 +55,7 @@ impl SpanNode<'_> {
 
 pub(super) struct SpanTree<'a> {
     pub(super) trace_id: TraceId,
+    pub(super) request: RequestClass,
     /// By start time.
     pub(super) spans: Vec<SpanNode<'a>>,
     /// The spans of each visit by start time, at the position of its entry span.
@@ -58,36 +64,54 @@ pub(super) struct SpanTree<'a> {
 
 impl<'a> SpanTree<'a> {
     /// Damaged spans are left out.
-    pub(super) fn new(trace: &'a Trace, options: &RollupOptions) -> SpanTree<'a> {
+    pub(super) fn new(trace: &'a Trace, cause: &Cause, options: &RollupOptions) -> SpanTree<'a> {
         let mut services = BTreeMap::new();
         let mut spans = Vec::new();
         for record in &trace.spans {
             let Ok(view) = SpanView::parse(&record.bytes) else { continue };
             let Some(id) = view.span() else { continue };
-            let service = *services.entry(Arc::as_ptr(&record.resource)).or_insert_with(|| {
-                truncate_text(record.resource.service_name().unwrap_or_default())
-            });
-            let mut span = SpanNode {
+            let (service, identity) = services
+                .entry(Arc::as_ptr(&record.resource))
+                .or_insert_with(|| {
+                    let identity = ServiceIdentity::from_resource(&ResourceAttributes::read(
+                        &record.resource.bytes,
+                    ));
+                    (truncate_text(record.resource.service_name().unwrap_or_default()), identity)
+                })
+                .clone();
+            spans.push(SpanNode {
                 view,
-                resource: &record.resource.bytes,
+                record,
                 service,
+                identity,
+                is_connect: false,
+                is_call: matches!(view.kind, kind::CLIENT | kind::PRODUCER),
                 period: view.period(),
                 parent: None,
                 children: Vec::new(),
                 entry: 0,
-                peer: "",
+                peer: Arc::default(),
                 id,
-            };
-            if span.is_call() {
-                let peer = PeerAttributes::read(&view).peer(service, options.peer_naming());
-                span.peer = peer.map_or("", |(_, name)| truncate_text(name));
-            }
-            spans.push(span);
+            });
         }
         spans.sort_by_key(|span| (span.period.start, span.id));
-        let mut tree = SpanTree { trace_id: trace.id, spans, visits: Vec::new() };
+        let mut tree = SpanTree {
+            trace_id: trace.id,
+            request: RequestClass::default(),
+            spans,
+            visits: Vec::new(),
+        };
         tree.link_spans();
-        tree
+        let roles =
+            TraceRoles::read(tree.spans.iter().map(|span| (span.record, span.parent)), options);
+        for (at, span) in tree.spans.iter_mut().enumerate() {
+            (span.is_call, span.is_connect) = (roles.is_call(at), roles.is_connect(at));
+            if let Some((_, peer)) = roles.peer(at) {
+                span.peer =
+                    Arc::clone(if cause.addresses.contains(peer) { &cause.service } else { peer });
+            }
+        }
+        SpanTree { request: roles.request().clone(), ..tree }
     }
 
     /// Walks down from the spans without a parent. Spans whose parents form a cycle stay unlinked.
@@ -105,7 +129,8 @@ impl<'a> SpanTree<'a> {
         while let Some(at) = pending.pop() {
             for &child in &children[at] {
                 let is_served = matches!(spans[child].view.kind, kind::SERVER | kind::CONSUMER);
-                if spans[child].service == spans[at].service && !(spans[at].is_call() && is_served)
+                if spans[child].identity == spans[at].identity
+                    && !(spans[at].is_call() && is_served)
                 {
                     spans[child].entry = spans[at].entry;
                 }
@@ -144,7 +169,7 @@ impl<'a> SpanTree<'a> {
     }
 
     /// The service that a call goes to, and the operation. The first is empty if it is unknown.
-    pub(super) fn call_target(&self, call: usize) -> (&'a str, &'a str) {
+    pub(super) fn call_target(&self, call: usize) -> (&str, &str) {
         let mut at = call;
         // A library may wrap the span that has the peer in one of its own.
         for _ in 0..WRAPPERS_MAX {
@@ -155,7 +180,7 @@ impl<'a> SpanTree<'a> {
         }
         match self.servers(at).next().map(|server| &self.spans[server]) {
             Some(server) => (server.service, truncate_text(server.view.name)),
-            None => (self.spans[at].peer, truncate_text(self.spans[at].view.name)),
+            None => (&self.spans[at].peer, truncate_text(self.spans[at].view.name)),
         }
     }
 
@@ -183,7 +208,7 @@ impl<'a> SpanTree<'a> {
     }
 
     /// The service and the operation that one of the [waits](Self::waits) of a visit is for.
-    pub(super) fn wait_target(&self, wait: usize) -> (&'a str, &'a str) {
+    pub(super) fn wait_target(&self, wait: usize) -> (&str, &str) {
         let span = &self.spans[wait];
         if span.is_call() {
             self.call_target(wait)

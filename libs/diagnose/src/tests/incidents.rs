@@ -3,11 +3,13 @@
 
 #![allow(clippy::cast_possible_truncation, reason = "made-up numbers are small")]
 
-use clew_rollup::{CardinalityLimits, RollupBuilder, RollupParent, RollupSpan, UninstrumentedPeer};
+use clew_rollup::{
+    CardinalityLimits, FailureSeries, RollupBuilder, RollupParent, RollupSelection, RollupSpan,
+    UninstrumentedPeer,
+};
 
 use super::traffic::TestRng;
 use super::*;
-use crate::errors::{ErrorGroup, ErrorSite, GroupStats};
 
 const HOUR: Range<Minute> = FIRST..FIRST + 60;
 const MINUTE_MS: f64 = 60_000.0;
@@ -67,7 +69,7 @@ struct Simulation {
 impl Simulation {
     fn new(seed: u64) -> Simulation {
         Simulation {
-            builder: RollupBuilder::new(rollup_selection(HOUR, false)),
+            builder: RollupBuilder::new(RollupSelection::ALL),
             rng: TestRng(seed << 32),
             spans: Vec::new(),
             faults: Vec::new(),
@@ -122,6 +124,7 @@ impl Simulation {
             parent,
             peer: None,
             dimensions: None,
+            traits: Default::default(),
         });
         self.spans.len() as u32 - 1
     }
@@ -195,9 +198,8 @@ impl Simulation {
 /// The kind, service and onset of each cause, as of the end of minute `end` of the hour.
 fn causes_until(rollup: &Rollup, end: u32) -> Vec<(CauseKind, String, u32)> {
     let window = FIRST + end - 60..FIRST + end;
-    let query =
-        DiagnosisQuery { window, baseline: None, about: None, quantile: 0.99, service: None };
-    let causes = diagnose(rollup, &query).causes.into_iter();
+    let query = DiagnosisQuery::new(window);
+    let causes = diagnose_rollup(rollup, &query).causes.into_iter();
     causes
         .map(|cause| (cause.kind, cause.service.to_string(), cause.minutes.start - FIRST))
         .collect()
@@ -278,21 +280,20 @@ fn a_doubtful_rise_in_failures_is_confirmed_by_a_new_exception() {
     let faults =
         [fault("stock", Effect::Fails, 0.002, 0), fault("stock", Effect::Fails, 0.008, 38)];
     let rollup = simulate(0, &faults);
-    let query =
-        DiagnosisQuery { window: HOUR, baseline: None, about: None, quantile: 0.99, service: None };
-    let (diagnosis, suspects) = diagnose_with_suspects(&rollup, &query);
-    assert_eq!((&*diagnosis.causes, suspects.len()), (&[][..], 1));
+    let query = DiagnosisQuery::new(HOUR);
+    let input = input_of(&rollup, &query);
+    assert_eq!(find_suspects(&input, &query).doubtful, ["stock".into()]);
     let confirm = |minutes: &[u32]| {
-        let minutes = minutes.iter().map(|minute| (FIRST + minute, 1.0)).collect();
-        let group = ErrorGroup {
-            site: ErrorSite { service: "stock".to_owned(), ..ErrorSite::default() },
-            template: String::new(),
-            is_crowded: false,
-            is_sporadic: false,
-            stats: GroupStats { minutes, ..GroupStats::default() },
-        };
-        let mut diagnosis = diagnosis.clone();
-        diagnosis.confirm(&suspects[0], [&group]);
+        let group = RollupSeries::Failure(Box::new(FailureSeries {
+            service: service("stock"),
+            ..FailureSeries::default()
+        }));
+        let mut failures = Rollup::default();
+        minutes
+            .iter()
+            .for_each(|minute| failures.stats_mut(FIRST + minute, &group).count(0, true, 0));
+        let input = DiagnosisInput { failures: by_minute(&failures), ..input.clone() };
+        let diagnosis = diagnose(&input, &query, &ServiceSet::All);
         let causes = diagnosis.causes.iter().map(|of| (of.service.to_string(), of.minutes.start));
         (Vec::from_iter(causes), diagnosis.changed.about)
     };

@@ -61,10 +61,8 @@ fn simulate_minute(
     rng: &mut TestRng,
 ) {
     for _ in 0..requests {
-        let class = RequestClass {
-            service: "web".into(),
-            operation: format!("page {}", "abcdefghijkl".split_at(rng.next_skewed(12)).0).into(),
-        };
+        let class =
+            endpoint("web", &format!("page {}", "abcdefghijkl".split_at(rng.next_skewed(12)).0));
         let size = (6.0 * (1.2 * rng.next_normal()).exp()).min(1_000.0);
         let whole = 40.0 * (0.9 * rng.next_normal()).exp() * (1.0 + size / 40.0);
         let (mut added, mut failed, mut seen) = (0.0, false, BTreeSet::new());
@@ -100,6 +98,7 @@ fn simulate_minute(
                 let (client, server) = (name(from), name(to));
                 count(
                     RollupSeries::Own {
+                        dimensions: Dimensions::default(),
                         class: class.clone(),
                         service: server.clone(),
                         operation: operation.clone().into(),
@@ -109,6 +108,7 @@ fn simulate_minute(
                 );
                 count(
                     RollupSeries::Gap {
+                        dimensions: Dimensions::default(),
                         class: class.clone(),
                         client: client.clone(),
                         server: server.clone(),
@@ -132,12 +132,13 @@ fn simulate_minute(
             }
         }
         let own = RollupSeries::Own {
+            dimensions: Dimensions::default(),
             class: class.clone(),
             service: service("service a"),
             operation: "serve".into(),
         };
         rollup.stats_mut(minute, &own).count((whole * rng.next_uniform() * 1e6) as u64, false, 0);
-        let stats = rollup.stats_mut(minute, &RollupSeries::Request(class));
+        let stats = rollup.stats_mut(minute, &request_series(class));
         stats.count(((whole + added) * 1e6) as u64, failed, 0);
     }
 }
@@ -155,9 +156,8 @@ fn diagnose_case(
         let fault = if window.contains(&at) { fault } else { InjectedFault::Nothing };
         simulate_minute(&mut rollup, at, requests, fault, &mut rng);
     }
-    let query =
-        DiagnosisQuery { window, baseline: None, about: None, quantile: 0.99, service: None };
-    diagnose(&rollup, &query)
+    let query = DiagnosisQuery::new(window);
+    diagnose_rollup(&rollup, &query)
 }
 
 #[test]

@@ -4,7 +4,7 @@ use clew_api::diagnose::{
     CauseExamples, CauseImpact, CauseKind, CauseReport, CauseUnit, DiagnoseResponse,
     DistinctiveValue, FigureSeries, RequestChange, Symptom,
 };
-use clew_api::{PartialNotice, SpanReference};
+use clew_api::{PartialNotice, ScopeLabels, SpanReference};
 use clew_diagnose::{
     AffectedRequests, Cause, Diagnosis, DistinguishingAttribute, RequestMetricSeries, SpanLocation,
 };
@@ -63,6 +63,9 @@ pub(super) fn build_response(diagnosis: &Diagnosis, partial: PartialNotice) -> D
         causes: causes.iter().map(cause_report).collect(),
         explained: rounded(diagnosis.explained, 2),
         verdict: diagnosis.verdict(),
+        environment: overview.environment.as_deref().map(str::to_owned),
+        suggestion: overview.suggestion.clone(),
+        estimated: overview.is_weighted.then_some(true),
         affected: first.and_then(|first| first.affected.as_ref()).map(impact),
         series: first.map_or(&overview.series, |first| &first.series).as_ref().map(figure_series),
         silent_since: overview.silence.as_ref().map(|silence| time(silence.start)),
@@ -78,12 +81,14 @@ fn cause_report(cause: &Cause) -> CauseReport {
     let ids = |ids: &[TraceId]| ids.iter().map(|id| id.to_short_hex()).collect();
     CauseReport {
         service: cause.service.to_string(),
+        scope: ScopeLabels::new(&cause.namespace, &cause.environment),
         kind: cause.kind,
         operation: cause.operation.to_string(),
         caller: cause.caller.to_string(),
         about: Some(cause.about()),
         since: time(cause.minutes.start),
         until: time(cause.minutes.end),
+        ended: cause.is_over.then_some(true),
         summary: cause.sentence(),
         callee: (cause.kind == CauseKind::Wait).then(|| cause.callee.to_string()),
         queue: (cause.kind == CauseKind::Queue).then(|| cause.queue.to_string()),
@@ -112,6 +117,8 @@ fn cause_report(cause: &Cause) -> CauseReport {
         retried: has_failures.then_some(found.retried),
         timeout_ms: found.timeout_ms.map(|ms| rounded(ms, 2)),
         slow_span: found.slow_span.as_deref().map(str::to_owned),
+        statement: (!found.statement.is_empty()).then(|| found.statement.clone()),
+        waits_for_server: found.waits_for_server.then_some(true),
         only: found.only.iter().map(distinctive_value).collect(),
         combination: found.combination,
         query: found.query.clone(),
@@ -150,6 +157,7 @@ fn impact(affected: &AffectedRequests) -> CauseImpact {
         from: rounded_in(unit, affected.before),
         to: rounded_in(unit, affected.now),
         requests: affected.requests,
+        failed: affected.failed,
     }
 }
 

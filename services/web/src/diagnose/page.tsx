@@ -2,8 +2,9 @@
 import type { CauseReport, DiagnoseResponse } from '../generated/api.ts';
 import { useLoad, useRange } from '../load.ts';
 import { change, href, place } from '../route.ts';
+import { scopeOf } from '../scope.ts';
 import { Badge, Card, PageHeader, ServiceName, Skeleton } from '../shell/components.tsx';
-import { Failure, Lacking } from '../shell/notices.tsx';
+import { EstimateNotice, Failure, Lacking } from '../shell/notices.tsx';
 import { short } from '../time.ts';
 import { FigureChart } from './chart.tsx';
 import {
@@ -12,7 +13,9 @@ import {
   examplesOf,
   figureLabel,
   formatChange,
+  formatOwnChange,
   formatShare,
+  impactLabel,
   kindLabel,
   type Subject,
   sentence,
@@ -81,12 +84,13 @@ function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; sel
   return (
     <>
       <Lacking of={diagnosis} />
+      <EstimateNotice when={diagnosis.estimated} />
       {selectedKey && !linked && (
         <p class="notice">The cause that the link names is not among the causes of this time range.</p>
       )}
       <Card class="diagnose-verdict">
         <Verdict diagnosis={diagnosis}>
-          {!selected && (
+          {!selected && !diagnosis.suggestion && (
             <>
               {short(changed.requests)} requests were compared with the time before. If you know when the
               trouble began, choose that time. You can also <a href={href('search')}>draw a box</a> around
@@ -113,7 +117,7 @@ function Findings({ diagnosis, selectedKey }: { diagnosis: DiagnoseResponse; sel
 }
 
 function CauseTile({ cause, isSelected }: { cause: CauseReport; isSelected: boolean }) {
-  const { service, operation, affected } = cause;
+  const { service, operation } = cause;
   return (
     <button
       type="button"
@@ -122,12 +126,10 @@ function CauseTile({ cause, isSelected }: { cause: CauseReport; isSelected: bool
       onClick={() => change({ cause: causeKey(cause) }, true)}
     >
       <span class="row">
-        <ServiceName name={service} plain />
+        <ServiceName name={service} scope={cause} plain />
         <Badge tone={toneOf(cause)}>{kindLabel(cause)}</Badge>
       </span>
-      <span class="cut">
-        {affected ? `${figureLabel(affected.figure)} ${formatChange(affected)}` : cause.change}
-      </span>
+      <span class="cut">{formatOwnChange(cause)}</span>
       <small class="cut">{[formatShare(cause), operation].filter(Boolean).join(' · ')}</small>
     </button>
   );
@@ -148,7 +150,15 @@ function CauseDetails({ cause }: { cause: CauseReport }) {
               </a>
             )}
             {kind === 'error' && (
-              <a class="button small" href={href('errors', { service })}>
+              <a
+                class="button small"
+                href={href(
+                  'errors',
+                  cause.caller
+                    ? { service: cause.caller, environment: cause.environment }
+                    : { service, ...scopeOf(cause) },
+                )}
+              >
                 Error groups
               </a>
             )}
@@ -163,10 +173,7 @@ function CauseDetails({ cause }: { cause: CauseReport }) {
           <div>
             {affected && (
               <p class="cause-change">
-                <b>{formatChange(affected)}</b>{' '}
-                <span class="faint">
-                  {figureLabel(affected.figure)} of {affected.operation || affected.service}
-                </span>
+                <b>{formatChange(affected)}</b> <span class="faint">{impactLabel(affected)}</span>
               </p>
             )}
             <FigureChart series={series} release={release} />

@@ -6,7 +6,8 @@ import { headline, toneOf } from './diagnosis.ts';
 
 function toneOfDiagnosis({ causes, changed, status, silent_since }: DiagnoseResponse) {
   if (silent_since) return 'bad';
-  if (causes.length > 0) return causes.some(cause => toneOf(cause) === 'bad') ? 'bad' : 'warn';
+  if (causes.some(cause => !cause.ended))
+    return causes.some(cause => toneOf(cause) === 'bad') ? 'bad' : 'warn';
   // Finding no cause is not a clean bill of health, so it is never green.
   return status || changed.requests === 0 ? 'neutral' : 'info';
 }

@@ -10,11 +10,11 @@ use clew_coordinator::queries::messages::{
 use clew_diagnose::QueueEdge;
 use clew_model::semconv::{CountingRules, PeerRole};
 use clew_query::{ConsumedMessage, MessageOrigin};
-use clew_rollup::{Minute, to_minute};
+use clew_rollup::{Minute, ServiceIdentity, to_minute};
 use clew_runtime::ServiceError;
 use clew_traceql::conditions::{all_of, any_of, equals, peer_fields, service_equals};
 
-use crate::diagnose::evidence::time_range;
+use crate::diagnose::time_range;
 use crate::reader::TenantReader;
 
 /// Maximum number of edges in one search.
@@ -42,10 +42,12 @@ impl MessageProbe {
 pub(super) type EdgeMessage = SampledMessage<usize>;
 
 /// The edges of each consumer: their position, source, and whether they are linked.
-type EdgesByConsumer = BTreeMap<Arc<str>, Vec<(usize, Arc<str>, bool)>>;
+type EdgesByConsumer = BTreeMap<ServiceIdentity, Vec<(usize, Arc<str>, bool)>>;
 
-fn consumer_condition(consumer: &str) -> String {
-    format!("{} && kind = consumer", service_equals(consumer))
+fn consumer_condition(consumer: &ServiceIdentity) -> String {
+    let is_plain = consumer.namespace.is_empty() && consumer.environment.is_empty();
+    let service = if is_plain { service_equals(&consumer.name) } else { consumer.condition() };
+    format!("{service} && kind = consumer")
 }
 
 /// The spans whose queue may have this name in rollups, under any rules. `None` if it is the name of
@@ -62,12 +64,12 @@ fn queue_condition(queue: &str) -> Option<String> {
 /// TraceQL that finds the spans of the same consumer and queue.
 pub(super) fn message_query(message: &ConsumedMessage) -> String {
     let queue = message.queue_attribute.map(|name| equals(&format!("span.{name}"), &message.queue));
-    let conditions = [consumer_condition(&message.consumer.name)].into_iter().chain(queue);
+    let conditions = [consumer_condition(&message.consumer)].into_iter().chain(queue);
     format!("{{ {} }}", all_of(conditions))
 }
 
 fn find_edge(message: &ConsumedMessage, edges: &EdgesByConsumer) -> Option<usize> {
-    let edges = edges.get(&message.consumer.name)?;
+    let edges = edges.get(&message.consumer)?;
     let named = match &message.origin {
         MessageOrigin::Parent(producer) => {
             edges.iter().find(|(_, source, _)| *source == producer.service)
@@ -91,7 +93,11 @@ impl<'a> EdgeSampler<'a> {
     pub(super) fn new(reader: TenantReader<'a>, edges: &'a [QueueEdge]) -> EdgeSampler<'a> {
         let mut by_consumer = EdgesByConsumer::new();
         for (at, QueueEdge { source, consumer, is_linked, .. }) in edges.iter().enumerate() {
-            by_consumer.entry(consumer.clone()).or_default().push((at, source.clone(), *is_linked));
+            by_consumer.entry(consumer.clone()).or_default().push((
+                at,
+                source.name.clone(),
+                *is_linked,
+            ));
         }
         EdgeSampler {
             messages: reader.message_sampler(),
@@ -135,7 +141,7 @@ impl<'a> EdgeSampler<'a> {
             let has_others = self.by_consumer.get(consumer).is_some_and(|edges| edges.len() > 1);
             let mut conditions = vec![consumer_condition(consumer)];
             if *is_linked {
-                conditions.extend(queue_condition(source).filter(|_| has_others));
+                conditions.extend(queue_condition(&source.name).filter(|_| has_others));
                 conditions.push(HAS_LINK.to_owned());
             }
             all_of(conditions)

@@ -1,0 +1,84 @@
+//! Combines the sites that changed together into one cause for each service. A service that is
+//! short of CPU is slow itself, and also slow to accept and to make calls.
+
+use std::collections::BTreeMap;
+
+use crate::detect::CauseCandidate;
+use crate::diagnosis::CauseKind;
+use crate::stats::largest;
+use crate::table::DiagnosisTable;
+use crate::thresholds::{CALLER_WEIGHT, MAJOR_SHARE, MINOR_SHARE};
+
+/// Whether calls between other services got slower at the same time, by a comparable delay.
+pub(super) fn is_alike(slow: &CauseCandidate, other: &CauseCandidate) -> bool {
+    other.kind == CauseKind::Call
+        && other.site != slow.site
+        && other.period.overlaps(&slow.period)
+        && other.delay_ms() >= MINOR_SHARE * slow.delay_ms()
+}
+
+/// Covers the changes with few services, greedily by their harm.
+pub(super) fn group_by_culprit(
+    table: &DiagnosisTable<'_>,
+    candidates: Vec<CauseCandidate>,
+) -> Vec<CauseCandidate> {
+    let (slow, others): (Vec<_>, Vec<_>) =
+        candidates.into_iter().partition(CauseCandidate::is_slowdown);
+    let (failing, mut causes): (Vec<_>, Vec<_>) =
+        others.into_iter().partition(|of| of.kind == CauseKind::Error);
+    for mut open in [failing, slow] {
+        while let Some(cause) = take_worst(table, &mut open) {
+            causes.push(cause);
+        }
+    }
+    causes
+}
+
+/// A slow call is the called service's, unless other calls of its caller are slow as well.
+fn suspect_caller(
+    table: &DiagnosisTable<'_>,
+    slow: &CauseCandidate,
+    all: &[CauseCandidate],
+) -> Option<usize> {
+    let caller =
+        slow.site.caller.filter(|at| slow.is_slowdown() && table.services[*at].is_selected)?;
+    let mut others =
+        all.iter().filter(|of| of.site.caller == Some(caller) || of.site.service == caller);
+    others.any(|other| is_alike(slow, other)).then_some(caller)
+}
+
+fn take_worst(
+    table: &DiagnosisTable<'_>,
+    open: &mut Vec<CauseCandidate>,
+) -> Option<CauseCandidate> {
+    let period = &largest(&*open, |candidate| candidate.harm)?.period;
+    let mut suspects = BTreeMap::<usize, (f64, Vec<usize>)>::new();
+    for (at, candidate) in open.iter().enumerate() {
+        let [own, worst] = [&candidate.period, period].map(|of| table.timeline.is_over(of));
+        if !candidate.period.overlaps(period) || own != worst {
+            continue;
+        }
+        let caller = suspect_caller(table, candidate, open).filter(|of| *of != candidate.culprit);
+        for (service, weight) in
+            caller.map(|of| (of, CALLER_WEIGHT)).into_iter().chain([(candidate.culprit, 1.0)])
+        {
+            let (harm, members) = suspects.entry(service).or_default();
+            *harm += weight * candidate.harm;
+            members.push(at);
+        }
+    }
+    let (culprit, (_, members)) = largest(suspects, |(_, (harm, _))| *harm)?;
+    let members = Vec::from_iter(members.into_iter().rev().map(|at| open.remove(at)));
+    let sum = |amount: fn(&CauseCandidate) -> f64| members.iter().map(amount).sum::<f64>();
+    // What happens in or before the culprit says more about it than its calls do.
+    let telling =
+        |of: &&CauseCandidate| of.harm * if of.culprit == culprit { 1.0 } else { MAJOR_SHARE };
+    Some(CauseCandidate {
+        culprit,
+        affected: sum(|of| of.affected),
+        added_ms: sum(|of| of.added_ms),
+        impact: sum(|of| of.impact),
+        harm: sum(|of| of.harm),
+        ..largest(&members, telling)?.clone()
+    })
+}

@@ -1,0 +1,279 @@
+//! Removes the changes that merely follow from others. Each rule relates two concurrent changes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::drops::mentions;
+use super::{accounts_for, failed_calls};
+use crate::detect::CauseCandidate;
+use crate::diagnosis::{CauseKind, CauseUnit};
+use crate::stats::ratio;
+use crate::table::{DiagnosisTable, added_failures, added_ms};
+use crate::thresholds::{
+    BRIEF_STEPS, GROWTH_MIN, MAJOR_SHARE, MINOR_SHARE, OCCUPIED_WORKERS_MIN, REPEATED_FAILURES_MAX,
+    STORM_GROWTH,
+};
+
+const MS_PER_MINUTE: f64 = 60_000.0;
+
+/// What a change is to its cause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Consequence {
+    /// It is left out.
+    SideEffect,
+    /// It is left out, and its harm counts for the cause.
+    Symptom,
+    /// It is worth knowing, or may be a fault of its own. It is ranked after the cause.
+    Secondary,
+}
+
+struct CandidatePair<'a> {
+    table: &'a DiagnosisTable<'a>,
+    downstream: &'a BTreeMap<usize, BTreeSet<usize>>,
+    all: &'a [CauseCandidate],
+    cause: &'a CauseCandidate,
+    effect: &'a CauseCandidate,
+}
+
+type ConsequenceRule = fn(&CandidatePair<'_>) -> Option<Consequence>;
+
+/// What one rule has removed explains nothing in the next, so two changes never cancel each other.
+const RULES: [ConsequenceRule; 9] = [
+    lost_traffic,
+    retries,
+    repeated_failures,
+    time_to_fail,
+    timeouts,
+    saturation,
+    time_to_call,
+    missing_requests,
+    slow_consumer,
+];
+
+pub(super) fn remove_consequences(
+    table: &DiagnosisTable<'_>,
+    candidates: &mut Vec<CauseCandidate>,
+) {
+    let ends =
+        BTreeSet::from_iter(candidates.iter().flat_map(|of| [of.site.service, of.site.observer()]));
+    let downstream =
+        &ends.into_iter().map(|service| (service, table.downstream([service]))).collect();
+    let minutes = |of: &CauseCandidate| table.timeline.count_minutes(of.period.steps.clone());
+    for rule in RULES {
+        for at in (0..candidates.len()).rev() {
+            let (all, effect) = (&**candidates, &candidates[at]);
+            let found = all.iter().enumerate().find_map(|(other, cause)| {
+                let pair = CandidatePair { table, downstream, all, cause, effect };
+                (other != at && pair.is_concurrent()).then(|| Some((other, rule(&pair)?)))?
+            });
+            let Some((cause, consequence)) = found else { continue };
+            if consequence != Consequence::SideEffect {
+                let inherited = effect.harm * (minutes(&all[cause]) / minutes(effect)).max(1.0);
+                candidates[cause].harm += inherited;
+            }
+            if consequence != Consequence::Secondary {
+                candidates.remove(at);
+            }
+        }
+    }
+}
+
+impl CandidatePair<'_> {
+    /// What outlasts its supposed cause is the next fault.
+    fn is_concurrent(&self) -> bool {
+        let [cause, effect] = [self.cause, self.effect].map(|of| &of.period.steps);
+        let environments =
+            [self.cause, self.effect].map(|of| &self.table.identity(of.culprit).environment);
+        // Messages only show their lag when a consumer that had stopped is back.
+        let margin = if self.cause.kind == CauseKind::Queue { BRIEF_STEPS } else { 0 };
+        cause.start < effect.end + margin
+            && effect.start < cause.end
+            && effect.end <= cause.end + BRIEF_STEPS
+            && (environments[0] == environments[1] || self.is_below_effect())
+    }
+
+    fn cause_began_first(&self) -> bool {
+        self.cause.period.steps.start < self.effect.period.steps.start + BRIEF_STEPS
+    }
+
+    fn depends_on(&self, service: usize, other: usize) -> bool {
+        self.downstream[&service].contains(&other)
+    }
+
+    /// Whether the service of the effect has to wait for the site of the cause.
+    fn is_below_effect(&self) -> bool {
+        self.depends_on(self.effect.site.service, self.cause.site.observer())
+    }
+
+    fn kinds(&self) -> (CauseKind, CauseKind) {
+        (self.cause.kind, self.effect.kind)
+    }
+}
+
+/// A request that fails early does not make its later calls, and users who wait send fewer.
+fn lost_traffic(pair: &CandidatePair<'_>) -> Option<Consequence> {
+    let CandidatePair { table, cause, effect, .. } = *pair;
+    if effect.kind != CauseKind::Traffic
+        || cause.unit == CauseUnit::PerMinute
+        || !pair.cause_began_first()
+    {
+        return None;
+    }
+    let is_failure = cause.kind == CauseKind::Error;
+    if is_failure && is_refused(table, cause, effect) {
+        return (cause.culprit == effect.culprit).then_some(Consequence::Secondary);
+    }
+    let is_cut_off = is_failure
+        && cause.affected >= MINOR_SHARE * effect.affected
+        && !table.is_named(effect.culprit)
+        && pair.depends_on(cause.site.observer(), effect.culprit);
+    // Users have not left if only one caller has stopped calling.
+    let is_held_up = effect.each.1 > 0.0
+        && effect.impact >= MAJOR_SHARE
+        && pair.depends_on(effect.site.observer(), cause.culprit);
+    (is_cut_off || is_held_up).then_some(Consequence::SideEffect)
+}
+
+/// Whether the calls that fail are meant for the service that lost its traffic.
+fn is_refused(table: &DiagnosisTable<'_>, failing: &CauseCandidate, drop: &CauseCandidate) -> bool {
+    let [address, name] = [failing, drop].map(|of| &table.identity(of.culprit).name);
+    failing.culprit == drop.culprit
+        || (!table.is_traced(failing.culprit) && mentions(address, name))
+}
+
+/// Each retry or fallback follows a failed call. A storm of retries is still reported, and comes
+/// first if they succeed: users then only notice that they take time.
+fn retries(pair: &CandidatePair<'_>) -> Option<Consequence> {
+    let CandidatePair { table, cause, effect, .. } = *pair;
+    let is_storm = |more: &CauseCandidate| {
+        let is_failing =
+            |of: &CauseCandidate| of.kind == CauseKind::Error && of.culprit == more.culprit;
+        more.each.1 >= STORM_GROWTH * more.each.0 && pair.all.iter().any(is_failing)
+    };
+    match pair.kinds() {
+        (CauseKind::Error, CauseKind::MoreCalls) if !is_storm(effect) => {
+            let failed = failed_calls(table, effect.site.observer(), &effect.period);
+            accounts_for(failed, effect.affected).then_some(Consequence::SideEffect)
+        }
+        (CauseKind::MoreCalls, CauseKind::Error)
+            if is_storm(cause) && cause.culprit == effect.culprit =>
+        {
+            (effect.impact < MINOR_SHARE).then_some(Consequence::Secondary)
+        }
+        _ => None,
+    }
+}
+
+/// A request that makes many calls repeats their usual failures, and all that these lead to.
+fn repeated_failures(pair: &CandidatePair<'_>) -> Option<Consequence> {
+    let follows = pair.kinds() == (CauseKind::MoreCalls, CauseKind::Error)
+        && pair.depends_on(pair.cause.culprit, pair.effect.culprit)
+        && pair.cause_began_first()
+        && pair.effect.affected <= REPEATED_FAILURES_MAX * pair.cause.affected;
+    follows.then_some(Consequence::SideEffect)
+}
+
+/// It takes time to fail, and to back off before a retry.
+fn time_to_fail(pair: &CandidatePair<'_>) -> Option<Consequence> {
+    let CandidatePair { table, cause, effect, .. } = *pair;
+    if cause.kind != CauseKind::Error
+        || !effect.is_slowdown()
+        || !(cause.site == effect.site || pair.is_below_effect())
+    {
+        return None;
+    }
+    let mut failed = added_failures(effect.period.totals(table.cells(effect.site)));
+    if !effect.site.is_call {
+        failed += failed_calls(table, effect.culprit, &effect.period);
+    }
+    accounts_for(failed, effect.affected).then_some(Consequence::SideEffect)
+}
+
+/// A call that times out is the fault of whatever its server was waiting for.
+fn timeouts(pair: &CandidatePair<'_>) -> Option<Consequence> {
+    let CandidatePair { table, cause, effect, .. } = *pair;
+    let is_delay = cause.is_slowdown() || cause.kind == CauseKind::Error;
+    let is_on_path = pair.is_below_effect() || cause.site == effect.site;
+    if effect.kind != CauseKind::Error || !is_delay || !is_on_path {
+        return None;
+    }
+    let [before, now] = effect.period.totals(table.calls(effect.site)?.sent());
+    let follows = before.count > 0.0
+        && now.mean_ms() >= GROWTH_MIN * before.mean_ms()
+        && cause.affected >= MINOR_SHARE * effect.affected
+        && cause.delay_ms() >= MINOR_SHARE * ratio(added_ms([before, now]), now.count);
+    follows.then_some(if cause.culprit == effect.culprit {
+        Consequence::Secondary
+    } else {
+        Consequence::Symptom
+    })
+}
+
+/// While its workers or connections wait for something slow, all requests to a service queue up.
+fn saturation(pair: &CandidatePair<'_>) -> Option<Consequence> {
+    let CandidatePair { table, cause, effect, all, .. } = *pair;
+    let is_delay = |of: &CauseCandidate| of.is_slowdown() || of.kind == CauseKind::Error;
+    if !is_delay(cause)
+        || !is_delay(effect)
+        || cause.culprit == effect.culprit
+        || !pair.is_below_effect()
+    {
+        return None;
+    }
+    let workers = |of: &CauseCandidate| {
+        of.added_ms / MS_PER_MINUTE / table.timeline.count_minutes(of.period.steps.clone())
+    };
+    // If a service is short of CPU or has a slow network, its calls look slow, too.
+    let may_be_callers_fault = cause.kind == CauseKind::Call
+        && cause.site.caller == Some(effect.culprit)
+        && (table.is_traced(cause.culprit)
+            || all.iter().any(|of| {
+                of.site.caller == cause.site.caller && super::blame::is_alike(cause, of)
+            }));
+    let follows = !may_be_callers_fault
+        && pair.cause_began_first()
+        && workers(cause) >= OCCUPIED_WORKERS_MIN
+        && cause.delay_ms() >= MINOR_SHARE * effect.delay_ms()
+        && (effect.is_slowdown() || workers(effect) >= OCCUPIED_WORKERS_MIN);
+    follows.then_some(if effect.site.is_call {
+        Consequence::Symptom
+    } else {
+        Consequence::Secondary
+    })
+}
+
+/// It takes time to make more calls, and to process their results.
+fn time_to_call(pair: &CandidatePair<'_>) -> Option<Consequence> {
+    let CandidatePair { cause, effect, .. } = *pair;
+    let follows = pair.kinds() == (CauseKind::MoreCalls, CauseKind::OwnTime)
+        && cause.site.caller == Some(effect.culprit)
+        && cause.added_ms >= MINOR_SHARE * effect.added_ms;
+    follows.then_some(Consequence::Symptom)
+}
+
+/// Requests or messages that stay away change the shares of all others.
+fn missing_requests(pair: &CandidatePair<'_>) -> Option<Consequence> {
+    let CandidatePair { table, cause, effect, .. } = *pair;
+    match pair.kinds() {
+        (CauseKind::Traffic | CauseKind::Queue, CauseKind::Mix) => Some(Consequence::SideEffect),
+        // A message that is not consumed yet counts as a call to its queue.
+        (CauseKind::Queue, CauseKind::MoreCalls) => {
+            table.calls(effect.site)?.is_messaging.then_some(Consequence::SideEffect)
+        }
+        // A service's name says more than the address at which it no longer answers.
+        (CauseKind::Traffic, CauseKind::Error) if cause.culprit != effect.culprit => {
+            is_refused(table, effect, cause).then_some(Consequence::Secondary)
+        }
+        _ => None,
+    }
+}
+
+/// A backlog is what users notice of a consumer that is slow, or takes fewer messages.
+fn slow_consumer(pair: &CandidatePair<'_>) -> Option<Consequence> {
+    let CandidatePair { cause, effect, .. } = *pair;
+    cause.backlog.as_ref()?;
+    match effect.unit {
+        CauseUnit::PerMinute if effect.culprit == cause.culprit => Some(Consequence::Symptom),
+        _ => (effect.is_slowdown() && effect.site.observer() == cause.culprit)
+            .then_some(Consequence::Secondary),
+    }
+}

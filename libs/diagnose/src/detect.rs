@@ -1,0 +1,152 @@
+//! The first stage: finds what has changed. Each detector looks at one kind of series, knows
+//! nothing of the others, and returns [candidates](CauseCandidate).
+
+pub(crate) mod backlog;
+pub(crate) mod failures;
+mod slowdown;
+mod tail_counts;
+pub(crate) mod traffic;
+mod volume;
+
+use std::sync::Arc;
+
+use clew_rollup::ServiceSet;
+
+use self::backlog::QueueBacklog;
+use crate::diagnosis::{CauseKind, CauseUnit};
+use crate::input::DiagnosisInput;
+use crate::stats::{FaultPeriod, Proportion, ratio};
+use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
+use crate::thresholds::{CLEAR_GROWTH, HALF_FAILURE_MS, STEPS_ENOUGH, TRACES_ENOUGH};
+
+/// A significant change for the worse. It may still turn out to follow from another.
+#[derive(Debug, Clone)]
+pub(crate) struct CauseCandidate {
+    pub(crate) kind: CauseKind,
+    pub(crate) site: FaultSite,
+    /// The service that is blamed: at first, that of the site.
+    pub(crate) culprit: usize,
+    /// The operation that is affected most.
+    pub(crate) operation: Arc<str>,
+    pub(crate) period: FaultPeriod,
+    /// The value before and during the fault.
+    pub(crate) each: (f64, f64),
+    pub(crate) unit: CauseUnit,
+    /// Number of visits, calls or messages that are slower, failed, additional or missing.
+    pub(crate) affected: f64,
+    /// The time that all of them added.
+    pub(crate) added_ms: f64,
+    /// The share that this adds to the time of the endpoint that suffers most. For failures, the
+    /// share of them that reaches users. For lost traffic, the share that is whole requests.
+    pub(crate) impact: f64,
+    /// The number of failed requests that would be as bad.
+    pub(crate) harm: f64,
+    /// The queue in which messages wait, if it is known.
+    pub(crate) queue: Option<usize>,
+    pub(crate) backlog: Option<QueueBacklog>,
+}
+
+impl CauseCandidate {
+    fn new(kind: CauseKind, unit: CauseUnit, site: FaultSite, period: FaultPeriod) -> Self {
+        CauseCandidate {
+            kind,
+            site,
+            culprit: site.service,
+            operation: Arc::default(),
+            period,
+            each: (0.0, 0.0),
+            unit,
+            affected: 0.0,
+            added_ms: 0.0,
+            impact: 0.0,
+            harm: 0.0,
+            queue: None,
+            backlog: None,
+        }
+    }
+
+    pub(crate) const fn is_slowdown(&self) -> bool {
+        matches!(self.kind, CauseKind::OwnTime | CauseKind::Call)
+    }
+
+    /// Whether requests take longer because of it.
+    pub(crate) const fn is_delay(&self) -> bool {
+        self.is_slowdown() || matches!(self.kind, CauseKind::MoreCalls | CauseKind::Mix)
+    }
+
+    /// The time added to each affected visit or call.
+    pub(crate) fn delay_ms(&self) -> f64 {
+        ratio(self.added_ms, self.affected)
+    }
+}
+
+/// Runs all detectors. Of the selected sites, only those are searched that are `examined`.
+pub(crate) fn detect(
+    table: &DiagnosisTable<'_>,
+    input: &DiagnosisInput,
+    examined: &ServiceSet,
+) -> Vec<CauseCandidate> {
+    if table.timeline.window().steps.is_empty() {
+        return Vec::new();
+    }
+    let sites = Vec::from_iter(
+        table
+            .selected_sites()
+            .filter(|site| examined.contains(&table.identity(site.observer()).name)),
+    );
+    let mut found = failures::find_failures(table, &sites, input);
+    found.extend(slowdown::find_slowdowns(table, &sites));
+    found.extend(volume::find_more_calls(table, &sites));
+    found.extend(volume::find_mix_shifts(table));
+    if input.now.is_some() {
+        found.extend(traffic::find_drops(table));
+        found.extend(backlog::find_backlogs(table, input));
+    }
+    found
+}
+
+/// The harm if so many requests take `added_ms` longer in all.
+fn delay_harm(requests: f64, added_ms: f64) -> f64 {
+    added_ms / (ratio(added_ms, requests) + HALF_FAILURE_MS)
+}
+
+/// Several series of a site may show the same fault. Keeps the best-rated view of each.
+fn best_per_period(mut rated: Vec<(f64, CauseCandidate)>) -> Vec<CauseCandidate> {
+    rated.sort_by(|a, b| b.0.total_cmp(&a.0));
+    let mut best = Vec::<CauseCandidate>::new();
+    for (_, candidate) in rated {
+        if !best.iter().any(|better| better.period.overlaps(&candidate.period)) {
+            best.push(candidate);
+        }
+    }
+    best
+}
+
+/// Whether the baseline is large enough to show that samples are independent, if they are.
+fn shows_correlation(totals: &[SeriesTotals], period: &FaultPeriod) -> bool {
+    let [before, _] = period.sum_steps(totals);
+    period.baseline().count() >= STEPS_ENOUGH
+        && before.traces >= TRACES_ENOUGH * before.mean_weight()
+}
+
+/// How many times more samples a trace has during the fault than before. They are not independent,
+/// and the dispersion of the baseline does not show it.
+fn repetition_growth(totals: &[SeriesTotals], period: &FaultPeriod) -> f64 {
+    let [before, now] = period.sum_steps(totals).map(|totals| totals.per_trace());
+    if now > CLEAR_GROWTH * before { now / before } else { 1.0 }
+}
+
+/// Estimates how many traces the hits during a fault belong to, if a trace has no more than
+/// `per_trace_max` of them.
+fn count_traces(
+    counts: &[Proportion],
+    totals: &[SeriesTotals],
+    period: &FaultPeriod,
+    per_trace_max: f64,
+) -> f64 {
+    let in_step = |at: usize| {
+        let traces = counts[at].hits / totals[at].per_trace().min(per_trace_max);
+        traces.ceil().min(totals[at].traces)
+    };
+    period.steps.clone().map(in_step).sum()
+}

@@ -1,0 +1,199 @@
+//! Finds where failures start: visits that failed although none of their calls did, and calls that
+//! failed although the called service did not. They count even if a caller retries or ignores them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use clew_rollup::{OVERFLOW_NAME, RollupSeries};
+
+use super::{CauseCandidate, best_per_period, count_traces, repetition_growth};
+use crate::diagnosis::{CauseKind, CauseUnit};
+use crate::input::{DiagnosisInput, SegmentRollup};
+use crate::stats::{ChangePoint, FaultPeriod, Proportion, largest, ratio, score_needed, to_f64};
+use crate::table::{DiagnosisTable, FaultSite, SeriesTotals, added_failures, added_ms};
+use crate::thresholds::{
+    CLEAR_GROWTH, DOUBTFUL_SCORE, FAILURE_SIGNIFICANCE, INDIRECT_HARM, MINOR_SHARE,
+    NOTICEABLE_RATE, SIGNIFICANCE, STEPS_ENOUGH, TRACES_MIN, UNHEALTHY_RATE,
+};
+
+/// The failures of a site, or of a part of it, in each step.
+#[derive(Clone)]
+struct FailureSeries {
+    totals: Vec<SeriesTotals>,
+    /// In multiples of `weight`.
+    counts: Vec<Proportion>,
+    weight: f64,
+}
+
+impl FailureSeries {
+    /// `None` if there are too few failures for any change to be significant.
+    fn new(table: &DiagnosisTable<'_>, site: FaultSite, totals: Vec<SeriesTotals>) -> Option<Self> {
+        let all = SeriesTotals::sum(&totals[table.timeline.earliest_onset..]);
+        if all.failed_samples < TRACES_MIN {
+            return None;
+        }
+        let mut counts = Vec::from_iter(totals.iter().map(SeriesTotals::failures));
+        if site.is_call {
+            // Calls that reach no server have a name of their own, under which all fail. What
+            // changes is how many of the caller's visits have one.
+            if all.errors >= all.count || counts[table.timeline.baseline_start].trials == 0.0 {
+                let visits = table.site_totals(FaultSite::visits(site.observer()));
+                counts
+                    .iter_mut()
+                    .zip(visits)
+                    .for_each(|(of, visits)| of.trials = of.trials.max(visits.count));
+            }
+        } else {
+            // What was not called yet did not fail either.
+            let first = counts.iter().position(|count| count.trials > 0.0)?;
+            let usual = all.count / (counts.len() - first) as f64;
+            counts[..first].iter_mut().for_each(|count| count.trials = usual);
+        }
+        let weight = all.errors / all.failed_samples;
+        counts.iter_mut().for_each(|count| *count = count.unweighted(weight));
+        Some(FailureSeries { totals, counts, weight })
+    }
+
+    /// Keeps the failures of one error group. Ten failures after three may be chance, but not ten
+    /// of one exception after none.
+    fn of_group(&self, failures: &[f64]) -> Self {
+        let mut group = self.clone();
+        for (count, failures) in group.counts.iter_mut().zip(failures) {
+            // The service may also have failures that are not those of the site.
+            count.hits = count.hits.min(failures / self.weight);
+        }
+        group
+    }
+
+    /// The changes that are large enough, and affect enough requests.
+    fn search(&self, table: &DiagnosisTable<'_>, score_min: f64) -> Vec<ChangePoint> {
+        let mut search = table.timeline.search(score_min);
+        if self.totals[..search.baseline_start].iter().any(|of| of.count > 0.0) {
+            (search.baseline_start, search.earliest_onset) = (0, 0);
+        }
+        let mut found = search.run(&self.counts, |period| repetition_growth(&self.totals, period));
+        found.retain(|ChangePoint { period, .. }| {
+            let [before, now] = period.split(&self.counts).map(|of| of.rate() + NOTICEABLE_RATE);
+            now >= CLEAR_GROWTH * before
+                && count_traces(&self.counts, &self.totals, period, f64::INFINITY) >= TRACES_MIN
+        });
+        found
+    }
+}
+
+/// The failures of each fingerprint in each step, with their service.
+fn error_groups(table: &DiagnosisTable<'_>, input: &DiagnosisInput) -> Vec<(usize, Vec<f64>)> {
+    let mut groups = BTreeMap::new();
+    // Earlier rules have no fingerprints, so all would look new.
+    for SegmentRollup { segment, rollup } in
+        input.failures.iter().filter(|_| table.upgrade.is_none())
+    {
+        for (minute, cells) in rollup.minutes() {
+            let Some(step) = table.timeline.position(segment.step_at(minute).start) else {
+                continue;
+            };
+            for (series, stats) in cells {
+                if let RollupSeries::Failure(failure) = series
+                    && let Some(service) = table.find(&failure.service)
+                {
+                    let counts = groups
+                        .entry((service, failure.fingerprint))
+                        .or_insert_with(|| vec![0.0; table.timeline.len()]);
+                    counts[step] += series.weight().unwrap_or(1.0) * to_f64(stats.count);
+                }
+            }
+        }
+    }
+    groups.retain(|_, counts| counts.iter().sum::<f64>() >= TRACES_MIN);
+    groups.into_iter().map(|((service, _), counts)| (service, counts)).collect()
+}
+
+pub(super) fn find_failures(
+    table: &DiagnosisTable<'_>,
+    sites: &[FaultSite],
+    input: &DiagnosisInput,
+) -> Vec<CauseCandidate> {
+    // Series that cannot become significant need no correction (Tarone).
+    let operations = table.selected_sites().flat_map(|site| table.operations(site));
+    let tried =
+        operations.filter(|(_, cells)| SeriesTotals::of(*cells).failed_samples >= TRACES_MIN);
+    let groups = error_groups(table, input);
+    let score_min = score_needed(tried.count() + groups.len(), FAILURE_SIGNIFICANCE);
+    let mut found = Vec::new();
+    for &site in sites {
+        let Some(whole) = FailureSeries::new(table, site, table.site_totals(site)) else {
+            continue;
+        };
+        let mut changes = whole.search(table, score_min);
+        for (_, cells) in table.operations(site).filter(|(name, _)| ***name != *OVERFLOW_NAME) {
+            let part = FailureSeries::new(table, site, table.timeline.by_step(cells));
+            changes.extend(part.iter().flat_map(|part| part.search(table, score_min)));
+        }
+        for (service, failures) in &groups {
+            if changes.is_empty() && *service == site.observer() {
+                changes = whole.of_group(failures).search(table, score_min);
+            }
+        }
+        let rated =
+            changes.into_iter().filter_map(|of| Some((of.score, measure(table, site, of.period)?)));
+        found.extend(best_per_period(rated.collect()));
+    }
+    found
+}
+
+/// The score of a rise in failures that their number alone may not prove.
+pub(crate) fn doubtful_score(table: &DiagnosisTable<'_>, site: FaultSite) -> Option<f64> {
+    let changes =
+        FailureSeries::new(table, site, table.site_totals(site))?.search(table, DOUBTFUL_SCORE);
+    let best = largest(changes, |change| change.score)?.score;
+    (best < score_needed(table.sites.len(), SIGNIFICANCE)).then_some(best)
+}
+
+/// The failures in the window, if there are many, and already were when the baseline began.
+pub(crate) fn lasting_failures(table: &DiagnosisTable<'_>, site: FaultSite) -> Option<Proportion> {
+    let (totals, timeline) = (table.site_totals(site), &table.timeline);
+    let now = SeriesTotals::sum(&totals[timeline.window_start..]);
+    let first = SeriesTotals::sum(totals[timeline.baseline_start..].iter().take(STEPS_ENOUGH));
+    let rate = now.failures().rate();
+    let is_lasting = first.failures().rate() >= MINOR_SHARE * rate;
+    (is_lasting && rate >= UNHEALTHY_RATE && now.failed_samples >= TRACES_MIN)
+        .then(|| now.failures())
+}
+
+fn measure(
+    table: &DiagnosisTable<'_>,
+    site: FaultSite,
+    period: FaultPeriod,
+) -> Option<CauseCandidate> {
+    let (timeline, whole) = (&table.timeline, period.totals(table.cells(site)));
+    let scale = ratio(
+        timeline.count_minutes(period.steps.clone()),
+        timeline.count_minutes(period.baseline()),
+    );
+    let operations = Vec::from_iter(table.operations(site).map(|(operation, cells)| {
+        match period.totals(cells) {
+            // These always fail, so it is their number that grew.
+            [before, now] if before.errors >= before.count => {
+                (operation, (now.errors - scale * before.errors).max(0.0), whole)
+            }
+            totals => (operation, added_failures(totals), totals),
+        }
+    }));
+    let affected: f64 = operations.iter().map(|(_, added, _)| added).sum();
+    let (operation, _, totals) = largest(operations, |of| of.1).filter(|_| affected > 0.0)?;
+    let requests = affected.min(whole[1].traces);
+    let reaching_users = table.cells_by_class(site).into_iter().map(|(class, cells)| {
+        let failed = table.class_requests(site.service, class, &period)[1].errors;
+        period.totals(&cells)[1].errors.min(failed)
+    });
+    let felt = reaching_users.sum::<f64>().min(requests);
+    Some(CauseCandidate {
+        operation: Arc::clone(operation),
+        each: totals.map(|of| of.failures().rate()).into(),
+        affected,
+        added_ms: added_ms(whole),
+        impact: ratio(felt, requests),
+        harm: felt + INDIRECT_HARM * (requests - felt),
+        ..CauseCandidate::new(CauseKind::Error, CauseUnit::Rate, site, period)
+    })
+}

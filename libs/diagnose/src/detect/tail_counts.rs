@@ -1,0 +1,124 @@
+//! Turns durations into rates. A fault may slow down all requests a little, or a few of them a lot,
+//! so there is a rate for each *level*: the slowest three quarters, half, quarter, eighth and so on.
+
+use clew_rollup::DurationHistogram;
+
+use super::{count_traces, repetition_growth, shows_correlation};
+use crate::stats::{
+    ChangePoint, ChangePointSearch, FaultPeriod, Proportion, dispersion, to_count, to_f64,
+};
+use crate::table::{SeriesTotals, StepCell};
+use crate::thresholds::{CORRELATED_DISPERSION, DRASTIC_TRACES_MIN};
+
+const SLOWEST_HALF: usize = 2;
+
+/// It has enough samples to show bursts.
+const SLOWEST_EIGHTH: usize = 4;
+
+/// A change point at one level.
+#[derive(Clone)]
+pub(super) struct TailChange {
+    pub(super) level: usize,
+    pub(super) period: FaultPeriod,
+    pub(super) score: f64,
+    /// The number of traces that have such slow samples.
+    pub(super) traces: f64,
+}
+
+/// For each level and step, the samples that are that slow. Level 0 has all.
+#[derive(Default)]
+pub(super) struct TailCounts(Vec<Vec<Proportion>>);
+
+impl TailCounts {
+    /// Counts in multiples of `unit_weight`.
+    pub(super) fn new(cells: &[StepCell<'_>], steps: usize, unit_weight: f64) -> TailCounts {
+        let histograms = cells.iter().map(|cell| &cell.stats.durations);
+        let (first, last) = DurationHistogram::bucket_extent(histograms).unwrap_or_default();
+        let mut sums = vec![0.0; usize::from(last - first) + 1];
+        for StepCell { stats, weight, .. } in cells {
+            stats.durations.for_each(|bucket, count| {
+                sums[usize::from(bucket - first)] += weight * to_f64(count)
+            });
+        }
+        let (total, mut above, mut levels) = (sums.iter().sum::<f64>(), 0.0, vec![0; sums.len()]);
+        for (level, sum) in levels.iter_mut().zip(sums).rev().filter(|(_, sum)| *sum > 0.0) {
+            // Equal durations share their middle rank.
+            let share = (above + sum / 2.0) / total;
+            *level = usize::from(share <= 0.75)
+                + to_count(share.recip().floor()).max(1).ilog2() as usize;
+            above += sum;
+        }
+        let highest = levels.iter().copied().max().unwrap_or(0);
+        let mut counts = vec![vec![Proportion::default(); steps]; highest + 1];
+        for cell in cells {
+            let weight = cell.weight / unit_weight;
+            cell.stats.durations.for_each(|bucket, count| {
+                counts[levels[usize::from(bucket - first)]][cell.step].hits +=
+                    weight * to_f64(count);
+            });
+        }
+        for at in 0..steps {
+            (0..highest)
+                .rev()
+                .for_each(|level| counts[level][at].hits += counts[level + 1][at].hits);
+            let trials = counts[0][at].hits;
+            counts.iter_mut().for_each(|level| level[at].trials = trials);
+        }
+        TailCounts(counts)
+    }
+
+    pub(super) fn merge(&mut self, mut other: TailCounts) {
+        if self.0.len() < other.0.len() {
+            std::mem::swap(self, &mut other);
+        }
+        let Some(all) = other.0.first() else { return };
+        for (level, sums) in self.0.iter_mut().enumerate() {
+            for (at, sum) in sums.iter_mut().enumerate() {
+                sum.hits += other.0.get(level).map_or(0.0, |counts| counts[at].hits);
+                sum.trials += all[at].trials;
+            }
+        }
+    }
+
+    pub(super) fn level(&self, level: usize) -> Option<&[Proportion]> {
+        self.0.get(level).map(Vec::as_slice)
+    }
+
+    fn dispersion(&self, level: usize, period: &FaultPeriod) -> f64 {
+        self.level(level).map_or(1.0, |counts| dispersion(counts, period))
+    }
+
+    pub(super) fn search(
+        &self,
+        search: &ChangePointSearch<'_>,
+        totals: &[SeriesTotals],
+        site: &TailCounts,
+    ) -> Vec<TailChange> {
+        let mut found = Vec::new();
+        for (level, counts) in self.0.iter().enumerate().skip(1) {
+            if Proportion::sum(counts).hits < DRASTIC_TRACES_MIN {
+                break;
+            }
+            let bursts = |period: &FaultPeriod| {
+                let common = self.dispersion(SLOWEST_EIGHTH, period);
+                // If the samples of a trace are slow together, they are worth no more than one. The
+                // whole site shows that best, and one large trace cannot fill its slowest half.
+                let is_correlated = common.max(site.dispersion(SLOWEST_HALF, period))
+                    > CORRELATED_DISPERSION
+                    || !shows_correlation(totals, period);
+                let together =
+                    if is_correlated { period.sum_steps(totals)[1].design_effect() } else { 1.0 };
+                let unseen = if level > SLOWEST_EIGHTH { common } else { 1.0 };
+                unseen.max(together).max(repetition_growth(totals, period))
+            };
+            // Without bursts in the baseline, the calls of a fan-out are slow one at a time.
+            found.extend(search.run(counts, bursts).into_iter().map(
+                |ChangePoint { period, score }| {
+                    let traces = count_traces(counts, totals, &period, 2.0 * bursts(&period));
+                    TailChange { level, period, score, traces }
+                },
+            ));
+        }
+        found
+    }
+}

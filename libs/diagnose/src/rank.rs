@@ -1,0 +1,42 @@
+//! The third stage: orders causes by their harm to users, and leaves out what hardly matters.
+
+use crate::detect::CauseCandidate;
+use crate::stats::largest;
+use crate::table::DiagnosisTable;
+use crate::thresholds::{CLEAR_GROWTH, MINOR_SHARE, NEGLIGIBLE_SHARE};
+
+/// Maximum number of causes in a result.
+const CAUSES_MAX: usize = 6;
+
+/// The harm per minute. What is over only comes before what is negligible beside it, and counts the
+/// less, the less of the window it filled.
+pub(crate) fn urgency(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> f64 {
+    let (timeline, steps) = (&table.timeline, cause.period.steps.clone());
+    let per_minute = cause.harm / timeline.count_minutes(steps.clone());
+    if !timeline.is_over(&cause.period) {
+        return per_minute;
+    }
+    let within = timeline.count_minutes(steps.start.max(timeline.window_start)..steps.end);
+    NEGLIGIBLE_SHARE * per_minute * within / timeline.count_minutes(timeline.window().steps)
+}
+
+pub(crate) fn rank(
+    table: &DiagnosisTable<'_>,
+    mut causes: Vec<CauseCandidate>,
+) -> Vec<CauseCandidate> {
+    causes.sort_by(|a, b| urgency(table, b).total_cmp(&urgency(table, a)));
+    let environment = |of: &CauseCandidate| &table.identity(of.culprit).environment;
+    // A fault loads its neighbours, so there are nearly always some lesser delays beside it.
+    let is_overshadowed = |cause: &CauseCandidate| {
+        let rivals = causes.iter().filter(|of| {
+            of.is_delay()
+                && environment(of) == environment(cause)
+                && of.period.overlaps(&cause.period)
+        });
+        let share = if 1.0 + cause.impact >= CLEAR_GROWTH { NEGLIGIBLE_SHARE } else { MINOR_SHARE };
+        largest(rivals, |of| urgency(table, of)).is_some_and(|worst| {
+            cause.is_delay() && urgency(table, cause) < share * urgency(table, worst)
+        })
+    };
+    causes.iter().filter(|cause| !is_overshadowed(cause)).take(CAUSES_MAX).cloned().collect()
+}

@@ -1,0 +1,253 @@
+//! The last stage: gives the causes their names and figures, and puts them into words.
+
+mod affected;
+mod evidence;
+mod sentences;
+mod verdict;
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_rollup::{Minute, OVERFLOW_NAME};
+
+use self::affected::RequestGroup;
+use crate::detect::CauseCandidate;
+use crate::detect::failures::lasting_failures;
+use crate::detect::traffic::SystemActivity;
+use crate::diagnosis::{
+    Cause, CauseKind, Diagnosis, RequestChange, RequestMetric, RequestOverview, Symptom,
+};
+use crate::input::DiagnosisInput;
+use crate::stats::{FaultPeriod, largest, ratio, score_needed, to_count};
+use crate::table::{DiagnosisTable, SelectedRequests, SeriesTotals, added_ms, durations};
+use crate::thresholds::{BRIEF_STEPS, CLEAR_GROWTH, MINOR_SHARE, SIGNIFICANCE, STEPS_ENOUGH};
+
+/// Normal traces come from at most this many steps before a fault.
+const NORMAL_STEPS_MAX: usize = 30;
+
+pub(crate) fn report(
+    table: &DiagnosisTable<'_>,
+    input: &DiagnosisInput,
+    ranked: &[CauseCandidate],
+) -> Diagnosis {
+    let (query, timeline) = (table.query, &table.timeline);
+    let busiest =
+        largest(&table.environments, |(_, of)| timeline.window().sum_steps(&of.by_step)[1].count);
+    let environment = ranked
+        .first()
+        .map(|first| &table.identity(first.culprit).environment)
+        .or(busiest.map(|of| of.0));
+    let none = SelectedRequests { cells: Vec::new(), by_step: timeline.by_step([]) };
+    let requests = environment.map_or(&none, |environment| &table.environments[environment]);
+    let causes = Vec::from_iter(ranked.iter().map(|cause| describe(table, input, cause, ranked)));
+    let lead = ranked.iter().find(|of| {
+        !matches!(of.kind, CauseKind::Queue | CauseKind::Traffic)
+            && Some(&table.identity(of.culprit).environment) == environment
+    });
+    let (about, period) = match lead {
+        Some(lead) => (lead.kind.symptom(), lead.period.clone()),
+        None => unexplained_change(table, requests),
+    };
+    let figure = match query.quantile {
+        _ if query.about == Some(Symptom::Traffic) && input.now.is_some() => {
+            RequestMetric::PerMinute
+        }
+        _ if about == Symptom::Errors => RequestMetric::ErrorRate,
+        ..0.7 => RequestMetric::P50,
+        ..0.95 => RequestMetric::P90,
+        _ => RequestMetric::P99,
+    };
+    let silence = input
+        .now
+        .and_then(|now| SystemActivity::new(table).silence_before(query.window.end.min(now)));
+    let has_several = table.environments.values().filter(|of| !of.cells.is_empty()).count() > 1;
+    let overview = RequestOverview {
+        window: query.window.clone(),
+        environment: environment.filter(|of| has_several && !of.is_empty()).cloned(),
+        series: causes
+            .is_empty()
+            .then(|| RequestGroup::new(table, &requests.cells).overview(figure))
+            .flatten(),
+        // The minutes between a given baseline and the window have not been read.
+        silence: silence.filter(|of| query.baseline.is_none() || of.start > query.window.start),
+        always_failing: environment
+            .filter(|_| causes.is_empty())
+            .and_then(|of| always_failing(table, of)),
+        is_empty: input.now.is_some() && timeline.steps.is_empty(),
+        is_weighted: table.has_weights,
+        suggestion: None,
+    };
+    let explaining = causes.iter().filter(|of| of.about() == about && of.kind != CauseKind::Queue);
+    let explained = explaining.fold(0.0, |sum, of| sum + of.exclusive_share);
+    Diagnosis {
+        changed: request_change(table, requests, about, &period),
+        causes,
+        explained,
+        overview,
+    }
+}
+
+fn describe(
+    table: &DiagnosisTable<'_>,
+    input: &DiagnosisInput,
+    candidate: &CauseCandidate,
+    all: &[CauseCandidate],
+) -> Cause {
+    let CauseCandidate { kind, site, culprit, ref period, each, unit, queue, .. } = *candidate;
+    let (timeline, identity) = (&table.timeline, table.identity(culprit));
+    let name = |service: Option<usize>| {
+        service.map(|at| Arc::clone(&table.identity(at).name)).unwrap_or_default()
+    };
+    let caller =
+        site.caller.filter(|at| (*at != culprit || site.service == culprit) && Some(*at) != queue);
+    let is_ambiguous = |at: &usize| {
+        let namesakes =
+            table.services.iter().filter(|of| of.identity.name == table.identity(*at).name);
+        table.is_traced(*at) && (table.query.scope.environment.is_some() || namesakes.count() > 1)
+    };
+    let has_twin = |at: usize| {
+        let own = table.identity(at);
+        table
+            .services
+            .iter()
+            .any(|of| of.identity.name == own.name && of.identity.namespace != own.namespace)
+    };
+    let ends = [culprit].into_iter().chain(caller);
+    let shares: f64 = all
+        .iter()
+        .filter(|of| of.kind.symptom() == kind.symptom())
+        .map(|of| share(table, of, all))
+        .sum();
+    let share = share(table, candidate, all);
+    let ms_per_request = if candidate.is_delay() { per_request(table, candidate) } else { 0.0 };
+    let (affected, series) = affected::find_affected(table, candidate, input.now.is_none()).unzip();
+    Cause {
+        namespace: Arc::clone(&identity.namespace),
+        environment: Arc::clone(&identity.environment),
+        ambiguous: ends.filter(is_ambiguous).map(|at| table.identity(at).clone()).collect(),
+        shows_namespaces: has_twin(culprit) || caller.is_some_and(has_twin),
+        addresses: caller
+            .iter()
+            .flat_map(|at| input.peers.addresses(table.identity(*at), identity))
+            .cloned()
+            .collect(),
+        is_traced: table.is_traced(culprit),
+        is_server_unknown: site.is_call && site.caller.is_none(),
+        is_background: !table.has_users,
+        operation: if *candidate.operation == *OVERFLOW_NAME {
+            Arc::default()
+        } else {
+            Arc::clone(&candidate.operation)
+        },
+        caller: name(caller),
+        queue: name(queue),
+        minutes: timeline.minutes_of(&period.steps),
+        normal_minutes: normal_minutes(table, period),
+        is_over: timeline.is_over(period),
+        ms_per_request,
+        share,
+        exclusive_ms_per_request: ms_per_request / shares.max(1.0),
+        exclusive_share: share / shares.max(1.0),
+        affected,
+        series,
+        each,
+        unit,
+        ..Cause::new(kind, name(Some(culprit)))
+    }
+}
+
+/// The milliseconds or failures that a cause adds to a request, or the requests that are missing.
+fn per_request(table: &DiagnosisTable<'_>, cause: &CauseCandidate) -> f64 {
+    let [_, requests] = cause.period.sum_steps(&table.requests(cause.culprit).by_step);
+    let is_time = cause.is_delay() || cause.backlog.is_some();
+    (if is_time { cause.added_ms } else { cause.affected }) / requests.count.max(1.0)
+}
+
+/// The share of the change in its environment.
+fn share(table: &DiagnosisTable<'_>, cause: &CauseCandidate, all: &[CauseCandidate]) -> f64 {
+    let neighbours = all.iter().filter(|of| {
+        of.kind.symptom() == cause.kind.symptom()
+            && table.identity(of.culprit).environment == table.identity(cause.culprit).environment
+    });
+    // No request waits for a queue, so queues have a share only if nothing else got slower.
+    let has_delays = neighbours.clone().any(CauseCandidate::is_delay);
+    let amount = |of: &CauseCandidate| {
+        if has_delays == of.is_delay() { per_request(table, of) } else { 0.0 }
+    };
+    let requests = cause.period.sum_steps(&table.requests(cause.culprit).by_step);
+    let whole = if has_delays { ratio(added_ms(requests), requests[1].count) } else { 0.0 };
+    // Concurrent calls may have added more time than the requests.
+    ratio(amount(cause), whole.max(neighbours.map(amount).sum()))
+}
+
+/// The last steps of the baseline, after any earlier fault.
+fn normal_minutes(table: &DiagnosisTable<'_>, period: &FaultPeriod) -> Range<Minute> {
+    let timeline = &table.timeline;
+    let given = table.query.baseline.as_ref().map(|_| timeline.window_start).filter(|end| *end > 0);
+    let end =
+        period.baseline().rfind(|at| given.is_none_or(|end| *at < end)).map_or(0, |last| last + 1);
+    let count =
+        (0..end).rev().take_while(|at| period.is_baseline(*at)).take(NORMAL_STEPS_MAX).count();
+    // The fault may have begun shortly before the first step in which it shows.
+    timeline.minutes_of(&(end - count..end - usize::from(count > BRIEF_STEPS)))
+}
+
+/// What to compare if no cause says so.
+fn unexplained_change(
+    table: &DiagnosisTable<'_>,
+    requests: &SelectedRequests<'_>,
+) -> (Symptom, FaultPeriod) {
+    let (query, timeline) = (table.query, &table.timeline);
+    let failures = Vec::from_iter(requests.by_step.iter().map(SeriesTotals::failures));
+    let risen =
+        timeline.search(score_needed(1, SIGNIFICANCE)).run(&failures, |_| 1.0).pop().filter(
+            |risen| {
+                let [before, now] = risen.period.split(&failures);
+                query.is_about(Symptom::Errors) && now.rate() >= CLEAR_GROWTH * before.rate()
+            },
+        );
+    if let Some(risen) = risen {
+        return (Symptom::Errors, risen.period);
+    }
+    let mut period = timeline.window();
+    let earlier = period.baseline().count();
+    if earlier == 0 || (earlier < STEPS_ENOUGH && query.baseline.is_none() && !timeline.is_short())
+    {
+        period.steps.start = timeline.baseline_start.midpoint(timeline.len());
+    }
+    (query.about.filter(|of| *of == Symptom::Errors).unwrap_or(Symptom::Latency), period)
+}
+
+fn request_change(
+    table: &DiagnosisTable<'_>,
+    requests: &SelectedRequests<'_>,
+    about: Symptom,
+    period: &FaultPeriod,
+) -> RequestChange {
+    let (quantile, totals) = (table.query.quantile, period.sum_steps(&requests.by_step));
+    let [before, now] = match about {
+        Symptom::Errors => totals.map(|all| (all.count > 0.0).then(|| all.failures().rate())),
+        _ => period.cells(&requests.cells).map(|cells| durations(cells).quantile_ms(quantile)),
+    };
+    let minutes = if period.steps.is_empty() {
+        table.query.window.clone()
+    } else {
+        table.timeline.minutes_of(&period.steps)
+    };
+    RequestChange { about, minutes, quantile, before, now, requests: to_count(totals[1].count) }
+}
+
+/// The service with most failures of those that were never seen healthy, and its failure rate.
+fn always_failing(table: &DiagnosisTable<'_>, environment: &str) -> Option<(Arc<str>, f64)> {
+    let sites = table
+        .selected_sites()
+        .filter(|site| *table.identity(site.service).environment == *environment);
+    let failing = sites.filter_map(|site| Some((site, lasting_failures(table, site)?)));
+    let (site, failures) =
+        largest(failing.filter(|(_, of)| of.rate() >= MINOR_SHARE), |(_, of)| of.hits)?;
+    let [_, requests] = table.timeline.window().sum_steps(&table.requests(site.service).by_step);
+    let is_felt = failures.hits >= MINOR_SHARE * requests.errors
+        && requests.errors >= MINOR_SHARE * failures.hits;
+    (is_felt && table.query.is_about(Symptom::Errors))
+        .then(|| (Arc::clone(&table.identity(site.service).name), failures.rate()))
+}

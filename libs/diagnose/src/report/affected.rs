@@ -1,0 +1,228 @@
+//! Finds the requests that suffer most from a cause, and the figure that shows it.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_rollup::Minute;
+
+use crate::detect::CauseCandidate;
+use crate::diagnosis::{
+    AffectedRequests, CauseKind, CauseUnit, RequestMetric, RequestMetricSeries,
+};
+use crate::stats::{FaultPeriod, largest, ratio, to_count};
+use crate::table::{DiagnosisTable, EntryEndpoint, FaultSite, SeriesTotals, StepCell, durations};
+use crate::thresholds::{CLEAR_GROWTH, NEGLIGIBLE_SHARE};
+
+/// Maximum number of values in a series.
+const POINTS_MAX: u32 = 120;
+
+/// A series begins at least this many minutes before the onset, so that the change is visible.
+const LEAD_MINUTES: u32 = 15;
+
+/// A figure has moved if it grew by this factor.
+const VISIBLE_GROWTH: f64 = 1.1;
+
+/// Figures of durations, each with the number of requests that it needs in both periods. The first
+/// that has clearly grown is shown, because it speaks for most requests.
+const DURATION_FIGURES: [(RequestMetric, f64); 4] = [
+    (RequestMetric::P50, 1.0),
+    (RequestMetric::P90, 10.0),
+    (RequestMetric::P99, 100.0),
+    (RequestMetric::Mean, 1.0),
+];
+
+/// A figure, with its value before and during a fault.
+type FigureChange = (RequestMetric, (f64, f64));
+
+/// Some requests, visits or calls.
+pub(super) struct RequestGroup<'a> {
+    table: &'a DiagnosisTable<'a>,
+    by_step: Vec<Vec<&'a StepCell<'a>>>,
+}
+
+impl<'a> RequestGroup<'a> {
+    pub(super) fn new(
+        table: &'a DiagnosisTable<'a>,
+        cells: impl IntoIterator<Item = &'a StepCell<'a>>,
+    ) -> Self {
+        let mut by_step = vec![Vec::new(); table.timeline.len()];
+        cells.into_iter().for_each(|cell| by_step[cell.step].push(cell));
+        RequestGroup { table, by_step }
+    }
+
+    /// A series without an onset. `None` if the window has no requests.
+    pub(super) fn overview(&self, figure: RequestMetric) -> Option<RequestMetricSeries> {
+        let period = self.table.timeline.window();
+        let now = self.value(figure, period.steps.clone())?;
+        let baseline = self.value(figure, period.baseline()).unwrap_or(now);
+        Some(chart(self.table, (figure, baseline), None, 1, |minutes| {
+            self.value_in(figure, minutes)
+        }))
+    }
+
+    fn totals(&self, period: &FaultPeriod) -> [SeriesTotals; 2] {
+        period.totals(self.by_step.iter().flatten().copied())
+    }
+
+    fn value_in(&self, figure: RequestMetric, minutes: &Range<Minute>) -> Option<f64> {
+        let steps = &self.table.timeline.steps;
+        self.value(figure, (0..steps.len()).filter(|at| minutes.contains(&steps[*at].start)))
+    }
+
+    fn value(
+        &self,
+        figure: RequestMetric,
+        steps: impl Iterator<Item = usize> + Clone,
+    ) -> Option<f64> {
+        // The last step is probably incomplete.
+        let steps =
+            steps.filter(|at| figure != RequestMetric::PerMinute || at + 1 < self.by_step.len());
+        let cells = steps.clone().flat_map(|at| self.by_step[at].iter().copied());
+        let (totals, minutes) =
+            (SeriesTotals::of(cells.clone()), self.table.timeline.count_minutes(steps));
+        match figure {
+            RequestMetric::P50 | RequestMetric::Lag => durations(cells).quantile_ms(0.5),
+            RequestMetric::P90 => durations(cells).quantile_ms(0.9),
+            RequestMetric::P99 => durations(cells).quantile_ms(0.99),
+            RequestMetric::Mean => (totals.count > 0.0).then(|| totals.mean_ms()),
+            RequestMetric::ErrorRate => (totals.count > 0.0).then(|| totals.failures().rate()),
+            RequestMetric::PerMinute => (minutes > 0.0).then(|| totals.count / minutes),
+        }
+    }
+
+    fn growth(&self, figure: RequestMetric, period: &FaultPeriod) -> Option<FigureChange> {
+        // What did not exist did not fail.
+        let before = self
+            .value(figure, period.baseline())
+            .or((figure == RequestMetric::ErrorRate).then_some(0.0))?;
+        let now = self.value(figure, period.steps.clone())?;
+        (now > before * VISIBLE_GROWTH).then_some((figure, (before, now)))
+    }
+
+    /// The figure that shows a cause best, if any has moved.
+    fn moved_figure(&self, cause: &CauseCandidate) -> Option<FigureChange> {
+        if cause.kind == CauseKind::Error {
+            return self.growth(RequestMetric::ErrorRate, &cause.period);
+        }
+        let [before, now] = self.totals(&cause.period);
+        let known = DURATION_FIGURES
+            .into_iter()
+            .filter(|(_, needs)| before.samples.min(now.samples) >= *needs);
+        let grown =
+            Vec::from_iter(known.filter_map(|(figure, _)| self.growth(figure, &cause.period)));
+        let factor = |(_, (before, now)): &FigureChange| now / before;
+        grown
+            .iter()
+            .copied()
+            .find(|grown| factor(grown) >= CLEAR_GROWTH)
+            .or_else(|| largest(grown, factor))
+    }
+}
+
+/// Computes each value from the minutes of its step, so that percentiles are never averaged.
+fn chart(
+    table: &DiagnosisTable<'_>,
+    (figure, baseline): (RequestMetric, f64),
+    onset: Option<Minute>,
+    step_min: u32,
+    value: impl Fn(&Range<Minute>) -> Option<f64>,
+) -> RequestMetricSeries {
+    let window = &table.query.window;
+    let from =
+        onset.map_or(window.start, |onset| onset.saturating_sub(LEAD_MINUTES).min(window.start));
+    let shown =
+        table.timeline.steps.iter().filter(|step| from < step.end && step.start < window.end);
+    let unit = shown.clone().map(|step| step.end - step.start).max().unwrap_or(1);
+    let start = shown.clone().map(|step| step.start).min().unwrap_or(from) / unit * unit;
+    let end = shown.map(|step| step.end).max().unwrap_or(start);
+    let step = (end - start).div_ceil(POINTS_MAX).max(step_min).max(1).next_multiple_of(unit);
+    let values = (start..end)
+        .step_by(step as usize)
+        .map(|from| value(&(from..from.saturating_add(step).min(end))));
+    RequestMetricSeries { figure, start, step, values: values.collect(), baseline, onset }
+}
+
+/// The counts per minute of a sample say nothing.
+pub(super) fn find_affected(
+    table: &DiagnosisTable<'_>,
+    cause: &CauseCandidate,
+    is_sample: bool,
+) -> Option<(AffectedRequests, RequestMetricSeries)> {
+    let onset = Some(table.timeline.minutes_of(&cause.period.steps).start);
+    let describe = |service: usize,
+                    operation: &str,
+                    group: RequestGroup<'_>,
+                    change: Option<FigureChange>| {
+        let (figure, (before, now)) = change.or_else(|| group.moved_figure(cause))?;
+        let [_, totals] = group.totals(&cause.period);
+        let affected = AffectedRequests {
+            service: Arc::clone(&table.identity(service).name),
+            operation: operation.into(),
+            figure,
+            before,
+            now,
+            requests: to_count(totals.count),
+            failed: (figure == RequestMetric::ErrorRate).then(|| to_count(totals.errors)),
+        };
+        let series = match &cause.backlog {
+            Some(backlog) => chart(table, (figure, before), onset, backlog.history.step, |of| {
+                backlog.lag_ms_in(of)
+            }),
+            None => chart(table, (figure, before), onset, 1, |of| group.value_in(figure, of)),
+        };
+        Some((affected, series))
+    };
+    if cause.unit == CauseUnit::PerMinute {
+        let visits = RequestGroup::new(table, table.cells(FaultSite::visits(cause.culprit)));
+        return describe(cause.culprit, "", visits, Some((RequestMetric::PerMinute, cause.each)));
+    }
+    if cause.kind == CauseKind::Queue {
+        let messages = RequestGroup::new(table, table.calls(cause.site)?.consumed());
+        return describe(cause.culprit, "", messages, Some((RequestMetric::Lag, cause.each)));
+    }
+    if cause.kind == CauseKind::Mix {
+        // These requests are as fast as ever. There are only more of them.
+        let own = table.classes.iter().filter(|class| class.service == cause.culprit);
+        let class = RequestGroup::new(
+            table,
+            &own.clone().find(|class| class.operation == cause.operation)?.requests,
+        );
+        return match class.growth(RequestMetric::PerMinute, &cause.period).filter(|_| !is_sample) {
+            None => describe(
+                cause.culprit,
+                "",
+                RequestGroup::new(table, own.flat_map(|of| &of.requests)),
+                None,
+            ),
+            more => describe(cause.culprit, &cause.operation, class, more),
+        };
+    }
+    let of_endpoint = worst_endpoint(table, cause).and_then(|of| {
+        describe(of.service, &of.operation, RequestGroup::new(table, &of.requests), None)
+    });
+    // Callers may tolerate the failures, or not wait for the service at all.
+    of_endpoint.or_else(|| {
+        let cells = table.sites.get(&cause.site)?.get(&cause.operation)?;
+        describe(cause.site.service, &cause.operation, RequestGroup::new(table, cells), None)
+    })
+}
+
+/// The entry endpoint to which a cause adds most time or failures.
+fn worst_endpoint<'a>(
+    table: &'a DiagnosisTable<'a>,
+    cause: &CauseCandidate,
+) -> Option<&'a EntryEndpoint<'a>> {
+    let amount = |of: SeriesTotals| if cause.kind == CauseKind::Error { of.errors } else { of.ms };
+    let harmed = table.cells_by_class(cause.site).into_iter().filter_map(|(class, cells)| {
+        let endpoint = &table.classes[class? as usize];
+        let requests = cause.period.totals(&endpoint.requests);
+        let scale = ratio(requests[1].count, requests[0].count);
+        let [whole, part] = [requests, cause.period.totals(&cells)]
+            .map(|[before, now]| amount(now) - scale * amount(before));
+        // The requests may suffer from another cause as well, or not notice this one. Concurrent
+        // calls add less to a request than their sum, but not next to nothing.
+        (scale > 0.0 && part > 0.0 && whole >= NEGLIGIBLE_SHARE * part)
+            .then(|| (endpoint, whole.min(part)))
+    });
+    Some(largest(harmed, |(_, harm)| *harm)?.0)
+}

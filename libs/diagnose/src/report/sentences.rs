@@ -1,0 +1,217 @@
+//! Puts one cause into words: briefly for the verdict, and with all details for its summary.
+
+use clew_api::ScopeLabels;
+use clew_model::UnixNanos;
+use clew_model::time::format_rfc3339;
+use clew_rollup::Minute;
+
+use crate::diagnosis::{Cause, CauseKind, CauseUnit};
+
+/// The number of characters of a message or a statement: in a headline, and in a summary.
+const QUOTE_CHARS_MAX: (usize, usize) = (70, 200);
+
+const DAY_MINUTES: u32 = 24 * 60;
+
+pub(super) fn format_ms(ms: f64) -> String {
+    match ms {
+        10_000.0.. => format!("{:.0} s", ms / 1000.0),
+        1_000.0.. => format!("{:.1} s", ms / 1000.0),
+        10.0.. => format!("{ms:.0} ms"),
+        _ => format!("{ms:.1} ms"),
+    }
+}
+
+pub(super) fn format_percent(share: f64) -> String {
+    let percent = share * 100.0;
+    if percent >= 10.0 || percent == 0.0 {
+        format!("{percent:.0} %")
+    } else {
+        format!("{percent:.1} %")
+    }
+}
+
+/// The time of day in UTC, after the date unless that is the one of `reference`.
+pub(super) fn format_time(minute: Minute, reference: Minute) -> String {
+    let (day, time) = (minute / DAY_MINUTES, minute % DAY_MINUTES);
+    let time = format!("{:02}:{:02}", time / 60, time % 60);
+    match format_rfc3339(UnixNanos::from_seconds(u64::from(minute) * 60)).split_once('T') {
+        Some((date, _)) if day != reference / DAY_MINUTES => format!("{date} {time}"),
+        _ => time,
+    }
+}
+
+impl Cause {
+    /// The value before and now, such as `12 ms -> 140 ms`.
+    pub fn change(&self) -> String {
+        let (before, now) = self.each;
+        match self.unit {
+            CauseUnit::Ms => format!("{} -> {}", format_ms(before), format_ms(now)),
+            CauseUnit::Calls => format!("{before:.1} -> {now:.1} calls"),
+            CauseUnit::PerMinute => format!("{before:.0} -> {now:.0} a minute"),
+            CauseUnit::Share | CauseUnit::Rate => {
+                format!("{} -> {}", format_percent(before), format_percent(now))
+            }
+        }
+    }
+
+    /// What happened with all that is known about it, without a full stop.
+    pub fn sentence(&self) -> String {
+        let what = self.statement(self.failure_clause(QUOTE_CHARS_MAX.1));
+        let (period, query) =
+            (self.period_clause(self.minutes.start), self.statement_clause(QUOTE_CHARS_MAX.1));
+        let advice = self.advice().map(|place| format!(": look at {place}")).unwrap_or_default();
+        format!("{what}{query}{period}{}{advice}{}", self.evidence_clause(), self.release_clause())
+    }
+
+    /// What happened, with the one detail that tells most.
+    pub(super) fn headline(&self) -> String {
+        let what = self.statement(self.failure_clause(QUOTE_CHARS_MAX.0));
+        let detail = match &self.release {
+            Some(release) if release.is_rollback => {
+                format!(" after the rollback to {}", release.version)
+            }
+            Some(release) => format!(" after release {}", release.version),
+            None if self.kind == CauseKind::Call && !self.found.statement.is_empty() => {
+                self.statement_clause(QUOTE_CHARS_MAX.0)
+            }
+            None => Some(self.attribute_clause())
+                .filter(|of| of.len() <= QUOTE_CHARS_MAX.0)
+                .unwrap_or_default(),
+        };
+        what + &detail
+    }
+
+    /// When it happened, if it is over.
+    pub(super) fn period_clause(&self, today: Minute) -> String {
+        let (start, end) = (self.minutes.start, self.minutes.end);
+        match self.is_over {
+            true => {
+                format!(" from {} to {} UTC", format_time(start, today), format_time(end, start))
+            }
+            false => String::new(),
+        }
+    }
+
+    /// The service and the caller, with their namespaces if their names alone would mislead.
+    fn labels(&self) -> [String; 2] {
+        [(&self.service, self.ambiguous.first()), (&self.caller, self.ambiguous.last())].map(
+            |(name, identity)| match identity.filter(|of| self.shows_namespaces && of.name == *name)
+            {
+                Some(identity) => ScopeLabels::new(&identity.namespace, "").qualify(name),
+                None => name.to_string(),
+            },
+        )
+    }
+
+    /// Who does what. `failure` says how spans fail.
+    pub(super) fn statement(&self, failure: String) -> String {
+        let Cause { operation, callee, queue, found, .. } = self;
+        let ([service, caller], change) = (self.labels(), self.change());
+        let tense =
+            |present: &'static str, past: &'static str| if self.is_over { past } else { present };
+        let (wait, waits, take) =
+            (tense("wait", "waited"), tense("waits", "waited"), tense("take", "took"));
+        let (fail, fails, gets) =
+            (tense("fail", "failed"), tense("fails", "failed"), tense("gets", "got"));
+        // Such as a TLS handshake, which is not the server's answer.
+        let is_in_set_up = found.slow_span.as_ref().is_some_and(|span| span != operation);
+        match self.kind {
+            CauseKind::OwnTime if !callee.is_empty() => {
+                format!(
+                    "{service} {waits} or {} longer before its call to {callee}",
+                    tense("computes", "computed")
+                )
+            }
+            CauseKind::OwnTime => format!("{service} itself {} slower", tense("got", "was")),
+            CauseKind::Wait if found.slow_span.is_some() => {
+                format!("{service} {waits} for its pool of connections to {callee}")
+            }
+            CauseKind::Wait => format!("{service} {waits} before its calls to {callee}"),
+            CauseKind::Call if self.is_server_unknown => {
+                format!("the {operation} calls of {service} {take} longer")
+            }
+            CauseKind::Call if caller.is_empty() => {
+                format!("calls to and from {service} {take} longer on the way")
+            }
+            CauseKind::Call if found.waits_for_server => {
+                format!(
+                    "requests {wait} before {service} {} on them ({change})",
+                    tense("starts", "started")
+                )
+            }
+            CauseKind::Call if !self.is_traced && !is_in_set_up => {
+                format!(
+                    "{service} {} {caller} more slowly ({change})",
+                    tense("answers", "answered")
+                )
+            }
+            CauseKind::Call => format!("calls from {caller} to {service} {take} longer on the way"),
+            CauseKind::MoreCalls => {
+                format!(
+                    "{caller} {} {service} more often for each request ({change})",
+                    tense("calls", "called")
+                )
+            }
+            CauseKind::Mix => format!(
+                "{operation} {} up a larger share of the requests ({change})",
+                tense("makes", "made")
+            ),
+            CauseKind::Queue => {
+                let queue =
+                    if queue.is_empty() { "a queue".to_owned() } else { format!("queue {queue}") };
+                let state = match self.unit {
+                    CauseUnit::PerMinute if self.each.1 == 0.0 => {
+                        tense(", which has stopped consuming", ", which had stopped consuming")
+                    }
+                    CauseUnit::PerMinute => {
+                        tense(", which consumes fewer than are sent", ", which fell behind")
+                    }
+                    _ => "",
+                };
+                format!("messages {wait} in {queue} for consumer {service}{state} ({change})")
+            }
+            CauseKind::Traffic if self.each.1 == 0.0 => {
+                format!(
+                    "{service} {} no requests ({change})",
+                    tense("has vanished: it reports", "reported")
+                )
+            }
+            CauseKind::Traffic if caller.is_empty() => {
+                format!("{service} {gets} fewer requests ({change})")
+            }
+            CauseKind::Traffic => {
+                format!("{service} {gets} fewer requests from {caller} ({change})")
+            }
+            CauseKind::Error if !callee.is_empty() => {
+                format!("{service} {fails} in its pool of connections to {callee}{failure}")
+            }
+            CauseKind::Error if self.is_server_unknown => {
+                format!("the {operation} calls of {service} {fail}{failure}")
+            }
+            CauseKind::Error if found.is_unanswered => {
+                format!(
+                    "{service} {} not answer {caller}, whose calls {fail}{failure}",
+                    tense("does", "did")
+                )
+            }
+            CauseKind::Error if !caller.is_empty() => {
+                format!("calls to {service} from {caller} {fail}{failure}")
+            }
+            CauseKind::Error if operation.is_empty() => format!("{service} {fails}{failure}"),
+            CauseKind::Error => format!("{service} {fails} in {operation}{failure}"),
+        }
+    }
+
+    /// Where to look for the reason, if the evidence points somewhere and has not named it already.
+    fn advice(&self) -> Option<&'static str> {
+        match self.kind {
+            _ if self.found.slow_span.is_some() => None,
+            CauseKind::Call if self.found.waits_for_server => Some("its workers or its event loop"),
+            CauseKind::Wait => Some("its connection pool"),
+            CauseKind::OwnTime if !self.callee.is_empty() => {
+                Some("its connection pool, and at its own code")
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! Says the result in one short sentence, for the engineer on call.
+
+use super::sentences::{format_ms, format_percent, format_time};
+use crate::diagnosis::{Cause, Diagnosis, RequestChange, Symptom};
+use crate::thresholds::{GROWTH_MIN, NOTICEABLE_MS, NOTICEABLE_RATE};
+
+/// A second cause is only named if the verdict stays within this many characters.
+const VERDICT_CHARS_MAX: usize = 200;
+
+impl Diagnosis {
+    /// The first cause and, if there is room, the next independent one. It has no full stop.
+    pub fn verdict(&self) -> String {
+        let environment = self
+            .overview
+            .environment
+            .as_ref()
+            .map(|name| format!(" (in {name})"))
+            .unwrap_or_default();
+        let Some((first, others)) = self.causes.split_first() else {
+            return self.verdict_without_cause() + &environment;
+        };
+        let window = &self.overview.window;
+        let today = window.end.saturating_sub(1);
+        let period = match first.minutes.start {
+            onset if onset < window.start && !first.is_over => {
+                format!(", since {} UTC", format_time(onset, today))
+            }
+            _ => first.period_clause(today),
+        };
+        let verdict = format!("{}{period}{environment}", first.headline());
+        let is_independent = |other: &&Cause| {
+            let is_peer = !first.is_traced || !other.is_traced;
+            other.environment == first.environment
+                && (other.namespace == first.namespace || is_peer)
+                && (other.service != first.service || other.is_over != first.is_over)
+        };
+        let both = others.iter().find(is_independent).map(|second| {
+            format!("{verdict}; {}{}", second.statement(String::new()), second.period_clause(today))
+        });
+        both.filter(|both| both.chars().count() <= VERDICT_CHARS_MAX).unwrap_or(verdict)
+    }
+
+    fn verdict_without_cause(&self) -> String {
+        if self.overview.is_empty {
+            return "there were no requests in this time, nor in the baseline: check the tenant and \
+                    the time range, and that spans arrive"
+                .to_owned();
+        }
+        if let Some(suggestion) = &self.overview.suggestion {
+            return suggestion.trim_end_matches('.').to_owned();
+        }
+        let Some(silence) = &self.overview.silence else { return self.change_without_cause() };
+        let stopped =
+            format!("all traffic stopped, and no spans have arrived for {} minutes", silence.len());
+        match self.changed.before.and(self.changed.now) {
+            Some(_) => format!("{stopped}; until then, {}", self.change_without_cause()),
+            None => stopped,
+        }
+    }
+
+    fn change_without_cause(&self) -> String {
+        let RequestChange { about, quantile, before, now, .. } = self.changed;
+        let Some(now) = now else { return "there were no requests in this time".to_owned() };
+        if let Some((service, rate)) = &self.overview.always_failing {
+            return format!(
+                "{} of the calls to {service} fail, and no earlier time was healthy",
+                format_percent(*rate)
+            );
+        }
+        let Some(before) = before else {
+            return "there were no earlier requests to compare with".to_owned();
+        };
+        let (figure, [from, to], noticeable) = match about {
+            Symptom::Errors => (
+                "the share of failed requests".to_owned(),
+                [before, now].map(format_percent),
+                NOTICEABLE_RATE,
+            ),
+            _ => (
+                format!("p{}", (quantile * 1e6).round() / 1e4),
+                [before, now].map(format_ms),
+                NOTICEABLE_MS,
+            ),
+        };
+        match now > f64::max(before * GROWTH_MIN, before + noticeable) {
+            true => format!(
+                "no single cause: {figure} went from {from} to {to}, but no service stands out"
+            ),
+            false => format!("nothing got worse: {figure} went from {from} to {to}"),
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! The statistics that diagnoses, error groups and releases share. They know nothing of traces.
+
+mod change_point;
+mod episodes;
+mod fisher;
+mod proportion;
+
+use clew_rollup::DurationHistogram;
+
+pub(crate) use self::change_point::{ChangePoint, ChangePointSearch, FaultPeriod, dispersion};
+pub(crate) use self::fisher::{ContingencyTable, p_value};
+pub(crate) use self::proportion::{Proportion, poisson_deviance};
+
+pub(crate) const NANOS_PER_MS: f64 = 1e6;
+
+#[inline]
+pub(crate) fn to_f64(count: u64) -> f64 {
+    count as f64
+}
+
+/// Rounds an estimated count.
+#[allow(clippy::cast_possible_truncation, reason = "the conversion saturates")]
+pub(crate) fn to_count(estimate: f64) -> u64 {
+    estimate.round() as u64
+}
+
+pub(crate) fn length<T>(items: &[T]) -> f64 {
+    items.len() as f64
+}
+
+/// The quotient, or 0 if there is nothing to divide by.
+#[inline]
+pub(crate) fn ratio(part: f64, whole: f64) -> f64 {
+    if whole > 0.0 { part / whole } else { 0.0 }
+}
+
+/// The lower of the two middle values, or 0 if there are none.
+pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> f64 {
+    let mut values = Vec::from_iter(values);
+    values.sort_unstable_by(f64::total_cmp);
+    values.get(values.len().saturating_sub(1) / 2).copied().unwrap_or(0.0)
+}
+
+/// The item with the highest key.
+pub(crate) fn largest<T>(items: impl IntoIterator<Item = T>, key: impl Fn(&T) -> f64) -> Option<T> {
+    let keyed = items.into_iter().map(|item| (key(&item), item));
+    keyed.max_by(|a, b| a.0.total_cmp(&b.0)).map(|(_, item)| item)
+}
+
+/// The log-likelihood ratio that chance exceeds in any of so many series with a probability of
+/// `significance` (Bonferroni). A search over onsets costs about as much as a one-sided test gains.
+pub(crate) fn score_needed(series: usize, significance: f64) -> f64 {
+    (series.max(1) as f64 / significance).ln()
+}
+
+/// The sum of histograms whose samples have different weights.
+pub(crate) struct WeightedDurations {
+    /// Milliseconds in ascending order, each with its weight.
+    values: Vec<(f64, f64)>,
+    total: f64,
+}
+
+impl WeightedDurations {
+    pub(crate) fn new<'a>(parts: impl IntoIterator<Item = (&'a DurationHistogram, f64)>) -> Self {
+        let (mut parts, mut values) = (Vec::from_iter(parts), Vec::new());
+        parts.sort_by(|a, b| a.1.total_cmp(&b.1));
+        for alike in parts.chunk_by(|a, b| a.1 == b.1) {
+            let sum = DurationHistogram::sum(alike.iter().map(|(durations, _)| *durations));
+            values.extend(sum.buckets().map(|(low, high, count)| {
+                (to_f64(low.midpoint(high)) / NANOS_PER_MS, to_f64(count) * alike[0].1)
+            }));
+        }
+        values.sort_by(|a, b| a.0.total_cmp(&b.0));
+        WeightedDurations { total: values.iter().map(|(_, weight)| weight).sum(), values }
+    }
+
+    pub(crate) fn quantile_ms(&self, quantile: f64) -> Option<f64> {
+        let mut seen = 0.0;
+        let reached = self.values.iter().find(|(_, weight)| {
+            seen += weight;
+            seen >= quantile * self.total
+        });
+        reached.or(self.values.last()).map(|(ms, _)| *ms)
+    }
+
+    pub(crate) fn above(&self, limit_ms: f64) -> Proportion {
+        let above = self.values.iter().filter(|(ms, _)| *ms > limit_ms);
+        Proportion { hits: above.map(|(_, weight)| weight).sum(), trials: self.total }
+    }
+}

@@ -1,0 +1,143 @@
+//! Decides from the totals what else is worth reading. Details cost about as much as the spans that
+//! they count, so only a small system has all of them read.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use clew_rollup::{Minute, ServiceIdentity, ServiceSet};
+
+use crate::detect::backlog::{QueueEdge, find_queue_edges};
+use crate::detect::detect;
+use crate::detect::failures::{doubtful_score, lasting_failures};
+use crate::diagnosis::Symptom;
+use crate::input::{DiagnosisInput, DiagnosisQuery, SegmentRollup};
+use crate::rank::urgency;
+use crate::stats::Proportion;
+use crate::table::{DiagnosisTable, FaultSite, SeriesTotals};
+use crate::thresholds::{DOUBTFUL_SCORE, MINOR_SHARE, TRACES_MIN};
+
+/// Up to this many visits and calls, the details of all services are read.
+const SMALL_SYSTEM_SAMPLES: f64 = 500_000.0;
+
+/// Maximum number of services whose details are read otherwise.
+const SUSPECTS_MAX: usize = 16;
+
+/// Maximum number of sites whose error groups are read, and of those whose history is.
+const FAILING_SITES_MAX: usize = 3;
+
+/// More failures than this decide the matter by their number.
+const DOUBTFUL_FAILURES_MAX: f64 = 300.0;
+
+/// What to add to a [`DiagnosisInput`].
+#[derive(Debug, Clone, Default)]
+pub struct DiagnosisSuspects {
+    /// The services whose visits and calls are needed by operation and class.
+    pub services: ServiceSet,
+    /// The services whose whole calls and messages are needed with their histograms.
+    pub clients: Vec<Arc<str>>,
+    pub queues: Vec<QueueEdge>,
+    /// The services whose failures rose too little to be sure without their error groups.
+    pub doubtful: Vec<Arc<str>>,
+    pub lasting: Vec<LastingFailure>,
+}
+
+/// A site that was already failing when the baseline began.
+#[derive(Debug, Clone)]
+pub struct LastingFailure {
+    service: ServiceIdentity,
+    caller: Option<ServiceIdentity>,
+    is_call: bool,
+    failures: Proportion,
+}
+
+impl LastingFailure {
+    /// The service whose spans fail.
+    pub fn observer(&self) -> &Arc<str> {
+        &self.caller.as_ref().unwrap_or(&self.service).name
+    }
+
+    /// The last step in which the site was healthy, or its first if it may have been for a part.
+    pub fn last_healthy_step(&self, totals: &[SegmentRollup]) -> Option<Range<Minute>> {
+        let input = DiagnosisInput { totals: totals.to_vec(), ..DiagnosisInput::default() };
+        let query = DiagnosisQuery::new(0..Minute::MAX);
+        let table = DiagnosisTable::new(&input, &query);
+        let caller = self.caller.as_ref().and_then(|caller| table.find(caller));
+        let site = FaultSite { service: table.find(&self.service)?, caller, is_call: self.is_call };
+        let (steps, rate) = (table.site_totals(site), self.failures.rate());
+        let healthy = steps.iter().rposition(|of| {
+            rate * of.samples >= TRACES_MIN && of.failures().rate() < MINOR_SHARE * rate
+        });
+        let first = steps.iter().position(|of| of.count > 0.0)?;
+        let is_short = table.timeline.steps[first].start > totals.first()?.segment.minutes.start;
+        let was_better = self.failures.score_over(steps[first].failures(), 0.0) >= DOUBTFUL_SCORE;
+        let step = healthy.or((is_short || was_better).then_some(first))?;
+        Some(table.timeline.steps[step].clone())
+    }
+}
+
+/// The items with the highest ratings.
+fn top<T>(rated: impl IntoIterator<Item = (T, f64)>, count: usize) -> impl Iterator<Item = T> {
+    let mut rated = Vec::from_iter(rated);
+    rated.sort_by(|a, b| b.1.total_cmp(&a.1));
+    rated.into_iter().take(count).map(|(item, _)| item)
+}
+
+pub fn find_suspects(input: &DiagnosisInput, query: &DiagnosisQuery) -> DiagnosisSuspects {
+    let table = &DiagnosisTable::new(input, query);
+    let name = |service: usize| Arc::clone(&table.identity(service).name);
+    let mut suspects = DiagnosisSuspects::default();
+    if table.timeline.window().steps.is_empty() {
+        return DiagnosisSuspects { services: ServiceSet::Named(Vec::new()), ..suspects };
+    }
+    if query.is_about(Symptom::Latency) {
+        suspects.queues = find_queue_edges(table);
+    }
+    // The minutes between a given baseline and the window are none of the query's business.
+    if query.is_about(Symptom::Errors) && query.baseline.is_none() {
+        suspects.add_failing_sites(table);
+    }
+    let nested = suspects.queues.iter().filter(|edge| !edge.is_linked);
+    let mut clients = BTreeSet::from_iter(nested.map(|edge| Arc::clone(&edge.source.name)));
+    clients.extend(table.entry_calls().map(|site| name(site.observer())));
+    suspects.clients = Vec::from_iter(clients);
+    let samples = SeriesTotals::of(table.sites.keys().flat_map(|site| table.cells(*site))).samples;
+    if samples > SMALL_SYSTEM_SAMPLES {
+        let mut harm = BTreeMap::<usize, f64>::new();
+        for candidate in detect(table, input, &ServiceSet::All) {
+            *harm.entry(candidate.site.observer()).or_default() += urgency(table, &candidate);
+        }
+        let mut names = BTreeSet::from_iter(top(harm, SUSPECTS_MAX).map(name));
+        names.extend(suspects.doubtful.iter().cloned());
+        names.extend(suspects.lasting.iter().map(LastingFailure::observer).cloned());
+        names.extend(query.service.as_deref().map(Arc::from));
+        suspects.services = ServiceSet::Named(Vec::from_iter(names));
+    }
+    suspects
+}
+
+impl DiagnosisSuspects {
+    fn add_failing_sites(&mut self, table: &DiagnosisTable<'_>) {
+        let identity = |service: usize| table.identity(service).clone();
+        let has_few = |site: &FaultSite| {
+            SeriesTotals::of(table.cells(*site)).failed_samples <= DOUBTFUL_FAILURES_MAX
+        };
+        let doubtful = table
+            .selected_sites()
+            .filter(has_few)
+            .filter_map(|site| Some((site.observer(), doubtful_score(table, site)?)));
+        self.doubtful = BTreeSet::from_iter(top(doubtful, FAILING_SITES_MAX))
+            .into_iter()
+            .map(|at| identity(at).name)
+            .collect();
+        let lasting = table.selected_sites().filter_map(|site| {
+            let failures = lasting_failures(table, site)?;
+            let (service, caller) = (identity(site.service), site.caller.map(identity));
+            Some((
+                LastingFailure { service, caller, is_call: site.is_call, failures },
+                failures.hits * failures.rate(),
+            ))
+        });
+        self.lasting = top(lasting, FAILING_SITES_MAX).collect();
+    }
+}

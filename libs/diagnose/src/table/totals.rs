@@ -1,0 +1,123 @@
+//! Cells of rollups, and their sums with the senders' sampling weights.
+
+use clew_rollup::SeriesStats;
+
+use crate::stats::{FaultPeriod, NANOS_PER_MS, Proportion, WeightedDurations, ratio, to_f64};
+
+/// The stats of a series in one step.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct StepCell<'a> {
+    /// The ordinal of the class of requests, if the series has one.
+    pub(crate) class: Option<u32>,
+    pub(crate) step: usize,
+    pub(crate) weight: f64,
+    pub(crate) stats: &'a SeriesStats,
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
+pub(crate) struct SeriesTotals {
+    pub(crate) count: f64,
+    pub(crate) errors: f64,
+    /// A large trace can have hundreds of slow visits, which count as one here.
+    pub(crate) traces: f64,
+    pub(crate) ms: f64,
+    /// `count` without weights.
+    pub(crate) samples: f64,
+    /// `errors` without weights.
+    pub(crate) failed_samples: f64,
+}
+
+impl SeriesTotals {
+    pub(crate) fn add(&mut self, &StepCell { weight, stats, .. }: &StepCell<'_>) {
+        self.count += weight * to_f64(stats.count);
+        self.errors += weight * to_f64(stats.errors);
+        self.traces += weight * to_f64(stats.count.saturating_sub(stats.repeated));
+        self.ms += weight * to_f64(stats.nanos) / NANOS_PER_MS;
+        self.samples += to_f64(stats.count);
+        self.failed_samples += to_f64(stats.errors);
+    }
+
+    pub(crate) fn of<'a>(cells: impl IntoIterator<Item = &'a StepCell<'a>>) -> SeriesTotals {
+        let mut sum = SeriesTotals::default();
+        cells.into_iter().for_each(|cell| sum.add(cell));
+        sum
+    }
+
+    pub(crate) fn sum<'a>(all: impl IntoIterator<Item = &'a SeriesTotals>) -> SeriesTotals {
+        all.into_iter().fold(SeriesTotals::default(), |sum, more| SeriesTotals {
+            count: sum.count + more.count,
+            errors: sum.errors + more.errors,
+            traces: sum.traces + more.traces,
+            ms: sum.ms + more.ms,
+            samples: sum.samples + more.samples,
+            failed_samples: sum.failed_samples + more.failed_samples,
+        })
+    }
+
+    pub(crate) fn mean_ms(&self) -> f64 {
+        ratio(self.ms, self.count)
+    }
+
+    pub(crate) fn mean_weight(&self) -> f64 {
+        ratio(self.count, self.samples).max(1.0)
+    }
+
+    pub(crate) const fn failures(&self) -> Proportion {
+        Proportion { hits: self.errors, trials: self.count }
+    }
+
+    /// Number of samples in a trace that has any.
+    pub(crate) fn per_trace(&self) -> f64 {
+        self.count.max(1.0) / self.traces.max(1.0)
+    }
+
+    /// How many times more variance the samples have than independent ones, if those of a trace are
+    /// alike. Their number is taken to be distributed geometrically.
+    pub(crate) fn design_effect(&self) -> f64 {
+        2.0 * self.per_trace() - 1.0
+    }
+}
+
+pub(crate) fn durations<'a>(
+    cells: impl IntoIterator<Item = &'a StepCell<'a>>,
+) -> WeightedDurations {
+    WeightedDurations::new(cells.into_iter().map(|cell| (&cell.stats.durations, cell.weight)))
+}
+
+/// Each of these has a value for the baseline, and one for the fault.
+impl FaultPeriod {
+    pub(crate) fn cells<'a>(
+        &self,
+        cells: impl IntoIterator<Item = &'a StepCell<'a>>,
+    ) -> [Vec<&'a StepCell<'a>>; 2] {
+        let mut sides = [Vec::new(), Vec::new()];
+        for cell in cells {
+            if let Some(side) = self.side(cell.step) {
+                sides[side].push(cell);
+            }
+        }
+        sides
+    }
+
+    pub(crate) fn totals<'a>(
+        &self,
+        cells: impl IntoIterator<Item = &'a StepCell<'a>>,
+    ) -> [SeriesTotals; 2] {
+        self.cells(cells).map(SeriesTotals::of)
+    }
+
+    pub(crate) fn sum_steps(&self, by_step: &[SeriesTotals]) -> [SeriesTotals; 2] {
+        let before = SeriesTotals::sum(self.baseline().map(|step| &by_step[step]));
+        [before, SeriesTotals::sum(&by_step[self.steps.clone()])]
+    }
+}
+
+/// The failures beyond the earlier rate.
+pub(crate) fn added_failures([before, now]: [SeriesTotals; 2]) -> f64 {
+    now.failures().excess_over(before.failures()).max(0.0)
+}
+
+/// The time beyond the earlier mean.
+pub(crate) fn added_ms([before, now]: [SeriesTotals; 2]) -> f64 {
+    (now.ms - before.mean_ms() * now.count).max(0.0)
+}

@@ -1,0 +1,146 @@
+//! Every number that decides whether something is a cause, and in which place. Limits on the size
+//! of reads and responses are next to what they limit.
+
+// Significance
+
+/// The probability that chance alone makes any series of one detector significant.
+pub(crate) const SIGNIFICANCE: f64 = 0.001;
+
+/// The same for failures. They are searched once, and durations at about ten levels.
+pub(crate) const FAILURE_SIGNIFICANCE: f64 = 0.01;
+
+/// The same for a [drastic](DRASTIC_GROWTH) slowdown in a few minutes of data. Ranks ignore how
+/// large a change is, so a dozen samples could never pass the usual test.
+pub(crate) const DRASTIC_SIGNIFICANCE: f64 = 0.5;
+
+/// The log-likelihood ratio that decides a single question, such as whether a fault is over. It is
+/// about 3.5 standard deviations.
+pub(crate) const CLEAR_SCORE: f64 = 6.0;
+
+/// From this score on, a rise in failures is worth testing for each kind of failure.
+pub(crate) const DOUBTFUL_SCORE: f64 = 2.0;
+
+/// A fault that is over was chosen from more periods than one that lasts, and needs this much more.
+pub(crate) const RECOVERY_PENALTY: f64 = 2.0;
+
+/// With fewer affected traces, one odd client may be all there is to it.
+pub(crate) const TRACES_MIN: f64 = 5.0;
+
+/// The same for a drastic slowdown in a few minutes of data, which has most of the traces.
+pub(crate) const DRASTIC_TRACES_MIN: f64 = 3.0;
+
+// Noise
+
+/// This many steps show how much steps usually differ.
+pub(crate) const STEPS_ENOUGH: usize = 12;
+
+/// A baseline with fewer traces may happen to have no large one.
+pub(crate) const TRACES_ENOUGH: f64 = 100.0;
+
+/// The weight, in steps, of the assumption that a series has no bursts.
+pub(crate) const PRIOR_STEPS: f64 = 6.0;
+
+/// From this dispersion on, the samples of a trace are not taken to be independent.
+pub(crate) const CORRELATED_DISPERSION: f64 = 1.2;
+
+/// From this dispersion on, a series has bursts. Requests always do, because they come in sessions.
+pub(crate) const BURSTY_DISPERSION: f64 = 2.0;
+
+/// A moment may touch this many steps: a burst, the onsets of one fault, or spans on their way.
+pub(crate) const BRIEF_STEPS: usize = 2;
+
+/// Whoever asks about so few steps wants to know of a single bad one.
+pub(crate) const SHORT_WINDOW_STEPS: usize = 5;
+
+/// What happens more often than this is normal for a series.
+pub(crate) const RECURRENCES_MAX: usize = 2;
+
+/// An operation is compared within one class of requests if it has this many samples there.
+pub(crate) const STRATUM_SAMPLES_MIN: f64 = 60.0;
+
+// Size
+
+/// With enough requests, every difference is significant. A value must also grow by this factor.
+pub(crate) const GROWTH_MIN: f64 = 1.25;
+
+/// From this factor on, growth is plain to see in a chart.
+pub(crate) const CLEAR_GROWTH: f64 = 1.5;
+
+/// A busy host makes everything two or three times as slow, but not this much.
+pub(crate) const DRASTIC_GROWTH: f64 = 4.0;
+
+/// Added to both durations of a ratio, because a scheduler alone multiplies shorter ones.
+pub(crate) const JITTER_MS: f64 = 0.5;
+
+/// Below this failure rate, even a doubling goes unnoticed.
+pub(crate) const NOTICEABLE_RATE: f64 = 0.001;
+
+/// A delay matters if its milliseconds, times the share that it adds to all time of an endpoint,
+/// reach this: 10 ms that double the time, or 100 ms that add a tenth.
+pub(crate) const NOTICEABLE_MS: f64 = 10.0;
+
+/// More calls, or more expensive requests, must add this share to the time of requests.
+pub(crate) const VOLUME_IMPACT_MIN: f64 = 0.05;
+
+/// From this failure rate on, something that has not changed lately is still not healthy.
+pub(crate) const UNHEALTHY_RATE: f64 = 0.02;
+
+// Attribution
+
+/// An amount of less than this share of another is of another order, and does not explain it.
+pub(crate) const MINOR_SHARE: f64 = 0.25;
+
+/// This share of an amount explains it. It is less than half because both are estimates.
+pub(crate) const MAJOR_SHARE: f64 = 0.4;
+
+/// If both ends of slow calls explain nearly the same, the called service is to blame.
+pub(crate) const CALLER_WEIGHT: f64 = 0.8;
+
+/// A delay can make other requests queue up if it occupies this many workers (Little's law).
+pub(crate) const OCCUPIED_WORKERS_MIN: f64 = 0.3;
+
+/// Retries that multiply the calls by this factor are a problem of their own.
+pub(crate) const STORM_GROWTH: f64 = 2.0;
+
+/// Up to this share of additional calls may fail without a fault of their own.
+pub(crate) const REPEATED_FAILURES_MAX: f64 = 0.05;
+
+// Harm, in failed requests
+
+/// A request that takes this much longer counts as half a failure, and none as more than one.
+pub(crate) const HALF_FAILURE_MS: f64 = 1_000.0;
+
+/// The weight of what users may not have noticed: a failure that a caller handled, a late message,
+/// or a request that never came.
+pub(crate) const INDIRECT_HARM: f64 = 0.25;
+
+/// Harm of less than this share of another's is negligible beside it.
+pub(crate) const NEGLIGIBLE_SHARE: f64 = 0.02;
+
+// Traffic
+
+/// Traffic has dropped if at most this share of it is left.
+pub(crate) const REMAINING_MAX: f64 = 0.6;
+
+/// The usual traffic comes from at least and at most this many steps right before a drop. A slow
+/// decline, as in the evening, is then no drop.
+pub(crate) const TRAFFIC_BASELINE_STEPS: (usize, usize) = (5, 15);
+
+/// A step with less than this share of the usual visits to all services has only stragglers.
+pub(crate) const SILENT_SHARE: f64 = 0.05;
+
+/// All traffic has stopped after this many silent minutes, in which this many visits were expected.
+pub(crate) const SILENCE_MIN: (u32, f64) = (3, 30.0);
+
+// Queues
+
+/// A message is late if it waited this many times as long as usual, and this many milliseconds
+/// longer. A clock that is set by a second or two does not get there.
+pub(crate) const LATE: (f64, f64) = (3.0, 2_500.0);
+
+/// A step of up to this many milliseconds is clock skew if it delays all messages alike, to within
+/// this share. Real backlogs grow and shrink.
+pub(crate) const SKEW: (f64, f64) = (10_000.0, 0.05);
+
+/// A minute lags if this share of its messages is late, as with one stuck partition among ten.
+pub(crate) const LATE_SHARE_MIN: f64 = 0.1;
