@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clew_block::{
     Block, BlockError, BlockFooter, BlockMeta, BlockOptions, BlockOrigin, BlockSearcher,
     CompactionMeta, RowSet, SearchSections, SectionKind, SpanTable, TablePrefix, TraceFilter,
-    write_block,
+    write_block_with_logs,
 };
 use clew_model::TenantId;
 use clew_rollup::{RollupOptions, RollupSelection};
@@ -51,6 +51,7 @@ fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
         open_percent_max: 100,
         text_index: true,
         span_sizes: true,
+        nesting: true,
     };
     let meta = BlockMeta {
         tenant: TenantId::parse("a").unwrap(),
@@ -58,9 +59,16 @@ fn build_block(spans: u64, rollup: RollupOptions) -> Bytes {
         lineage: vec!["old".to_owned()],
         compaction_meta: CompactionMeta::default(),
     };
-    write_block(&[TablePrefix { table: &table, rows_max: u32::MAX }], &options, meta)
-        .unwrap()
-        .into()
+    let mut logs = SpanTable::new(1);
+    logs.push(&encoded_request(1).into()).unwrap();
+    write_block_with_logs(
+        &[TablePrefix { table: &table, rows_max: u32::MAX }],
+        &logs,
+        &options,
+        meta,
+    )
+    .unwrap()
+    .into()
 }
 
 pub(crate) fn check(data: &[u8]) {

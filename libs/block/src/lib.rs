@@ -72,6 +72,8 @@ pub use rowset::bitmap::RowBitmap;
 pub use rowset::row_set::{LookupResult, RowSet, ValueRows};
 pub use rowset::segments::RowSegments;
 pub use stored_attribute::{StoredAttribute, StoredValueVisitor};
+pub use text::TextPattern;
 pub use writer::{
-    BlockMeta, BlockOptions, BlockWriter, TablePrefix, TraceFlags, write_block, write_rollup,
+    BlockMeta, BlockOptions, BlockWriter, TablePrefix, TraceFlags, write_block,
+    write_block_with_logs, write_rollup,
 };

@@ -4,6 +4,8 @@
 //! A condition on a field that is not indexed returns all rows, so a caller can always intersect
 //! results. Values that the index cannot decide (strings too long for a term, numbers near the
 //! limits of doubles, nested arrays) never lose a row. They only make the result inexact.
+//!
+//! A row matches a condition on events if any of its events does.
 
 pub(crate) mod any_field;
 pub(crate) mod probe;
@@ -26,7 +28,8 @@ use self::source::{IndexSource, IndexedTraceInfo, RecordKind};
 use crate::error::BlockError;
 use crate::rowset::row_set::{LookupResult, RowSet};
 use crate::term::{
-    KeyScope, code, intrinsic, kind_code, status_code, text_term, value_terms, with_bytes,
+    KeyScope, SEVERAL_EVENTS, code, intrinsic, kind_code, status_code, text_term, value_terms,
+    with_bytes,
 };
 
 /// Candidate rows are tested individually if they are at most one in this many.
@@ -55,6 +58,14 @@ pub(crate) fn lookup(
     }
 }
 
+/// The rows in which two conditions may hold for different events.
+pub(crate) fn rows_with_several_events(source: &impl IndexSource) -> Result<RowSet, BlockError> {
+    let key = |name: &str| source.key(KeyScope::Intrinsic, name.as_bytes());
+    let names = key(intrinsic::NAMES[intrinsic::EVENT_NAME as usize]);
+    let key = names.filter(|names| !names.has_nesting).or_else(|| key(SEVERAL_EVENTS));
+    key.map_or_else(|| Ok(RowSet::new()), |key| source.key_rows(key.handle))
+}
+
 fn inexact_all_rows(source: &impl IndexSource) -> LookupResult {
     LookupResult::from_superset(RowSet::from_range(0..source.row_limit()))
 }
@@ -77,8 +88,8 @@ fn lookup_attribute(
             _ => LookupResult::from_exact(RowSet::new()),
         });
     };
-    // Only the query can decide which of several events or links a test refers to.
-    let certain = scope == KeyScope::Span && !key.repeated;
+    let certain =
+        !key.repeated && (scope == KeyScope::Span || scope == KeyScope::Event && key.has_nesting);
     match plan {
         ProbePlan::Unknown => Ok(inexact_all_rows(source)),
         ProbePlan::Exists => {
@@ -87,7 +98,7 @@ fn lookup_attribute(
         }
         ProbePlan::Probes(probes) => {
             let mut found = probe_terms(source, key.handle, &probes)?;
-            found.exact &= certain;
+            found.exact &= certain || found.rows.is_empty();
             Ok(found)
         }
     }
@@ -265,11 +276,7 @@ fn lookup_intrinsic(
             ValuePredicate::Exists,
         ) => Ok(exact_all_rows(source)),
         (Intrinsic::Name, _) => lookup_intrinsic_key(source, intrinsic::NAME, test),
-        (Intrinsic::EventName, _) => {
-            let mut found = lookup_intrinsic_key(source, intrinsic::EVENT_NAME, test)?;
-            found.exact = false;
-            Ok(found)
-        }
+        (Intrinsic::EventName, _) => lookup_intrinsic_key(source, intrinsic::EVENT_NAME, test),
         (Intrinsic::StatusMessage, _) => lookup_status_message(source, test),
         (Intrinsic::Status, ValuePredicate::Equals(Static::Status(status))) => {
             let probe = probe::scalar_probe(code::STATUS, &[status_code(*status)]);

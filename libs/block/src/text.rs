@@ -10,6 +10,7 @@
 
 mod budget;
 mod directory;
+mod pattern;
 mod phrase;
 mod query;
 mod searcher;
@@ -19,6 +20,7 @@ mod tokenizer;
 mod write;
 
 pub(crate) use self::directory::TextDirectory;
+pub use self::pattern::TextPattern;
 pub(crate) use self::searcher::{TextSearcher, TextTerms};
 pub(crate) use self::template::{KeyTemplates, TemplateBudget};
 pub(crate) use self::write::{TextIndexWriter, TextSections};

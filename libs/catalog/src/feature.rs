@@ -79,6 +79,10 @@ impl FeatureLevel {
     /// Blocks store the size of each span. Earlier releases would subtract estimates from the exact
     /// sums in their rollups.
     pub const SPAN_SIZES: FeatureLevel = FeatureLevel(6);
+    /// Indexes have the texts in maps, and decide conditions on events.
+    pub const NESTING_INDEX: FeatureLevel = FeatureLevel(6);
+    /// Shards take log records. Earlier releases would read them as spans, or drop them in merges.
+    pub const LOGS: FeatureLevel = FeatureLevel(6);
     /// Rollups and span trees record the version of the rules by which they were counted.
     pub const COUNTING_RULES_V2: FeatureLevel = FeatureLevel(6);
 

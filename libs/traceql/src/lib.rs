@@ -42,7 +42,7 @@ pub use parser::{
     DEPTH_MAX, PATTERNS_MAX, QUERY_BYTES_MAX, parse, parse_field, parse_unchecked, parse_unfinished,
 };
 pub use pattern::{PatternError, RegexPattern};
-pub use phrase::{PHRASE_BYTES_MAX, Phrase, PhraseError};
+pub use phrase::{PHRASE_BYTES_MAX, Phrase, PhraseChar, PhraseError};
 pub use plan::{
     AnyFieldCondition, AttributeScope, FieldCondition, Intrinsic, Prefilter, ScopedField,
     ValuePredicate, prefilter,

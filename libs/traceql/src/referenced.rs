@@ -18,6 +18,19 @@ impl Query {
         let found = ReferencedFields::from_query(self);
         found.has_phrase || found.has_wildcard
     }
+
+    /// Whether its result can depend on events, and so on log records.
+    pub fn reads_events(&self) -> bool {
+        let found = ReferencedFields::from_query(self);
+        found.has_phrase || found.fields.iter().any(FieldRef::is_event)
+    }
+}
+
+impl FieldRef {
+    /// Whether a span has one value per event.
+    pub fn is_event(&self) -> bool {
+        self.fields().iter().any(crate::ScopedField::is_event)
+    }
 }
 
 impl FieldExpr {

@@ -20,8 +20,9 @@ use crate::CompactorError;
 use crate::context::{MergeContext, compute};
 use crate::deleted_names::deleted_names;
 use crate::deleted_traces::{DeletedTraces, deleted_traces};
+use crate::log_merge::LogMerge;
 use crate::metrics::CompactorMetrics;
-use crate::pages::{InputBlock, StoredPage, damaged};
+use crate::pages::{InputBlock, StoredPage, corrupt_input_at};
 use crate::sampling::TenantSampler;
 use crate::split_flags::SplitTraceDetector;
 
@@ -34,6 +35,7 @@ pub(crate) struct OutputBlock {
 
 /// A resumable merge of one tenant's blocks.
 pub(crate) struct TenantMerge {
+    /// The blocks with spans, and then the log blocks.
     inputs: Vec<InputBlock>,
     work: Option<Box<MergeState>>,
     options: BlockOptions,
@@ -46,6 +48,9 @@ pub(crate) struct TenantMerge {
 /// The state that moves between the async and the blocking threads.
 struct MergeState {
     merge: BlockMerger,
+    /// The spans of the next trace, while the records of earlier ones are written.
+    next: Option<Box<MergedTrace>>,
+    logs: LogMerge,
     objects: Vec<ObjectKey>,
     excluded: Vec<DeletedTraces>,
     split_detector: SplitTraceDetector,
@@ -77,7 +82,8 @@ impl TenantMerge {
         context: &MergeContext<'_>,
         spec: &JobSpec,
         tenant_spec: &TenantJobSpec,
-        inputs: Vec<InputBlock>,
+        mut inputs: Vec<InputBlock>,
+        logs: Vec<InputBlock>,
         split_detector: SplitTraceDetector,
         sampling: Option<Box<TenantSampler>>,
     ) -> Result<TenantMerge, CompactorError> {
@@ -95,6 +101,7 @@ impl TenantMerge {
             rollup: Some(rollup),
             text_index: context.feature_level >= FeatureLevel::TEXT_INDEX,
             span_sizes: context.feature_level >= FeatureLevel::SPAN_SIZES,
+            nesting: context.feature_level >= FeatureLevel::NESTING_INDEX,
             ..BlockOptions::default()
         };
         let deletions = spec.deletions.iter().filter(|deletion| deletion.tenant == tenant);
@@ -116,6 +123,8 @@ impl TenantMerge {
         let merge = BlockMerger::new(inputs.iter().map(|input| input.block.clone()).collect());
         let work = MergeState {
             merge: if is_sampled { merge.with_fragment_reports() } else { merge },
+            next: None,
+            logs: LogMerge::new(context, spec, &tenant, &logs, is_sampled),
             objects: inputs.iter().map(|input| input.object).collect(),
             excluded: inputs
                 .iter()
@@ -129,6 +138,7 @@ impl TenantMerge {
             counts: MergeStats::default(),
         };
         let (work, deleted_names) = (Some(Box::new(work)), deleted_names(spec, &tenant));
+        inputs.extend(logs);
         Ok(TenantMerge { inputs, work, options, meta, deleted_names, parts: 0 })
     }
 
@@ -160,6 +170,7 @@ impl TenantMerge {
                     return Ok(bytes.map(|bytes| OutputBlock { bytes, ids }));
                 }
                 MergeYield::End => {
+                    work.logs.record_metrics(context.metrics);
                     let MergeState { writer, ids, counts, sampling, .. } = *work;
                     record_stats(context.metrics, counts, removed);
                     if let Some(sampling) = &sampling {
@@ -207,7 +218,7 @@ async fn finish_block(
 ) -> Result<(Option<Vec<u8>>, Option<Box<TenantSampler>>), CompactorError> {
     let replaces_ids = context.config.rollups.replace_ids;
     let finish = move || {
-        let mut is_empty = writer.spans() == 0;
+        let mut is_empty = writer.spans() == 0 && writer.logs().is_none();
         if let Some(sampling) = &mut sampling {
             let rollup = deleted_names.erase(sampling.rollups.finish_block(is_last), replaces_ids);
             is_empty &= rollup.is_empty() && sampling.removed.is_empty();
@@ -228,20 +239,31 @@ fn advance(
     pages: Vec<(PageRequest, StoredPage)>,
 ) -> Result<(Box<MergeState>, MergeYield), CompactorError> {
     for (request, stored) in pages {
-        work.take_page(request, &stored)?;
+        match request.input.checked_sub(work.objects.len()) {
+            Some(input) => work.logs.take_page(PageRequest { input, ..request }, &stored)?,
+            None => work.take_page(request, &stored)?,
+        }
     }
     loop {
-        let step = work.merge.step();
-        match step.map_err(|failure| work.damaged(failure.input, failure.error))? {
-            MergeStep::Pages(requests) => return Ok((work, MergeYield::Pages(requests))),
-            MergeStep::End => return Ok((work, MergeYield::End)),
-            MergeStep::Trace(merged) => {
-                work.write(&merged)?;
-                let (spans_max, bytes_max) = work.limits;
-                if work.writer.spans() >= spans_max || work.writer.span_bytes() >= bytes_max {
-                    return Ok((work, MergeYield::Full));
-                }
+        if work.next.is_none() {
+            let step = work.merge.step();
+            match step.map_err(|failure| work.damaged(failure.input, failure.error))? {
+                MergeStep::Pages(requests) => return Ok((work, MergeYield::Pages(requests))),
+                MergeStep::Trace(merged) => work.next = Some(merged),
+                MergeStep::End => {}
             }
+        }
+        if let Some(mut requests) = work.logs.advance()? {
+            requests.iter_mut().for_each(|request| request.input += work.objects.len());
+            return Ok((work, MergeYield::Pages(requests)));
+        }
+        let next = work.next.iter().map(|merged| merged.id).chain(work.logs.next_id()).min();
+        let Some(id) = next else { return Ok((work, MergeYield::End)) };
+        work.write(id)?;
+        let (spans_max, bytes_max) = work.limits;
+        let is_full = |of: &BlockWriter| of.spans() >= spans_max || of.span_bytes() >= bytes_max;
+        if is_full(&work.writer) || work.writer.logs().is_some_and(is_full) {
+            return Ok((work, MergeYield::Full));
         }
     }
 }
@@ -280,7 +302,31 @@ impl MergeState {
         supplied.map_err(|error| self.damaged(request.input, error))
     }
 
-    fn write(&mut self, merged: &MergedTrace) -> Result<(), CompactorError> {
+    /// Writes the spans and the log records of the next trace.
+    fn write(&mut self, id: TraceId) -> Result<(), CompactorError> {
+        let spans = self.next.take_if(|next| next.id == id);
+        let logs = self.logs.take(id, spans.is_some())?;
+        let is_kept = match &spans {
+            Some(spans) => self.write_spans(spans, logs.as_deref())?,
+            None => logs.is_some(),
+        };
+        match logs {
+            Some(logs) if is_kept => self.writer.push_logs(&logs)?,
+            Some(logs) => self.logs.count_sampled(&logs),
+            None => {}
+        }
+        if is_kept {
+            self.ids = Some((self.ids.map_or(id, |(first, _)| first), id));
+        }
+        Ok(())
+    }
+
+    /// Returns whether sampling keeps the trace.
+    fn write_spans(
+        &mut self,
+        merged: &MergedTrace,
+        logs: Option<&MergedTrace>,
+    ) -> Result<bool, CompactorError> {
         let counts = &mut self.counts;
         counts.duplicates += merged.duplicates;
         counts.joined += u64::from(merged.fragments > 1);
@@ -288,7 +334,7 @@ impl MergeState {
         counts.cleared += u64::from(merged.split && !split);
         let mut marks = TraceFlags { split, ..TraceFlags::default() };
         if let Some(sampling) = &mut self.sampling {
-            let Some(weight) = sampling.decide(merged, split)? else { return Ok(()) };
+            let Some(weight) = sampling.decide(merged, logs, split)? else { return Ok(false) };
             marks.weight = weight;
         }
         counts.spans += merged.spans as u64;
@@ -298,21 +344,12 @@ impl MergeState {
             }
             _ => error.into(),
         })?;
-        let first = self.ids.map_or(merged.id, |(first, _)| first);
-        self.ids = Some((first, merged.id));
-        Ok(())
+        Ok(true)
     }
 
     /// Attributes an error to an input.
     fn damaged(&self, input: usize, error: BlockError) -> CompactorError {
         corrupt_input_at(&self.objects, input, error)
-    }
-}
-
-fn corrupt_input_at(objects: &[ObjectKey], input: usize, error: BlockError) -> CompactorError {
-    match objects.get(input) {
-        Some(object) => damaged(*object, &error.to_string()),
-        None => error.into(),
     }
 }
 
@@ -349,9 +386,11 @@ pub(crate) async fn needs_rewrite(
         if excluded.is_empty() {
             continue;
         }
-        let opened = InputBlock::open(bucket, input.key, entry.clone()).await?;
-        if excluded.iter().any(|(id, _)| opened.block.filter().contains(id)) {
-            return Ok(true);
+        for entry in std::iter::once(entry.clone()).chain(entry.log_block()) {
+            let opened = InputBlock::open(bucket, input.key, entry).await?;
+            if excluded.iter().any(|(id, _)| opened.block.filter().contains(id)) {
+                return Ok(true);
+            }
         }
     }
     Ok(false)

@@ -157,6 +157,7 @@ impl Shard {
             rollup: Some(self.config.rollups.with_rules(level.counting_rules())),
             text_index: level >= FeatureLevel::TEXT_INDEX,
             span_sizes: level >= FeatureLevel::SPAN_SIZES,
+            nesting: level >= FeatureLevel::NESTING_INDEX,
             ..BlockOptions::default()
         };
         let origin = BlockOrigin {
@@ -258,12 +259,15 @@ fn build_object(
     let mut blocks = Vec::new();
     let mut filters = BTreeMap::new();
     let (mut sections, mut overflow) = (SectionBytes::default(), Vec::new());
-    for (tenant, table) in segment.tables() {
-        let table = table.table.read();
+    for (tenant, tables) in segment.tables() {
+        let table = tables.table.read();
         let rows = TablePrefix { table: &table, rows_max: table.row_count() };
         let (lineage, compaction_meta) = (Vec::new(), compaction_meta.clone());
         let meta = BlockMeta { tenant: tenant.clone(), origin, lineage, compaction_meta };
-        let block = Bytes::from(clew_block::write_block(&[rows], options, meta)?);
+        let block = Bytes::from(match tables.logs.get() {
+            Some(logs) => clew_block::write_block_with_logs(&[rows], &logs.read(), options, meta)?,
+            None => clew_block::write_block(&[rows], options, meta)?,
+        });
         let opened = Block::open(&block)?;
         filters.insert(tenant.clone(), TraceFilter::clone(opened.filter()));
         sections.add(opened.footer());

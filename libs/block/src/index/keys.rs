@@ -7,7 +7,7 @@
 //! its terms); then for each of rare texts, rare integers and rare doubles, if its flag is set, how
 //! many there are, and offset and length (varints) of the posting list of the texts' rows, or of
 //! the columns of the numbers. The intrinsic keys come first in their fixed order, the others
-//! sorted by (scope, name), among them an intrinsic one that few blocks have; the position is the
+//! sorted by (scope, name), among them intrinsic ones that only some have; the position is the
 //! key's ordinal in terms.
 
 use std::ops::Range;
@@ -24,6 +24,7 @@ const FLAG_REPEATED: u8 = 1;
 const FLAG_RARE_TEXTS: u8 = 2;
 const FLAG_RARE_INTS: u8 = 4;
 const FLAG_RARE_FLOATS: u8 = 8;
+const FLAG_NESTING: u8 = 16;
 
 /// The count and location of a key's rare values, which are not in the dictionary.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -42,6 +43,8 @@ pub(crate) struct BlockKey {
     pub(crate) name: Box<str>,
     /// A row may have this key more than once, in which case only one value counts.
     pub(crate) repeated: bool,
+    /// See [`BlockOptions::nesting`](crate::BlockOptions::nesting).
+    pub(crate) has_nesting: bool,
     /// The number of rows with this key. May include rows that were dropped as duplicates.
     pub(crate) rows: u32,
     /// How many terms it has.
@@ -62,6 +65,7 @@ impl BlockKey {
             scope,
             name: name.into(),
             repeated: false,
+            has_nesting: false,
             rows: 0,
             terms: 0,
             postings: 0..0,
@@ -88,6 +92,7 @@ impl BlockKey {
     fn flags(&self) -> u8 {
         let flag = |flag, set| if set { flag } else { 0 };
         flag(FLAG_REPEATED, self.repeated)
+            | flag(FLAG_NESTING, self.has_nesting)
             | flag(FLAG_RARE_TEXTS, self.rare_texts.is_some())
             | flag(FLAG_RARE_INTS, self.rare_ints.is_some())
             | flag(FLAG_RARE_FLOATS, self.rare_floats.is_some())
@@ -150,6 +155,7 @@ impl BlockKeys {
                 scope,
                 name,
                 repeated: flags & FLAG_REPEATED != 0,
+                has_nesting: flags & FLAG_NESTING != 0,
                 rows,
                 terms,
                 postings,

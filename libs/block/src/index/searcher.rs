@@ -10,7 +10,6 @@ use clew_traceql::plan::{
     AnyFieldCondition, AttributeScope, FieldCondition, ScopedField, ValuePredicate,
 };
 use clew_traceql::value::Static;
-use regex::Regex;
 
 use super::keys::BlockKeys;
 use super::postings::Postings;
@@ -28,7 +27,7 @@ use crate::lookup::{FILTERED_SHARE, duration_bounds, lookup, row_values};
 use crate::page::{BlockRecords, PageDirectory};
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::{KeyScope, STRING_BYTES_MAX, code, intrinsic};
-use crate::text::{TextDirectory, TextSearcher};
+use crate::text::{TextDirectory, TextPattern, TextSearcher};
 
 /// Evaluates conditions and tag requests on a block. Opened by
 /// [`Block::search`](crate::Block::search).
@@ -112,6 +111,14 @@ impl BlockSearcher {
         condition: &AnyFieldCondition,
     ) -> Result<LookupResult, BlockError> {
         lookup_any_field(self, condition)
+    }
+
+    /// The rows that may have more than one event.
+    ///
+    /// # Errors
+    /// [`BlockError::Corrupt`] when the index is damaged.
+    pub fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {
+        crate::lookup::rows_with_several_events(self)
     }
 
     /// Like [`BlockSearcher::lookup_any_field`], for a caller that verifies candidates in the pages.
@@ -281,8 +288,8 @@ impl IndexSource for BlockSearcher {
 
     fn key(&self, scope: KeyScope, name: &[u8]) -> Option<KeyInfo> {
         let handle = self.index.keys().find(scope, name)?;
-        let repeated = self.index.keys().get(handle)?.repeated;
-        Some(KeyInfo { handle, repeated })
+        let key = self.index.keys().get(handle)?;
+        Some(KeyInfo { handle, repeated: key.repeated, has_nesting: key.has_nesting })
     }
 
     fn visit_keys(&self, visit: &mut dyn FnMut(KeyScope, &str, u64)) {
@@ -337,7 +344,7 @@ impl IndexSource for BlockSearcher {
     fn lookup_texts(
         &self,
         key: u32,
-        pattern: &Arc<Regex>,
+        pattern: &TextPattern,
     ) -> Result<Option<LookupResult>, BlockError> {
         self.text.as_ref().map_or(Ok(None), |text| text.lookup(key, pattern))
     }

@@ -17,7 +17,7 @@ use crate::error::BlockError;
 use crate::format::records::{InternedRecord, RecordInterner};
 use crate::page::PageEntry;
 use crate::term::store::{KeyEntry, RareValues, TermStore};
-use crate::term::{KeyScope, code, intrinsic};
+use crate::term::{KeyScope, NESTED_TEXT, SEVERAL_EVENTS, code, intrinsic};
 use crate::text::{TextIndexWriter, TextSections};
 
 /// Keys with more terms than this get a posting list of their own.
@@ -81,6 +81,7 @@ pub(crate) fn write_index(
     scopes: &RecordInterner<ScopeRecord>,
     pages: &[PageEntry],
     text: Option<TextIndexWriter>,
+    has_nesting: bool,
 ) -> Result<IndexSections, BlockError> {
     let mut writer = IndexWriter::new(pages, text)?;
     for (ordinal, name) in (0..).zip(intrinsic::NAMES) {
@@ -111,12 +112,19 @@ pub(crate) fn write_index(
     for same in keys.chunk_by(|a, b| (a.0, a.1) == (b.0, b.1)) {
         let Some((scope, name, _)) = same.first() else { continue };
         let Ok(name) = std::str::from_utf8(name) else { continue };
+        if !has_nesting
+            && *scope == KeyScope::Intrinsic
+            && [NESTED_TEXT, SEVERAL_EVENTS].contains(&name)
+        {
+            continue;
+        }
         let store_keys: Vec<StoreKeyRef<'_>> =
             same.iter().map(|(_, _, store_key)| *store_key).collect();
         writer.begin_key(*scope, name);
         writer.put_key(stores, &store_keys)?;
         writer.end_key(false);
     }
+    writer.keys.iter_mut().for_each(|key| key.has_nesting = has_nesting);
     let linked = |store: &MappedTermStore<'_>| {
         let links = store.terms.links().below(store.rows_max);
         links.filter_map(|(row, hash)| Some((store.block_row(row)?, hash))).collect::<Vec<_>>()

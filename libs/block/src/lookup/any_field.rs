@@ -3,6 +3,8 @@
 //! Every key is probed, even if parts of the index turn out to be missing, so that one pass
 //! discovers all of them and they are read together.
 
+use std::ops::{Bound, ControlFlow};
+
 use clew_model::otlp::KeyValueView;
 use clew_model::otlp::view::{ScopeView, resource_attributes};
 use clew_model::wire::WireError;
@@ -11,13 +13,13 @@ use clew_traceql::plan::{
 };
 use clew_traceql::{Phrase, WILDCARD};
 
-use super::probe::{ProbePlan, TermProbe, plan_probes};
+use super::probe::{ProbePlan, ProbeValues, TermProbe, plan_probes, scalar_probe};
 use super::source::{IndexSource, RecordKind};
 use super::{RecordMatch, inexact_all_rows, probe_terms, term_match};
 use crate::error::BlockError;
 use crate::page::PageScanner;
 use crate::rowset::row_set::{LookupResult, RowSet};
-use crate::term::{KeyScope, TermBytes, intrinsic, value_terms, with_bytes};
+use crate::term::{KeyScope, NESTED_TEXT, TermBytes, code, intrinsic, value_terms, with_bytes};
 
 /// The intrinsics in which phrases are searched.
 const TEXT_INTRINSICS: [(u32, Intrinsic); 3] = [
@@ -89,12 +91,20 @@ pub(crate) fn lookup_each_field(
     let is_union = match condition {
         AnyFieldCondition::Phrase(phrase) => {
             for (key, field) in TEXT_INTRINSICS {
-                union.add_key(source, key, ScopedField::Intrinsic(field))?;
+                union.add_key(source, key, ScopedField::Intrinsic(field), &RowSet::new())?;
             }
             for scope in AttributeScope::ALL {
                 union.add_scope(source, scope, Some(phrase))?;
             }
+            union.add_nested_texts(source)?;
             // It does not matter which event or link has a phrase, or which value of a repeated key.
+            true
+        }
+        AnyFieldCondition::LoggedPhrase(phrase) => {
+            let field = ScopedField::Intrinsic(Intrinsic::EventName);
+            union.add_key(source, intrinsic::EVENT_NAME, field, &RowSet::new())?;
+            union.add_scope(source, AttributeScope::Event, Some(phrase))?;
+            union.add_nested_texts(source)?;
             true
         }
         AnyFieldCondition::Wildcard(scope, _) => {
@@ -109,6 +119,20 @@ pub(crate) fn lookup_each_field(
     };
     let rest = unite(union.certain, &union.possible);
     Ok(AnyFieldLookup { undecided: union.undecided, rest, is_union })
+}
+
+/// The rows whose value is a map or an array, which may have texts without a term.
+fn compound_rows(source: &impl IndexSource, key: u32) -> Result<RowSet, BlockError> {
+    let elements = [code::STRING, code::LONG_STRING, code::BOOL, code::INT, code::FLOAT];
+    let mut rows = RowSet::new();
+    for code in elements.map(|code| code | code::ARRAY).into_iter().chain([code::PRESENT]) {
+        let values = ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);
+        let probe = TermProbe { values, ..scalar_probe(code, &[]) };
+        source.visit_terms(key, Some(&probe), &mut |term| {
+            source.add_rows(&term.address, &mut rows).map(ControlFlow::Continue)
+        })?;
+    }
+    Ok(rows)
 }
 
 /// The rows that have a matching value in any of the fields added so far.
@@ -130,13 +154,25 @@ impl AnyFieldUnion<'_> {
         if exact { self.certain.union_with(rows) } else { self.possible.union_with(rows) }
     }
 
+    fn add_nested_texts(&mut self, source: &impl IndexSource) -> Result<(), BlockError> {
+        if let Some(key) = source.key(KeyScope::Intrinsic, NESTED_TEXT.as_bytes()) {
+            let found = probe_terms(source, key.handle, self.probes)?;
+            self.add_rows(&found.rows, found.exact);
+        }
+        Ok(())
+    }
+
+    /// The `unindexed` rows are candidates whatever their terms are.
     fn add_key(
         &mut self,
         source: &impl IndexSource,
         key: u32,
         field: ScopedField,
+        unindexed: &RowSet,
     ) -> Result<(), BlockError> {
-        let found = probe_terms(source, key, self.probes)?;
+        let mut found = probe_terms(source, key, self.probes)?;
+        found.rows.union_with(unindexed);
+        found.exact &= unindexed.is_empty();
         let condition = FieldCondition { field, test: self.test.clone() };
         if found.exact || !PageScanner::supports(&condition) {
             self.add_rows(&found.rows, found.exact);
@@ -162,12 +198,16 @@ impl AnyFieldUnion<'_> {
             if own_scope == key_scope {
                 self.has_wildcard_name |= name == WILDCARD;
                 let key = source.key(key_scope, name.as_bytes());
-                keys.extend(
-                    key.map(|key| (key.handle, ScopedField::Attribute(scope, name.into()))),
-                );
+                keys.extend(key.map(|key| (key, ScopedField::Attribute(scope, name.into()))));
             }
         });
-        keys.into_iter().try_for_each(|(key, field)| self.add_key(source, key, field))
+        keys.into_iter().try_for_each(|(key, field)| {
+            let unindexed = match phrase {
+                Some(_) if !key.has_nesting => compound_rows(source, key.handle)?,
+                _ => RowSet::new(),
+            };
+            self.add_key(source, key.handle, field, &unindexed)
+        })
     }
 
     fn add_records(
@@ -203,6 +243,13 @@ impl AnyFieldUnion<'_> {
         for pair in attributes {
             let pair = pair?;
             self.has_wildcard_name |= pair.key == WILDCARD;
+            if let ValuePredicate::Contains(phrase) = self.test {
+                pair.value.visit_nested_texts(&mut |text| {
+                    if phrase.occurs_in(text.as_bytes()) {
+                        best = RecordMatch::Yes;
+                    }
+                });
+            }
             value_terms(&pair.value, &mut |code, value| {
                 best = best.max(self.match_value(code, &value));
             })?;
@@ -211,11 +258,11 @@ impl AnyFieldUnion<'_> {
     }
 
     fn match_value(&self, code: u8, value: &TermBytes<'_>) -> RecordMatch {
-        match (self.test, value) {
+        match (self.probes.iter().find_map(|probe| probe.pattern.as_ref()), value) {
             // A record has the whole text. Otherwise, one long command line would make all spans of
             // a process candidates for every expression.
-            (ValuePredicate::Matches(regex), TermBytes::Long(text)) => {
-                let matches = std::str::from_utf8(text).is_ok_and(|text| regex.is_match(text));
+            (Some(pattern), TermBytes::Long(text)) => {
+                let matches = std::str::from_utf8(text).is_ok_and(|text| pattern.is_match(text));
                 if matches { RecordMatch::Yes } else { RecordMatch::No }
             }
             _ => with_bytes(value, |bytes| term_match(self.plan, code, bytes)),

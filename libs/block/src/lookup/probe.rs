@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use clew_traceql::plan::ValuePredicate;
 use clew_traceql::value::Static;
-use regex::Regex;
 
 use crate::term::{
     LONG_STRING_BYTES, STRING_BYTES_MAX, code, encode_float, encode_int, long_string,
 };
+use crate::text::TextPattern;
 
 /// All integers up to this magnitude are exact as doubles.
 const EXACT_MAX: f64 = 9_007_199_254_740_992.0;
@@ -34,8 +34,8 @@ pub(crate) struct TermProbe {
     pub(crate) code: u8,
     /// The terms' values.
     pub(crate) values: ProbeValues,
-    /// A regular expression that the term must also match.
-    pub(crate) pattern: Option<Arc<Regex>>,
+    /// A pattern that the term must also match.
+    pub(crate) pattern: Option<TextPattern>,
     /// Whether every admitted value passes the test.
     pub(crate) exact: bool,
 }
@@ -55,9 +55,9 @@ impl TermProbe {
 
     /// Whether a value within the range also matches the pattern.
     pub(crate) fn matches(&self, value: &[u8]) -> bool {
-        self.pattern
-            .as_ref()
-            .is_none_or(|regex| std::str::from_utf8(value).is_ok_and(|text| regex.is_match(text)))
+        self.pattern.as_ref().is_none_or(|pattern| {
+            std::str::from_utf8(value).is_ok_and(|text| pattern.is_match(text))
+        })
     }
 }
 
@@ -126,12 +126,12 @@ pub(crate) fn plan_probes(test: &ValuePredicate) -> ProbePlan {
         ValuePredicate::StringRange(low, high) => {
             probe_text_range(&mut probes, &text_bound(low), &text_bound(high));
         }
-        ValuePredicate::Matches(regex) => {
+        ValuePredicate::Matches(_) | ValuePredicate::Contains(_) => {
             let all = || ProbeValues::Between(Bound::Unbounded, Bound::Unbounded);
             probes.push(TermProbe {
                 code: code::STRING,
                 values: all(),
-                pattern: Some(Arc::clone(regex)),
+                pattern: TextPattern::from_predicate(test),
                 exact: true,
             });
             probes.add(code::LONG_STRING, all(), false);
@@ -449,7 +449,7 @@ mod tests {
 
     #[test]
     fn patterns_are_tried_on_short_text_and_assumed_on_long() {
-        let test = ValuePredicate::Matches(Arc::new(Regex::new("^(?s:a.*)$").unwrap()));
+        let test = ValuePredicate::Matches(Arc::new(regex::Regex::new("^(?s:a.*)$").unwrap()));
         assert_eq!(probe_result(&test, &AnyValueView::String("abc")), Some(true));
         assert_eq!(probe_result(&test, &AnyValueView::String("bc")), None);
         assert_eq!(probe_result(&test, &AnyValueView::String(&"b".repeat(300))), Some(false));

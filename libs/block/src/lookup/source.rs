@@ -2,15 +2,14 @@
 //! tag requests for both.
 
 use std::ops::{ControlFlow, Range};
-use std::sync::Arc;
 
 use clew_model::TraceId;
-use regex::Regex;
 
 use super::probe::TermProbe;
 use crate::error::BlockError;
 use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::KeyScope;
+use crate::text::TextPattern;
 
 /// The result of looking up a key in an index.
 #[derive(Debug, Clone, Copy)]
@@ -19,6 +18,8 @@ pub(crate) struct KeyInfo {
     pub(crate) handle: u32,
     /// A row may have this key more than once, in which case only one value counts.
     pub(crate) repeated: bool,
+    /// See [`BlockOptions::nesting`](crate::BlockOptions::nesting).
+    pub(crate) has_nesting: bool,
 }
 
 /// Where an index keeps the rows of a term.
@@ -98,7 +99,7 @@ pub(crate) trait IndexSource {
     fn lookup_texts(
         &self,
         key: u32,
-        pattern: &Arc<Regex>,
+        pattern: &TextPattern,
     ) -> Result<Option<LookupResult>, BlockError>;
 
     /// The rows that have rare texts.

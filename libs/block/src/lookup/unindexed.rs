@@ -2,14 +2,12 @@
 
 use std::ops::{Bound, ControlFlow};
 
-use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField};
+use clew_traceql::plan::{FieldCondition, Intrinsic, ScopedField};
 
-use super::probe::{ProbePlan, ProbeValues, TermProbe, plan_probes, scalar_probe};
-use super::probe_terms;
+use super::probe::{ProbeValues, TermProbe, scalar_probe};
 use super::source::IndexSource;
 use crate::error::BlockError;
 use crate::index::BlockSearcher;
-use crate::rowset::row_set::LookupResult;
 use crate::term::{KeyScope, code, intrinsic};
 
 impl BlockSearcher {
@@ -39,20 +37,5 @@ impl BlockSearcher {
             })?;
         }
         Ok(any)
-    }
-
-    /// Like [`lookup`](Self::lookup), but a result for an attribute of events is exact if every row
-    /// has a value that passes, in whichever event.
-    ///
-    /// # Errors
-    /// [`BlockError::Corrupt`] when the index is damaged.
-    pub fn lookup_values(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
-        if let ScopedField::Attribute(AttributeScope::Event, name) = &condition.field
-            && let Some(key) = self.key(KeyScope::Event, name.as_bytes())
-            && let ProbePlan::Probes(probes) = plan_probes(&condition.test)
-        {
-            return probe_terms(self, key.handle, &probes);
-        }
-        self.lookup(condition)
     }
 }

@@ -7,7 +7,6 @@ use clew_model::otlp::view::LINK_TYPE;
 use clew_model::trace::{ResourceRecord, RootRank, SpanRecord, Trace, TraceSummary};
 use clew_model::{TimeInterval, TraceId};
 use clew_traceql::plan::{AnyFieldCondition, AttributeScope, FieldCondition, ScopedField};
-use regex::Regex;
 
 use super::{SpanTable, SpanTableTrace};
 use crate::encoding::codec::to_u32;
@@ -26,6 +25,7 @@ use crate::rowset::row_set::{LookupResult, RowSet, ValueRows};
 use crate::term::KeyScope;
 use crate::term::extract::visit_texts;
 use crate::term::store::{KeyEntry, TermEntry};
+use crate::text::TextPattern;
 
 impl SpanTable {
     /// The rows below `rows_max` that may match a condition.
@@ -50,6 +50,14 @@ impl SpanTable {
         rows_max: u32,
     ) -> Result<LookupResult, BlockError> {
         lookup_any_field(&self.view(rows_max), condition)
+    }
+
+    /// The rows that have more than one event.
+    ///
+    /// # Errors
+    /// Never fails for a table in memory.
+    pub fn rows_with_several_events(&self, rows_max: u32) -> Result<RowSet, BlockError> {
+        crate::lookup::rows_with_several_events(&self.view(rows_max))
     }
 
     /// Retains the rows that may match a condition, and returns whether the result is exact.
@@ -322,7 +330,11 @@ impl IndexSource for TableView<'_> {
     fn key(&self, scope: KeyScope, name: &[u8]) -> Option<KeyInfo> {
         let handle = self.table.terms.find_key(scope, name)?;
         let key = &self.table.terms.keys()[handle as usize];
-        (key.first_row < self.rows_max).then_some(KeyInfo { handle, repeated: key.repeated })
+        (key.first_row < self.rows_max).then_some(KeyInfo {
+            handle,
+            repeated: key.repeated,
+            has_nesting: true,
+        })
     }
 
     fn visit_keys(&self, visit: &mut dyn FnMut(KeyScope, &str, u64)) {
@@ -421,7 +433,7 @@ impl IndexSource for TableView<'_> {
     fn lookup_texts(
         &self,
         key: u32,
-        pattern: &Arc<Regex>,
+        pattern: &TextPattern,
     ) -> Result<Option<LookupResult>, BlockError> {
         let terms = &self.table.terms;
         let key = terms.keys().get(key as usize);

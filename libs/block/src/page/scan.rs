@@ -6,7 +6,7 @@ use std::sync::Arc;
 use clew_model::otlp::AnyValueView;
 use clew_model::otlp::view::array_elements;
 use clew_model::wire::{ProtobufReader, WireError};
-use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField, ValuePredicate};
+use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, ScopedField};
 use regex::Regex;
 use regex_syntax::hir::{Dot, Hir, HirKind, Look};
 
@@ -16,6 +16,7 @@ use super::shapes::{FieldEncoding, ShapeField, SpanShapes};
 use super::{BlockRecords, PageEntry};
 use crate::error::BlockError;
 use crate::rowset::row_set::{LookupResult, RowSet};
+use crate::text::TextPattern;
 
 /// From this many candidates on, it pays to compile a faster form of an expression.
 const RECOMPILED_ROWS_MIN: u64 = 8_192;
@@ -30,7 +31,7 @@ pub struct PageScanner {
 /// One condition of a [`PageScanner`].
 #[derive(Debug)]
 struct FieldScan {
-    regex: Arc<Regex>,
+    pattern: TextPattern,
     candidates: RowSet,
     /// The ordinals of the fields that may hold the value, in ascending order.
     fields: Vec<u32>,
@@ -83,16 +84,14 @@ impl<'a> FieldLayout<'a> {
             }
             _ => return None,
         };
-        // Other conditions may have to hold for the same event, and a later status replaces an
-        // earlier one.
-        let is_decisive = !in_event && encoding != Some(FieldEncoding::StatusMessage);
+        // A later status replaces an earlier one.
+        let is_decisive = encoding != Some(FieldEncoding::StatusMessage);
         Some(FieldLayout { encoding, in_event, name, raw_numbers, is_decisive })
     }
 
     fn may_be_in(&self, field: &ShapeField) -> bool {
-        use FieldEncoding::{Double, False, Int, Other, Raw, Text, True};
-        let is_attribute = matches!(field.encoding, Text | Int | True | False | Double | Other);
-        field.encoding == Raw
+        let is_attribute = field.encoding.is_attribute();
+        field.encoding == FieldEncoding::Raw
             || (self.encoding.map_or(is_attribute, |encoding| encoding == field.encoding)
                 && field.in_event == self.in_event
                 && *field.name == *self.name.as_bytes())
@@ -100,11 +99,11 @@ impl<'a> FieldLayout<'a> {
 }
 
 /// The expression of a condition that a scan can verify, and where its field is stored.
-fn scannable(condition: &FieldCondition) -> Option<(&Arc<Regex>, FieldLayout<'_>)> {
-    let ValuePredicate::Matches(regex) = &condition.test else { return None };
+fn scannable(condition: &FieldCondition) -> Option<(TextPattern, FieldLayout<'_>)> {
+    let pattern = TextPattern::from_predicate(&condition.test)?;
     let layout = FieldLayout::new(&condition.field)?;
     // An intrinsic that is empty has no stored value.
-    (layout.encoding.is_none() || !regex.is_match("")).then_some((regex, layout))
+    (layout.encoding.is_none() || !pattern.is_match("")).then_some((pattern, layout))
 }
 
 impl PageScanner {
@@ -120,12 +119,17 @@ impl PageScanner {
         conditions: impl IntoIterator<Item = (&'a FieldCondition, RowSet)>,
     ) -> Option<PageScanner> {
         let scan = |(condition, candidates): (&FieldCondition, RowSet)| {
-            let (regex, layout) = scannable(condition)?;
+            let (mut pattern, layout) = scannable(condition)?;
             let fields = (0..).zip(records.shapes.fields());
             let fields = fields.filter(|(_, field)| layout.may_be_in(field));
-            let faster = (candidates.len() >= RECOMPILED_ROWS_MIN).then(|| unanchor(regex));
+            if let TextPattern::Regex(regex) = &mut pattern
+                && candidates.len() >= RECOMPILED_ROWS_MIN
+                && let Some(faster) = unanchor(regex)
+            {
+                *regex = Arc::new(faster);
+            }
             Some(FieldScan {
-                regex: faster.flatten().map_or_else(|| Arc::clone(regex), Arc::new),
+                pattern,
                 candidates,
                 fields: fields.map(|(ordinal, _)| ordinal).collect(),
                 raw_numbers: layout.raw_numbers,
@@ -233,7 +237,7 @@ impl FieldScan {
         let matches = match encoding {
             FieldEncoding::Raw => (self.may_be_in_raw(value) == Ok(false)).then_some(false),
             FieldEncoding::Other => self.matches_any_value(value).ok(),
-            _ => std::str::from_utf8(value).ok().map(|text| self.regex.is_match(text)),
+            _ => std::str::from_utf8(value).ok().map(|text| self.pattern.is_match(text)),
         };
         match matches {
             Some(true) => ValueVerdict::Matches,
@@ -253,11 +257,17 @@ impl FieldScan {
         Ok(false)
     }
 
-    /// Whether an encoded `AnyValue` is a text that matches, or an array with one.
+    /// Whether an encoded `AnyValue` is a text that matches, or an array with one. A phrase may
+    /// also be nested more deeply.
     fn matches_any_value(&self, encoded: &[u8]) -> Result<bool, WireError> {
         let matches =
-            |value| matches!(value, AnyValueView::String(text) if self.regex.is_match(text));
-        match AnyValueView::parse(encoded)? {
+            |value| matches!(value, AnyValueView::String(text) if self.pattern.is_match(text));
+        let (value, mut is_nested) = (AnyValueView::parse(encoded)?, false);
+        if matches!(self.pattern, TextPattern::Phrase(_)) {
+            value.visit_nested_texts(&mut |text| is_nested |= self.pattern.is_match(text));
+        }
+        match value {
+            _ if is_nested => Ok(true),
             AnyValueView::Array(raw) => {
                 array_elements(raw).try_fold(false, |any, element| Ok(any || matches(element?)))
             }

@@ -278,6 +278,7 @@ impl SpanShapes {
             _ => None,
         };
         let mut seen = [false; 5];
+        let mut event_keys = std::collections::BTreeSet::new();
         let mut inside = false;
         for step in steps {
             let Some(ShapeField { encoding, in_event, name }) = self.fields.get(*step as usize)
@@ -286,6 +287,7 @@ impl SpanShapes {
             };
             if *encoding == FieldEncoding::Event {
                 seen[3] = false;
+                event_keys.clear();
                 inside = true;
             }
             let is_misplaced = match encoding {
@@ -293,8 +295,9 @@ impl SpanShapes {
                 FieldEncoding::Name | FieldEncoding::StatusMessage => inside,
                 _ => false,
             };
-            let is_repeated =
-                single(*encoding).is_some_and(|at: usize| std::mem::replace(&mut seen[at], true));
+            let is_repeated = single(*encoding)
+                .is_some_and(|at: usize| std::mem::replace(&mut seen[at], true))
+                || (inside && encoding.is_attribute() && !event_keys.insert(name));
             if !is_utf8(name) || *in_event != inside || is_misplaced || is_repeated {
                 return false;
             }

@@ -67,12 +67,17 @@ pub(crate) struct TermExtractor<'a> {
     items: Vec<ExtractedTerm<'a>>,
     /// The IDs of traces that the span links to.
     links: Vec<&'a [u8]>,
+    /// Its arrays and maps.
+    compound_values: Vec<AnyValueView<'a>>,
+    /// The keys of the current event.
+    event_keys: Vec<KeyOrdinal>,
 }
 
 impl<'a> TermExtractor<'a> {
     pub(crate) fn clear(&mut self) {
         self.items.clear();
         self.links.clear();
+        self.compound_values.clear();
     }
 
     /// Reads the terms of an encoded link.
@@ -83,7 +88,7 @@ impl<'a> TermExtractor<'a> {
         raw: &'a [u8],
     ) -> Result<(), WireError> {
         for pair in messages(raw, LINK_ATTRIBUTES) {
-            extract_attribute(store, predictor, &mut self.items, KeyScope::Link, pair?)?;
+            extract_attribute(store, predictor, self, KeyScope::Link, pair?)?;
         }
         for trace in messages(raw, LINK_TRACE) {
             self.links.push(trace?);
@@ -93,13 +98,16 @@ impl<'a> TermExtractor<'a> {
 
     /// Reads the terms of an encoded `AnyValue`.
     pub(crate) fn read_value(&mut self, key: KeyOrdinal, raw: &'a [u8]) -> Result<(), WireError> {
-        extract_value(&mut self.items, key, &AnyValueView::parse(raw)?)
+        extract_value(self, key, &AnyValueView::parse(raw)?)
     }
 
     /// Indexes everything that was read under `row`.
     pub(crate) fn apply(&self, store: &mut TermStore, row: u32) {
         for trace in &self.links {
             store.add_link(trace, row);
+        }
+        for value in &self.compound_values {
+            store.add_nested_texts(value, row);
         }
         for item in &self.items {
             if item.starts_value {
@@ -140,12 +148,11 @@ pub(crate) fn index_span<'a>(
     extracted.clear();
     predictor.before = 0;
     let span = SpanView::parse_with(raw, |field| {
-        let items = &mut extracted.items;
         match field.number {
             ATTRIBUTES => {
-                extract_attribute(store, predictor, items, KeyScope::Span, field.bytes()?)?
+                extract_attribute(store, predictor, extracted, KeyScope::Span, field.bytes()?)?
             }
-            EVENTS => extract_event(store, predictor, items, field.bytes()?)?,
+            EVENTS => extract_event(store, predictor, extracted, field.bytes()?)?,
             LINKS => extracted.read_link(store, predictor, field.bytes()?)?,
             _ => {}
         }
@@ -229,14 +236,27 @@ pub(crate) fn index_link(
 fn extract_event<'a>(
     store: &mut TermStore,
     predictor: &mut KeyPredictor,
-    items: &mut Vec<ExtractedTerm<'a>>,
+    extracted: &mut TermExtractor<'a>,
     raw: &'a [u8],
 ) -> Result<(), WireError> {
     let event = EventView::parse(raw)?;
     let (code, value) = text_term(event.name.as_bytes());
-    items.push(ExtractedTerm { key: intrinsic::EVENT_NAME, code, starts_value: true, value });
+    extracted.items.push(ExtractedTerm {
+        key: intrinsic::EVENT_NAME,
+        code,
+        starts_value: true,
+        value,
+    });
+    let first = extracted.items.len();
     for pair in messages(raw, EVENT_ATTRIBUTES) {
-        extract_attribute(store, predictor, items, KeyScope::Event, pair?)?;
+        extract_attribute(store, predictor, extracted, KeyScope::Event, pair?)?;
+    }
+    let TermExtractor { items, event_keys, .. } = extracted;
+    event_keys.clear();
+    event_keys.extend(items[first..].iter().filter(|item| item.starts_value).map(|item| item.key));
+    event_keys.sort_unstable();
+    for pair in event_keys.windows(2).filter(|pair| pair[0] == pair[1]) {
+        store.mark_repeated(pair[0]);
     }
     Ok(())
 }
@@ -245,7 +265,7 @@ fn extract_event<'a>(
 fn extract_attribute<'a>(
     store: &mut TermStore,
     predictor: &mut KeyPredictor,
-    items: &mut Vec<ExtractedTerm<'a>>,
+    extracted: &mut TermExtractor<'a>,
     scope: KeyScope,
     raw: &'a [u8],
 ) -> Result<(), WireError> {
@@ -254,22 +274,25 @@ fn extract_attribute<'a>(
         && is_utf8(key)
     {
         let key = predictor.resolve_key(store, scope, key);
-        items.push(ExtractedTerm { key, code, starts_value: true, value });
+        extracted.items.push(ExtractedTerm { key, code, starts_value: true, value });
         return Ok(());
     }
     let pair = KeyValueView::parse(raw)?;
     let key = predictor.resolve_key(store, scope, pair.key.as_bytes());
-    extract_value(items, key, &pair.value)
+    extract_value(extracted, key, &pair.value)
 }
 
 fn extract_value<'a>(
-    items: &mut Vec<ExtractedTerm<'a>>,
+    extracted: &mut TermExtractor<'a>,
     key: KeyOrdinal,
     value: &AnyValueView<'a>,
 ) -> Result<(), WireError> {
+    if matches!(value, AnyValueView::Array(_) | AnyValueView::KeyValueList(_)) {
+        extracted.compound_values.push(*value);
+    }
     let mut starts_value = true;
     value_terms(value, &mut |code, value| {
-        items.push(ExtractedTerm { key, code, starts_value, value });
+        extracted.items.push(ExtractedTerm { key, code, starts_value, value });
         starts_value = false;
     })
 }

@@ -1,17 +1,21 @@
 //! Finds the literals that every match of a regular expression contains.
 
+use clew_traceql::{Phrase, PhraseChar};
 use regex::Regex;
 use regex_syntax::hir::{Class, Dot, Hir, HirKind, Look};
 
-use super::MatchCertainty;
 use super::budget::{BudgetExhausted, LookupBudget};
 use super::phrase::{CharSet, TokenPhrase};
+use super::{MatchCertainty, TextPattern};
 
 /// A class with more characters is not part of a literal.
 const CLASS_CHARS_MAX: usize = 10;
 
 /// The maximum number of phrases that are looked up for one expression.
 const PHRASES_MAX: usize = 32;
+
+/// Of a phrase with escapes, only this many characters and runs between them are looked up.
+const ESCAPED_PARTS_MAX: usize = 6;
 
 /// A condition on templates that holds if their text matches an expression.
 #[derive(Debug, Clone)]
@@ -22,8 +26,39 @@ pub(super) enum TextQuery {
 }
 
 impl TextQuery {
-    /// `None` if the expression requires no literal.
-    pub(super) fn from_regex(regex: &Regex) -> Option<TextQuery> {
+    /// `None` if the pattern requires no literal.
+    pub(super) fn new(pattern: &TextPattern) -> Option<TextQuery> {
+        match pattern {
+            TextPattern::Regex(regex) => TextQuery::from_regex(regex),
+            TextPattern::Phrase(phrase) => TextQuery::from_phrase(phrase),
+        }
+    }
+
+    /// A text has the phrase as it is, or with at least one escape.
+    fn from_phrase(phrase: &Phrase) -> Option<TextQuery> {
+        let chars = Vec::from_iter(phrase.chars());
+        let plain = literal_query(&chars, MatchCertainty::Certain)?;
+        let escapes = chars.iter().flat_map(|character| &character.escapes);
+        let mut starts = Vec::from_iter(escapes.filter_map(|escape| escape.get(..2)));
+        if starts.is_empty() {
+            return Some(plain);
+        }
+        starts.sort_unstable();
+        starts.dedup();
+        let any_escape = starts.into_iter().map(escape_query).collect::<Option<_>>()?;
+        let parts = chars.chunk_by(|a, b| a.escapes.is_empty() && b.escapes.is_empty());
+        let parts = parts.filter_map(|part| {
+            // The halves of a surrogate pair may have several backslashes between them.
+            let escapes =
+                part[0].escapes.iter().map(|all| escape_query(all.get(..6).unwrap_or(all)));
+            let forms = escapes.chain([literal_query(part, MatchCertainty::Possible)]);
+            forms.collect::<Option<_>>().map(TextQuery::Or)
+        });
+        let escaped = parts.take(ESCAPED_PARTS_MAX).chain([TextQuery::Or(any_escape)]);
+        Some(TextQuery::Or(vec![plain, TextQuery::And(escaped.collect())]))
+    }
+
+    fn from_regex(regex: &Regex) -> Option<TextQuery> {
         let expression = regex_syntax::parse(regex.as_str()).ok()?;
         let items = flatten(&expression);
         let query = match strip_wildcards(&items) {
@@ -62,6 +97,17 @@ impl TextQuery {
             }
         }
     }
+}
+
+fn literal_query(chars: &[PhraseChar], certainty: MatchCertainty) -> Option<TextQuery> {
+    let sets = chars.iter().map(|character| CharSet::new(character.cases.clone()));
+    TokenPhrase::new(&sets.collect::<Option<Vec<_>>>()?, certainty).map(TextQuery::Phrase)
+}
+
+fn escape_query(escape: &str) -> Option<TextQuery> {
+    let sets = escape.chars().map(|lower| CharSet::new(vec![lower, lower.to_ascii_uppercase()]));
+    TokenPhrase::new(&sets.collect::<Option<Vec<_>>>()?, MatchCertainty::Possible)
+        .map(TextQuery::Phrase)
 }
 
 /// The parts of an expression that follow each other, without groups.
@@ -200,6 +246,26 @@ mod tests {
 
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(3_000))]
+
+        #[test]
+        fn templates_lose_no_escaped_phrase(
+            phrase in "[aK1 üÖ连🎉/\"\n\\\\]{1,12}", choices: [u8; 12], around in text(),
+        ) {
+            let phrase = Phrase::new(&phrase).unwrap();
+            let spelled = String::from_iter(phrase.chars().zip(choices).map(|(forms, choice)| {
+                let mut all = Vec::from_iter(forms.cases.iter().map(char::to_string));
+                all.extend(forms.escapes.iter().map(|escape| escape.replace('\\', r"\\")));
+                all.extend(forms.escapes);
+                all.swap_remove(usize::from(choice) % all.len())
+            }));
+            let (text, mut template) = (format!("{around}{spelled}{around}"), String::new());
+            prop_assert!(phrase.find(&text).is_some());
+            write_template(&text, &mut template);
+            if let Some(query) = TextQuery::from_phrase(&phrase) {
+                let tokens = Vec::from_iter(TokenIter(&template));
+                prop_assert_ne!(query.test(&tokens, &mut LookupBudget::new(1, 1)), Ok(None));
+            }
+        }
 
         #[test]
         fn templates_lose_no_match_and_invent_none(

@@ -9,17 +9,16 @@ use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 
-use regex::Regex;
 use tantivy::directory::{FileHandle, FileSlice, OwnedBytes};
 use tantivy::termdict::TermDictionary;
 use tantivy::{HasLen, InvertedIndexReader};
 
 use self::matcher::{DocumentMatches, LookupError, LookupOutcome, TermQuery};
-use super::MatchCertainty;
 use super::budget::LookupBudget;
 use super::directory::{CHUNK_BYTES, KeyDocuments, TextDirectory};
 use super::query::TextQuery;
 use super::segment::{self, FILE_EDGE_BYTES, RESIDENT_FILES};
+use super::{MatchCertainty, TextPattern};
 use crate::encoding::codec::SectionReader;
 use crate::error::{BlockError, contain_panic};
 use crate::format::footer::SectionKind;
@@ -90,7 +89,7 @@ impl TextTerms {
 }
 
 /// An expression, and what the index can look up for it.
-type ParsedPattern = (Arc<Regex>, Option<Arc<TextQuery>>);
+type ParsedPattern = (TextPattern, Option<Arc<TextQuery>>);
 
 /// The text index of a block, as far as it is loaded.
 pub(crate) struct TextSearcher {
@@ -123,7 +122,7 @@ impl TextSearcher {
     pub(crate) fn lookup(
         &self,
         key: u32,
-        pattern: &Arc<Regex>,
+        pattern: &TextPattern,
     ) -> Result<Option<LookupResult>, BlockError> {
         let incomplete = || Ok(Some(LookupResult::from_exact(RowSet::new())));
         let Some(key) = self.directory.key(key) else { return Ok(None) };
@@ -149,10 +148,10 @@ impl TextSearcher {
         self.rows_of(terms, key, matches).map(Some)
     }
 
-    fn parse(&self, pattern: &Arc<Regex>) -> Option<Arc<TextQuery>> {
+    fn parse(&self, pattern: &TextPattern) -> Option<Arc<TextQuery>> {
         let mut last = self.last_pattern.lock().unwrap_or_else(PoisonError::into_inner);
-        last.take_if(|(known, _)| !Arc::ptr_eq(known, pattern));
-        let parse = || (Arc::clone(pattern), TextQuery::from_regex(pattern).map(Arc::new));
+        last.take_if(|(known, _)| !known.is_same_occurrence(pattern));
+        let parse = || (pattern.clone(), TextQuery::new(pattern).map(Arc::new));
         last.get_or_insert_with(parse).1.clone()
     }
 

@@ -5,10 +5,10 @@
 
 use hashbrown::HashTable;
 
-use super::MatchCertainty;
 use super::budget::LookupBudget;
 use super::query::TextQuery;
 use super::tokenizer::{HEX_PLACEHOLDER, OPAQUE_PLACEHOLDER, TokenIter, word_length};
+use super::{MatchCertainty, TextPattern};
 use crate::encoding::codec::to_u32;
 use crate::encoding::hash::hash64;
 use crate::rowset::row_set::{LookupResult, RowSet};
@@ -177,12 +177,12 @@ impl KeyTemplates {
         &self,
         key: (&TermStore, &KeyEntry),
         rows_max: u32,
-        pattern: &regex::Regex,
+        pattern: &TextPattern,
     ) -> Option<LookupResult> {
         if self.bytes > HEAD_SCAN_BYTES_MAX {
             return None;
         }
-        let query = TextQuery::from_regex(pattern)?;
+        let query = TextQuery::new(pattern)?;
         let mut budget = LookupBudget::new(key.1.rows as usize, rows_max as usize);
         budget.add_text(self.bytes);
         let test = |template: Option<&str>| match template {

@@ -10,6 +10,8 @@ use clew_model::wire::put_varint;
 use clew_model::{TimeInterval, TraceId};
 use clew_rollup::{Rollup, RollupOptions};
 
+use super::errors::BlockErrors;
+use super::logs::describe_log_block;
 use super::narrow::NarrowColumns;
 use super::parents::{PositionedSpan, locate_parent};
 use super::rollup::{BlockRollupInput, EncodedRollup};
@@ -39,9 +41,13 @@ pub(super) struct BlockAssembler {
     meta: BlockMeta,
     rollup_options: Option<RollupOptions>,
     has_text_index: bool,
+    has_nesting: bool,
     /// A rollup that also has spans that are not in the block.
     kept_rollup: Option<EncodedRollup>,
     removed: RemovedTraces,
+    pub(super) errors: BlockErrors,
+    /// The block with the log records.
+    logs: Option<Vec<u8>>,
     /// The ordinals of the traces whose span trees are stored.
     open: Vec<usize>,
     pages: PagesWriter,
@@ -70,8 +76,11 @@ impl BlockAssembler {
             meta,
             rollup_options: options.rollup.clone(),
             has_text_index: options.text_index,
+            has_nesting: options.nesting,
+            errors: BlockErrors::new(options.rollup.as_ref()),
             kept_rollup: None,
             removed: RemovedTraces::default(),
+            logs: None,
             open: Vec::new(),
             pages: PagesWriter::new(options, seed)?,
             traces: TraceTableWriter::default(),
@@ -107,6 +116,18 @@ impl BlockAssembler {
     /// Stores the span trees of the traces with these ordinals, which ascend.
     pub(super) fn keep_span_trees(&mut self, open: Vec<usize>) {
         self.open = open;
+    }
+
+    pub(super) fn set_log_block(&mut self, logs: Option<Vec<u8>>) {
+        self.logs = logs;
+    }
+
+    pub(super) const fn meta(&self) -> &BlockMeta {
+        &self.meta
+    }
+
+    pub(super) fn last_trace(&self) -> Option<TraceId> {
+        self.traces.traces.last().map(|trace| trace.id)
     }
 
     pub(super) const fn rows(&self) -> u32 {
@@ -162,6 +183,12 @@ impl BlockAssembler {
             (columns.resource, i32::from(columns.status) == status::ERROR)
         };
         let counted = self.count_services(copier.rows().iter().map(count));
+        if counted.1 > 0 {
+            for (at, row) in copier.rows().iter().enumerate().filter(|(_, row)| count(row).1) {
+                let resource = &self.resources.entries()[row.columns.resource as usize].record;
+                self.errors.add_encoded(id, at, copier.assembled_span(row), &resource.bytes)?;
+            }
+        }
         let root = match copier.rows().iter().position(|row| row.is_root) {
             Some(at) => {
                 let resource = copier.rows()[at].columns.resource;
@@ -256,6 +283,12 @@ impl BlockAssembler {
         let page = self.pages.add(&page_trace, &page_spans)?;
         let count = |span: &PositionedSpan<'_>| (span.resource, span.status == status::ERROR);
         let counted = self.count_services(spans.iter().map(count));
+        if counted.1 > 0 {
+            for (at, span) in spans.iter().enumerate().filter(|(_, span)| count(span).1) {
+                let resource = &self.resources.entries()[span.resource as usize].record;
+                self.errors.add_stored(id, at, span, &resource.bytes)?;
+            }
+        }
         let root = self.root(spans);
         self.end_trace(&page_trace, flags, page, whole.end, root, counted);
         Ok(())
@@ -313,8 +346,15 @@ impl BlockAssembler {
         }
         let PageSections { pages, columns, directory, shapes, entries } = self.pages.finish()?;
         let columns = Bytes::from(columns);
-        let input =
-            BlockRollupInput { stores, resources, traces, pages: &entries, columns: &columns };
+        let input = BlockRollupInput {
+            stores,
+            resources,
+            scopes,
+            traces,
+            pages: &entries,
+            errors: &self.errors,
+            columns: &columns,
+        };
         let rollup = match (self.kept_rollup, &self.rollup_options) {
             (None, Some(options)) => input.rollup(options)?,
             (kept, _) => kept,
@@ -324,7 +364,7 @@ impl BlockAssembler {
             None => None,
         };
         let text = self.has_text_index.then(TextIndexWriter::default);
-        let index = write_index(stores, resources, scopes, &entries, text)?;
+        let index = write_index(stores, resources, scopes, &entries, text, self.has_nesting)?;
         let IndexSections { dictionary, postings, locator, numbers, links, .. } = index;
         let mut out = SectionBuffer::default();
         out.put_parts(SectionKind::Pages, pages);
@@ -367,6 +407,11 @@ impl BlockAssembler {
                 &self.removed.into_bytes(),
             )?;
         }
+        let mut logs = None;
+        if let Some(block) = self.logs {
+            logs = Some(Box::new(describe_log_block(&block, out.bytes.len() as u64)?));
+            out.put_parts(SectionKind::Logs, block);
+        }
         out.append_section(SectionKind::PageDirectory, SectionCodec::Zstd, &directory)?;
         out.append_section(
             SectionKind::Resources,
@@ -396,6 +441,7 @@ impl BlockAssembler {
             origin: self.meta.origin,
             lineage: self.meta.lineage,
             compaction_meta: self.meta.compaction_meta,
+            logs,
             spans: u64::from(self.rows),
             traces: traces.len() as u64,
             split: split_ids.len() as u64 / 16,
@@ -422,7 +468,7 @@ struct SectionBuffer {
 }
 
 impl SectionBuffer {
-    /// Appends a section whose parts have their own checksums in the page directory.
+    /// Appends a section whose parts have their own checksums.
     fn put_parts(&mut self, kind: SectionKind, mut parts: Vec<u8>) {
         let start = self.bytes.len() as u64;
         let raw_length = parts.len() as u64;

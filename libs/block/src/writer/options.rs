@@ -22,6 +22,9 @@ pub struct BlockOptions {
     pub text_index: bool,
     /// Whether the size of each span is stored. If not, rollups count the mean of its page.
     pub span_sizes: bool,
+    /// Whether the index has the texts in maps, and knows which spans have several events and which
+    /// keys an event has twice. If not, only the pages can tell.
+    pub nesting: bool,
 }
 
 impl Default for BlockOptions {
@@ -33,6 +36,7 @@ impl Default for BlockOptions {
             open_percent_max: 25,
             text_index: true,
             span_sizes: true,
+            nesting: true,
         }
     }
 }

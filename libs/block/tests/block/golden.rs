@@ -97,6 +97,7 @@ fn write_golden_block(rollup: RollupOptions, span_sizes: bool) -> Vec<u8> {
             rollup: Some(rollup),
             text_index: false,
             span_sizes,
+            nesting: false,
             ..OPTIONS
         },
         meta(),

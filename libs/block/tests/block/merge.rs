@@ -23,6 +23,7 @@ const WIDE: BlockOptions = BlockOptions {
     open_percent_max: 0,
     text_index: true,
     span_sizes: true,
+    nesting: true,
 };
 
 fn build_block_with(buffer: &Bytes, split: bool, options: &BlockOptions) -> Bytes {

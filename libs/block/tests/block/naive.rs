@@ -38,10 +38,12 @@ pub(crate) fn evaluate(
         return Expectation { may_pass: true, passes: false, unknown: true };
     };
     let pass = |value: &FieldValue| passes_predicate(value, &condition.test);
+    // Any event may pass. An index is not exact if one of them has the key twice.
+    let counted = if condition.field.is_event() { groups.len() } else { 1 };
     Expectation {
         may_pass: groups.iter().flatten().any(pass),
-        passes: groups.first().is_some_and(|first| {
-            first.iter().any(|value| {
+        passes: groups.iter().take(counted).any(|group| {
+            group.iter().any(|value| {
                 pass(value)
                     && !(matches!(condition.test, ValuePredicate::Exists)
                         && matches!(value, FieldValue::Opaque))
@@ -225,6 +227,9 @@ fn passes_predicate(value: &FieldValue, test: &ValuePredicate) -> bool {
             Static::String(text) => within(low, high, |bound| Some((**text).cmp(&**bound))),
             _ => false,
         },
+        ValuePredicate::Contains(phrase) => {
+            matches!(value, Static::String(text) if phrase.find(text).is_some())
+        }
         ValuePredicate::Matches(regex) => {
             matches!(value, Static::String(text) if regex.is_match(text))
         }

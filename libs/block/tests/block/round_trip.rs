@@ -29,6 +29,7 @@ pub(crate) const OPTIONS: BlockOptions = BlockOptions {
     open_percent_max: 0,
     text_index: true,
     span_sizes: true,
+    nesting: true,
 };
 
 pub(crate) fn meta() -> BlockMeta {

@@ -34,7 +34,10 @@ pub(super) fn find_phrase(phrase: &Phrase, span: &dyn SpanValues) -> Option<Fiel
         let range = phrase.find(&text)?;
         Some(FieldMatch { field: FieldRef::Intrinsic { intrinsic, short: false }, text, range })
     };
-    let in_scope = |scope, index| find_attribute(span, scope, index, &locate);
+    let in_scope = |scope, index| {
+        find_attribute(span, scope, index, &locate)
+            .or_else(|| find_nested(phrase, span, scope, index))
+    };
     let in_event = |event| {
         in_intrinsic(Intrinsic::EventName, span.event_intrinsic(event, Intrinsic::EventName))
             .or_else(|| in_scope(AttributeScope::Event, event))
@@ -47,6 +50,24 @@ pub(super) fn find_phrase(phrase: &Phrase, span: &dyn SpanValues) -> Option<Fiel
         .or_else(|| (0..span.link_count()).find_map(|link| in_scope(AttributeScope::Link, link)))
         .or_else(|| in_scope(AttributeScope::Resource, 0))
         .or_else(|| in_scope(AttributeScope::Instrumentation, 0))
+}
+
+fn find_nested(
+    phrase: &Phrase,
+    span: &dyn SpanValues,
+    scope: AttributeScope,
+    index: usize,
+) -> Option<FieldMatch> {
+    let mut first = None;
+    span.visit_nested_texts(scope, index, &mut |name, text| {
+        if first.is_none()
+            && let Some(range) = phrase.find(text)
+        {
+            let field = FieldRef::attribute(Some(scope), name);
+            first = Some(FieldMatch { field, text: text.into(), range });
+        }
+    });
+    first
 }
 
 /// The first value or array element among the attributes of a scope for which `locate` returns a

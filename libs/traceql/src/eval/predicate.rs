@@ -44,6 +44,15 @@ pub trait SpanValues {
         index: usize,
         visit: &mut dyn FnMut(&str, Static),
     );
+    /// Visits the texts in maps and inner arrays of the same attributes, each with the name of its
+    /// attribute.
+    fn visit_nested_texts(
+        &self,
+        _scope: AttributeScope,
+        _index: usize,
+        _visit: &mut dyn FnMut(&str, &str),
+    ) {
+    }
     /// False if it is cheap to tell that no text of the span contains the phrase.
     fn may_contain(&self, _phrase: &Phrase) -> bool {
         true

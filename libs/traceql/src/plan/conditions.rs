@@ -26,20 +26,40 @@ pub enum ValuePredicate {
     StringRange(Bound<Arc<str>>, Bound<Arc<str>>),
     /// Some string value matches the (already anchored) expression.
     Matches(Arc<regex::Regex>),
+    /// Some string value contains the phrase. It is the [test](AnyFieldCondition::predicate) of a
+    /// phrase on one of its fields.
+    Contains(Phrase),
+}
+
+impl PartialEq for ValuePredicate {
+    fn eq(&self, other: &ValuePredicate) -> bool {
+        use ValuePredicate::{Contains, Equals, Exists, Matches, NumberRange, StringRange};
+        match (self, other) {
+            (Exists, Exists) => true,
+            (Equals(a), Equals(b)) => a == b,
+            (NumberRange(a, b), NumberRange(c, d)) => (a, b) == (c, d),
+            (StringRange(a, b), StringRange(c, d)) => (a, b) == (c, d),
+            (Matches(a), Matches(b)) => a.as_str() == b.as_str(),
+            (Contains(a), Contains(b)) => a == b,
+            _ => false,
+        }
+    }
 }
 
 /// A test on a field: true for a span if any of the field's values passes.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct FieldCondition {
     pub field: ScopedField,
     pub test: ValuePredicate,
 }
 
 /// A test on many fields: true for a span if any value of any of them passes.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum AnyFieldCondition {
     /// On the name, the status message, the names of events, and the attributes of all scopes.
     Phrase(Phrase),
+    /// On the names and attributes of events, in an index of log records.
+    LoggedPhrase(Phrase),
     /// On the attributes of a scope, or else of the span and its resource.
     Wildcard(Option<AttributeScope>, ValuePredicate),
 }
@@ -48,8 +68,8 @@ impl AnyFieldCondition {
     /// The test that a value has to pass.
     pub fn predicate(&self) -> ValuePredicate {
         match self {
-            AnyFieldCondition::Phrase(phrase) => {
-                ValuePredicate::Matches(Arc::clone(phrase.pattern().regex()))
+            AnyFieldCondition::Phrase(phrase) | AnyFieldCondition::LoggedPhrase(phrase) => {
+                ValuePredicate::Contains(phrase.clone())
             }
             AnyFieldCondition::Wildcard(_, test) => test.clone(),
         }
@@ -57,7 +77,7 @@ impl AnyFieldCondition {
 }
 
 /// A combination of conditions that holds for every span the filter matches, and maybe for more.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum Prefilter {
     /// Nothing is known: every span is a candidate.
     All,

@@ -387,7 +387,9 @@ fn format_prefilter(prefilter: &Prefilter) -> String {
         Prefilter::And(parts) => joined(parts, " and "),
         Prefilter::Or(parts) => joined(parts, " or "),
         Prefilter::Condition(condition) => format_condition(condition),
-        Prefilter::AnyField(AnyFieldCondition::Phrase(phrase)) => {
+        Prefilter::AnyField(
+            AnyFieldCondition::Phrase(phrase) | AnyFieldCondition::LoggedPhrase(phrase),
+        ) => {
             format!("phrase {}", phrase.text())
         }
         Prefilter::AnyField(AnyFieldCondition::Wildcard(scope, _)) => format!("any {scope:?}"),
@@ -403,6 +405,7 @@ fn format_condition(condition: &clew_traceql::FieldCondition) -> String {
     match &condition.test {
         ValuePredicate::Exists => format!("{field} exists"),
         ValuePredicate::Equals(value) => format!("{field} = {value}"),
+        ValuePredicate::Contains(phrase) => format!("{field} contains {}", phrase.text()),
         ValuePredicate::Matches(regex) => format!("{field} =~ {regex}"),
         ValuePredicate::NumberRange(low, high) => {
             format!("{field} in {}", format_range(*low, *high))

@@ -194,7 +194,9 @@ fn put_other(
     row: u32,
 ) -> Result<(), BlockError> {
     terms.add_key_row(key, row);
-    value_terms(&AnyValueView::parse(value)?, &mut |code, value| {
+    let value = AnyValueView::parse(value)?;
+    terms.add_nested_texts(&value, row);
+    value_terms(&value, &mut |code, value| {
         let _ = terms.add(key, code, &value, row);
     })?;
     Ok(())

@@ -350,9 +350,9 @@ pub(crate) fn passes(prefilter: &Prefilter, span: &Span) -> bool {
         Prefilter::And(parts) => parts.iter().all(|part| passes(part, span)),
         Prefilter::Or(parts) => parts.iter().any(|part| passes(part, span)),
         Prefilter::Condition(condition) => condition_passes(condition, span),
-        Prefilter::AnyField(AnyFieldCondition::Phrase(phrase)) => {
-            contains_phrase(span, phrase.text())
-        }
+        Prefilter::AnyField(
+            AnyFieldCondition::Phrase(phrase) | AnyFieldCondition::LoggedPhrase(phrase),
+        ) => contains_phrase(span, phrase.text()),
         Prefilter::AnyField(AnyFieldCondition::Wildcard(scope, test)) => {
             any_passes(test, &all_values(attribute_sets(span, *scope)))
         }
@@ -369,6 +369,9 @@ fn any_passes(test: &ValuePredicate, values: &[Static]) -> bool {
     values.iter().any(|value| match test {
         ValuePredicate::Exists => true,
         ValuePredicate::Equals(expected) => compare(CompareOp::Eq, value, expected) == Some(true),
+        ValuePredicate::Contains(phrase) => {
+            matches!(value, Static::String(text) if phrase.find(text).is_some())
+        }
         ValuePredicate::Matches(regex) => {
             matches!(value, Static::String(text) if regex.is_match(text))
         }
