@@ -15,7 +15,7 @@ use clew_catalog::FeatureLevel;
 use clew_model::TraceId;
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
-use clew_query::SplitSet;
+use clew_query::{LogPlan, SplitSet};
 use clew_runtime::{ServiceError, memory_budget};
 use futures::stream::{self, StreamExt};
 
@@ -28,6 +28,7 @@ use crate::partial::missing::MissingSources;
 use crate::request::RequestRange;
 use crate::snapshot::block_ref::BlockRef;
 use crate::snapshot::tenant::TenantSnapshot;
+use crate::split::logs::DetachedTraces;
 
 pub(crate) const HOUR_NANOS: u64 = 3_600_000_000_000;
 
@@ -67,6 +68,14 @@ pub(crate) trait ShardQuery: Sync {
 /// A query that looks at each trace as a whole.
 #[async_trait]
 pub(crate) trait TraceQuery: ShardQuery {
+    /// The log records that it depends on.
+    fn log_plan(&self) -> Option<&LogPlan> {
+        None
+    }
+
+    /// Lists traces as split in `partial`. No leaf can tell whether they count.
+    fn add_detached(&self, _partial: &mut Self::Partial, _traces: DetachedTraces) {}
+
     /// Gathers and evaluates the split traces that `partial` lists, except for the `deferred` ones.
     async fn join(
         &self,
@@ -96,8 +105,10 @@ impl QueryScope<'_> {
         at_root: &SplitSet,
         missing: &mut MissingSources,
     ) -> StepResult<Q::Partial> {
+        let detached = done!(self.detached_traces(query.log_plan(), missing).await?);
+        let at_root = &at_root.union(&detached.ids);
         let (groups, mut deferred) = (self.shard_groups(), at_root.clone());
-        let partial = if groups.len() < 2 {
+        let mut partial = if groups.len() < 2 {
             done!(query.evaluate(self, &deferred, missing).await?)
         } else {
             deferred = done!(
@@ -117,6 +128,9 @@ impl QueryScope<'_> {
             });
             done!(partial?)
         };
+        if !detached.ids.is_empty() {
+            query.add_detached(&mut partial, detached);
+        }
         match deferred.is_empty() {
             true => Ok(ReadStep::Done(partial)),
             false => query.join(self, partial, &SplitSet::default(), missing).await,

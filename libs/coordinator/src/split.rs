@@ -2,4 +2,5 @@
 
 pub(crate) mod batches;
 pub(crate) mod fetch;
+pub(crate) mod logs;
 pub(crate) mod search;

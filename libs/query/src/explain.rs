@@ -134,7 +134,9 @@ fn explain_prefilter(prefilter: &Prefilter) -> String {
         Prefilter::All => "every span".to_owned(),
         Prefilter::None => "no span".to_owned(),
         Prefilter::Condition(condition) => explain_condition(condition),
-        Prefilter::AnyField(AnyFieldCondition::Phrase(phrase)) => {
+        Prefilter::AnyField(
+            AnyFieldCondition::Phrase(phrase) | AnyFieldCondition::LoggedPhrase(phrase),
+        ) => {
             format!("any text contains {}", Static::string(phrase.text()))
         }
         Prefilter::AnyField(AnyFieldCondition::Wildcard(scope, test)) => {
@@ -163,6 +165,9 @@ fn explain_test(field: &str, test: &ValuePredicate) -> String {
         ValuePredicate::Equals(value) => format!("{field} = {value}"),
         ValuePredicate::NumberRange(low, high) => format!("{field} in {}", format_range(low, high)),
         ValuePredicate::StringRange(low, high) => format!("{field} in {}", format_range(low, high)),
+        ValuePredicate::Contains(phrase) => {
+            format!("{field} contains {}", Static::string(phrase.text()))
+        }
         ValuePredicate::Matches(regex) => format!("{field} matches {regex}"),
     }
 }

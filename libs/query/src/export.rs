@@ -1,6 +1,7 @@
 //! An export, parsed and compiled once: which traces of a source may match, and which spans and
 //! values of a whole trace are written.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use clew_model::trace::SpanRecord;
@@ -14,7 +15,6 @@ use clew_traceql::plan::Intrinsic;
 use clew_traceql::value::Static;
 use prost::Message as _;
 
-use crate::QueryError;
 use crate::eval::pipeline::DecodedTraceSpans;
 use crate::eval::trace_view::{SpanRef, TraceView};
 use crate::plan::{SearchPlan, TraceMatcher};
@@ -22,6 +22,7 @@ use crate::search::trace_match::{attribute, span_refs, to_any_value};
 use crate::select::candidates::SelectedTraces;
 use crate::source::SpanSource;
 use crate::split::split_set::SplitSet;
+use crate::{LogPlan, QueryError};
 
 /// Maximum number of selected fields. Each takes memory for every exported span.
 const SELECTED_FIELDS_MAX: usize = 256;
@@ -73,6 +74,11 @@ impl ExportPlan {
         ExportPlan { search: self.search.with_split(split.ids().iter().copied()), ..self.clone() }
     }
 
+    /// `None` if the choice of spans depends on no log record.
+    pub fn log_plan(&self) -> Option<&LogPlan> {
+        self.search.log_plan()
+    }
+
     /// The fields in `select()`, except for intrinsics that every export has a column for.
     pub fn selected(&self) -> &[FieldRef] {
         &self.selected
@@ -93,6 +99,7 @@ impl ExportPlan {
     }
 
     /// The spans to export from a whole, merged trace, which has the downsampling weight `weight`.
+    /// They have the records of `carriers` as events, up to `records_max`.
     ///
     /// Every span has its own copy of a selected value, even if that belongs to its resource. Their
     /// bytes are taken from `room`, and the result is `None` if that is not enough.
@@ -102,6 +109,7 @@ impl ExportPlan {
     pub fn evaluate(
         &self,
         trace: &Trace,
+        (carriers, records_max): (Option<&Trace>, usize),
         weight: u64,
         room: &mut u64,
     ) -> Result<Option<Vec<ExportedSpan>>, QueryError> {
@@ -109,10 +117,17 @@ impl ExportPlan {
             source_name: format!("trace {}", trace.id).into(),
             reason: error.to_string(),
         };
-        let view = TraceView::new(trace).map_err(damaged)?;
+        let (mut evaluated, mut shown) = (Cow::Borrowed(trace), Cow::Borrowed(trace));
+        if let Some(carriers) = carriers {
+            shown.to_mut().attach_logs(carriers, records_max);
+            if self.log_plan().is_some() {
+                evaluated.to_mut().append_logs(carriers);
+            }
+        }
+        let view = TraceView::new(&evaluated).map_err(damaged)?;
         let matches = self.find_matches(&view)?;
         let whole = self.whole_traces && matches.contains(&true);
-        let spans = span_refs(&view).zip(&trace.spans).zip(matches);
+        let spans = span_refs(&view).zip(&shown.spans).zip(matches);
         let exported = spans.filter(|(_, matched)| whole || *matched);
         let exported = exported.map(|((values, span), matched)| {
             let cursor = self.search.matched_cursor(&values);

@@ -54,6 +54,9 @@ impl QueryEngine {
             Question::SplitIds(_) => self.split_ids(sources).await.map(|ids| {
                 Answer::SplitIds(SplitIdsResponse { split_ids: encode_ids(&ids).into() })
             }),
+            Question::Extents(request) => {
+                self.extents(sources, &request).await?.map(Answer::Extents)
+            }
             Question::CopyPeriod(_) => self.copy_period(sources).await.map(Answer::CopyPeriod),
             Question::Metrics(request) => {
                 let plan = MetricsPlan::from_request(&request, self.limits.samples_max)?;

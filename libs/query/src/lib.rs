@@ -25,6 +25,7 @@ mod eval;
 mod explain;
 mod export;
 mod leaf;
+mod logs;
 mod memory_size;
 mod metrics;
 mod plan;
@@ -41,14 +42,16 @@ pub use error::{QueryError, SCAN_LIMIT, TOO_MANY_SERIES};
 pub use eval::sample_weights::SampleWeightSource;
 pub use eval::trace_view::{SpanRef, TraceView, span_values};
 pub use export::{ExportPlan, ExportedSpan};
+pub use logs::LogPlan;
 pub use memory_size::{envelope_bytes, response_bytes, traces_bytes};
 pub use metrics::{
     GroupPartition, MetricsEvaluator, MetricsPlan, PartialMetrics, SeriesOptions, SourceMetrics,
 };
 pub use plan::SearchPlan;
 pub use rollup::{
-    DELETED_NAME, DeletedNames, IndexRollup, PartialRollup, RecountedCalls, RollupPlan, RollupSum,
-    SourceSpanTrees, count_span_trees, count_trace, encode_rollup_options, recount_calls,
+    DELETED_NAME, DeletedNames, IndexRollup, LocatedFailure, PartialRollup, RecountedCalls,
+    RollupPlan, RollupSum, SourceSpanTrees, count_span_trees, count_trace, count_trace_with_logs,
+    encode_rollup_options, locate_failures, recount_calls, trace_failures,
 };
 pub use search::merge::{merge_search, merge_traces};
 pub use search::order::{SearchAfter, SearchPage, SortField, SortOrder};
@@ -65,8 +68,11 @@ pub use split::fetch::{FetchedTraces, add_weights, fetched_bytes};
 pub use split::partial_match::evaluate_split_traces;
 pub use split::ranking::SplitCandidateQueue;
 pub use split::split_set::{SplitSet, decode_ids, encode_ids};
-pub use tags::{TagField, merge_tag_names, merge_tag_values, tag_query_needs_traces};
+pub use tags::{
+    TagField, merge_tag_names, merge_tag_values, tag_query_log_plan, tag_query_needs_traces,
+};
 pub use trace::alignment::SpanAlignment;
+pub use trace::log_list::{LoggedEvent, list_logs};
 pub use trace::messages::{ConsumedMessage, MessageOrigin, MessageProducer, MessagingSpans};
 pub use trace::outline::TraceOutline;
 pub use trace::prune::SpanPruner;

@@ -66,6 +66,9 @@ const PARTITION_BYTES_PER_SOURCE: usize = 8 << 20;
 /// The memory for each span of a source if values come from posting lists or pages.
 const VALUE_BYTES_PER_SPAN: u64 = 1_024;
 
+/// By its timestamp, a log record precedes its span by no more than this.
+const LOG_LEAD_NANOS: u64 = 60_000_000_000;
+
 /// A sample takes this many adjacent traces at a time, because they share a page.
 const SAMPLED_RUN_TRACES: usize = 16;
 
@@ -94,10 +97,12 @@ impl PartialMetrics {
         }
     }
 
-    /// The traces with a span that was counted twice. The query has to be repeated
-    /// [without](MetricsPlan::with_split) them.
+    /// The traces with a span that was counted twice, or without its log records. The query has to
+    /// be repeated [without](MetricsPlan::with_split) them.
     pub fn take_double_counted_traces(&mut self) -> Vec<TraceId> {
-        std::mem::take(&mut self.counted_spans).double_counted_traces()
+        let mut traces = std::mem::take(&mut self.counted_spans).double_counted_traces();
+        traces.append(&mut self.split);
+        traces
     }
 
     /// Approximate size in memory.
@@ -183,7 +188,9 @@ impl QueryEngine {
         let is_needed = |at: &usize| {
             let info = sources[*at].info();
             !plan.is_empty()
-                && (!plan.is_single_filter() || range.overlaps(info.min_time, info.max_time))
+                && (!plan.is_single_filter()
+                    || range.overlaps(info.min_time, info.max_time)
+                    || has_later_logs(sources[*at].as_ref(), plan))
         };
         let mut needed: Vec<usize> = (0..sources.len()).filter(is_needed).collect();
         // Oldest first, because appending to a series is cheaper than prepending.
@@ -222,8 +229,8 @@ impl QueryEngine {
         Ok(LeafOutcome { response: partial, failed: failures(sources, failed) })
     }
 
-    /// Runs the query on one source, unless it has cached the result. Also returns the period in which
-    /// the counts lack what sampling has removed.
+    /// Runs the query on one source, unless it has cached the result. Also returns the period in
+    /// which the counts lack what sampling has removed.
     async fn metrics_from_source(
         &self,
         source: &dyn SpanSource,
@@ -260,7 +267,7 @@ impl QueryEngine {
             // Decoded traces are large, so fewer sources decode than read their indexes.
             let _permit = decoding.acquire().await;
             let mut reservation = memory_budget::new_reservation();
-            let traces = source.fetch(ordinals).await?;
+            let traces = self.fetch_for_evaluation(source, ordinals, plan.selection()).await?;
             reservation.set(traces_bytes(&traces)).await?;
             meter.lock().record_decoded(&traces)?;
             let weights = match plan.is_as_stored() {
@@ -327,6 +334,13 @@ impl QueryEngine {
         };
         self.tasks.compute(count).await?
     }
+}
+
+/// Whether a source may have log records of spans that count in another source.
+fn has_later_logs(source: &dyn SpanSource, plan: &MetricsPlan) -> bool {
+    let earliest = plan.selection().range.start.0.saturating_sub(LOG_LEAD_NANOS);
+    plan.needs_logs_of_split_traces()
+        && source.logs().is_some_and(|logs| logs.info().max_time.0 >= earliest)
 }
 
 /// All of the `undecided` traces of a source, or the sample that the plan asks for.

@@ -13,7 +13,6 @@ use clew_traceql::plan::{Intrinsic, Prefilter, ScopedField, ValuePredicate, pref
 use clew_traceql::{CompareOp, FieldExpr, FieldRef, Static, referenced_fields};
 
 pub(crate) use self::legacy::TagMatcher;
-use crate::QueryError;
 use crate::eval::index_filter::is_exact_prefilter;
 use crate::eval::pipeline::{CompiledPipeline, fragment_prefilter};
 use crate::eval::sample_weights::SampleWeightSource;
@@ -22,6 +21,7 @@ use crate::search::value_budget::ValueBudget;
 use crate::select::candidates::{TimeRange, TraceSelection};
 use crate::select::is_unscoped;
 use crate::split::split_set::{SplitSet, decode_ids};
+use crate::{LogPlan, QueryError};
 
 /// Decides whether a whole, merged trace matches.
 pub(crate) enum TraceMatcher {
@@ -107,6 +107,7 @@ impl SearchPlan {
             limit: if max == 0 { limit } else { usize::MAX },
             page: page.unwrap_or_default(),
             pipeline: compiled.pipeline,
+            logs: compiled.logs,
         };
         Ok(SearchPlan(Arc::new(SearchPlanInner {
             empty: selection.conditions.iter().any(|c| matches!(c, Prefilter::None))
@@ -173,6 +174,11 @@ impl SearchPlan {
 
     pub fn range(&self) -> TimeRange {
         self.0.selection.range
+    }
+
+    /// `None` if the result depends on no log record.
+    pub fn log_plan(&self) -> Option<&LogPlan> {
+        self.0.selection.logs.as_deref()
     }
 
     pub fn split(&self) -> &SplitSet {
@@ -300,6 +306,7 @@ struct CompiledSearch {
     highlighter: Highlighter,
     decisive: bool,
     pipeline: Option<Arc<CompiledPipeline>>,
+    logs: Option<Arc<LogPlan>>,
 }
 
 impl CompiledSearch {
@@ -322,6 +329,7 @@ impl CompiledSearch {
                 shown: Vec::new(),
                 highlighter: Highlighter::default(),
                 decisive: false,
+                logs: None,
                 pipeline: None,
             });
         }
@@ -341,6 +349,7 @@ impl CompiledSearch {
                 fragment: fragment_prefilter(&condition),
                 decisive: describable && is_exact_prefilter(&condition, filter),
                 conditions: vec![condition],
+                logs: LogPlan::new(&query),
                 shown,
                 highlighter,
                 pipeline: None,
@@ -355,6 +364,7 @@ impl CompiledSearch {
             decisive: describable && pipeline.is_indexed(),
             matcher: TraceMatcher::Pipeline(Arc::clone(&pipeline)),
             pipeline: Some(pipeline),
+            logs: LogPlan::new(&query),
         })
     }
 }

@@ -1,6 +1,7 @@
 //! Finds the traces of one source that may match, from its index. Heads and blocks share this code.
 
 pub(crate) mod candidates;
+pub(crate) mod events;
 mod index;
 pub(crate) mod matching;
 mod newest;
@@ -32,6 +33,19 @@ pub(crate) fn select(
     index: &impl RowIndex,
     selection: &TraceSelection,
 ) -> Result<SelectedTraces, BlockError> {
+    let selected = select_with_rows(index, selection)?;
+    if index.logs().is_none_or(|logs| logs.traces.is_empty()) {
+        return Ok(selected);
+    }
+    // Results show what the records say, and these are only appended to whole traces.
+    let SelectedTraces { whole, split, cut, .. } = selected;
+    Ok(SelectedTraces { whole, split, cut, ..SelectedTraces::default() })
+}
+
+pub(crate) fn select_with_rows(
+    index: &impl RowIndex,
+    selection: &TraceSelection,
+) -> Result<SelectedTraces, BlockError> {
     if let Some(pipeline) = &selection.pipeline {
         return pipeline::select(index, selection, pipeline);
     }
@@ -48,7 +62,7 @@ pub(crate) fn select(
             OrdinalSet::All => OrdinalSet::All,
             OrdinalSet::Some(rows) if may_decide && found.exact => {
                 let mut selected = select_exactly(index, selection, rows)?;
-                if selection.span_part_condition(index).is_some() {
+                if selection.span_part_condition(index).is_some() || index.logs().is_some() {
                     selected.split = split_traces(index, selection)?;
                 }
                 return Ok(selected);

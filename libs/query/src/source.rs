@@ -74,6 +74,12 @@ pub struct CandidateSpans {
 pub trait SpanSource: Send + Sync {
     fn info(&self) -> &SourceInfo;
 
+    /// The [carriers](clew_model::logs) of its log records, as a source of their own. The split traces
+    /// of that are the detached ones, which have no span here.
+    fn logs(&self) -> Option<Arc<dyn SpanSource>> {
+        None
+    }
+
     /// Number of range reads from the object store so far.
     fn reads(&self) -> u64 {
         0
@@ -162,6 +168,11 @@ pub trait SpanSource: Send + Sync {
     /// The downsampling weight of each trace. Empty if all are 1.
     async fn weights(&self, _ids: &[TraceId]) -> Result<Vec<u64>, QueryError> {
         Ok(Vec::new())
+    }
+
+    /// Those of the traces that it may have, as far as that is cheap to tell.
+    async fn possible_traces(&self, ids: &SplitSet) -> Result<SplitSet, QueryError> {
+        Ok(ids.clone())
     }
 
     /// The ordinal of each trace, or `None` if it has no spans here.

@@ -26,8 +26,8 @@ pub use self::field::TagField;
 pub(crate) use self::field::{collect_long_values, visit_values};
 use self::names::TagNameSet;
 pub use self::names::merge_tag_names;
-pub use self::restriction::tag_query_needs_traces;
 use self::restriction::{TagFilter, TagRestriction, TagSpanSelector};
+pub use self::restriction::{tag_query_log_plan, tag_query_needs_traces};
 use self::values::TagValueSet;
 pub use self::values::merge_tag_values;
 use crate::QueryError;
@@ -220,7 +220,7 @@ fn decode_split_set(ids: &[u8]) -> Result<SplitSet, QueryError> {
 
 fn names_restriction(request: &TagNamesRequest, split: SplitSet) -> TagRestriction {
     let (start, end) = (request.start_unix_nanos, request.end_unix_nanos);
-    TagRestriction::new(&request.query, None, (start, end), split)
+    TagRestriction::new(&request.query, None, &request.scope, (start, end), split)
 }
 
 fn values_restriction(
@@ -229,7 +229,7 @@ fn values_restriction(
     split: SplitSet,
 ) -> TagRestriction {
     let (start, end) = (request.start_unix_nanos, request.end_unix_nanos);
-    TagRestriction::new(&request.query, Some(field), (start, end), split)
+    TagRestriction::new(&request.query, Some(field), "", (start, end), split)
 }
 
 /// Collects from the index of a source. `None` if spans have to be decoded.
@@ -240,6 +240,9 @@ async fn collect_from_index<C: TagCollector>(
 ) -> Result<Option<C>, QueryError> {
     let within = match filter {
         Some(TagFilter { indexed: false, .. }) => return Ok(None),
+        Some(filter) if filter.selection.logs.is_some() && source.logs().is_some() => {
+            return Ok(None);
+        }
         filter => filter.map(|filter| &filter.selection),
     };
     let is_complete = part.add_from_index(source.as_ref(), within).await?;
@@ -277,7 +280,9 @@ impl MatchingSpanScan<'_> {
             let spans = batch.iter().map(|candidate| u64::from(candidate.spans)).sum();
             reservation.set(decoded_bytes(spans)).await?;
             let ordinals: Vec<u32> = batch.iter().map(|candidate| candidate.ordinal).collect();
-            let traces = match self.source.fetch(&ordinals).await {
+            let fetch =
+                self.engine.fetch_for_evaluation(self.source, &ordinals, &self.filter.selection);
+            let traces = match fetch.await {
                 Ok(traces) => traces,
                 Err(error) => return Ok(Err(error.into_source_error()?)),
             };

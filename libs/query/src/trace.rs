@@ -2,6 +2,7 @@
 
 pub(crate) mod alignment;
 mod endpoints;
+pub(crate) mod log_list;
 pub(crate) mod messages;
 pub(crate) mod outline;
 pub(crate) mod prune;

@@ -111,7 +111,7 @@ impl ShardServer {
             let shard = self.shard(cut.shard)?;
             Ok(match shard.head_sources(&parse_tenant(tenant)?, &cut).await? {
                 HeadSources::Tables(tables) => {
-                    let sources = shard.sources(&tables);
+                    let sources = shard.sources(&tables, &cut);
                     let part = async {
                         require_complete(self.0.engine.execute(&sources, question).await?)
                     };
@@ -177,6 +177,7 @@ fn query_label(question: &Question) -> &'static str {
         Question::Metrics(_) => "metrics",
         Question::Rollup(_) => "rollup",
         Question::CopyPeriod(_) => "copy_period",
+        Question::Extents(_) => "extents",
     }
 }
 
@@ -222,17 +223,24 @@ impl ShardService for ShardServer {
                 watermark: message.watermark,
                 upto,
                 stretch: shard.head_epoch(),
+                ..Cut::default()
             };
             let answer = match shard.open_cut(&tenant, &cut, message.lease).await? {
                 HeadSources::Tables(tables) => {
-                    let sources = shard.sources(&tables);
+                    let sources = shard.sources(&tables, &cut);
                     let mut split_ids = require_complete(self.0.engine.split_ids(&sources).await)?;
                     split_ids.extend(tables.iter().flat_map(|(table, _)| table.undecided_traces()));
                     split_ids.sort();
                     split_ids.dedup();
                     let split_ids = Bytes::from(encode_ids(&split_ids));
                     let stretch = cut.stretch;
-                    cut_response::Answer::Taken(cut_response::Taken { upto, split_ids, stretch })
+                    let has_logs = tables.iter().any(|(_, rows)| rows.logs > 0);
+                    cut_response::Answer::Taken(cut_response::Taken {
+                        upto,
+                        split_ids,
+                        stretch,
+                        has_logs,
+                    })
                 }
                 HeadSources::Behind(behind) => cut_response::Answer::Behind(behind),
                 HeadSources::TooOld(too_old) => cut_response::Answer::TooOld(too_old),

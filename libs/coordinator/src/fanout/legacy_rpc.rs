@@ -74,7 +74,9 @@ pub(crate) async fn query_shard(
             let place = cut.map(Place::Head);
             client.ask(LeafRequest { tenant, place, question }).await
         }
-        Some(Question::SplitIds(_) | Question::CopyPeriod(_)) | None => Err(unsupported_error()),
+        Some(Question::SplitIds(_) | Question::CopyPeriod(_) | Question::Extents(_)) | None => {
+            Err(unsupported_error())
+        }
     }
 }
 
@@ -115,7 +117,13 @@ pub(crate) async fn query_peer(
             let query::BlockSplitIdsResponse { split_ids, failed } = answer.into_inner();
             (Some(Answer::SplitIds(query::SplitIdsResponse { split_ids })), failed)
         }
-        Some(Question::Metrics(_) | Question::Rollup(_) | Question::CopyPeriod(_)) | None => {
+        Some(
+            Question::Metrics(_)
+            | Question::Rollup(_)
+            | Question::CopyPeriod(_)
+            | Question::Extents(_),
+        )
+        | None => {
             return Err(unsupported_error());
         }
     };

@@ -26,6 +26,7 @@ use crate::error::to_service_error;
 use crate::partial::missing::MissingSources;
 use crate::request::{RequestRange, SearchRequest, to_leaf_request};
 use crate::split::fetch::{FetchedFragments, exceeds_fetch_limit};
+use crate::split::logs::carriers_by_trace;
 
 /// The size that a batch of traces should have, unless memory is scarce.
 const BATCH_BYTES: u64 = 4 << 20;
@@ -202,18 +203,27 @@ impl QueryCoordinator {
     ) -> Result<(ExportBatch, u64), ServiceError> {
         let FetchedFragments { traces, weights, reservations, .. } =
             self.fetch_listed(listing, count).await?;
-        let plan = listing.plan.clone();
+        let logs = Box::pin(self.fetch_listed_logs(listing, count)).await?;
+        let (plan, records_max) = (listing.plan.clone(), self.config.log_cap.0 as usize);
         let values = traces.iter().map(|t| t.spans.len()).sum::<usize>() * plan.selected().len();
         let mut bytes =
             traces_bytes(&traces) + envelope_bytes(&traces) + values as u64 * SELECTED_VALUE_BYTES;
-        drop(reservations);
+        // The records are copied into their spans.
+        bytes += 2 * traces_bytes(&logs.traces);
+        drop((reservations, logs.reservations));
         let mut reservation = memory_budget::new_reservation();
         reservation.grow(bytes * ENCODING_GROWTH).await?;
-        let traces = self.compute(move || merge_traces(traces)).await?;
+        let (traces, carriers) =
+            self.compute(move || (merge_traces(traces), carriers_by_trace(logs.traces))).await?;
         let evaluate = Arc::new(move |mut room: u64| {
             let evaluated = traces.iter().filter_map(|trace| {
                 let weight = weights.get(&trace.id).copied().unwrap_or(1);
-                match plan.evaluate(trace, weight, &mut room) {
+                match plan.evaluate(
+                    trace,
+                    (carriers.get(&trace.id), records_max),
+                    weight,
+                    &mut room,
+                ) {
                     Ok(Some(spans)) if spans.is_empty() => None,
                     result => Some(result.map(|spans| Some((trace.id, spans?)))),
                 }

@@ -61,7 +61,9 @@ impl SnapshotRead for TagNamesRead<'_> {
             ..Default::default()
         };
         let scope = QueryScope::new(coordinator, snapshot, range, last);
-        TagScan(request).run(scope, tag_query_needs_traces(&tags_query.query, None), missing).await
+        TagScan::new(request)
+            .run(scope, tag_query_needs_traces(&tags_query.query, None), missing)
+            .await
     }
 }
 
@@ -92,7 +94,7 @@ impl SnapshotRead for TagValuesRead<'_> {
             ..Default::default()
         };
         let scope = QueryScope::new(coordinator, snapshot, range, last);
-        TagScan(request)
+        TagScan::new(request)
             .run(scope, tag_query_needs_traces(&tags_query.query, Some(&field)), missing)
             .await
     }

@@ -12,12 +12,14 @@ use crate::partial::missing::MissingSources;
 use crate::request::RequestRange;
 use crate::snapshot::tenant::TenantSnapshot;
 use crate::split::batches::PendingSplitTraces;
+use crate::split::logs::LogAttachment;
 
 /// Fetches traces a batch at a time, and keeps only what `extract` returns for each.
 struct TraceScan<F> {
     ids: Vec<TraceId>,
     range: RequestRange,
     extract: Arc<F>,
+    logs: Option<LogAttachment>,
 }
 
 #[async_trait]
@@ -35,7 +37,8 @@ where
         last: bool,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<Vec<T>>, ServiceError> {
-        let (mut pending, mut found) = (PendingSplitTraces::new(&self.ids), Vec::new());
+        let (mut pending, mut found) =
+            (PendingSplitTraces::new(&self.ids).with_logs(self.logs), Vec::new());
         loop {
             let next =
                 coordinator.next_whole_traces(snapshot, &mut pending, self.range, last, missing);
@@ -60,8 +63,30 @@ impl QueryCoordinator {
     pub async fn scan_traces<T: Send + 'static>(
         &self,
         tenants: &[TenantId],
+        ids: Vec<TraceId>,
+        range: RequestRange,
+        extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
+    ) -> Result<Vec<T>, ServiceError> {
+        self.run_trace_scan(tenants, ids, range, None, extract).await
+    }
+
+    /// The same, with the log records of each trace as events.
+    pub async fn scan_traces_with_logs<T: Send + 'static>(
+        &self,
+        tenants: &[TenantId],
+        ids: Vec<TraceId>,
+        range: RequestRange,
+        extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
+    ) -> Result<Vec<T>, ServiceError> {
+        self.run_trace_scan(tenants, ids, range, Some(LogAttachment::ForReaders), extract).await
+    }
+
+    async fn run_trace_scan<T: Send + 'static>(
+        &self,
+        tenants: &[TenantId],
         mut ids: Vec<TraceId>,
         range: RequestRange,
+        logs: Option<LogAttachment>,
         extract: impl Fn(&Trace) -> Vec<T> + Send + Sync + 'static,
     ) -> Result<Vec<T>, ServiceError> {
         if ids.is_empty() {
@@ -69,7 +94,7 @@ impl QueryCoordinator {
         }
         ids.sort_unstable();
         ids.dedup();
-        let scan = TraceScan { ids, range, extract: Arc::new(extract) };
+        let scan = TraceScan { ids, range, logs, extract: Arc::new(extract) };
         let (of_tenants, _missing) = self.run(tenants, &scan).await?;
         Ok(of_tenants.into_iter().flatten().collect())
     }

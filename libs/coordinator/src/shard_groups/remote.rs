@@ -123,8 +123,8 @@ impl QueryCoordinator {
         match question {
             Question::SplitIds(_) => scope.respond(&CrossShardQuery, deferred).await,
             Question::Search(request) => scope.respond(&SearchScan::new(request)?, deferred).await,
-            Question::TagNames(request) => scope.respond(&TagScan(request), deferred).await,
-            Question::TagValues(request) => scope.respond(&TagScan(request), deferred).await,
+            Question::TagNames(request) => scope.respond(&TagScan::new(request), deferred).await,
+            Question::TagValues(request) => scope.respond(&TagScan::new(request), deferred).await,
             Question::Metrics(request) => {
                 scope.respond(&MetricsScan::new(self, request)?, deferred).await
             }
@@ -136,7 +136,7 @@ impl QueryCoordinator {
                     )
                     .await
             }
-            Question::Fetch(_) | Question::CopyPeriod(_) => {
+            Question::Fetch(_) | Question::CopyPeriod(_) | Question::Extents(_) => {
                 Err(invalid_request("only leaves answer this query"))
             }
         }

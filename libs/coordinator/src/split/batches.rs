@@ -1,14 +1,15 @@
 //! Fetches split traces from all sources, in batches.
 
 use clew_model::{ErrorKind, Trace, TraceId};
-use clew_query::{QueryError, merge_traces};
+use clew_query::{LogPlan, QueryError, merge_traces};
 use clew_runtime::ServiceError;
 
 use super::fetch::{FetchedFragments, exceeds_fetch_limit};
+use super::logs::LogAttachment;
 use crate::coordinator::QueryCoordinator;
 use crate::error::to_service_error;
-use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::run::ReadStep;
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::request::RequestRange;
 use crate::snapshot::tenant::TenantSnapshot;
@@ -17,17 +18,30 @@ use crate::snapshot::tenant::TenantSnapshot;
 const FETCH_BATCH_IDS: usize = 256;
 
 /// Batches of split traces that have not been fetched yet.
-pub(crate) struct PendingSplitTraces(Vec<Vec<TraceId>>);
+pub(crate) struct PendingSplitTraces {
+    batches: Vec<Vec<TraceId>>,
+    logs: Option<LogAttachment>,
+}
 
 impl PendingSplitTraces {
     /// Divides `ids` into batches. The last batch is fetched first.
     pub(crate) fn new(ids: &[TraceId]) -> PendingSplitTraces {
-        PendingSplitTraces(ids.chunks(FETCH_BATCH_IDS).map(<[TraceId]>::to_vec).collect())
+        let batches = ids.chunks(FETCH_BATCH_IDS).map(<[TraceId]>::to_vec).collect();
+        PendingSplitTraces { batches, logs: None }
+    }
+
+    /// Traces on which a query is evaluated, which may depend on their log records.
+    pub(crate) fn for_query(ids: &[TraceId], logs: Option<&LogPlan>) -> PendingSplitTraces {
+        PendingSplitTraces::new(ids).with_logs(logs.map(|_| LogAttachment::ForFilters))
+    }
+
+    pub(crate) fn with_logs(self, logs: Option<LogAttachment>) -> PendingSplitTraces {
+        PendingSplitTraces { logs, ..self }
     }
 
     /// Number of batches, unless some have to be halved.
     pub(crate) fn steps(&self) -> usize {
-        self.0.len()
+        self.batches.len()
     }
 }
 
@@ -87,10 +101,10 @@ impl QueryCoordinator {
         last: bool,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<Option<FetchedFragments>>, ServiceError> {
-        while let Some(ids) = pending.0.pop() {
+        while let Some(ids) = pending.batches.pop() {
             let mut batch_missing = MissingSources::default();
-            let fetch = FetchLeafQuery { ids: &ids, detail: FetchDetail::Spans };
-            match self.gather_fragments(snapshot, fetch, range, last, &mut batch_missing).await {
+            let scope = QueryScope::new(self, snapshot, range, last);
+            match scope.gather_traces(&ids, pending.logs, &mut batch_missing).await {
                 Ok(ReadStep::Done(fragments)) => {
                     missing.merge(batch_missing);
                     return Ok(ReadStep::Done(Some(fragments)));
@@ -102,7 +116,7 @@ impl QueryCoordinator {
                     }
                     _ => {
                         let (left, right) = ids.split_at(ids.len() / 2);
-                        pending.0.extend([left.to_vec(), right.to_vec()]);
+                        pending.batches.extend([left.to_vec(), right.to_vec()]);
                     }
                 },
                 Err(error) => return Err(error),

@@ -72,7 +72,8 @@ impl SplitSearch<'_> {
         ids: Vec<TraceId>,
         missing: &mut MissingSources,
     ) -> Result<ReadStep<Vec<TraceId>>, ServiceError> {
-        if !self.scan.plan.supports_partial_matches() || ids.is_empty() {
+        let needs_logs = || self.scan.plan.log_plan().is_some() && self.scope.has_logs();
+        if !self.scan.plan.supports_partial_matches() || ids.is_empty() || needs_logs() {
             return Ok(ReadStep::Done(ids));
         }
         let QueryScope { coordinator, snapshot, range, last, .. } = self.scope;
@@ -124,7 +125,7 @@ impl SplitSearch<'_> {
     ) -> Result<ReadStep<()>, ServiceError> {
         let (QueryScope { coordinator, snapshot, range, last, .. }, plan) =
             (self.scope, &self.scan.plan);
-        let mut pending = PendingSplitTraces::new(ids);
+        let mut pending = PendingSplitTraces::for_query(ids, plan.log_plan());
         self.scan.progress.add_steps(pending.steps());
         let mut cost = StepCost::new("gather split traces", ids.len());
         loop {

@@ -47,14 +47,12 @@ fn count_tests(filter: &FieldExpr) -> Option<usize> {
     }
 }
 
-/// Number of lookups that decide a test on the field, or `None` if a span may have several values.
+/// Number of lookups that decide a test on the field, or `None` if none do.
 fn count_field_lookups(field: &FieldRef) -> Option<usize> {
     match field {
-        FieldRef::Attribute { parent: false, scope: Some(scope), .. } => matches!(
-            scope,
-            AttributeScope::Span | AttributeScope::Resource | AttributeScope::Instrumentation
-        )
-        .then_some(1),
+        FieldRef::Attribute { parent: false, scope: Some(scope), .. } => {
+            (*scope != AttributeScope::Link).then_some(1)
+        }
         // The attribute of the span or, if it has none, that of its resource.
         FieldRef::Attribute { parent: false, scope: None, .. } => Some(2),
         FieldRef::Intrinsic { intrinsic, .. } => matches!(
@@ -62,6 +60,7 @@ fn count_field_lookups(field: &FieldRef) -> Option<usize> {
             Intrinsic::Name
                 | Intrinsic::Status
                 | Intrinsic::Kind
+                | Intrinsic::EventName
                 | Intrinsic::Duration
                 // Only whether a span is a root. Other numbers are never looked up exactly.
                 | Intrinsic::NestedSetParent

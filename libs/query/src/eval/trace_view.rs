@@ -206,6 +206,28 @@ impl<'a> SpanRef<'_, 'a> {
         }
     }
 
+    /// Visits the attributes of a scope. `index` selects the event or the link.
+    fn visit_pairs(
+        &self,
+        scope: AttributeScope,
+        index: usize,
+        visit: &mut dyn FnMut(KeyValueView<'a>),
+    ) {
+        let readable = |pair| self.view.record_damage(pair);
+        match scope {
+            AttributeScope::Event => {
+                let pairs =
+                    self.events().get(index).into_iter().flat_map(|event| event.attributes());
+                pairs.filter_map(readable).for_each(visit);
+            }
+            AttributeScope::Link => {
+                let pairs = self.links().get(index).into_iter().flat_map(|link| link.attributes());
+                pairs.filter_map(readable).for_each(visit);
+            }
+            _ => self.each_attribute(scope, visit),
+        }
+    }
+
     fn scope(&self) -> Option<ScopeView<'a>> {
         self.view.record_damage(ScopeView::parse(&self.view.trace.spans[self.at].scope.bytes))
     }
@@ -331,24 +353,22 @@ impl SpanValues for SpanRef<'_, '_> {
         index: usize,
         visit: &mut dyn FnMut(&str, Static),
     ) {
-        let mut visit_pair = |pair: KeyValueView<'_>| {
+        self.visit_pairs(scope, index, &mut |pair| {
             if let Some(value) = self.view.record_damage(to_static(&pair.value)).flatten() {
                 visit(pair.key, value);
             }
-        };
-        let readable = |pair| self.view.record_damage(pair);
-        match scope {
-            AttributeScope::Event => {
-                let pairs =
-                    self.events().get(index).into_iter().flat_map(|event| event.attributes());
-                pairs.filter_map(readable).for_each(visit_pair);
-            }
-            AttributeScope::Link => {
-                let pairs = self.links().get(index).into_iter().flat_map(|link| link.attributes());
-                pairs.filter_map(readable).for_each(visit_pair);
-            }
-            _ => self.each_attribute(scope, &mut visit_pair),
-        }
+        });
+    }
+
+    fn visit_nested_texts(
+        &self,
+        scope: AttributeScope,
+        index: usize,
+        visit: &mut dyn FnMut(&str, &str),
+    ) {
+        self.visit_pairs(scope, index, &mut |pair| {
+            pair.value.visit_nested_texts(&mut |text| visit(pair.key, text))
+        });
     }
 
     /// Protobuf stores strings as they are, so the messages can be searched without parsing them.

@@ -15,6 +15,7 @@ use hashbrown::HashMap;
 
 use super::stored_values::StoredValues;
 use crate::eval::trace_view::{kind_from_code, status_from_code, to_static};
+use crate::logs::JoinedLogs;
 
 /// If fewer than one in this many rows are selected, binary search is cheaper than a vector with an
 /// entry for every row of the source.
@@ -28,6 +29,7 @@ pub(crate) struct SelectedRows<'a> {
     /// The same rows as a set, or `None` if looking at all rows is no more work.
     pub(super) within: Option<&'a RowSet>,
     pub(super) stored: &'a StoredValues<'a>,
+    pub(super) logs: Option<&'a JoinedLogs>,
 }
 
 /// Assigns ordinals to distinct values, in the order in which they are first seen.
@@ -220,7 +222,20 @@ impl SelectedRows<'_> {
         none: u32,
         names: &mut ValueInterner,
     ) -> Result<(Vec<u32>, RowSet), BlockError> {
-        self.map_values(field, none, |value| names.intern(value))
+        let (mut codes, mut unknown) = self.map_values(field, none, |value| names.intern(value))?;
+        if let Some(logs) = self.logs {
+            logs.visit_values(field, |value, rows| {
+                let mut code = None;
+                for at in rows.filter_map(|row| self.rows.binary_search(&row).ok()) {
+                    let code = *code.get_or_insert_with(|| names.intern(value));
+                    // Only the decoded span can tell which of several values counts.
+                    if ![none, code].contains(&std::mem::replace(&mut codes[at], code)) {
+                        unknown.insert(self.rows[at]);
+                    }
+                }
+            });
+        }
+        Ok((codes, unknown))
     }
 
     /// The value of each row, converted by `take`, and the rows whose value is known only from

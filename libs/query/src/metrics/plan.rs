@@ -16,13 +16,13 @@ use super::accumulator::{FoldOp, SeriesAccumulator, SeriesLimits};
 use super::compare::CompareSelection;
 use super::from_rollup::select_block_rollup;
 use super::partition::GroupPartition;
-use crate::QueryError;
 use crate::eval::pipeline::CompiledPipeline;
 use crate::eval::sample_weights::{SampleWeightSource, SampleWeights};
 use crate::eval::trace_view::SpanRef;
 use crate::plan::as_single_filter;
 use crate::select::candidates::{TimeRange, TraceSelection};
 use crate::split::split_set::{SplitSet, decode_ids, encode_ids};
+use crate::{LogPlan, QueryError};
 
 /// A field that spans are grouped by or that is measured.
 #[derive(Debug)]
@@ -103,6 +103,7 @@ impl MetricsPlan {
         samples_max: usize,
     ) -> Result<MetricsPlan, QueryError> {
         let query = clew_traceql::parse(&request.query)?;
+        let logs = LogPlan::new(&query);
         let QueryBody::Metrics(MetricsExpr::Query(query)) = query.body else {
             return Err(QueryError::bad_request("query", "expected one metrics function"));
         };
@@ -114,7 +115,7 @@ impl MetricsPlan {
             )
         })?;
         let pipeline = Arc::new(CompiledPipeline::new(&query.pipeline));
-        let selection = Arc::new(selection(&pipeline, grid, SplitSet::default()));
+        let selection = Arc::new(selection(&pipeline, grid, logs));
         let selected = CompareSelection::from_function(&query.function);
         let single_filter = as_single_filter(&query.pipeline);
         let mut fields = query.by.iter().chain(query.function.field());
@@ -234,6 +235,16 @@ impl MetricsPlan {
             false => matches!(scope, None | Some(AttributeScope::Span)),
         };
         has_scope && *name == attribute.name && !self.has_buckets()
+    }
+
+    /// `None` if the result depends on no log record.
+    pub fn log_plan(&self) -> Option<&LogPlan> {
+        self.selection.logs.as_deref()
+    }
+
+    /// Whether sources outside of the steps may have log records of split traces that count.
+    pub fn needs_logs_of_split_traces(&self) -> bool {
+        self.log_plan().is_some() && !(self.split().is_empty() && self.reported_traces.is_empty())
     }
 
     /// The traces that are left out.
@@ -516,7 +527,11 @@ fn is_root_test(left: &FieldExpr, right: &FieldExpr) -> bool {
 }
 
 /// The traces to look at in a source: those that overlap the steps.
-fn selection(pipeline: &Arc<CompiledPipeline>, grid: StepGrid, split: SplitSet) -> TraceSelection {
+fn selection(
+    pipeline: &Arc<CompiledPipeline>,
+    grid: StepGrid,
+    logs: Option<Arc<LogPlan>>,
+) -> TraceSelection {
     TraceSelection {
         conditions: Vec::new(),
         fragment: pipeline.condition().fragment_condition(pipeline.filters()),
@@ -526,7 +541,8 @@ fn selection(pipeline: &Arc<CompiledPipeline>, grid: StepGrid, split: SplitSet) 
         },
         min_duration: 0,
         matches_all: false,
-        split,
+        split: SplitSet::default(),
+        logs,
         decisive: false,
         limit: usize::MAX,
         page: crate::SearchPage::default(),

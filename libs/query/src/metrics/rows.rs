@@ -89,9 +89,14 @@ pub(crate) fn aggregate_source(
     let inside = |split: &&crate::select::candidates::CandidateTrace| {
         // A trace that is evaluated as a whole may need spans outside of the steps, and a part of a
         // span may lack its time.
-        !plan.is_single_filter() || has_span_parts || range.overlaps(split.start, split.end)
+        !plan.is_single_filter()
+            || has_span_parts
+            || range.overlaps(split.start, split.end)
+            || index.logs().is_some_and(|logs| logs.traces.contains(split.ordinal))
     };
-    let split = split.iter().filter(inside).map(|split| split.id).collect();
+    let unmatched = index.logs().into_iter().flat_map(|logs| &logs.with_unmatched);
+    let miscounted = unmatched.filter(|id| plan.reported_traces().contains(id)).copied();
+    let split = split.iter().filter(inside).map(|split| split.id).chain(miscounted).collect();
     let count = rows.len();
     let mut counts = SpanAggregates::empty(plan);
     let stored = StoredValues::new(plan, stored);
@@ -115,6 +120,7 @@ pub(crate) fn aggregate_source(
             rows: &rows,
             within: within.as_ref(),
             stored: &stored,
+            logs: index.logs(),
         };
         match count_rows(index, plan, rows, &mut undecided, &mut counts)? {
             Some(Ok(())) => {}
@@ -263,14 +269,15 @@ impl MetricsBatch {
         rows: SelectedRows<'_>,
     ) -> Result<Option<MetricsBatch>, BlockError> {
         let mut steps = plan.steps(rows.columns, rows.rows);
-        let mut unknown = RowSet::new();
+        let mut unknown =
+            rows.logs.map(|logs| logs.spans_with_unknown_values(index)).unwrap_or_default();
         let mut values = Vec::new();
         if let Some(measured) = plan.value_field() {
             let Some((numbers, more)) = rows.numbers(&measured.field)? else { return Ok(None) };
             unknown.union_with(&more);
             for ((step, number), row) in steps.iter_mut().zip(&numbers).zip(rows.rows) {
                 // A value that is unknown may turn out to be a number.
-                if number.is_nan() && !more.contains(*row) {
+                if number.is_nan() && !unknown.contains(*row) {
                     *step = NO_STEP;
                 }
             }

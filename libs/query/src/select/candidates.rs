@@ -10,6 +10,7 @@ use clew_traceql::plan::Prefilter;
 
 use super::index::RowIndex;
 use crate::eval::pipeline::{CompiledPipeline, span_part_prefilter};
+use crate::logs::LogPlan;
 use crate::search::order::SearchPage;
 use crate::split::split_set::SplitSet;
 
@@ -83,6 +84,8 @@ pub struct TraceSelection {
     pub page: SearchPage,
     /// The pipeline, if the search is more than the conditions.
     pub(crate) pipeline: Option<Arc<CompiledPipeline>>,
+    /// Set if log records count as events.
+    pub(crate) logs: Option<Arc<LogPlan>>,
 }
 
 impl TraceSelection {
@@ -94,13 +97,23 @@ impl TraceSelection {
 
     /// Selects the fragments of all split traces, whether they match or not, and nothing else.
     pub(crate) fn all_fragments(&self) -> TraceSelection {
+        TraceSelection::fragments(self.split.clone(), Prefilter::All)
+    }
+
+    /// Selects the fragments of these traces that may pass a condition, and nothing else.
+    pub(crate) fn fragments(split: SplitSet, fragment: Prefilter) -> TraceSelection {
         TraceSelection {
             conditions: vec![Prefilter::None],
-            fragment: Prefilter::All,
+            fragment,
+            range: TimeRange::ALL,
+            min_duration: 0,
+            split,
             decisive: false,
             matches_all: false,
+            limit: usize::MAX,
+            page: SearchPage::default(),
             pipeline: None,
-            ..self.clone()
+            logs: None,
         }
     }
 }

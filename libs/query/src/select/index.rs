@@ -5,6 +5,7 @@ use clew_traceql::plan::{AnyFieldCondition, FieldCondition};
 
 use super::candidates::CandidateTrace;
 use crate::eval::structure::SpanParent;
+use crate::logs::JoinedLogs;
 
 /// The index of a source, as searches and metrics queries use it.
 pub(crate) trait RowIndex {
@@ -13,6 +14,14 @@ pub(crate) trait RowIndex {
 
     /// The rows that may match a phrase or a wildcard.
     fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError>;
+
+    /// The rows that may have more than one event of their own.
+    fn rows_with_several_events(&self) -> Result<RowSet, BlockError>;
+
+    /// The log records that the query depends on. The other methods know nothing of them.
+    fn logs(&self) -> Option<&JoinedLogs> {
+        None
+    }
 
     /// Removes rows that do not match a condition, and returns whether the remaining ones all
     /// match. `None` if a lookup is just as cheap.

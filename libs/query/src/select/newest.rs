@@ -107,6 +107,10 @@ mod tests {
     }
 
     impl RowIndex for FakeIndex {
+        fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {
+            Ok(RowSet::new())
+        }
+
         fn lookup(&self, _: &FieldCondition) -> Result<LookupResult, BlockError> {
             unreachable!("the rows are given")
         }

@@ -4,6 +4,7 @@ use clew_block::{BlockError, LookupResult, RowSet};
 use clew_traceql::plan::{AttributeScope, FieldCondition, Intrinsic, Prefilter, ScopedField};
 
 use super::candidates::{CandidateTrace, TraceSelection};
+use super::events::{is_on_events, look_up, mentions_events, same_event_rows, with_logged};
 use super::index::{FilterRows, RowIndex};
 
 /// A set of rows or traces. "All" is a separate case, because it is common and cheap to intersect.
@@ -71,7 +72,12 @@ pub(super) fn split_traces(
     let traces = match condition_rows(index, of_parts.as_ref().unwrap_or(&selection.fragment))?.set
     {
         OrdinalSet::All => None,
-        OrdinalSet::Some(rows) => Some(index.traces_with_rows(&rows)),
+        OrdinalSet::Some(rows) => {
+            let mut traces = index.traces_with_rows(&rows);
+            // The rest of the condition may hold for a span or a record in another source.
+            index.logs().inspect(|logs| traces.union_with(&logs.traces));
+            Some(traces)
+        }
     };
     let count = traces.as_ref().map_or_else(|| u64::from(index.trace_count()), RowSet::len);
     // Look up the shorter list in the longer one.
@@ -102,12 +108,9 @@ pub(super) fn condition_rows(
     match prefilter {
         Prefilter::All => Ok(CandidateRows { set: OrdinalSet::All, exact: false }),
         Prefilter::None => Ok(CandidateRows { set: OrdinalSet::Some(RowSet::new()), exact: true }),
-        Prefilter::Condition(condition) => {
-            let LookupResult { rows, exact } = index.lookup(condition)?;
-            Ok(CandidateRows { set: OrdinalSet::Some(rows), exact })
-        }
-        Prefilter::AnyField(condition) => {
-            let LookupResult { rows, exact } = index.lookup_any_field(condition)?;
+        Prefilter::Condition(_) | Prefilter::AnyField(_) => {
+            let LookupResult { rows, exact } =
+                with_logged(index, prefilter, look_up(index, prefilter)?)?;
             Ok(CandidateRows { set: OrdinalSet::Some(rows), exact })
         }
         Prefilter::And(parts) => rows_for_all_conditions(index, parts, OrdinalSet::All),
@@ -143,9 +146,15 @@ pub(super) fn rows_for_all_conditions(
     parts: &[Prefilter],
     within: OrdinalSet,
 ) -> Result<CandidateRows, BlockError> {
-    let mut all = CandidateRows { set: within, exact: !parts.is_empty() };
+    let on_events = parts.iter().filter(|part| is_on_events(part));
+    let same_event = on_events.clone().nth(1).map(|_| Prefilter::And(on_events.cloned().collect()));
+    let others = parts.iter().filter(|part| same_event.is_none() || !is_on_events(part));
+    // Separate lookups may find different events.
+    let event_lookups =
+        others.clone().chain(&same_event).filter(|part| mentions_events(part)).count();
+    let mut all = CandidateRows { set: within, exact: !parts.is_empty() && event_lookups <= 1 };
     // Conditions that need a pass over all rows or keys come last, when there may be few rows left.
-    let (last, first): (Vec<_>, Vec<_>) = parts.iter().partition(|part| is_scan(part));
+    let (last, first): (Vec<_>, Vec<_>) = others.partition(|part| is_scan(part));
     for part in first.into_iter().chain(last) {
         if let (Prefilter::Condition(condition), OrdinalSet::Some(rows)) = (part, &mut all.set)
             && let Some(exact) = index.filter(condition, rows)
@@ -158,9 +167,14 @@ pub(super) fn rows_for_all_conditions(
         all.exact &= found.exact;
         // While index parts are missing, continue so that the other conditions request theirs.
         if all.set.is_empty() && !index.is_missing_index_parts() {
-            all.exact = true;
-            break;
+            return Ok(CandidateRows { exact: true, ..all });
         }
+    }
+    if let Some(conditions) = &same_event {
+        let within = if let OrdinalSet::Some(rows) = &all.set { Some(rows) } else { None };
+        let found = same_event_rows(index, conditions, within)?;
+        all.set = all.set.intersect(OrdinalSet::Some(found.rows));
+        all.exact = all.exact && found.exact || all.set.is_empty();
     }
     Ok(all)
 }

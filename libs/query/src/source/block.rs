@@ -7,6 +7,7 @@ mod counted_spans;
 mod disk_cache;
 mod fetch;
 mod index;
+mod logs;
 mod metrics_cache;
 mod open;
 mod page_budget;
@@ -237,8 +238,16 @@ impl SpanSource for BlockSource {
         self.look_up(&index, weights).await
     }
 
+    async fn possible_traces(&self, ids: &SplitSet) -> Result<SplitSet, QueryError> {
+        self.filter_traces(ids).await
+    }
+
     async fn find(&self, ids: &[TraceId]) -> Result<Vec<Option<u32>>, QueryError> {
         self.find_traces(ids).await
+    }
+
+    fn logs(&self) -> Option<Arc<dyn SpanSource>> {
+        Some(Arc::new(self.log_source()?))
     }
 
     async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError> {

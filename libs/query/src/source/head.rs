@@ -1,5 +1,6 @@
 //! A head as a source: a span table in memory, up to some row.
 
+mod logs;
 mod search_results;
 
 use std::ops::ControlFlow;
@@ -17,6 +18,7 @@ use parking_lot::RwLock;
 
 use crate::eval::pipeline::needs_whole_span;
 use crate::eval::structure::{ParentLink, SpanParent, parents};
+use crate::logs::{JoinedLogs, LogMatches};
 use crate::metrics::{CountedSpanIds, MetricsPlan, SourceMetrics, StoredColumn, aggregate_source};
 use crate::plan::SearchPlan;
 use crate::rollup::{
@@ -37,6 +39,9 @@ pub struct TableSource {
     table: TableHandle,
     rows_max: u32,
     tasks: TaskSpawner,
+    logs: Option<Arc<TableSource>>,
+    /// If this source has log records, the one with their spans.
+    spans: Option<Arc<TableSource>>,
 }
 
 #[derive(Clone)]
@@ -98,7 +103,7 @@ impl TableSource {
                 max_time: UnixNanos(max_time),
             }
         });
-        TableSource { info, table, rows_max, tasks }
+        TableSource { info, table, rows_max, tasks, logs: None, spans: None }
     }
 
     async fn compute<R: Send + 'static>(
@@ -115,9 +120,18 @@ impl TableSource {
 struct TableSnapshot<'a> {
     table: &'a SpanTable,
     rows_max: u32,
+    logs: Option<JoinedLogs>,
 }
 
-impl TableSnapshot<'_> {
+impl<'a> TableSnapshot<'a> {
+    const fn new(table: &'a SpanTable, rows_max: u32) -> Self {
+        TableSnapshot { table, rows_max, logs: None }
+    }
+
+    fn with_logs(self, matches: Option<LogMatches>) -> Self {
+        TableSnapshot { logs: matches.map(|matches| matches.join(&self)), ..self }
+    }
+
     /// Each condition may hold for another part of a span. So if a trace with parts has one of the
     /// rows, all its rows are added. Such a trace is always decoded, so the result stays exact.
     fn add_span_parts(&self, mut found: LookupResult, always: bool) -> LookupResult {
@@ -141,6 +155,14 @@ impl RowIndex for TableSnapshot<'_> {
 
     fn lookup_any_field(&self, condition: &AnyFieldCondition) -> Result<LookupResult, BlockError> {
         Ok(self.add_span_parts(self.table.lookup_any_field(condition, self.rows_max)?, false))
+    }
+
+    fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {
+        self.table.rows_with_several_events(self.rows_max)
+    }
+
+    fn logs(&self) -> Option<&JoinedLogs> {
+        self.logs.as_ref()
     }
 
     fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
@@ -319,9 +341,11 @@ impl SpanSource for TableSource {
     }
 
     async fn select(&self, selection: &Arc<TraceSelection>) -> Result<SelectedTraces, QueryError> {
-        let selection = Arc::clone(selection);
-        self.compute(move |table, rows_max| select(&TableSnapshot { table, rows_max }, &selection))
-            .await
+        let (logs, selection) = (self.match_logs(selection).await?, Arc::clone(selection));
+        self.compute(move |table, rows_max| {
+            select(&TableSnapshot::new(table, rows_max).with_logs(logs), &selection)
+        })
+        .await
     }
 
     async fn fetch(&self, ordinals: &[u32]) -> Result<Vec<Trace>, QueryError> {
@@ -362,7 +386,7 @@ impl SpanSource for TableSource {
     ) -> Result<PartialMatches, QueryError> {
         let (plan, ids) = (plan.clone(), ids.to_vec());
         self.compute(move |table, rows_max| {
-            let snapshot = build_drafts(&TableSnapshot { table, rows_max }, &plan, &ids)?;
+            let snapshot = build_drafts(&TableSnapshot::new(table, rows_max), &plan, &ids)?;
             let pieces =
                 search_results::build_partial_matches(table, rows_max, &plan, snapshot.pieces)?;
             Ok(PartialMatches { pieces, unjudged: snapshot.unjudged })
@@ -371,9 +395,9 @@ impl SpanSource for TableSource {
     }
 
     async fn aggregate_metrics(&self, plan: &MetricsPlan) -> Result<SourceMetrics, QueryError> {
-        let plan = plan.clone();
+        let (logs, plan) = (self.match_logs(plan.selection()).await?, plan.clone());
         self.compute(move |table, rows_max| {
-            let snapshot = TableSnapshot { table, rows_max };
+            let snapshot = TableSnapshot::new(table, rows_max).with_logs(logs);
             let counted_spans =
                 CountedSpanIds::from_source(&snapshot, plan.reported_traces().ids());
             let missing = match aggregate_source(&snapshot, &plan, counted_spans.clone(), None)? {
@@ -394,7 +418,7 @@ impl SpanSource for TableSource {
 
     async fn roll_up(&self, plan: &RollupPlan, _: &RollupSum) -> Result<IndexRollup, QueryError> {
         let plan = plan.clone();
-        self.compute(move |table, rows_max| roll_up(&TableSnapshot { table, rows_max }, &plan))
+        self.compute(move |table, rows_max| roll_up(&TableSnapshot::new(table, rows_max), &plan))
             .await
     }
 
@@ -405,7 +429,7 @@ impl SpanSource for TableSource {
     ) -> Result<SourceSpanTrees, QueryError> {
         let (ids, options) = (ids.clone(), options.clone());
         self.compute(move |table, rows_max| {
-            find_span_trees(&TableSnapshot { table, rows_max }, ids.ids(), &options)
+            find_span_trees(&TableSnapshot::new(table, rows_max), ids.ids(), &options)
         })
         .await
     }
@@ -413,7 +437,7 @@ impl SpanSource for TableSource {
     async fn find(&self, ids: &[TraceId]) -> Result<Vec<Option<u32>>, QueryError> {
         let ids = ids.to_vec();
         self.compute(move |table, rows_max| {
-            let snapshot = TableSnapshot { table, rows_max };
+            let snapshot = TableSnapshot::new(table, rows_max);
             Ok(ids.iter().map(|id| snapshot.find(id)).collect())
         })
         .await
@@ -423,12 +447,19 @@ impl SpanSource for TableSource {
         self.compute(|table, _| Ok(table.has_zipkin_spans())).await
     }
 
+    fn logs(&self) -> Option<Arc<dyn SpanSource>> {
+        Some(self.logs.clone()?)
+    }
+
     async fn split_ids(&self) -> Result<Vec<TraceId>, QueryError> {
+        if let Some(spans) = &self.spans {
+            return self.detached_ids(spans).await;
+        }
         // This is part of a cut, for which the root has a short timeout.
         let urgent = TableSource { tasks: self.tasks.urgent(), ..self.clone() };
         urgent
             .compute(|table, rows_max| {
-                let snapshot = TableSnapshot { table, rows_max };
+                let snapshot = TableSnapshot::new(table, rows_max);
                 let mut ids: Vec<TraceId> = table
                     .split_traces()
                     .iter()
@@ -462,7 +493,7 @@ impl SpanSource for TableSource {
             let rows = match within {
                 None => None,
                 Some(selection) => {
-                    let index = TableSnapshot { table, rows_max };
+                    let index = TableSnapshot::new(table, rows_max);
                     let with_parts = table.traces_with_span_parts();
                     let has_no_parts =
                         |rows: &RowSet| !with_parts.iter().any(|trace| index.has_row(*trace, rows));

@@ -82,8 +82,8 @@ impl JoinedExtent {
         // Leaves read one trace horizon around the range. A trace that reaches out of the range may
         // go on beyond that.
         let is_complete = range.start <= start && end <= range.end;
-        // Of the copies of a span, the one that ends last counts. So the end of the trace is certain,
-        // but it may start later than its fragments.
+        // Of the copies of a span, the one that ends last counts. So the end of the trace is
+        // certain, but it may start later than its fragments.
         let may_have_copies = !is_complete || self.spans_min < self.spans_max;
         let latest_start = if may_have_copies { end.0 } else { start.0 };
         let (min, max) = match (order.field, is_complete) {
@@ -114,11 +114,16 @@ impl SplitCandidateQueue {
         plan: &SearchPlan,
     ) -> SplitCandidateQueue {
         let page = plan.page();
-        if !page.needs_split_extents() {
-            let waiting = candidates.into_iter().rev().map(|id| (0, id)).collect();
-            return SplitCandidateQueue { waiting, batch: usize::MAX };
-        }
         let extents = SplitExtents::from_messages(extents);
+        if !page.needs_split_extents() {
+            // Leaves have left out their older candidates. The others come with extents, and a
+            // trace starts no later than they end.
+            let key = |id| extents.0.get(&id).map_or(0, |of| page.order.key(of.period.end));
+            let mut waiting = Vec::from_iter(candidates.into_iter().map(|id| (key(id), id)));
+            waiting.sort_unstable_by(|a, b| b.cmp(a));
+            let unranked = waiting.iter().filter(|(key, _)| *key == 0).count();
+            return SplitCandidateQueue { waiting, batch: unranked.saturating_add(plan.limit()) };
+        }
         let bounds = |id: TraceId| match extents.0.get(&id) {
             Some(extent) => extent.rank_bounds(id, plan),
             None => Some(page.order.bounds(id, 0, u64::MAX)),

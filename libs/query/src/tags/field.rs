@@ -14,7 +14,7 @@ use crate::search::trace_match::span_refs;
 
 /// A field as the user wrote it. `.a` stands for the attribute of the span and of the resource.
 #[derive(Debug, Clone, PartialEq)]
-pub struct TagField(FieldRef);
+pub struct TagField(pub(super) FieldRef);
 
 impl TagField {
     /// Parses an attribute or intrinsic in TraceQL syntax.
@@ -35,6 +35,10 @@ impl TagField {
             }
             other => other.fields().into_vec(),
         }
+    }
+
+    pub fn is_event(&self) -> bool {
+        self.0.is_event()
     }
 
     pub(crate) fn is_parent_field(&self) -> bool {

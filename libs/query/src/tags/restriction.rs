@@ -14,12 +14,13 @@ use std::sync::Arc;
 use clew_model::{TimeInterval, UnixNanos};
 use clew_traceql::ast::{self, MetricsExpr, PipelineStage, QueryBody, SpansetExpr, SpansetOp};
 use clew_traceql::eval::SpanFilter;
-use clew_traceql::plan::prefilter;
+use clew_traceql::plan::{AttributeScope, Intrinsic, prefilter};
 use clew_traceql::{EvalError, FieldExpr, FieldRef, parse, parse_unfinished, tag_filter};
 
 use crate::eval::index_filter::is_exact_prefilter;
 use crate::eval::pipeline::{CompiledPipeline, DecodedTraceSpans};
 use crate::eval::trace_view::{TraceView, span_values};
+use crate::logs::LogPlan;
 use crate::plan::as_single_filter;
 use crate::select::candidates::{TimeRange, TraceSelection};
 use crate::split::split_set::SplitSet;
@@ -81,6 +82,27 @@ impl TagQuery {
             _ => TagQuery::Traces(pipeline),
         }
     }
+
+    /// `field` is the one whose values are requested, and `scope` otherwise that of the names.
+    fn log_plan(&self, field: Option<&TagField>, scope: &str) -> Option<Arc<LogPlan>> {
+        let mut stages = match self {
+            TagQuery::Everything => return None,
+            TagQuery::Spans(filter) => {
+                vec![PipelineStage::Spanset(SpansetExpr::Filter(filter.clone()))]
+            }
+            TagQuery::Traces(pipeline) => pipeline.stages.clone(),
+        };
+        // Every record has a name.
+        let names = ["", AttributeScope::Event.as_str()]
+            .contains(&scope)
+            .then(|| FieldRef::intrinsic(Intrinsic::EventName));
+        let listed = field.map(|field| field.0.clone()).or(names).filter(FieldRef::is_event);
+        stages.extend(listed.map(|field| PipelineStage::Select(vec![field])));
+        LogPlan::new(&ast::Query {
+            body: QueryBody::Search(ast::Pipeline { stages }),
+            hints: Vec::new(),
+        })
+    }
 }
 
 /// Whether every span passes a stage, whatever its trace.
@@ -117,6 +139,16 @@ pub fn tag_query_needs_traces(query: &str, field: Option<&TagField>) -> bool {
     matches!(TagQuery::parse(query, is_trace_level(field)), TagQuery::Traces(_))
 }
 
+/// The log records that a request for the values of `field`, or for the names in `scope`, depends
+/// on. `None` also if its query selects all spans.
+pub fn tag_query_log_plan(
+    query: &str,
+    field: Option<&TagField>,
+    scope: &str,
+) -> Option<Arc<LogPlan>> {
+    TagQuery::parse(query, is_trace_level(field)).log_plan(field, scope)
+}
+
 fn is_trace_level(field: Option<&TagField>) -> bool {
     field.is_some_and(TagField::is_trace_level)
 }
@@ -126,10 +158,13 @@ impl TagRestriction {
     pub(super) fn new(
         query: &str,
         field: Option<&TagField>,
+        scope: &str,
         (start, end): (u64, u64),
         split: SplitSet,
     ) -> TagRestriction {
         let range = TimeRange::from_request(start, end);
+        let query = TagQuery::parse(query, is_trace_level(field));
+        let logs = query.log_plan(field, scope);
         let selection = |conditions, fragment, split, pipeline| {
             Arc::new(TraceSelection {
                 conditions,
@@ -142,17 +177,19 @@ impl TagRestriction {
                 limit: usize::MAX,
                 page: crate::SearchPage::default(),
                 pipeline,
+                logs: logs.clone(),
             })
         };
-        let filter = match TagQuery::parse(query, is_trace_level(field)) {
+        let filter = match query {
             TagQuery::Everything => None,
             TagQuery::Spans(filter) => {
                 let condition = prefilter(&filter);
-                let none = SplitSet::default();
+                // A single filter only needs the rest of a trace for its log records.
+                let split = if logs.is_some() { split } else { SplitSet::default() };
                 Some(TagFilter {
-                    indexed: is_exact_prefilter(&condition, &filter),
+                    indexed: split.is_empty() && is_exact_prefilter(&condition, &filter),
                     selector: TagSpanSelector::Filter(Arc::new(SpanFilter::new(&filter)), range),
-                    selection: selection(vec![condition.clone()], condition, none, None),
+                    selection: selection(vec![condition.clone()], condition, split, None),
                 })
             }
             TagQuery::Traces(pipeline) => {

@@ -13,6 +13,7 @@ use clew_model::wire::WireError;
 use clew_model::{SpanId, Trace};
 
 use super::endpoints::{host_name, span_peer};
+use super::log_list::log_severity;
 use crate::eval::trace_view::{TraceView, span_values};
 
 /// Marks the end of a list of siblings.
@@ -60,6 +61,8 @@ pub struct TraceOutline {
     pub event_name: Vec<u32>,
     /// Never before the start of the trace.
     pub event_time: Vec<u64>,
+    /// The severity number of a log record; -1 for other events.
+    pub event_severity: Vec<i32>,
     /// The span of each link to another trace.
     pub link_span: Vec<u32>,
 }
@@ -173,6 +176,7 @@ impl OutlineBuilder {
             }
             let event = event?;
             outline.event_span.push(row);
+            outline.event_severity.push(log_severity(&event).unwrap_or(-1));
             outline.event_name.push(self.names.intern(event.name));
             outline.event_time.push(since(event.time_unix_nanos));
         }

@@ -199,17 +199,17 @@ fn a_lookup_by_id_opens_64_blocks_at_once() {
 }
 
 #[test]
-fn a_scan_reads_large_ranges_at_once_and_decodes_only_matches() {
+fn a_scan_reads_large_ranges_at_once_and_decodes_no_trace() {
     simulate(&LARGE, |mut bucket| async move {
         let stack = "event.stack =~ `.*order 700[.].*`";
-        for (query, found, decoded) in [
-            (format!("{{ {} }}", part_of_id(4_000)), vec![4_000], 0),
-            (format!("{{ {stack} }}"), vec![700], 1),
-            (format!("{{ {stack} || {} }}", part_of_id(4_000)), vec![4_000, 700], 2),
+        for (query, found) in [
+            (format!("{{ {} }}", part_of_id(4_000)), vec![4_000]),
+            (format!("{{ {stack} }}"), vec![700]),
+            (format!("{{ {stack} || {} }}", part_of_id(4_000)), vec![4_000, 700]),
         ] {
             let cost = bucket.search_cold(&query).await;
             let Inspected { reads, read_bytes, spans, .. } = cost.inspected;
-            assert_eq!((&cost.found, spans), (&found, decoded), "{query}");
+            assert_eq!((&cost.found, spans), (&found, 0), "{query}");
             assert!(read_bytes > 4 << 20 && reads <= 10 + (read_bytes >> 20), "{query}: {cost:?}");
             assert!(cost.round_trips <= 9, "{query}: {cost:?}");
             let again = bucket.search(&plan(&query, 20)).await;

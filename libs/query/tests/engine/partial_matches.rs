@@ -174,7 +174,7 @@ fn ambiguous_partial_matches_fall_back_to_decoding() {
 #[test]
 fn inexact_searches_do_not_use_partial_matches() {
     for query in
-        ["{ } | by(name)", "{ span.a != 3 }", "{ trace:rootName = `x` }", "{ event:name = `x` }"]
+        ["{ } | by(name)", "{ span.a != 3 }", "{ trace:rootName = `x` }", "{ link.a = `x` }"]
     {
         assert!(!plan(query, 20).supports_partial_matches(), "{query}");
     }

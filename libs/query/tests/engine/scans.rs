@@ -103,7 +103,7 @@ fn query() -> impl Strategy<Value = String> {
 }
 
 #[test]
-fn a_filter_on_events_decodes_only_the_spans_that_may_match() {
+fn an_undecided_filter_decodes_only_the_spans_that_may_match() {
     let event = |text: &str| {
         let pair = [message(1, b"stack"), message(2, &message(1, text.as_bytes()))].concat();
         message(11, &message(3, &pair))
@@ -119,7 +119,7 @@ fn a_filter_on_events_decodes_only_the_spans_that_may_match() {
         let reader = BlockReader::new(bucket, BlockCache::new(1 << 20), deps.tasks.clone());
         let sources: [Arc<dyn SpanSource>; 1] = [Arc::new(reader.source(block))];
         let request = SearchRequest {
-            query: "{ event.stack =~ `.*add.*` }".to_owned(),
+            query: "{ event.stack =~ `.*add.*` && !(name = `x`) }".to_owned(),
             limit: 20,
             ..SearchRequest::default()
         };

@@ -24,6 +24,10 @@ const REQUEST_IDS: TextField = TextField::on_spans("ID", "request.id");
 /// ClickHouse, but phrases match only strings.
 const LARGE_NUMBER_KEYS: &str = "'db.query.parameter.0', 'messaging.kafka.offset'";
 
+/// Each count has another word, because blocks cache their results.
+const STACK_TRACE_WORDS: [&str; 6] =
+    ["refused", "timeout", "illegal", "keyerror", "socket", "exception"];
+
 /// Queries that are measured together, and make one line of the report.
 #[derive(Debug)]
 pub(super) struct ComparedClass {
@@ -92,6 +96,12 @@ pub(super) fn build_classes(data_set: &DataSet, count: usize) -> Vec<ComparedCla
     });
     builder.add("part of an ID, any text".to_owned(), CpuTarget::Scan, parts, |part| {
         phrase_search(part, None)
+    });
+    let words = STACK_TRACE_WORDS.into_iter().take(count);
+    builder.classes.push(ComparedClass {
+        name: "count over stack traces".to_owned(),
+        target: CpuTarget::Scan,
+        queries: words.map(stack_trace_count).collect(),
     });
     let metrics = metrics_queries().map(|(name, query)| ComparedClass {
         name: name.to_owned(),
@@ -179,6 +189,22 @@ fn search(traceql: String, condition: &str, limit: Option<usize>) -> ComparedQue
     ComparedQuery { traceql, sql, kind: QueryKind::SearchNewest { limit, reference_sql } }
 }
 
+/// The number of spans with a word in a stack trace, by service.
+fn stack_trace_count(word: &str) -> ComparedQuery {
+    ComparedQuery {
+        traceql: format!(
+            "{{ event.exception.stacktrace =~ \"(?i).*{word}.*\" }} \
+             | count_over_time() by (resource.service.name)"
+        ),
+        sql: format!(
+            "SELECT ServiceName, count() FROM otel_traces WHERE arrayExists(\
+             map -> map['exception.stacktrace'] ILIKE {}, Events.Attributes) GROUP BY ServiceName",
+            like_pattern(word)
+        ),
+        kind: QueryKind::Metrics,
+    }
+}
+
 /// Spans without the attribute are a group of their own on both sides.
 fn metrics_queries() -> [(&'static str, ComparedQuery); 2] {
     let query = |traceql: &str, label: &str, tail: &str| ComparedQuery {
@@ -221,7 +247,7 @@ mod tests {
         let long = DataSet { long_texts: true, ..DataSet::reference(256) };
         for (data_set, fields, count) in [(DataSet::reference(1024), 3, 6), (long, 4, 3)] {
             let classes = build_classes(&data_set, count);
-            assert_eq!(classes.len(), fields * 12 + 4);
+            assert_eq!(classes.len(), fields * 12 + 5);
             for class in &classes {
                 assert_eq!(class.queries.len(), count, "{}", class.name);
             }

@@ -10,6 +10,7 @@ use clew_sampling::{
 
 use super::budget::allot_spans;
 use super::fetch::fetch_fragments;
+use super::logs::{fetch_logs, open_log_blocks};
 use super::neighbours::{Neighbours, search_neighbours};
 use super::rule_evaluator::{AgeRules, RuleVerdict};
 use super::tenant_job::TenantJob;
@@ -108,6 +109,7 @@ async fn find_rules(
         }
     };
     let (mut traces, mut verdicts) = compute(job.context, by_records).await?;
+    let log_blocks = open_log_blocks(job, &neighbours.blocks, &traces).await?;
     for batch in batches_to_decode(&traces, &verdicts) {
         let ids: Vec<TraceId> = batch.iter().map(|index| traces[*index].id).collect();
         let mut parts = Vec::new();
@@ -115,12 +117,16 @@ async fn find_rules(
             parts.extend(fetch_fragments(job.context, block, &ids).await?);
         }
         let evaluator = Arc::clone(&evaluator);
+        let logs = fetch_logs(job, &log_blocks, &ids).await?;
         let by_spans = move || {
             parts.sort_by_key(|part| part.id);
             let mut parts = parts.into_iter().peekable();
             for (index, id) in batch.into_iter().zip(ids) {
                 let fragments = std::iter::from_fn(|| parts.next_if(|part| part.id == id));
-                let Some(trace) = Trace::merge(fragments) else { continue };
+                let Some(mut trace) = Trace::merge(fragments) else { continue };
+                if let Some(carriers) = logs.get(&id) {
+                    trace.append_logs(carriers);
+                }
                 traces[index].apply_summary(trace.summary());
                 verdicts[index] = evaluator.evaluate_spans(&traces[index].facts(), &trace);
             }

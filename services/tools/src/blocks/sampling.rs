@@ -14,7 +14,7 @@ use clew_runtime::units::HumanDuration;
 use clew_sampling::{SamplingRuleSet, TenantSamplingRules};
 use tonic::Code;
 
-use super::read::{open, page};
+use super::read::{log_records, open, page};
 use super::{all_blocks, connect_from_settings, fetch_view, object_error, parse_tenant, ratio};
 use crate::cli::{SamplingArgs, SamplingCommand};
 use crate::metastore::MetastoreConnection;
@@ -101,24 +101,35 @@ pub async fn run(sampling: SamplingArgs) -> Result<String, String> {
             Some(id) => block.pages().pages_for_trace(id),
             None => 0..block.pages().entries().len(),
         };
+        let mut logs = BTreeMap::new();
+        if rules.reads_events() && !pages.is_empty() {
+            let read = log_records(&bucket, object.key, block_meta).await;
+            logs = read.map_err(|error| object_error(object.key, &error))?;
+        }
+        let with_logs = |mut trace: Trace| {
+            if let Some(carriers) = logs.get(&trace.id) {
+                trace.append_logs(carriers);
+            }
+            trace
+        };
         let mut last: Option<Trace> = None;
         for number in pages {
             let traces = page(&bucket, object.key, block_meta, &block, number).await;
             for trace in traces.map_err(|error| object_error(object.key, &error))? {
                 match (&only, &mut last) {
-                    (Some(id), _) if trace.id == *id => found.push(trace),
+                    (Some(id), _) if trace.id == *id => found.push(with_logs(trace)),
                     (Some(_), _) => {}
                     (None, Some(known)) if known.id == trace.id => known.spans.extend(trace.spans),
                     (None, last) => {
                         if let Some(whole) = last.replace(trace) {
-                            report.add(&whole);
+                            report.add(&with_logs(whole));
                         }
                     }
                 }
             }
         }
         if let Some(whole) = last {
-            report.add(&whole);
+            report.add(&with_logs(whole));
         }
     }
     match only {

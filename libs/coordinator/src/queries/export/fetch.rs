@@ -9,6 +9,7 @@ use super::{SNAPSHOTS_MAX, flushed_too_often};
 use crate::coordinator::QueryCoordinator;
 use crate::fanout::leaf_query::{FetchDetail, FetchLeafQuery};
 use crate::fanout::run::ReadStep;
+use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::request::RequestRange;
 use crate::snapshot::block_ref::BlockRef;
@@ -54,6 +55,30 @@ impl QueryCoordinator {
             if let ReadStep::Done(fragments) = step? {
                 listing.policy.check_sources(missing)?;
                 return Ok(fragments);
+            }
+            self.metrics.restarts.inc();
+        }
+        Err(flushed_too_often())
+    }
+
+    /// The carriers of the same traces. They may be in any source, wherever the spans are.
+    pub(super) async fn fetch_listed_logs(
+        &self,
+        listing: &TraceListing,
+        count: usize,
+    ) -> Result<FetchedFragments, ServiceError> {
+        let Some(group) = listing.next_group().filter(|_| listing.has_logs) else {
+            return Ok(FetchedFragments::default());
+        };
+        for _ in 0..SNAPSHOTS_MAX {
+            let mut snapshot = self.snapshot(&listing.snapshot.tenant, None).await?;
+            let mut missing = std::mem::take(&mut snapshot.missing);
+            let scope = QueryScope::new(self, &snapshot, group.range, false);
+            if let ReadStep::Done(carriers) =
+                scope.gather_logs(&listing.next_ids()[..count], &mut missing).await?
+            {
+                listing.policy.check_sources(&missing)?;
+                return Ok(carriers);
             }
             self.metrics.restarts.inc();
         }

@@ -75,6 +75,8 @@ pub(super) struct TraceListing {
     pub(super) policy: Arc<ExportPolicy>,
     /// One in this many traces is listed.
     pub(super) one_in: u64,
+    /// Whether the snapshot has log records near the range.
+    pub(super) has_logs: bool,
 }
 
 /// The candidates in the head of one shard.
@@ -164,12 +166,19 @@ impl QueryCoordinator {
             let mut missing = std::mem::take(&mut snapshot.missing);
             snapshot.report_known_missing(cursor.range, &mut missing);
             let scope = QueryScope::new(self, &snapshot, cursor.range, false);
-            let split = scope.split_set(&mut missing).await?;
+            let ReadStep::Done(detached) =
+                scope.detached_traces(cursor.plan.log_plan(), &mut missing).await?
+            else {
+                self.metrics.restarts.inc();
+                continue;
+            };
+            let has_logs = scope.has_logs();
+            let split = scope.split_set(&mut missing).await?.union(&detached.ids);
             // Within a shard, the later fragment has the mark. So heads need few of those in blocks.
             let of_heads = match split.ids().len() as u64 <= self.config.split_set_max {
                 true => split.clone(),
                 false => {
-                    let away = scope.cross_shard_traces(&mut missing).await?;
+                    let away = scope.cross_shard_traces(&mut missing).await?.union(&detached.ids);
                     snapshot.head_split_ids.values().fold(away, |all, ids| all.union(ids))
                 }
             };
@@ -204,12 +213,14 @@ impl QueryCoordinator {
                 listed: 0,
                 policy: Arc::clone(&cursor.policy),
                 one_in: 1,
+                has_logs,
             };
             for HeadCandidates { mut whole, mut split } in heads {
                 split.extend(whole.ids.extract_if(.., |id| listing.split.contains(id)));
                 listing.add_group(whole);
                 listing.add_split(split, cursor.range);
             }
+            listing.add_split(detached.ids.ids().to_vec(), cursor.range);
             return Ok(listing);
         }
         Err(flushed_too_often())

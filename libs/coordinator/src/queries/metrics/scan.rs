@@ -6,7 +6,7 @@ use clew_block::StepGrid;
 use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
 use clew_proto::query::v1::{self as query, Inspected};
-use clew_query::{MetricsPlan, PartialMetrics, SplitSet};
+use clew_query::{LogPlan, MetricsPlan, PartialMetrics, SplitSet};
 use clew_runtime::ServiceError;
 use clew_runtime::memory_budget::{self, MemoryReservation};
 
@@ -24,6 +24,7 @@ use crate::request::metrics::MetricsRequest;
 use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 use crate::snapshot::block_ref::BlockRef;
 use crate::split::batches::{PendingSplitTraces, count_skipping_damaged};
+use crate::split::logs::DetachedTraces;
 
 /// Number of blocks per querier that are read at a time. Their results are merged, and shown to
 /// streaming clients, before the next ones are read.
@@ -106,8 +107,9 @@ impl<'a> MetricsScan<'a> {
         plan: &MetricsPlan,
         missing: &mut MissingSources,
     ) -> StepResult<PartialMetrics> {
-        let mut blocks =
-            scope.blocks(!plan.split().is_empty() && !plan.is_single_filter(), missing);
+        let is_wide = !plan.split().is_empty() && !plan.is_single_filter()
+            || plan.needs_logs_of_split_traces() && scope.has_logs();
+        let mut blocks = scope.blocks(is_wide, missing);
         if plan.uses_rollups() {
             blocks.extend(scope.snapshot.sampled_out_in(scope.range));
         }
@@ -270,6 +272,14 @@ impl ShardQuery for MetricsScan<'_> {
 
 #[async_trait]
 impl TraceQuery for MetricsScan<'_> {
+    fn log_plan(&self) -> Option<&LogPlan> {
+        self.plan.log_plan()
+    }
+
+    fn add_detached(&self, partial: &mut Self::Partial, traces: DetachedTraces) {
+        partial.split.extend(traces.ids.ids());
+    }
+
     async fn join(
         &self,
         scope: QueryScope<'_>,
@@ -280,8 +290,10 @@ impl TraceQuery for MetricsScan<'_> {
         let (QueryScope { coordinator, snapshot, range, last, .. }, plan) = (scope, &self.plan);
         let ids = take_undeferred(&mut partial.split, deferred);
         let mut cost = StepCost::new("gather split traces", ids.ids().len());
-        let (mut pending, mut reservation) =
-            (PendingSplitTraces::new(ids.ids()), memory_budget::new_reservation());
+        let (mut pending, mut reservation) = (
+            PendingSplitTraces::for_query(ids.ids(), plan.log_plan()),
+            memory_budget::new_reservation(),
+        );
         self.progress.add_steps(pending.steps());
         loop {
             reservation.set(partial.bytes()).await?;

@@ -7,7 +7,8 @@ use clew_proto::query::v1::leaf_request::Question;
 use clew_proto::query::v1::leaf_response::Answer;
 use clew_proto::query::v1::{SearchRequest, SearchResponse};
 use clew_query::{
-    SearchPlan, SplitCandidateQueue, SplitSet, decode_ids, encode_ids, merge_search, response_bytes,
+    LogPlan, SearchPlan, SplitCandidateQueue, SplitSet, decode_ids, encode_ids, merge_search,
+    response_bytes,
 };
 use clew_runtime::{ServiceError, memory_budget};
 
@@ -20,6 +21,7 @@ use crate::fanout::scope::QueryScope;
 use crate::partial::missing::MissingSources;
 use crate::progress::SearchProgress;
 use crate::shard_groups::{ShardQuery, TraceQuery};
+use crate::split::logs::DetachedTraces;
 use crate::split::search::{LargeSplitTrace, SplitSearch};
 
 pub(crate) struct SearchScan {
@@ -150,6 +152,19 @@ impl ShardQuery for SearchScan {
 
 #[async_trait]
 impl TraceQuery for SearchScan {
+    fn log_plan(&self) -> Option<&LogPlan> {
+        self.plan.log_plan()
+    }
+
+    fn add_detached(&self, partial: &mut Self::Partial, traces: DetachedTraces) {
+        // Otherwise, leaves have returned the extents.
+        let split_extents =
+            if self.plan.page().needs_split_extents() { Vec::new() } else { traces.extents };
+        let split_candidates = encode_ids(traces.ids.ids()).into();
+        let more = SearchResponse { split_candidates, split_extents, ..SearchResponse::default() };
+        partial.response = merge_search([std::mem::take(&mut partial.response), more], &self.plan);
+    }
+
     async fn join(
         &self,
         scope: QueryScope<'_>,

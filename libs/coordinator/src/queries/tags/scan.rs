@@ -1,5 +1,7 @@
 //! Lists names or values of attributes in the sources of one scope.
 
+use std::sync::Arc;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use clew_model::Trace;
@@ -9,9 +11,11 @@ use clew_proto::query::v1::{
     TagNamesRequest, TagNamesResponse, TagValuesRequest, TagValuesResponse,
 };
 use clew_query::{
-    QueryEngine, QueryError, SplitSet, decode_ids, encode_ids, merge_tag_names, merge_tag_values,
+    LogPlan, QueryEngine, QueryError, SplitSet, TagField, decode_ids, encode_ids, merge_tag_names,
+    merge_tag_values, tag_query_log_plan,
 };
 use clew_runtime::ServiceError;
+use clew_traceql::AttributeScope;
 use prost::Message;
 
 use crate::error::to_service_error;
@@ -24,13 +28,17 @@ use crate::partial::missing::MissingSources;
 use crate::request::{RequestRange, leaf_bounds};
 use crate::shard_groups::{ShardQuery, TraceQuery, take_undeferred};
 use crate::split::batches::PendingSplitTraces;
+use crate::split::logs::DetachedTraces;
 
 /// What differs between a request for names and one for values.
 #[async_trait]
-pub(crate) trait TagRequest: Send + Sync {
+pub(crate) trait TagRequest: Send + Sync + Sized {
     type Response: Message;
 
     fn with_scope(&self, range: RequestRange, split: &SplitSet) -> Self;
+    fn log_plan(&self) -> Option<Arc<LogPlan>>;
+    /// The part of the request that is about events, without its query.
+    fn for_events(&self) -> Option<Self>;
     fn leaf_query(&self) -> impl LeafQuery<Response = Self::Response> + Send;
     async fn list_traces(
         &self,
@@ -42,10 +50,17 @@ pub(crate) trait TagRequest: Send + Sync {
     fn to_answer(response: Self::Response) -> Answer;
 }
 
-pub(crate) struct TagScan<R>(pub(crate) R);
+pub(crate) struct TagScan<R> {
+    request: R,
+    logs: Option<Arc<LogPlan>>,
+}
 
 impl<R: TagRequest> TagScan<R> {
-    /// Unless the filter `needs_traces`, every fragment is listed on its own.
+    pub(crate) fn new(request: R) -> TagScan<R> {
+        TagScan { logs: request.log_plan(), request }
+    }
+
+    /// Unless the filter `needs_traces` or log records, every fragment is listed on its own.
     pub(super) async fn run(
         &self,
         scope: QueryScope<'_>,
@@ -53,13 +68,20 @@ impl<R: TagRequest> TagScan<R> {
         missing: &mut MissingSources,
     ) -> StepResult<R::Response> {
         let none = &SplitSet::default();
-        if !needs_traces {
-            return self.query_leaves(scope, none, missing).await;
+        if !needs_traces && (self.logs.is_none() || !scope.has_logs()) {
+            let of_spans = done!(self.query_leaves(scope, none, missing).await?);
+            let Some(request) = self.request.for_events().filter(|_| scope.has_logs()) else {
+                return Ok(ReadStep::Done(of_spans));
+            };
+            let (scan, logs) = (TagScan::new(request), scope.snapshot.logs());
+            let of_logs =
+                done!(scan.query_leaves(scope.with_snapshot(&logs), none, missing).await?);
+            return Ok(ReadStep::Done(self.request.merge(vec![of_spans, of_logs])));
         }
-        let mut sum = self.0.merge(Vec::new());
+        let mut sum = self.request.merge(Vec::new());
         for slice in scope.time_slices() {
             let part = done!(scope.with_range(slice).evaluate(self, none, missing).await?);
-            sum = self.0.merge(vec![sum, part]);
+            sum = self.request.merge(vec![sum, part]);
         }
         Ok(ReadStep::Done(sum))
     }
@@ -71,7 +93,7 @@ impl<R: TagRequest> TagScan<R> {
         missing: &mut MissingSources,
     ) -> StepResult<R::Response> {
         let (request, blocks) =
-            (self.0.with_scope(scope.range, split), scope.blocks(!split.is_empty(), missing));
+            (self.request.with_scope(scope.range, split), scope.blocks(!split.is_empty(), missing));
         let responses = done!(scope.query_leaves(&blocks, &request.leaf_query(), missing).await?);
         Ok(ReadStep::Done(self.merge_with_candidates(responses)))
     }
@@ -79,7 +101,7 @@ impl<R: TagRequest> TagScan<R> {
     fn merge_with_candidates(&self, mut responses: Vec<R::Response>) -> R::Response {
         let lists = responses.iter_mut().map(|response| std::mem::take(R::candidates(response)));
         let candidates = Vec::from_iter(lists).concat();
-        let mut sum = self.0.merge(responses);
+        let mut sum = self.request.merge(responses);
         *R::candidates(&mut sum) = candidates.into();
         sum
     }
@@ -113,7 +135,7 @@ impl<R: TagRequest> ShardQuery for TagScan<R> {
     }
 
     fn message(&self) -> Question {
-        self.0.leaf_query().message()
+        self.request.leaf_query().message()
     }
 
     fn encode(partial: Self::Partial) -> Result<Answer, ServiceError> {
@@ -121,12 +143,21 @@ impl<R: TagRequest> ShardQuery for TagScan<R> {
     }
 
     fn decode(&self, answer: Option<Answer>) -> Result<Self::Partial, ServiceError> {
-        decode_leaf_response(&self.0.leaf_query(), answer)
+        decode_leaf_response(&self.request.leaf_query(), answer)
     }
 }
 
 #[async_trait]
 impl<R: TagRequest> TraceQuery for TagScan<R> {
+    fn log_plan(&self) -> Option<&LogPlan> {
+        self.logs.as_deref()
+    }
+
+    fn add_detached(&self, partial: &mut Self::Partial, traces: DetachedTraces) {
+        let candidates = R::candidates(partial);
+        *candidates = [&candidates[..], &encode_ids(traces.ids.ids())].concat().into();
+    }
+
     async fn join(
         &self,
         scope: QueryScope<'_>,
@@ -136,10 +167,11 @@ impl<R: TagRequest> TraceQuery for TagScan<R> {
     ) -> StepResult<Self::Partial> {
         let QueryScope { coordinator, snapshot, range, last, .. } = scope;
         let mut candidates = decode_ids(R::candidates(&mut partial)).map_err(to_service_error)?;
-        let mut pending = PendingSplitTraces::new(take_undeferred(&mut candidates, deferred).ids());
+        let ids = take_undeferred(&mut candidates, deferred);
+        let mut pending = PendingSplitTraces::for_query(ids.ids(), self.logs.as_deref());
         *R::candidates(&mut partial) = encode_ids(&candidates).into();
         let (request, mut responses) =
-            (self.0.with_scope(range, &SplitSet::default()), vec![partial]);
+            (self.request.with_scope(range, &SplitSet::default()), vec![partial]);
         while let Some(whole) = done!(
             coordinator.next_whole_traces(snapshot, &mut pending, range, last, missing).await?
         ) {
@@ -157,6 +189,19 @@ impl<R: TagRequest> TraceQuery for TagScan<R> {
 #[async_trait]
 impl TagRequest for TagNamesRequest {
     type Response = TagNamesResponse;
+
+    fn log_plan(&self) -> Option<Arc<LogPlan>> {
+        tag_query_log_plan(&self.query, None, &self.scope)
+    }
+
+    fn for_events(&self) -> Option<Self> {
+        let scope = AttributeScope::Event.as_str();
+        ["", scope].contains(&&*self.scope).then(|| TagNamesRequest {
+            scope: scope.to_owned(),
+            query: String::new(),
+            ..self.clone()
+        })
+    }
 
     fn with_scope(&self, range: RequestRange, split: &SplitSet) -> Self {
         let (start_unix_nanos, end_unix_nanos) =
@@ -197,6 +242,17 @@ impl TagRequest for TagNamesRequest {
 #[async_trait]
 impl TagRequest for TagValuesRequest {
     type Response = TagValuesResponse;
+
+    fn log_plan(&self) -> Option<Arc<LogPlan>> {
+        tag_query_log_plan(&self.query, Some(&TagField::parse(&self.tag).ok()?), "")
+    }
+
+    fn for_events(&self) -> Option<Self> {
+        TagField::parse(&self.tag)
+            .ok()?
+            .is_event()
+            .then(|| TagValuesRequest { query: String::new(), ..self.clone() })
+    }
 
     fn with_scope(&self, range: RequestRange, split: &SplitSet) -> Self {
         let (start_unix_nanos, end_unix_nanos) =

@@ -137,7 +137,7 @@ fn estimate_breadth(prefilter: &Prefilter) -> u8 {
                 1
             }
             (_, ValuePredicate::StringRange(..) | ValuePredicate::NumberRange(..)) => 4,
-            (_, ValuePredicate::Matches(_)) => 2,
+            (_, ValuePredicate::Matches(_) | ValuePredicate::Contains(_)) => 2,
         },
         Prefilter::AnyField(_) => 2,
         Prefilter::And(parts) => parts.iter().map(estimate_breadth).min().unwrap_or(u8::MAX),

@@ -82,7 +82,9 @@ impl LeafSearch<'_> {
         {
             return Ok(CandidateBatchResult::Spans(spans));
         }
-        source.fetch(&ordinals).await.map(CandidateBatchResult::Fetched)
+        let traces =
+            self.engine.fetch_for_evaluation(source.as_ref(), &ordinals, self.plan.selection());
+        traces.await.map(CandidateBatchResult::Fetched)
     }
 
     /// Adds an entry to the response, unless there are enough better ones.

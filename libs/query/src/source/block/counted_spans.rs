@@ -47,14 +47,19 @@ impl BlockSource {
         Ok(counted_spans)
     }
 
+    /// Those of the traces that pass the block's filter, or all if they are many.
+    pub(super) async fn filter_traces(&self, ids: &SplitSet) -> Result<SplitSet, QueryError> {
+        if !(1..=FILTERED_MAX).contains(&ids.ids().len()) {
+            return Ok(ids.clone());
+        }
+        let block = self.open_block().await?;
+        Ok(ids.ids().iter().filter(|id| block.filter().contains(id)).copied().collect())
+    }
+
     /// Those of the traces that are in the block. The work depends on the shorter list. The result is
     /// exact, so that keys of the cache do not change with the marks of unrelated traces.
     pub(super) async fn present_traces(&self, ids: &SplitSet) -> Result<Vec<TraceId>, QueryError> {
-        let mut ids = ids.clone();
-        if (1..=FILTERED_MAX).contains(&ids.ids().len()) {
-            let block = self.open_block().await?;
-            ids = ids.ids().iter().filter(|id| block.filter().contains(id)).copied().collect();
-        }
+        let ids = self.filter_traces(ids).await?;
         if ids.is_empty() {
             return Ok(Vec::new());
         }

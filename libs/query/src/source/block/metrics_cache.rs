@@ -25,6 +25,8 @@ struct MetricsCacheKey {
     steps: Option<(u64, u64)>,
     /// The block's traces that are left to the root.
     split: Vec<TraceId>,
+    /// Its split traces that are counted here, if their log records matter.
+    reported: Vec<TraceId>,
     deleted: Arc<[TraceId]>,
     deleted_names: Vec<u64>,
 }
@@ -61,6 +63,10 @@ impl<'a> MetricsCacheSlot<'a> {
             steps: (grid.step_at(last) > first_step)
                 .then(|| (grid.step_end(first_step), grid.step())),
             split: block.present_traces(plan.split()).await?,
+            reported: match plan.log_plan().is_some() && block.block.place.logs.is_some() {
+                true => block.present_traces(plan.reported_traces()).await?,
+                false => Vec::new(),
+            },
             deleted: Arc::clone(&block.block.deleted),
             deleted_names: block.block.deleted_names.hashes().to_vec(),
         };
@@ -89,7 +95,8 @@ impl<'a> MetricsCacheSlot<'a> {
     pub(crate) fn put(self, plan: &MetricsPlan, metrics: &SourceMetrics) {
         let part = self.part();
         let MetricsCacheSlot { block, key, first_step } = self;
-        let ids = size_of_val(&*key.split) + size_of_val(&*key.deleted);
+        let ids =
+            size_of_val(&*key.split) + size_of_val(&*key.reported) + size_of_val(&*key.deleted);
         let bytes = metrics.bytes() + key.query.len() + ids;
         if bytes <= RESULT_BYTES_MAX {
             let cached = CachedMetrics { key, first_step, metrics: metrics.shifted(plan, 0) };

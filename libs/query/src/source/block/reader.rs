@@ -125,8 +125,8 @@ impl BlockReader {
             block,
             step,
             access: Mutex::default(),
-            reads: AtomicU64::new(0),
-            read_bytes: AtomicU64::new(0),
+            reads: Arc::default(),
+            read_bytes: Arc::default(),
         }
     }
 }
@@ -149,11 +149,23 @@ pub struct BlockSource {
     pub(super) block: BlockLocation,
     pub(super) step: Arc<QueryStep>,
     pub(super) access: Mutex<AccessPattern>,
-    pub(super) reads: AtomicU64,
-    pub(super) read_bytes: AtomicU64,
+    /// These two include what is read of its log records.
+    pub(super) reads: Arc<AtomicU64>,
+    pub(super) read_bytes: Arc<AtomicU64>,
 }
 
 impl BlockSource {
+    /// See [`SpanSource::logs`](crate::SpanSource::logs). This does not read anything yet.
+    pub fn log_source(&self) -> Option<BlockSource> {
+        let logs = BlockLocation { place: self.block.place.log_block()?, ..self.block.clone() };
+        let (reads, read_bytes) = (Arc::clone(&self.reads), Arc::clone(&self.read_bytes));
+        Some(BlockSource {
+            reads,
+            read_bytes,
+            ..self.reader.source_in_step(logs, Arc::clone(&self.step))
+        })
+    }
+
     /// Runs CPU-heavy work (over half a millisecond) off the async threads.
     pub(super) async fn compute<R: Send + 'static>(
         &self,

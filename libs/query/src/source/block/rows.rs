@@ -19,6 +19,10 @@ impl RowIndex for BlockSearcher {
         BlockSearcher::lookup_any_field(self, condition)
     }
 
+    fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {
+        BlockSearcher::rows_with_several_events(self)
+    }
+
     fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {
         BlockSearcher::filter(self, condition, rows)
     }

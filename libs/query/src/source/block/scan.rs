@@ -48,14 +48,30 @@ impl BlockSource {
         limit: usize,
     ) -> Result<VerifiedRowsCache, QueryError> {
         let mut known = self.verify_texts(index, selection).await?;
+        if let Some(plan) = &selection.logs {
+            known.logs = Box::pin(self.join_logs(index, plan, limit)).await?;
+        }
+        self.scan_conditions(index, selection, known, limit).await
+    }
+
+    /// Adds the results of regular expressions and phrases to what is `known`.
+    pub(super) async fn scan_conditions(
+        &self,
+        index: &BorrowedIndex,
+        selection: &Arc<TraceSelection>,
+        mut known: VerifiedRowsCache,
+        limit: usize,
+    ) -> Result<VerifiedRowsCache, QueryError> {
         if !has_scannable_conditions(selection) {
             return Ok(known);
         }
-        let (texts, selection) = (known.texts.clone(), Arc::clone(selection));
+        let (texts, logs, selection) =
+            (known.texts.clone(), known.logs.clone(), Arc::clone(selection));
         let records = Arc::clone(index.block.records());
         let period = TimeRange { start: self.info.min_time, end: self.info.max_time };
         let plan = move |index: &BlockSearcher| {
-            let plan = ScanPlan::new(index, &texts, &selection, period)?;
+            let known = VerifiedRowsCache::new(texts.clone(), logs.clone());
+            let plan = ScanPlan::new(index, known, &selection, period)?;
             let candidates = plan.conditions.iter().map(|ConditionRows { condition, found }| {
                 let is_needed = !found.exact && !index.is_missing_parts();
                 (condition, if is_needed { found.rows.clone() } else { RowSet::new() })

@@ -4,15 +4,14 @@
 //! A row is only tested if the rest of the query admits it. The result is therefore only valid
 //! within that query, and belongs to one occurrence of an expression, not to its text.
 
-use std::sync::Arc;
-
-use clew_block::{AnyFieldLookup, BlockError, BlockSearcher, LookupResult, PageScanner, RowSet};
+use clew_block::{
+    AnyFieldLookup, BlockError, BlockSearcher, LookupResult, PageScanner, RowSet, TextPattern,
+};
 use clew_traceql::plan::{AnyFieldCondition, FieldCondition, Prefilter, ValuePredicate};
 
 use super::verified::{VerifiedIndex, VerifiedRowsCache, visit_conditions};
-use super::verified_rows::VerifiedRows;
 use crate::select::candidates::{TimeRange, TraceSelection};
-use crate::select::{RowIndex, select};
+use crate::select::{RowIndex, select_with_rows};
 
 /// A condition, and the rows that may match both it and the rest of the query.
 #[derive(Debug, Clone)]
@@ -24,13 +23,14 @@ pub(super) struct ConditionRows {
 
 impl ConditionRows {
     pub(super) fn is_for(&self, condition: &FieldCondition) -> bool {
-        match (&self.condition.test, &condition.test) {
-            (ValuePredicate::Matches(own), ValuePredicate::Matches(other)) => {
-                Arc::ptr_eq(own, other) && self.condition.field == condition.field
-            }
-            _ => false,
-        }
+        self.condition.field == condition.field
+            && is_same_pattern(&self.condition.test, &condition.test)
     }
+}
+
+fn is_same_pattern(one: &ValuePredicate, other: &ValuePredicate) -> bool {
+    let patterns = TextPattern::from_predicate(one).zip(TextPattern::from_predicate(other));
+    patterns.is_some_and(|(one, other)| one.is_same_occurrence(&other))
 }
 
 /// A phrase or a wildcard with a regular expression. Its undecided fields are scanned like conditions
@@ -43,12 +43,7 @@ pub(super) struct AnyFieldRows {
 
 impl AnyFieldRows {
     pub(super) fn is_for(&self, condition: &AnyFieldCondition) -> bool {
-        match (self.condition.predicate(), condition.predicate()) {
-            (ValuePredicate::Matches(own), ValuePredicate::Matches(other)) => {
-                Arc::ptr_eq(&own, &other)
-            }
-            _ => false,
-        }
+        is_same_pattern(&self.condition.predicate(), &condition.predicate())
     }
 
     /// The positions of its undecided fields in `conditions`.
@@ -103,7 +98,7 @@ pub(super) fn has_scannable_conditions(selection: &TraceSelection) -> bool {
 fn any_field_patterns(prefilter: &Prefilter) -> Vec<&AnyFieldCondition> {
     match prefilter {
         Prefilter::AnyField(condition)
-            if matches!(condition.predicate(), ValuePredicate::Matches(_)) =>
+            if TextPattern::from_predicate(&condition.predicate()).is_some() =>
         {
             vec![condition]
         }
@@ -118,6 +113,7 @@ fn any_field_patterns(prefilter: &Prefilter) -> Vec<&AnyFieldCondition> {
 fn restricts_traces(selection: &TraceSelection, period: TimeRange) -> bool {
     let filters = selection.pipeline.as_ref().map_or(0, |pipeline| pipeline.filters().len());
     filters + selection.conditions.len() > 1
+        || selection.conditions.iter().any(Prefilter::is_none)
         || selection.min_duration > 0
         || selection.range.start > period.start
         || selection.range.end < period.end
@@ -129,7 +125,7 @@ fn candidate_trace_rows(
     index: &impl RowIndex,
     selection: &TraceSelection,
 ) -> Result<Option<RowSet>, BlockError> {
-    let selected = select(index, selection)?;
+    let selected = select_with_rows(index, selection)?;
     let mut rows = RowSet::new();
     for trace in selected.whole.iter().chain(&selected.split) {
         index.add_rows(trace.ordinal, &mut rows);
@@ -138,15 +134,13 @@ fn candidate_trace_rows(
 }
 
 impl ScanPlan {
-    /// Plans the scan of a block whose spans are within `period`. `texts` are the rare strings that
-    /// were verified.
+    /// Plans the scan of a block whose spans are within `period`.
     pub(super) fn new(
         index: &BlockSearcher,
-        texts: &[VerifiedRows],
+        mut known: VerifiedRowsCache,
         selection: &TraceSelection,
         period: TimeRange,
     ) -> Result<ScanPlan, BlockError> {
-        let mut known = VerifiedRowsCache::with_texts(texts.to_vec());
         let mut plan = ScanPlan::default();
         let of_parts = selection.span_part_condition(index);
         for prefilter in prefilters(selection).chain(&of_parts) {
@@ -188,7 +182,7 @@ impl ScanPlan {
             if index.needs_scan(&condition)? || index.is_missing_parts() {
                 any = true;
                 if !self.conditions.iter().any(|known| known.is_for(&condition)) {
-                    let found = index.lookup_values(&condition)?;
+                    let found = index.lookup(&condition)?;
                     self.conditions.push(ConditionRows { condition, found });
                 }
             }
@@ -214,11 +208,11 @@ impl ScanPlan {
         let look_up_all = |parts: &[Prefilter]| {
             parts.iter().map(|part| self.look_up(index, part)).collect::<Result<Vec<_>, _>>()
         };
-        Ok(match prefilter {
+        let own = match prefilter {
             Prefilter::All => CandidateTree::Rows(RowSet::from_range(0..index.row_count())),
             Prefilter::None => CandidateTree::Rows(RowSet::new()),
-            Prefilter::And(parts) => CandidateTree::And(look_up_all(parts)?),
-            Prefilter::Or(parts) => CandidateTree::Or(look_up_all(parts)?),
+            Prefilter::And(parts) => return look_up_all(parts).map(CandidateTree::And),
+            Prefilter::Or(parts) => return look_up_all(parts).map(CandidateTree::Or),
             Prefilter::AnyField(condition) => {
                 match self.any_fields.iter().find(|known| known.is_for(condition)) {
                     Some(known) => {
@@ -235,7 +229,12 @@ impl ScanPlan {
                     None => CandidateTree::Rows(index.lookup(condition)?.rows),
                 }
             }
-        })
+        };
+        let Some(logs) = index.logs() else { return Ok(own) };
+        Ok(CandidateTree::Or(vec![
+            own,
+            CandidateTree::Rows(logs.matching_spans(index, prefilter)?.rows),
+        ]))
     }
 
     /// How many candidates in `sample` there are for each one that passes its filter, in the most

@@ -23,6 +23,7 @@ use super::reader::BlockSource;
 use super::scan_plan::{AnyFieldRows, ConditionRows, prefilters};
 use super::verified_rows::VerifiedRows;
 use crate::QueryError;
+use crate::logs::JoinedLogs;
 use crate::select::candidates::{CandidateTrace, TraceSelection};
 use crate::select::{RowIndex, TraceRows};
 
@@ -47,14 +48,18 @@ pub(super) struct VerifiedRowsCache {
     pub(super) texts: Vec<VerifiedRows>,
     pub(super) scanned: Vec<ConditionRows>,
     pub(super) any_fields: Vec<AnyFieldRows>,
+    pub(super) logs: Option<Arc<JoinedLogs>>,
     /// Lookups of single values. Work that lacked a part of the index is restarted, and reuses
     /// them.
     values: Mutex<Vec<(ScopedField, LabelValue, LookupResult)>>,
 }
 
 impl VerifiedRowsCache {
-    pub(super) fn with_texts(texts: Vec<VerifiedRows>) -> VerifiedRowsCache {
-        VerifiedRowsCache { texts, ..VerifiedRowsCache::default() }
+    pub(super) fn new(
+        texts: Vec<VerifiedRows>,
+        logs: Option<Arc<JoinedLogs>>,
+    ) -> VerifiedRowsCache {
+        VerifiedRowsCache { texts, logs, ..VerifiedRowsCache::default() }
     }
 }
 
@@ -211,10 +216,7 @@ pub(super) fn visit_conditions(prefilter: &Prefilter, found: &mut dyn FnMut(&Fie
 impl RowIndex for VerifiedIndex<'_> {
     fn lookup(&self, condition: &FieldCondition) -> Result<LookupResult, BlockError> {
         if let Some(scanned) = self.known.scanned.iter().find(|known| known.is_for(condition)) {
-            let mut found = scanned.found.clone();
-            // Only the query can decide which of several events a test refers to.
-            found.exact &= !condition.field.is_event() || found.rows.is_empty();
-            return Ok(found);
+            return Ok(scanned.found.clone());
         }
         let ValuePredicate::Equals(value) = &condition.test else {
             return self.index.lookup(condition);
@@ -243,6 +245,14 @@ impl RowIndex for VerifiedIndex<'_> {
             Some(known) => Ok(known.rows(&self.known.scanned)),
             None => self.index.lookup_any_field(condition),
         }
+    }
+
+    fn rows_with_several_events(&self) -> Result<RowSet, BlockError> {
+        self.index.rows_with_several_events()
+    }
+
+    fn logs(&self) -> Option<&JoinedLogs> {
+        self.known.logs.as_deref()
     }
 
     fn filter(&self, condition: &FieldCondition, rows: &mut RowSet) -> Option<bool> {

@@ -1,0 +1,223 @@
+//! Turns the records of a trace into events of its spans.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+use super::{DEFAULT_EVENT_NAME, EVENTS, SERVICE, SEVERITY_NUMBER, UNMATCHED_SPAN_ID, cap_records};
+use crate::Trace;
+use crate::id::to_hex;
+use crate::otlp::view::{AnyValueView, EventView, KeyValueView, SpanView, messages};
+use crate::otlp::writer::put_attributes;
+use crate::semconv::ErrorRole;
+use crate::trace::{RootRank, SpanRecord};
+use crate::wire::{ProtobufReader, WireError, put_bytes_field, put_varint_field};
+
+const DROPPED_EVENTS_COUNT: u32 = 12;
+const EVENT_ATTRIBUTES: u32 = 3;
+
+/// What [`Trace::attach_logs`] did with the records.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct AttachedLogs {
+    pub attached: u64,
+    /// Records beyond the cap. From [`DROPPED_COUNT_MAX`](super::DROPPED_COUNT_MAX) on, there may
+    /// have been more.
+    pub dropped: u64,
+}
+
+impl Trace {
+    /// Adds the records of merged carriers to the events of their spans, in the order of time. A
+    /// record without a span goes to the root. One that repeats an event only adds its attributes.
+    pub fn attach_logs(&mut self, carriers: &Trace, records_max: usize) -> AttachedLogs {
+        let mut carriers = Cow::Borrowed(carriers);
+        if carriers.spans.len() > records_max {
+            cap_records(carriers.to_mut(), records_max, usize::MAX);
+        }
+        let mut total = AttachedLogs::default();
+        for (at, logs) in group_by_span(&self.spans, &carriers.spans) {
+            // A damaged span stays as it is, and is reported by whatever reads it.
+            if let Ok(bytes) = logs.add_to(&self.spans[at].bytes) {
+                self.spans[at].bytes = bytes.into();
+                total.attached += (logs.own.len() + logs.unmatched.len()) as u64;
+                total.dropped += logs.dropped;
+            }
+        }
+        total
+    }
+
+    /// Adds every record as it is stored, after the events of the same spans. Filters are evaluated
+    /// on this form, so that they agree with the indexes.
+    pub fn append_logs(&mut self, carriers: &Trace) {
+        for (at, logs) in group_by_span(&self.spans, &carriers.spans) {
+            let mut bytes = self.spans[at].bytes.to_vec();
+            for event in logs.own.iter().chain(logs.unmatched.iter().map(|(event, _)| event)) {
+                put_bytes_field(&mut bytes, EVENTS, event.raw);
+            }
+            self.spans[at].bytes = bytes.into();
+        }
+    }
+}
+
+/// The records that one span shows.
+#[derive(Default)]
+struct SpanLogs<'a> {
+    own: Vec<EventView<'a>>,
+    /// Records whose span is missing, each with the encoded event that says so.
+    unmatched: Vec<(EventView<'a>, Vec<u8>)>,
+    dropped: u64,
+}
+
+/// The records by the position of their span.
+fn group_by_span<'a>(
+    spans: &[SpanRecord],
+    carriers: &'a [SpanRecord],
+) -> BTreeMap<usize, SpanLogs<'a>> {
+    let mut groups: BTreeMap<usize, SpanLogs<'a>> = BTreeMap::new();
+    let parse = |at: usize| Some((at, SpanView::parse(&spans[at].bytes).ok()?));
+    let views: Vec<_> = (0..spans.len()).filter_map(parse).collect();
+    let root = views.iter().min_by_key(|(_, view)| {
+        let rank = |id| {
+            RootRank::new(
+                view.parent().is_none() && view.is_linked_child(),
+                view.period(),
+                id,
+                view.kind,
+            )
+        };
+        (view.parent().is_some(), view.span().map(|id| rank(id.0)))
+    });
+    let Some(&(root, _)) = root else { return groups };
+    // The first and the last span with each ID. The two sides of a call may share one.
+    let mut by_id = BTreeMap::new();
+    for (at, view) in &views {
+        by_id.entry(view.span_id).or_insert((*at, *at)).1 = *at;
+    }
+    for carrier in carriers {
+        let Ok(view) = SpanView::parse(&carrier.bytes) else { continue };
+        let service = || carrier.resource.service_name();
+        let own = by_id.get(view.parent_span_id).map(|&(first, last)| {
+            if first == last || spans[first].resource.service_name() == service() {
+                first
+            } else {
+                last
+            }
+        });
+        let logs = groups.entry(own.unwrap_or(root)).or_default();
+        match view.events().next() {
+            Some(Ok(event)) if own.is_some() => logs.own.push(event),
+            Some(Ok(event)) => {
+                let (mut marked, id) = (event.raw.to_vec(), to_hex(view.parent_span_id));
+                let marks = [(UNMATCHED_SPAN_ID, id.as_str()), (SERVICE, service().unwrap_or(""))];
+                put_attributes(&mut marked, EVENT_ATTRIBUTES, marks);
+                logs.unmatched.push((event, marked));
+            }
+            _ => logs.dropped += 1,
+        }
+    }
+    groups
+}
+
+impl SpanLogs<'_> {
+    /// The encoded span with these records. Its own events keep their order.
+    fn add_to(&self, span: &[u8]) -> Result<Vec<u8>, WireError> {
+        let (mut out, mut events, mut dropped) = (Vec::with_capacity(span.len()), Vec::new(), 0);
+        let (mut reader, mut rest) = (ProtobufReader::new(span), span);
+        while let Some(field) = reader.next_field()? {
+            match field.number {
+                EVENTS => events.push(EventView::parse(field.bytes()?)?),
+                DROPPED_EVENTS_COUNT => dropped = field.varint()?,
+                _ => out.extend_from_slice(&rest[..rest.len() - reader.rest().len()]),
+            }
+            rest = reader.rest();
+        }
+        let repeats = find_repeats(&events, &self.own);
+        let repeated: BTreeSet<usize> = repeats.iter().flatten().copied().collect();
+        let others = self.own.iter().enumerate().filter(|(at, _)| !repeated.contains(at));
+        let mut logged: Vec<_> = others.map(|(_, log)| (log.time_unix_nanos, log.raw)).collect();
+        // A span that was exported and imported again has them already.
+        let shown = events.iter().filter(|event| has_attribute(event, UNMATCHED_SPAN_ID));
+        let shown = BTreeSet::from_iter(shown.map(|event| event.time_unix_nanos));
+        let unmatched =
+            self.unmatched.iter().map(|(log, raw)| (log.time_unix_nanos, raw.as_slice()));
+        logged.extend(unmatched.filter(|(time, _)| !shown.contains(time)));
+        logged.sort_by_key(|(time, _)| *time);
+        let mut logged = logged.into_iter().peekable();
+        for (event, repeat) in events.iter().zip(repeats) {
+            while let Some((_, raw)) = logged.next_if(|(time, _)| *time < event.time_unix_nanos) {
+                put_bytes_field(&mut out, EVENTS, raw);
+            }
+            match repeat {
+                Some(at) => put_bytes_field(&mut out, EVENTS, &unite(event, &self.own[at])?),
+                None => put_bytes_field(&mut out, EVENTS, event.raw),
+            }
+        }
+        logged.for_each(|(_, raw)| put_bytes_field(&mut out, EVENTS, raw));
+        let dropped = dropped.saturating_add(self.dropped).min(u32::MAX.into());
+        if dropped > 0 {
+            put_varint_field(&mut out, DROPPED_EVENTS_COUNT, dropped);
+        }
+        Ok(out)
+    }
+}
+
+/// What an event and a record have in common if they report the same thing.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum EventIdentity<'a> {
+    /// The stack depends on where an exception was caught, and some loggers omit the module of its
+    /// type.
+    Exception { simple_type: &'a str, message: &'a str },
+    /// An SDK can copy named events to their span, and an export has all records there.
+    Named { name: &'a str, time: u64 },
+}
+
+impl<'a> EventIdentity<'a> {
+    fn new(event: &EventView<'a>) -> Option<EventIdentity<'a>> {
+        let text = |name| {
+            event.attributes().map_while(Result::ok).find_map(|pair| match pair.value {
+                AnyValueView::String(text) if pair.key == name => Some(text),
+                _ => None,
+            })
+        };
+        let [full_type, message] = [ErrorRole::Type, ErrorRole::Message]
+            .map(|role| role.attributes().find_map(text).unwrap_or(""));
+        if full_type.is_empty() && message.is_empty() {
+            let (name, time) = (event.name, event.time_unix_nanos);
+            let is_copy = name != DEFAULT_EVENT_NAME || has_attribute(event, SEVERITY_NUMBER);
+            return is_copy.then_some(EventIdentity::Named { name, time });
+        }
+        Some(EventIdentity::Exception {
+            simple_type: full_type.rsplit(['.', '$']).next()?,
+            message,
+        })
+    }
+}
+
+fn has_attribute(event: &EventView<'_>, name: &str) -> bool {
+    event.attributes().map_while(Result::ok).any(|pair| pair.key == name)
+}
+
+/// For each event, the position of the record that repeats it. No record is used twice.
+fn find_repeats<'a>(events: &[EventView<'a>], records: &[EventView<'a>]) -> Vec<Option<usize>> {
+    if events.is_empty() {
+        return Vec::new();
+    }
+    let mut unused: BTreeMap<EventIdentity<'a>, VecDeque<usize>> = BTreeMap::new();
+    for (at, record) in records.iter().enumerate() {
+        if let Some(identity) = EventIdentity::new(record) {
+            unused.entry(identity).or_default().push_back(at);
+        }
+    }
+    events.iter().map(|event| unused.get_mut(&EventIdentity::new(event)?)?.pop_front()).collect()
+}
+
+/// The event, with those attributes of the record that it lacks.
+fn unite(event: &EventView<'_>, record: &EventView<'_>) -> Result<Vec<u8>, WireError> {
+    let keys: BTreeSet<&str> = event.attributes().map_while(Result::ok).map(|a| a.key).collect();
+    let mut united = event.raw.to_vec();
+    for attribute in messages(record.raw, EVENT_ATTRIBUTES) {
+        let attribute = attribute?;
+        if !keys.contains(KeyValueView::parse(attribute)?.key) {
+            put_bytes_field(&mut united, EVENT_ATTRIBUTES, attribute);
+        }
+    }
+    Ok(united)
+}
